@@ -36,7 +36,7 @@ test('Keyv without key prefixes iterates and clears its own namespace', async ()
   expect([await a.get('k'), await b.get('k')]).toEqual([undefined, 2]);
 });
 
-test('unstorage keeps an item with ttl 0, and unwatching is no failure', async () => {
+test('unstorage never expires an item with ttl 0, and does not report unwatching as a failure', async () => {
   const store = newStore();
   const watchFailed = vi.fn();
   const driver = storageDriver(store, { ttl: 1, watchFailed });
@@ -125,7 +125,7 @@ test('Keyv namespaces do not share entries, whatever their keys and names', asyn
   expect(await nested.get('1')).toBe('nested');
 });
 
-test('a Keyv namespace with a colon reads what an old process wrote later', async () => {
+test('a Keyv namespace with a colon reads a newer value that an older release wrote', async () => {
   const store = newStore();
   const storage = new KeyvStorage(store);
   const cache = new Keyv({ store: storage, namespace: 'shop:prices' });

@@ -18,7 +18,7 @@ function call(limiter: FastifyStore, method: Method): Promise<unknown> {
 }
 
 describe('@nestjs/throttler', () => {
-  it('blocks for blockDuration from the first excess hit, and then starts again', async () => {
+  it('blocks for blockDuration from the first excess hit, and then resets the count', async () => {
     const store = memoryStore();
     const storage = new ThrottlerStore(store);
     const hit = (name = 'default') => storage.increment('ip', 2_000, 1, 10_000, name);
@@ -45,23 +45,26 @@ describe('@nestjs/throttler', () => {
   });
 });
 
-it.each(['x'.repeat(2_000), 'é'.repeat(600), '\ud800'])('counts any key (%#)', async (key) => {
-  const store = memoryStore();
-  const nest = new ThrottlerStore(store);
-  const express = new RateLimitStore(store);
-  for (const hit of [
-    (k: string) => nest.increment(k, 1_000),
-    (k: string) => express.increment(k),
-  ]) {
-    const hits = [await hit(`${key}a`), await hit(`${key}a`), await hit(`${key}b`)];
-    expect(hits.map(({ totalHits }) => totalHits)).toEqual([1, 2, 1]);
-  }
-  await express.resetKey(`${key}a`);
-  expect(await express.get(`${key}a`)).toMatchObject({ totalHits: 0 });
-});
+it.each(['x'.repeat(2_000), 'é'.repeat(600), '\ud800'])(
+  'counts hits for very long or ill-formed keys (%#)',
+  async (key) => {
+    const store = memoryStore();
+    const nest = new ThrottlerStore(store);
+    const express = new RateLimitStore(store);
+    for (const hit of [
+      (k: string) => nest.increment(k, 1_000),
+      (k: string) => express.increment(k),
+    ]) {
+      const hits = [await hit(`${key}a`), await hit(`${key}a`), await hit(`${key}b`)];
+      expect(hits.map(({ totalHits }) => totalHits)).toEqual([1, 2, 1]);
+    }
+    await express.resetKey(`${key}a`);
+    expect(await express.get(`${key}a`)).toMatchObject({ totalHits: 0 });
+  },
+);
 
 describe('@fastify/rate-limit', () => {
-  it('backs off if max is text', async () => {
+  it('applies exponential backoff when `max` is given as a string', async () => {
     const limiter = new (rateLimitStore(memoryStore()))({ exponentialBackoff: true });
     const hit = () =>
       new Promise((resolve) => limiter.incr('ip', (_, hits) => resolve(hits), 1_000, '1' as never));
@@ -72,7 +75,7 @@ describe('@fastify/rate-limit', () => {
     [{}, [1_000, 900, 800, 700]],
     [{ continueExceeding: true }, [1_000, 1_000, 1_000, 1_000]],
     [{ exponentialBackoff: true }, [1_000, 1_000, 2_000, 4_000]],
-  ])('with %o, the time to the reset is %j', async (options, ttls) => {
+  ])('with %o, successive hits report %j ms until the reset', async (options, ttls) => {
     const store = memoryStore();
     const limiter = new (rateLimitStore(store))(options);
     for (const [at, ttl] of ttls.entries()) {
@@ -108,7 +111,7 @@ describe('@fastify/rate-limit', () => {
   });
 });
 
-it('sets, deletes and expires a count', async () => {
+it('HitCounts sets, deletes and expires a hit count', async () => {
   const store = memoryStore();
   const counts = new HitCounts(store, '', {}, new NodeCrypto());
   await counts.run('add', 'k', { hits: -2, windowMs: 500 });
@@ -122,7 +125,7 @@ it('sets, deletes and expires a count', async () => {
   await rejects(counts.run('add', 'k', { hits: Number.NaN }), 'out-of-range');
 });
 
-it('deleteMany() reports each key only to Keyv 6', async () => {
+it('deleteMany() returns a result per key to Keyv 6, and a single boolean to older versions', async () => {
   const deleted = async (storage: KeyvStorage) => {
     await storage.set('a', 1);
     return storage.deleteMany(['a', 'b']);

@@ -8,7 +8,7 @@ import { type MemoryStore, memoryStore } from '../../../src/store.ts';
 import { patienceMs, until } from '../../processes/waiting.ts';
 import { instance, pair } from '../support/socket-io-rig.ts';
 
-it('delivers in one order, with and without acknowledgements', async () => {
+it('delivers broadcasts in the same order on all servers, with and without acknowledgements', async () => {
   const [a, b] = await pair();
   a.io.emit('event', 1);
   const acks = a.io.timeout(patienceMs).emitWithAck('event', Buffer.of(2));
@@ -65,7 +65,7 @@ it('serves a dynamic namespace from its first connection to its last', async () 
   expect(await a.received(0)).toEqual([]);
 });
 
-it('recovers once on another instance, including events sent during its middleware', async () => {
+it("recovers a client's session only once, on another server, with events sent during middleware", async () => {
   const [a, b] = await pair({ connectionStateRecovery: { skipMiddlewares: false } });
   a.remote.data = { user: 7 };
   void a.remote.join('room');
@@ -94,7 +94,7 @@ it.each([
   [{ offset: '1-999' }, 0],
   [{ pid: 'unknown' }, 0],
   [{}, 121_000],
-])('does not recover with %o after %d ms', async (wrong, awayMs) => {
+])('does not recover a session with the resume data %o after %d ms away', async (wrong, awayMs) => {
   const [a, b] = await pair({ connectionStateRecovery: {} });
   a.io.emit('event', 0);
   await a.received(1);
@@ -158,7 +158,7 @@ async function fallBehind(store: MemoryStore, sender: Server): Promise<void> {
   await store.advance(2_000);
 }
 
-it('does not recover a client whose connection outlasts missed messages', async () => {
+it('does not recover a client that was still connected when its server missed messages', async () => {
   const [a, b] = await pair({ connectionStateRecovery: {} }, { keep: { count: 10 } });
   a.io.emit('event', 'first');
   await b.received(1);
@@ -190,7 +190,7 @@ it('fetches sockets without flags, as Socket.IO 4.5 does', async () => {
   ).toHaveLength(2);
 });
 
-it('stops its timers with the store, since older servers do not close their adapters', async () => {
+it('stops its timers when the store closes, since older servers do not close their adapters', async () => {
   vi.useFakeTimers({ toFake: ['setTimeout', 'setInterval', 'clearTimeout', 'clearInterval'] });
   onTestFinished(() => void vi.useRealTimers());
   const store = memoryStore();
@@ -219,7 +219,7 @@ it('delivers what was sent while its store was connecting, and nothing older', a
 });
 
 it.each([false, true])(
-  'finds its peers before its first requests (one crashed: %s)',
+  'a new server discovers the others before it sends its first requests (one has crashed: %s)',
   async (crashed) => {
     const [a, b] = await pair();
     for (const { io } of [a, b]) io.on('ask', (respond) => respond(1));
@@ -236,7 +236,7 @@ it.each([false, true])(
   },
 );
 
-it('chooses local recipients at emit()', async () => {
+it('chooses local recipients by their rooms at the time of emit()', async () => {
   const [a] = await pair();
   a.io.to('room').emit('event', 'early');
   a.io.except('room').emit('event', 1);
@@ -273,7 +273,7 @@ it('delivers pending events before it closes, and does not replay them', async (
   expect([...before, ...(await back.received(4 - before.length))]).toEqual(await b.received(4));
 });
 
-it('ignores acknowledgements through a server that it had not counted', async () => {
+it('ignores acknowledgements from a server that was unknown when the broadcast was sent', async () => {
   const a = await instance(memoryStore(), {}, {});
   const store = a.store.another();
   store.disconnect();
@@ -291,7 +291,7 @@ it('ignores acknowledgements through a server that it had not counted', async ()
   expect(await acks).toEqual(['a']);
 });
 
-it('fetches a list larger than a request, and keeps handshakes out of backups', async () => {
+it('fetchSockets() returns more than the request size limit, and keeps handshakes out of backups', async () => {
   const [a, b] = await pair();
   const clients = await Promise.all([1, 2, 3].map(() => b.client('/', { token: 'a-secret' })));
   for (const { remote } of clients) remote.data = 'x'.repeat(3 * 2 ** 20);
@@ -302,7 +302,7 @@ it('fetches a list larger than a request, and keeps handshakes out of backups', 
     expect(Buffer.from(part).includes('a-secret')).toBe(false);
 });
 
-it('fetches a list for as long as its parts keep arriving', async () => {
+it('fetchSockets() does not time out by default while parts of the response keep arriving', async () => {
   const [a, b] = await pair();
   for (const { remote } of await Promise.all([1, 2, 3].map(() => b.client())))
     remote.data = 'x'.repeat(2 ** 18);
@@ -340,7 +340,7 @@ it('recovers a client whose last event is no longer retained', async () => {
   }
 });
 
-it('replays what a quiet client lost in flight, from its last answered ping', async () => {
+it("replays events lost on a dead connection, starting from the client's last answered ping", async () => {
   const [a, b] = await pair({ connectionStateRecovery: {}, pingInterval: 20 });
   a.io.emit('event', 0);
   await a.received(1);
@@ -356,7 +356,7 @@ it('replays what a quiet client lost in flight, from its last answered ping', as
   expect(await (await b.client('/', a.resume)).received(1)).toEqual([1]);
 });
 
-it('reads the topic a few times for many clients that return together', async () => {
+it('reads the topic at most three times to recover 20 clients that reconnect together', async () => {
   const [a, b] = await pair({ connectionStateRecovery: {} });
   const clients = await Promise.all(Array.from({ length: 20 }, () => a.client()));
   a.io.emit('event', 0);
@@ -391,7 +391,7 @@ it('neither writes nor reads the topic for a client that has missed nothing', as
   expect(uses.map(({ mock }) => mock.calls.length)).toEqual([0, 0]);
 });
 
-it('emits without a server, and close() waits for the event', async () => {
+it('the emitter works without a Socket.IO server, and closing the store waits for its events', async () => {
   const [a, b] = await pair();
   const store = a.store.another();
   const emitter = createEmitter<{ event(value: unknown): void }>(store);

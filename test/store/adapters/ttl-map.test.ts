@@ -24,18 +24,21 @@ it.each([
   [undefined, 10_000, 'touched'],
   [10_000, 0, undefined],
   [0, 10_000, undefined],
-])('with %s ms left, a touch for %i ms leaves %s', async (leftMs, ttlMs, value) => {
-  const { map } = maps();
-  await map.put('k', 'value', leftMs);
-  await map.touch('k', ttlMs, () => 'touched');
-  expect(await map.get('k')).toBe(value);
-});
+])(
+  'with %s ms of TTL left, a touch with a TTL of %i ms leaves the value %s',
+  async (leftMs, ttlMs, value) => {
+    const { map } = maps();
+    await map.put('k', 'value', leftMs);
+    await map.touch('k', ttlMs, () => 'touched');
+    expect(await map.get('k')).toBe(value);
+  },
+);
 
 it.each([
   [1_000, 'newer touched'],
   [9_000, 'newer'],
 ])(
-  'repeats a touch for %i ms after a concurrent write only if it shortens',
+  'retries a touch to %i ms after a concurrent write only if it shortens the TTL',
   async (ttlMs, value) => {
     const t = maps();
     await t.map.put('k', 'value', 5_000);
@@ -60,7 +63,7 @@ it('hides a value from its last millisecond on, before the cluster deletes it', 
   expect(await all(t.store.entries())).toEqual([]);
 });
 
-it('keeps values that have an owner apart from those of older releases', async () => {
+it('lists, reads and deletes untagged values of older releases without touching owner-tagged ones', async () => {
   const t = maps();
   for (const key of ['a1', 'a2', 'b1']) await t.map.put(key, key);
   await t.map.put('a3', 'owned', 9_000, 'me');
@@ -80,7 +83,7 @@ it('keeps values that have an owner apart from those of older releases', async (
   expect(await all(t.map.entries())).toEqual([]);
 });
 
-it("expires the adapters' values exactly, and skips small extensions", async () => {
+it('expires values to the millisecond, and skips a touch that barely changes the TTL', async () => {
   const t = rig();
   const map = new TtlMap<number>(t.store, 'm/', {});
   const change = vi.fn((value: number) => value + 1);

@@ -2,7 +2,7 @@
 import { expect, it } from 'vitest';
 import { ClusterWorld } from '../../cluster/cluster-world.ts';
 
-it("routes a client's calls to its own member after a promotion, and closes that member", async () => {
+it('a client replica that is promoted to a member serves calls itself, and shuts down cleanly', async () => {
   const cluster = new ClusterWorld();
   const options = { cluster: { voters: 1, standbys: 0 } };
   const [first] = await cluster.scaleUp(1, options);

@@ -48,26 +48,31 @@ async function embedded() {
 test.each([
   ['etcd', etcdEndpoint],
   ['Quorate', quorateEndpoint],
-])('a user works while %s enables and disables authentication', async (_, start) => {
-  const endpoints = await start();
-  const etcdctl = new Etcdctl([endpoints]);
-  const open = () =>
-    closedLater(connectStore({ endpoints, user: { name: 'root', password: 'test' }, logger }));
-  const [writer, watcher] = [open(), open()];
-  const after = await writer.put('k', '1');
-  await watcher.get('k');
-  await etcdctl.run('user', 'add', 'root:test');
-  await etcdctl.run('auth', 'enable');
-  await writer.put('k', '2');
-  expect((await watcher.watch({ prefix: 'k', after }).next()).value).toMatchObject({ value: '2' });
-  await etcdctl.run('--user=root:test', 'user', 'add', 'other:test');
-  await writer.put('k', '3');
-  await etcdctl.run('--user=root:test', 'auth', 'disable');
-  expect(await writer.get('k')).toBe('3');
-});
+])(
+  'an authenticated store keeps working while %s enables and disables authentication',
+  async (_, start) => {
+    const endpoints = await start();
+    const etcdctl = new Etcdctl([endpoints]);
+    const open = () =>
+      closedLater(connectStore({ endpoints, user: { name: 'root', password: 'test' }, logger }));
+    const [writer, watcher] = [open(), open()];
+    const after = await writer.put('k', '1');
+    await watcher.get('k');
+    await etcdctl.run('user', 'add', 'root:test');
+    await etcdctl.run('auth', 'enable');
+    await writer.put('k', '2');
+    expect((await watcher.watch({ prefix: 'k', after }).next()).value).toMatchObject({
+      value: '2',
+    });
+    await etcdctl.run('--user=root:test', 'user', 'add', 'other:test');
+    await writer.put('k', '3');
+    await etcdctl.run('--user=root:test', 'auth', 'disable');
+    expect(await writer.get('k')).toBe('3');
+  },
+);
 
 test.each(['sends GOAWAY', 'hangs'])(
-  'a watch leaves a member that %s, without pings',
+  'a watch moves to another endpoint, without sending pings, if its server %s',
   async (fault) => {
     const endpoint = await etcdEndpoint();
     const revision = await closedLater(connectStore({ endpoints: endpoint, logger })).put('k', 'v');
@@ -90,7 +95,7 @@ test.each(['sends GOAWAY', 'hangs'])(
   },
 );
 
-test('a quiet connect-only watch advances its revision', async () => {
+test('an idle watch of a client-only store resumes from a recent revision after it breaks', async () => {
   const { kv, host, guest } = await embedded();
   let from = 0;
   const watch = kv.watch.bind(kv);
@@ -113,7 +118,7 @@ test('a quiet connect-only watch advances its revision', async () => {
   expect((await changes.next()).value).toMatchObject({ key: 'quiet' });
 });
 
-test('a quiet watch on plain etcd survives a compaction and a lost connection', async () => {
+test('an idle watch on plain etcd survives a compaction and a lost connection', async () => {
   const endpoints = await etcdEndpoint();
   const store = closedLater(connectStore({ endpoints, logger }));
   const { backend } = store.core.client;
@@ -145,7 +150,7 @@ test('a quiet watch on plain etcd survives a compaction and a lost connection', 
   expect(starts).toEqual([after + 1, after + 1, revision + 1]);
 });
 
-test('a closing member is retried, a closed client is not', async () => {
+test('a call is retried if the member is closing, but fails if its own client is closed', async () => {
   const { kv, client, guest } = await embedded();
   await guest.put('k', '1');
   vi.spyOn(kv, 'storeRequest').mockRejectedValueOnce(

@@ -48,7 +48,7 @@ describe('a store whose member was removed', () => {
     [4_999, 0],
     [60_000, 1],
   ])(
-    'waits 5 s for a handler that takes %i ms, and never releases its lock early',
+    'waits at most 5 s for a handler that needs %i ms to stop, and keeps its lock while it runs',
     async (tookMs, warnings) => {
       let end: (error: QuorateError) => void = () => {};
       const t = storeWith(() => ({
@@ -95,7 +95,7 @@ describe('a watch', () => {
     return { ...t, servedBy };
   }
 
-  it('goes on after a restart of its member, even after a compaction, but not in another cluster', async () => {
+  it('resumes after its member restarts, but fails with compacted if the cluster id changes', async () => {
     const t = watched();
     const changes = t.store.watch({ prefix: 'k' });
     await t.store.put('k', '1');
@@ -114,7 +114,7 @@ describe('a watch', () => {
     expect([error.details, t.texts()]).toEqual([{ compactRevision: revision, restored: true }, []]);
   });
 
-  it('of a lock reads its contenders again after a restart of its member', async () => {
+  it('of a lock waiter is reopened after its member restarts, and the lock is still granted', async () => {
     const t = watched();
     void t.cluster.open().lock('l', () => t.cluster.sleep(500));
     await t.pass(0);
@@ -128,18 +128,21 @@ describe('a watch', () => {
 it.each<[ErrorCode, number]>([
   ['too-many-operations', 126],
   ['access-denied', 20_000],
-])('takes %s from a large probe of etcd as a limit of %i writes', async (code, limit) => {
-  const t = rig('optimistic');
-  t.inject('transact', failing('no-leader'));
-  t.inject('transact', failing(code));
-  await t.within(100, t.store.put('k', 'v'));
-  const writing = t.store.transaction((txn) => {
-    for (const at of numbers(limit + 2)) txn.delete(`${at}`);
-  });
-  expect((await rejects(writing, 'too-many-operations')).details).toEqual({
-    operationsMax: limit + 1,
-  });
-});
+])(
+  'if etcd rejects a large probe transaction with %s, limits transactions to about %i writes',
+  async (code, limit) => {
+    const t = rig('optimistic');
+    t.inject('transact', failing('no-leader'));
+    t.inject('transact', failing(code));
+    await t.within(100, t.store.put('k', 'v'));
+    const writing = t.store.transaction((txn) => {
+      for (const at of numbers(limit + 2)) txn.delete(`${at}`);
+    });
+    expect((await rejects(writing, 'too-many-operations')).details).toEqual({
+      operationsMax: limit + 1,
+    });
+  },
+);
 
 it.each(['null', '1', '{"results":1}', '{"results":[null]}', '{"results":[[1,1,0],[1,1,0]]}'])(
   'rejects the response %s, and reports that the write may have been applied',
@@ -162,7 +165,7 @@ it('rejects only the call that needs a missing feature, and names the feature', 
   await rejects(t.queue.purge('waiting'), 'access-denied');
 });
 
-it('reports a purge that fails after its first slice as partly applied', async () => {
+it('reports a purge that fails after its first batch as partly applied', async () => {
   const t = rig();
   await t.queue.pushMany(numbers(251).map((value) => ({ value })));
   for (const fault of [
@@ -178,7 +181,7 @@ it('reports a purge that fails after its first slice as partly applied', async (
   expect(await t.queue.size()).toBe(1);
 });
 
-it('warns about a wait only after it has failed for seven seconds', async () => {
+it('warns about a failing long poll only after repeated failures, not at the first', async () => {
   const t = rig();
   t.inject('waits', failing('no-leader'), 999);
   void t.store.topic('t').subscribe().next();
@@ -248,7 +251,7 @@ it.each<[ErrorCode, boolean, boolean]>([
   ['access-denied', true, true],
   ['no-leader', false, true],
 ])(
-  'after %s (applied: %s), finalize() may have been applied: %s',
+  'when finalize() fails after %s (maybeApplied: %s), its error has maybeApplied: %s',
   async (code, isApplied, maybeApplied) => {
     const t = rig();
     t.inject('status', failing(code, isApplied));
@@ -272,7 +275,7 @@ it("backs off while it cannot learn the cluster's features", async () => {
   expect(await t.within(1_000, purging)).toBe(1);
 });
 
-it('says so if the cluster does not take back unfinished work at shutdown', async () => {
+it('warns if the cluster does not confirm the return of unfinished items at shutdown', async () => {
   const t = rig();
   await t.queue.push(1);
   void t.queue.work(forever);
@@ -287,7 +290,7 @@ it('says so if the cluster does not take back unfinished work at shutdown', asyn
   ]);
 });
 
-it('knows every documented option of a strict store, and names a misspelt one', async () => {
+it('a store with `strict` accepts every documented option, and names a misspelt one', async () => {
   const store = memoryStore({
     strict: true,
     timeoutMs: 9,

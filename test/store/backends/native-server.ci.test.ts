@@ -48,7 +48,7 @@ it('does not report long polls as slow requests', async () => {
   expect(slow).not.toContain('/quoratepb.Store/Poll');
 });
 
-it('authorizes each call of a batch by itself', async () => {
+it('checks the permissions of each call in a batch separately', async () => {
   const { server, endpoint, stop } = await startServer();
   onTestFinished(stop);
   const { kv } = server;
@@ -93,7 +93,7 @@ it('authorizes each call of a batch by itself', async () => {
   expect(await store.queues()).toMatchObject([{ name: 'mine', counts: { waiting: 1 } }]);
 });
 
-it("shows records to etcd's API, and keeps them through a snapshot", async () => {
+it("exposes counters and queue items read-only through etcd's API, and restores them from a snapshot", async () => {
   const folder = await directory();
   const { server, endpoint, stop } = await startServer();
   onTestFinished(stop);
@@ -131,7 +131,7 @@ it("shows records to etcd's API, and keeps them through a snapshot", async () =>
   expect(await restored.queue('q').result(id)).toBe('payload');
 });
 
-it("shows an uncontended lock to etcd's API, and excludes etcdctl lock", async () => {
+it("exposes a held lock through etcd's API, and makes `etcdctl lock` wait for it", async () => {
   const { server, endpoint, stop } = await startServer();
   onTestFinished(stop);
   const { kv } = server;
@@ -214,7 +214,7 @@ it('clears an automatic space alarm that an earlier process raised', async () =>
   await until('the end of the alarm', () => !parts.machine.model.isFull);
 });
 
-it('recovers from its quota when a restarted instance drains the queue', async () => {
+it('accepts pushes again after a restarted instance drains the queue that filled the storage quota', async () => {
   const options = { name: 'a', dataDir: await directory(), logger, quotaBytes: 8 * 2 ** 20 };
   let store = closing(await openStore(options));
   let pushed = 0;
@@ -238,7 +238,7 @@ it('recovers from its quota when a restarted instance drains the queue', async (
   await until('free space', async () => (await push()).startsWith('pushed'));
 });
 
-it('carries any number of watches and subscriptions within a few streams', async () => {
+it('runs 30 watches and 30 subscriptions on a server that allows only 8 HTTP/2 streams', async () => {
   const { endpoint, stop } = await startServer(['--max-concurrent-streams', '8']);
   onTestFinished(stop);
   const store = closing(connectStore({ endpoints: endpoint, logger, timeoutMs: 60_000 }));

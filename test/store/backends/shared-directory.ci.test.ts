@@ -49,37 +49,40 @@ storeSuite('as a client in a shared directory', async ({ strict }) => {
   };
 });
 
-it.each([false, true])('survivors keep counting and holding, with thread: %s', async (thread) => {
-  const dataDir = directory();
-  const start = (label: string): Promise<Program> => {
-    const args = [dataDir, label, String(thread)];
-    const program = new Program(label, script, args, 'holding');
-    onTestFinished(async () => void (await program.end('SIGKILL')));
-    return program.ready();
-  };
-  const owner = await start('owner');
-  const [guest, survivor] = await Promise.all([start('guest'), start('survivor')]);
-  const goesOn = async (store: Store): Promise<void> => {
-    const before = await store.get('survivor');
-    await until('progress', async () => (await store.get('survivor')) !== before);
-    await expect(tryLock(store, 'survivor')).rejects.toMatchObject({ code: 'lock-taken' });
-  };
-  const store = await open(dataDir, { sessionTtlMs: 3_600_000 });
-  await guest.end('SIGKILL');
-  await tryLock(store, 'guest', patienceMs);
-  await owner.end('SIGKILL');
-  await tryLock(store, 'owner', patienceMs);
-  await goesOn(store);
-  await store.close();
-  const last = await open(dataDir);
-  await goesOn(last);
-  const exitCode = await survivor.end('SIGTERM');
-  if (!isWindows) expect(exitCode, survivor.log).toBe(0);
-  await tryLock(last, 'survivor', patienceMs);
-  expect(await last.members()).toHaveLength(1);
-});
+it.each([false, true])(
+  'a process keeps its lock and keeps writing when others in the directory are killed, thread: %s',
+  async (thread) => {
+    const dataDir = directory();
+    const start = (label: string): Promise<Program> => {
+      const args = [dataDir, label, String(thread)];
+      const program = new Program(label, script, args, 'holding');
+      onTestFinished(async () => void (await program.end('SIGKILL')));
+      return program.ready();
+    };
+    const owner = await start('owner');
+    const [guest, survivor] = await Promise.all([start('guest'), start('survivor')]);
+    const goesOn = async (store: Store): Promise<void> => {
+      const before = await store.get('survivor');
+      await until('progress', async () => (await store.get('survivor')) !== before);
+      await expect(tryLock(store, 'survivor')).rejects.toMatchObject({ code: 'lock-taken' });
+    };
+    const store = await open(dataDir, { sessionTtlMs: 3_600_000 });
+    await guest.end('SIGKILL');
+    await tryLock(store, 'guest', patienceMs);
+    await owner.end('SIGKILL');
+    await tryLock(store, 'owner', patienceMs);
+    await goesOn(store);
+    await store.close();
+    const last = await open(dataDir);
+    await goesOn(last);
+    const exitCode = await survivor.end('SIGTERM');
+    if (!isWindows) expect(exitCode, survivor.log).toBe(0);
+    await tryLock(last, 'survivor', patienceMs);
+    expect(await last.members()).toHaveLength(1);
+  },
+);
 
-it('serves everything in a client, before and after a takeover, under a long path', async () => {
+it('a non-owner store supports all APIs before and after it takes over a directory with a long path', async () => {
   const dataDir = join(directory(), 'd'.repeat(150));
   const [owner, guest] = [await open(dataDir), await open(dataDir)];
   expect(guest.core.instance).not.toBe(owner.core.instance);
@@ -118,7 +121,7 @@ it('names the cause if the directory is held without share, or by another versio
   await expect(open(shared)).rejects.toThrow(/quorate 9\.9\.9/);
 });
 
-it('both ends reject a link with another key', async () => {
+it('both ends of a local connection reject it if their authentication keys differ', async () => {
   const server = net.createServer().listen(0, '127.0.0.1');
   onTestFinished(() => void server.close());
   await once(server, 'listening');
@@ -146,7 +149,7 @@ function recording() {
   return { closes, attach };
 }
 
-it('shuts the backend down exactly once and last, however the closes overlap', async () => {
+it('only the last of several overlapping close() calls shuts the shared backend down permanently', async () => {
   for (let round = 0; round < 36; round += 3) {
     const { closes, attach } = recording();
     const backends = await Promise.all([attach(), attach(), attach(), attach()]);
@@ -157,7 +160,7 @@ it('shuts the backend down exactly once and last, however the closes overlap', a
   }
 });
 
-it('keeps its place for another store, which can give up while the owner is opening', async () => {
+it('a closing owner keeps the cluster membership for its successor, whose opening can be aborted', async () => {
   const { closes, attach } = recording();
   const owner = await attach();
   const stop = new AbortController();

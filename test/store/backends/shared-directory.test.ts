@@ -114,8 +114,8 @@ function sharing() {
   };
 }
 
-describe('the directory', () => {
-  it('passes from a closing owner to a guest, and the last one closes the member', async () => {
+describe('a shared data directory', () => {
+  it('passes from its closing owner to another store, and the last store closes the member', async () => {
     const t = sharing();
     const [a, b, c] = [
       await t.join('a'),
@@ -153,7 +153,7 @@ describe('the directory', () => {
       [],
     ],
   ])(
-    'of a guest that closes before it has taken over is %s',
+    'whose owner has left, when the next store closes before taking over, is %s',
     async (_, needsLastClose, change, events) => {
       const t = sharing();
       const [a, b] = [await t.join('a'), await t.join('b', { needsLastClose })];
@@ -164,7 +164,7 @@ describe('the directory', () => {
     },
   );
 
-  it('is closed for good if the owner cannot check for others', async () => {
+  it('is closed permanently if the owner cannot check whether other processes use it', async () => {
     const t = sharing();
     const a = await t.join('a');
     t.ownership.survey = failing('disk-failed');
@@ -179,7 +179,7 @@ describe('the directory', () => {
   });
 });
 
-it('ends the sessions of departed stores on opening, after a disconnection, every 5 s and on closing', async () => {
+it('ends the sessions of exited processes on opening, after a disconnection, every 5 s and on closing', async () => {
   const t = sharing();
   const depart = () => t.departed.add(t.cluster.memory.grant(99).id).add(undefined).add(77n);
   const left = () => t.departed.size + [...t.cluster.memory.machine.model.leases()].length;
@@ -199,10 +199,10 @@ it('ends the sessions of departed stores on opening, after a disconnection, ever
   expect([...seen, left(), t.texts()]).toEqual([0, 4, 0, 4, 0, 0, []]);
 });
 
-describe('opening', () => {
+describe('opening a shared directory', () => {
   const locked = new QuorateError('directory-locked', 'locked by 7', { details: { pid: 7 } });
 
-  it('explains a lock of a process that does not share, and releases the directory', async () => {
+  it('explains that the process holding the lock lacks `share: true`, and releases the directory', async () => {
     const t = sharing();
     const text = 'locked by 7, which does not share it: set `share: true` in every process';
     const error = await rejects(
@@ -219,7 +219,7 @@ describe('opening', () => {
     await rejects(t.join('a', { open: failing('disk-failed') }), 'disk-failed');
   });
 
-  it('ends with its signal', async () => {
+  it('is aborted by its signal', async () => {
     const t = sharing();
     const early = new AbortController();
     const opening = t.join('a', {
@@ -237,7 +237,7 @@ describe('opening', () => {
   it.each([
     ['version-mismatch', 100],
     ['permission-denied', 0],
-  ] as const)('fails with %s after %i ms', async (code, afterMs) => {
+  ] as const)('fails after a connection error %s, in %i ms', async (code, afterMs) => {
     const t = sharing();
     t.state.isOwned = true;
     const opening = t.join(
@@ -253,7 +253,7 @@ describe('opening', () => {
   it.each([
     ['unreachable', 0],
     ['timeout', 1],
-  ])('warns after ten seconds with the obstacle %s', async (code, owners) => {
+  ])('warns after waiting ten seconds for the owner, with the cause %s', async (code, owners) => {
     const t = sharing();
     if (owners === 0) t.state.isOwned = true;
     else void t.join('a', { open: forever });
@@ -269,20 +269,23 @@ describe('opening', () => {
 it.each([
   ['removed-member', ['a', 'b']],
   ['disk-failed', ['a']],
-] as const)("passes the owner's %s on to %j", async (code, names) => {
-  const t = sharing();
-  const backends = { a: await t.join('a'), b: await t.join('b') };
-  const ended: string[] = [];
-  for (const [name, backend] of Object.entries(backends))
-    backend.onEnd((error) => ended.push(`${name} ${error.code}`));
-  t.ends[0]!(new QuorateError(code, 'injected'));
-  await t.pass(0);
-  await t.within(25, backends.b.close());
-  expect(ended.sort()).toEqual(names.map((name) => `${name} ${code}`));
-  expect(t.events.includes('b keeps its session')).toBe(code === 'removed-member');
-});
+] as const)(
+  "when the owner's member ends with %s, the stores %j end with that error",
+  async (code, names) => {
+    const t = sharing();
+    const backends = { a: await t.join('a'), b: await t.join('b') };
+    const ended: string[] = [];
+    for (const [name, backend] of Object.entries(backends))
+      backend.onEnd((error) => ended.push(`${name} ${error.code}`));
+    t.ends[0]!(new QuorateError(code, 'injected'));
+    await t.pass(0);
+    await t.within(25, backends.b.close());
+    expect(ended.sort()).toEqual(names.map((name) => `${name} ${code}`));
+    expect(t.events.includes('b keeps its session')).toBe(code === 'removed-member');
+  },
+);
 
-it('ends a guest that cannot take over', async () => {
+it('ends a store with member-failed if it cannot take over the directory', async () => {
   const t = sharing();
   const cause = new TypeError('bug');
   const [a, b] = [await t.join('a'), await t.join('b', { open: () => Promise.reject(cause) })];
@@ -297,10 +300,13 @@ it('ends a guest that cannot take over', async () => {
 it.each<[string, SharedBackendInit['open'], number, object]>([
   ['hangs', ({ signal }) => whenAborted(signal), 30_000, { waitedMs: 30_000 }],
   ['fails', failing('disk-failed'), 25, { err: { code: 'disk-failed' } }],
-])('warns and still closes if reopening for the last close %s', async (_, open, tookMs, fields) => {
-  const t = sharing();
-  const [a, b] = [await t.join('a'), await t.join('b', { open })];
-  await t.within(0, a.close());
-  await t.within(tookMs, b.close());
-  expect([t.cluster.lines, t.state.isOwned]).toMatchObject([[{ text: mayStay, fields }], false]);
-});
+])(
+  'the last store warns and still closes if reopening the member to shut it down %s',
+  async (_, open, tookMs, fields) => {
+    const t = sharing();
+    const [a, b] = [await t.join('a'), await t.join('b', { open })];
+    await t.within(0, a.close());
+    await t.within(tookMs, b.close());
+    expect([t.cluster.lines, t.state.isOwned]).toMatchObject([[{ text: mayStay, fields }], false]);
+  },
+);

@@ -21,7 +21,7 @@ function setUp() {
   return { cluster, another, backend, store, closes };
 }
 
-test('a write whose reply is lost in a switch applies once, and locks and watches go on', async () => {
+test('a write whose reply is lost in a backend switch applies once, and locks and watches continue', async () => {
   const { cluster, another, backend, store } = setUp();
   const changes = store.watch({ prefix: 'k' });
   const held = store.lock('l', async (lock) => {
@@ -41,7 +41,7 @@ test('a write whose reply is lost in a switch applies once, and locks and watche
   expect(cluster.lines.filter(({ text }) => !text.includes('watch keys'))).toEqual([]);
 });
 
-test('a call to a backend that is ending is retried on the next', async () => {
+test('a call that fails on a closing backend is retried on the next backend', async () => {
   const { cluster, another, backend, store } = setUp();
   backend.use(another({ native: failing('closing'), range: failing('member-failed') }));
   const calls = Promise.all([store.counter('c').add(), store.get('k')]);
@@ -50,7 +50,7 @@ test('a call to a backend that is ending is retried on the next', async () => {
   expect(await cluster.within(2_000, calls)).toEqual([1, undefined]);
 });
 
-test('without a backend, a call times out unapplied and names the obstacle', async () => {
+test('without a backend, a call times out as not applied and says why there is none', async () => {
   const { cluster, backend, store } = setUp();
   backend.use(undefined, 'no member was found');
   const put = cluster.within(2_000, store.put('k', 'v', { timeoutMs: 1_000 }));
@@ -69,7 +69,7 @@ test('end() fails waiting calls and closes the store', async () => {
   expect(closes).toEqual([{}]);
 });
 
-test('metrics and background renewals follow the backend', async () => {
+test('metrics and background lease renewals switch to the new backend', async () => {
   const { cluster, another, backend, store } = setUp();
   const scrape = () => cluster.within(5_000, store.metrics());
   await scrape();

@@ -48,7 +48,7 @@ it.each([
   [60_000, false],
   [100, true],
 ])(
-  'blocked past the TTL with blockedMsMax %i, loses its lock: %s',
+  'when the main thread blocks past the session TTL with blockedMsMax %i, the lock is lost: %s',
   async (blockedMsMax, expected) => {
     const store = await open({ sessionTtlMs: 3_000, blockedMsMax });
     let lost: boolean | undefined;
@@ -118,7 +118,7 @@ it('serves the console with the rights that the application grants', async () =>
   expect((await fetch(url)).status).toBe(503);
 });
 
-it('aborts opening', async () => {
+it('aborts opening when its signal fires', async () => {
   await expect(open({ signal: AbortSignal.timeout(10) })).rejects.toMatchObject({
     code: 'aborted',
   });
@@ -130,7 +130,7 @@ it('rejects options that contain functions', async () => {
   );
 });
 
-it('keeps the class, fields, stack and cause of an error', () => {
+it('keeps the class, fields, stack and cause of an error that is passed between threads', () => {
   const facts = { maybeApplied: true, details: { id: 1n }, cause: new Error('inner') };
   const error = new QuorateError('timeout', 'late', facts);
   const copy = unpack(structuredClone(pack(error)));
@@ -144,33 +144,36 @@ it('keeps the class, fields, stack and cause of an error', () => {
   });
 });
 
-it.each(['esm', 'cjs', 'bundle'])('runs and exits as %s', async (kind) => {
-  const cwd = await directory();
-  mkdirSync(join(cwd, 'node_modules'));
-  symlinkSync(root, join(cwd, 'node_modules', 'quorate'), 'junction');
-  const main = `openStore({ name: 'a', dataDir: 'data', thread: true }).then(async (store) => {
+it.each(['esm', 'cjs', 'bundle'])(
+  'a program with a threaded store runs and exits when it is loaded as %s',
+  async (kind) => {
+    const cwd = await directory();
+    mkdirSync(join(cwd, 'node_modules'));
+    symlinkSync(root, join(cwd, 'node_modules', 'quorate'), 'junction');
+    const main = `openStore({ name: 'a', dataDir: 'data', thread: true }).then(async (store) => {
     await store.lock('l', () => store.put('k', 'works'));
     console.log(await store.get('k'));
     await store.close();
   });`;
-  const esm = `import { openStore } from 'quorate/store'; ${main}`;
-  const file = join(cwd, 'app.cjs');
-  if (kind === 'cjs') {
-    writeFileSync(
-      file,
-      `const { openStore } = require('./node_modules/quorate/dist/cjs/store.cjs'); ${main}`,
-    );
-  } else if (kind === 'bundle') {
-    const input = join(cwd, 'app.mjs');
-    writeFileSync(input, esm);
-    await build({
-      input,
-      platform: 'node',
-      external: ['lmdb', 'koffi'],
-      output: { file, format: 'cjs', codeSplitting: false },
-    });
-  }
-  const args = kind === 'esm' ? ['--input-type=module', '-e', esm] : [file];
-  const { stdout } = await promisify(execFile)(process.execPath, args, { cwd, timeout: 60_000 });
-  expect(stdout).toBe('works\n');
-});
+    const esm = `import { openStore } from 'quorate/store'; ${main}`;
+    const file = join(cwd, 'app.cjs');
+    if (kind === 'cjs') {
+      writeFileSync(
+        file,
+        `const { openStore } = require('./node_modules/quorate/dist/cjs/store.cjs'); ${main}`,
+      );
+    } else if (kind === 'bundle') {
+      const input = join(cwd, 'app.mjs');
+      writeFileSync(input, esm);
+      await build({
+        input,
+        platform: 'node',
+        external: ['lmdb', 'koffi'],
+        output: { file, format: 'cjs', codeSplitting: false },
+      });
+    }
+    const args = kind === 'esm' ? ['--input-type=module', '-e', esm] : [file];
+    const { stdout } = await promisify(execFile)(process.execPath, args, { cwd, timeout: 60_000 });
+    expect(stdout).toBe('works\n');
+  },
+);

@@ -4,7 +4,7 @@ import { json, text } from '../../../src/store.ts';
 import { failing, forever, items, numbers, rejects, rig, whenAborted } from '../support/rig.ts';
 import { all, modes } from '../support/virtual-cluster.ts';
 
-describe.each(modes)('%s', (mode) => {
+describe.each(modes)('in %s mode', (mode) => {
   it('gives each request a signal and a timeout, and reads no value that it does not need', async () => {
     const t = rig(mode);
     const large = 'x'.repeat(5_000);
@@ -29,7 +29,7 @@ describe.each(modes)('%s', (mode) => {
     }
   });
 
-  it('checks each condition of a write by itself', async () => {
+  it('evaluates the lock condition and the revision condition of a write independently', async () => {
     const t = rig(mode);
     const revision = await t.store.put('k', '');
     await t.store.lock('l', async (holding) => {
@@ -43,7 +43,7 @@ describe.each(modes)('%s', (mode) => {
     expect(await t.queue.counts()).toMatchObject({ waiting: 1, delayed: 1 });
   });
 
-  it('reopens the watches of lock waiters, workers and watchers', async () => {
+  it('reopens the watches of lock waiters, workers and watchers after a disconnection', async () => {
     const t = rig(mode);
     void t.other.lock('l', () => t.sleep(500));
     await t.pass(0);
@@ -57,7 +57,7 @@ describe.each(modes)('%s', (mode) => {
     expect(t.logged().length).toBeGreaterThan(0);
   });
 
-  it('fits the most writes that it accepts from each kind of handler', async () => {
+  it('commits the maximum number of writes that a transaction, queue handler or scheduled job accepts', async () => {
     const t = rig(mode, { attempts: 1 });
     await t.queue.push(0);
     const fill = (writes: { put(key: string, value: string): void }): void => {
@@ -75,7 +75,7 @@ describe.each(modes)('%s', (mode) => {
   });
 });
 
-it('keeps a worker within its concurrency after a suspended handler has gone on', async () => {
+it('keeps a worker within its concurrency when a handler continues after racing waitFor()', async () => {
   const t = rig();
   await t.queue.pushMany(items(4));
   void t.queue.work((value, run) =>
@@ -85,7 +85,7 @@ it('keeps a worker within its concurrency after a suspended handler has gone on'
   expect(await t.queue.counts()).toMatchObject({ running: 1, sleeping: 1 });
 });
 
-it('does not read the journal again for steps that run while a wait is pending', async () => {
+it("does not reload a workflow's recorded steps for steps that run while waitFor() is pending", async () => {
   const t = rig();
   await t.queue.push(0);
   void t.queue.work(async (_, run) => {

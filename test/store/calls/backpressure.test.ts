@@ -27,7 +27,7 @@ describe.each<[string, number, (store: Store) => Promise<unknown>]>([
   ['add', 1_024, (store) => store.counter('c').add()],
   ['limit', 1_024, (store) => store.limit('l', { points: 1, perMs: 1_000 })],
 ])('a burst of %s', (_, callBytes, call) => {
-  it('is cut at the limit, and later calls succeed', async () => {
+  it('is rejected beyond pendingBytesMax, and later calls succeed', async () => {
     const store = memoryStore({ pendingBytesMax });
     const codes = await codesOf(numbers(200).map(() => call(store)));
     const accepted = codes.lastIndexOf('ok') + 1;
@@ -40,7 +40,7 @@ describe.each<[string, number, (store: Store) => Promise<unknown>]>([
   });
 });
 
-it('counts values, admits one call of any size, and writes nothing for a rejected call', async () => {
+it('counts value sizes, admits a lone call of any size, and writes nothing for a rejected call', async () => {
   const store = memoryStore({ pendingBytesMax });
   const large = 'x'.repeat(2 * pendingBytesMax);
   const first = store.put('first', large);
@@ -52,14 +52,14 @@ it('counts values, admits one call of any size, and writes nothing for a rejecte
   expect(await store.get('second')).toBeUndefined();
 });
 
-it('does not encode the values of a burst beyond the limit', async () => {
+it('does not serialize the values of calls that are rejected as overload', async () => {
   const queue = memoryStore({ pendingBytesMax }).queue('q');
   let encoded = 0;
   await codesOf(numbers(1_000).map(() => queue.push({ toJSON: () => ++encoded } as never)));
   expect(encoded).toBeLessThan(pendingBytesMax / 1_408);
 });
 
-it('counts pushes that wait for the settings of their queue', async () => {
+it("counts pushes against pendingBytesMax while they wait for their queue's options to be stored", async () => {
   const store = memoryStore({ pendingBytesMax, timeoutMs: 100 });
   const queue = store.queue('q', json(), { concurrency: 1 });
   store.disconnect();
@@ -77,7 +77,7 @@ it('counts pushes that wait for the settings of their queue', async () => {
   await queue.push('x'.repeat(2 * pendingBytesMax));
 });
 
-it('stores the settings once for a burst, and keeps its order', async () => {
+it("stores a queue's options once for a burst of pushes, and keeps the push order", async () => {
   const t = rig('native', { concurrency: 1 });
   const configured = vi.spyOn(Executor.prototype, 'run');
   onTestFinished(() => configured.mockRestore());
@@ -90,7 +90,7 @@ it('stores the settings once for a burst, and keeps its order', async () => {
   expect(t.seen).toEqual(numbers(100));
 });
 
-it('frees the bytes of calls that fail', async () => {
+it('no longer counts failed calls against pendingBytesMax', async () => {
   const store = memoryStore({ pendingBytesMax, timeoutMs: 100 });
   for (const _ of numbers(100)) expect(await codesOf([store.put('', '')])).not.toEqual(overloaded);
   store.disconnect();
@@ -127,12 +127,12 @@ it('renews the session, releases locks and finishes work while it is overloaded'
   expect(await other.lock('l', () => 'free', { waitMs: 0 })).toBe('free');
 });
 
-it('validates the option', async () => {
+it('rejects a pendingBytesMax of 0, and accepts Infinity', async () => {
   await rejects(() => memoryStore({ pendingBytesMax: 0 }), 'invalid-config', 'pendingBytesMax');
   await memoryStore({ pendingBytesMax: Number.POSITIVE_INFINITY }).put('key', '');
 });
 
-it('bases the default on the old generation, where pending calls end up', () => {
+it('takes the heap limit for the default pendingBytesMax from --max-old-space-size', () => {
   expect(heapLimitBytes('--max-old-space-size=64 --max_old_space_size=128')).toBe(128 * 2 ** 20);
   expect(heapLimitBytes('--max-old-space-size=0')).toBe(heapLimitBytes(''));
 });

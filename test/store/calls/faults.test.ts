@@ -15,7 +15,7 @@ async function counting(mode: (typeof modes)[number]) {
   return { ...t, counter, write: mode === 'native' ? 'counter-add' : 'transact' };
 }
 
-describe.each(modes)('%s', (mode) => {
+describe.each(modes)('in %s mode', (mode) => {
   it('batches calls in order, each with its own outcome, and skips aborted ones', async () => {
     const t = await counting(mode);
     const stop = new AbortController();
@@ -64,7 +64,7 @@ describe.each(modes)('%s', (mode) => {
   });
 
   it.each([true, false])(
-    'reports maybeApplied: %s for all attempts, and backs off',
+    'backs off between retries, and reports maybeApplied: %s from an earlier attempt on timeout',
     async (maybeApplied) => {
       const t = await counting(mode);
       t.inject(t.write, failing('connection-lost', maybeApplied));
@@ -115,7 +115,7 @@ describe.each(modes)('%s', (mode) => {
     expect(await t.within(2_200, sums)).toEqual([1, 2]);
   });
 
-  it('reports its health', async () => {
+  it('health() reports ok, error, no-quorum, no-space or closed, according to the fault', async () => {
     const t = rig(mode);
     const is = async (status: string) =>
       expect(await t.within(900, t.store.health())).toEqual({
@@ -183,7 +183,7 @@ it('streams a backup, which stops at its signal', async () => {
 });
 
 describe('native commands', () => {
-  it('are sent again after a long idle time, but not once their receipt may be gone', async () => {
+  it('are sent after a long idle time, but fail as outcome-unknown if deduplication may have expired', async () => {
     const t = await counting('native');
     await t.pass(600_001);
     expect(await t.counter.add()).toBe(1);
@@ -197,7 +197,7 @@ describe('native commands', () => {
     expect(error.maybeApplied).toBe(true);
   });
 
-  it('check the cluster again when it reports that it is not finalized', async () => {
+  it("recheck the cluster's mode and retry when a response says that native mode is not enabled", async () => {
     const t = await counting('native');
     t.inject(t.write, async () => encodeResponse({ nowMs: 0, finalized: false }));
     expect([await t.counter.add(), t.sent('status')]).toEqual([1, 1]);
@@ -220,7 +220,7 @@ describe('native commands', () => {
 });
 
 describe('optimistic transactions', () => {
-  it('withdraw a late request before they report a conflict', async () => {
+  it('invalidate a delayed request before they report a conflict, so that it cannot apply later', async () => {
     const t = await counting('optimistic');
     await t.other.put('k', 'taken');
     t.inject('transact', (send) => {
@@ -248,7 +248,7 @@ describe('optimistic transactions', () => {
   });
 
   it.each(['first write', 'later write', 'full store'])(
-    'report an unknown outcome without a receipt: %s',
+    'fail as outcome-unknown if a reply is lost and no deduplication record exists: %s',
     async (when) => {
       const t = rig('optimistic');
       await t.other.put('k', '');
@@ -280,7 +280,7 @@ describe('optimistic transactions', () => {
     expect(await t.counter.get()).toBe(2);
   });
 
-  it('share transactions between limits and between completions', async () => {
+  it('batch concurrent rate-limit calls, and concurrent item completions, into few transactions', async () => {
     const t = await counting('optimistic');
     await Promise.all([
       ...numbers(9).map(() => t.store.limit('k', { points: 9, perMs: 1_000 })),
@@ -294,7 +294,7 @@ describe('optimistic transactions', () => {
     expect([await t.queue.size(), t.logged()]).toEqual([0, []]);
   });
 
-  it('share a lease between keys for as long as it outlives them', async () => {
+  it('reuse one lease for expiring keys as long as it outlasts their lifetime', async () => {
     const t = await counting('optimistic');
     const put = () => t.store.put('k', '', { keepMs: 5_000 });
     t.inject('grantLease', failing('access-denied'));
@@ -307,7 +307,7 @@ describe('optimistic transactions', () => {
     expect(t.seen).toEqual([2, 2, 3]);
   });
 
-  it('let a distant process win a contended key', async () => {
+  it('let a process with high latency win a contended key', async () => {
     const t = await counting('optimistic');
     t.inject('transact', (send) => t.sleep(20).then(send), 99);
     const distant = t.counter.add().then(t.now);
@@ -334,7 +334,7 @@ describe('optimistic transactions', () => {
     expect(t.logged()).toEqual([{ revision: 50_000 }, { revision: 100_000 }]);
   });
 
-  it('end a window that a clock ahead of this one opened', async () => {
+  it('end a rate-limit window on time even if a clock far ahead opened it', async () => {
     const t = await counting('optimistic');
     const limit = () => t.store.limit('k', { points: 1, perMs: 1_000 });
     const ahead = vi.spyOn(t.cluster.clock, 'wallMs').mockReturnValue(Date.UTC(2030, 0));

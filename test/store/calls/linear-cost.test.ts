@@ -4,7 +4,7 @@ import { Records } from '../../../src/primitives/records/records.ts';
 import { ContenderQueue } from '../../../src/store/locks/contender-queue.ts';
 import { forever, numbers, rig } from '../support/rig.ts';
 
-it('admits a holder without reading the keys of all others', async () => {
+it('grants a semaphore permit without reading the keys of all other holders', async () => {
   const t = rig();
   const options = { permits: 601, waitMs: 0 };
   for (const _ of numbers(600)) void t.store.lock('s', forever, options);
@@ -19,7 +19,7 @@ it('admits a holder without reading the keys of all others', async () => {
   });
 });
 
-it('hands a permit over without visiting the other holders', async () => {
+it('passes a semaphore permit to the next waiter without iterating over the other holders', async () => {
   const t = rig();
   const visits = vi.spyOn(ContenderQueue.prototype, 'admitted');
   onTestFinished(() => visits.mockRestore());
@@ -35,7 +35,7 @@ it('hands a permit over without visiting the other holders', async () => {
   expect([t.seen, held.most, visits.mock.calls.length]).toEqual([numbers(300), 100, 0]);
 });
 
-it('admits each waiter by its own number of permits', async () => {
+it('admits each semaphore waiter according to the `permits` value that it passed', async () => {
   const t = rig();
   const enter = (permits: number, at: number) =>
     t.store.lock('s', () => t.sleep(100 * t.seen.push([at, t.now() - startMs])), { permits });
@@ -49,7 +49,7 @@ it('admits each waiter by its own number of permits', async () => {
   ]);
 });
 
-it('touches as many records per queue with ten times the queues', async () => {
+it('reads about as many records per queue with 200 queues as with 20', async () => {
   const reads = vi.spyOn(Records.prototype, 'get');
   onTestFinished(() => reads.mockRestore());
   const perQueue = async (count: number): Promise<number> => {

@@ -96,7 +96,7 @@ it('backs off once for all the batches that one outage failed', async () => {
   expect(await t.total()).toBe(batchesInFlightMax);
 });
 
-it('gives reads and writes one round trip each', async () => {
+it('completes each of several interleaved reads and writes in one round trip', async () => {
   const t = rig();
   await t.store.get('connect');
   for (const name of ['put', 'get']) t.inject(name, (send) => t.sleep(10).then(send), 99);
@@ -134,7 +134,7 @@ it('keeps batches large when callers saturate the store', async () => {
   expect(t.sent('put')).toBeLessThan(60);
 });
 
-it('does not split the batches of a few loops that saturate the store', async () => {
+it('does not pipeline small write batches when a few callers in loops saturate the store', async () => {
   const t = rig();
   await t.store.get('connect');
   let inFlight = 0;
@@ -157,7 +157,7 @@ it('does not split the batches of a few loops that saturate the store', async ()
   expect(overlaps.slice(20)).not.toContain(true);
 });
 
-it('keeps the order if batches overtake each other', async () => {
+it('applies batches in send order even if they arrive out of order', async () => {
   const t = await controlled();
   await t.add(4);
   t.release();
@@ -166,7 +166,7 @@ it('keeps the order if batches overtake each other', async () => {
   expect(await t.total()).toBe(4);
 });
 
-it('has a receipt for every batch whose response was lost', async () => {
+it('applies each in-flight batch once when all their responses are lost', async () => {
   const t = await controlled();
   await t.add(batchesInFlightMax);
   for (const batch of t.sent) await batch.apply();
@@ -176,7 +176,7 @@ it('has a receipt for every batch whose response was lost', async () => {
   expect(await t.total()).toBe(batchesInFlightMax);
 });
 
-it('never applies the successors of a rejected batch, however late they arrive', async () => {
+it('never applies batches sent after a rejected one, however late they arrive', async () => {
   const t = await controlled();
   await t.add(3, 100);
   await t.sent[1]!.fail(true);
@@ -191,7 +191,7 @@ it('never applies the successors of a rejected batch, however late they arrive',
   expect(await t.total()).toBe(0);
 });
 
-it('reports a call as not applied while its predecessor is still unsure', async () => {
+it('reports a call as not applied if it arrived before an earlier batch that is still in flight', async () => {
   const t = await controlled();
   await t.add(2, 100);
   await t.sent[1]!.deliver();
@@ -200,7 +200,7 @@ it('reports a call as not applied while its predecessor is still unsure', async 
   expect(await t.total()).toBe(1);
 });
 
-it('stays unsure about a batch whose predecessor failed with an unknown outcome', async () => {
+it('reports an unknown outcome for a batch if the previous batch failed with an unknown outcome', async () => {
   const t = await controlled();
   await t.add(2);
   await t.sent[1]!.fail(true);
@@ -208,7 +208,7 @@ it('stays unsure about a batch whose predecessor failed with an unknown outcome'
   expect(await t.finish()).toEqual(['access-denied true', 'outcome-unknown true']);
 });
 
-it('runs the rest of a short batch before its successor', async () => {
+it('runs the remaining calls of a partly applied batch before the next batch', async () => {
   const t = await controlled();
   void t.track(t.store.counter('c').add());
   await t.add(2);
@@ -225,7 +225,7 @@ it('runs the rest of a short batch before its successor', async () => {
   expect(await t.finish()).toEqual([1, 2, 3]);
 });
 
-it('does not pipeline writes until every member can', async () => {
+it('does not pipeline writes until every member supports pipelining', async () => {
   const cluster = new VirtualCluster('native');
   cluster.memory.features = beforePipelining;
   const t = await controlled(cluster);
@@ -242,23 +242,26 @@ it('sends a batch again if the cluster rejects pipelining', async () => {
   expect(await t.finish()).toEqual([1, 2]);
 });
 
-it.each([1, 2, 3, 4])('keeps order and certainty on a faulty network (%i)', async (seed) => {
-  const cluster = new VirtualCluster('native');
-  const random = new SeededRandom(seed);
-  let isBad = false;
-  const store = cluster.open((backend) => faultyBackend(backend, random, () => isBad));
-  const calls: Promise<unknown>[] = [];
-  for (const _ of numbers(60)) {
-    isBad = random.below(4) > 0;
-    for (const _ of numbers(6)) {
-      const call = store.counter('c').add(1, { timeoutMs: [30, 300, 5_000][random.below(3)] });
-      calls.push(call.catch(({ maybeApplied }) => maybeApplied && 'unsure'));
-      await cluster.clock.advance(random.below(6));
+it.each([1, 2, 3, 4])(
+  'applies calls in order and reports maybeApplied correctly on a faulty network, seed %i',
+  async (seed) => {
+    const cluster = new VirtualCluster('native');
+    const random = new SeededRandom(seed);
+    let isBad = false;
+    const store = cluster.open((backend) => faultyBackend(backend, random, () => isBad));
+    const calls: Promise<unknown>[] = [];
+    for (const _ of numbers(60)) {
+      isBad = random.below(4) > 0;
+      for (const _ of numbers(6)) {
+        const call = store.counter('c').add(1, { timeoutMs: [30, 300, 5_000][random.below(3)] });
+        calls.push(call.catch(({ maybeApplied }) => maybeApplied && 'unsure'));
+        await cluster.clock.advance(random.below(6));
+      }
+      await cluster.clock.advance(random.below(2) * 4_000);
     }
-    await cluster.clock.advance(random.below(2) * 4_000);
-  }
-  isBad = false;
-  await cluster.clock.advance(10_000);
-  calls.push(store.counter('c').add());
-  expectInOrder(await cluster.within(1_000, Promise.all(calls)));
-});
+    isBad = false;
+    await cluster.clock.advance(10_000);
+    calls.push(store.counter('c').add());
+    expectInOrder(await cluster.within(1_000, Promise.all(calls)));
+  },
+);

@@ -4,7 +4,7 @@ import { describe, expect, it, vi } from 'vitest';
 import { json } from '../../../src/store.ts';
 import { modes, VirtualCluster } from '../support/virtual-cluster.ts';
 
-it('sends equal calls once, and gives each its own result and value', async () => {
+it('encodes identical calls once per request, and gives each its own result', async () => {
   const cluster = new VirtualCluster('native');
   const store = cluster.open();
   await store.get('connect');
@@ -32,7 +32,7 @@ it('hands a lock to local waiters in order without waiting for the watch', async
   expect(starts).toEqual([0, 100, 200]);
 });
 
-it('never reads a cached key after any kind of write', async () => {
+it('never returns a stale cached value after a key is deleted or expires', async () => {
   const cluster = new VirtualCluster('native');
   const store = cluster.open();
   await store.get('connect');
@@ -59,7 +59,7 @@ it('never reads a cached key after any kind of write', async () => {
   }
 });
 
-it('compares values from another realm, as under Jest', async () => {
+it('compareAndSet() matches an expected value from another VM context, as under Jest', async () => {
   const values = new VirtualCluster('native').open().keyspace('v/', json());
   await values.put('key', { list: [1] });
   expect(

@@ -9,34 +9,37 @@ const released = new Set(['store-commands'] as const);
 it.each([
   ['this release', undefined],
   ['release 0.3', released],
-])('retries the first write after a quiet time on %s, and keeps its locks', async (_, features) => {
-  const t = rig();
-  if (features !== undefined) t.cluster.memory.features = features;
-  void t.store.lock('held', ({ signal }) => {
-    signal.addEventListener('abort', () => t.seen.push('lost'));
-    return forever();
-  });
-  await t.pass(11 * 60_000);
-  // Another client's first write removes the expired receipt.
-  await t.other.put('k', '');
-  t.inject('lock', failing('connection-lost', true));
-  t.inject('counter-add', losingReply);
-  await t.within(
-    1_000,
-    t.store.lock('next', () => {}),
-  );
-  expect(await t.within(1_000, t.store.counter('c').add())).toBe(1);
-  expect(t.seen).toEqual([]);
-});
+])(
+  'retries the first write after 11 idle minutes on %s, and keeps its locks',
+  async (_, features) => {
+    const t = rig();
+    if (features !== undefined) t.cluster.memory.features = features;
+    void t.store.lock('held', ({ signal }) => {
+      signal.addEventListener('abort', () => t.seen.push('lost'));
+      return forever();
+    });
+    await t.pass(11 * 60_000);
+    // Another client's first write removes the expired receipt.
+    await t.other.put('k', '');
+    t.inject('lock', failing('connection-lost', true));
+    t.inject('counter-add', losingReply);
+    await t.within(
+      1_000,
+      t.store.lock('next', () => {}),
+    );
+    expect(await t.within(1_000, t.store.counter('c').add())).toBe(1);
+    expect(t.seen).toEqual([]);
+  },
+);
 
-it('retries a batch after a long outage while its client still has a receipt', async () => {
+it('retries a batch after a long outage if the cluster can still deduplicate it', async () => {
   const t = rig();
   await t.store.counter('c').add();
   t.inject('counter-add', () => t.sleep(3_600_000).then(failing('connection-lost', true)));
   expect(await t.within(3_601_000, t.store.counter('c').add(1, { timeoutMs: Infinity }))).toBe(2);
 });
 
-it('applies the calls that did not fit into an entry once each, in order', async () => {
+it('applies calls that are split over several log entries once each, in order', async () => {
   const t = rig();
   const key = 'k'.repeat(100_000);
   t.inject('put', losingReply);
@@ -77,7 +80,7 @@ it('fails only the call that a member finds too large', async () => {
   ]);
 });
 
-it('sends few claims per batch to members that do not bound their responses', async () => {
+it('sends at most 8 queue claims per batch to old members that do not limit their response size', async () => {
   const t = rig();
   t.cluster.memory.features = released;
   await t.store.lock('opens the session', () => {});
@@ -98,7 +101,7 @@ it('reports that once() committed its writes when only its result is missing', a
   expect(await t.store.get('k')).toBe('written');
 });
 
-it('keeps the doubt when once() cannot read whether its completion was recorded', async () => {
+it('reports maybeApplied when once() cannot read whether its completion was recorded', async () => {
   const t = rig();
   t.inject('write', (send) =>
     send().then(() => {
@@ -111,7 +114,7 @@ it('keeps the doubt when once() cannot read whether its completion was recorded'
   expect(await t.other.get('k')).toBe('written');
 });
 
-it('keeps the doubt when the response to finalize() is lost', async () => {
+it('reports maybeApplied when the response to finalize() is lost', async () => {
   const t = rig();
   t.inject('status', losingReply, Infinity);
   const done = t.within(1_000, t.store.finalize({ timeoutMs: 500 }));
@@ -119,7 +122,7 @@ it('keeps the doubt when the response to finalize() is lost', async () => {
   expect(t.cluster.memory.machine.store.format).toBeDefined();
 });
 
-it('reports that deleting a job removed its history when the rest fails', async () => {
+it('reports maybeApplied when deleteSchedule() fails after it has deleted the run history', async () => {
   const t = rig();
   t.inject('write', failing('access-denied'));
   const error = await rejects(t.store.deleteSchedule('job'), 'access-denied');

@@ -26,7 +26,7 @@ function tracked(mode: (typeof modes)[number]) {
   return { ...t, timers, watches };
 }
 
-describe.each(modes)('%s', (mode) => {
+describe.each(modes)('in %s mode', (mode) => {
   it('removes its listeners from a long-lived signal, and closes its watches', async () => {
     const { store, queue, watches, pass, within, inject, sleep } = tracked(mode);
     const options = { signal: new AbortController().signal };
@@ -77,7 +77,7 @@ describe.each(modes)('%s', (mode) => {
     expect([[...t.timers], t.watches.size, t.logged()]).toEqual([[], 0, []]);
   });
 
-  it('passes its signal to every request of a call', async () => {
+  it('aborts every kind of call promptly when its signal fires during an outage', async () => {
     const t = rig(mode);
     await t.store.put('k', '');
     t.cluster.setConnected(t.store, false);

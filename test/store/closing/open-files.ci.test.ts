@@ -49,23 +49,29 @@ async function openService() {
   return { member, opening: openKv({ member, ports, logger, electionTimeoutMs: 1000 }) };
 }
 
-test.for([false, true])('after a bulk write and during a backup, thread: %s', async (thread) => {
-  const options = { name: 'a', dataDir, logger, thread, timeoutMs: 60_000 };
-  const items = Array.from({ length: 10_000 }, (_, at) => ({ value: `${at}`, delayMs: 1e8 + at }));
-  for (let round = 0; round < 3; round++) {
-    const store = await openStore(options);
-    onTestFinished(() => store.close());
-    expect(await store.queue('q').size()).toBe(round * 2 * items.length);
-    expect(inheritedFiles()).toEqual([]);
-    await store.queue('q').pushMany(items);
-    await store.queue('q').pushMany(items);
-    if (round === 1) await store.backup()[Symbol.asyncIterator]().next();
-    await store.close();
-    expect(openFiles()).toEqual([]);
-  }
-});
+test.for([false, true])(
+  'close() leaves no file open after a bulk write or during a backup, thread: %s',
+  async (thread) => {
+    const options = { name: 'a', dataDir, logger, thread, timeoutMs: 60_000 };
+    const items = Array.from({ length: 10_000 }, (_, at) => ({
+      value: `${at}`,
+      delayMs: 1e8 + at,
+    }));
+    for (let round = 0; round < 3; round++) {
+      const store = await openStore(options);
+      onTestFinished(() => store.close());
+      expect(await store.queue('q').size()).toBe(round * 2 * items.length);
+      expect(inheritedFiles()).toEqual([]);
+      await store.queue('q').pushMany(items);
+      await store.queue('q').pushMany(items);
+      if (round === 1) await store.backup()[Symbol.asyncIterator]().next();
+      await store.close();
+      expect(openFiles()).toEqual([]);
+    }
+  },
+);
 
-test('while the key-value store is opening', async () => {
+test('close() leaves no file open when called while the key-value store is opening', async () => {
   const { member, opening } = await openService();
   const failed = expect(opening).rejects.toMatchObject({ code: 'closing' });
   await member.close();
@@ -74,7 +80,7 @@ test('while the key-value store is opening', async () => {
   expect(openFiles()).toEqual([]);
 });
 
-test('while a machine on disk is opening', async () => {
+test('close() leaves no file open when called while an on-disk state machine is opening', async () => {
   const onDisk = machine({
     state: { items: map<string, string>({ on: 'disk' }) },
     commands: { add: ({ items }, key: string) => void items.set(key, '') },
@@ -87,7 +93,7 @@ test('while a machine on disk is opening', async () => {
   expect(openFiles()).toEqual([]);
 });
 
-test('after and during defragmentation', async () => {
+test('close() during a defragmentation leaves no file open, and child processes inherit none', async () => {
   const { member, opening } = await openService();
   const kv = await opening;
   for (let at = 0; at < 20; at++) await kv.put(put(`${at}`, 'x'.repeat(200_000)));
@@ -106,7 +112,7 @@ test('after and during defragmentation', async () => {
   await second;
 });
 
-test('a server', async () => {
+test('a server leaves no file open after close(), and child processes inherit none', async () => {
   const [client, peer] = (await freePorts(2)).map((port) => `http://127.0.0.1:${port}`);
   const settings = await readServerSettings([
     `--data-dir=${dataDir}`,
@@ -122,14 +128,14 @@ test('a server', async () => {
   expect(openFiles()).toEqual([]);
 });
 
-test('an open that fails', async () => {
+test('a failed openStore() leaves no file open', async () => {
   await expect(openStore({ name: 'a', dataDir, logger, timeoutMs: -1 })).rejects.toMatchObject({
     code: 'invalid-config',
   });
   expect(openFiles()).toEqual([]);
 });
 
-test('the store works without koffi', () => {
+test('the store works without the optional koffi package', () => {
   const program = `
     import Module from 'node:module';
     const load = Module._load;

@@ -29,7 +29,7 @@ const positive: StandardSchema<number> = {
   },
 };
 
-it('logs the due time of a failed run, and an initial value that could not be set', async () => {
+it("logs the due time of a failed scheduled run, and a setting's invalid initial value", async () => {
   const lines: { readonly facts: object; readonly text: string }[] = [];
   const warn = (facts: object, text: string): void => void lines.push({ facts, text });
   const logger: Logger = { ...silentLogger, warn, child: () => logger };
@@ -114,7 +114,7 @@ it('reports that a member was removed, also after it restarts with its directory
   await expect(open(2)).rejects.toMatchObject({ code: 'removed-member' });
 });
 
-it('reports an addition on a closed store as definitely not applied', async () => {
+it('reports a counter or rate-limit call on a closed store as definitely not applied', async () => {
   const store = memoryStore();
   await store.close();
   const refusal = { code: 'closing', maybeApplied: false };

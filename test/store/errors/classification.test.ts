@@ -6,14 +6,14 @@ import { failing, rejects, rig } from '../support/rig.ts';
 
 const codes = Object.keys(errorCodes).sort() as ErrorCode[];
 
-it("never records a failure of a member's own disk, data or process as an outcome", () => {
+it("classifies failures of a member's own disk, data or process as local, not as a command's result", () => {
   const local = codes.filter((code) => !isOutcome(new QuorateError(code, 'injected')));
   expect(local.join(' ')).toBe(
     'closing disk-failed disk-full disk-sync-failed file-not-found file-too-large format-too-new machine-failed member-failed permission-denied short-write store-damaged too-many-files unsupported-platform version-mismatch',
   );
 });
 
-it('retries a read after errors of the network, the leadership, the load or an old token', async () => {
+it('retries a read after network, leadership, overload and stale auth token errors, and no others', async () => {
   const t = rig();
   const retried: string[] = [];
   for (const code of codes) {
@@ -40,7 +40,7 @@ it.each<ErrorCode>([
   'native-store-required',
   'malformed-message',
   'subscriber-behind',
-])('ends background work after %s, which no retry can cure', async (code) => {
+])('result() fails instead of retrying after the permanent error %s', async (code) => {
   const t = rig();
   await t.queue.push(1, { id: 'a' });
   t.inject('outcomes', failing(code));

@@ -100,14 +100,17 @@ const cases: Partial<Record<ErrorCode, readonly Case[]>> = {
 };
 
 for (const [code, table] of Object.entries(cases)) {
-  it.each(table)(`${code}: %s (%#)`, async (mention, invalid, call) => {
-    const { store } = rig();
-    for (const value of invalid)
-      await rejects(() => call(store, value as never), code as ErrorCode, mention);
-  });
+  it.each(table)(
+    `rejects an invalid argument with ${code} and a message that mentions "%s" (%#)`,
+    async (mention, invalid, call) => {
+      const { store } = rig();
+      for (const value of invalid)
+        await rejects(() => call(store, value as never), code as ErrorCode, mention);
+    },
+  );
 }
 
-it('states only the bounds that a number has', async () => {
+it('the error for an invalid number mentions only the bounds that apply to it', async () => {
   const { store, queue } = rig();
   await expect(queue.work(work, { concurrency: 0 })).rejects.toThrow(
     /must be a number\D+1\D+10000/,
@@ -118,7 +121,7 @@ it('states only the bounds that a number has', async () => {
 });
 
 it.each([['a/%\n\x7fb', 'a%2F%25%0A%7Fb'], ['é'.repeat(512)], ['\uFEFF😀']])(
-  'stores name %# under its documented key',
+  'stores a name with special characters or of maximum length under its documented key (%#)',
   async (name, key = name) => {
     const { store } = rig();
     await Promise.all([store.counter(name).add(), store.queue(name).pause()]);

@@ -17,23 +17,26 @@ type Call = (store: Store) => unknown;
 const nothing = (): void => {};
 
 const refused: Readonly<Record<string, readonly [code: string, Call]>> = {
-  'a lifetime that is none': ['invalid-config', (s) => s.put('a', 'b', { ttlMs: Number.NaN })],
-  'a patience that is none': ['invalid-config', (s) => s.get('a', { timeoutMs: Number.NaN })],
-  'waiting less than not at all': ['invalid-config', (s) => s.lock('a', nothing, { waitMs: -1 })],
-  'words for a number': ['invalid-config', (s) => s.lock('a', nothing, { waitMs: '2s' as never })],
-  'a delay without end': [
+  'a ttlMs of NaN': ['invalid-config', (s) => s.put('a', 'b', { ttlMs: Number.NaN })],
+  'a timeoutMs of NaN': ['invalid-config', (s) => s.get('a', { timeoutMs: Number.NaN })],
+  'a negative waitMs': ['invalid-config', (s) => s.lock('a', nothing, { waitMs: -1 })],
+  'a waitMs that is text': [
+    'invalid-config',
+    (s) => s.lock('a', nothing, { waitMs: '2s' as never }),
+  ],
+  'an infinite delayMs': [
     'invalid-config',
     (s) => s.queue('q').push('x', { delayMs: Number.POSITIVE_INFINITY }),
   ],
-  'no attempt': [
+  'a schedule with 0 attempts': [
     'invalid-config',
     (s) => s.schedule('j', '* * * * *', nothing, { attempts: 0 }).stop(),
   ],
-  'an unknown rule': [
+  'an unknown value of missed': [
     'invalid-config',
     (s) => s.schedule('j', '* * * * *', nothing, { missed: 'all' as never }).stop(),
   ],
-  'an unknown zone': [
+  'an unknown time zone': [
     'invalid-config',
     (s) => s.schedule('j', '* * * * *', nothing, { timeZone: 'Mars' }).stop(),
   ],
@@ -41,24 +44,27 @@ const refused: Readonly<Record<string, readonly [code: string, Call]>> = {
     'invalid-config',
     (s) => s.setting('a', undefined as never, { initial: 1 }),
   ],
-  'a setting without what holds at first': [
+  'a setting without an initial value': [
     'invalid-config',
     (s) => s.setting('a', json(), undefined as never),
   ],
-  'no text': ['unsupported-value', (s) => s.put('a', undefined as never)],
-  'lone surrogate': ['unsupported-value', (s) => s.put('a', 'x\ud800')],
+  'an undefined value': ['unsupported-value', (s) => s.put('a', undefined as never)],
+  'a lone surrogate': ['unsupported-value', (s) => s.put('a', 'x\ud800')],
   'text for bytes': ['unsupported-value', (s) => s.keyspace('b/', bytes).put('a', 'x' as never)],
-  'a key that is missing': ['invalid-name', (s) => s.get(undefined as never)],
+  'an undefined key': ['invalid-name', (s) => s.get(undefined as never)],
   'options in the place of a format': [
     'invalid-config',
     (s) => s.queue('q', { concurrency: 3 } as never),
   ],
-  'a lock for nothing': ['invalid-config', (s) => s.lock('a', undefined as never)],
-  'leading without work': ['invalid-config', (s) => s.lead('a', undefined as never)],
-  'nothing to do once': ['invalid-config', (s) => s.once('a', undefined as never)],
-  'a job without work': ['invalid-config', (s) => s.schedule('j', '* * * * *', undefined as never)],
-  'a queue that nobody works on': ['invalid-config', (s) => s.queue('q').work(undefined as never)],
-  'a name that is empty': ['invalid-name', (s) => s.lock('', nothing)],
+  'lock() without a handler': ['invalid-config', (s) => s.lock('a', undefined as never)],
+  'lead() without a handler': ['invalid-config', (s) => s.lead('a', undefined as never)],
+  'once() without a handler': ['invalid-config', (s) => s.once('a', undefined as never)],
+  'schedule() without a handler': [
+    'invalid-config',
+    (s) => s.schedule('j', '* * * * *', undefined as never),
+  ],
+  'work() without a handler': ['invalid-config', (s) => s.queue('q').work(undefined as never)],
+  'an empty name': ['invalid-name', (s) => s.lock('', nothing)],
 };
 
 it.each(Object.keys(refused))('rejects %s', async (what) => {
@@ -106,7 +112,7 @@ it('lists undecodable items among the failed ones', async () => {
   await store.close();
 });
 
-it('names the change at which a watch met an invalid value', async () => {
+it('a watch that meets an invalid value reports its key and revision, and can resume after it', async () => {
   const store = memoryStore();
   const numbers = store.keyspace('numbers/', json<number>());
   const changes = numbers.watch();

@@ -27,11 +27,11 @@ it('continues from the state that releases 0.2 and 0.3 left', () => {
   for (const seed of seeds(2)) fuzz(seed, { entries: 400, amplifying: 0, upgradeAfter: 250 });
 });
 
-it('bounds the cost of batches that repeat long calls', () => {
+it('bounds the cost of batches that repeat a large call many times', () => {
   for (const seed of seeds(3)) fuzz(seed, { entries: 80, amplifying: 0.3 });
 });
 
-it('finds the unbounded entries of release 0.3', async (context) => {
+it('the fuzzer detects that release 0.3 does not bound the cost of a log entry', async (context) => {
   const options = { build: await releasedBuild(context), features: releasedFeatures };
   // Each new command changes what a seed generates, so no single seed is certain to find them.
   // A seed may also end on a long text that release 0.3 stores whole, and this build clips.

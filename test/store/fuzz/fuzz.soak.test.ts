@@ -5,7 +5,7 @@ import { soakDurationMs } from '../../soak/duration.ts';
 import { fuzz } from './harness.ts';
 import { fuzzParser, parsers } from './parsers.ts';
 
-it('keeps replicas equal and entries cheap, and rejects corrupt input', async () => {
+it('fuzzing keeps replicas identical and the cost of log entries bounded, and parsers reject bad input', async () => {
   const names = Object.keys(parsers);
   const firstSeed = Date.now();
   let seed = firstSeed;

@@ -2,6 +2,9 @@
 import { expect, it } from 'vitest';
 import { fuzzParser, parsers } from './parsers.ts';
 
-it.each(Object.keys(parsers))('the %s parser accepts or rejects mutated input', (name) => {
-  expect(() => fuzzParser(name, 1, 4_000)).not.toThrow();
-});
+it.each(Object.keys(parsers))(
+  'the %s parser handles mutated input without an unexpected exception',
+  (name) => {
+    expect(() => fuzzParser(name, 1, 4_000)).not.toThrow();
+  },
+);

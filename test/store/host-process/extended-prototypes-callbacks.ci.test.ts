@@ -7,7 +7,7 @@ import { checkPrototypes } from '../../../src/base/prototypes.ts';
 import { machine } from '../../../src/index.ts';
 import { openStore } from '../../../src/store.ts';
 
-it("shows additions to commands and in members' tags", async () => {
+it("additions to Object.prototype are visible inside state machine commands and on members' tags", async () => {
   const dataDir = await mkdtemp(join(tmpdir(), 'quorate-'));
   Object.defineProperty(Object.prototype, 'added', { value: 1, configurable: true });
   onTestFinished(async () => {

@@ -72,8 +72,11 @@ it.each<[string, PropertyDescriptor]>([
   ['methods', { value: () => 'junk', writable: true }],
   ['read-only booleans', { value: true }],
   ['getters', { get: () => 'junk' }],
-])('gives the same outcomes and state if the additions are %s', (_, descriptor) => {
-  expect(names).toEqual(expect.arrayContaining(['ttlMs', 'lease', 'group']));
-  expect(log.length).toBeGreaterThan(100);
-  expect(replay(names, descriptor)).toEqual(replay([], {}));
-});
+])(
+  'replaying the log gives the same results and state if Object.prototype is extended with %s',
+  (_, descriptor) => {
+    expect(names).toEqual(expect.arrayContaining(['ttlMs', 'lease', 'group']));
+    expect(log.length).toBeGreaterThan(100);
+    expect(replay(names, descriptor)).toEqual(replay([], {}));
+  },
+);

@@ -39,14 +39,19 @@ const program = `
   await store.close();
   await own.close();`;
 
-test.for(['before', 'after'])('a hard-linked one that is loaded %s the store', (order) => {
-  // A hard link cannot leave its volume.
-  const modules = fs.realpathSync(path.join(root, 'node_modules'));
-  const host = fs.mkdtempSync(path.join(modules, '.host-'));
-  onTestFinished(() => fs.rmSync(host, { recursive: true, force: true }));
-  for (const name of ['lmdb', '@lmdb'])
-    hardLink(path.join(modules, name), path.join(host, 'node_modules', name));
-  const built = pathToFileURL(path.join(root, 'dist/src/store.js')).href;
-  const args = ['--input-type=module', '--eval', program, built, host, order];
-  expect(execFileSync(process.execPath, args, { encoding: 'utf8' })).toBe('true true\n'.repeat(3));
-});
+test.for(['before', 'after'])(
+  'the store and the host both read their data when the host loads its own lmdb copy %s the store',
+  (order) => {
+    // A hard link cannot leave its volume.
+    const modules = fs.realpathSync(path.join(root, 'node_modules'));
+    const host = fs.mkdtempSync(path.join(modules, '.host-'));
+    onTestFinished(() => fs.rmSync(host, { recursive: true, force: true }));
+    for (const name of ['lmdb', '@lmdb'])
+      hardLink(path.join(modules, name), path.join(host, 'node_modules', name));
+    const built = pathToFileURL(path.join(root, 'dist/src/store.js')).href;
+    const args = ['--input-type=module', '--eval', program, built, host, order];
+    expect(execFileSync(process.execPath, args, { encoding: 'utf8' })).toBe(
+      'true true\n'.repeat(3),
+    );
+  },
+);

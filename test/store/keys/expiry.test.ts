@@ -3,7 +3,7 @@ import { beforeEach, describe, expect, it, onTestFinished, vi } from 'vitest';
 import { memoryStore, type Store } from '../../../src/store.ts';
 import { all, modes, VirtualCluster } from '../support/virtual-cluster.ts';
 
-describe.each(modes)('%s', (mode) => {
+describe.each(modes)('in %s mode', (mode) => {
   let cluster: VirtualCluster;
   let store: Store;
   beforeEach(() => {
@@ -38,7 +38,7 @@ it('expires data after its TTL', async () => {
   await store.close();
 });
 
-it('keeps durations through a jump of the wall clock, and no history of churn', async () => {
+it('keeps TTLs and delays through a wall clock jump, and limits and queues add no key revisions', async () => {
   const cluster = new VirtualCluster('native');
   const store = cluster.open();
   const revision = await store.put('k', 'v', { ttlMs: 5_000 });
@@ -55,7 +55,7 @@ it('keeps durations through a jump of the wall clock, and no history of churn', 
   expect(await store.get('quorate/limit/k')).toBeUndefined();
 });
 
-it('works under fake timers', async () => {
+it("expires keys under Vitest's fake timers", async () => {
   vi.useFakeTimers();
   onTestFinished(() => void vi.useRealTimers());
   const store = memoryStore();

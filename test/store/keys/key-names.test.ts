@@ -16,7 +16,7 @@ it.each([
   ['\0\x1f\x7fa', '%00%1F%7Fa'],
   ['é😀/', 'é😀%2F'],
   ['\ufeffa', '\ufeffa'],
-])('stores %j as %j', (name, part) => {
+])('escapes the name %j as %j in a key', (name, part) => {
   expect([escaped(name), nameOfWire(wireName(name))]).toEqual([part, name]);
   const bytes = new TextEncoder().encode(name);
   expect([keyText(bytes), strictText(bytes)]).toEqual([name, name]);

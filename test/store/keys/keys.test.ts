@@ -12,7 +12,7 @@ const fill = (store: Store, keys: readonly unknown[], value = '') =>
     for (const key of keys) txn.put(`${key}`, value);
   });
 
-describe.each(modes)('%s', (mode) => {
+describe.each(modes)('in %s mode', (mode) => {
   it.each([
     [{}, 'a ab b y z'],
     [{ key: 'a' }, 'a'],
@@ -31,7 +31,7 @@ describe.each(modes)('%s', (mode) => {
     expect(await keysOf(store, { prefix: 'quorate/' })).toContain('quorate/once/o');
   });
 
-  it('fences every kind of write', async () => {
+  it('rejects every kind of write with lock-lost if its `holding` lock was released', async () => {
     const { store } = rig(mode);
     const setting = await store.setting('s', text, { initial: '' });
     const options = { holding: await store.lock('l', (held) => held) };
@@ -73,7 +73,7 @@ describe.each(modes)('%s', (mode) => {
     expect(sent('write')).toBe(writes);
   });
 
-  it('rounds lifetimes up to seconds, and shortens and clears them', async () => {
+  it('rounds TTLs up to whole seconds, and lets later writes shorten or clear them', async () => {
     const t = rig(mode);
     await t.store.put('a', '', { ttlMs: 90_000 });
     await t.store.compareAndSet('a', { expected: '', value: 'x' }, { ttlMs: 1_001 });
@@ -114,15 +114,18 @@ it.each([
   [1, 2, false],
   [new Date(1), new Date(1), true],
   [new Date(1), new Date(2), false],
-])('compares %j with %j', async (stored, expected, isSame) => {
-  const space = rig().store.keyspace<unknown>('', {
-    encode: () => new Uint8Array(),
-    decode: () => stored,
-  });
-  expect(await space.compareAndSet('k', { expected, value: 1 })).toBe(false);
-  await space.put('k', 0);
-  expect(await space.compareAndSet('k', { expected, value: 1 })).toBe(isSame);
-});
+])(
+  'compareAndSet() compares the stored %j with the expected %j by deep equality',
+  async (stored, expected, isSame) => {
+    const space = rig().store.keyspace<unknown>('', {
+      encode: () => new Uint8Array(),
+      decode: () => stored,
+    });
+    expect(await space.compareAndSet('k', { expected, value: 1 })).toBe(false);
+    await space.put('k', 0);
+    expect(await space.compareAndSet('k', { expected, value: 1 })).toBe(isSame);
+  },
+);
 
 it('repeats compareAndSet() after a rewrite with the same value, within one timeout', async () => {
   const t = rig();
@@ -145,7 +148,7 @@ it('repeats compareAndSet() after a rewrite with the same value, within one time
   expect(await t.store.compareAndSet('k', { revision, value: 'c' })).toBe(true);
 });
 
-it('pages at one revision, with shorter pages when a response is too large', async () => {
+it('lists all pages at one revision, and shrinks a page whose response is too large', async () => {
   const t = rig();
   const keys = numbers(40).map((at) => `${at + 10}`);
   await fill(t.store, keys, 'value');
@@ -174,7 +177,7 @@ it('lists long keys in short pages, and still deletes them atomically', async ()
   expect(await keysOf(t.store)).toEqual([]);
 });
 
-it('reports a partial deleteAll() as applied, and keeps changes for a slow watcher', async () => {
+it('reports a partial deleteAll() as maybe applied, and keeps changes for a slow watcher', async () => {
   const t = rig();
   const changes = t.store.watch();
   await fill(t.store, numbers(1_001));
@@ -222,7 +225,7 @@ it('throws at the write that exceeds the request size, and counts a rewritten ke
   });
 });
 
-describe.each(modes)('%s', (mode) => {
+describe.each(modes)('in %s mode', (mode) => {
   let cluster: VirtualCluster;
   let store: Store;
   beforeEach(() => {
@@ -230,7 +233,7 @@ describe.each(modes)('%s', (mode) => {
     store = cluster.open();
   });
 
-  it('bounds a whole transaction, and pushes atomically with it', async () => {
+  it('applies timeoutMs to a whole transaction, and pushes its items only if it commits', async () => {
     const queue = store.queue('q');
     const slow = store.transaction(
       (txn) => {
@@ -247,7 +250,7 @@ describe.each(modes)('%s', (mode) => {
     expect(await queue.size()).toBe(1);
   });
 
-  it('reads back what it accepts, and rejects the rest', async () => {
+  it('round-trips non-ASCII keys and values, and rejects unsupported values and options', async () => {
     await store.put('\uFEFFé', '\uFEFFa');
     await expect(store.keyspace('d/', v.date()).put('k', new Date())).rejects.toMatchObject({
       code: 'unsupported-value',

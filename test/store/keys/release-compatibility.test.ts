@@ -3,8 +3,8 @@ import { describe, expect, it } from 'vitest';
 import { rejects, rig } from '../support/rig.ts';
 import { modes } from '../support/virtual-cluster.ts';
 
-describe.each(modes)('%s', (mode) => {
-  it('takes an undefined revision for an absent key', async () => {
+describe.each(modes)('in %s mode', (mode) => {
+  it('compareAndSet() with an undefined revision succeeds only if the key is absent', async () => {
     const { store } = rig(mode);
     const create = () => store.compareAndSet('k', { revision: undefined, value: 'v' });
     expect([await create(), await create()]).toEqual([true, false]);
@@ -15,7 +15,7 @@ describe.each(modes)('%s', (mode) => {
     [1, { timeoutMs: 15_000 }, 2, 'timeout'],
     [99, {}, 10, 'timeout'],
   ])(
-    'runs a slow transaction with %i conflicts and %j',
+    'runs an 11 s transaction with %i conflicts and the options %j until it commits or times out',
     async (conflicts, options, runs, outcome) => {
       const t = rig(mode);
       const done = t.store.transaction(async (txn) => {
@@ -35,7 +35,7 @@ describe.each(modes)('%s', (mode) => {
     },
   );
 
-  it('warns once of a watch on records, where they have no events', async () => {
+  it('warns once about a watch on counter, limit or queue keys, which emit no events in native mode', async () => {
     const t = rig(mode);
     for (const prefix of [
       '',
@@ -69,7 +69,7 @@ it('fails a comparison with a revision that no key can have', async () => {
   expect(await store.get('k')).toBeUndefined();
 });
 
-it("takes a transaction's `timeoutMs: null` for the default", async () => {
+it("treats a transaction's `timeoutMs: null` as the default timeout", async () => {
   const { store } = rig();
   await store.transaction((txn) => txn.put('k', 'v'), JSON.parse('{"timeoutMs":null}'));
   expect(await store.get('k')).toBe('v');

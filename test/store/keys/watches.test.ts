@@ -32,7 +32,7 @@ it('retries opening a watch until it succeeds', async () => {
   await store.close();
 });
 
-it('stops retrying a watch that has no listener', async () => {
+it('stops retrying a watch after its iterator is closed', async () => {
   const { clock, memory, watch, store } = watched();
   memory.connected = false;
   const changes = store.watch({ after: 1 });
@@ -46,7 +46,7 @@ it('stops retrying a watch that has no listener', async () => {
   await store.close();
 });
 
-it('fails with compacted if even the last idle revision has been compacted', async () => {
+it('fails with compacted if even the revision of the last progress notification is compacted', async () => {
   const { clock, watch, store } = watched();
   watch.mockImplementation((_, receiver) => {
     receiver.quiet!(7);

@@ -7,8 +7,8 @@ import { modes, VirtualCluster } from '../support/virtual-cluster.ts';
 
 const tryLock = (store: Store) => store.lock('l', ({ key }) => key, { waitMs: 0 });
 
-describe.each(modes)('%s', (mode) => {
-  it('hands a lock to its waiters in order, without those that left', async () => {
+describe.each(modes)('in %s mode', (mode) => {
+  it('grants a lock to its waiters in order, and skips those that timed out or aborted', async () => {
     const t = rig(mode);
     await t.pass(1_000);
     void t.other.lock('l', () => t.sleep(11_000));
@@ -38,7 +38,7 @@ describe.each(modes)('%s', (mode) => {
     expect(t.sent('range')).toBe(mode === 'native' ? 1 : 2);
   });
 
-  it('signals a disconnected holder before the next one starts, and lets a waiter rejoin', async () => {
+  it('signals a disconnected lock holder before the next one starts, and lets a waiter rejoin', async () => {
     const t = rig(mode);
     const holding = t.store.lock('l', ({ signal }) =>
       whenAborted(signal).catch(({ code, message }) =>
@@ -62,7 +62,7 @@ describe.each(modes)('%s', (mode) => {
     expect(t.logged()).toContainEqual({ lease: '1' });
   });
 
-  it('reports a revoked lock, and gives its waiters new keys', async () => {
+  it('reports lock-lost when the lease is revoked, and a waiter still gets the lock', async () => {
     const t = rig(mode);
     const holding = t.store.lock('l', () => t.sleep(10).then(() => t.cluster.revokeLeases()));
     await t.pass(0);
@@ -71,7 +71,7 @@ describe.each(modes)('%s', (mode) => {
     await t.within(200, waiting);
   });
 
-  it('campaigns again after losing leadership, but not after an error', async () => {
+  it('lead() campaigns again after losing leadership, but not after its handler throws', async () => {
     const t = rig(mode);
     const leading = t.store.lead('l', async (holding) => {
       if (t.seen.push(holding.key) === 3) throw new Error('own');
@@ -112,7 +112,7 @@ describe.each(modes)('%s', (mode) => {
   });
 });
 
-it('retries a release until it commits, and warns at most every 30 seconds', async () => {
+it('retries releasing a lock until that commits, and warns at most every 30 seconds', async () => {
   const t = rig();
   t.inject('unlock', (send) => send().then(failing('peer-failed')), 45);
   const { signal, key } = await t.within(
@@ -137,7 +137,7 @@ it.each(['timeout', 'lock-taken', 'access-denied'] as const)(
   },
 );
 
-it('notices a blocked event loop without a timer, unless a thread renewed the session', async () => {
+it('detects a lost lock right after a blocked event loop, unless a thread renewed the session', async () => {
   for (const ageMs of [3_199, 3_200]) {
     const { cluster } = rig();
     const stop = vi.fn();
@@ -165,7 +165,7 @@ it('closes when its member stops, and rejects the calls whose handlers hang', as
   await tryLock(t.other);
 });
 
-it("frees its predecessor's locks, and warns if the session file fails", async () => {
+it('frees the locks of its previous process on restart, and warns if the session file is unusable', async () => {
   const t = rig();
   const [read, write] = [vi.fn(), vi.fn()];
   void t.other.lock('l', forever);
@@ -179,7 +179,7 @@ it("frees its predecessor's locks, and warns if the session file fails", async (
   expect(t.logged()).toMatchObject(Array(2).fill({ err: { name: 'SyntaxError' } }));
 });
 
-describe.each(modes)('%s', (mode) => {
+describe.each(modes)('in %s mode', (mode) => {
   let cluster: VirtualCluster;
   let store: Store;
   beforeEach(() => {

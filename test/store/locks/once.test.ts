@@ -4,7 +4,7 @@ import { memoryStore, type Store } from '../../../src/store.ts';
 import { failing, forever, rejects, rig } from '../support/rig.ts';
 import { modes, VirtualCluster } from '../support/virtual-cluster.ts';
 
-describe.each(modes)('%s', (mode) => {
+describe.each(modes)('in %s mode', (mode) => {
   let cluster: VirtualCluster;
   let store: Store;
   beforeEach(() => {
@@ -12,7 +12,7 @@ describe.each(modes)('%s', (mode) => {
     store = cluster.open();
   });
 
-  it('fences the writes of once(), and bounds its runs', async () => {
+  it('discards the writes of a once() run that lost its lock, and gives up after three runs', async () => {
     let runs = 0;
     const once = store.once('o', ({ writes }) => {
       runs++;
@@ -24,7 +24,7 @@ describe.each(modes)('%s', (mode) => {
     expect(await store.get('stale')).toBeUndefined();
   });
 
-  it('throws at the write that exceeds the limit, and commits the others', async () => {
+  it('throws at the write that exceeds the limit on operations, and commits the earlier ones', async () => {
     const limit = mode === 'native' ? 20_000 : 126;
     await store.once('o', ({ writes }) => {
       for (let at = 0; at < limit; at++) writes.put(`k${at}`, 'v');
@@ -34,7 +34,7 @@ describe.each(modes)('%s', (mode) => {
   });
 });
 
-it('commits once() a single time after an unknown outcome, in a full store', async () => {
+it('commits once() exactly once after an unknown outcome, even if the storage quota is exceeded', async () => {
   const t = rig();
   t.inject('write', (send) => send().then(failing('outcome-unknown', true)));
   const once = t.store.once('o', ({ writes }) => {

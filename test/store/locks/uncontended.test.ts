@@ -47,7 +47,7 @@ async function locks() {
   };
 }
 
-it('leaves no history, and still takes a new token each time', async () => {
+it('a briefly held lock writes no key to the history, but gets a new fencing token each time', async () => {
   const t = await locks();
   const before = await t.store.put('k', '');
   const tokens = [];
@@ -61,7 +61,7 @@ it('leaves no history, and still takes a new token each time', async () => {
   expect([t.sent('range'), t.machine.store.nextTimerMs]).toEqual([0, undefined]);
 });
 
-it('fences writes before and after the holder gets its key', async () => {
+it("checks fencing tokens both before and after the lock's key is lazily created", async () => {
   const t = await locks();
   for (const holdMs of [0, 100]) {
     const stale = await t.within(
@@ -83,7 +83,7 @@ it('fences writes before and after the holder gets its key', async () => {
   }
 });
 
-it('shows each holder to watchers after 100 ms, with its token as the create revision', async () => {
+it("shows a lock's key to watchers after 100 ms, with the fencing token as its create revision", async () => {
   const t = await locks();
   void (async () => {
     for await (const change of t.other.watch({ prefix })) t.seen.push({ ...change, at: t.now() });
@@ -99,7 +99,7 @@ it('shows each holder to watchers after 100 ms, with its token as the create rev
   ]);
 });
 
-it('gives a key to the holders that a read reaches, and to no others', async () => {
+it("lazily creates a held lock's key when a read covers that key, and not the keys of other locks", async () => {
   const t = await locks();
   const [c, b, a] = [await hold(t.store, 'c'), await hold(t.other, 'b'), await hold(t.other, 'a')];
   expect(t.machine.leaseKeys(1n).map((key) => latin1(key))).toEqual([c.key]);
@@ -114,7 +114,7 @@ it('gives a key to the holders that a read reaches, and to no others', async () 
   expect(await t.store.get((await hold(t.store, 'd')).key)).toBe('i1');
 });
 
-it('lets a reader repeat its read, compare with it and watch for the release', async () => {
+it("a lock's lazily created key supports repeatable reads, revision comparisons and delete events", async () => {
   const t = await locks();
   const request = rangeRequest(prefix, { prefix: true });
   const { kvs, revision } = await t.store.lock('l', async ({ key }) => {
@@ -131,7 +131,7 @@ it('lets a reader repeat its read, compare with it and watch for the release', a
   expect(value).toMatchObject({ type: 'delete', key: latin1(kvs[0]!.key) });
 });
 
-it("queues etcd's clients behind a holder, and a new holder behind them", async () => {
+it('etcd clients wait behind the holder of a lock, and later lock() calls wait behind them', async () => {
   const t = await locks();
   const held = await hold(t.store);
   const own = `${prefix}l/etcd`;
@@ -151,7 +151,7 @@ it("queues etcd's clients behind a holder, and a new holder behind them", async 
   expect(t.machine.model.revision).toBe(revision + 1);
 });
 
-it("lets etcd's transactions compare with a holder's token", async () => {
+it("an etcd transaction can compare a lock key's create revision with the fencing token", async () => {
   const t = await locks();
   const { key, fencingToken } = await hold(t.store);
   const compare = createdAt(key, fencingToken);
@@ -199,7 +199,7 @@ it('grants a lock once if the response is lost, and admits as many as a semaphor
   expect(t.seen).toEqual([0, 1]);
 });
 
-it('gives a key to a long name, and to the holders beyond its capacity', async () => {
+it("creates a lock's key eagerly if its name is long or too many locks are held without keys", async () => {
   const t = await locks();
   await hold(t.store, 'x'.repeat(600));
   expect(t.keys()).toHaveLength(1);
@@ -207,7 +207,7 @@ it('gives a key to a long name, and to the holders beyond its capacity', async (
   expect(t.keys()).toHaveLength(3);
 });
 
-it('keeps holders through a snapshot', async () => {
+it('keeps a held lock through a snapshot and restore', async () => {
   const t = await locks();
   const held = await hold(t.store);
   const chunks = Array.from({ [Symbol.iterator]: () => t.machine.snapshot() });
@@ -218,7 +218,7 @@ it('keeps holders through a snapshot', async () => {
   await rejects(t.within(0, tryLock(t.other)), 'lock-taken');
 });
 
-it('finds the keys of a lock without scanning, and by scanning if there are too many', async () => {
+it('checks whether a lock has keys from an index, and scans only if the index overflows', async () => {
   const t = await locks();
   t.memory.apply(putRequest(`${prefix}taken/a/b`, ''));
   const { index } = t.machine.store.locks;
@@ -232,7 +232,7 @@ it('finds the keys of a lock without scanning, and by scanning if there are too 
   expect([answers(), scan.mock.calls.length]).toEqual([[true, false, true], 3]);
 });
 
-it('reaches the same state whether or not a long deletion is prepared', async () => {
+it('replicas reach the same state whether or not they precompute a large range deletion', async () => {
   const t = rig();
   const { machine } = t.cluster.memory;
   const store = new LayeredStore(new MemoryOrderedStore(() => {}));
@@ -256,7 +256,7 @@ it('reaches the same state whether or not a long deletion is prepared', async ()
   ]);
 });
 
-it('agrees with a scan about every lock, whoever writes its keys', async () => {
+it('the index of lock keys agrees with a scan after random lock calls and direct writes', async () => {
   const t = await locks();
   const random = new SeededRandom(1);
   const names = ['a', 'b', 'c'];
@@ -292,6 +292,6 @@ it.each([
   [rangeRequest('quorate/lock/z', { end: '\0' }), true],
   [txnRequest([], [], [txnRequest([], [rangeRequest('quorate/lock/a')])]), true],
   [txnRequest([createdAt('a', 0)], [rangeRequest('z')]), false],
-])('tells whether request %# concerns locks', (request, expected) => {
+])('detects whether an etcd request touches the key range of locks (%#)', (request, expected) => {
   expect(lockRangesOf(request).length > 0).toBe(expected);
 });

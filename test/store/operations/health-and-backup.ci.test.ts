@@ -109,7 +109,7 @@ it.each([
     });
 });
 
-it('reports a full store', async () => {
+it('health() reports no-space when the storage quota is exceeded', async () => {
   const store = await embedded({ quotaBytes: 500_000 });
   await store.put('large', 'x'.repeat(1_000_000));
   await until('the alarm', async () => (await store.health()).status === 'no-space');

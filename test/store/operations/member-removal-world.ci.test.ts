@@ -15,7 +15,7 @@ const routes: Record<string, (w: MembershipWorld, a: Instance) => Promise<Remove
   },
 };
 
-describe.each(Object.keys(routes))('through the %s', (route) => {
+describe.each(Object.keys(routes))('removing a member through the %s API', (route) => {
   async function setUp() {
     const w = new MembershipWorld();
     const [a, b] = (await w.cluster('abc')) as Three;
@@ -23,23 +23,26 @@ describe.each(Object.keys(routes))('through the %s', (route) => {
     return { w, a, b, remove: await routes[route]!(w, a) };
   }
 
-  it.each(['crash', 'pause'] as const)('keeps the majority after a %s', async (fault) => {
-    const { w, a, remove } = await setUp();
-    w.world.node('c')[fault]();
-    await w.pass(fault === 'crash' ? 3_000 : 0);
-    await expect(w.run(remove('b'))).rejects.toMatchObject({
-      code: route === 'kv' ? 'not-enough-started-members' : 'unsafe-change',
-      maybeApplied: false,
-      message: expect.stringContaining('c did not respond'),
-    });
-    await w.run(a.store.put('k', 'v'));
-    await w.run(remove('c'));
-    await w.run(remove('b'));
-    expect(await w.names(a)).toEqual(['a']);
-    await w.run(a.store.put('k', 'w'));
-  });
+  it.each(['crash', 'pause'] as const)(
+    'is rejected if the rest would lack a majority after a %s of another member',
+    async (fault) => {
+      const { w, a, remove } = await setUp();
+      w.world.node('c')[fault]();
+      await w.pass(fault === 'crash' ? 3_000 : 0);
+      await expect(w.run(remove('b'))).rejects.toMatchObject({
+        code: route === 'kv' ? 'not-enough-started-members' : 'unsafe-change',
+        maybeApplied: false,
+        message: expect.stringContaining('c did not respond'),
+      });
+      await w.run(a.store.put('k', 'v'));
+      await w.run(remove('c'));
+      await w.run(remove('b'));
+      expect(await w.names(a)).toEqual(['a']);
+      await w.run(a.store.put('k', 'w'));
+    },
+  );
 
-  it('removes a needed member when forced', async () => {
+  it('succeeds with `force` even if the member is needed for a majority', async () => {
     const { w, a, remove } = await setUp();
     w.world.node('c').pause();
     await w.pass(5_000);
@@ -51,7 +54,7 @@ describe.each(Object.keys(routes))('through the %s', (route) => {
     await w.run(a.store.put('k', 'v', { timeoutMs: 20_000 }));
   });
 
-  it('waits for a voter whose event loop is blocked', async () => {
+  it('waits for a voter whose event loop is briefly blocked', async () => {
     const { w, a, remove } = await setUp();
     w.world.node('c').pause();
     void w.sleep(2_800).then(() => w.world.node('c').resume());
@@ -61,7 +64,7 @@ describe.each(Object.keys(routes))('through the %s', (route) => {
 });
 
 it.each([1, 2, 3])(
-  'accepts only one of two removals that need each other, seed %i',
+  'rejects one of two concurrent removals that together would lose the majority, seed %i',
   async (seed) => {
     const w = new MembershipWorld(seed);
     const [a, b] = (await w.cluster('abcd')) as Three;
@@ -95,7 +98,7 @@ it('rejects the removal of the last member, of an unknown one, and a repeated on
   });
 });
 
-it('removes the member whose id any members() call returned', async () => {
+it("removes a member by the id from any members() API, and rejects a name that is also another's id", async () => {
   const w = new MembershipWorld();
   const [first] = (await w.cluster(['first'])) as Three;
   const operator = await w.operator('first');
@@ -132,7 +135,7 @@ it('removes the member whose id any members() call returned', async () => {
   expect(await w.names(first)).toEqual(['11', 'first']);
 });
 
-describe('a removed store', () => {
+describe('a store whose member is removed', () => {
   async function holding(victim: number, stopMs: number) {
     const w = new MembershipWorld();
     const instances = await w.cluster('abc');
@@ -185,7 +188,7 @@ describe('a removed store', () => {
   });
 });
 
-it('removes itself repeatedly without another error', async () => {
+it('24 members in turn remove themselves, and each ends with removed-member and no other error', async () => {
   const w = new MembershipWorld();
   const [a] = (await w.cluster('ab')) as Three;
   for (let round = 0; round < 24; round++) {

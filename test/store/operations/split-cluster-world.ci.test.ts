@@ -11,7 +11,7 @@ async function statuses(w: MembershipWorld, instances: readonly Instance[]): Pro
   return results.map(({ status }) => status);
 }
 
-it('reports former single instances that list each other, until they are one cluster', async () => {
+it('health() reports an error for separate one-member clusters listed as peers, until they form one', async () => {
   const w = new MembershipWorld();
   for (const name of 'abc') await w.run((await w.run(w.start(name))).store.close());
   const instances = await w.cluster('abc');
@@ -39,7 +39,7 @@ it('reports former single instances that list each other, until they are one clu
   expect(await w.run(operator.health())).toMatchObject({ healthy: true });
 });
 
-it('ignores a process of another cluster that dials in', async () => {
+it('stays healthy when a process of another cluster connects to it', async () => {
   const w = new MembershipWorld();
   const instances = await w.cluster('abc');
   await w.run((await w.run(w.start('x'))).store.close());

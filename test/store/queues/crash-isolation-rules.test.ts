@@ -32,8 +32,8 @@ function crashed(regular = 20, settings: QueueSettings = {}) {
   });
 }
 
-describe('a worker that takes turns', () => {
-  it('prefers regular items for as long as its suspect took', () => {
+describe('workers that alternate between crash-interrupted items, which run alone, and regular items', () => {
+  it('take regular items after an interrupted item, for as long as that item ran', () => {
     const t = crashed();
     expect(t.idle('a')).toBe('s0');
     t.pass(5_000);
@@ -45,7 +45,7 @@ describe('a worker that takes turns', () => {
     expect([t.busy('a'), t.idle('a')]).toEqual(['wait', 's1']);
   });
 
-  it('does not rest if only suspects wait, and leaves no record after the last', () => {
+  it('run interrupted items back to back if no others wait, and leave no state after the last', () => {
     const t = crashed(0);
     for (const at of numbers(4)) {
       expect(t.idle('a')).toBe(`s${at}`);
@@ -55,7 +55,7 @@ describe('a worker that takes turns', () => {
     }
   });
 
-  it('gives up a drain after 30 s, rests as long, and drains twice as long next time', () => {
+  it('stop draining for an interrupted item after 30 s, work for 30 s, and then drain twice as long', () => {
     const t = crashed();
     const turns = [t.busy('a'), t.busy('b'), t.busy('b')];
     for (const ms of [...Array(3).fill(9_999), 2, 1, 29_999, 1, 59_999, 1]) {
@@ -65,7 +65,7 @@ describe('a worker that takes turns', () => {
     expect(turns.join(' ')).toBe('wait r0 r1 wait wait wait wait r2 r3 wait wait r4');
   });
 
-  it('leaves suspects to half of the workers', () => {
+  it('run interrupted items on at most half of the workers', () => {
     const t = crashed();
     expect([...'abc'].map(t.idle)).toEqual(['s0', 'r0', 'r1']);
     expect([t.idle('d'), t.idle('b'), t.busy('c')]).toEqual(['s1', 'r2', 'r3']);
@@ -76,14 +76,17 @@ describe('a worker that takes turns', () => {
   it.each([
     [9_999, 's1'],
     [10_000, 'none'],
-  ])('counts a worker that has been idle for %i ms, or not: %s', (idleMs, expected) => {
-    const t = crashed(0);
-    expect([...'abc'].map(t.idle)).toEqual(['s0', 'none', 'none']);
-    t.pass(idleMs);
-    expect(t.idle('d')).toBe(expected);
-  });
+  ])(
+    'count an idle worker towards the pool size only for 10 s (idle for %i ms, next item: %s)',
+    (idleMs, expected) => {
+      const t = crashed(0);
+      expect([...'abc'].map(t.idle)).toEqual(['s0', 'none', 'none']);
+      t.pass(idleMs);
+      expect(t.idle('d')).toBe(expected);
+    },
+  );
 
-  it('takes over the drain of one that has been silent for 3 s', () => {
+  it('let another worker drain for an interrupted item if the draining one is silent for 3 s', () => {
     const t = crashed();
     const turns = [t.busy('a')];
     for (const ms of [2_999, 1]) {
@@ -93,7 +96,7 @@ describe('a worker that takes turns', () => {
     expect([...turns, t.busy('a'), t.busy('c')]).toEqual(['wait', 'r0', 'wait', 'r1', 'r2']);
   });
 
-  it('saves the next start under a limit for the one that has drained', () => {
+  it('reserve the next slot of a concurrency limit for the worker that has drained', () => {
     const t = crashed(20, { concurrency: 1 });
     expect([t.busy('a'), t.busy('b'), t.idle('a'), t.busy('b')]).toEqual([
       'wait',
@@ -105,14 +108,14 @@ describe('a worker that takes turns', () => {
     expect([t.busy('b'), t.idle('a')]).toEqual(['wait', 's0']);
   });
 
-  it('gets several regular items while it rests, and learns that suspects wait', () => {
+  it('can claim several regular items while another runs an interrupted one, and learn that more wait', () => {
     const t = crashed();
     t.idle('a');
     const claimed = t.claim({ lease: 'b', max: 3, isolation: 1, takesTurns: true });
     expect(claimed).toMatchObject({ grants: { length: 3 }, suspects: 1, isolation: 0 });
   });
 
-  it('dead-letters suspects without attempts whoever has the turn, unless the queue is paused', () => {
+  it('dead-letter interrupted items that have no attempts left on any claim, unless the queue is paused', () => {
     const t = crashed(1, { paused: true });
     const claim = () =>
       t.claim({ max: 9, isolation: 0, takesTurns: true, policy: { ...policy, attempts: 1 } });
@@ -122,13 +125,13 @@ describe('a worker that takes turns', () => {
   });
 });
 
-it('gives a suspect first, and alone, to a worker that does not take turns', () => {
+it('gives a crash-interrupted item first, and alone, to a worker that claims without `takesTurns`', () => {
   const t = crashed(1);
   expect(t.claim({ isolation: 0 })).toMatchObject({ grants: [], isolation: 1, drained: false });
   expect(t.claim({ max: 9 })).toMatchObject({ grants: [{ id: 's0' }], isolation: 1 });
 });
 
-it('stops a claim before an item that must run alone, in a log of release 0.3', () => {
+it('ends a claim before a crash-interrupted item, which must run alone, in a log of release 0.3', () => {
   const t = new RuleRig('queue-controls');
   t.push('suspect');
   t.claim();
@@ -137,14 +140,14 @@ it('stops a claim before an item that must run alone, in a log of release 0.3', 
   expect(t.claim({ max: 9 })).toMatchObject({ grants: [{ id: 'urgent' }], isolation: 0 });
 });
 
-it('wakes only idle workers for a suspect', () => {
+it('wakes only idle workers for an item that was running during a worker crash', () => {
   const t = crashed(0);
   expect([t.run(whenReady, queue), t.run(whenRegularReady, queue)]).toEqual([true, null]);
   t.push('r');
   expect(t.run(whenRegularReady, queue)).toBe(true);
 });
 
-it("starts suspects by priority, and within their group's limit", () => {
+it("starts crash-interrupted items by priority, and within their group's concurrency limit", () => {
   const t = new RuleRig();
   t.push('low', { group: 'g', priority: 1 });
   t.claim();

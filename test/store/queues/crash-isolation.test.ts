@@ -38,35 +38,41 @@ async function afterCrash(suspects: number, options: QueueOptions = {}, group?: 
 it.each([
   [2, 1],
   [5, 2],
-])('keeps half of %i workers free for new items', async (workers, isolated) => {
-  const t = await afterCrash(6);
-  for (const _ of numbers(workers)) t.work(10, () => 20_000);
-  await t.pass(3_000);
-  await t.queue.pushMany(numbers(10).map((value) => ({ value })));
-  await t.pass(100);
-  expect([t.started(true).length, t.started(false).length]).toEqual([isolated, 10]);
-  await t.pass(130_000);
-  expect([await t.queue.size(), t.sharedWithSuspect]).toEqual([0, []]);
-  expect(t.records().filter((key) => /^#(turns|suspects|group|retrying)/.test(key))).toEqual([]);
-});
+])(
+  'keeps at least half of %i workers free for new items while crash-interrupted items run alone',
+  async (workers, isolated) => {
+    const t = await afterCrash(6);
+    for (const _ of numbers(workers)) t.work(10, () => 20_000);
+    await t.pass(3_000);
+    await t.queue.pushMany(numbers(10).map((value) => ({ value })));
+    await t.pass(100);
+    expect([t.started(true).length, t.started(false).length]).toEqual([isolated, 10]);
+    await t.pass(130_000);
+    expect([await t.queue.size(), t.sharedWithSuspect]).toEqual([0, []]);
+    expect(t.records().filter((key) => /^#(turns|suspects|group|retrying)/.test(key))).toEqual([]);
+  },
+);
 
 it.each<[workers: number, options: QueueOptions]>([
   [1, {}],
   [3, {}],
   [3, { concurrency: 3 }],
   [3, { rateLimit: { points: 3, perMs: 1_000 } }],
-])('serves both suspects and a backlog with %i workers and %j', async (workers, options) => {
-  const t = await afterCrash(3, options);
-  await t.queue.pushMany(numbers(300).map((value) => ({ value })));
-  for (const _ of numbers(workers)) t.work(3, (value) => 1_000 + (Math.abs(value) % 7) * 50);
-  await t.pass(15_000);
-  const [suspects, regular] = [t.started(true), t.started(false)];
-  expect([suspects.length, t.sharedWithSuspect]).toEqual([3, []]);
-  expect(regular.length).toBeLessThan(300);
-  expect(regular.filter((atMs) => atMs <= suspects[2]!).length).toBeGreaterThanOrEqual(4);
-});
+])(
+  'runs both crash-interrupted items and a backlog of others with %i workers and the options %j',
+  async (workers, options) => {
+    const t = await afterCrash(3, options);
+    await t.queue.pushMany(numbers(300).map((value) => ({ value })));
+    for (const _ of numbers(workers)) t.work(3, (value) => 1_000 + (Math.abs(value) % 7) * 50);
+    await t.pass(15_000);
+    const [suspects, regular] = [t.started(true), t.started(false)];
+    expect([suspects.length, t.sharedWithSuspect]).toEqual([3, []]);
+    expect(regular.length).toBeLessThan(300);
+    expect(regular.filter((atMs) => atMs <= suspects[2]!).length).toBeGreaterThanOrEqual(4);
+  },
+);
 
-it('does not let a long item stall its worker, and still runs the suspect', async () => {
+it('a long item does not stall a worker that drains for a crash-interrupted item, which runs later', async () => {
   const t = await afterCrash(2);
   await t.queue.push(0);
   t.work(5, (value) => (value === 0 ? 100_000 : 100));
@@ -78,7 +84,7 @@ it('does not let a long item stall its worker, and still runs the suspect', asyn
   expect([await t.queue.size(), t.sharedWithSuspect]).toEqual([0, []]);
 });
 
-it('keeps the order of a group behind its suspect, and lets other groups pass', async () => {
+it("a group's items wait for its crash-interrupted item, while other groups proceed", async () => {
   const t = await afterCrash(1, { groupConcurrency: 1 }, 'g');
   await t.queue.pushMany([
     { value: 1, group: 'g' },
@@ -89,7 +95,7 @@ it('keeps the order of a group behind its suspect, and lets other groups pass', 
   expect(Object.fromEntries(t.startedMs)).toEqual({ '-1': 0, 2: 0, 1: 1_000 });
 });
 
-it('writes nothing while the queue is paused', async () => {
+it('does not poll or run crash-interrupted items while the queue is paused', async () => {
   const t = await afterCrash(2);
   await t.queue.pause();
   void t.queue.work((value) => t.seen.push(value));
@@ -100,7 +106,7 @@ it('writes nothing while the queue is paused', async () => {
   expect(t.seen).toEqual([-1, -2]);
 });
 
-it('starts to take turns when an upgrade ends', async () => {
+it('workers start to share crash-interrupted and new items once every member is upgraded', async () => {
   const t = rig();
   const { memory } = t.cluster;
   const { features } = memory;

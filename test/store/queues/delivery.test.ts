@@ -4,7 +4,7 @@ import { json, PermanentError, type Store } from '../../../src/store.ts';
 import { forever } from '../support/rig.ts';
 import { all, modes, VirtualCluster } from '../support/virtual-cluster.ts';
 
-describe.each(modes)('%s', (mode) => {
+describe.each(modes)('in %s mode', (mode) => {
   let cluster: VirtualCluster;
   let store: Store;
   beforeEach(() => {
@@ -25,7 +25,7 @@ describe.each(modes)('%s', (mode) => {
     expect(seen.at(-1)).toBe(-1);
   });
 
-  it('keeps a slot occupied past the visibility timeout, and drops the late writes', async () => {
+  it("keeps a handler's concurrency slot past the visibility timeout, and discards its late writes", async () => {
     const queue = store.queue('q', json(), { visibilityMs: 100, attempts: 1 });
     await queue.pushMany([{ value: 1 }, { value: 2 }, { value: 3 }]);
     const starts: number[] = [];
@@ -64,7 +64,7 @@ describe.each(modes)('%s', (mode) => {
     expect(metrics).toContain('quorate_queue_failed_attempts_total{queue="q"} 3');
   });
 
-  it('postpones without an attempt, and fails permanently', async () => {
+  it('postpone() uses no attempt, and a PermanentError fails the item without retries', async () => {
     const queue = store.queue('q');
     await queue.push(1);
     const runs: number[][] = [];
@@ -80,7 +80,7 @@ describe.each(modes)('%s', (mode) => {
     expect(await all(queue.failed())).toMatchObject([{ error: 'unknown card' }]);
   });
 
-  it('dead-letters a poison item without its neighbours', async () => {
+  it('dead-letters an item that crashes its worker, but not the items that ran concurrently with it', async () => {
     await store.queue('q').pushMany(['a', 'poison', 'b'].map((value) => ({ value })));
     let crashes = 0;
     const start = (): void => {
@@ -103,7 +103,7 @@ describe.each(modes)('%s', (mode) => {
     expect(await store.queue('q').size()).toBe(0);
   });
 
-  it('uses no attempt for a shutdown, even after the grace period', async () => {
+  it('does not count a run interrupted by shutdown as an attempt, even after the grace period', async () => {
     const queue = store.queue('q', json(), { visibilityMs: Number.POSITIVE_INFINITY });
     await queue.push(1);
     const working = queue.work(forever);

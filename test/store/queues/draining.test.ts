@@ -8,7 +8,7 @@ import { modes } from '../support/virtual-cluster.ts';
 describe.each(modes)('a handler that ignores its signal (%s)', (mode) => {
   const options = { visibilityMs: 1_000, attempts: 1 };
 
-  it('is reported, and loses its slot after a minute', async () => {
+  it('is logged, and loses its concurrency slot after a minute', async () => {
     const t = rig(mode, options);
     await t.queue.pushMany(items(2));
     void t.queue.work((at) => (at === 0 ? forever() : t.seen.push(t.now())));
@@ -20,7 +20,7 @@ describe.each(modes)('a handler that ignores its signal (%s)', (mode) => {
     expect(await t.store.metrics()).toContain('queue_abandoned_handlers_total{queue="q"} 1');
   });
 
-  it('cannot commit or free another slot when it returns later', async () => {
+  it('cannot commit its writes or free a second slot when it returns after being abandoned', async () => {
     const t = rig(mode, { ...options, abandonAfterMs: 10 });
     await t.queue.pushMany(items(3));
     void t.queue.work(async (at, { writes }) => {
@@ -33,7 +33,7 @@ describe.each(modes)('a handler that ignores its signal (%s)', (mode) => {
     expect([await t.store.get('0'), await t.store.get('1')]).toEqual([undefined, '']);
   });
 
-  it('keeps its slot with Infinity', async () => {
+  it('keeps its concurrency slot with `abandonAfterMs: Infinity`', async () => {
     const t = rig(mode, options);
     await t.queue.pushMany(items(2));
     void t.queue.work((at) => (at === 0 ? forever() : t.seen.push(at)), {
@@ -55,7 +55,7 @@ describe.each(modes)('a handler that ignores its signal (%s)', (mode) => {
   });
 });
 
-describe.each(modes)('a drain (%s)', (mode) => {
+describe.each(modes)('a graceful shutdown with drainMs (%s)', (mode) => {
   it('finishes running work, starts nothing new, and ends as soon as it can', async () => {
     const t = rig(mode);
     const slow = (name: string, durationMs: number) => async (run: { signal: AbortSignal }) => {
@@ -78,7 +78,7 @@ describe.each(modes)('a drain (%s)', (mode) => {
     expect(t.cluster.lines).toEqual([]);
   });
 
-  it('signals what is still running at its end, without using an attempt', async () => {
+  it('aborts handlers that are still running at the deadline, without using an attempt', async () => {
     const t = rig(mode, { attempts: 1 });
     await t.queue.push(0);
     void t.queue.work((_, { signal }) => whenAborted(signal).finally(() => t.seen.push(t.now())));
@@ -89,7 +89,7 @@ describe.each(modes)('a drain (%s)', (mode) => {
     expect(t.seen).toEqual([500, 1]);
   });
 
-  it('returns an item whose claim was under way', async () => {
+  it('returns an item to the queue, without running it, if its claim was in flight', async () => {
     const t = rig(mode, { attempts: 1 });
     await t.queue.push(0);
     t.inject(mode === 'native' ? 'claim' : 'transact', (send) => t.sleep(100).then(send));
@@ -121,7 +121,7 @@ describe.each(modes)('a drain (%s)', (mode) => {
     expect(await t.within(30_000, closing)).toBe('closed');
   });
 
-  it('does not wait for calls that wait for another holder', async () => {
+  it('does not wait for lock() and once() calls that are blocked by another process', async () => {
     const t = rig(mode);
     void t.other.lock('a', forever);
     void t.other.once('a', forever);
@@ -135,7 +135,7 @@ describe.each(modes)('a drain (%s)', (mode) => {
     for (const call of waiting) await rejects(call, 'closing');
   });
 
-  it('is shortened by a later drainMs, and by nothing else', async () => {
+  it('is shortened by a second close() with a smaller drainMs, but not by a plain close()', async () => {
     const t = rig(mode);
     void t.store.lock('a', ({ signal }) => whenAborted(signal));
     await t.pass(0);
@@ -146,7 +146,7 @@ describe.each(modes)('a drain (%s)', (mode) => {
     expect(await t.within(1_000, closing)).toBe(150);
   });
 
-  it('applies to one worker', async () => {
+  it('also works for a single worker, when its signal fires', async () => {
     const t = rig(mode);
     const stop = new AbortController();
     await t.queue.pushMany(items(3));
@@ -162,7 +162,7 @@ describe.each(modes)('a drain (%s)', (mode) => {
   });
 });
 
-it('drains a memory store', async () => {
+it('close() with drainMs lets a running item finish on an in-memory store', async () => {
   const store = memoryStore();
   const other = store.another();
   const queue = store.queue('q', json());

@@ -4,7 +4,7 @@ import { KeyvStorage } from '../../../src/keyv.ts';
 import { connectStore, json, memoryStore, openStore, type Store } from '../../../src/store.ts';
 import { numbers, rejects, rig } from '../support/rig.ts';
 
-it('publishes and sends only for the attempt that completes', async () => {
+it("publishes a handler's messages and sends its events only for the attempt that completes", async () => {
   const store = memoryStore();
   const [jobs, waiters, news] = [
     store.queue('jobs'),
@@ -41,7 +41,7 @@ it("gives a TTL to the handler's key and not to the record of once()", async () 
   expect([work.mock.calls.length, await store.get('code')]).toEqual([1, undefined]);
 });
 
-it('writes nothing if the events together exceed the limit of their item', async () => {
+it('a transaction writes nothing if it sends an item more events than the item can hold', async () => {
   const store = memoryStore();
   const queue = store.queue('q');
   const sending = store.transaction((txn) => {
@@ -53,7 +53,7 @@ it('writes nothing if the events together exceed the limit of their item', async
   expect([await store.get('key'), await queue.get('a')]).toEqual([undefined, undefined]);
 });
 
-it('writes without the TTL while a member is too old for it', async () => {
+it('writes a key without its TTL, and warns, while a member is too old to support it', async () => {
   const t = rig();
   t.cluster.memory.features = new Set(['store-commands']);
   const warn = vi.spyOn(t.store.core.logger, 'warn');
@@ -84,7 +84,7 @@ it.each<[string, (store: Store) => unknown]>([
   await call(memoryStore());
 });
 
-it('with strict, rejects unknown options of the store, and still converts values', async () => {
+it('`strict` rejects unknown store options, but still converts a bigint id to a string', async () => {
   const options = { strict: true, colour: 'red' };
   await rejects(() => memoryStore(options), 'invalid-config', 'colour');
   await rejects(
@@ -100,7 +100,7 @@ it('with strict, rejects unknown options of the store, and still converts values
   ).toBe('42');
 });
 
-it('types JSON results exactly where asked, and as before elsewhere', async () => {
+it('types JSON results as their serialized form (Date as string) only with `strict`', async () => {
   const work = () => ({ at: new Date(0) });
   const exact = await memoryStore({ strict: true }).once('a', work);
   expectTypeOf(exact).toEqualTypeOf<{ at: string }>();

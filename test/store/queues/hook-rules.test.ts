@@ -21,7 +21,7 @@ class Rig extends RuleRig {
   }
 }
 
-it('copies a failed item with its steps in a fixed order, and passes its trace on', () => {
+it("the notification item for onFailed has the failed item's data, steps and trace, with sorted keys", () => {
   const t = new Rig();
   t.run(subscribeHook, { queue, state: 'failed' });
   t.push('a', { trace: 'parent' });
@@ -45,7 +45,7 @@ it('copies a failed item with its steps in a fixed order, and passes its trace o
   expect(t.run(listQueues, {})).toEqual([queue]);
 });
 
-it('leaves a very long id out of the id of its notice, and keeps nothing of a handled one', () => {
+it('omits a very long item id from the id of its hook notification, and deletes a handled notification', () => {
   const t = new Rig();
   t.subscribe();
   const lengths = [1_000, 1_001].map((length) => {
@@ -58,14 +58,14 @@ it('leaves a very long id out of the id of its notice, and keeps nothing of a ha
   expect([lengths, t.records('#outcome/')]).toEqual([[1_000, 0], []]);
 });
 
-it('has no hooks on a queue of notices, or on a name that leaves no room for the suffix', () => {
+it('rejects a hook on an internal notification queue, or on a queue whose name is too long', () => {
   const t = new Rig();
   for (const name of [notices, 'q%!f', 'x'.repeat(3_070), 'a/b'])
     throws(() => t.run(subscribeHook, { queue: name, state: 'failed' }), 'malformed-message');
   expect(t.run(subscribeHook, { queue: 'x'.repeat(3_069), state: 'failed' })).toBe(true);
 });
 
-it('catches up 200 items per call, and gives a later item only one notice', () => {
+it('a new hook backfills 200 finished items per call, and notifies once for an item that ends meanwhile', () => {
   const t = new Rig();
   for (const at of numbers(202)) t.cancelled(`${at}`);
   expect([t.subscribe(), t.pending()]).toEqual([false, 200]);
@@ -74,7 +74,7 @@ it('catches up 200 items per call, and gives a later item only one notice', () =
   expect([t.subscribe(), t.subscribe(), t.pending()]).toEqual([true, true, 202]);
 });
 
-it('catches up with large items, and expires their notices, over several entries', () => {
+it('spreads the backfill and expiry of large hook notifications over several log entries', () => {
   const t = new Rig();
   for (const at of numbers(6)) t.cancelled(`${at}`, new Uint8Array(2 ** 21));
   expect([t.subscribe(), t.pending()]).toEqual([false, 2]);
@@ -85,7 +85,7 @@ it('catches up with large items, and expires their notices, over several entries
   expect(t.pending()).toBe(0);
 });
 
-it('drops each notice after a week, and checks at most once a minute', () => {
+it('drops an unhandled hook notification after a week, and checks at most once a minute', () => {
   const t = new Rig();
   t.subscribe();
   for (const [id, laterMs] of Object.entries({ a: 1_000, b: 119_000, c: 0 })) {
@@ -100,7 +100,7 @@ it('drops each notice after a week, and checks at most once a minute', () => {
   expect(t.machine.store.nextTimerMs).toBeUndefined();
 });
 
-it('keeps notices for an hour after a downtime', () => {
+it('keeps overdue hook notifications for an hour after the cluster was down', () => {
   const t = new Rig();
   t.subscribe();
   t.cancelled('a');
@@ -111,17 +111,20 @@ it('keeps notices for an hour after a downtime', () => {
   expect(t.pending()).toBe(0);
 });
 
-it.each(['running', 'delayed'])('still expires a notice that was %s after a week', (state) => {
-  const t = new Rig();
-  t.subscribe();
-  t.cancelled('a');
-  const held = t.hold({
-    queue: notices,
-    policy: { ...policy, retryMs: 0, visibilityMs: 8 * dayMs },
-  });
-  if (state === 'delayed') t.run(releaseItem, { ...held, delayMs: 8 * dayMs });
-  t.pass(15 * dayMs - 1);
-  expect(t.pending()).toBe(1);
-  t.pass(1);
-  expect(t.pending()).toBe(0);
-});
+it.each(['running', 'delayed'])(
+  'still expires a hook notification that was %s when it became a week old',
+  (state) => {
+    const t = new Rig();
+    t.subscribe();
+    t.cancelled('a');
+    const held = t.hold({
+      queue: notices,
+      policy: { ...policy, retryMs: 0, visibilityMs: 8 * dayMs },
+    });
+    if (state === 'delayed') t.run(releaseItem, { ...held, delayMs: 8 * dayMs });
+    t.pass(15 * dayMs - 1);
+    expect(t.pending()).toBe(1);
+    t.pass(1);
+    expect(t.pending()).toBe(0);
+  },
+);

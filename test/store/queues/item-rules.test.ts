@@ -21,20 +21,23 @@ it.each<[string, (t: RuleRig, held: Held) => unknown]>([
   ['fails in a step', (t, held) => t.run(failItem, { ...held, policy, error: '', failure: '{}' })],
   ['is postponed', (t, held) => t.run(releaseItem, { ...held, delayMs: 1 })],
   ['times out', (t) => t.pass(29_000)],
-])('starts a successor with its own options when the attempt %s', (_, end) => {
-  const t = new RuleRig();
-  t.push('a');
-  const held = t.hold();
-  const options = { priority: 2, group: 'g', trace: 'trace', attemptsMax: 7 };
-  t.push('a', { ifExists: 'replace', delayMs: 60_000, ...options }, Uint8Array.of(50));
-  const timerMs = t.nowMs + 60_000;
-  t.pass(1_000);
-  end(t, held);
-  expect(t.item('a')).toMatchObject({ state: 'delayed', attempts: 0, timerMs, ...options });
-  expect([t.blobs, t.records('#successor/')]).toEqual([[Uint8Array.of(50)], []]);
-});
+])(
+  'queues the replacement of a running item, with its own options, when the attempt %s',
+  (_, end) => {
+    const t = new RuleRig();
+    t.push('a');
+    const held = t.hold();
+    const options = { priority: 2, group: 'g', trace: 'trace', attemptsMax: 7 };
+    t.push('a', { ifExists: 'replace', delayMs: 60_000, ...options }, Uint8Array.of(50));
+    const timerMs = t.nowMs + 60_000;
+    t.pass(1_000);
+    end(t, held);
+    expect(t.item('a')).toMatchObject({ state: 'delayed', attempts: 0, timerMs, ...options });
+    expect([t.blobs, t.records('#successor/')]).toEqual([[Uint8Array.of(50)], []]);
+  },
+);
 
-it('keeps the successor behind an item that is only returned to its queue', () => {
+it('keeps the replacement of a running item pending if that item is only released back to the queue', () => {
   const t = new RuleRig();
   t.push('a');
   const held = t.hold();
@@ -43,7 +46,7 @@ it('keeps the successor behind an item that is only returned to its queue', () =
   expect(t.item('a')).toMatchObject({ state: 'waiting', hasSuccessor: true });
 });
 
-it('restarts a visibility timeout once after a downtime', () => {
+it("restarts a running item's visibility timeout after the cluster was down", () => {
   const t = new RuleRig();
   t.push('a');
   t.hold();
@@ -62,15 +65,18 @@ it.each([
     'bad',
   ],
   ['a crash', (t: RuleRig) => t.crash(), crashMessage],
-])('dead-letters an item with %s when a deploy has lowered its attempts', (_, end, error) => {
-  const t = new RuleRig();
-  t.push('a');
-  end(t, t.hold());
-  t.pass(1_000);
-  expect(t.claim({ policy: { ...policy, attempts: 1 } }).failed).toEqual([{ id: 'a', error }]);
-});
+])(
+  'dead-letters an item that last failed with %s when a deploy has lowered the attempt limit',
+  (_, end, error) => {
+    const t = new RuleRig();
+    t.push('a');
+    end(t, t.hold());
+    t.pass(1_000);
+    expect(t.claim({ policy: { ...policy, attempts: 1 } }).failed).toEqual([{ id: 'a', error }]);
+  },
+);
 
-it('remembers the last 32 cancelled claims whose ids are in use again', () => {
+it('reports the last 32 cancelled claims of a reused item id as cancelled, and older ones as lost', () => {
   const t = new RuleRig();
   const claims = numbers(33).map(() => {
     t.push('a', { ifExists: 'replace' });
@@ -86,32 +92,38 @@ it('remembers the last 32 cancelled claims whose ids are in use again', () => {
 it.each([
   [[], dayMs + 1],
   [['store-downtime'], dayMs],
-] as const)('without %j, keeps a completed item by default for %i ms', (inactive, keptMs) => {
-  const t = new RuleRig(...inactive);
-  t.push('a');
-  t.run(completeItem, t.hold());
-  t.pass(keptMs - 1);
-  expect(t.item('a')).not.toBeNull();
-  t.pass(1);
-  expect([t.item('a'), t.records('#queue')]).toEqual([null, []]);
-});
+] as const)(
+  'with the cluster features %j off, keeps a completed item for %i ms by default',
+  (inactive, keptMs) => {
+    const t = new RuleRig(...inactive);
+    t.push('a');
+    t.run(completeItem, t.hold());
+    t.pass(keptMs - 1);
+    expect(t.item('a')).not.toBeNull();
+    t.pass(1);
+    expect([t.item('a'), t.records('#queue')]).toEqual([null, []]);
+  },
+);
 
 it.each([
   [501, 1, 1],
   [6, 2 ** 20, 2],
-])('removes %i items of %i bytes in more than one entry', (count, bytes, left) => {
-  const t = new RuleRig();
-  if (bytes === 1) pushAll(t, count);
-  else for (const at of numbers(count)) t.push(`${at}`, {}, new Uint8Array(2 * bytes));
-  for (let at = 0; at < count; )
-    at += t.batch(
-      numbers(count - at).map((more) => ['cancel', { queue, id: `${at + more}` }, 0]),
-    ).length;
-  t.run(configureQueue, { queue, settings: { keepCompleted: noRetention } });
-  expect(t.run(queueStats, queue).counts.cancelled).toBe(left);
-  t.pass(1);
-  expect(t.run(queueStats, queue).counts.cancelled).toBe(0);
-});
+])(
+  'spreads the removal of %i finished items of at least %i bytes over several log entries',
+  (count, bytes, left) => {
+    const t = new RuleRig();
+    if (bytes === 1) pushAll(t, count);
+    else for (const at of numbers(count)) t.push(`${at}`, {}, new Uint8Array(2 * bytes));
+    for (let at = 0; at < count; )
+      at += t.batch(
+        numbers(count - at).map((more) => ['cancel', { queue, id: `${at + more}` }, 0]),
+      ).length;
+    t.run(configureQueue, { queue, settings: { keepCompleted: noRetention } });
+    expect(t.run(queueStats, queue).counts.cancelled).toBe(left);
+    t.pass(1);
+    expect(t.run(queueStats, queue).counts.cancelled).toBe(0);
+  },
+);
 
 it('purges 250 items per call, and counts unfinished ones as cancelled', () => {
   const t = new RuleRig();

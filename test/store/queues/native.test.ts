@@ -25,7 +25,7 @@ it('keeps push order while the options of the queue are being stored', async () 
   expect(t.sent('queue-configure')).toBe(2);
 });
 
-it('reports a push as not applied if storing the options failed, which a worker retries', async () => {
+it("reports a push as not applied if storing the queue's options fails, while a worker retries that", async () => {
   const t = rig('native', { concurrency: 1 });
   t.inject('queue-configure', failing('outcome-unknown', true), 3);
   expect(await rejects(t.queue.push(1), 'outcome-unknown')).toMatchObject({ maybeApplied: false });
@@ -68,7 +68,7 @@ it('orders groups by their most urgent item', async () => {
   expect(t.seen).toEqual(priorities.toSorted((a, b) => a - b));
 });
 
-it('slides the window of a rate limit', async () => {
+it("enforces a queue's rate limit over a sliding window", async () => {
   const t = rig('native', { rateLimit: { points: 3, perMs: 1_000 } });
   await t.queue.pushMany(
     [0, 10, 600, 700, 700, 700, 700].map((delayMs) => ({ value: 0, delayMs })),
@@ -90,7 +90,7 @@ it('spreads retries by jitter, below the cap of an hour', async () => {
   expect(minutes.filter((each) => each < 45 || each > 60)).toEqual([]);
 });
 
-it('describes an item in each state, and ignores its id until it is gone', async () => {
+it('get() describes an item in each state, and pushes with the same id are ignored while it exists', async () => {
   const t = rig('native', { attempts: 2, retryMs: 100, keepCompleted: { ageMs: 1_000 } });
   const startMs = t.store.now().getTime();
   const at = (ms: number) => new Date(startMs + ms);
@@ -162,7 +162,7 @@ it('lists, awaits and purges more items than fit in one request', async () => {
   expect(t.records()).toEqual(['#queue/q', '#queues']);
 });
 
-it('bounds claims, pages and results by size', async () => {
+it('splits claims, list pages and results into several responses by size', async () => {
   const t = rig();
   const value = 'x'.repeat(256 * 1024 - 2);
   const ids = await t.queue.pushMany(numbers(7).map(() => ({ value })));
@@ -180,7 +180,7 @@ it('bounds claims, pages and results by size', async () => {
   expect([t.sent('items'), t.seen]).toEqual([2, [2, 4, 6, 7]]);
 });
 
-it('retains by bytes of payloads, steps and results, and drops payloads in a full store', async () => {
+it('limits retained items by total bytes, and drops completed payloads when the store is full', async () => {
   const t = rig('native', { keepCompleted: { bytes: 8 } });
   await t.queue.pushMany([...items(3), { value: 3, delayMs: 5 }, { value: 4, delayMs: 5 }]);
   void t.queue.work((value, run) =>
@@ -227,7 +227,7 @@ it('cancels items in every unfinished state, and leaves no record after a day', 
   ]);
 });
 
-it('signals only the cancelled item, each time', async () => {
+it('aborts the signal of only the cancelled item, for each of several cancellations', async () => {
   const t = rig('native', { keepCompleted: { count: 0 } });
   void t.queue.work(
     (value, { signal }) => whenAborted(signal).catch(({ code }) => t.seen.push([value, code])),
@@ -249,26 +249,29 @@ it.each([
   ['step', 'item-cancelled'],
   ['progress', 'lock-lost'],
   ['step', 'lock-lost'],
-])('fires the signal when %s() finds the claim ended: %s', async (call, code) => {
-  const t = rig();
-  const id = await t.queue.push(1);
-  t.inject('queue-finished', forever);
-  void t.queue.work(async (_, run) => {
-    t.seen.push(whenAborted(run.signal).catch((reason) => reason));
-    await (code === 'lock-lost' ? t.cluster.revokeLeases() : t.remote.cancel(id));
-    await (call === 'step' ? run.step('s', () => {}) : run.progress());
-  });
-  await t.pass(0);
-  expect(await t.within(0, t.seen[0] as Promise<unknown>)).toMatchObject({
-    code,
-    message: expect.stringContaining(id),
-  });
-  expect(t.logged().filter((fields) => 'id' in fields)).toEqual(
-    code === 'lock-lost' ? [{ queue: 'q', id, attempt: 1 }] : [],
-  );
-});
+])(
+  "aborts a handler's signal when its %s() call finds that it no longer holds the item: %s",
+  async (call, code) => {
+    const t = rig();
+    const id = await t.queue.push(1);
+    t.inject('queue-finished', forever);
+    void t.queue.work(async (_, run) => {
+      t.seen.push(whenAborted(run.signal).catch((reason) => reason));
+      await (code === 'lock-lost' ? t.cluster.revokeLeases() : t.remote.cancel(id));
+      await (call === 'step' ? run.step('s', () => {}) : run.progress());
+    });
+    await t.pass(0);
+    expect(await t.within(0, t.seen[0] as Promise<unknown>)).toMatchObject({
+      code,
+      message: expect.stringContaining(id),
+    });
+    expect(t.logged().filter((fields) => 'id' in fields)).toEqual(
+      code === 'lock-lost' ? [{ queue: 'q', id, attempt: 1 }] : [],
+    );
+  },
+);
 
-it('completes an item whose result cannot be kept, and fails one whose writes are rejected', async () => {
+it('completes an item whose result cannot be stored, and fails one whose writes are rejected', async () => {
   const t = rig('native', { attempts: 1 });
   const results = ['fits alone', undefined, 1n, 'x'.repeat(256 * 1024), undefined];
   const ids = await t.queue.pushMany(items(5));
@@ -296,25 +299,28 @@ it.each([
   'queue-ready',
   'queue-finished',
   'progress',
-])('logs and survives a denied %s', async (name) => {
-  const t = rig('native', { retryMs: 0 });
-  const id = await t.queue.push(1);
-  t.inject(name, failing('access-denied'));
-  void t.queue.work(async (_, run) => {
-    void run.progress();
-    await t.sleep(1);
-    if (t.seen.push(0) === 1) await fail();
-    await (t.seen.length === 2 ? run.postpone(1) : run.sleep('s', 1));
-  });
-  await t.within(500, t.remote.result(id));
-  expect(t.logged()).toContainEqual(
-    expect.objectContaining({
-      queue: 'q',
-      err: expect.objectContaining({ code: 'access-denied' }),
-    }),
-  );
-  expect(await t.queue.get(id)).toMatchObject({ attempts: 2 });
-});
+])(
+  'a worker logs an access-denied error from the %s request, and still finishes the item',
+  async (name) => {
+    const t = rig('native', { retryMs: 0 });
+    const id = await t.queue.push(1);
+    t.inject(name, failing('access-denied'));
+    void t.queue.work(async (_, run) => {
+      void run.progress();
+      await t.sleep(1);
+      if (t.seen.push(0) === 1) await fail();
+      await (t.seen.length === 2 ? run.postpone(1) : run.sleep('s', 1));
+    });
+    await t.within(500, t.remote.result(id));
+    expect(t.logged()).toContainEqual(
+      expect.objectContaining({
+        queue: 'q',
+        err: expect.objectContaining({ code: 'access-denied' }),
+      }),
+    );
+    expect(await t.queue.get(id)).toMatchObject({ attempts: 2 });
+  },
+);
 
 it('starts no handler for a claim that is answered after its timeout, or after close()', async () => {
   const t = rig('native', { visibilityMs: 100, retryMs: 0 });
@@ -337,7 +343,7 @@ it('starts no handler for a claim that is answered after its timeout, or after c
   });
 });
 
-it('wakes one idle worker for an item, and the next if that one stalls', async () => {
+it('wakes one idle worker for an item, and another if the first one stalls', async () => {
   const t = rig();
   for (const queue of [t.queue, t.remote]) {
     void queue.work(() => t.seen.push(t.now()));
@@ -349,7 +355,7 @@ it('wakes one idle worker for an item, and the next if that one stalls', async (
   expect(t.seen).toEqual([50]);
 });
 
-it('shares one poll between result() calls, which end separately', async () => {
+it('shares one long poll between result() calls, which time out or fail independently', async () => {
   const t = rig();
   const id = await t.queue.push(1);
   t.inject('outcomes', failing('access-denied'));
@@ -375,7 +381,7 @@ it('checks the arguments of progress() and postpone()', async () => {
   await t.queue.result(await t.queue.push(1));
 });
 
-it('wakes the polls of an unused queue when its totals restart', async () => {
+it('ends long polls on an unused queue when its counts of finished items are reset', async () => {
   const t = rig();
   const { executor, client } = t.store.core;
   await t.within(1_000, t.queue.cancel(await t.queue.push(1)));
@@ -415,7 +421,7 @@ it.each([
   expect(seen).toEqual(starts);
 });
 
-it('keeps the order of a group across a retry, which jitter shortens', async () => {
+it('keeps the order of a group across a retry, whose delay jitter shortens', async () => {
   const { clock, queue, seen } = setUp({ groupConcurrency: 1, jitter: 1 });
   await queue.pushMany(['a', 'b'].map((value) => ({ value, group: 'g' })));
   void queue.work(
@@ -428,7 +434,7 @@ it('keeps the order of a group across a retry, which jitter shortens', async () 
   expect(seen).toEqual(['a', 'a', 'b']);
 });
 
-it('renews a claim by progress, and cancels a running item', async () => {
+it('progress() renews the visibility timeout, and cancel() aborts the running handler', async () => {
   const { cluster, clock, store, queue, other, seen } = setUp({ visibilityMs: 150 });
   const id = await queue.push('');
   void queue.work(async (_, run) => {

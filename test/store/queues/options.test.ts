@@ -101,9 +101,12 @@ describe('on plain etcd', () => {
     [{}, { id: 1 }],
     [{}, { group: 'g', id: null }],
     [{}, { priority: 1 }],
-  ])('%j with %j throws, as it did in release 0.3', async (options, item) => {
-    await rejects(rig('optimistic', options).queue.push(1, item), 'native-store-required');
-  });
+  ])(
+    'the queue options %j with the push options %j throw native-store-required, as in release 0.3',
+    async (options, item) => {
+      await rejects(rig('optimistic', options).queue.push(1, item), 'native-store-required');
+    },
+  );
 
   it.each<[string, object, object]>([
     ['rateLimit', { rateLimit: { points: '1', perMs: 1 } }, {}],
@@ -111,16 +114,19 @@ describe('on plain etcd', () => {
     ['keepFailed', { keepFailed: { count: '1', bytes: 1 } }, {}],
     ['group', {}, { group: 1n }],
     ['priority', {}, { priority: '1' }],
-  ])('a converted %s only warns (%#)', async (option, options, item) => {
-    const [t, warnings] = [rig('optimistic'), captureWarnings()];
-    const queue = 'q';
-    await t.store.queue(queue, json(), options).push(1, item);
-    expect(warnings).toEqual([
-      `the option \`${option}\` of queue "${queue}" is ignored: it needs Quorate members of 0.3 or newer, and a finalized store`,
-    ]);
-    const strict = t.cluster.open(undefined, { strict: true });
-    await rejects(strict.queue(queue, json(), options).push(1, item), 'native-store-required');
-  });
+  ])(
+    'an unsupported %s option that needed type conversion only warns, unless strict (%#)',
+    async (option, options, item) => {
+      const [t, warnings] = [rig('optimistic'), captureWarnings()];
+      const queue = 'q';
+      await t.store.queue(queue, json(), options).push(1, item);
+      expect(warnings).toEqual([
+        `the option \`${option}\` of queue "${queue}" is ignored: it needs Quorate members of 0.3 or newer, and a finalized store`,
+      ]);
+      const strict = t.cluster.open(undefined, { strict: true });
+      await rejects(strict.queue(queue, json(), options).push(1, item), 'native-store-required');
+    },
+  );
 
   it.each<[string, (store: Store) => Promise<unknown>]>([
     ['the push option `ifExists`', (s) => s.queue('q').push(1, { id: 'a', ifExists: 'throw' })],
@@ -132,14 +138,14 @@ describe('on plain etcd', () => {
     ['onFailed and onCancelled', (s) => s.queue('q').work(forever, { onFailed: forever })],
     ['the push option `attempts`', (s) => s.queue('q').push(1, { attempts: 1 })],
     ['topics', (s) => s.transaction((txn) => txn.publish(s.topic('t'), 1))],
-  ])('%s is named in the error', async (feature, call) => {
+  ])('using %s fails with a native-store-required error that names it', async (feature, call) => {
     const store = new VirtualCluster('optimistic').open(undefined, { strict: true });
     const error = await rejects(call(store), 'native-store-required', `cannot use ${feature} on`);
     expect(error.details).toEqual({ feature });
   });
 });
 
-it('rejects hooks on a queue whose name leaves no room for them', async () => {
+it("rejects onFailed on a queue whose name is too long to derive the hook's queue name from", async () => {
   const queue = rig().store.queue('/'.repeat(1_024));
   await rejects(queue.work(forever, { onFailed: forever }), 'invalid-name', 'too long for hooks');
 });
@@ -158,14 +164,17 @@ it.each<[string, (run: WorkflowRun) => Promise<unknown>]>([
     'left out: invoke() waits for a known id',
     (run) => run.invoke('c', rig().queue, 1, { ifExists: 'replace' } as never),
   ],
-])('rejects a call of a workflow with "%s", and records nothing', async (text, call) => {
-  const t = await running((run) => call(run).catch(({ code, message }) => `${code}: ${message}`));
-  const { result, steps } = await t.item();
-  expect([result, steps]).toEqual([expect.stringMatching(/^invalid-config: /), []]);
-  expect(result).toContain(text);
-});
+])(
+  'rejects an invalid step call with a message containing "%s", and records no step',
+  async (text, call) => {
+    const t = await running((run) => call(run).catch(({ code, message }) => `${code}: ${message}`));
+    const { result, steps } = await t.item();
+    expect([result, steps]).toEqual([expect.stringMatching(/^invalid-config: /), []]);
+    expect(result).toContain(text);
+  },
+);
 
-it('rejects a workflow without time for its steps', async () => {
+it('rejects a workflow with a timeoutMs of 0', async () => {
   await rejects(
     () => rig().store.workflow('w', json(), { timeoutMs: 0 }),
     'invalid-config',
@@ -174,7 +183,7 @@ it('rejects a workflow without time for its steps', async () => {
 });
 
 it.each([false, true])(
-  'points from step options on a plain queue to workflows (strict: %s)',
+  'step options on a plain queue warn, or throw if strict, that they need a workflow (strict: %s)',
   async (strict) => {
     captureWarnings();
     const cluster = new VirtualCluster('native');
@@ -233,13 +242,16 @@ it.each([
   { concurrency: '2' },
   { rateLimit: { max: 2, duration: 60_000 } },
   { rateLimit: { points: '2', perMs: '60000' } },
-])('applies %j', async (options) => {
-  const t = rig('native', options as never);
-  await t.queue.pushMany(items(5));
-  void t.queue.work(forever, { concurrency: 5 });
-  await t.pass(1_000);
-  expect(await t.queue.counts()).toMatchObject({ running: 2 });
-});
+])(
+  'applies a queue limit given as strings or with alternative field names: %j',
+  async (options) => {
+    const t = rig('native', options as never);
+    await t.queue.pushMany(items(5));
+    void t.queue.work(forever, { concurrency: 5 });
+    await t.pass(1_000);
+    expect(await t.queue.counts()).toMatchObject({ running: 2 });
+  },
+);
 
 it('lifts a stored rate limit with Infinity', async () => {
   const t = rig('native', { rateLimit: { points: 1, perMs: 60_000 } });
@@ -259,7 +271,7 @@ it('warns about an invalid option once per queue', () => {
   ]);
 });
 
-it('keeps ignoring converted values on plain etcd, with a warning', async () => {
+it('plain etcd ignores a string concurrency and a bigint id, with a warning', async () => {
   const warnings = captureWarnings();
   const t = rig('optimistic', { concurrency: '2' as never });
   for (const value of [1, 2]) await t.queue.push(value, { id: 42n as never });
@@ -270,7 +282,7 @@ it('keeps ignoring converted values on plain etcd, with a warning', async () => 
   ]);
 });
 
-it('copies the payload at once when plain etcd ignores a converted value', async () => {
+it('push() copies its payload synchronously, even when plain etcd ignores its bigint id', async () => {
   captureWarnings();
   const t = rig('optimistic');
   const value = { at: 1 };
@@ -282,18 +294,21 @@ it('copies the payload at once when plain etcd ignores a converted value', async
   expect(t.seen).toEqual([{ at: 1 }]);
 });
 
-it.each(['native', 'optimistic'] as const)('accepts a retention of strings (%s)', async (mode) => {
-  const warnings = captureWarnings();
-  const t = rig(mode, { keepCompleted: { count: '1' as never } });
-  await t.queue.pushMany(items(3));
-  void t.queue.work(() => {});
-  await t.pass(1);
-  const expected = mode === 'native' ? [1, 0] : [0, 1];
-  expect([(await t.queue.counts()).completed, warnings.length]).toEqual(expected);
-});
+it.each(['native', 'optimistic'] as const)(
+  'accepts keepCompleted.count as a string: applied in native mode, else a warning (%s)',
+  async (mode) => {
+    const warnings = captureWarnings();
+    const t = rig(mode, { keepCompleted: { count: '1' as never } });
+    await t.queue.pushMany(items(3));
+    void t.queue.work(() => {});
+    await t.pass(1);
+    const expected = mode === 'native' ? [1, 0] : [0, 1];
+    expect([(await t.queue.counts()).completed, warnings.length]).toEqual(expected);
+  },
+);
 
 it.each(['optimistic', 'native'] as const)(
-  'warns about the options that release 0.3 ignored until the cluster has them (%s)',
+  'ignores `attempts` and `onFailed` with a warning until the cluster supports them (%s)',
   async (mode) => {
     const warnings = captureWarnings();
     const t = rig(mode, { attempts: 2, retryMs: 1 });

@@ -8,8 +8,8 @@ import { all } from '../support/virtual-cluster.ts';
 const keepsNothing = { attempts: 1, keepCompleted: { count: 0 }, keepFailed: { count: 0 } };
 const dayMs = 86_400_000;
 
-describe('hooks', () => {
-  it('receive thrown, timed-out, crashed and cancelled items once, without retention', async () => {
+describe('the onFailed and onCancelled hooks', () => {
+  it('are called once for items that threw, timed out, crashed or were cancelled, even if not retained', async () => {
     const options = { ...keepsNothing, visibilityMs: 10_000 };
     const t = rig('native', options);
     await t.queue.push('crash');
@@ -62,7 +62,7 @@ describe('hooks', () => {
     expect(await t.store.queue('alerts').size()).toBe(1);
   });
 
-  it('catch up with the last day when they first appear, and only then', async () => {
+  it('are called for items that ended in the day before they were first registered, once each', async () => {
     const t = rig();
     await t.queue.cancel(await t.queue.push('old'));
     await t.other.queue('q', json(), { keepCompleted: { ageMs: 9 * dayMs } }).pushMany([]);
@@ -74,7 +74,7 @@ describe('hooks', () => {
     expect(t.seen.sort((a, b) => Number(a) - Number(b))).toEqual(numbers(250));
   });
 
-  it('wait a week for a worker', async () => {
+  it("are still called if a worker starts within a week of the item's end", async () => {
     const t = rig('native', keepsNothing);
     const onCancelled = ({ value }: ItemInfo<unknown>) => t.seen.push(value);
     const gone = t.cluster.open();
@@ -92,7 +92,7 @@ describe('hooks', () => {
 });
 
 describe('result()', () => {
-  it('gets every kind of outcome without retention, and leaves nothing behind', async () => {
+  it('reports completion, failure and cancellation even if no items are retained, and leaves no records', async () => {
     const t = rig('native', keepsNothing);
     const ids = await t.queue.pushMany(items(600));
     t.inject('await', losingReply);
@@ -115,7 +115,7 @@ describe('result()', () => {
       expect(await t.queue.result(await t.queue.push(value))).toBe(value);
   });
 
-  it('gets the outcome of an item that a quick worker finished first, for a second', async () => {
+  it('gets the outcome of an unretained item for one second after it has finished', async () => {
     const t = rig('native', keepsNothing);
     void t.remote.work((value) => (value === 0 ? Promise.reject(new PermanentError('no')) : value));
     t.inject('await', (send) => t.sleep(500).then(send), 2);
@@ -156,7 +156,7 @@ describe('result()', () => {
     expect(t.sent('outcomes')).toBeLessThan(70);
   });
 
-  it('frees the outcome of a caller that died', async () => {
+  it('the outcome kept for a caller that crashed is deleted after ten minutes', async () => {
     const t = rig('native', keepsNothing);
     t.remote.result(await t.queue.push(1)).catch(() => {});
     await t.pass(1);
@@ -169,8 +169,8 @@ describe('result()', () => {
   });
 });
 
-describe('errors', () => {
-  it('keep code, cause and errors as values everywhere, until a retry', async () => {
+describe("a failed item's error details", () => {
+  it('expose code, cause and inner errors to hooks, get(), failed() and result(), until a retry', async () => {
     const t = rig('native', { attempts: 1 });
     const refused = Object.assign(new Error('refused', { cause: { port: 9 } }), { code: 111 });
     const thrown = new AggregateError([refused, 'text'], 'all', { cause: new TypeError('why') });

@@ -18,7 +18,7 @@ const replace = { id: 'a', ifExists: 'replace' } as const;
 const unique = { id: 'a', ifExists: 'throw' } as const;
 
 describe('ifExists', () => {
-  it('debounces, and hands the result to those who waited for a replaced item', async () => {
+  it('"replace" debounces pushes, and callers awaiting the replaced item get the new item\'s result', async () => {
     const t = rig('native', { keepCompleted: { count: 0 } });
     void t.queue.work((value) => t.seen.push([value, t.now()]) && value);
     await t.queue.push(1, { ...replace, delayMs: 100, group: 'g' });
@@ -41,32 +41,35 @@ describe('ifExists', () => {
     expect(await t.queue.counts()).toMatchObject({ completed: 1, failed: 0, cancelled: 0 });
   });
 
-  it.each(['running', 'sleeping'])('queues one successor behind a %s item', async (state) => {
-    const t = rig();
-    void t.queue.work(
-      async (value, run) => {
-        await (state === 'running' ? t.sleep(100) : run.sleep('nap', 100));
-        t.seen.push([value, t.now()]);
-        return value;
-      },
-      { concurrency: 5 },
-    );
-    await t.queue.push(1, replace);
-    const results = [t.queue.result('a')];
-    await t.pass(50);
-    for (const value of [2, 3]) {
-      await t.queue.push(value, { ...replace, delayMs: 70 });
-      results.push(t.queue.result('a'));
-      await t.pass(0);
-    }
-    expect(await t.within(1_000, Promise.all(results))).toEqual([1, 3, 3]);
-    expect(t.seen).toEqual([
-      [1, 100],
-      [3, 220],
-    ]);
-  });
+  it.each(['running', 'sleeping'])(
+    '"replace" on a %s item queues only the latest replacement, to run after it',
+    async (state) => {
+      const t = rig();
+      void t.queue.work(
+        async (value, run) => {
+          await (state === 'running' ? t.sleep(100) : run.sleep('nap', 100));
+          t.seen.push([value, t.now()]);
+          return value;
+        },
+        { concurrency: 5 },
+      );
+      await t.queue.push(1, replace);
+      const results = [t.queue.result('a')];
+      await t.pass(50);
+      for (const value of [2, 3]) {
+        await t.queue.push(value, { ...replace, delayMs: 70 });
+        results.push(t.queue.result('a'));
+        await t.pass(0);
+      }
+      expect(await t.within(1_000, Promise.all(results))).toEqual([1, 3, 3]);
+      expect(t.seen).toEqual([
+        [1, 100],
+        [3, 220],
+      ]);
+    },
+  );
 
-  it('starts the successor after a failure, and drops it with a cancellation', async () => {
+  it('runs the pending replacement after the item fails, and drops it if the item is cancelled', async () => {
     const t = rig('native', { attempts: 1 });
     void t.queue.work((value) => t.seen.push(value) && t.sleep(100).then(fail));
     await t.queue.push(1, replace);
@@ -81,21 +84,24 @@ describe('ifExists', () => {
     expect(t.seen).toEqual([1, 2]);
   });
 
-  it.each(['throws', 'hangs', 'postpones'])('replaces an item that %s forever', async (kind) => {
-    const t = rig('native', { attempts: Infinity, visibilityMs: 200 });
-    void t.queue.work(async (value, { signal, postpone }) => {
-      if (value === 'new') return value;
-      await (kind === 'hangs' ? whenAborted(signal) : t.sleep(100));
-      return kind === 'throws' ? fail() : postpone(10);
-    });
-    await t.queue.push('old', replace);
-    const results = [t.queue.result('a')];
-    await t.pass(50);
-    await t.queue.push('new', replace);
-    results.push(t.queue.result('a'));
-    expect(await t.within(200, Promise.all(results))).toEqual(['new', 'new']);
-    expect(await t.queue.counts()).toMatchObject({ completed: 1, delayed: 0, failed: 0 });
-  });
+  it.each(['throws', 'hangs', 'postpones'])(
+    'replaces an item whose handler %s on every attempt',
+    async (kind) => {
+      const t = rig('native', { attempts: Infinity, visibilityMs: 200 });
+      void t.queue.work(async (value, { signal, postpone }) => {
+        if (value === 'new') return value;
+        await (kind === 'hangs' ? whenAborted(signal) : t.sleep(100));
+        return kind === 'throws' ? fail() : postpone(10);
+      });
+      await t.queue.push('old', replace);
+      const results = [t.queue.result('a')];
+      await t.pass(50);
+      await t.queue.push('new', replace);
+      results.push(t.queue.result('a'));
+      expect(await t.within(200, Promise.all(results))).toEqual(['new', 'new']);
+      expect(await t.queue.counts()).toMatchObject({ completed: 1, delayed: 0, failed: 0 });
+    },
+  );
 
   it('lets a handler reschedule its own id', async () => {
     const t = rig();
@@ -119,7 +125,7 @@ describe('ifExists', () => {
     expect([t.seen, t.logged()]).toEqual([['item-cancelled'], []]);
   });
 
-  it('reports a duplicate and applies nothing, but not its own retry', async () => {
+  it('"throw" rejects a duplicate id and applies nothing, but accepts a resend of the same push', async () => {
     const t = rig('native', { attempts: 1 });
     t.inject('push', losingReply);
     await t.within(1_000, t.queue.push(1, unique));
@@ -136,40 +142,46 @@ describe('ifExists', () => {
   });
 });
 
-it.each(['native', 'optimistic'] as const)('starts an item at runAt on %s', async (mode) => {
-  const t = rig(mode);
-  const zeroMs = t.cluster.clock.wallMs();
-  await t.queue.push('past', { runAt: new Date(0) });
-  await t.queue.push('number', { runAt: zeroMs + 500 });
-  await t.queue.push('delay', { runAt: zeroMs + 100, delayMs: 600 });
-  void t.queue.work(async (value, { writes }) => {
-    t.seen.push(`${value}@${t.now()}`);
-    if (value !== 'past') return;
-    writes.push(t.queue, 'written', { runAt: new Date(zeroMs + 400) });
-    await t.sleep(300);
-  });
-  await t.pass(1_000);
-  expect(t.seen).toEqual(['past@0', 'written@400', 'number@500', 'delay@600']);
-});
+it.each(['native', 'optimistic'] as const)(
+  'starts an item at its runAt time in %s mode',
+  async (mode) => {
+    const t = rig(mode);
+    const zeroMs = t.cluster.clock.wallMs();
+    await t.queue.push('past', { runAt: new Date(0) });
+    await t.queue.push('number', { runAt: zeroMs + 500 });
+    await t.queue.push('delay', { runAt: zeroMs + 100, delayMs: 600 });
+    void t.queue.work(async (value, { writes }) => {
+      t.seen.push(`${value}@${t.now()}`);
+      if (value !== 'past') return;
+      writes.push(t.queue, 'written', { runAt: new Date(zeroMs + 400) });
+      await t.sleep(300);
+    });
+    await t.pass(1_000);
+    expect(t.seen).toEqual(['past@0', 'written@400', 'number@500', 'delay@600']);
+  },
+);
 
-it.each(['push', 'writes'])('keeps runAt when a %s waits for the cluster', async (kind) => {
-  const t = rig();
-  const runAt = t.cluster.clock.wallMs() + 5_000;
-  void t.other.queue('later').work(() => t.seen.push(t.now()));
-  const later = t.store.queue('later');
-  if (kind === 'push') {
-    t.inject('status', (send) => t.sleep(2_000).then(send));
-    void later.push(1, { runAt });
-  } else {
-    t.inject('complete', () => t.sleep(2_000).then(failing('timeout')));
-    await t.queue.push(1);
-    void t.queue.work((_, { writes }) => writes.push(later, 1, { runAt }));
-  }
-  await t.pass(10_000);
-  expect(t.seen).toEqual([expect.closeTo(5_000, -1)]);
-});
+it.each(['push', 'writes'])(
+  'starts an item at runAt even if its %s call is delayed by a slow cluster',
+  async (kind) => {
+    const t = rig();
+    const runAt = t.cluster.clock.wallMs() + 5_000;
+    void t.other.queue('later').work(() => t.seen.push(t.now()));
+    const later = t.store.queue('later');
+    if (kind === 'push') {
+      t.inject('status', (send) => t.sleep(2_000).then(send));
+      void later.push(1, { runAt });
+    } else {
+      t.inject('complete', () => t.sleep(2_000).then(failing('timeout')));
+      await t.queue.push(1);
+      void t.queue.work((_, { writes }) => writes.push(later, 1, { runAt }));
+    }
+    await t.pass(10_000);
+    expect(t.seen).toEqual([expect.closeTo(5_000, -1)]);
+  },
+);
 
-it('gives an item its own attempts, also for timeouts', async () => {
+it("a push's `attempts` overrides the queue's, for errors and timeouts alike", async () => {
   const t = rig('native', { attempts: 2, retryMs: 1, visibilityMs: 10 });
   await t.queue.pushMany([{ value: 0, attempts: 1 }, { value: 0, attempts: 4 }, { value: 0 }]);
   await t.queue.push(1, { attempts: 3 });
@@ -193,7 +205,7 @@ it.each([{ runAt: new Date(Number.NaN) }, { runAt: 'soon' }, { attempts: 0 }, { 
   },
 );
 
-it('waits for the cluster feature, and keeps the released rules until then', async () => {
+it('rejects replace, purge, per-item attempts and hooks while some members are too old for them', async () => {
   const t = rig();
   t.cluster.memory.features = new Set(['store-commands', 'store-guards']);
   const strict = t.cluster.open(undefined, { strict: true }).queue('q');
@@ -226,7 +238,7 @@ it('discards any finished item, and no other', async () => {
 });
 
 describe('purge', () => {
-  it('deletes one state in slices, and spares the items that arrive meanwhile', async () => {
+  it('deletes the items of one state in batches, and spares items that arrive meanwhile', async () => {
     const t = rig();
     await t.queue.pushMany([...items(600), { value: -1, delayMs: 100 }]);
     t.inject('purge', (send) => send().then((reply) => t.remote.push('late').then(() => reply)));
@@ -240,7 +252,7 @@ describe('purge', () => {
     expect([await t.queue.purge('completed'), await t.queue.purge('failed')]).toEqual([1, 0]);
   });
 
-  it('stops an entry at its budget', async () => {
+  it('spreads large items over several requests', async () => {
     const t = rig();
     const large = t.store.queue('large', json());
     for (const _ of items(20)) await large.push('x'.repeat(500_000));
@@ -248,7 +260,7 @@ describe('purge', () => {
     expect(t.sent('purge')).toBeGreaterThan(1);
   });
 
-  it('cancels what is unfinished, and rejects what would delete too much', async () => {
+  it('cancels unfinished items, and rejects the state "running" and unknown options', async () => {
     const t = rig();
     const id = await t.queue.push(1);
     void t.queue.work((_, run) => run.waitFor('never'), {

@@ -5,7 +5,7 @@ import { type Fence, PermanentError, text } from '../../../src/store.ts';
 import { fail, forever, items, rejects, rig, whenAborted } from '../support/rig.ts';
 import { all, modes } from '../support/virtual-cluster.ts';
 
-describe.each(modes)('%s', (mode) => {
+describe.each(modes)('in %s mode', (mode) => {
   it.each([
     ['concurrency', 'four'],
     ['concurrency', 0],
@@ -83,7 +83,7 @@ describe.each(modes)('%s', (mode) => {
     expect(await t.queue.counts()).toMatchObject({ failed: 18, waiting: 0 });
   });
 
-  it('stores whatever was thrown, and fails a payload that does not match', async () => {
+  it("stores any thrown value as the item's error, and fails an item whose payload cannot be decoded", async () => {
     const t = rig(mode, { attempts: 1 });
     const thrown = ['text', null, Object.create(null), [1], new Error('x'.repeat(9_000))];
     await t.queue.pushMany(items(5));
@@ -102,7 +102,7 @@ describe.each(modes)('%s', (mode) => {
     expect(failed[5]!.value).toBeUndefined();
   });
 
-  it('fences writes with the claim, whose token grows', async () => {
+  it("each attempt gets a higher fencing token, and writes with a finished attempt's token are rejected", async () => {
     const t = rig(mode, { retryMs: 0 });
     const runs: Fence[] = [];
     await t.queue.push(1);
@@ -118,7 +118,7 @@ describe.each(modes)('%s', (mode) => {
     }
   });
 
-  it('sends next to nothing while idle, and starts a new item at once', async () => {
+  it('an idle worker sends almost no requests, and starts a new item without delay', async () => {
     const t = rig(mode);
     void t.queue.work(() => t.seen.push(t.now()), { concurrency: 5 });
     await t.pass(1);
@@ -132,7 +132,7 @@ describe.each(modes)('%s', (mode) => {
     expect([t.seen, t.logged()]).toEqual([[31_001, 33_501], []]);
   });
 
-  it('stops on its signal after its handlers, and fails only a PermanentError', async () => {
+  it('an aborted worker waits for its handlers, and counts only a PermanentError as a failure', async () => {
     const t = rig(mode);
     const stop = new AbortController();
     await t.queue.pushMany(items(4));
@@ -154,7 +154,7 @@ describe.each(modes)('%s', (mode) => {
     expect(t.seen).toEqual(['aborted', 'aborted', 'aborted', [1, 1], [3, 1]]);
   });
 
-  it('discards the writes of a lost claim, and continues on a new session', async () => {
+  it("discards a handler's writes when its session is lost, and continues on a new session", async () => {
     const t = rig(mode, { attempts: 2 });
     const id = await t.queue.push(1);
     void t.queue.work(async (_, { signal, writes }) => {
@@ -170,7 +170,7 @@ describe.each(modes)('%s', (mode) => {
     expect(t.logged()).toContainEqual({ queue: 'q', id, error });
   });
 
-  it('retries an item alone after one crash, and apart from other queues after two', async () => {
+  it('an item that was running in two worker crashes is retried with no other item in the process', async () => {
     const t = rig(mode);
     for (const name of ['a', 'b']) await t.store.queue(name).push(name);
     for (const _ of [1, 2]) {
@@ -197,7 +197,7 @@ describe.each(modes)('%s', (mode) => {
     expect(t.logged()).toEqual([{ timeoutMs: 1_000 }]);
   });
 
-  it('keeps push order when the wall clock is corrected, and finds items from a slow clock', async () => {
+  it('keeps push order when the wall clock is set back, and runs items pushed by a slow clock', async () => {
     const t = rig(mode);
     const startMs = t.store.now().getTime();
     const pushAt = (skewMs: number) => {

@@ -25,8 +25,8 @@ class Rig extends RuleRig {
   kept = () => [...this.records('#ticket/'), ...this.records('#outcome/')].length;
 }
 
-describe('a ticket', () => {
-  it('is shared by the callers of one item, and goes with the last of them', () => {
+describe("a result() call's reservation of an item's outcome", () => {
+  it('is shared by all callers awaiting the item, and deleted when the last one releases it', () => {
     const t = new Rig();
     t.push('a');
     const [ticket, same] = [t.ticket(), t.ticket()];
@@ -38,7 +38,7 @@ describe('a ticket', () => {
     expect([t.kept(), t.machine.store.nextTimerMs]).toEqual([0, undefined]);
   });
 
-  it('is not issued again after it was returned, and then keeps nothing', () => {
+  it('gets a new number after the previous one was released, and a released one keeps no outcome', () => {
     const t = new Rig();
     t.push('a');
     const first = t.ticket();
@@ -61,7 +61,7 @@ describe('a ticket', () => {
     expect([t.outcome(ticket), t.kept()]).toEqual([{ id: 'a', ticket }, 0]);
   });
 
-  it('gets ten more minutes after a downtime, unlike an outcome that nobody awaits', () => {
+  it('is kept for ten more minutes after the cluster was down, unlike an outcome that nobody awaits', () => {
     const t = new Rig();
     for (const id of 'ab') t.push(id);
     t.ticket();
@@ -74,7 +74,7 @@ describe('a ticket', () => {
     expect(t.kept()).toBe(0);
   });
 
-  it('belongs to the latest successor if it was taken behind a running item', () => {
+  it('refers to the latest replacement if it was made after a running item was replaced', () => {
     const t = new Rig();
     t.push('a');
     const own = t.ticket();
@@ -88,7 +88,7 @@ describe('a ticket', () => {
     expect([t.outcome(own)?.result, t.outcome(next)?.result]).toEqual(['1', '2']);
   });
 
-  it('of a successor ends with the cancellation of the running item', () => {
+  it('on a pending replacement reports cancelled when the running item is cancelled', () => {
     const t = new Rig();
     t.push('a');
     t.hold();
@@ -98,7 +98,7 @@ describe('a ticket', () => {
     expect([t.outcome(ticket)?.state, t.records('#successor/')]).toEqual(['cancelled', []]);
   });
 
-  it('passes to the successor of a failed attempt, with at most eight per item', () => {
+  it("moves to the item's replacement when an attempt fails, up to eight reservations per item", () => {
     const t = new Rig();
     t.push('a');
     const tickets = [t.ticket()];
@@ -113,7 +113,7 @@ describe('a ticket', () => {
     expect(tickets.map((ticket) => t.outcome(ticket)?.result).join('')).toBe('11111111');
   });
 
-  it('is taken for at most 250 ids per call, and for fewer if the items are large', () => {
+  it('can be made for at most 250 ids per call, and for fewer if the items are large', () => {
     const t = new Rig();
     expect(t.run(awaitItems, { queue, ids: Array(250).fill('a') })).toHaveLength(250);
     throws(() => t.run(awaitItems, { queue, ids: Array(251).fill('a') }), 'malformed-message');
@@ -128,16 +128,19 @@ describe('an outcome that nobody awaits yet', () => {
     [30_000, 999, true],
     [30_001, 0, false],
     [0, 1_000, false],
-  ])('of an item that took %i ms is there after %i ms: %s', (tookMs, laterMs, isThere) => {
-    const t = new Rig();
-    t.push('a');
-    t.pass(tookMs);
-    t.complete();
-    t.pass(laterMs);
-    const ticket = t.ticket();
-    t.pass(5_000);
-    expect([t.outcome(ticket)?.result, t.kept()]).toEqual(isThere ? ['1', 1] : [undefined, 0]);
-  });
+  ])(
+    'of an item that took %i ms is still available %i ms after its end: %s',
+    (tookMs, laterMs, isThere) => {
+      const t = new Rig();
+      t.push('a');
+      t.pass(tookMs);
+      t.complete();
+      t.pass(laterMs);
+      const ticket = t.ticket();
+      t.pass(5_000);
+      expect([t.outcome(ticket)?.result, t.kept()]).toEqual(isThere ? ['1', 1] : [undefined, 0]);
+    },
+  );
 
   it('is dropped with its timer when the id is used again', () => {
     const t = new Rig();
@@ -147,7 +150,7 @@ describe('an outcome that nobody awaits yet', () => {
     expect([t.kept(), t.machine.store.nextTimerMs]).toEqual([0, undefined]);
   });
 
-  it('is not kept in a full store, before the feature is active, or if the item is retained', () => {
+  it('is not kept if the store is full, members are too old, or the item itself is retained', () => {
     for (const t of [new Rig(), new Rig('queue-controls'), new RuleRig()]) {
       t.push('a');
       t.space = t instanceof Rig && t.features.has('queue-controls') ? 1 : 0;
@@ -157,7 +160,7 @@ describe('an outcome that nobody awaits yet', () => {
   });
 });
 
-it('cuts a list of outcomes after 1 MiB, and then reports no total', () => {
+it('truncates a list of outcomes after 1 MiB, and then omits the count of finished items', () => {
   const t = new RuleRig();
   t.push('a');
   t.run(completeItem, { ...t.hold(), result: 'x'.repeat(2 ** 18 - 1) });

@@ -32,7 +32,7 @@ it('keeps push order within a group', async () => {
   expect(await startOrder(t)).toEqual(['late', 'early']);
 });
 
-it('keeps push order until the feature is active, and wakes items that were delayed before', async () => {
+it('starts overdue items in push order until all members support due order, and loses none in the upgrade', async () => {
   const t = rig();
   const { memory } = t.cluster;
   const { features } = memory;

@@ -16,7 +16,7 @@ function reload({ cluster }: ReturnType<typeof rig>): void {
   cluster.memory.machine.store.records.reset();
 }
 
-it('stores 16 plain pushes in one record, and any other item by itself', async () => {
+it('packs up to 16 plain items into one record, and stores large or customized items separately', async () => {
   const t = rig();
   const ids = await t.queue.pushMany([
     ...items(17),
@@ -32,7 +32,7 @@ it('stores 16 plain pushes in one record, and any other item by itself', async (
   expect(undelayed.toSorted()).toEqual(undelayed);
 });
 
-it('reads back packed items in every state, and leaves no record behind', async () => {
+it('reads back items that share a record in every state, and leaves no record behind', async () => {
   const t = rig('native', { attempts: 1, keepCompleted: { ageMs: 60_000 } });
   const values = ['done', 'large result', 'failed', 'running', large, 'cancelled', 'waiting'];
   const ids = await t.queue.pushMany(values.map((value) => ({ value })));
@@ -84,7 +84,7 @@ it('deduplicates a chosen id that equals a generated one', async () => {
   ]);
 });
 
-it("shows packed items to etcd's Range call under their own keys", async () => {
+it("shows items that share a record to etcd's Range call under their own keys", async () => {
   const t = rig();
   const values = numbers(40).map((at) => (at % 7 === 3 ? large : at));
   const queue = t.store.queue('a.b');
@@ -109,7 +109,7 @@ it("shows packed items to etcd's Range call under their own keys", async () => {
   expect([JSON.parse(line!), payload]).toMatchObject([{ id: ids[6], state: 'waiting' }, '6']);
 });
 
-it('starts by priority and push order, and lists by time, whichever index has an item', async () => {
+it('starts a mix of plain, delayed and prioritized items by priority and push order, and lists by time', async () => {
   const t = rig();
   const random = new SeededRandom(1);
   const pushed: { value: number; priority: number; delayMs: number }[] = [];
@@ -128,7 +128,7 @@ it('starts by priority and push order, and lists by time, whichever index has an
   expect(t.seen).toEqual(pushed.sort((a, b) => a.priority - b.priority).map(({ value }) => value));
 });
 
-it('times out each claim of a silent worker at its own deadline', async () => {
+it('times out each item of a disconnected worker at its own visibility deadline', async () => {
   const t = rig();
   const failedAt = async (id: string) =>
     +(await t.remote.get(id))!.finishedAt! - Date.UTC(2027, 0, 1);
@@ -147,7 +147,7 @@ it('times out each claim of a silent worker at its own deadline', async () => {
   expect(await Promise.all(ids.map(failedAt))).toEqual([900, 450, 1_800, 1_050]);
 });
 
-it('needs no timer once its claims have ended', async () => {
+it('leaves no timer pending once all items have finished', async () => {
   const t = rig('native', { keepCompleted: { count: 0 } });
   await t.queue.pushMany(items(3));
   void t.queue.work(() => t.sleep(5), { concurrency: 2 });
@@ -159,7 +159,7 @@ it('needs no timer once its claims have ended', async () => {
   ]);
 });
 
-it('returns the items of a lost session in every queue, and nobody else’s', async () => {
+it('requeues the running items of a crashed worker in every queue, but not those of other workers', async () => {
   const t = rig();
   const queues = ['p', 'q'].map((name) => t.other.queue(name));
   for (const queue of queues) await queue.pushMany(items(3));
@@ -173,7 +173,7 @@ it('returns the items of a lost session in every queue, and nobody else’s', as
     expect(await queue.counts()).toMatchObject({ waiting: 2, running: 1 });
 });
 
-it("fences a handler's writes by its item, for the current attempt only", async () => {
+it("accepts a handler's run as `holding` only for its own item and its current attempt", async () => {
   const t = rig('native', { retryMs: 0 });
   const id = await t.queue.push(0);
   const runs: ItemRun[] = [];

@@ -17,12 +17,12 @@ const errors = (count: number, length = 1) =>
   numbers(count).map(() => new Error('x'.repeat(length)));
 const changeable = { writable: true, configurable: true };
 
-describe('a recorded failure', () => {
+describe("a step's error, when recorded and replayed", () => {
   type Revived = Error & { code?: unknown; cause: Revived; errors: Revived[] };
   const replayed = (thrown: unknown) => reviveFailure(recordFailure(thrown)) as Revived;
 
   it.each([[undefined], [null], [0], ['text'], [[1]], [{ name: 'n', message: 'm' }]])(
-    'of the value %j is that value',
+    'is unchanged for the thrown value %j',
     (value) => expect(replayed(value)).toStrictEqual(value),
   );
 
@@ -46,7 +46,7 @@ describe('a recorded failure', () => {
   it.each([
     { name: 'QuorateError', code: 'unheard-of' },
     { name: 'HttpError', code: 'timeout' },
-  ])('makes a plain error of %j', (fields) => {
+  ])('becomes a plain Error that keeps the fields %j', (fields) => {
     const error = replayed(errorWith(fields));
     expect([error.constructor, error.name, error.code]).toEqual([Error, fields.name, fields.code]);
     expect(Object.getOwnPropertyDescriptor(error, 'name')).toMatchObject(changeable);
@@ -99,12 +99,12 @@ describe('a recorded failure', () => {
     ['an error without a stack', errorWith({ stack: undefined }), 'Error: bad'],
     ['a long value', { message: 'long', data: 'x'.repeat(4_000) }, 'Error: long'],
     ['a value that is not JSON', 1n, 'Error: 1'],
-  ])('makes an error of %s', (_, thrown, text) => {
+  ])('is an Error for %s', (_, thrown, text) => {
     expect([replayed(thrown) instanceof Error, String(replayed(thrown))]).toEqual([true, text]);
   });
 });
 
-describe("the details of an item's error", () => {
+describe("the stored details of an item's error", () => {
   const stored = (thrown: unknown) => JSON.parse(encodeDetails(thrown) ?? 'null');
 
   it.each<[unknown, unknown]>([
@@ -128,7 +128,7 @@ describe("the details of an item's error", () => {
     expect(stored({ errors: errors(20, 3_000) }).errors[0].message).toHaveLength(500);
   });
 
-  it('come back as errors for result(), and as values for get()', () => {
+  it('come back as Error objects for result(), and as plain values for get()', () => {
     const values = [{ name: 'ada' }, { message: 'hello' }, null];
     const cause = errorWith({ name: 'Inner', code: 0 }, 'inner');
     const json = encodeDetails(errorWith({ name: 'Outer', cause, errors: [cause, ...values] }));
@@ -220,14 +220,17 @@ function fail(): never {
   throw proxy;
 }
 
-it.each(['lock', 'lead', 'once'] as const)('rejects %s() with it', async (method) => {
-  const store = memoryStore();
-  const isSame = store[method]('name', fail).catch((error: unknown) => error === proxy);
-  expect(await isSame).toBe(true);
-  await store.close();
-});
+it.each(['lock', 'lead', 'once'] as const)(
+  '%s() rejects with the very value thrown, even a revoked proxy',
+  async (method) => {
+    const store = memoryStore();
+    const isSame = store[method]('name', fail).catch((error: unknown) => error === proxy);
+    expect(await isSame).toBe(true);
+    await store.close();
+  },
+);
 
-it('fails items, steps and workflows', async () => {
+it('a thrown revoked proxy fails items, steps and workflows with a generic message', async () => {
   const store = memoryStore();
   const [plain, stepped, flow] = [store.queue('a'), store.queue('b'), store.workflow('c')];
   void plain.work(fail);
@@ -241,7 +244,7 @@ it('fails items, steps and workflows', async () => {
   await store.close();
 });
 
-it('records a scheduled run as failed', async () => {
+it('a thrown revoked proxy fails a scheduled run with a generic message', async () => {
   const store = memoryStore();
   store.schedule('job', '* * * * *', fail);
   await store.advance(130_000);

@@ -60,24 +60,27 @@ it.each<[string, string, Handler]>([
     (run) => run.step('s', forever, { timeoutMs: 9_000 }),
   ],
   ['queue-finished', 'watch for cancelled items', forever],
-])('retries a failed %s, and says that it could not %s', async (rule, action, handler) => {
-  const t = workflowRig({ visibilityMs: 1_000, retryMs: 9_000 });
-  captureWarnings();
-  await t.other.queue('w').push(0, { id: 'a' });
-  t.inject(rule, failing('no-space'));
-  void t.flow.work((_, run) => handler(run, t));
-  await t.pass(900);
-  const line = t.cluster.lines.find(({ text }) => text.startsWith('could not'));
-  const isAboutItem = !['claim', 'workflows', 'queue-finished'].includes(rule);
-  expect(line).toMatchObject({
-    text: `could not ${action}; retrying`,
-    fields: { ...(isAboutItem ? item : { queue: 'w' }), err: { code: 'no-space' } },
-  });
-  expect(t.sent(rule)).toBeGreaterThan(1);
-});
+])(
+  'a worker retries a failed %s request, and logs that it could not %s',
+  async (rule, action, handler) => {
+    const t = workflowRig({ visibilityMs: 1_000, retryMs: 9_000 });
+    captureWarnings();
+    await t.other.queue('w').push(0, { id: 'a' });
+    t.inject(rule, failing('no-space'));
+    void t.flow.work((_, run) => handler(run, t));
+    await t.pass(900);
+    const line = t.cluster.lines.find(({ text }) => text.startsWith('could not'));
+    const isAboutItem = !['claim', 'workflows', 'queue-finished'].includes(rule);
+    expect(line).toMatchObject({
+      text: `could not ${action}; retrying`,
+      fields: { ...(isAboutItem ? item : { queue: 'w' }), err: { code: 'no-space' } },
+    });
+    expect(t.sent(rule)).toBeGreaterThan(1);
+  },
+);
 
 describe('a workflow', () => {
-  it('logs each failed attempt of a step, and then the item, and counts only the attempts', async () => {
+  it("logs each failed attempt of a step and then the item's failure, and counts only the attempts in metrics", async () => {
     const t = await workflow((run) => run.step('s', fail), { attempts: 2 });
     await t.pass(1_000);
     const fields = { ...item, step: 's', attempt: 1, err };
@@ -104,7 +107,7 @@ describe('a workflow', () => {
   it.each([
     [8, 's'],
     [9, undefined],
-  ])('finds the failed step through %i causes: %s', async (depth, step) => {
+  ])("with a step's error wrapped in %i causes, reports failedStep as %s", async (depth, step) => {
     const wrap = (cause: unknown, left: number): unknown =>
       left === 0 ? cause : wrap(new Error('wrapped', { cause }), left - 1);
     const t = await workflow(
@@ -114,7 +117,7 @@ describe('a workflow', () => {
     expect((await t.item()).failedStep).toBe(step);
   });
 
-  it('reports an interruption by a shutdown as information', async () => {
+  it('logs an interruption by a shutdown at the info level', async () => {
     const t = await workflow((run) => run.step('s', ({ signal }) => whenAborted(signal)));
     t.stop.abort();
     await t.pass(0);
@@ -131,7 +134,7 @@ describe('a workflow', () => {
   it.each<[string, string, Handler]>([
     ['progress', 'could not renew a claim', (run) => run.step('s', forever, { timeoutMs: 9_000 })],
     ['step-ended', 'events now reach this run only between steps', waitBesideStep],
-  ])('warns once if %s is denied: %s', async (rule, text, handler) => {
+  ])('warns once if the %s request is denied: %s', async (rule, text, handler) => {
     const t = await workflow(handler, { visibilityMs: 1_000 }, (t) =>
       t.inject(rule, failing('access-denied'), 9),
     );
@@ -141,7 +144,7 @@ describe('a workflow', () => {
     ]);
   });
 
-  it('polls for events only while a step runs beside a wait, after 20 ms', async () => {
+  it('polls for events only once a step has run concurrently with waitFor() for 20 ms', async () => {
     const alone = await workflow((run) =>
       Promise.race([run.sleep('t', 900), run.step('s', forever)]),
     );
@@ -166,20 +169,23 @@ describe('a workflow', () => {
     ],
     ['timeout', 'step "s" did not finish within 50 ms: raise its timeoutMs', forever],
     ['item-cancelled', 'item "a" was cancelled', (_, t) => t.flow.cancel('a').then(forever)],
-  ])('gives the signal of a step the reason %s: %s', async (code, message, rival) => {
-    const signals: AbortSignal[] = [];
-    const hang = ({ signal }: { signal: AbortSignal }) => {
-      signals.push(signal);
-      return forever();
-    };
-    const t = await workflow(
-      (run, t) =>
-        Promise.race([run.step('s', hang, { timeoutMs: 50, attempts: 2 }), rival(run, t)]),
-      { attempts: 1 },
-    );
-    await t.pass(50);
-    expect(signals[0]!.reason).toMatchObject({ code, message });
-  });
+  ])(
+    "aborts a step's signal with the code %s and the message: %s",
+    async (code, message, rival) => {
+      const signals: AbortSignal[] = [];
+      const hang = ({ signal }: { signal: AbortSignal }) => {
+        signals.push(signal);
+        return forever();
+      };
+      const t = await workflow(
+        (run, t) =>
+          Promise.race([run.step('s', hang, { timeoutMs: 50, attempts: 2 }), rival(run, t)]),
+        { attempts: 1 },
+      );
+      await t.pass(50);
+      expect(signals[0]!.reason).toMatchObject({ code, message });
+    },
+  );
 });
 
 describe('a handler that ignores its signal', () => {
@@ -202,7 +208,7 @@ describe('a handler that ignores its signal', () => {
       ],
     ],
   ])(
-    'is abandoned after %i ms, with a warning only if there is time for one',
+    'is abandoned after %i ms, with an earlier warning only if that is over 4 s',
     async (abandonAfterMs, lines) => {
       const t = await workflow(forever, { abandonAfterMs });
       t.stop.abort();
@@ -213,15 +219,18 @@ describe('a handler that ignores its signal', () => {
     },
   );
 
-  it.each([3_999, 4_500])('is not reported any further if it stops after %i ms', async (tookMs) => {
-    const t = await workflow((_, t) => t.sleep(tookMs), { abandonAfterMs: 5_000 });
-    t.stop.abort();
-    await t.pass(9_000);
-    expect(t.lines).toMatchObject(tookMs > 4_000 ? [warning] : []);
-  });
+  it.each([3_999, 4_500])(
+    'is not abandoned if it stops after %i ms, before abandonAfterMs',
+    async (tookMs) => {
+      const t = await workflow((_, t) => t.sleep(tookMs), { abandonAfterMs: 5_000 });
+      t.stop.abort();
+      await t.pass(9_000);
+      expect(t.lines).toMatchObject(tookMs > 4_000 ? [warning] : []);
+    },
+  );
 });
 
-it('says when a suspect runs alone, and when it has no attempts left', async () => {
+it('logs when an item is retried alone after its worker died, and when it has no attempts left', async () => {
   const t = rig('native', { attempts: 2 });
   const lines = linesOf(t);
   await t.queue.push(1, { id: 'a' });
@@ -244,8 +253,8 @@ it('says when a suspect runs alone, and when it has no attempts left', async () 
   ]);
 });
 
-describe('a hook', () => {
-  it('has 20 attempts and at least 30 s for each, whatever its queue allows', async () => {
+describe('an onFailed or onCancelled hook', () => {
+  it('is retried and gets 30 s per attempt, even if its queue allows one attempt of 10 ms', async () => {
     const t = rig('native', { attempts: 1, visibilityMs: 10, retryMs: 0 });
     await t.queue.push(1);
     void t.queue.work(fail, {
@@ -259,7 +268,7 @@ describe('a hook', () => {
     expect(t.logged().at(-1)).toMatchObject({ queue: 'q:onFailed', attempt: 3 });
   });
 
-  it('warns during an upgrade, and starts within ten seconds of its end', async () => {
+  it('warns while members are too old for it, and starts within ten seconds of the upgrade', async () => {
     const [t, warnings] = [rig(), captureWarnings()];
     const { memory } = t.cluster;
     const { features } = memory;
@@ -280,7 +289,7 @@ describe('a hook', () => {
 });
 
 describe('result()', () => {
-  it('works without a ticket if the cluster refuses one, and asks again after an outage', async () => {
+  it('works even if the cluster refuses to reserve the outcome, and retries after an outage', async () => {
     const t = rig();
     const lines = linesOf(t);
     await t.queue.push(1, { id: 'a' });
@@ -300,7 +309,7 @@ describe('result()', () => {
     for (const { fields } of lines) expect(fields).toEqual({ queue: 'q', err });
   });
 
-  it('returns a ticket that arrives after its caller has given up', async () => {
+  it('releases its reservation of the outcome if that is granted after the call timed out', async () => {
     const t = rig();
     await t.queue.push(1, { id: 'a' });
     t.inject('await', (send) => t.sleep(100).then(send));

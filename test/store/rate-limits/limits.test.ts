@@ -4,8 +4,8 @@ import { memoryStore, type Store } from '../../../src/store.ts';
 import { numbers, rejects, rig } from '../support/rig.ts';
 import { modes, VirtualCluster } from '../support/virtual-cluster.ts';
 
-describe.each(modes)('%s', (mode) => {
-  it('takes, reads and returns points, also in a full store, and expires its record', async () => {
+describe.each(modes)('in %s mode', (mode) => {
+  it('limit() takes, reads and refunds points, even in a full store, and its record expires', async () => {
     const t = rig(mode);
     const take = (cost: number, points = 3) => t.store.limit('k', { points, perMs: 1_500, cost });
     expect(await take(1, 0)).toMatchObject({ allowed: false });
@@ -43,7 +43,7 @@ describe.each(modes)('%s', (mode) => {
   });
 });
 
-describe.each(modes)('%s', (mode) => {
+describe.each(modes)('in %s mode', (mode) => {
   let cluster: VirtualCluster;
   let store: Store;
   beforeEach(() => {
@@ -87,11 +87,16 @@ it.each([
     [...numbers(9).map((at) => 1_000 * 2 ** at), 128_000],
     [1, 1, 1, 1, 1, 1, 1, 1, 2, 3],
   ],
-])('assigns the window lengths %j of one key', async (lengths, used) => {
-  const { store } = rig();
-  const results = await Promise.all(lengths.map((perMs) => store.limit('k', { points: 9, perMs })));
-  expect(results.map((result) => result.used)).toEqual(used);
-});
+])(
+  'calls on one key with perMs %j share a window if their lengths are close or it has eight already',
+  async (lengths, used) => {
+    const { store } = rig();
+    const results = await Promise.all(
+      lengths.map((perMs) => store.limit('k', { points: 9, perMs })),
+    );
+    expect(results.map((result) => result.used)).toEqual(used);
+  },
+);
 
 it('resets a rate limit when its window ends', async () => {
   const store = memoryStore();

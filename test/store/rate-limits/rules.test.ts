@@ -16,7 +16,7 @@ import { dayMs, RuleRig, throws } from '../support/rule-rig.ts';
 const key = 'quorate/limit/k';
 const hourMs = 3_600_000;
 
-describe('a hit count', () => {
+describe('the hit count of a rate-limit adapter', () => {
   class Rig extends RuleRig {
     hit = (action: Hit['action'], more: Partial<Hit> = {}) =>
       this.run(countHits, { key, action, hits: 1, windowMs: 1_000, ...more });
@@ -26,16 +26,19 @@ describe('a hit count', () => {
     ['first', [1_000, 990, 500, 490, 480]],
     ['each', [1_000, 990, 500, 500, 500]],
     ['doubling', [1_000, 990, 500, 1_000, 2_000]],
-  ] as const)('with a penalty on %s has %j ms left', (on, expected) => {
-    const t = new Rig();
-    const left = expected.map(() => {
-      t.pass(10);
-      return t.hit('add', { penalty: { points: 2, blockMs: 500, on } })![1];
-    });
-    expect(left).toEqual(expected);
-  });
+  ] as const)(
+    'with a block penalty of the kind "%s" has %j ms left after successive hits',
+    (on, expected) => {
+      const t = new Rig();
+      const left = expected.map(() => {
+        t.pass(10);
+        return t.hit('add', { penalty: { points: 2, blockMs: 500, on } })![1];
+      });
+      expect(left).toEqual(expected);
+    },
+  );
 
-  it('stays finite', () => {
+  it('keeps its count and duration finite when they would overflow', () => {
     const t = new Rig();
     const penalty = { points: 0, blockMs: 1, on: 'doubling' } as const;
     for (const hits of [Number.MAX_VALUE, -Number.MAX_VALUE]) {
@@ -58,7 +61,7 @@ describe('a hit count', () => {
   });
 });
 
-describe('a call', () => {
+describe("matching a limit() call to its key's windows, where perMs may count down to a fixed end", () => {
   /** Whether a call with 5 points continues a window of `firstMs` that has `leftMs` left. */
   const continues = (firstMs: number, leftMs: number, perMs: number, more: Partial<Window>) => {
     const window = { used: 1, endsMs: dayMs + leftMs, perMs: firstMs, points: 5, ...more };
@@ -141,13 +144,16 @@ describe('a call', () => {
       { steadyMs: 5_001 },
     ],
     ['has other points and a new length', hourMs, 50_000, 50_000, more, { besideMs: [50_000] }],
-  ])('just continues a window if it %s', (_, firstMs, leftMs, perMs, traits, outside) => {
-    const { leftMs: otherLeftMs = leftMs, perMs: otherMs = perMs, ...changed } = outside;
-    expect([
-      continues(firstMs, leftMs, perMs, traits),
-      continues(firstMs, otherLeftMs, otherMs, { ...traits, ...changed }),
-    ]).toEqual([true, false]);
-  });
+  ])(
+    'reuses a window up to the exact limit of this case, and not beyond: the call %s',
+    (_, firstMs, leftMs, perMs, traits, outside) => {
+      const { leftMs: otherLeftMs = leftMs, perMs: otherMs = perMs, ...changed } = outside;
+      expect([
+        continues(firstMs, leftMs, perMs, traits),
+        continues(firstMs, otherLeftMs, otherMs, { ...traits, ...changed }),
+      ]).toEqual([true, false]);
+    },
+  );
 
   const call = { points: 5, perMs: 3_000, nowMs: 0 };
   const window = (perMs: number, endsMs: number, more: Partial<Window> = {}): Window => ({
@@ -158,13 +164,13 @@ describe('a call', () => {
     ...more,
   });
 
-  it('counts in a countdown, and in a limit of its length only if that has its points', () => {
+  it('counts the call in a countdown window, and also in a window of equal length if the points match', () => {
     const matches = (points: number) =>
       windowsFor([window(7_000, 3_000), window(3_000, 3_000, { points })], call);
     expect([matches(5), matches(6)]).toEqual([[1, 0], [0]]);
   });
 
-  it('tells its window whether its length is steady or counts down', () => {
+  it('records in the window whether its calls pass a constant or a shrinking perMs', () => {
     const traits = { points: 4, steadyMs: 7, besideMs: [1] };
     const counted = (perMs: number, more: Partial<Window>) =>
       traitsAfter(window(perMs, 1_000, { ...traits, ...more }), call);
@@ -174,7 +180,7 @@ describe('a call', () => {
     expect(counted(7_000, { points: undefined })).toEqual({ ...traits, points: 5 });
   });
 
-  it('opens a window beside the shorter limits that were used within their unit', () => {
+  it('a new window records the lengths of shorter limits that were just used on the key', () => {
     const others = [
       window(2_000, 1_000),
       window(2_100, 1_099),
@@ -187,7 +193,7 @@ describe('a call', () => {
     ]);
   });
 
-  it('is remembered once by longer windows, which keep the last eight lengths', () => {
+  it('a longer window records the length of a shorter call once, and keeps the last eight lengths', () => {
     const beside = (perMs: number, besideMs?: number[]) =>
       windowBeside(window(perMs, 1, { besideMs }), call).besideMs;
     expect([
@@ -203,13 +209,16 @@ describe('a call', () => {
     [1, 4, [true, 5, 2_500]],
     [5, 1, [false, 5, 3_000]],
     [1, 5, [false, 5, 2_500]],
-  ])('in two windows with %i and %i used reports the fuller one', (countdown, fixed, answer) => {
-    const t = new RuleRig();
-    const others = [window(3_000, t.nowMs + 2_500, { used: fixed })];
-    t.machine.store.records.set(key, {
-      ...window(7_000, t.nowMs + 3_000, { used: countdown }),
-      others,
-    });
-    expect(t.run(takeLimit, [key, 5, 3_000, 1])).toEqual(answer);
-  });
+  ])(
+    'reports the fuller of two matching windows, with %i and %i points used',
+    (countdown, fixed, answer) => {
+      const t = new RuleRig();
+      const others = [window(3_000, t.nowMs + 2_500, { used: fixed })];
+      t.machine.store.records.set(key, {
+        ...window(7_000, t.nowMs + 3_000, { used: countdown }),
+        others,
+      });
+      expect(t.run(takeLimit, [key, 5, 3_000, 1])).toEqual(answer);
+    },
+  );
 });

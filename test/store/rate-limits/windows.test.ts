@@ -9,7 +9,7 @@ const leftMs = [
   54_000_400, 53_997_700, 53_000_100, 7_200_000, 3_600_000, 61_300, 60_000, 2_300, 1_000, 600,
 ];
 
-describe.each(modes)('%s', (mode) => {
+describe.each(modes)('in %s mode', (mode) => {
   function day() {
     const t = rig(mode);
     const left = (): number => dayMs - (t.store.now().getTime() % dayMs);
@@ -22,40 +22,49 @@ describe.each(modes)('%s', (mode) => {
     (['ceil', 'floor', 'round'] as const).flatMap((round) =>
       [1, 1_000, 60_000, 3_600_000].map((unitMs) => [round, unitMs] as const),
     ),
-  )('holds a quota until midnight with %s to %i ms', async (round, unitMs) => {
-    const { take, until } = day();
-    let allowed = 0;
-    for (const ms of leftMs) {
-      await until(ms);
-      const perMs = Math[round](ms / unitMs) * unitMs;
-      if (perMs > 0 && (await take(2, perMs))) allowed++;
-    }
-    expect(allowed).toBe(2);
-  });
+  )(
+    'enforces one daily limit when perMs is the time until midnight, rounded with %s to %i ms',
+    async (round, unitMs) => {
+      const { take, until } = day();
+      let allowed = 0;
+      for (const ms of leftMs) {
+        await until(ms);
+        const perMs = Math[round](ms / unitMs) * unitMs;
+        if (perMs > 0 && (await take(2, perMs))) allowed++;
+      }
+      expect(allowed).toBe(2);
+    },
+  );
 
-  it.each([2, 100])('holds a quota next to burst limits of %i points', async (points) => {
-    const { take, until } = day();
-    let allowed = 0;
-    for (const ms of leftMs) {
-      await until(ms);
-      const isBurstAllowed = await take(points, 1_000);
-      if (points > 2 || ms > 10_000) expect(isBurstAllowed).toBe(true);
-      if (await take(2, Math.ceil(ms / 1_000) * 1_000)) allowed++;
-    }
-    expect(allowed).toBe(2);
-  });
+  it.each([2, 100])(
+    'enforces a limit until midnight on a key that also has a one-second limit of %i points',
+    async (points) => {
+      const { take, until } = day();
+      let allowed = 0;
+      for (const ms of leftMs) {
+        await until(ms);
+        const isBurstAllowed = await take(points, 1_000);
+        if (points > 2 || ms > 10_000) expect(isBurstAllowed).toBe(true);
+        if (await take(2, Math.ceil(ms / 1_000) * 1_000)) allowed++;
+      }
+      expect(allowed).toBe(2);
+    },
+  );
 
-  it.each([10_000, 300_000])('holds a quota that is rounded up to %i ms', async (unitMs) => {
-    const { t, take } = day();
-    let allowed = 0;
-    for (let ms = 3_599_600; ms > 100; ms = Math.ceil(ms * 0.7)) {
-      if (await take(2, Math.ceil(ms / unitMs) * unitMs)) allowed++;
-      await t.pass(ms - Math.ceil(ms * 0.7));
-    }
-    expect(allowed).toBe(2);
-  });
+  it.each([10_000, 300_000])(
+    'enforces one limit when perMs counts down to a fixed end, rounded up to %i ms',
+    async (unitMs) => {
+      const { t, take } = day();
+      let allowed = 0;
+      for (let ms = 3_599_600; ms > 100; ms = Math.ceil(ms * 0.7)) {
+        if (await take(2, Math.ceil(ms / unitMs) * unitMs)) allowed++;
+        await t.pass(ms - Math.ceil(ms * 0.7));
+      }
+      expect(allowed).toBe(2);
+    },
+  );
 
-  it('counts a delayed call, and one whose points have changed', async () => {
+  it('counts a delayed call, and one with other points, in the same window when perMs counts down', async () => {
     const { t, take, until } = day();
     await until(50_000_000);
     expect(await take(1, 50_000_000)).toBe(true);
@@ -93,14 +102,17 @@ describe.each(modes)('%s', (mode) => {
     [1_000, dayMs, 3_000],
     [10_000, 60_000, 15_000],
     [10_000, 60_000, 5_000],
-  ])('keeps %i ms apart from %i ms that end in %i ms', async (short, long, endsInMs) => {
-    const { t, take } = day();
-    await take(1, long);
-    await t.pass(long - endsInMs);
-    expect(await take(1, short)).toBe(true);
-  });
+  ])(
+    "does not count a %i ms limit in the key's %i ms window that ends in %i ms",
+    async (short, long, endsInMs) => {
+      const { t, take } = day();
+      await take(1, long);
+      await t.pass(long - endsInMs);
+      expect(await take(1, short)).toBe(true);
+    },
+  );
 
-  it('holds a quota for each minute that is first used in its last second', async () => {
+  it("enforces a limit per calendar minute when it is first used in a minute's last second", async () => {
     const { t, take, until } = day();
     await until(dayMs - 59_900);
     let allowed = 0;
@@ -121,7 +133,7 @@ describe.each(modes)('%s', (mode) => {
   });
 });
 
-it('applies the rule of release 0.3 until the feature is active', async () => {
+it('matches calls to windows as release 0.3 did while some members are too old', async () => {
   const t = rig();
   const { memory } = t.cluster;
   memory.features = new Set(['store-commands']);

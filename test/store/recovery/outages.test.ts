@@ -8,7 +8,7 @@ import { connectStore } from '../../../src/store.ts';
 import { until } from '../../processes/waiting.ts';
 import { VirtualCluster } from '../support/virtual-cluster.ts';
 
-it('tries the next endpoint while a paused one holds the handshake', async () => {
+it('tries the next endpoint while a paused one leaves the handshake unanswered', async () => {
   const sockets: Socket[] = [];
   const openOnArrival: number[] = [];
   const servers = [0, 1].map(() =>

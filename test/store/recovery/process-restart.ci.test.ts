@@ -32,13 +32,13 @@ async function killedHolder(thread = false): Promise<string> {
 }
 
 describe.each([false, true])('with thread: %s', (thread) => {
-  it("frees a killed predecessor's lock at once", async () => {
+  it('frees the lock of a killed previous process without waiting for its session to expire', async () => {
     expect(await tryLock(await open(await killedHolder(thread), { thread }), patienceMs)).toBe(
       'acquired',
     );
   });
 
-  it('waits for the directory under PM2', async () => {
+  it('waits under PM2 for the old process to release the data directory', async () => {
     const dataDir = directory();
     const old = await open(dataDir);
     await old.put('key', 'value');
@@ -52,7 +52,7 @@ describe.each([false, true])('with thread: %s', (thread) => {
   });
 });
 
-it('keeps the session in a copied directory, and after another boot', async () => {
+it("does not end the previous process's session if the directory was copied or the host rebooted", async () => {
   const [original, copy] = [await killedHolder(), directory()];
   cpSync(original, copy, { recursive: true, filter: (path) => !/^lock\.\d/.test(basename(path)) });
   const file = join(original, 'session');

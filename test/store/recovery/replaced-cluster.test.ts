@@ -43,7 +43,7 @@ it.each([
   [5, 10],
   [3, 1],
 ])(
-  'ends a subscription at offset 2 if the new topic has %i messages and keeps %i',
+  "ends a subscription at offset 2 if the replacement cluster's topic has %i messages and keeps %i",
   async (count, keep) => {
     const t = replaceable();
     for (const value of ['a', 'b']) await t.before.topic('t').publish(value);
@@ -98,7 +98,7 @@ it.each([0, 9])("gives a setting the new cluster's value after %i other writes",
   expect(seen).toEqual(['restored', 'new']);
 });
 
-it('ends the wait for a lock whose token the cluster has not reached', async () => {
+it("stops waiting for a lock if the cluster's revision is now below the waiter's fencing token", async () => {
   const clock = new ManualClock(Date.UTC(2027, 0, 1));
   const client = new RetryingClient(new MemoryBackend(new MemoryCluster(clock), 1), 1_000);
   const contender = { prefix: 'quorate/lock/l/', key: 'quorate/lock/l/a', token: 99, permits: 1 };

@@ -21,41 +21,44 @@ it.for([
   ['restored with a bump', { bumpRevision: 1e9 }],
   ['restored and marked as compacted', { bumpRevision: 1e9, markCompacted: true }],
   ['recreated', undefined],
-] as const)('notices a cluster that was %s', async ([, flags]) => {
-  const dir = mkdtempSync(join(tmpdir(), 'quorate-restored-'));
-  const options = { name: 'a', listen: await freeAddress(), logger };
-  let member = await openStore({ ...options, dataDir: join(dir, 'first') });
-  const store = connectStore({ client: connect({ endpoints: [options.listen] }), logger });
-  onTestFinished(async () => {
-    await store.close();
+] as const)(
+  'watches, subscriptions, result() and settings notice that the cluster was %s',
+  async ([, flags]) => {
+    const dir = mkdtempSync(join(tmpdir(), 'quorate-restored-'));
+    const options = { name: 'a', listen: await freeAddress(), logger };
+    let member = await openStore({ ...options, dataDir: join(dir, 'first') });
+    const store = connectStore({ client: connect({ endpoints: [options.listen] }), logger });
+    onTestFinished(async () => {
+      await store.close();
+      await member.close();
+      rmSync(dir, { recursive: true, force: true });
+    });
+    const setting = await store.setting('s', text, { initial: 'initial' });
+    await store.put('kept', '');
+    const from = backupFile(join(dir, 'backup'));
+    await from.write(member.backup());
+    const [changes, messages] = [store.watch({ key: 'k' }), store.topic('t').subscribe()];
+    await setting.set('lost');
+    await store.put('k', 'lost');
+    await store.topic('t').publish('lost');
+    const id = await store.queue('q').push('lost');
+    await Promise.all([changes.next(), messages.next()]);
+    const waits = [changes.next(), messages.next(), store.queue('q').result(id)];
+    const codes = Promise.all(waits.map((wait) => wait.catch(({ code }) => code)));
     await member.close();
-    rmSync(dir, { recursive: true, force: true });
-  });
-  const setting = await store.setting('s', text, { initial: 'initial' });
-  await store.put('kept', '');
-  const from = backupFile(join(dir, 'backup'));
-  await from.write(member.backup());
-  const [changes, messages] = [store.watch({ key: 'k' }), store.topic('t').subscribe()];
-  await setting.set('lost');
-  await store.put('k', 'lost');
-  await store.topic('t').publish('lost');
-  const id = await store.queue('q').push('lost');
-  await Promise.all([changes.next(), messages.next()]);
-  const waits = [changes.next(), messages.next(), store.queue('q').result(id)];
-  const codes = Promise.all(waits.map((wait) => wait.catch(({ code }) => code)));
-  await member.close();
 
-  const dataDir = join(dir, 'second');
-  if (flags !== undefined) await restoreMember({ from, name: 'a', dataDir, ...flags });
-  member = await openStore({ ...options, dataDir });
-  const writes = Array.from({ length: 9 }, () => [
-    member.put('k', 'new'),
-    member.topic('t').publish('new'),
-  ]);
-  await Promise.all(writes.flat());
-  expect(await codes).toEqual(['compacted', 'out-of-range', 'item-not-found']);
-  await expect.poll(() => setting.value, { timeout: patienceMs }).toBe('initial');
-});
+    const dataDir = join(dir, 'second');
+    if (flags !== undefined) await restoreMember({ from, name: 'a', dataDir, ...flags });
+    member = await openStore({ ...options, dataDir });
+    const writes = Array.from({ length: 9 }, () => [
+      member.put('k', 'new'),
+      member.topic('t').publish('new'),
+    ]);
+    await Promise.all(writes.flat());
+    expect(await codes).toEqual(['compacted', 'out-of-range', 'item-not-found']);
+    await expect.poll(() => setting.value, { timeout: patienceMs }).toBe('initial');
+  },
+);
 
 /** A connected store, and a member that `restore()` rewinds to the time of `backUp()`. */
 async function restorable() {
@@ -82,7 +85,7 @@ async function restorable() {
   return t;
 }
 
-it('ends a session whose locks a restore has rewound', async () => {
+it("ends a client's session when a restore rolls back its locks, so that they are freed", async () => {
   const t = await restorable();
   await t.store.lock('released', t.backUp);
   const seen = new Set<string>();
@@ -134,7 +137,7 @@ it('delivers Socket.IO events after a restore', async () => {
     .toEqual(['last']);
 });
 
-it('counts downtime after a restart, and none after a restore', async () => {
+it('counts downtime towards TTLs after a restart, but not after a restore', async () => {
   const dir = mkdtempSync(join(tmpdir(), 'quorate-restored-'));
   onTestFinished(() => rmSync(dir, { recursive: true, force: true }));
   const open = (name: string) => openStore({ name: 'a', dataDir: join(dir, name) });

@@ -43,21 +43,24 @@ it('records a scheduled time as failed after all its attempts have crashed', asy
   });
 });
 
-it.each([true, false])('uses no attempt at a shutdown (handler stops: %s)', async (stops) => {
-  const { store } = setUp();
-  const attempts: number[] = [];
-  const work = ({ attempt, signal }: ScheduledRun) => {
-    attempts.push(attempt);
-    return stops ? new Promise((_, reject) => signal.addEventListener('abort', reject)) : never();
-  };
-  for (let round = 0; round < 3; round++) {
-    const instance = store.another();
-    instance.schedule('job', hourly, work, { attempts: 1 });
-    await store.advance(2_000);
-    await instance.close();
-  }
-  expect(attempts).toEqual([1, 1, 1]);
-});
+it.each([true, false])(
+  'does not count a run interrupted by shutdown as an attempt (handler stops: %s)',
+  async (stops) => {
+    const { store } = setUp();
+    const attempts: number[] = [];
+    const work = ({ attempt, signal }: ScheduledRun) => {
+      attempts.push(attempt);
+      return stops ? new Promise((_, reject) => signal.addEventListener('abort', reject)) : never();
+    };
+    for (let round = 0; round < 3; round++) {
+      const instance = store.another();
+      instance.schedule('job', hourly, work, { attempts: 1 });
+      await store.advance(2_000);
+      await instance.close();
+    }
+    expect(attempts).toEqual([1, 1, 1]);
+  },
+);
 
 it('starts no handler if the store closes while the attempt is being stored', async () => {
   const { store } = setUp();
@@ -254,7 +257,7 @@ it('keeps a manual run and a pending request through a crash, and skips no sched
   ]);
 });
 
-it('retains the last 100 runs, even if they have the same time', async () => {
+it('retains the last 100 runs, even if they have the same timestamp', async () => {
   const { store } = setUp();
   const work = vi.fn();
   store.schedule('job', hourly, work);
@@ -267,7 +270,7 @@ it('retains the last 100 runs, even if they have the same time', async () => {
   expect(await store.scheduleHistory('job')).toHaveLength(100);
 });
 
-it('deletes a pending request with its job', async () => {
+it('deleteSchedule() also deletes a pending request for a manual run', async () => {
   const { store } = setUp();
   const first = store.another();
   first.schedule('job', hourly, never);
@@ -281,7 +284,7 @@ it('deletes a pending request with its job', async () => {
   expect(work).not.toHaveBeenCalled();
 });
 
-it('shares one watch for manual runs between all jobs', async () => {
+it('shares one watch for manual run requests between all jobs', async () => {
   const { store } = setUp();
   const watch = vi.spyOn(MemoryBackend.prototype, 'watch');
   const ran: string[] = [];
@@ -314,7 +317,7 @@ it.each([
   },
 );
 
-it('tolerates five seconds of skew, and warns once of a clock that went back further', async () => {
+it('tolerates a clock jump of five seconds, and warns without repeating when the clock goes back an hour', async () => {
   const { store, warnings } = setUp();
   store.schedule('job', hourly, () => {});
   await store.advance(1_000);

@@ -28,7 +28,7 @@ it.each([
     { running: { time: 'never', attempt: 1 } },
     { running: { time, attempt: 1.5 } },
   ).map((json) => [json, 'it has missing or invalid fields']),
-])('leaves out the job %s: %s', async (json, reason) => {
+])('jobs() skips the corrupt record %s, and logs: %s', async (json, reason) => {
   const t = await operated();
   t.put('quorate/schedule/bad', json!);
   t.put('quorate/schedule/ended', JSON.stringify({ ...job, cron: time }));
@@ -44,7 +44,7 @@ it.each([
     json,
     'it has invalid times',
   ]),
-])('leaves out the run %s: %s', async (json, reason) => {
+])('scheduleHistory() skips the corrupt record %s, and logs: %s', async (json, reason) => {
   const t = await operated();
   t.put('quorate/schedule-run/j/1', json!);
   t.put('quorate/schedule-run/j/2', JSON.stringify(run));
@@ -89,16 +89,19 @@ it.each([5_000, 5_001, -5_001])(
 it.each([
   ['write', 'save the state of a job'],
   ['delete-range', 'delete old runs of a job'],
-])('goes on after a failed %s, and says that it could not %s', async (rule, action) => {
-  const t = await operated();
-  for (let at = 100; at <= 200; at++) t.put(`quorate/schedule-run/j/${at}`, '');
-  t.inject(rule, failing('no-space'));
-  t.store.schedule('j', job.cron, () => void t.seen.push(t.now()));
-  await t.pass(120_000);
-  expect(t.seen.map(Number).map(Math.round)).toEqual([60_000, 120_000]);
-  expect(t.cluster.lines).toMatchObject([
-    { text: `could not ${action}; retrying`, fields: { job: 'j' } },
-  ]);
-  const error = await rejects(t.store.deleteSchedule('j'), 'lock-taken', 'the job "j"');
-  expect(error.details).toEqual({ key: 'quorate/schedule-lead/j' });
-});
+])(
+  'a schedule keeps running after a failed %s request, and logs that it could not %s',
+  async (rule, action) => {
+    const t = await operated();
+    for (let at = 100; at <= 200; at++) t.put(`quorate/schedule-run/j/${at}`, '');
+    t.inject(rule, failing('no-space'));
+    t.store.schedule('j', job.cron, () => void t.seen.push(t.now()));
+    await t.pass(120_000);
+    expect(t.seen.map(Number).map(Math.round)).toEqual([60_000, 120_000]);
+    expect(t.cluster.lines).toMatchObject([
+      { text: `could not ${action}; retrying`, fields: { job: 'j' } },
+    ]);
+    const error = await rejects(t.store.deleteSchedule('j'), 'lock-taken', 'the job "j"');
+    expect(error.details).toEqual({ key: 'quorate/schedule-lead/j' });
+  },
+);

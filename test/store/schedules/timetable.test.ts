@@ -20,7 +20,7 @@ it.each([
   expect(nextTimeOf(pattern, zone, before)).toBe(time);
 });
 
-it('has a date once', () => {
+it('a single date is due exactly once', () => {
   const times = new Timetable(new Date(before), zone);
   const atMs = Date.parse(before);
   expect([times.isSingleDate, times.next(atMs - 1), times.next(atMs)]).toEqual([
@@ -39,12 +39,15 @@ it.each([
   ['30 0-22 * * *', false],
   ['30 2,0-23 * * *', false],
   ['* 30 2 * * *', false],
-])('runs %s again in the repeated hour of autumn: %s', (pattern, isRepeated) => {
-  const next = nextTimeOf(pattern, 'Europe/Berlin', '2027-10-31T00:45:00Z');
-  expect(next === '2027-10-31T01:30:00.000Z').toBe(isRepeated);
-});
+])(
+  'the pattern %s runs again in the hour that repeats when daylight saving time ends: %s',
+  (pattern, isRepeated) => {
+    const next = nextTimeOf(pattern, 'Europe/Berlin', '2027-10-31T00:45:00Z');
+    expect(next === '2027-10-31T01:30:00.000Z').toBe(isRepeated);
+  },
+);
 
-it('names the pattern, the zone and the reason of an error', async () => {
+it('the error for an invalid time zone names the pattern, the zone and the reason', async () => {
   const text = '"* * * * *" in Mars: Invalid time zone';
   const error = await rejects(() => new Timetable('* * * * *', 'Mars'), 'invalid-config', text);
   expect(error.cause).toBeInstanceOf(RangeError);

@@ -8,10 +8,13 @@ import * as workflows from '../support/simulation/workflow-scenarios.ts';
 
 const seeds = numbers(Number(process.env.QUORATE_STORE_SEEDS ?? 2)).map((at) => at + 1);
 
-describe.each(Object.entries({ ...workers, ...items, ...workflows }))('%s', (_, scenario) => {
-  it.each(seeds)('seed %i', async (seed) => {
-    const world = new World(seed);
-    await scenario(world);
-    world.checkSafety();
-  });
-});
+describe.each(Object.entries({ ...workers, ...items, ...workflows }))(
+  'the queue scenario %s under faults',
+  (_, scenario) => {
+    it.each(seeds)('passes its checks and the safety invariants, seed %i', async (seed) => {
+      const world = new World(seed);
+      await scenario(world);
+      world.checkSafety();
+    });
+  },
+);

@@ -50,11 +50,14 @@ it.each<[string, string, Jumps, Jumps, number]>([
   ['the third clock ahead', 'abc', {}, { c: 5 * hourMs }, 60],
   ['all clocks set back', 'abc', {}, { a: -2 * hourMs, b: -2 * hourMs, c: -2 * hourMs }, 0],
   ['a single member, whose clock is trusted', 'a', {}, { a: hourMs }, 120],
-])('counts downtime with %s', async (_, names, whileRunning, whileStopped, minutes) => {
-  expect(await minutesCounted(names, whileRunning, whileStopped)).toBe(minutes);
-});
+])(
+  'counts the downtime of the whole cluster towards a delayed item, with %s',
+  async (_, names, whileRunning, whileStopped, minutes) => {
+    expect(await minutesCounted(names, whileRunning, whileStopped)).toBe(minutes);
+  },
+);
 
-it('counts it once for TTLs and windows, and not for what is written afterwards', async () => {
+it('counts cluster downtime once towards TTLs and rate limits, and not for later writes', async () => {
   const w = new MembershipWorld();
   const before = (await w.cluster('abc'))[0]!.store;
   const limit = { points: 1, perMs: 20 * minuteMs };
@@ -72,7 +75,7 @@ it('counts it once for TTLs and windows, and not for what is written afterwards'
   expect(values).toEqual([undefined, 'value', 'value']);
 });
 
-it('lets a connected worker keep its item and its attempt', async () => {
+it('cluster downtime does not time out the item that a connected worker is running', async () => {
   const w = new MembershipWorld();
   await w.cluster('a');
   const store = await w.connect('a', { sessionTtlMs: 2 * hourMs });
@@ -92,7 +95,7 @@ it('lets a connected worker keep its item and its attempt', async () => {
   expect(await w.run(queue.get(id))).toMatchObject({ state: 'completed' });
 });
 
-it('keeps an awaited result and the notice for a hook through a long downtime', async () => {
+it('keeps an awaited result and a pending onCancelled call through eight days of cluster downtime', async () => {
   const w = new MembershipWorld();
   const { store: before } = (await w.cluster('a'))[0]!;
   const stop = new AbortController();

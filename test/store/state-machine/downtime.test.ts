@@ -30,7 +30,7 @@ function anchorOn(file: string | QuorateError = new QuorateError('file-not-found
   return { anchor, disk, clock, logger, writes, failures };
 }
 
-describe('the anchor', () => {
+describe("the file with a member's offset between wall clock and cluster time", () => {
   it.each<readonly [string, number | undefined]>([
     ['me 400\n', wallMs - 400],
     ['* 400\n', wallMs - 400],
@@ -39,12 +39,12 @@ describe('the anchor', () => {
     ...['other 400\n', 'me 400', 'x me 400\n', 'me 400\nx', 'me 4e2\n', ''].map(
       (file) => [file, undefined] as const,
     ),
-  ])('reads %j as the cluster time %s', (file, nowMs) => {
+  ])('with the content %j gives the cluster time %s', (file, nowMs) => {
     const { anchor, logger } = anchorOn(file);
     expect([anchor.nowMs, logger.warn.mock.calls]).toEqual([nowMs, []]);
   });
 
-  it('warns about a file that it cannot read, but not about a missing one', () => {
+  it('causes a warning if it cannot be read, but not if it is missing', () => {
     const err = new QuorateError('disk-failed', 'injected');
     expect(anchorOn().logger.warn).not.toHaveBeenCalled();
     expect(anchorOn(err).logger.warn.mock.calls).toEqual([
@@ -52,7 +52,7 @@ describe('the anchor', () => {
     ]);
   });
 
-  it('can be passed on to any member of a successor', async () => {
+  it('can be copied for use by any member of a restored cluster', async () => {
     const { disk, writes, failures } = anchorOn('other -400\n');
     const offsets = [disk, anchorOn().disk, anchorOn('torn').disk].map(readAnchor);
     expect(await Promise.all(offsets)).toEqual([-400, undefined, undefined]);
@@ -62,7 +62,7 @@ describe('the anchor', () => {
     await expect(placeAnchor(disk, 0)).rejects.toMatchObject({ code: 'disk-full' });
   });
 
-  it('writes only a drift above 250 ms, and repeats a write that failed', async () => {
+  it('is rewritten only after a drift above 250 ms, and again after a failed write', async () => {
     const { anchor, writes, failures, logger } = anchorOn('me 1000\n');
     const err = new QuorateError('disk-full', 'injected');
     failures.push(err);
@@ -104,25 +104,28 @@ function member(estimateMs: number | undefined, more: Partial<DowntimeHost> = {}
   return { ...t, host, downtime, report, pass, countedMs: () => offsetMs - 10_000 };
 }
 
-describe('a new leader', () => {
+describe("a new leader that measures cluster downtime from members' estimates of the current time", () => {
   it.each([
     [70_000, 50_000, 39_900],
     [50_000, 70_000, 40_000],
     [10_500, 70_000, 500],
     [10_499, 70_000, 0],
-  ])('with the estimate %i and a report of %i counts %i ms', async (own, other, downtimeMs) => {
-    const t = member(own);
-    await t.pass(100);
-    expect(t.downtime.isCurrent).toBe(false);
-    expect(await t.report(2, other)).toBe(10_100 + downtimeMs);
-    expect([t.countedMs(), t.downtime.isCurrent]).toEqual([downtimeMs, true]);
-    expect(t.logger.info.mock.calls).toEqual(
-      downtimeMs ? [[{ downtimeMs }, 'counted the time during which the store was stopped']] : [],
-    );
-    expect(await t.report(3, 900_000)).toBe(10_100 + downtimeMs);
-  });
+  ])(
+    "with its own estimate %i and a follower's %i, counts %i ms of downtime",
+    async (own, other, downtimeMs) => {
+      const t = member(own);
+      await t.pass(100);
+      expect(t.downtime.isCurrent).toBe(false);
+      expect(await t.report(2, other)).toBe(10_100 + downtimeMs);
+      expect([t.countedMs(), t.downtime.isCurrent]).toEqual([downtimeMs, true]);
+      expect(t.logger.info.mock.calls).toEqual(
+        downtimeMs ? [[{ downtimeMs }, 'counted the time during which the store was stopped']] : [],
+      );
+      expect(await t.report(3, 900_000)).toBe(10_100 + downtimeMs);
+    },
+  );
 
-  it('needs more than half of the voters, and counts nothing once it has waited in vain', async () => {
+  it('needs estimates from a majority of voters, and counts no downtime if it times out waiting', async () => {
     const t = member(70_000, { voters: () => [1, 2, 3, 4] });
     await t.pass(500);
     for (const from of [2, 2, 9]) void t.report(from, 70_000);
@@ -140,12 +143,12 @@ describe('a new leader', () => {
     expect(await t.report(3)).toBe(10_000);
   });
 
-  it('counts without an estimate of its own', async () => {
+  it("counts downtime from followers' estimates if it has none itself", async () => {
     const t = member(undefined);
     expect(await Promise.all([t.report(2, 30_000), t.report(3, 20_000)])).toEqual([20_000, 20_000]);
   });
 
-  it('forgets the reports of an earlier term', async () => {
+  it('forgets the estimates reported in an earlier term', async () => {
     const t = member(70_000, { voters: () => [1, 2, 3, 4, 5] });
     void t.report(2, 70_000);
     t.downtime.leaderChanged();
@@ -154,7 +157,7 @@ describe('a new leader', () => {
     expect(t.countedMs()).toBe(0);
   });
 
-  it('rejects at once when it loses its leadership, and counts in its next term', async () => {
+  it('fails the measurement as soon as it loses leadership, and repeats it in its next term', async () => {
     const t = member(70_000);
     const counted = t.downtime.counted().catch((error) => error.message);
     await t.pass(0);
@@ -169,7 +172,7 @@ describe('a new leader', () => {
     expect(await t.report(2, 70_000)).toBe(70_000);
   });
 
-  it('stops waiting when it closes, and leaves its anchor alone', async () => {
+  it('stops waiting when it closes, and does not write its clock offset file', async () => {
     const t = member(70_000);
     await t.pass(0);
     await t.downtime.close();
@@ -177,7 +180,7 @@ describe('a new leader', () => {
     expect([t.downtime.isCurrent, t.writes]).toEqual([true, []]);
   });
 
-  it('counts and writes nothing until the feature is active', async () => {
+  it('counts no downtime and writes nothing until all members support the feature', async () => {
     const t = member(70_000, { isEnabled: () => false, voters: () => [1] });
     await t.downtime.counted();
     await t.pass(0);
@@ -189,7 +192,7 @@ describe('a new leader', () => {
   });
 });
 
-describe('a follower', () => {
+describe('a follower that reports its estimate of cluster time to the leader', () => {
   function follower(estimateMs?: number) {
     const reports: unknown[] = [];
     const failures: Error[] = [];

@@ -55,7 +55,7 @@ function replica(features = allFeatures, kept = false) {
   return { machine, state, apply, log, send, values, finalize };
 }
 
-describe('a migrated key with unusual content', () => {
+describe('a key with unusual content, when migrated to native mode', () => {
   it.each([
     [allFeatures, '000000000005000-x'],
     [released, 'a/b'],
@@ -80,7 +80,7 @@ describe('a migrated key with unusual content', () => {
   });
 });
 
-it('bounds the receipt of a batch of release 0.3 that repeats a large result', () => {
+it('bounds the stored results of a release 0.3 batch that repeats a call with a large result', () => {
   const t = replica(released);
   t.finalize();
   t.send([['push', { queue: 'q', id: 'i' }, 1]]);
@@ -96,7 +96,7 @@ it('bounds the receipt of a batch of release 0.3 that repeats a large result', (
   ]);
 });
 
-describe('an id that release 0.3 stored twice', () => {
+describe('an item id that release 0.3 stored twice', () => {
   const push = (delayMs?: number) => ['push', { queue: 'q', id: 'i', delayMs }, 1];
   const item = { queue: 'q', id: 'i' };
   const send = ['send', { ...item, name: 'event', value: '1' }, 0];
@@ -110,7 +110,7 @@ describe('an id that release 0.3 stored twice', () => {
   };
 
   it.each(['waiting', 'delayed', 'running'])(
-    'stops no member after it overwrote a %s item',
+    'does not crash members when retry() has overwritten the %s duplicate',
     (state) => {
       const t = withTwins(state === 'delayed' ? 5_000 : undefined);
       if (state === 'running') t.send([claim]);
@@ -137,7 +137,7 @@ describe('an id that release 0.3 stored twice', () => {
     },
   );
 
-  it('gets a new journal after its twin was discarded', () => {
+  it('can still receive events after its duplicate was discarded', () => {
     const t = withTwins();
     t.send([send, ['discard', item, 0]]);
     t.state.features = allFeatures;
@@ -145,7 +145,7 @@ describe('an id that release 0.3 stored twice', () => {
   });
 });
 
-it('keeps no receipt for a batch that is dated far ahead, which would never expire', () => {
+it('ignores a batch that is dated far ahead, whose deduplication record would never expire', () => {
   const t = replica();
   t.finalize();
   expect(t.send([claim], Number.MAX_SAFE_INTEGER)).toBeUndefined();
@@ -153,7 +153,7 @@ it('keeps no receipt for a batch that is dated far ahead, which would never expi
   expect(t.send([claim], 3_600_000).results).toHaveLength(1);
 });
 
-it('bounds the receipts and sessions that one user adds to a full store', () => {
+it('bounds the deduplication records and sessions that a non-root user adds to a full store', () => {
   const t = replica();
   t.finalize();
   for (const command of accessRules) t.apply({ type: 'auth', command });
@@ -177,7 +177,7 @@ it('bounds the receipts and sessions that one user adds to a full store', () => 
   expect(send('app', 'later', 1, rejected).ok).toBe(true);
 });
 
-it('scans a semaphore once for all its contenders in a batch', () => {
+it("scans a semaphore's keys once for all the lock calls in a batch", () => {
   const t = replica();
   t.finalize();
   const join = (name: string, permits: number) =>
@@ -204,22 +204,25 @@ describe("a transaction of etcd's API", () => {
   };
   const sameValue = { target: 'value', value: Uint8Array.of() } as const;
 
-  it.each([false, true])('is rejected if it reads the same data too often (kept: %s)', (kept) => {
-    const t = withData(allFeatures, kept);
-    const { revision } = t.machine.model;
-    const compare = compareOf('k', 'greater', sameValue, { prefix: true });
-    for (const request of [
-      nested(rangeRequest('k1')),
-      txnRequest([], [write, ...Array(100).fill(rangeRequest('k', { prefix: true }))]),
-      txnRequest(Array(100).fill(compare), [write]),
-      txnRequest(
-        [],
-        [putRequest('new', new Uint8Array(3e6)), ...Array(100).fill(rangeRequest('new'))],
-      ),
-    ])
-      expect(t.apply(request)).toMatchObject({ error: { code: 'too-many-operations' } });
-    expect(t.machine.model.revision).toBe(revision);
-  });
+  it.each([false, true])(
+    'is rejected if it reads the same data too often (on disk: %s)',
+    (kept) => {
+      const t = withData(allFeatures, kept);
+      const { revision } = t.machine.model;
+      const compare = compareOf('k', 'greater', sameValue, { prefix: true });
+      for (const request of [
+        nested(rangeRequest('k1')),
+        txnRequest([], [write, ...Array(100).fill(rangeRequest('k', { prefix: true }))]),
+        txnRequest(Array(100).fill(compare), [write]),
+        txnRequest(
+          [],
+          [putRequest('new', new Uint8Array(3e6)), ...Array(100).fill(rangeRequest('new'))],
+        ),
+      ])
+        expect(t.apply(request)).toMatchObject({ error: { code: 'too-many-operations' } });
+      expect(t.machine.model.revision).toBe(revision);
+    },
+  );
 
   it('may repeat cheap reads', () => {
     const t = withData(allFeatures, true);
@@ -245,11 +248,11 @@ describe("a transaction of etcd's API", () => {
       expect(t.apply(request).ok).toBe(true);
   });
 
-  it('replays as in release 0.3', () => {
+  it('with excessive reads is still accepted when replayed from a log of release 0.3', () => {
     expect(withData(released, true).apply(nested(rangeRequest('k1'))).ok).toBe(true);
   });
 
-  it('has each of its leases authorized once', () => {
+  it('checks the permissions for a lease once, however many of its puts use that lease', () => {
     const t = replica();
     for (const command of accessRules) t.apply({ type: 'auth', command });
     const scans = vi.spyOn(t.machine.model, 'leaseKeys');

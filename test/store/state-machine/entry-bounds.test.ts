@@ -71,11 +71,11 @@ function replica(features = allFeatures) {
 }
 type Result = [{ grants: { id: string; token: number }[] }] & { code?: string; message: string };
 
-describe('the cost of an entry', () => {
+describe('applying a log entry, whose cost must stay bounded', () => {
   it.each([
     ['this release', allFeatures, 2 ** 20],
     ['release 0.3', released, 3 * 2 ** 20],
-  ])('bounds error texts in a log of %s', (_, features, sizeMax) => {
+  ])('truncates error messages, in a log of %s', (_, features, sizeMax) => {
     const t = replica(features);
     const key = `quorate/queue/${'\x01'.repeat(95_000)}`;
     const results = t.results(repeated(['lock', [key, 'me', 'a', 1], 0]));
@@ -86,7 +86,7 @@ describe('the cost of an entry', () => {
     });
   });
 
-  it('leaves repetitions of a long call for the next batch', () => {
+  it('defers repetitions of a large call to the next batch', () => {
     const t = replica();
     const results = t.results(repeated(['put', ['k'.repeat(500_000), 0], 1]));
     expect(results.length).toBeLessThan(20);
@@ -96,7 +96,7 @@ describe('the cost of an entry', () => {
     );
   });
 
-  it('applies a full batch of ordinary calls at once', () => {
+  it('fits 1,000 pushes of 500 bytes into a single entry', () => {
     const pushes = numbers(1_000).map((at) => [
       'push',
       { queue: 'q', id: `${at}`, group: `${at}` },
@@ -105,7 +105,7 @@ describe('the cost of an entry', () => {
     expect(replica().results(pushes, { blob: new Uint8Array(500) })).toHaveLength(1_000);
   });
 
-  it('bounds the payloads that the claims of one batch return', () => {
+  it('limits the payload bytes that the queue claims of one batch return', () => {
     const t = replica();
     const queues = numbers(14).map((at) => `q${at}`);
     for (const queue of queues)
@@ -114,7 +114,7 @@ describe('the cost of an entry', () => {
     expect(t.machine.store.respond(applied, 0).length).toBeLessThan(16 * 2 ** 20);
   });
 
-  it('bounds repeated range deletions and repeated step results', () => {
+  it('limits repeated range deletions and repeated large step results', () => {
     const t = replica();
     expect(t.results(repeated(['delete-range', { key: 'a', end: 'b' }, 0])).length).toBeLessThan(
       40,
@@ -126,7 +126,7 @@ describe('the cost of an entry', () => {
     expect(sizeOf(t.results(repeated(['step', step, 0])))).toBeLessThan(10e6);
   });
 
-  it('bounds the texts that an item stores', () => {
+  it('truncates or rejects long texts that a queue item would store', () => {
     const t = replica();
     const long = '1'.repeat(300_000);
     t.send([['push', { queue: 'q', id: 'i', trace: long }, 1]]);
@@ -157,7 +157,7 @@ describe('the cost of an entry', () => {
     expect(t.rows().filter(([key]) => /^#(ttl|alias\/|timers)/.test(key))).toEqual([]);
   });
 
-  it("ignores a push that reuses a finished item's id, and cleans up after release 0.3", () => {
+  it("ignores a push that reuses a finished item's id, and cleans up duplicates left by release 0.3", () => {
     const t = replica(released);
     const pushAndCancel = [
       ['push', { queue: 'q', id: 'i' }, 1],
@@ -171,7 +171,7 @@ describe('the cost of an entry', () => {
   });
 });
 
-describe('a failure of one member', () => {
+describe('an exception that is local to one member', () => {
   const add = ['counter-add', ['quorate/counter/c', 1], 0];
   const failures = [
     [allFeatures, new TypeError('a host library replaced a built-in')],
@@ -179,23 +179,26 @@ describe('a failure of one member', () => {
     [released, new QuorateError('disk-failed', 'the disk failed')],
   ] as const;
 
-  it.each(failures)('is not the outcome of a call or a timer (%#)', (features, failure) => {
-    for (const act of ['call', 'timer']) {
-      const t = replica(features);
-      t.send([['put', ['k', 10], 1]]);
-      vi.spyOn(t.machine.store.records, act === 'call' ? 'set' : 'delete').mockImplementation(
-        (key: string) => {
-          if (/^(quorate|#ttl)/.test(key)) throw failure;
-        },
-      );
-      const entry = act === 'call' ? () => t.send([add]) : () => t.tick(10);
-      const apply = vi.spyOn(t.machine, 'apply');
-      expect(entry).toThrow(failure);
-      expect(apply.mock.results).toMatchObject([{ type: 'throw' }]);
-    }
-  });
+  it.each(failures)(
+    'is thrown instead of being recorded as the result of a call or timer (%#)',
+    (features, failure) => {
+      for (const act of ['call', 'timer']) {
+        const t = replica(features);
+        t.send([['put', ['k', 10], 1]]);
+        vi.spyOn(t.machine.store.records, act === 'call' ? 'set' : 'delete').mockImplementation(
+          (key: string) => {
+            if (/^(quorate|#ttl)/.test(key)) throw failure;
+          },
+        );
+        const entry = act === 'call' ? () => t.send([add]) : () => t.tick(10);
+        const apply = vi.spyOn(t.machine, 'apply');
+        expect(entry).toThrow(failure);
+        expect(apply.mock.results).toMatchObject([{ type: 'throw' }]);
+      }
+    },
+  );
 
-  it('in a listener does not reject a command that took effect', () => {
+  it('in a listener is thrown instead of rejecting a command that took effect', () => {
     const t = replica();
     t.machine.onApplied(() => {
       throw new QuorateError('compacted', 'a watch failed');
@@ -207,19 +210,22 @@ describe('a failure of one member', () => {
 });
 
 describe('access control', () => {
-  it.each([allFeatures, released])('hides keys from a reused sequence number (%#)', (features) => {
-    const t = replica(features);
-    t.enableAuth();
-    t.send([['put', ['secret/present', 0], 1]]);
-    t.send([['unlock', ['app/x', 5], 0]], { user: 'app' });
-    const [present, absent] = ['secret/present', 'secret/absent'].map((key) =>
-      t.machine.store.respond(
-        t.send([['lock', [key, '', 'a', 10_000], 0]], { user: 'app', again: true }),
-        0,
-      ),
-    );
-    expect(present).toEqual(absent);
-  });
+  it.each([allFeatures, released])(
+    'does not reveal whether a forbidden key exists to a batch that reuses a sequence number (%#)',
+    (features) => {
+      const t = replica(features);
+      t.enableAuth();
+      t.send([['put', ['secret/present', 0], 1]]);
+      t.send([['unlock', ['app/x', 5], 0]], { user: 'app' });
+      const [present, absent] = ['secret/present', 'secret/absent'].map((key) =>
+        t.machine.store.respond(
+          t.send([['lock', [key, '', 'a', 10_000], 0]], { user: 'app', again: true }),
+          0,
+        ),
+      );
+      expect(present).toEqual(absent);
+    },
+  );
 
   it.each([
     ['app', ['put', ['app/k', 0], 1]],
@@ -227,7 +233,7 @@ describe('access control', () => {
     ['quorate/queue/p', ['push', { queue: 'p', id: 'i' }, 1]],
     ['quorate/queue/p', claim('p')],
     ['quorate/lock/a', ['lock', ['quorate/lock/a/1', '', 'a', 1], 0]],
-  ])('authorizes a retry again (%s, %j)', (prefix, call) => {
+  ])('checks permissions again when a call is retried (%s, %j)', (prefix, call) => {
     const t = replica();
     t.enableAuth();
     const first = t.results([call], { user: 'app' });

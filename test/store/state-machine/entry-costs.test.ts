@@ -14,9 +14,9 @@ it.each<[unknown, number]>([
   ['abc', 11],
   [[1, null, 'a'], 25],
   [{ a: undefined, b: { c: ['xy'] }, d: [true] }, 42],
-])('counts %j as %i bytes', (value, size) => expect(sizeOf(value)).toBe(size));
+])('sizeOf() counts %j as %i bytes', (value, size) => expect(sizeOf(value)).toBe(size));
 
-it('spends a budget of 8 MiB, in which a changed record counts 200 bytes', () => {
+it("a log entry's work budget is 8 MiB, in which each changed record counts 200 bytes", () => {
   const { records } = new RuleRig().machine.store;
   const budget = new EntryBudget(records);
   budget.charge(1);
@@ -28,12 +28,12 @@ it('spends a budget of 8 MiB, in which a changed record counts 200 bytes', () =>
   expect(budget.isSpent).toBe(true);
 });
 
-it('runs 32 range deletions in one entry', () => {
+it('runs at most 32 range deletions in one log entry', () => {
   const calls = numbers(40).map((at) => ['delete-range', { key: `${at}`, end: 'z' }, 0] as const);
   expect(new RuleRig().batch(calls)).toHaveLength(32);
 });
 
-it('keeps the offset of a topic that asks for no removal, and needs no timer for it', () => {
+it('a topic without removeAfterMs keeps its offset after its messages expire, and needs no timer', () => {
   const t = new RuleRig();
   const message = { topic: 't', retention: { count: 9, ageMs: 1_000, bytes: 9 } };
   const onBug = vi.spyOn(t.machine.store, 'onBug');
@@ -48,7 +48,7 @@ it.each([
   [1_025, [], 1],
   [1_025, ['store-guards'], 0],
 ] as const)(
-  'gives a key of %i bytes without %j %i aliases until it expires',
+  'for an expiring key of %i bytes, with the features %j off, stores %i short aliases until it expires',
   (length, off, count) => {
     const t = new RuleRig(...off);
     t.run(putKey, ['k'.repeat(length), 1_000], body);
@@ -58,7 +58,7 @@ it.each([
   },
 );
 
-it('fails only the query that hits a bug, and reports only the bug', () => {
+it('a query that hits a bug fails alone, and only the bug, not invalid data, is reported as one', () => {
   const t = new RuleRig();
   const onBug = vi.spyOn(t.machine.store, 'onBug');
   t.machine.store.records.set('quorate/counter/c', 'text');

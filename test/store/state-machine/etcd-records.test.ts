@@ -11,7 +11,7 @@ import { MemoryBackend } from '../../../src/store/backends/memory-backend.ts';
 import { forever, numbers, rejects, rig } from '../support/rig.ts';
 import { all } from '../support/virtual-cluster.ts';
 
-it("merges records into etcd's ranges, and rejects writes to them", async () => {
+it('includes counters and queue items in etcd Range results, and rejects etcd writes to them', async () => {
   const t = rig();
   await Promise.all([
     t.store.counter('a').add(),
@@ -66,7 +66,7 @@ it("merges records into etcd's ranges, and rejects writes to them", async () => 
   );
 });
 
-it('converts items in every state, and their workers continue', async () => {
+it('finalize() migrates queue items in every state to native mode, and their workers continue', async () => {
   const t = rig('optimistic', { attempts: 1 });
   const ids = await t.queue.pushMany([
     ...numbers(4).map((value) => ({ value })),
@@ -108,7 +108,7 @@ it('converts items in every state, and their workers continue', async () => {
   ).toBe(0);
 });
 
-it('converts the keys of release 0.2, and keeps those that it does not understand', async () => {
+it('finalize() migrates the keys of release 0.2, and keeps those that it does not understand', async () => {
   const t = rig();
   const { memory } = t.cluster;
   const unknown = ['queue//waiting/a', 'queue/q/other/a', 'queue/q/waiting', 'queue/q/waiting/a/b'];

@@ -3,7 +3,7 @@ import { beforeEach, describe, expect, it } from 'vitest';
 import type { Store } from '../../../src/store.ts';
 import { all, modes, VirtualCluster } from '../support/virtual-cluster.ts';
 
-describe.each(modes)('%s', (mode) => {
+describe.each(modes)('in %s mode', (mode) => {
   let cluster: VirtualCluster;
   let store: Store;
   beforeEach(() => {
@@ -11,7 +11,7 @@ describe.each(modes)('%s', (mode) => {
     store = cluster.open();
   });
 
-  it('deletes, releases and completes in a full store', async () => {
+  it('deletes keys, releases locks and completes items when the storage quota is exceeded', async () => {
     const queue = store.queue('q');
     await Promise.all([store.put('a', ''), store.put('b/1', ''), queue.push(1)]);
     void queue.work(() => cluster.sleep(100));
@@ -34,7 +34,7 @@ describe.each(modes)('%s', (mode) => {
   });
 });
 
-it('lets a new worker drain a full native store', async () => {
+it('lets a new worker drain a queue when the storage quota is exceeded', async () => {
   const cluster = new VirtualCluster('native');
   const queue = cluster.open().queue('q');
   const id = await queue.push(1);

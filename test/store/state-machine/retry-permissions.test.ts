@@ -51,7 +51,7 @@ it.each<[string, unknown, string[]]>([
   ['cancel', { ...item, holding }, [...writeQueue('q'), 'read h']],
   ['complete', { ...item, changes: { puts: ['p'] } }, [...writeQueue('q'), 'write p']],
   ['complete', {}, ['write \0 \0']],
-])('a retry of %s with %j needs %j', (name, args, expected) => {
+])('a retry of %s with %j needs the permissions %j', (name, args, expected) => {
   const checks: string[] = [];
   const view: Partial<View> = {
     checksAccess: true,
@@ -88,10 +88,13 @@ it.each<[string, Feature, unknown]>([
   ['step-fail', 'workflows', { ...step, attempt: 1, failure: '', durationMs: 0 }],
   ['step-ended', 'workflows', { ...held, after: 0 }],
   ['invoke', 'workflows', { ...step, child: item }],
-])('%s is unknown without %s, as it is to release 0.3', (name, feature, args) => {
-  throws(check(name, args, without(feature)), 'unknown-command', `no store operation "${name}"`);
-  expect(check(name, args, [feature])().name).toBe(name);
-});
+])(
+  'the command %s is unknown without the cluster feature %s, as it is to release 0.3',
+  (name, feature, args) => {
+    throws(check(name, args, without(feature)), 'unknown-command', `no store operation "${name}"`);
+    expect(check(name, args, [feature])().name).toBe(name);
+  },
+);
 
 it.each<[string, object, Feature, object]>([
   ['push', { ifExists: 'replace' }, 'queue-controls', item],
@@ -118,8 +121,11 @@ it.each<[string, object, Feature, object]>([
     { changes: {} },
   ],
   ['publish', { removeAfterMs: 1 }, 'topic-removal', message],
-])('%s with %j is malformed without %s', (name, added, feature, args) => {
-  throws(check(name, { ...args, ...added }, without(feature)), 'malformed-message');
-  expect(check(name, { ...args, ...added }, [feature])().name).toBe(name);
-  expect(check(name, args, [])().name).toBe(name);
-});
+])(
+  'the command %s with %j is malformed without the cluster feature %s',
+  (name, added, feature, args) => {
+    throws(check(name, { ...args, ...added }, without(feature)), 'malformed-message');
+    expect(check(name, { ...args, ...added }, [feature])().name).toBe(name);
+    expect(check(name, args, [])().name).toBe(name);
+  },
+);

@@ -137,27 +137,30 @@ const access: Record<'commands' | 'queries', [string, unknown, string[]][]> = {
 };
 
 for (const kind of ['commands', 'queries'] as const) {
-  it.each(access[kind])('validates and authorizes %s (%#)', async (name, args, checks) => {
-    const t = member();
-    vi.spyOn(t.machine.rules, 'enabled', 'get').mockReturnValue(true);
-    t.machine.rules.checkRange = (identity, needs, { key, rangeEnd }) =>
-      void t.seen.push(`${identity?.user} ${needs} ${latin1(key)} ${latin1(rangeEnd)}`.trim());
-    const fields = typeof args === 'object' ? [...Object.keys(args!), 'unknown'] : [];
-    const spoiled = Array.isArray(args)
-      ? [args.slice(1), [...args, 1], ...args.map((_, at) => args.with(at, null))]
-      : fields.map((field) => ({ ...args!, [field]: null }));
-    for (const invalid of [null, 1, {}, ...spoiled])
-      await rejects(t.call(name, invalid, kind), 'malformed-message', name);
-    await rejects(
-      t.call(name, args, kind === 'queries' ? 'commands' : 'queries'),
-      'unknown-command',
-      name,
-    );
-    await t
-      .call(name, args, kind)
-      .catch(({ code }) => expect(['lock-lost', 'lease-not-found']).toContain(code));
-    expect(t.seen).toEqual(checks.map((check) => `u ${check}`));
-  });
+  it.each(access[kind])(
+    'validates the arguments and checks the permissions of %s (%#)',
+    async (name, args, checks) => {
+      const t = member();
+      vi.spyOn(t.machine.rules, 'enabled', 'get').mockReturnValue(true);
+      t.machine.rules.checkRange = (identity, needs, { key, rangeEnd }) =>
+        void t.seen.push(`${identity?.user} ${needs} ${latin1(key)} ${latin1(rangeEnd)}`.trim());
+      const fields = typeof args === 'object' ? [...Object.keys(args!), 'unknown'] : [];
+      const spoiled = Array.isArray(args)
+        ? [args.slice(1), [...args, 1], ...args.map((_, at) => args.with(at, null))]
+        : fields.map((field) => ({ ...args!, [field]: null }));
+      for (const invalid of [null, 1, {}, ...spoiled])
+        await rejects(t.call(name, invalid, kind), 'malformed-message', name);
+      await rejects(
+        t.call(name, args, kind === 'queries' ? 'commands' : 'queries'),
+        'unknown-command',
+        name,
+      );
+      await t
+        .call(name, args, kind)
+        .catch(({ code }) => expect(['lock-lost', 'lease-not-found']).toContain(code));
+      expect(t.seen).toEqual(checks.map((check) => `u ${check}`));
+    },
+  );
 }
 
 it('lists only the queues that the caller may read', async () => {
@@ -211,7 +214,7 @@ it('rejects malformed messages', async () => {
   ).toBe(100_000);
 });
 
-it('repeats a result only for the same batch and user, and drops old receipts', async () => {
+it('returns a stored result only for the same batch and user, and forgets it after ten minutes', async () => {
   const t = member();
   await t.send('status');
   const [first, second] = [t.batch([add]), t.batch([add])];
@@ -234,7 +237,7 @@ it('repeats a result only for the same batch and user, and drops old receipts', 
   expect(t.machine.store.format!.changes).toBeGreaterThan(changes);
 });
 
-it('allows completions up to the overdraft, and deletes beyond it', async () => {
+it('allows completions slightly over the storage quota, and only deletes far over it', async () => {
   const t = member();
   const put = { changes: { puts: ['k'] }, holding: { key: 'absent', token: 0 }, completion: true };
   t.host.space = () => 1;
@@ -250,7 +253,7 @@ it('allows completions up to the overdraft, and deletes beyond it', async () => 
   await rejects(t.call('lock', ['l/k', '', 'a', 1]), 'lease-not-found');
 });
 
-it('activates a new store once all members support it, and a used one only on request', async () => {
+it('enables native mode for an empty store once all members support it, and for a used one on finalize()', async () => {
   const fresh = member();
   fresh.host.supports = () => fresh.now() >= 1_600;
   expect(await fresh.within(1_500, fresh.send('status'))).toMatchObject({ mode: 'upgrading' });
@@ -282,7 +285,7 @@ it('activates a new store once all members support it, and a used one only on re
   ]).toEqual([1, 1]);
 });
 
-it('logs ticks only as the leader with pending timers, and retries a failed one', async () => {
+it('proposes tick entries only as the leader with pending timers, and retries a failed one', async () => {
   const t = member();
   const expireIn = (ttlMs: number) => t.call('write', { changes: { puts: [`${ttlMs}`], ttlMs } });
   for (const ttlMs of [1_500, 1]) await expireIn(ttlMs);
@@ -302,7 +305,7 @@ it.each([
   [600_000, 6_000],
   [86_400_000, 60_000],
 ])(
-  'logs the time for a timer of %i ms after %i ms, which bounds what a restart loses',
+  'with a timer of %i ms, writes the time to the log after %i ms, so a restart loses little of it',
   async (ttlMs, tickMs) => {
     const t = member();
     await t.call('write', { changes: { puts: ['k'], ttlMs } });
@@ -311,7 +314,7 @@ it.each([
   },
 );
 
-it('ends polls on time, on a leader change and on close', async () => {
+it('ends long polls at their deadline, on a leader change and on close', async () => {
   const t = member();
   await t.send('status');
   const poll = (waitMs: number) =>
@@ -377,7 +380,7 @@ it('replays an entry of release 0.3 that hit a bug, and fails only that command 
   );
 });
 
-it("never sets a leader's time back, but resets a follower's", async () => {
+it("never sets a leader's cluster time back, but resets a follower's to the log's", async () => {
   const t = rig();
   const time = new ClusterClock(t.cluster.clock);
   for (const isLeader of [true, true, false]) {

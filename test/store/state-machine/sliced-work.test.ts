@@ -43,7 +43,7 @@ const stateOf = (machine: KvMachine) => [
   Array.from(scanRows(machine.recordSnapshot(), '', '\xff', false), String).join('\n'),
 ];
 
-it('flushes exactly the state at its mark, although commands ran during the preparation', async () => {
+it('flushes exactly the state at the requested log index, although commands ran during its preparation', async () => {
   const [t, twin] = [replica(), replica()];
   const pushToBoth = () => {
     t.push();
@@ -92,7 +92,7 @@ it.each([
   expect(t.machine.model.keyCount).toBe(0);
 });
 
-it('counts write-back as work, and writes nothing back for a read', () => {
+it('counts writing cached records to storage as work, and never does it during a query', () => {
   const t = replica();
   const { records } = t.machine.store;
   while (records.writes === 0) t.push();
@@ -105,7 +105,7 @@ it('counts write-back as work, and writes nothing back for a read', () => {
   expect(t.machine.work - before).toBeGreaterThan(put.mock.calls.length);
 });
 
-it('rewrites small pages for pushes to scattered groups, once every member does', () => {
+it('writes fewer bytes for pushes to scattered groups once all members support smaller index pages', () => {
   const bytesPerPush = (features: Features): number => {
     const t = replica(features);
     const pushOf = (at: number) => {
@@ -123,7 +123,7 @@ it('rewrites small pages for pushes to scattered groups, once every member does'
   expect(bytesPerPush(allFeatures)).toBeLessThan(0.6 * bytesPerPush(released));
 });
 
-it("reads only the item's row for a push with a new id", () => {
+it("reads only the item's own storage row for a push with a new id", () => {
   const t = replica();
   t.send([['push', { queue: 'q', id: 'first', chosen: true }, 1]]);
   const get = vi.spyOn(t.store, 'get');

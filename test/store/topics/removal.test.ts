@@ -24,7 +24,7 @@ it('removes a topic once it is empty and idle, and never reuses its offsets', as
   await rejects(() => t.store.topic('t', text, { removeAfterMs: -1 }), 'invalid-config');
 });
 
-it('keeps a topic with retained messages, or whose latest publisher has no such option', async () => {
+it('keeps a topic with retained messages, or whose latest publisher did not set removeAfterMs', async () => {
   const t = rig();
   await t.store.topic('full', text, { removeAfterMs: 0 }).publish('a');
   await open(t.store).publish('a');
@@ -33,7 +33,7 @@ it('keeps a topic with retained messages, or whose latest publisher has no such 
   expect(t.records()).toEqual(expect.arrayContaining(['#topic/full', '#topic/t']));
 });
 
-it('delivers to a waiting subscriber across removals, while other topics come and go', async () => {
+it('delivers to a waiting subscriber across removals of its idle topic, while other topics come and go', async () => {
   const t = rig();
   const reading = (async () => {
     for await (const { value } of open(t.other).subscribe()) if (t.seen.push(value) === 3) break;
@@ -50,7 +50,7 @@ it('delivers to a waiting subscriber across removals, while other topics come an
   expect(t.records().length).toBeLessThan(260);
 });
 
-it('resumes after a removal, and reports messages that were removed unread', async () => {
+it('resumes a subscription after its topic was removed, and reports messages that were removed unread', async () => {
   const t = rig();
   const topic = open(t.store);
   const unread = topic.subscribe();

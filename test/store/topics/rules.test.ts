@@ -21,8 +21,8 @@ class Rig extends RuleRig {
   }
 }
 
-describe('a position', () => {
-  it('has the mark of its message, also of the last one that was trimmed', () => {
+describe("a subscriber's position in a topic", () => {
+  it('carries a fingerprint of its message, which stays valid for the last trimmed message', () => {
     const t = new Rig();
     expect([t.follow(0), t.follow(0, { peek: true })]).toEqual([null, { from: 0, isEnd: true }]);
     t.publish();
@@ -43,7 +43,7 @@ describe('a position', () => {
     });
   });
 
-  it('tells messages apart by their time, length and first 256 bytes', () => {
+  it("has a fingerprint that depends on the message's time, length and first 256 bytes", () => {
     const markOf = (laterMs: number, length: number, changedAt: number) => {
       const t = new Rig();
       t.pass(laterMs);
@@ -62,26 +62,29 @@ describe('a position', () => {
     [0, 1, undefined],
     [2, 3, 'any'],
     [2, 2, 'other'],
-  ])('is of another history with %i messages, offset %i and the mark %s', (last, after, mark) => {
-    const t = new Rig();
-    for (const _ of numbers(last)) t.publish();
-    expect(t.failure(after, { mark })).toMatchObject({
-      code: 'out-of-range',
-      message: expect.stringContaining(`after offset ${after}: topic "t" ends at ${last} and`),
-      details: { after, oldestOffset: 1, lastOffset: last },
-    });
-  });
+  ])(
+    'is rejected as from another history if the topic has %i messages, for offset %i and fingerprint %s',
+    (last, after, mark) => {
+      const t = new Rig();
+      for (const _ of numbers(last)) t.publish();
+      expect(t.failure(after, { mark })).toMatchObject({
+        code: 'out-of-range',
+        message: expect.stringContaining(`after offset ${after}: topic "t" ends at ${last} and`),
+        details: { after, oldestOffset: 1, lastOffset: last },
+      });
+    },
+  );
 
-  it('is not at the end after a page of 1 MiB', () => {
+  it('is not reported as the end when a read stops at the page limit of 1 MiB', () => {
     const t = new Rig();
     for (const _ of numbers(3)) t.publish({}, new Uint8Array(2 ** 19));
     expect([t.follow(0)!.isEnd, t.blobs.length]).toEqual([false, 2]);
   });
 });
 
-describe('after a removal', () => {
+describe('after an idle topic is removed', () => {
   it.each([false, true])(
-    'a reader goes on only if it saw the last message (recreated: %s)',
+    'a subscriber continues only if it saw the last message (topic recreated: %s)',
     (isBack) => {
       const t = new Rig();
       const publishedMs = t.nowMs;
@@ -100,7 +103,7 @@ describe('after a removal', () => {
     },
   );
 
-  it('subscribers are woken, one entry after the last message has expired', () => {
+  it('subscribers are woken by the removal, one log entry after the last message has expired', () => {
     const t = new Rig();
     t.publish({ removeAfterMs: 0 });
     t.pass(5_000);
@@ -111,7 +114,7 @@ describe('after a removal', () => {
   });
 });
 
-describe('a subscription with history', () => {
+describe('a subscription that first replays recent messages', () => {
   async function published(count: number) {
     const t = rig();
     const publisher = t.other.topic('t', json(), { keep: { count } });
@@ -127,11 +130,14 @@ describe('a subscription with history', () => {
     [100, 5, 16],
     [100, 50, 1],
     [10, 15, 11],
-  ])('with %i retained and %i wanted starts at %i', async (count, history, offset) => {
-    expect(await (await published(count)).first(history)).toBe(offset);
-  });
+  ])(
+    'with %i messages retained and %i requested starts at offset %i',
+    async (count, history, offset) => {
+      expect(await (await published(count)).first(history)).toBe(offset);
+    },
+  );
 
-  it('skips half of the rest if the topic drops more meanwhile', async () => {
+  it('starts halfway through the retained messages if more are trimmed while it subscribes', async () => {
     const t = await published(10);
     let reads = 0;
     t.inject('topic-follow', async (send) => (++reads === 4 ? t.publish(1).then(send) : send()), 9);
@@ -147,7 +153,7 @@ describe('a subscription with history', () => {
   });
 });
 
-it('goes on if only a stale member finds a subscriber out of range, but does not spin', async () => {
+it("retries with a delay if only a lagging member reports a subscriber's offset as out of range", async () => {
   const t = rig();
   const messages = t.store.topic('t').subscribe();
   await messages.ready;
@@ -159,7 +165,7 @@ it('goes on if only a stale member finds a subscriber out of range, but does not
   expect((await t.within(1_000, next)).value).toEqual({ offset: 1, value: 1 });
 });
 
-it('checks an offset against the end of the topic before members have marks', async () => {
+it('checks an offset against the end of the topic while members are too old for message fingerprints', async () => {
   const t = rig();
   t.cluster.memory.features = new Set(['store-commands']);
   const topic = t.store.topic('t');

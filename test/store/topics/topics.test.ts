@@ -45,7 +45,7 @@ it('retains a topic by bytes and age, but always its latest message', async () =
 it.each([
   [1_003, 1],
   [3, 2 ** 19],
-])('reads and trims %i messages of %i bytes in parts', async (count, size) => {
+])('reads and trims %i messages of %i bytes in several batches', async (count, size) => {
   const t = rig();
   const topic = t.store.topic('t', bytes);
   await Promise.all(numbers(count).map(() => topic.publish(new Uint8Array(size))));
@@ -56,7 +56,7 @@ it.each([
   expect([messages(), await t.pass(1).then(messages)]).toEqual([count > 1_000 ? 4 : 1, 1]);
 });
 
-it('shares a poll between subscribers, survives failures and ends each separately', async () => {
+it('subscribers share one long poll, survive its failure, and end independently', async () => {
   const t = rig();
   const topic = t.store.topic('t');
   const stop = new AbortController();

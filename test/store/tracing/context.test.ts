@@ -28,7 +28,7 @@ function sdk(more: object = {}) {
 
 const itemSpan = (trace?: string) => startItemSpan('q', 'a', { attempt: 2, trace })!;
 
-it('describes an attempt, under a remote parent that accepts every call', () => {
+it("starts an attempt's span with messaging attributes, under a remote parent with the full Span API", () => {
   const t = sdk();
   itemSpan(stored);
   const [name, options, context] = t.startSpan.mock.calls[0]!;
@@ -53,7 +53,7 @@ it('describes an attempt, under a remote parent that accepts every call', () => 
 });
 
 it.each([`x${traceparent}`, `${traceparent}x`, traceparent.replaceAll('a', '0')])(
-  'starts a new trace instead of following %s',
+  'starts a new trace instead of following the invalid traceparent %s',
   (invalid) => {
     const t = sdk();
     itemSpan(`traceparent=${invalid}`);
@@ -100,7 +100,7 @@ it.each([
   ).toEqual([[[]], [['error.type', type]], [[error]], [[{ code: 2, message: 'bad' }]], [[]]]);
 });
 
-it('leaves a span alone that has ended, and works without a span if the SDK throws', () => {
+it('does not modify a span that has ended, and works without a span if the SDK throws', () => {
   const [t, warnings] = [sdk(), captureWarnings()];
   t.span.isRecording.mockReturnValue(false);
   const span = itemSpan();

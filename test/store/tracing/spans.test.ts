@@ -28,7 +28,7 @@ function setUp(registration: Parameters<NodeTracerProvider['register']>[0] = {})
 }
 
 it.each([{}, { contextManager: null, propagator: null }])(
-  'links handlers to pushes with %o',
+  'links handler spans to push spans when the SDK is registered with %o',
   async (registration) => {
     const { store, other, spans, ids, parents } = setUp(registration);
     await store.queue('a').push(1);
@@ -144,7 +144,7 @@ it('drops large baggage, and links nothing to a push outside a trace', async () 
   ]);
 });
 
-it('gives a span processor a complete parent span', async () => {
+it('passes the SDK a non-recording parent span that supports calls such as addEvent()', async () => {
   const { store } = setUp({ propagator: null });
   const tracer = trace.getTracer('quorate');
   const startSpan = tracer.startSpan.bind(tracer);

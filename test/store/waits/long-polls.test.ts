@@ -55,7 +55,7 @@ function subscribe(store: Store, topic: string, signal?: AbortSignal): unknown[]
 }
 
 describe('subscriptions and workers', () => {
-  it('wake an idle worker for a suspect, even behind a wait for regular items', async () => {
+  it('wake an idle worker for a crash-interrupted item, even if a busy worker began waiting first', async () => {
     const { cluster, store, other, clock } = counted();
     await store.queue('q').push(1);
     void store.queue('q').work(forever);
@@ -76,7 +76,7 @@ describe('subscriptions and workers', () => {
     expect(seen).toEqual([1]);
   });
 
-  it('share one poll, and a message checks only its own wait', async () => {
+  it('share one long poll, and a published message rechecks only its own subscription', async () => {
     const { cluster, store, other, polls, clock } = counted();
     const seen = numbers(1_200).map((at) => subscribe(store, `t${at}`));
     for (const at of numbers(50)) void store.queue(`q${at}`).work(() => {});
@@ -96,7 +96,7 @@ describe('subscriptions and workers', () => {
     expect(polls.openMax).toBeLessThanOrEqual(2);
   });
 
-  it('stop waiting on the member when the last reader of a position stops', async () => {
+  it('stop waiting on the member when the last subscriber at an offset stops', async () => {
     const { cluster, store, other, polls, clock } = counted();
     const [first, second] = [new AbortController(), new AbortController()];
     subscribe(store, 't', first.signal);
@@ -144,7 +144,7 @@ describe('subscriptions and workers', () => {
     expect(seen).toEqual(numbers(10).map((at) => numbers(20).map((step) => 10 * step + at)));
   });
 
-  it('hold a bounded number of polls on released members, and share one after the upgrade', async () => {
+  it('hold a bounded number of long polls on older members, and share one after the upgrade', async () => {
     const cluster = new VirtualCluster('native');
     cluster.memory.features = new Set(knownFeatures.slice(0, knownFeatures.indexOf('store-waits')));
     const { store, other, polls, clock } = counted(cluster);
@@ -160,7 +160,7 @@ describe('subscriptions and workers', () => {
   });
 });
 
-describe('a wait session', () => {
+describe("a session that multiplexes a client's long polls on a member", () => {
   async function session() {
     const { cluster, other, clock } = counted();
     await other.put('connect', '');
@@ -185,7 +185,7 @@ describe('a wait session', () => {
     expect(await send({ sequence: 2 })).toMatchObject({ isLost: true });
   });
 
-  it('reports no position while an earlier request is missing', async () => {
+  it('reports no progress position while an earlier request has not arrived', async () => {
     const { send } = await session();
     await send({});
     expect(await send({ sequence: 2 })).not.toHaveProperty('position');
@@ -249,7 +249,7 @@ describe('the watches of a connected store', () => {
     return { clock, memory, member, watch, restart, store: cluster.open() };
   }
 
-  it('share one poll, and a change reopens only its own watch', async () => {
+  it('share one long poll, and a change reopens only the watch that it concerns', async () => {
     const { clock, memory, member, watch, store } = connected();
     const watches = numbers(1_200).map((at) => watch(`k${at}`));
     await clock.advance(1_000);
@@ -265,21 +265,24 @@ describe('the watches of a connected store', () => {
     expect(memory.hub.watchCount).toBe(0);
   });
 
-  it.each([false, true])('pause and resume (released member: %s)', async (isReleased) => {
-    const { clock, watch, store } = connected(isReleased);
-    const slow = Object.assign(watch('k'), { hasRoom: false });
-    const fast = watch('k');
-    for (const value of ['a', 'b', 'c']) {
-      await store.put('k', value);
-      await clock.advance(100);
-    }
-    expect([slow.seen, fast.seen]).toEqual([['a'], ['a', 'b', 'c']]);
-    slow.resume();
-    await clock.settle();
-    expect(slow.seen).toEqual(fast.seen);
-  });
+  it.each([false, true])(
+    'pause for a slow consumer and resume without loss (older member: %s)',
+    async (isReleased) => {
+      const { clock, watch, store } = connected(isReleased);
+      const slow = Object.assign(watch('k'), { hasRoom: false });
+      const fast = watch('k');
+      for (const value of ['a', 'b', 'c']) {
+        await store.put('k', value);
+        await clock.advance(100);
+      }
+      expect([slow.seen, fast.seen]).toEqual([['a'], ['a', 'b', 'c']]);
+      slow.resume();
+      await clock.settle();
+      expect(slow.seen).toEqual(fast.seen);
+    },
+  );
 
-  it('end at a recent revision, so that a compaction does not keep them from resuming', async () => {
+  it('know a recent revision when they fail while idle, so that they can resume after a compaction', async () => {
     const { clock, member, watch, store } = connected();
     const quiet = watch('quiet');
     const revision = await store.put('other', '').then(() => store.put('other', ''));

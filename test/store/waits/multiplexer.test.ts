@@ -50,7 +50,7 @@ function multiplexer(reportsProgress = false) {
 
 const one = Uint8Array.of(1);
 
-it('sends only changes, has two requests in flight at most, and none when idle', async () => {
+it('sends only added and removed waits, with at most two requests in flight, and none when idle', async () => {
   const t = multiplexer();
   const a = t.wait('a');
   t.wait('never sent').fire('no');
@@ -76,7 +76,7 @@ it('sends only changes, has two requests in flight at most, and none when idle',
   expect(t.calls[0]!.limits.timeoutMs).toBe(11_000);
 });
 
-it('does not let the member hold the request that removes the last wait', async () => {
+it('asks for an immediate response to the request that removes the last wait', async () => {
   const t = multiplexer();
   const signal = t.wait('a');
   await t.pass();
@@ -100,7 +100,7 @@ it.each([
 });
 
 it.each([false, true])(
-  'gives a position only to the waits that it covers (%s)',
+  "applies a response's progress position only to the waits that it covers (progress callbacks: %s)",
   async (reports) => {
     const t = multiplexer(reports);
     for (const name of 'ab') {
@@ -123,7 +123,7 @@ it.each([false, true])(
   },
 );
 
-it('replaces a lost session at once, and backs off if that happens again without a success', async () => {
+it('replaces a lost long-poll session without delay, but backs off if it is lost again before a success', async () => {
   const t = multiplexer();
   const isReplacedAtOnce = async (lose: () => unknown) => {
     await lose();

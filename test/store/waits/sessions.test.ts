@@ -46,7 +46,7 @@ const adding = (...subjects: unknown[]) => ({
 });
 const empty = { ended: [], failed: [], sizes: [], position: 'here', atMs: 0 };
 
-describe('a session', () => {
+describe("a member's session of multiplexed long-poll waits", () => {
   it('holds a request for its waitMs, up to a maximum, or until the next one arrives', async () => {
     const t = sessions();
     const replies = [t.send(0, { waitMs: 0 }), t.send(1), t.send(2, { waitMs: 60_000 })];
@@ -58,7 +58,7 @@ describe('a session', () => {
     );
   });
 
-  it('reports the outcomes of one turn together, and only the first of each wait', async () => {
+  it('sends the outcomes of one event-loop turn in one response, and only the first of each wait', async () => {
     const t = sessions();
     const reply = t.send(0, adding('a', 'b', 'c'));
     const error = new QuorateError('access-denied', 'denied', { details: { key: 'k' } });
@@ -81,7 +81,7 @@ describe('a session', () => {
     expect(await t.send(1)).toEqual({ ...empty, ended: [0], sizes: [1] });
   });
 
-  it('fails a wait whose source throws, and cleans up after one that ends at once', async () => {
+  it('fails a wait whose source throws, and cleans up after one that ends synchronously', async () => {
     const t = sessions();
     const failure = { code: 'peer-failed', message: 'a wait failed unexpectedly: TypeError: bug' };
     expect(await t.send(0, adding('throw', 3))).toMatchObject({ failed: [[0, failure]] });
@@ -97,14 +97,14 @@ describe('a session', () => {
     expect(t.cancelled).toEqual(['b', 'a', 'c', 'new']);
   });
 
-  it('starts no more waits while 1 MiB of results is unfetched, and reports no position', async () => {
+  it('starts no more waits while 1 MiB of results is unfetched, and then reports no progress position', async () => {
     const t = sessions();
     const first = await t.send(0, adding(2 ** 20 - 1, 1, 2, 3));
     expect([first.ended, first.position]).toEqual([[0, 1], undefined]);
     expect(await t.send(1, { removed: [2] })).toEqual({ ...empty, ended: [3], sizes: [3] });
   });
 
-  it('starts at most 500 waits per request, and asks for the next request at once', async () => {
+  it('starts at most 500 waits per request, and responds without waiting if more remain', async () => {
     const t = sessions();
     const added = (from: number) => numbers(500).map((at) => [from + at, `${from + at}`] as const);
     await t.send(0, { added: [[9_999, 2 ** 20], ...added(0).slice(1)] as WaitsRequest['added'] });
@@ -113,7 +113,7 @@ describe('a session', () => {
     await rejects(t.send(2, { removed: numbers(501) }), 'malformed-message');
   });
 
-  it('applies an overtaken request, and responds to it without releasing the later one', async () => {
+  it('applies a request that arrives out of order, and answers it while still holding the later one', async () => {
     const t = sessions();
     await t.send(0, { waitMs: 0 });
     const later = t.send(2);
@@ -167,7 +167,7 @@ describe('long polls', () => {
     return { all, state, poll, add, pass: (ms: number) => clock.advance(ms) };
   }
 
-  it('are checked once per turn, only for their channel, and not after they end', async () => {
+  it('are checked once per event-loop turn, only when their channel is notified, and not after they end', async () => {
     const t = polls();
     t.add('a');
     t.add('b')();
@@ -196,7 +196,7 @@ describe('long polls', () => {
     expect(t.state.ended).toEqual(['a at 100', 'b at 150', 'c at 200']);
   });
 
-  it('with a request of their own end with its signal or error, and are then forgotten', async () => {
+  it('that are not multiplexed end on abort or on an error, and are not checked again', async () => {
     const t = polls();
     const signal = new CancelController();
     const waiting = t.all.wait(t.poll(), 1_000, signal);

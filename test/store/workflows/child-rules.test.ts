@@ -50,19 +50,22 @@ it.each<[string, (t: Rig) => unknown, { result?: string; failure?: string }]>([
     (t) => t.completeChild(''),
     coded('answer-not-kept', `${subject} has completed, but its result was too large or not JSON`),
   ],
-])('gives a parent %s, and counts its size', (_, end, outcome) => {
-  const t = new Rig();
-  t.invoke('k');
-  t.suspend(ref('k'));
-  end(t);
-  const { state, steps, bytes } = t.a();
-  const [{ result, failure, order }] = steps as [NonNullable<typeof steps>[0]];
-  expect({ state, order, result, failure }).toEqual({ state: 'waiting', order: 1, ...outcome });
-  expect(bytes).toBe(2 + (outcome.result ?? outcome.failure ?? '').length);
-  expect(t.item('k', 'c')!.parents).toBeUndefined();
-});
+])(
+  "records %s of a child in the parent's step, wakes the parent, and counts the stored bytes",
+  (_, end, outcome) => {
+    const t = new Rig();
+    t.invoke('k');
+    t.suspend(ref('k'));
+    end(t);
+    const { state, steps, bytes } = t.a();
+    const [{ result, failure, order }] = steps as [NonNullable<typeof steps>[0]];
+    expect({ state, order, result, failure }).toEqual({ state: 'waiting', order: 1, ...outcome });
+    expect(bytes).toBe(2 + (outcome.result ?? outcome.failure ?? '').length);
+    expect(t.item('k', 'c')!.parents).toBeUndefined();
+  },
+);
 
-it('fails the step if the result does not fit, without storing the result', () => {
+it("fails the parent's step if the child's result exceeds the parent's size limit, and stores no result", () => {
   const t = new Rig();
   t.step('s', { result: 'x'.repeat(journalSizeMax - 3) });
   t.invoke('k');
@@ -72,14 +75,14 @@ it('fails the step if the result does not fit, without storing the result', () =
   expect({ result, failure }).toEqual(coded('step-limit', text));
 });
 
-it('pushes once when the call is repeated, and returns a finished child at once', () => {
+it('a repeated invoke pushes one child, and invoking a finished child returns its result directly', () => {
   const t = new Rig();
   expect(t.invoke('k')).toEqual(t.invoke('k', { id: 'other' }));
   t.completeChild('1');
   expect([t.state('other'), t.invoke('again', { id: 'k' }).result]).toEqual([undefined, '1']);
 });
 
-it('allows 16 parents that still wait, and not the child itself', () => {
+it('allows at most 16 waiting parents per child, and rejects an item that invokes itself', () => {
   const t = new Rig();
   throws(
     () => t.invoke('k', { queue: 'q', id: 'a' }),
@@ -101,17 +104,20 @@ it('allows 16 parents that still wait, and not the child itself', () => {
 it.each([
   ['b', 'q'],
   ['a', 'r'],
-])('keeps a child for the parent %s of queue %s, which does not own it', (id, queue) => {
-  const t = new Rig();
-  t.invoke('k');
-  t.parent(id, queue);
-  t.invoke('k');
-  t.cancel('a');
-  t.cancel(id, queue);
-  expect(t.state('k')).toBe('waiting');
-});
+])(
+  'does not cancel a child whose creator was cancelled while item %s of queue %s also awaited it',
+  (id, queue) => {
+    const t = new Rig();
+    t.invoke('k');
+    t.parent(id, queue);
+    t.invoke('k');
+    t.cancel('a');
+    t.cancel(id, queue);
+    expect(t.state('k')).toBe('waiting');
+  },
+);
 
-it('cancels a child with its owner once the other parent has gone', () => {
+it('cancels a child with the parent that created it, if its other parent was cancelled before', () => {
   const t = new Rig();
   t.invoke('k');
   t.parent('b');
@@ -122,7 +128,7 @@ it('cancels a child with its owner once the other parent has gone', () => {
 });
 
 it.each([{ id: 'other' }, { queue: 'd' }])(
-  'does not end the step of a new item with the same id, whose child is %j',
+  "an old child's result does not reach a new parent that reuses the id and awaits the child %j",
   (child) => {
     const t = new Rig();
     t.push('k', { queue: 'c' });
@@ -136,7 +142,7 @@ it.each([{ id: 'other' }, { queue: 'd' }])(
   },
 );
 
-it('cancels eight levels in one entry, and the rest with timers', () => {
+it('cancels eight levels of descendants in one log entry, and the rest through timers', () => {
   const t = new Rig();
   for (const at of numbers(10)) {
     t.invoke(`${at}`);
@@ -152,7 +158,7 @@ it('cancels eight levels in one entry, and the rest with timers', () => {
   expect(t.state('9')).toBe('cancelled');
 });
 
-it('records the outcome for a failed parent, which stays failed', () => {
+it("records a child's outcome in a parent that has failed, which stays failed", () => {
   const t = new Rig();
   t.invoke('k');
   t.fail();
@@ -181,7 +187,7 @@ function retried(): Rig {
   return t;
 }
 
-it('retries the same child with all its attempts, and owns it', () => {
+it('a retried parent retries its failed child with fresh attempts, and cancels it when cancelled', () => {
   const t = retried();
   expect(t.invoke('k', { id: 'new' }).child).toEqual({ queue: 'c', id: 'k' });
   expect(t.item('k', 'c')).toMatchObject({ state: 'waiting', attempts: 0 });
@@ -189,13 +195,13 @@ it('retries the same child with all its attempts, and owns it', () => {
   expect(t.state('k')).toBe('cancelled');
 });
 
-it('pushes a new child if a deploy has changed its queue', () => {
+it("a retried parent pushes a new child if a deploy has changed the child's queue", () => {
   const t = retried();
   expect(t.invoke('k', { queue: 'd', id: 'new' }).child).toEqual({ queue: 'd', id: 'new' });
   expect(t.state('k')).toBe('failed');
 });
 
-it('does not own a child that someone else has retried', () => {
+it('cancelling a retried parent does not cancel a child that was retried separately', () => {
   const t = retried();
   t.run(retryItem, { queue: 'c', id: 'k' });
   t.invoke('k');
@@ -203,7 +209,7 @@ it('does not own a child that someone else has retried', () => {
   expect(t.state('k')).toBe('waiting');
 });
 
-it('does not revive an existing child that failed or was cancelled before the first call', () => {
+it('does not retry an existing child that failed or was cancelled before the first invoke', () => {
   const t = new Rig();
   for (const id of 'jk') t.push(id, { queue: 'c' });
   t.failChild();
@@ -212,7 +218,7 @@ it('does not revive an existing child that failed or was cancelled before the fi
   expect([t.state('j'), t.state('k')]).toEqual(['failed', 'cancelled']);
 });
 
-it('drops the backoff of a step that a deploy has turned into a child', () => {
+it('drops the retry delay of a failed step that a deploy has turned into an invoke()', () => {
   const t = new Rig();
   t.failStep('k', { retryMs: 1_000 });
   const { failure, retryAtMs } = t.invoke('k');

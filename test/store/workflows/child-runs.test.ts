@@ -5,7 +5,7 @@ import { fail, failing, losingReply, numbers, rejects, rig, whenAborted } from '
 import { running, workflowRig } from '../support/workflow-rig.ts';
 
 describe('invoke', () => {
-  it('pushes once, holds no slot, and outlives the retention of the child', async () => {
+  it('pushes each child once, frees the worker while waiting, and keeps results of unretained children', async () => {
     const t = await running(
       async (run, { flow, inject, seen }) => {
         if (seen.push(0) === 1) inject('invoke', losingReply);
@@ -20,7 +20,7 @@ describe('invoke', () => {
     expect((await t.store.queues())[0]!.totals.completed).toBe(2);
   });
 
-  it('sends nothing for the children that a replay finds pending', async () => {
+  it('sends no new request for children that are still pending when the parent is replayed', async () => {
     const t = await running((run, { child }) =>
       Promise.all(numbers(5).map((n) => run.invoke('part', child, n, { delayMs: 10 + 10 * n }))),
     );
@@ -84,7 +84,7 @@ describe('invoke', () => {
     expect(await t.child.counts()).toMatchObject({ waiting: 0, cancelled: 1 });
   });
 
-  it('waits for an existing item with the same id, and leaves it when cancelled', async () => {
+  it('waits for an existing item with the same id, and does not cancel it with the parent', async () => {
     const t = workflowRig({});
     await t.child.push(1, { id: 'c' });
     void t.flow.work((_, run) => run.invoke('join', t.child, 2, { id: 'c' }));
@@ -113,7 +113,7 @@ describe('invoke', () => {
     expect([await t.flow.counts(), t.seen]).toMatchObject([{ cancelled: 31 }, ['abort']]);
   });
 
-  it('cancels more children than one entry has the budget for', async () => {
+  it('cancels all children even if they are too large to cancel in one log entry', async () => {
     const value = 'x'.repeat(500_000);
     const t = await running((run, { child }) =>
       Promise.all(numbers(30).map(() => run.invoke('part', child, value))),
@@ -131,7 +131,7 @@ describe('invoke', () => {
     expect(await t.child.counts()).toMatchObject({ cancelled: 1 });
   });
 
-  it('records a push that was rejected, so that a replay does not push after all', async () => {
+  it('records a rejected push of a child, so that a replay does not push it again', async () => {
     const t = await running(async (run, { child, inject, seen }) => {
       if (seen.push(0) === 1) inject('invoke', failing('access-denied'));
       const code = await run.invoke('ship', child, 0).catch((error) => error.code);
@@ -179,7 +179,7 @@ it('gives the parent the result of the replacement of a waiting child', async ()
   expect(await t.within(1_000, t.result)).toBe('second');
 });
 
-it('gives the parent the result of a running child that gets a successor', async () => {
+it('gives the parent the result of a running child, not that of its queued replacement', async () => {
   const t = await waitingParent();
   void t.children.work((value) => t.sleep(100).then(() => value));
   await t.pass(50);
@@ -212,7 +212,7 @@ it('cancels the child of a purged parent', async () => {
   expect(await t.children.get('c')).toMatchObject({ state: 'cancelled' });
 });
 
-it('cancels a parent, its successor and its child in one queue without retention', async () => {
+it('cancelling a parent also removes its queued replacement and its child, and leaves no records', async () => {
   const t = rig();
   const runs = t.store.workflow('runs', json(), { keepCompleted: { count: 0 } });
   void runs.work((_, run) => run.invoke('child', runs, 0, { delayMs: 60_000 }));

@@ -42,7 +42,7 @@ function peakOf(spans: readonly { from: number; to: number }[]): number {
   );
 }
 
-it('ships or refunds every order within the limits, and repeats no step in a drain', async () => {
+it('ships or refunds every order through kills and deploys, and graceful shutdowns repeat no step', async () => {
   const directory = await temporaryDirectory();
   const traceFile = join(directory.path, 'trace');
   const peers = (await freePorts(3)).map((port, at) => ({

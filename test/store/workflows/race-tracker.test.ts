@@ -41,8 +41,8 @@ const race = (...calls: Call[]) => Promise.race(calls.map(({ promise }) => promi
 /** An async function hides the race from the promise. */
 const wrapped = async ({ promise }: Call) => await promise;
 
-describe('a call has lost', () => {
-  it('a race that another has won, until it is awaited again', async () => {
+describe('whether a step, sleep or wait counts as the loser of a promise race', () => {
+  it('it does once a rival has won, until it is awaited again', async () => {
     const t = handler();
     const [winner, loser] = [t.sleep(), t.step()];
     const lost = () => [winner, loser].map(({ contender }) => t.tracker.hasLostRace(contender));
@@ -59,7 +59,7 @@ describe('a call has lost', () => {
     ['any', false],
     ['all', false],
     ['allSettled', false],
-  ] as const)('to a failure in Promise.%s: %s', async (combine, hasLost) => {
+  ] as const)('when a rival rejects in Promise.%s: %s', async (combine, hasLost) => {
     const t = handler();
     const [failing, other] = [t.step('failing'), t.step('other')];
     const combined = Reflect.apply(Promise[combine], Promise, [[failing.promise, other.promise]]);
@@ -68,7 +68,7 @@ describe('a call has lost', () => {
     expect(t.tracker.hasLostRace(other.contender)).toBe(hasLost);
   });
 
-  it('a race against a call that had returned before', async () => {
+  it('it does if it is raced against a call that had already finished', async () => {
     const t = handler();
     const winner = t.sleep();
     await winner.end();
@@ -88,7 +88,7 @@ describe('a call has lost', () => {
     ['not awaited yet', false, ignore],
     ['only given a callback', false, (_, second) => second.promise.then(ignore)],
     ['given a bound callback', false, (_, second) => second.promise.then(ignore.bind(null))],
-  ])('if it is %s: %s', async (_, hasLost, use) => {
+  ])('when another call finishes while it is %s: %s', async (_, hasLost, use) => {
     const t = handler();
     const [first, second] = [t.step('first'), t.step('second')];
     void use(first, second);
@@ -101,7 +101,7 @@ describe('a call has lost', () => {
   });
 });
 
-describe('a wait', () => {
+describe('a new waitFor() call, which may supersede an abandoned earlier one', () => {
   /** A round of a loop, in which the wait loses to its rival. */
   async function lostRound(
     t: Handler,
@@ -116,7 +116,7 @@ describe('a wait', () => {
   }
   const hidden = (...calls: Call[]) => Promise.race(calls.map(wrapped));
 
-  it('takes the place of one that lost a race, once, and only under its name', async () => {
+  it('supersedes a wait of the same name that lost a race, and only once', async () => {
     const t = handler();
     await lostRound(t, t.step());
     expect([t.wait('other'), t.wait(), t.wait()].map((wait) => t.takes(wait))).toEqual([0, 1, 0]);
@@ -125,7 +125,7 @@ describe('a wait', () => {
   it.each([
     ['w', 0],
     ['w2', 1],
-  ])('after a race that the wait %s won supersedes %i', async (name, count) => {
+  ])('after a race won by the wait named %s, supersedes %i earlier waits', async (name, count) => {
     const t = handler();
     await lostRound(t, t.wait(name));
     expect(t.takes(t.wait())).toBe(count);
@@ -137,14 +137,17 @@ describe('a wait', () => {
     ['a step of that name', 0, (t) => t.sleep('day'), (t) => t.step('day')],
     ['nothing', 0, (t) => t.wait('w2'), ignore],
     ['the same step', 0, (t) => t.step(), (t) => t.step()],
-  ])('after a hidden race, beside %s, supersedes %i', async (_, count, rival, next) => {
-    const t = handler();
-    await lostRound(t, rival(t), hidden);
-    next(t);
-    expect(t.takes(t.wait())).toBe(count);
-  });
+  ])(
+    'after a race hidden by async wrappers, when the next round starts %s, supersedes %i waits',
+    async (_, count, rival, next) => {
+      const t = handler();
+      await lostRound(t, rival(t), hidden);
+      next(t);
+      expect(t.takes(t.wait())).toBe(count);
+    },
+  );
 
-  it('keeps an earlier one if the handler has simply awaited one call after another', async () => {
+  it('does not supersede an earlier wait if the handler has only awaited calls in sequence', async () => {
     const t = handler();
     const [earlier, sleep] = [t.wait(), t.sleep()];
     t.takes(earlier);
@@ -175,32 +178,38 @@ describe('a wait', () => {
     ['a callback that returns it', [0, 1, 0], mapping((event) => event)],
     ['a callback that consumes it', [0, 1, 0], mapping((_) => null)],
     ['a callback that returns a promise', [0, 1, 0], mapping(async (_) => {})],
-  ])('takes over an event that came too late for %s: %j', async (_, expected, use) => {
-    const taken: number[] = [];
-    for (const variant of ['queue', 'workflow', 'after the loop']) {
-      const t = handler();
-      await (await lostRound(t, t.sleep(), use)).end(event);
-      if (variant !== 'after the loop') t.sleep();
-      taken.push(t.takes(t.wait(), variant !== 'queue'));
-    }
-    expect(taken).toEqual(expected);
-  });
+  ])(
+    'takes over an event that reached the earlier wait too late for %s (queue, workflow, after the loop): %j',
+    async (_, expected, use) => {
+      const taken: number[] = [];
+      for (const variant of ['queue', 'workflow', 'after the loop']) {
+        const t = handler();
+        await (await lostRound(t, t.sleep(), use)).end(event);
+        if (variant !== 'after the loop') t.sleep();
+        taken.push(t.takes(t.wait(), variant !== 'queue'));
+      }
+      expect(taken).toEqual(expected);
+    },
+  );
 });
 
 it.each<[string, number | undefined, (call: Call) => unknown]>([
   ['nothing', undefined, ignore],
   ['catch()', 5, ({ promise }) => promise.catch(ignore)],
   ['await', 5, (call) => wrapped(call).catch(ignore)],
-])('counts a failure that reaches %s as caught: %s', async (_, order, use) => {
-  const t = handler();
-  const [late, early] = [t.step('late'), t.step('early')];
-  await late.end(null, 5);
-  await early.end(null, 3);
-  for (const call of [late, early]) void use(call);
-  expect([t.tracker.caught, t.tracker.caught]).toEqual([order, order]);
-});
+])(
+  'tracks the latest caught step failure when failures are handled by %s: %s',
+  async (_, order, use) => {
+    const t = handler();
+    const [late, early] = [t.step('late'), t.step('early')];
+    await late.end(null, 5);
+    await early.end(null, 3);
+    for (const call of [late, early]) void use(call);
+    expect([t.tracker.caught, t.tracker.caught]).toEqual([order, order]);
+  },
+);
 
-it('leaves the promise of another class alone, and takes its failure as caught', async () => {
+it('does not wrap a promise of another class, and treats its failure as caught', async () => {
   class Other extends Promise<void> {}
   const tracker = new RaceTracker();
   const call = tracker.begin(ref('s'));

@@ -58,7 +58,7 @@ describe.each(['queue', 'workflow'] as const)('on a %s', (kind) => {
     expect(await t.result(3_700_000)).toBe(1);
   });
 
-  it('fails for good without waiting for the loser of a race', async () => {
+  it('fails permanently without waiting for the step that lost a race', async () => {
     const t = await running(async (run, { seen }) => {
       const slow = run.step('slow', ({ signal }) =>
         whenAborted(signal).finally(() => seen.push('aborted')),
@@ -77,16 +77,19 @@ describe.each(['queue', 'workflow'] as const)('on a %s', (kind) => {
       (run) => run.waitFor('e').then((event) => ({ event })),
       (run) => Promise.race([run.waitFor('e'), run.sleep('s', 100)]),
     ],
-  ])('passes an event that a loser took on to %s', async (_, first, next) => {
-    const t = await running(async (run, { sleep }) => {
-      await Promise.race([first(run), run.sleep('s', 100)]);
-      await run.step('remind', () => sleep(100));
-      return next(run);
-    });
-    await t.pass(150);
-    await t.send('e 1');
-    expect(await t.result(200)).toBe('e 1');
-  });
+  ])(
+    'passes an event consumed by a waitFor() that lost a race on to %s',
+    async (_, first, next) => {
+      const t = await running(async (run, { sleep }) => {
+        await Promise.race([first(run), run.sleep('s', 100)]);
+        await run.step('remind', () => sleep(100));
+        return next(run);
+      });
+      await t.pass(150);
+      await t.send('e 1');
+      expect(await t.result(200)).toBe('e 1');
+    },
+  );
 
   const collecting =
     (between: (run: ItemRun, at: number) => Promise<unknown>): Handler =>
@@ -127,7 +130,7 @@ describe.each(['queue', 'workflow'] as const)('on a %s', (kind) => {
     ['a sleep', (run) => run.sleep('rest', 50)],
   ])('with %s between the rounds of a loop', (_, between) => {
     it.each([100, 0, 'at once', 'early'])(
-      'gives events sent %s to the latest wait',
+      'delivers events to the latest waitFor(), not to those that lost earlier races (sent: %s)',
       async (gap) => {
         const t = await running(cart(between), gap === 'early' ? events : []);
         if (gap === 'at once') await Promise.all(events.map(t.send));
@@ -143,19 +146,22 @@ describe.each(['queue', 'workflow'] as const)('on a %s', (kind) => {
   it.each<[string, (run: ItemRun) => Promise<unknown>]>([
     ['directly', (run) => run.waitFor('ok')],
     ['in an async function', async (run) => await run.waitFor('ok')],
-  ])('skips the waits that lost to reminders, made %s', async (_, wait) => {
-    const t = await running(async (run) => {
-      for (let round = 0; ; round++)
-        if (await Promise.race([wait(run), run.sleep(`remind-${round}`, 100)])) return round;
-    });
-    await t.pass(1_550);
-    await t.send('ok');
-    expect(await t.result()).toBe(15);
-    // Superseded waits cost no command on a replay.
-    expect(t.sent('step')).toBeLessThan(50);
-  });
+  ])(
+    'delivers an event to the latest waitFor(), not to those that lost to sleeps, when called %s',
+    async (_, wait) => {
+      const t = await running(async (run) => {
+        for (let round = 0; ; round++)
+          if (await Promise.race([wait(run), run.sleep(`remind-${round}`, 100)])) return round;
+      });
+      await t.pass(1_550);
+      await t.send('ok');
+      expect(await t.result()).toBe(15);
+      // Superseded waits cost no command on a replay.
+      expect(t.sent('step')).toBeLessThan(50);
+    },
+  );
 
-  it('skips the waits that lost to a timeout that throws', async () => {
+  it('delivers an event to the latest waitFor(), not to those that lost to a timeout that throws', async () => {
     const t = await running(async (run) => {
       for (let round = 0; ; round++) {
         const timeout = run.sleep('timeout', 100).then(fail);
@@ -199,7 +205,7 @@ describe.each(['queue', 'workflow'] as const)('on a %s', (kind) => {
         );
       },
     ],
-  ])('keeps the order of waits that began %s', async (_, handler) => {
+  ])('delivers events in order to concurrent waitFor() calls that began %s', async (_, handler) => {
     const t = await running(handler);
     for (const event of ['e 1', 'e 2']) {
       await t.pass(100);
@@ -209,7 +215,7 @@ describe.each(['queue', 'workflow'] as const)('on a %s', (kind) => {
   });
 });
 
-it('fits as many late steps into an entry as early ones', async () => {
+it('needs no more requests per step late in a long run than early in it', async () => {
   const entriesFor = async (steps: number): Promise<number> => {
     const t = rig();
     const queue = t.store.queue<number>('q');
@@ -224,7 +230,7 @@ it('fits as many late steps into an entry as early ones', async () => {
   expect(await entriesFor(40)).toBeLessThanOrEqual(await entriesFor(4));
 });
 
-it('spreads the calls of a wide Promise.all over several entries', async () => {
+it('spreads the 400 sleeps of one Promise.all over several requests', async () => {
   const t = rig();
   const id = await t.queue.push(0);
   void t.queue.work((_, run) => Promise.all(numbers(400).map(() => run.sleep('s', 10))));
@@ -233,7 +239,7 @@ it('spreads the calls of a wide Promise.all over several entries', async () => {
   await t.within(10, t.queue.result(id));
 });
 
-it('warns once when a handler of a plain queue goes on after a step threw', async () => {
+it('warns once when a handler of a plain queue continues after a step threw', async () => {
   forgetWarnings();
   const t = rig('native', { attempts: 1 });
   void t.queue.work(async (goesOn, run) => {

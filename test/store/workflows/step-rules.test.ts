@@ -12,7 +12,7 @@ import { throws } from '../support/rule-rig.ts';
 import { ref, StepRig } from '../support/step-rig.ts';
 
 describe("a step's attempts", () => {
-  it('go from a backoff to a result, which replaces the failure', () => {
+  it('record a failure with a backoff, and then a result that replaces the failure', () => {
     const t = new StepRig();
     const { nowMs, held } = t;
     const first = { ...ref('s'), by: 'host', startedMs: nowMs - 7, failures: 1 };
@@ -31,7 +31,7 @@ describe("a step's attempts", () => {
     expect(repeats).toEqual(Array(4).fill({ ...ended, result: '123' }));
   });
 
-  it('end during a backoff if a deploy has lowered their number', () => {
+  it('end with the last failure during a backoff if a deploy has lowered the attempt limit', () => {
     const t = new StepRig();
     t.failStep('s', { retryMs: 1_000 });
     const step = t.start('s', { attempts: 1 });
@@ -42,13 +42,16 @@ describe("a step's attempts", () => {
     [{ isSuspect: true, attempts: 2 }, 1],
     [{ isSuspect: true, attempts: 1 }, undefined],
     [{ isSuspect: false, attempts: 2 }, undefined],
-  ])('with %j start with %s crashes', (args, failures) => {
-    const t = new StepRig();
-    const step = t.start('s', args);
-    expect([step.failures, step.token]).toEqual([failures, t.held.claim.token]);
-  });
+  ])(
+    'begin with an earlier worker crash counted only if several are allowed: %j gives %s failures',
+    (args, failures) => {
+      const t = new StepRig();
+      const step = t.start('s', args);
+      expect([step.failures, step.token]).toEqual([failures, t.held.claim.token]);
+    },
+  );
 
-  it('count a crash once, and not a shutdown', () => {
+  it('count a worker crash as one failure, and a shutdown as none', () => {
     const t = new StepRig();
     t.start('s');
     t.crash();
@@ -61,7 +64,7 @@ describe("a step's attempts", () => {
     expect([t.read().hasCrashed, t.start('s').failures, t.a().attempts]).toEqual([false, 1, 1]);
   });
 
-  it('are hidden from a worker of release 0.3 if they failed', () => {
+  it('that failed are left out of the step list for a worker of release 0.3', () => {
     const t = new StepRig();
     t.step('done');
     t.failStep('failed');
@@ -73,7 +76,7 @@ describe("a step's attempts", () => {
   });
 
   it.each(['step', 'start', 'failStep', 'invoke'] as const)(
-    'renew the claim in %s(), which works in a full store but not in an exhausted one',
+    'renew the visibility timeout in %s(), which works slightly over the storage quota but not far over',
     (call) => {
       const t = new StepRig();
       t.pass(10_000);
@@ -105,14 +108,14 @@ describe("a step's attempts", () => {
     expect(t.run(claimStatus, t.held)).toBe('lost');
   });
 
-  it('do not exist for sleeps and waits', () => {
+  it('cannot be started for a sleep', () => {
     const t = new StepRig();
     throws(() => t.start('s', { step: ref('s', 'sleep') }), 'malformed-message');
   });
 });
 
-describe('a journal', () => {
-  it('pages out 32 ended steps at a time, and still finds and lists them in order', () => {
+describe("an item's journal of recorded steps", () => {
+  it('moves finished steps to separate records of 32, and still finds and lists them in order', () => {
     const t = new StepRig();
     t.wait('first');
     const names = numbers(70).map((at) => `s${at}`);
@@ -135,13 +138,16 @@ describe('a journal', () => {
     [32 * 1024 - 2, [], 0],
     [32 * 1024 - 1, [], 1],
     [32 * 1024, ['workflows'], 0],
-  ] as const)('with a result of %i characters and without %j has %i pages', (size, off, pages) => {
-    const t = new StepRig(...off);
-    t.step('s', { result: 'x'.repeat(size) });
-    expect(t.records('#step-page/')).toHaveLength(pages);
-  });
+  ] as const)(
+    'with a result of %i characters and the features %j off, uses %i overflow records',
+    (size, off, pages) => {
+      const t = new StepRig(...off);
+      t.step('s', { result: 'x'.repeat(size) });
+      expect(t.records('#step-page/')).toHaveLength(pages);
+    },
+  );
 
-  it('holds exactly 2 MiB, in which a result takes the room of the failure before it', () => {
+  it("holds exactly 2 MiB, and a step's result reuses the space of its earlier failure", () => {
     const t = new StepRig();
     t.failStep('s', { failure: '12345', retryMs: 0 });
     t.step('big', { result: 'x'.repeat(journalSizeMax - 9) });
@@ -160,7 +166,7 @@ describe('a journal', () => {
     expect([t.step('s', { result: '12345' }).order, t.a().bytes]).toEqual([2, journalSizeMax + 1]);
   });
 
-  it('takes no step beyond 1,000, but lets a known one end', () => {
+  it('rejects a new step beyond 1,000, but lets an existing one finish', () => {
     const t = new StepRig();
     t.start('known');
     for (const from of [0, 333, 666])
@@ -182,17 +188,20 @@ describe('a journal', () => {
 });
 
 describe('a suspended item', () => {
-  it.each([0, 9])('wakes for the earliest of its calls, beside %i waits', (count) => {
-    const t = new StepRig();
-    const waits = numbers(count).map((at) => ref('w', 'wait', at));
-    for (const { occurrence } of waits) t.wait('w', occurrence);
-    t.sleep('long', 900);
-    t.sleep('short', 500);
-    t.suspend(ref('unknown'), ref('long', 'sleep'), ref('short', 'sleep'), ...waits);
-    expect(t.a()).toMatchObject({ state: 'sleeping', attempts: 0, timerMs: t.nowMs + 500 });
-  });
+  it.each([0, 9])(
+    'wakes for the earliest of its sleeps, with %i event waits also pending',
+    (count) => {
+      const t = new StepRig();
+      const waits = numbers(count).map((at) => ref('w', 'wait', at));
+      for (const { occurrence } of waits) t.wait('w', occurrence);
+      t.sleep('long', 900);
+      t.sleep('short', 500);
+      t.suspend(ref('unknown'), ref('long', 'sleep'), ref('short', 'sleep'), ...waits);
+      expect(t.a()).toMatchObject({ state: 'sleeping', attempts: 0, timerMs: t.nowMs + 500 });
+    },
+  );
 
-  it('is due at once if a call has just ended, but not for a superseded wait', () => {
+  it('is ready immediately if a pending call has already ended, unless that is a superseded waitFor()', () => {
     const t = new StepRig();
     t.sleep('s', 0);
     t.suspend(ref('s', 'sleep'));
@@ -204,7 +213,7 @@ describe('a suspended item', () => {
     expect([t.a().state, t.a().timerMs]).toEqual(['sleeping', undefined]);
   });
 
-  it("wakes for an event during a step's backoff, but not during its own", () => {
+  it("wakes for an event during a step's retry backoff, but not during the whole item's", () => {
     const t = new StepRig();
     for (const name of 'vw') t.wait(name);
     t.failStep('s', { retryMs: 5_000 });
@@ -217,7 +226,7 @@ describe('a suspended item', () => {
     expect(t.a().state).toBe('delayed');
   });
 
-  it('keeps the longest time to linger that a worker has asked for', () => {
+  it('remembers the longest delay before suspension that a worker has requested', () => {
     const t = new StepRig();
     t.suspend();
     for (const lingerMs of [500, 100]) t.run(resumeItem, { queue: 'q', id: 'a', lingerMs });
@@ -226,8 +235,8 @@ describe('a suspended item', () => {
   });
 });
 
-describe('an event', () => {
-  it('wakes the poll of a running item, which also ends with the claim', () => {
+describe('an event sent to an item', () => {
+  it("wakes the long poll of the running item's worker, as does cancelling the item", () => {
     const t = new StepRig();
     const ended = (after: number) => t.run(whenStepEnds, { ...t.held, after });
     expect(ended(0)).toBeNull();
@@ -239,7 +248,7 @@ describe('an event', () => {
     expect(ended(1)).toBe(true);
   });
 
-  it('moves from superseded waits to later ones in order, also from a page', () => {
+  it('moves in order from superseded waitFor() calls to later ones, even from older step records', () => {
     const t = new StepRig();
     for (const at of numbers(2)) t.wait('w', at);
     for (const value of '123') t.send('w', value);
@@ -252,7 +261,7 @@ describe('an event', () => {
     expect(t.a().steps![0]).toEqual({ ...first, superseded: true });
   });
 
-  it('moves to a wait that was recorded before a replay found that it supersedes', () => {
+  it('moves to an already recorded waitFor() when a replay finds that it supersedes an earlier one', () => {
     const t = new StepRig();
     for (const at of [1, 2, 3]) t.wait('w', at);
     t.send('w');
@@ -262,7 +271,7 @@ describe('an event', () => {
     expect(t.a().steps!.map(({ superseded }) => superseded)).toEqual([true, undefined, undefined]);
   });
 
-  it('counts with its name and key, once per name and key, and needs space', () => {
+  it("counts towards the item's size, is stored once per name and idempotency key, and needs free quota", () => {
     const t = new StepRig();
     const sizes = [
       ['n', 'key'],
@@ -281,7 +290,7 @@ describe('an event', () => {
     expect(t.send('n', '1', { idempotencyKey: 'key' })).toBe(true);
   });
 
-  it('in a write is checked together with the others for its item', () => {
+  it("in a transaction counts towards the item's limits together with the transaction's other events", () => {
     const t = new StepRig();
     const event = { queue: 'q', id: 'a', name: 'e', value: '1' };
     const send = (...events: (typeof event)[]) => t.run(write, { changes: { events } });
@@ -302,7 +311,7 @@ describe('an event', () => {
 });
 
 describe('retry()', () => {
-  it('forgets the steps from the latest of a name on, and frees their room', () => {
+  it('with `from` forgets the latest step of that name and all later ones, and frees their space', () => {
     const t = new StepRig();
     t.step('s', { result: '1' });
     t.step('t', { result: '22' });
@@ -318,15 +327,18 @@ describe('retry()', () => {
   it.each([
     ['s', ['s', 't']],
     ['t', ['s']],
-  ])('of a plain queue from %s keeps %j if a later s failed', (from, kept) => {
-    const t = new StepRig();
-    for (const name of 'st') t.step(name);
-    t.fail({ step: 's', failure: '{}' });
-    t.retry(from);
-    expect(t.names()).toEqual(kept);
-  });
+  ])(
+    'on a plain queue, from step %s, keeps the steps %j if a second step "s" failed',
+    (from, kept) => {
+      const t = new StepRig();
+      for (const name of 'st') t.step(name);
+      t.fail({ step: 's', failure: '{}' });
+      t.retry(from);
+      expect(t.names()).toEqual(kept);
+    },
+  );
 
-  it('accepts the failed step of an item that has recorded nothing', () => {
+  it('accepts the failed step as `from` even if the item has recorded no steps', () => {
     const t = new StepRig();
     t.fail({ step: 's', failure: '{}', permanent: false });
     expect([t.a().failedStep, t.a().failure]).toEqual([undefined, undefined]);
@@ -336,7 +348,7 @@ describe('retry()', () => {
     expect([t.retry('s'), t.names()]).toEqual([true, []]);
   });
 
-  it('keeps the failures that the handler left behind, and reruns the others', () => {
+  it('keeps the step failures that the handler caught and continued from, and reruns the others', () => {
     const t = new StepRig();
     t.failStep('caught');
     t.step('refund', { caught: 99 });

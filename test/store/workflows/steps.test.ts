@@ -25,7 +25,7 @@ async function running(
   return { ...t, item: async () => (await t.remote.get('a'))! };
 }
 
-it('records a timeline, and gives each occurrence a stable id', async () => {
+it('records the start and end of each step, sleep and wait, and gives each occurrence a stable id', async () => {
   const t = await running(async (run, { seen, sleep }) => {
     for (const at of [0, 1]) {
       await run.step('x/y', async ({ id }) => {
@@ -99,15 +99,18 @@ it('does not miss an event that arrives just before the suspension', async () =>
 it.each([
   [50, 'sleep'],
   [150, 'step'],
-])('keeps the winner of a race between a step and a sleep of %i ms', async (sleepMs, winner) => {
-  const t = await running(async (run, { seen, sleep }) => {
-    const step = run.step('slow', () => sleep(100).then(() => 'step'));
-    seen.push(await Promise.race([step, run.sleep('limit', sleepMs).then(() => 'sleep')]));
-    await run.sleep('replay', sleepMs < 100 ? 100 : 10);
-  });
-  await t.within(200, t.queue.result('a'));
-  expect(t.seen).toEqual([winner, winner]);
-});
+])(
+  'a replay keeps the winner of a race between a step and a sleep of %i ms',
+  async (sleepMs, winner) => {
+    const t = await running(async (run, { seen, sleep }) => {
+      const step = run.step('slow', () => sleep(100).then(() => 'step'));
+      seen.push(await Promise.race([step, run.sleep('limit', sleepMs).then(() => 'sleep')]));
+      await run.sleep('replay', sleepMs < 100 ? 100 : 10);
+    });
+    await t.within(200, t.queue.result('a'));
+    expect(t.seen).toEqual([winner, winner]);
+  },
+);
 
 it('lets the shorter sleep win when both ended while the queue was paused', async () => {
   const t = await running((run) =>
@@ -141,7 +144,7 @@ it.each([
   [30_000, 300],
   [250, 200],
 ])(
-  'still suspends such a handler within a visibility timeout of %i ms',
+  'suspends a handler that awaits I/O while a wait is pending, within a visibility timeout of %i ms',
   async (visibilityMs, lingerMs) => {
     const t = await running(
       async (run, { sleep }) => {
@@ -199,7 +202,7 @@ it('keeps a lock that the whole worker runs under', async () => {
   );
 });
 
-it('frees the slot of a step that waits inside itself', async () => {
+it('times out a step that calls waitFor() inside itself, and frees its concurrency slot', async () => {
   const t = await running((run) => run.step('outer', () => run.waitFor('inner')), {
     attempts: 1,
     visibilityMs: 100,
@@ -215,23 +218,28 @@ it('frees the slot of a step that waits inside itself', async () => {
   ]);
 });
 
-it.each(['shutdown', 'cancel'])('runs no catch and no further step after a %s', async (cause) => {
-  const t = await running(async (run, { seen, sleep }) => {
-    await Promise.all([
-      run.step('stops', ({ signal }) => whenAborted(signal)),
-      run.step('finishes', () => sleep(100)).then(() => run.step('next', () => seen.push('next'))),
-      run.waitFor('e'),
-    ]).catch(() => seen.push('catch'));
-  });
-  await t.within<unknown>(100, cause === 'cancel' ? t.remote.cancel('a') : t.store.close());
-  await t.pass(30_000);
-  expect([t.seen, t.logged()]).toEqual([[], []]);
-  expect(await t.item()).toMatchObject(
-    cause === 'cancel'
-      ? { state: 'cancelled', steps: [{ name: 'e' }] }
-      : { state: 'waiting', attempts: 0, steps: [{ name: 'e' }, { name: 'finishes' }] },
-  );
-});
+it.each(['shutdown', 'cancel'])(
+  'runs no catch block and no further step after a %s',
+  async (cause) => {
+    const t = await running(async (run, { seen, sleep }) => {
+      await Promise.all([
+        run.step('stops', ({ signal }) => whenAborted(signal)),
+        run
+          .step('finishes', () => sleep(100))
+          .then(() => run.step('next', () => seen.push('next'))),
+        run.waitFor('e'),
+      ]).catch(() => seen.push('catch'));
+    });
+    await t.within<unknown>(100, cause === 'cancel' ? t.remote.cancel('a') : t.store.close());
+    await t.pass(30_000);
+    expect([t.seen, t.logged()]).toEqual([[], []]);
+    expect(await t.item()).toMatchObject(
+      cause === 'cancel'
+        ? { state: 'cancelled', steps: [{ name: 'e' }] }
+        : { state: 'waiting', attempts: 0, steps: [{ name: 'e' }, { name: 'finishes' }] },
+    );
+  },
+);
 
 it('records a running step when another throws, and keeps steps and events across retry()', async () => {
   const t = await running(
@@ -327,7 +335,7 @@ it('allows 1,000 steps and 1,000 stored events', async () => {
   expect(t.seen).toEqual([]);
 });
 
-it('resumes steps after a crash, and suspends without an attempt or a finally', async () => {
+it('resumes steps after a crash, and suspends without using an attempt or running `finally` blocks', async () => {
   const store = memoryStore();
   const doomed = store.another();
   const seen: string[] = [];

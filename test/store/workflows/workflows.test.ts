@@ -21,7 +21,7 @@ import {
 import { running, workflowRig } from '../support/workflow-rig.ts';
 
 describe('attempts of a step', () => {
-  it('retries with its own backoff and without a slot, before the handler sees an error', async () => {
+  it("retries with the step's own backoff, freeing the worker meanwhile and hiding errors from the handler", async () => {
     const t = await running(
       async (run, { seen, now }) => {
         const work = () => (seen.push(now()) < 4 ? fail() : 'done');
@@ -39,7 +39,7 @@ describe('attempts of a step', () => {
     expect((await t.item()).steps[0]).not.toHaveProperty('error');
   });
 
-  it('gives each step all the attempts of the workflow, and one write if it needs only one', async () => {
+  it("gives each step the workflow's full attempts, and records a first-try success in one request", async () => {
     const t = await running(
       async (run, { seen }) => {
         for (const at of numbers(6))
@@ -60,7 +60,7 @@ describe('attempts of a step', () => {
     expect(t.seen).toEqual([1, 1, 2]);
   });
 
-  it('retries a step while a slow one keeps the run going', async () => {
+  it('retries a step on time while a concurrent slow step is still running', async () => {
     const t = await running((run, { seen, now, sleep }) =>
       Promise.all([
         run.step('slow', () => sleep(5_000)),
@@ -181,7 +181,7 @@ describe('attempts of a step', () => {
   });
 });
 
-describe('a final failure', () => {
+describe("a step's final failure", () => {
   class CardError extends Error {
     override name = 'CardError';
     status = 402;
@@ -217,7 +217,7 @@ describe('a final failure', () => {
     expect([t.seen[0], calls]).toEqual([t.seen[1], 1]);
   });
 
-  it('comes at once for a PermanentError or a result that cannot be stored', async () => {
+  it('comes without retries for a PermanentError or a result that cannot be stored', async () => {
     const t = await running(async (run, { seen }) => {
       await run.step('json', () => BigInt(seen.push('json'))).catch(() => {});
       await run.sleep('replay', 10);
@@ -272,7 +272,7 @@ describe('a final failure', () => {
     expect(await t.item()).not.toHaveProperty('failedStep');
   });
 
-  it('stays through retry() once the handler has gone on, until a retry from that step', async () => {
+  it('that the handler caught is kept by retry(), unless `from` names that step or an earlier one', async () => {
     const broken = new Set(['ship', 'refund']);
     const t = await order(broken);
     broken.clear();
@@ -284,7 +284,7 @@ describe('a final failure', () => {
     expect(await t.retry('charge')).toEqual(['completed', 'charge', 'ship']);
   });
 
-  it('is rerun by retry() if the handler went on before it awaited the step', async () => {
+  it('is rerun by retry() if the handler ran other steps before it awaited the failed one', async () => {
     const t = await running(async (run, { seen, sleep }) => {
       const early = run.step('early', () => seen.push(0) > 1 || fail(), { attempts: 1 });
       for (const _ of numbers(2)) await run.step('other', () => sleep(10));
@@ -298,7 +298,7 @@ describe('a final failure', () => {
   it.each([
     ['caught', ['refund']],
     ['not caught', ['reserve', 'ship']],
-  ])('of a step beside one that was %s: retry() reruns %j', async (how, expected) => {
+  ])('of two concurrent steps, whose error was %s: retry() reruns %j', async (how, expected) => {
     const t = await running(
       async (run, { seen, sleep }) => {
         const step = (name: string, ms: number) =>
@@ -319,7 +319,7 @@ describe('a final failure', () => {
     expect(t.seen).toEqual(expected);
   });
 
-  it('can be retried from a step in the middle of a long run, which leaves no records', async () => {
+  it('can be retried from a step in the middle of a long run, and no step records outlive the item', async () => {
     const t = await running(
       async (run, { seen }) => {
         for (const at of numbers(100)) await run.step(`s${at}`, () => seen.push(at));
@@ -338,7 +338,7 @@ describe('a final failure', () => {
   });
 });
 
-it('gives steps the attempts of their item, and onFailed all steps of a long run', async () => {
+it("steps use their item's `attempts`, and onFailed receives all steps of a long run", async () => {
   const { flow, seen, pass } = workflowRig({ retryMs: 1 });
   await flow.push(0, { attempts: 2 });
   void flow.work(
@@ -372,7 +372,7 @@ it('takes an event once per idempotency key, also after it was consumed', async 
   expect(await t.flow.result('a')).toEqual([0, 2]);
 });
 
-it('types results and events', async () => {
+it("infers the TypeScript types of a workflow's results and events", async () => {
   const { store } = rig();
   const typed = store.workflow<number, { at: Date }, { paid: { cents: number } }>('typed');
   void typed.work(async (_, run) => {

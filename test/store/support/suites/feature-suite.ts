@@ -74,7 +74,9 @@ function everywhere(test: Define): void {
 }
 
 function namedErrors(test: Define): void {
-  test('names the error for each feature that needs a native store', { attempts: 1 }, async (t) => {
+  test("rejects each feature that needs native mode with native-store-required and the feature's name", {
+    attempts: 1,
+  }, async (t) => {
     const { a, queue } = t;
     const settings = [
       { concurrency: 1 },
@@ -132,7 +134,7 @@ function namedErrors(test: Define): void {
 }
 
 function scheduling(test: Define): void {
-  test('pauses, ignores a known id, and orders by priority and group', {}, async (t) => {
+  test('pauses a queue, ignores a duplicate id, and starts items by priority and alternating groups', {}, async (t) => {
     await t.queue.pause();
     t.work((value) => t.seen.push(value));
     await t.queue.push(6, { priority: 1, id: 'é/1' });

@@ -5,7 +5,7 @@ import { rejects } from '../rig.ts';
 import type { Define } from './feature-fixture.ts';
 
 export function queueControls(test: Define): void {
-  test('replaces an item, queues a successor, and reports a duplicate', {}, async (t) => {
+  test('replaces a delayed item, queues the replacement of a running one, and rejects a duplicate id', {}, async (t) => {
     const replace = { id: 'a', ifExists: 'replace' } as const;
     await t.queue.push(0, { id: 'a', runAt: Date.now() + 30 * 365 * 86_400_000 });
     await rejects(t.other.push(0, { id: 'a', ifExists: 'throw' }), 'item-exists');
@@ -19,7 +19,7 @@ export function queueControls(test: Define): void {
     expect(await t.queue.discard('a')).toBe(true);
   });
 
-  test('hands outcomes to hooks and callers without retention', {
+  test('delivers outcomes to hooks and result() even if no finished items are retained', {
     keepCompleted: { count: 0 },
     keepFailed: { count: 0 },
   }, async (t) => {
@@ -49,7 +49,7 @@ export function queueControls(test: Define): void {
 }
 
 export function queueControlErrors(test: Define): void {
-  test('names the error for each queue control that needs a native store', {}, async ({
+  test("rejects ifExists and purge() with native-store-required and the feature's name", {}, async ({
     queue,
   }) => {
     const calls: [feature: string, call: () => Promise<unknown>][] = [

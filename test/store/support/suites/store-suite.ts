@@ -82,7 +82,7 @@ export function storeSuite(
       expect(seen).toEqual([id, id, id]);
     });
 
-    it('deletes many keys at once, but no internal keys', async () => {
+    it('deleteAll() deletes over a thousand keys, but no internal keys', async () => {
       const many = a.keyspace('many/', text);
       for (let hundred = 0; hundred < 11; hundred++) {
         await many.transaction((txn) => {

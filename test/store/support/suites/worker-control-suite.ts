@@ -8,7 +8,7 @@ import { type Define, setUp } from './feature-fixture.ts';
 import type { OpenInstances } from './instances.ts';
 
 export function workerControls(test: Define): void {
-  test('drains one worker, and signals what outlasts the drain', {}, async (t) => {
+  test('drainMs lets a stopped worker finish its item, and aborts a handler that takes longer', {}, async (t) => {
     await t.queue.pushMany(items(2));
     for (const drainMs of [600_000, 20]) {
       const stop = new AbortController();
@@ -54,7 +54,7 @@ export function workerControls(test: Define): void {
     expect(t.seen).toEqual([0, 300, 600]);
   });
 
-  test('shares the hit counts of the rate-limit adapters', {}, async (t) => {
+  test('shares the hit counts of the rate-limit adapters between instances', {}, async (t) => {
     const [a, b] = [t.a, t.b].map(
       (store) => new HitCounts(store, 'hits/', {}, new NodeCrypto()),
     ) as [HitCounts, HitCounts];
@@ -73,7 +73,7 @@ export function workerControls(test: Define): void {
 
 /** These need stores with other options and close them, so they open their own instances. */
 export function ownInstancesSuite(open: OpenInstances): void {
-  it('rejects wrong options if it is strict, and drains when it closes', async () => {
+  it('a strict store rejects invalid options, and close() with drainMs lets a running item finish', async () => {
     const instances = await open({ strict: true });
     onTestFinished(() => instances.close());
     const t = setUp(instances, 'closing', {});
