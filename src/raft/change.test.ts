@@ -100,7 +100,7 @@ describe('configuration changes', () => {
     );
   });
 
-  test('any steps produce a valid result and leave the input unchanged', () => {
+  test('entering a joint configuration gives a valid result and leaves the input unchanged', () => {
     fc.assert(
       fc.property(configurations, steps, fc.boolean(), (current, changes, autoLeave) => {
         const before = structuredClone(current.configuration);
@@ -127,7 +127,7 @@ describe('configuration changes', () => {
 
   test.each<[string, Partial<ConfigurationState>, ChangeStep[], RegExp]>([
     [
-      'two voters at once',
+      'adding two voters in one simple change',
       { voters: [1] },
       [
         { type: 'add-voter', member: 2 },
@@ -136,13 +136,13 @@ describe('configuration changes', () => {
       /more than one voter/,
     ],
     [
-      'the last voter',
+      'removing the last voter',
       { voters: [1] },
       [{ type: 'remove-member', member: 1 }],
       /removed all voters/,
     ],
     [
-      'one while joint',
+      'a simple change in a joint configuration',
       { voters: [1, 2], votersOutgoing: [1] },
       [{ type: 'add-voter', member: 3 }],
       /in joint config/,
@@ -172,7 +172,7 @@ describe('configuration changes', () => {
     ['joint-explicit', 1, true, false],
     ['joint-explicit', 2, true, false],
   ] as const)(
-    '%s with %i steps: joint %s, leaves by itself %s',
+    'a %s transition with %i steps: is joint: %s, leaves automatically: %s',
     (transition, count, joint, leaves) => {
       const changes: ChangeStep[] = [2, 3]
         .slice(0, count)

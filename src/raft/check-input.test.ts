@@ -343,7 +343,7 @@ describe('a failed assertion', () => {
 });
 
 describe('a leader whose commit index is past the end of the local log', () => {
-  test('reveals the lost entries with a heartbeat', () => {
+  test('makes the follower throw on a heartbeat, because entries were lost', () => {
     const raft = member('follower');
     const heartbeat = { type: 'heartbeat', from: 2, to: 1, term: 3, round: 0 } as const;
     expect(() => raft.step({ ...heartbeat, commit: 3 })).toThrow(/the end of the log is lost/);
@@ -353,7 +353,7 @@ describe('a leader whose commit index is past the end of the local log', () => {
   });
 });
 
-test('rejects a proposed forced change', () => {
+test('rejects a proposal that contains a forced configuration change', () => {
   const raft = member('leader');
   const steps = [{ type: 'add-voter', member: 1 }] as const;
   const data = encodeChange({ transition: 'forced', steps, context: new Uint8Array() });

@@ -71,7 +71,7 @@ describe('the log as one sequence', () => {
 });
 
 describe('appending after a position (\u00a75.3)', () => {
-  test('follows the paper for any pair of logs', () => {
+  test("follows the paper's AppendEntries rules for any pair of logs", () => {
     // Two logs of leaders: terms ascend, and equal (index, term) mean an equal prefix.
     const tail = fc.array(fc.integer({ min: 0, max: 2 }), { maxLength: 5 });
     const scenario = fc.record({
@@ -128,15 +128,18 @@ describe('appending after a position (\u00a75.3)', () => {
   });
 });
 
-describe('possible match', () => {
+describe('the search for the last entry that may match another log', () => {
   test.each([
     [[1, 2, 2, 5], 4, 5, { index: 4, term: 5 }],
     [[1, 2, 2, 5], 4, 4, { index: 3, term: 2 }],
     [[1, 2, 2, 5], 3, 1, { index: 1, term: 1 }],
     [[3, 3], 2, 1, { index: 0, term: 0 }],
-  ])('in %j, at most index %i and term %i', (terms, index, term, expected) => {
-    expect(logWith(terms, 2).possibleMatch(index, term)).toEqual(expected);
-  });
+  ])(
+    'in a log with terms %j, stays at or below index %i and term %i',
+    (terms, index, term, expected) => {
+      expect(logWith(terms, 2).possibleMatch(index, term)).toEqual(expected);
+    },
+  );
 });
 
 describe('the commit and applied indexes', () => {

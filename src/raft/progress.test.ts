@@ -15,7 +15,7 @@ describe("a member's replication progress", () => {
     expect(progress).toMatchObject({ paused: true, next: 5 });
   });
 
-  test('an accepted probe starts replication after the match index', () => {
+  test('an acknowledged probe starts pipelined replication after the match index', () => {
     const progress = at(0, 5);
     progress.sentEntries(3, 30);
     expect(progress.advance(7)).toBe(true);
@@ -49,7 +49,7 @@ describe("a member's replication progress", () => {
     [0, 1, 0, 0, 1],
     [0, 3, 2, 0, 1],
   ])(
-    'probing (%i, %i), rejected %i with hint %i: next %s',
+    'probing at match %i and next %i, a rejection of %i with hint %i sets next to %s',
     (match, next, rejected, hint, result) => {
       const progress = at(match, next);
       progress.sentEntries(1, 1);
@@ -60,7 +60,7 @@ describe("a member's replication progress", () => {
     },
   );
 
-  test('a rejection while replicating goes back to the match, unless it is stale', () => {
+  test('a rejection while replicating resets next to match + 1, unless it is stale', () => {
     const progress = at(5, 6);
     progress.becomeReplicate();
     progress.sentEntries(4, 4);

@@ -16,7 +16,7 @@ function unstable(terms: readonly number[], first = 5): Unstable {
 
 const snapshot = { index: 9, term: 3, configuration: emptyConfiguration, data: new Uint8Array() };
 
-describe('the unstable end of the log', () => {
+describe('the tail of the log that is not yet in stable storage', () => {
   test('returns each entry for writing only once', () => {
     const made = unstable([1, 1]);
     expect(made.unwritten()).toHaveLength(2);
@@ -28,17 +28,20 @@ describe('the unstable end of the log', () => {
 
   // The unstable entries are (5, 1) (6, 1) (7, 2).
   test.each([
-    ['the end', { index: 7, term: 2 }, 8],
-    ['the middle', { index: 6, term: 1 }, 7],
-    ['another term there', { index: 6, term: 9 }, 5],
-    ['what is stable already', { index: 4, term: 1 }, 5],
-    ['what is not held', { index: 8, term: 2 }, 5],
-  ])('stable up to %s', (_, position, offset) => {
-    const made = unstable([1, 1, 2]);
-    made.markWritten();
-    made.markStable(position);
-    expect(made).toMatchObject({ offset, end: 8, empty: offset === 8 });
-  });
+    ['the last entry', { index: 7, term: 2 }, 8],
+    ['a middle entry', { index: 6, term: 1 }, 7],
+    ['an entry with another term', { index: 6, term: 9 }, 5],
+    ['an entry that is already stable', { index: 4, term: 1 }, 5],
+    ['an entry beyond the end', { index: 8, term: 2 }, 5],
+  ])(
+    'becomes stable only up to a matching entry, when storage confirms %s',
+    (_, position, offset) => {
+      const made = unstable([1, 1, 2]);
+      made.markWritten();
+      made.markStable(position);
+      expect(made).toMatchObject({ offset, end: 8, empty: offset === 8 });
+    },
+  );
 
   test('truncates at a conflict and returns the replacements for writing', () => {
     const made = unstable([1, 1, 1]);

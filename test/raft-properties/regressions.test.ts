@@ -53,7 +53,7 @@ function voteRequest(from: number, term: number) {
 const heartbeat = { type: 'heartbeat', from: 2, to: 1, term: 1, commit: 0, round: 0 } as const;
 const lease = { reads: 'lease', lease: { tickMs: 10, driftRatioMax: 0.1 } } as const;
 
-it('does not add a later reply to an append task that was already issued', () => {
+it('does not add a later reply to a storage write that was already issued', () => {
   const raft = member({ asyncStorageWrites: true, checkQuorum: false });
   raft.step(heartbeat);
   const first = raft.ready();
@@ -115,7 +115,7 @@ it('accepts a snapshot that predates the entry that adds it', () => {
   expect(raft.applyChange({ ...change, context: emptyBytes }).learners).toEqual([1]);
 });
 
-it('is not stranded by a leader that removed itself and has a longer log', () => {
+it('can still be elected after a leader with a longer log removed itself', () => {
   // Member 2 removed itself in entry 1, which both have, and appended entry 2 before applying it.
   const steps = [{ type: 'remove-member', member: 2 }] as const;
   const data = encodeChange({ transition: 'auto', steps, context: emptyBytes });
@@ -148,7 +148,7 @@ it('is not stranded by a leader that removed itself and has a longer log', () =>
   expect(raft.status().role).toBe('leader');
 });
 
-it('is not woken by late reports about its earlier messages', () => {
+it('stays quiesced on late delivery reports about its earlier messages', () => {
   const raft = member();
   raft.step({ type: 'quiesce', from: 2, to: 1, term: 1, commit: 0 });
   expect(raft.status().quiet).toBe(true);

@@ -131,7 +131,7 @@ function check(seed: number): void {
 
 describe('random scripts', () => {
   for (let first = 0; first < SCRIPTS; first += 20) {
-    it(`seeds ${first} … ${first + 19}`, () => {
+    it(`run without a failure for seeds ${first} … ${first + 19}`, () => {
       for (let seed = first; seed < first + 20; seed++) check(seed);
     });
   }

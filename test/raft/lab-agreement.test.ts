@@ -37,7 +37,7 @@ test('concurrent proposals are batched into few messages', () => {
   expect(lab.appliedBy('batch 99')).toBe(3);
 });
 
-test('followers fail one after the other', () => {
+test('commits continue after one of two followers disconnects, but not after both', () => {
   const lab = new Lab(3);
   lab.agree();
   const leader = lab.checkOneLeader();
@@ -50,7 +50,7 @@ test('followers fail one after the other', () => {
   expect(lab.appliedBy('unheard')).toBe(0);
 });
 
-test('leaders fail one after the other', () => {
+test('commits continue after one leader of three members disconnects, but not after a second', () => {
   const lab = new Lab(3);
   lab.agree();
   const first = lab.checkOneLeader();
@@ -75,7 +75,7 @@ test('agreement continues without a follower, which catches up when it reconnect
   lab.checkSame();
 });
 
-test('no agreement without a majority, and what was proposed then may be replaced', () => {
+test('nothing commits without a majority, and the logs converge once it is back', () => {
   const lab = new Lab(5);
   lab.agree();
   const leader = lab.checkOneLeader();

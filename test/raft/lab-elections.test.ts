@@ -11,7 +11,7 @@ test('initial election: one leader, and the term stays while nothing fails', () 
   for (const id of lab.ids) expect(lab.status(id).term).toBe(term);
 });
 
-test('re-election after the network failed', () => {
+test('a disconnected leader is replaced, but only while a quorum is connected', () => {
   const lab = new Lab(3);
   const first = lab.checkOneLeader();
   lab.disconnect(first);
@@ -35,16 +35,19 @@ test('re-election after the network failed', () => {
   lab.checkOneLeader();
 });
 
-test.each([1, 2, 3, 4, 5])('many elections of seven, seed %i', (seed) => {
-  const lab = new Lab(7, { seed });
-  lab.checkOneLeader();
-  for (let round = 0; round < 10; round++) {
-    const away = new Set<number>();
-    while (away.size < 3) away.add(1 + lab.random.below(7));
-    lab.disconnect(...away);
+test.each([1, 2, 3, 4, 5])(
+  'seven members keep one leader while random sets of three disconnect, seed %i',
+  (seed) => {
+    const lab = new Lab(7, { seed });
     lab.checkOneLeader();
-    lab.connect(...away);
-    lab.run(3);
-  }
-  lab.checkOneLeader();
-});
+    for (let round = 0; round < 10; round++) {
+      const away = new Set<number>();
+      while (away.size < 3) away.add(1 + lab.random.below(7));
+      lab.disconnect(...away);
+      lab.checkOneLeader();
+      lab.connect(...away);
+      lab.run(3);
+    }
+    lab.checkOneLeader();
+  },
+);

@@ -4,7 +4,7 @@ import { Lab } from './lab.ts';
 
 const unreliable = { lossRatio: 0.1, duplicationRatio: 0.1, delayTicksMax: 4 };
 
-test('persist 1: all crash, then leaders, then followers; nothing agreed on is lost', () => {
+test('committed entries survive crashes of all members, of leaders and of a follower', () => {
   const lab = new Lab(3);
   lab.agree();
   lab.crash(...lab.ids);
@@ -27,7 +27,7 @@ test('persist 1: all crash, then leaders, then followers; nothing agreed on is l
   lab.checkSame();
 });
 
-test('persist 2: changing subsets of five members crash together', () => {
+test('committed entries survive when changing subsets of five members crash together', () => {
   const lab = new Lab(5);
   for (let round = 0; round < 5; round++) {
     lab.agree();
@@ -48,7 +48,7 @@ test('persist 2: changing subsets of five members crash together', () => {
   lab.checkSame();
 });
 
-test('persist 3: a partitioned leader and one follower crash, the leader alone restarts', () => {
+test('a restarted leader brings a lagging follower up to date while the third member is down', () => {
   const lab = new Lab(3);
   lab.agree();
   const leader = lab.checkOneLeader();
@@ -65,7 +65,7 @@ test('persist 3: a partitioned leader and one follower crash, the leader alone r
 });
 
 describe('figure 8: leaders crash, often before they commit, a majority always comes back', () => {
-  test.each([1, 2, 3, 4])('seed %i', (seed) => {
+  test.each([1, 2, 3, 4])('all members end with the same applied commands, seed %i', (seed) => {
     const lab = new Lab(5, { seed });
     let up = 5;
     for (let round = 0; round < 150; round++) {
@@ -106,7 +106,7 @@ test.each([1, 2])('unreliable agreement: many proposals, all are applied, seed %
 });
 
 describe('figure 8 over an unreliable network', () => {
-  test.each([1, 2, 3])('seed %i', (seed) => {
+  test.each([1, 2, 3])('all members end with the same applied commands, seed %i', (seed) => {
     const lab = new Lab(5, { seed });
     lab.network.weather = { ...unreliable, delayTicksMax: 12 };
     for (let round = 0; round < 150; round++) {
@@ -132,7 +132,7 @@ describe('churn: clients propose to any apparent leader while members fail and r
     ['reliable', 2],
     ['unreliable', 1],
     ['unreliable', 2],
-  ] as const)('%s network, seed %i', (network, seed) => {
+  ] as const)('no applied command is lost on the %s network, seed %i', (network, seed) => {
     const lab = new Lab(5, { seed });
     if (network === 'unreliable') lab.network.weather = unreliable;
     const acknowledged: string[] = [];

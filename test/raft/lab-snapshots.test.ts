@@ -24,7 +24,7 @@ function reportSnapshots(lab: Lab): void {
   }
 }
 
-test('basic: all members compact and continue', () => {
+test('commits continue while all members compact their logs', () => {
   const lab = new Lab(3);
   for (let i = 0; i < 30; i++) {
     lab.agree();
@@ -66,7 +66,7 @@ describe('a lagging member catches up from a snapshot', () => {
   });
 });
 
-test('all crash after compaction: snapshot and log together have everything', () => {
+test('after compaction and a crash of all members, the snapshot and log restore every entry', () => {
   const lab = new Lab(3);
   for (let i = 0; i < 20; i++) {
     lab.agree();

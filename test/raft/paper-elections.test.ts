@@ -96,17 +96,20 @@ describe('§5.2 leader election', () => {
     [5, [2], [], 'candidate'],
     [5, [2], [3, 4, 5], 'follower'],
     [4, [2], [3], 'candidate'],
-  ])('of %i members, granted by %j, rejected by %j: %s', (size, grants, refusals, role) => {
-    const voters = Array.from({ length: size }, (_, i) => i + 1);
-    const lone = new Lone({ voters, settings: plain });
-    lone.tell({ type: 'campaign' });
-    const { incarnation } = lone.core;
-    const reply = (from: number, granted: boolean) =>
-      lone.tell(message('vote-reply', { from, granted, incarnation }));
-    for (const from of refusals as number[]) reply(from, false);
-    for (const from of grants as number[]) reply(from, true);
-    expect(lone.status.role).toBe(role);
-  });
+  ])(
+    'a candidate among %i members, with votes from %j and rejections from %j, ends as %s',
+    (size, grants, refusals, role) => {
+      const voters = Array.from({ length: size }, (_, i) => i + 1);
+      const lone = new Lone({ voters, settings: plain });
+      lone.tell({ type: 'campaign' });
+      const { incarnation } = lone.core;
+      const reply = (from: number, granted: boolean) =>
+        lone.tell(message('vote-reply', { from, granted, incarnation }));
+      for (const from of refusals as number[]) reply(from, false);
+      for (const from of grants as number[]) reply(from, true);
+      expect(lone.status.role).toBe(role);
+    },
+  );
 
   test('a vote that arrives twice counts once', () => {
     const lone = new Lone({ voters: [1, 2, 3, 4, 5], settings: plain });
@@ -135,12 +138,15 @@ describe('§5.2 leader election', () => {
     [2, 3, false],
     [3, 2, false],
     [1, 2, false],
-  ])('having voted for %i, a vote for %i is granted: %s', (vote, from, granted) => {
-    const lone = new Lone({ hardState: { term: 1, vote }, settings: plain });
-    const [reply] = lone.tell(message('vote', { from, term: 1 })) as [MessageOf<'vote-reply'>];
-    expect(reply).toMatchObject({ type: 'vote-reply', to: from, granted });
-    expect(lone.status.vote).toBe(granted ? from : vote);
-  });
+  ])(
+    'having voted for member %i, a voter grants a request from member %i: %s',
+    (vote, from, granted) => {
+      const lone = new Lone({ hardState: { term: 1, vote }, settings: plain });
+      const [reply] = lone.tell(message('vote', { from, term: 1 })) as [MessageOf<'vote-reply'>];
+      expect(reply).toMatchObject({ type: 'vote-reply', to: from, granted });
+      expect(lone.status.vote).toBe(granted ? from : vote);
+    },
+  );
 
   test('a member may vote again in a new term', () => {
     const lone = new Lone({ hardState: { term: 1, vote: 3 }, settings: plain });
@@ -220,11 +226,14 @@ describe('§5.4.1 election restriction', () => {
     [[1, 2], 2, 2, true],
     [[], 0, 0, true],
     [[1], 0, 0, false],
-  ])('log %j against (%i, %i): %s', (terms, lastTerm, lastIndex, granted) => {
-    const lone = new Lone({ log: logOf(terms), settings: plain });
-    const [reply] = lone.tell(message('vote', { term: 3, lastTerm, lastIndex }));
-    expect(reply).toMatchObject({ type: 'vote-reply', granted, term: 3 });
-  });
+  ])(
+    'a voter with log terms %j votes for a candidate at term %i, index %i: %s',
+    (terms, lastTerm, lastIndex, granted) => {
+      const lone = new Lone({ log: logOf(terms), settings: plain });
+      const [reply] = lone.tell(message('vote', { term: 3, lastTerm, lastIndex }));
+      expect(reply).toMatchObject({ type: 'vote-reply', granted, term: 3 });
+    },
+  );
 
   test('a candidate sends the position of its last entry', () => {
     const lone = new Lone({ log: logOf([1, 2, 2]), settings: plain });

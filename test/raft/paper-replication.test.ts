@@ -7,7 +7,7 @@ import { Lone } from './single-member.ts';
 const plain = { preVote: false, checkQuorum: false };
 
 describe('§5.3 log replication', () => {
-  test('a leader appends a command and sends it to all others at once', () => {
+  test('a leader appends a command and sends it without waiting for a tick', () => {
     const lone = new Lone({ settings: plain });
     lone.becomeLeader();
     lone.acknowledge(2, 1);
@@ -84,11 +84,14 @@ describe('§5.3 log replication', () => {
     [1, 2, false],
     [2, 1, false],
     [3, 2, false],
-  ])('consistency check of (index %i, term %i): %s', (previousIndex, previousTerm, accepted) => {
-    const lone = new Lone({ log: logOf([1, 2]), settings: plain });
-    const [reply] = lone.tell(message('append', { term: 3, previousIndex, previousTerm }));
-    expect(reply).toMatchObject({ rejected: !accepted, index: previousIndex, term: 3 });
-  });
+  ])(
+    'a follower checks an append that follows index %i, term %i, and accepts it: %s',
+    (previousIndex, previousTerm, accepted) => {
+      const lone = new Lone({ log: logOf([1, 2]), settings: plain });
+      const [reply] = lone.tell(message('append', { term: 3, previousIndex, previousTerm }));
+      expect(reply).toMatchObject({ rejected: !accepted, index: previousIndex, term: 3 });
+    },
+  );
 
   // An append of term 3 to a follower with the log [1, 2]; its log afterwards (log matching).
   test.each([
@@ -99,14 +102,17 @@ describe('§5.3 log replication', () => {
     [1, 1, [2], [1, 2]],
     [1, 1, [2, 3], [1, 2, 3]],
     [0, 0, [], [1, 2]],
-  ])('after (%i, %i) %j: %j', (previousIndex, previousTerm, terms, result) => {
-    const lone = new Lone({ log: logOf([1, 2]), settings: plain });
-    const entries = logOf(terms, previousIndex + 1);
-    lone.tell(message('append', { term: 3, previousIndex, previousTerm, entries }));
-    expect(lone.terms).toEqual(result);
-  });
+  ])(
+    'an append after index %i, term %i with entry terms %j leaves the log as %j',
+    (previousIndex, previousTerm, terms, result) => {
+      const lone = new Lone({ log: logOf([1, 2]), settings: plain });
+      const entries = logOf(terms, previousIndex + 1);
+      lone.tell(message('append', { term: 3, previousIndex, previousTerm, entries }));
+      expect(lone.terms).toEqual(result);
+    },
+  );
 
-  test('the leader retries an append until a member that was away has it', () => {
+  test('the leader retries an append until a restarted follower has it', () => {
     const cluster = new Cluster({ members: [1, 2, 3], settings: plain });
     cluster.elect(1);
     cluster.crash(3);
@@ -126,7 +132,7 @@ describe('§5.3 log replication', () => {
     expect(retry).toMatchObject({ type: 'append', previousIndex: 1, previousTerm: 1 });
   });
 
-  test('a whole term is skipped with each rejection', () => {
+  test('one rejection makes the leader back up over all conflicting entries of a term', () => {
     const leader = [1, 3, 3, 3, 3, 3, 3, 3];
     const follower = [1, 2, 2, 2, 2, 2, 2, 2];
     const logs = { 1: logOf(leader), 2: logOf(follower), 3: logOf(leader) };
@@ -145,7 +151,7 @@ describe('§5.3 log replication', () => {
     ['(d) has two more of a later term', [1, 1, 1, 4, 4, 5, 5, 6, 6, 6, 7, 7]],
     ['(e) has others and lacks', [1, 1, 1, 4, 4, 4, 4]],
     ['(f) has many others', [1, 1, 1, 2, 2, 2, 3, 3, 3, 3, 3]],
-  ])('figure 7 %s: the leader makes it equal to its own', (_, follower) => {
+  ])('figure 7 %s: the leader makes the follower’s log equal to its own', (_, follower) => {
     const leader = [1, 1, 1, 4, 4, 5, 5, 6, 6, 6];
     const logs = { 1: logOf(leader), 2: logOf(follower), 3: logOf([]) };
     const hardStates = { 1: { term: 7 }, 2: { term: 7 }, 3: { term: 7 } };
@@ -170,7 +176,7 @@ describe('§5.3 log replication', () => {
     expect(lone.status.role).toBe('leader');
   });
 
-  test('a leader repairs follower logs with ordinary appends, and keeps its own entries', () => {
+  test('a leader repairs a follower’s log with appends, and keeps its own entries', () => {
     const logs = { 1: logOf([1, 1]), 2: logOf([1, 1, 1]), 3: logOf([1]) };
     const cluster = new Cluster({ members: [1, 2, 3], settings: plain, logs });
     cluster.drop(({ from, to }) => from === 2 || to === 2);
@@ -212,7 +218,7 @@ describe('§5.5 crashes', () => {
 });
 
 describe('§8 client interaction', () => {
-  test('a new leader commits an empty entry of its term at once', () => {
+  test('a new leader starts its term by committing an empty entry', () => {
     const cluster = new Cluster({ members: [1, 2, 3], settings: plain });
     cluster.elect(1);
     const [entry] = cluster.log(3);

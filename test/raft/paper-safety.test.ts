@@ -13,12 +13,15 @@ describe('§5.4.2 entries of earlier terms', () => {
     [[1, 2], 2, 0],
     [[1, 2], 3, 3],
     [[1, 1], 2, 0],
-  ])('log %j, a majority holds up to %i: commit %i', (terms, index, commit) => {
-    const lone = new Lone({ log: logOf(terms), hardState: { term: 2 }, settings: plain });
-    lone.becomeLeader();
-    lone.acknowledge(2, index);
-    expect(lone.status.commit).toBe(commit);
-  });
+  ])(
+    'with log terms %j and a majority up to index %i, a new leader’s commit index is %i',
+    (terms, index, commit) => {
+      const lone = new Lone({ log: logOf(terms), hardState: { term: 2 }, settings: plain });
+      lone.becomeLeader();
+      lone.acknowledge(2, index);
+      expect(lone.status.commit).toBe(commit);
+    },
+  );
 
   /** Figure 8, (a) to (c): S1 leads again in term 4 and has its entry of term 2 on a majority. */
   function figure8(): Cluster {
@@ -55,7 +58,7 @@ describe('§5.4.2 entries of earlier terms', () => {
     expect([2, 3].map((id) => cluster.core(1).progressOf(id)?.match)).toEqual([2, 2]);
   });
 
-  test('figure 8 (d): so S5 may still replace it everywhere', () => {
+  test('figure 8 (d): S5 may still overwrite the uncommitted entry of term 2', () => {
     const cluster = figure8();
     cluster.crash(1);
     cluster.restart(5);

@@ -39,7 +39,7 @@ describe('a member that lost a part of its log', () => {
     }).toThrow(AssertionError);
   });
 
-  test('does not vote while suspect, so no member without the entry is elected', () => {
+  test('does not vote until it is repaired, so no member that lacks a committed entry is elected', () => {
     const cluster = committedWithout2();
     loseLog(cluster, { suspect: 'log' });
     cluster.crash(1);
@@ -126,7 +126,7 @@ describe('a member that lost a part of its log', () => {
     cluster.runUntil('repair', () => cluster.applied(3).length === 2);
   });
 
-  test('becomes suspect at runtime when the leader reveals the loss', () => {
+  test('throws log-damaged when the leader reveals the loss, and recovers without a restart', () => {
     const cluster = committedWithout2();
     loseLog(cluster);
     cluster.heal();
@@ -144,7 +144,7 @@ describe('a member that lost a part of its log', () => {
     expect(cluster.applied(3)).toEqual(['early', 'late']);
   });
 
-  test('wakes a quiet group', () => {
+  test('wakes a quiesced group to get the entries back', () => {
     const settings = { quiesceAfterTicks: 5 };
     const cluster = new Cluster({ members: [1, 2, 3], settings });
     cluster.elect(1);
@@ -166,7 +166,7 @@ describe('a member that lost a part of its log', () => {
 });
 
 describe('a member that may have lost votes as well', () => {
-  test('stays suspect until the others’ terms are known, and votes only after them', () => {
+  test('stays in recovery until it knows its peers’ terms, and votes only in later terms', () => {
     const cluster = committedWithout2();
     cluster.crash(3);
     cluster.member(3).lose(1, { term: 1, vote: 0, commit: 1 });
@@ -194,7 +194,7 @@ describe('a member that may have lost votes as well', () => {
   });
 });
 
-describe('five members, with lost logs, power and links', () => {
+describe('five members under random log losses, crashes and partitions', () => {
   test.each([1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12])(
     'nothing committed is lost, seed %i',
     (seed) => {

@@ -20,7 +20,7 @@ function removing(): Lone {
   return lone;
 }
 
-test('entries that the smaller quorum already holds are committed immediately', () => {
+test('removing a voter commits the entries that the smaller quorum already holds', () => {
   const lone = removing();
   lone.acknowledge(2, 3);
   expect(lone.status.commit).toBe(1);
@@ -29,7 +29,7 @@ test('entries that the smaller quorum already holds are committed immediately', 
   expect(lone.member.machine.commands).toEqual(['x']);
 });
 
-test('reads that the smaller quorum has already confirmed are served immediately', () => {
+test('removing a voter serves the reads that the smaller quorum has already confirmed', () => {
   const lone = removing();
   lone.tell({ type: 'read', context: 7 });
   lone.tell(message('heartbeat-reply', { from: 2, round: lone.core.reads.latestRound }));

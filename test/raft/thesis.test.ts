@@ -45,7 +45,7 @@ describe('chapter 3: the algorithm', () => {
     expect(cluster.status(2)).toMatchObject({ role: 'follower', term: 1 });
   });
 
-  test('§3.10: a transfer is over before an election timeout', () => {
+  test('§3.10: a leadership transfer completes without waiting for an election timeout', () => {
     const cluster = new Cluster({ members: [1, 2, 3] });
     cluster.elect(1);
     cluster.transfer(1, 3);
@@ -68,7 +68,7 @@ describe('chapter 3: the algorithm', () => {
 });
 
 describe('chapter 4: membership', () => {
-  test('§4.1: members may be added one by one, and count at once when they are', () => {
+  test('§4.1: members may be added one by one, and each then counts toward the quorum', () => {
     const cluster = new Cluster({ members: [1] });
     cluster.elect(1);
     for (const id of [2, 3, 4, 5]) {
@@ -329,7 +329,7 @@ describe('chapter 10: performance that must not cost safety', () => {
     expect(rest.map((sent) => 'entries' in sent && sent.entries.length)).toEqual([1, 1, 1]);
   });
 
-  test('messages from before a member restarted do no harm', () => {
+  test('delayed messages from before a restart leave the follower’s log equal to the leader’s', () => {
     const cluster = new Cluster({ members: [1, 2, 3], storage: 'async' });
     cluster.elect(1);
     const release = cluster.hold(({ from, to }) => from === 1 && to === 3);

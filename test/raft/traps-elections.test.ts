@@ -106,7 +106,7 @@ describe('check-quorum and pre-vote must not deadlock', () => {
     expect(cluster.status(3).term).toBeGreaterThan(4);
   });
 
-  test('two members, one in a later term with the shorter log, still elect', () => {
+  test('two members elect a leader even if the one with the shorter log has the later term', () => {
     const logs = { 1: logOf([1, 1]), 2: logOf([1]) };
     const hardStates = { 1: { term: 1 }, 2: { term: 6 } };
     const cluster = new Cluster({ members: [1, 2], logs, hardStates });
@@ -141,7 +141,7 @@ describe('removed members and learners with a pending promotion', () => {
     expect(cluster.status(1)).toMatchObject({ role: 'leader', term: 1 });
   });
 
-  test('a rejoining member does not disturb a leader that works, nor does a forced vote', () => {
+  test('a follower with a live leader ignores a vote request of a later term', () => {
     const cluster = new Cluster({ members: [1, 2, 3] });
     cluster.elect(1);
     cluster.run(3);
@@ -152,7 +152,7 @@ describe('removed members and learners with a pending promotion', () => {
 });
 
 describe('term and vote are durable before anything depends on them', () => {
-  test('in simple mode, before any vote request is sent', () => {
+  test('with synchronous storage, they must be synced before vote requests are sent', () => {
     const lone = new Lone({ settings: { preVote: false } });
     lone.member.step({ type: 'campaign' });
     const ready = lone.member.takeReady();
@@ -230,7 +230,7 @@ describe('a term is durable no later than its first entry', () => {
     ]);
   });
 
-  test('a leader’s first entry comes with its term, or after it', () => {
+  test('a leader’s first entry is persisted with its term, or after it', () => {
     const lone = new Lone({ settings: { preVote: false } });
     lone.becomeLeader();
     let term = 0;
@@ -274,7 +274,7 @@ describe('leader priority', () => {
     }
   });
 
-  test('two of three elect a leader when one has the priority and the other the better log', () => {
+  test('two of three elect a leader when one has the higher priority and the other the newer log', () => {
     const logs = { 1: logOf([1, 1, 1]), 2: logOf([1, 2]), 3: [] };
     const settings = (id: number) => ({ priority: id === 1 ? 1 : 0 });
     const cluster = new Cluster({ members: [1, 2, 3], settings, logs });

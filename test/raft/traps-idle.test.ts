@@ -87,7 +87,7 @@ describe('quiescence', () => {
     expect(cluster.applied(3)).toEqual(['x', 'y']);
   });
 
-  test('a quiet ex-leader learns of its successor when it is reached', () => {
+  test('a quiesced former leader learns of its successor once the partition heals', () => {
     const cluster = quiet();
     cluster.partition([1], [2, 3]);
     for (const id of [2, 3]) cluster.step(id, { type: 'wake' });
@@ -213,8 +213,8 @@ describe('leadership transfer (thesis §3.10)', () => {
   });
 });
 
-describe('forget-leader', () => {
-  test('a vote can be granted before the timeout, and the next message restores the leader', () => {
+describe('the forget-leader input', () => {
+  test('lets a follower grant a pre-vote before its timeout, unless the leader is heard again', () => {
     const lone = new Lone();
     lone.tell(message('heartbeat', { from: 2, term: 1 }));
     lone.tell({ type: 'forget-leader' });

@@ -20,8 +20,8 @@ describe('only entries of the current term commit by counting', () => {
   });
 });
 
-describe('a late “appended” of an earlier term marks nothing stable (ABA)', () => {
-  test('an index rewritten and rewritten back is stable only when the last write is', () => {
+describe('a late write completion from an earlier term marks no entry as durable (ABA problem)', () => {
+  test('an entry that is overwritten and then restored is durable only after the last write', () => {
     const lone = new Lone(inAsync);
     lone.member.diskHeld = true;
     lone.tell(message('append', { from: 2, term: 1, entries: logOf([1]) }));
@@ -49,7 +49,7 @@ describe('a late “appended” of an earlier term marks nothing stable (ABA)', 
     expect(lone.core.log.unstable.offset).toBe(2);
   });
 
-  test('a completion in the current term also covers the writes of an ignored one', () => {
+  test('a write completion in the current term also covers earlier writes that were ignored', () => {
     const lone = new Lone(inAsync);
     lone.member.diskHeld = true;
     lone.tell(message('append', { term: 1, entries: logOf([1, 1]) }));
@@ -269,7 +269,7 @@ describe('the log advances while a snapshot is in flight', () => {
   });
 });
 
-test('a voter may become a learner by snapshot', () => {
+test('a voter becomes a learner when it installs a snapshot that lists it as one', () => {
   const lone = new Lone();
   const configuration = { ...emptyConfiguration, voters: [2, 3], learners: [1] };
   lone.tell(message('snapshot', { snapshot: { ...snapshotAt(5, 1, []), configuration } }));
@@ -278,11 +278,11 @@ test('a voter may become a learner by snapshot', () => {
   expect(lone.status.role).toBe('follower');
 });
 
-describe('losing a full in-flight window', () => {
+describe('when every append in a full in-flight window is lost', () => {
   test.each([
     ['messages', { inflightMessagesMax: 3 }],
     ['bytes', { inflightBytesMax: 60, messageBytesMax: 60 }],
-  ])('limited by %s it recovers by an empty append', (_, limits) => {
+  ])('an empty append resumes replication if the window is limited by %s', (_, limits) => {
     const settings = { ...limits };
     const cluster = new Cluster({ members: [1, 2, 3], settings });
     cluster.elect(1);

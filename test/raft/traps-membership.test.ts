@@ -35,7 +35,7 @@ function propose(lone: Lone, ...steps: ChangeStep[]) {
   return proposed!;
 }
 
-describe('no change before an entry of the term has committed', () => {
+describe('no configuration change is accepted before an entry of the leader’s term has committed', () => {
   test('an early change becomes an empty entry, and its proposer gets the reason', () => {
     const lone = new Lone();
     lone.becomeLeader();
@@ -60,7 +60,7 @@ describe('no change before an entry of the term has committed', () => {
     expect(propose(lone, add(4)).refusals).toEqual([]);
   });
 
-  test('a new leader that finds a joint configuration waits as well before it leaves it', () => {
+  test('a new leader also waits for that commit before it leaves a joint configuration', () => {
     const lone = new Lone({ settings: { asyncStorageWrites: true } });
     lone.tell(message('append', { entries: [joint], commit: 0 }));
     lone.member.applierHeld = true;
@@ -124,9 +124,9 @@ describe('configurations take effect when applied', () => {
   });
 
   test.each([
-    ['the host asks', (lone: Lone) => lone.tell({ type: 'campaign' })],
-    ['time is up', (lone: Lone) => lone.tick(30)],
-    ['the leader asks', (lone: Lone) => lone.tell(message('timeout-now'))],
+    ['it is told to campaign', (lone: Lone) => lone.tell({ type: 'campaign' })],
+    ['its election timer fires', (lone: Lone) => lone.tick(30)],
+    ['the leader sends timeout-now', (lone: Lone) => lone.tell(message('timeout-now'))],
   ])('a member does not campaign with a committed change unapplied, though %s', (_, cause) => {
     const lone = new Lone({ settings: { asyncStorageWrites: true } });
     lone.member.applierHeld = true;
@@ -290,7 +290,7 @@ describe('joint consensus', () => {
     expect(lone.status.role).toBe('follower');
   });
 
-  test('with automatic leave the leader leaves by itself', () => {
+  test('with autoLeave, the leader leaves the joint configuration without a further request', () => {
     const cluster = new Cluster({ members: [1, 2, 3] });
     cluster.elect(1);
     cluster.join(4, { voters: [1, 2, 3] });

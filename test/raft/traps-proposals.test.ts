@@ -27,14 +27,14 @@ function leading(settings = {}, log: Entry[] = []): Lone {
   return lone;
 }
 
-describe('a rejection has a reason and changes nothing', () => {
-  test('no leader is known', () => {
+describe('a rejected request reports its reason and changes nothing', () => {
+  test('a proposal when no leader is known', () => {
     const lone = new Lone();
     expect(refusal(() => lone.propose('x'))).toMatchObject({ code: 'no-leader', retryable: true });
     expect(lone.member.running.hasReady()).toBe(false);
   });
 
-  test('a candidate has no leader', () => {
+  test('a proposal to a candidate, which has no leader', () => {
     const lone = new Lone({ settings: { preVote: false } });
     lone.tell({ type: 'campaign' });
     expect(refusal(() => lone.propose('x')).code).toBe('no-leader');
@@ -54,7 +54,7 @@ describe('a rejection has a reason and changes nothing', () => {
     expect({ code, details }).toEqual({ code: 'transferring', details: { leader: 3 } });
   });
 
-  test('the required term is not the current one', () => {
+  test('a proposal whose required term is not the current one', () => {
     const lone = leading();
     const entries = [{ type: 'normal' as const, data: bytes('x') }];
     for (const requiredTerm of [2, 9]) {
@@ -78,7 +78,7 @@ describe('a rejection has a reason and changes nothing', () => {
     );
   });
 
-  test('over quota', () => {
+  test('a proposal beyond the limit on uncommitted bytes fails with over-quota', () => {
     const lone = leading({ uncommittedBytesMax: 10 });
     lone.propose('12345678');
     const { code, details } = refusal(() => lone.propose('123'));
@@ -87,7 +87,7 @@ describe('a rejection has a reason and changes nothing', () => {
     expect(lone.status.lastIndex).toBe(2);
   });
 
-  test('removed', () => {
+  test('a proposal to a leader that was removed from the group fails with removed', () => {
     const lone = new Lone({ voters: [1], settings: { stepDownOnRemoval: false } });
     lone.becomeLeader();
     const configuration = (type: 'add-voter' | 'remove-member', member: number) => ({
@@ -109,14 +109,14 @@ describe('a rejection has a reason and changes nothing', () => {
     expect(refusal(() => lone.propose('x')).code).toBe('removed');
   });
 
-  test('transferring to a non-voter', () => {
+  test('a leadership transfer to a non-voter', () => {
     const lone = leading();
     const error = refusal(() => lone.tell({ type: 'transfer-leadership', target: 9 }));
     expect(error.code).toBe('not-a-voter');
     expect(lone.status.transferTarget).toBe(0);
   });
 
-  test('transferring without a leader', () => {
+  test('a leadership transfer when no leader is known', () => {
     const lone = new Lone();
     const error = refusal(() => lone.tell({ type: 'transfer-leadership', target: 2 }));
     expect(error.code).toBe('no-leader');
@@ -139,8 +139,8 @@ describe('a rejection has a reason and changes nothing', () => {
   });
 });
 
-describe('the quota neither leaks nor resets', () => {
-  test('applied entries release their quota', () => {
+describe('the limit on a leader’s uncommitted bytes', () => {
+  test('stops counting entries once they are applied', () => {
     const lone = leading({ uncommittedBytesMax: 10 });
     for (let i = 0; i < 100; i++) {
       const { index } = lone.propose('12345678')!;
@@ -149,7 +149,7 @@ describe('the quota neither leaks nor resets', () => {
     }
   });
 
-  test('a rejected proposal uses no quota', () => {
+  test('does not count a rejected proposal', () => {
     const lone = leading({ uncommittedBytesMax: 10 });
     lone.propose('12345678');
     for (let i = 0; i < 5; i++) refusal(() => lone.propose('1234'));
@@ -158,7 +158,7 @@ describe('the quota neither leaks nor resets', () => {
     expect(lone.core.uncommittedBytes).toBe(10);
   });
 
-  test('a new leader counts the tail that it takes over', () => {
+  test('counts the uncommitted entries that a new leader has from earlier terms', () => {
     const log = logOf([1, 1, 1]);
     const lone = new Lone({ log, settings: { uncommittedBytesMax: 12 } });
     lone.becomeLeader();
@@ -169,14 +169,14 @@ describe('the quota neither leaks nor resets', () => {
     lone.propose('1234');
   });
 
-  test('an inherited tail that is read in pages is counted in full', () => {
+  test('counts all uncommitted entries of earlier terms, even if loading them takes several reads', () => {
     const log = logOf([1, 1, 1, 1, 1, 1]);
     const lone = new Lone({ log, settings: { messageBytesMax: 30 } });
     lone.becomeLeader();
     expect(lone.core.uncommittedBytes).toBe(18);
   });
 
-  test('losing and gaining leadership again and again without a commit stays bounded', () => {
+  test('holds when a member repeatedly loses and regains leadership without a commit', () => {
     const cluster = new Cluster({ members: [1, 2, 3], settings: { uncommittedBytesMax: 100 } });
     cluster.elect(1);
     cluster.drop(({ type }) => type === 'append-reply');
@@ -207,7 +207,7 @@ describe('the quota neither leaks nor resets', () => {
     expect(cluster.core(cluster.leader()!).uncommittedBytes).toBe(0);
   });
 
-  test('one proposal always fits, and an empty one too', () => {
+  test('admits one oversized proposal if nothing is uncommitted, and then still an empty one', () => {
     const lone = leading({ uncommittedBytesMax: 4 });
     lone.propose('12345678');
     lone.propose('');
@@ -215,8 +215,8 @@ describe('the quota neither leaks nor resets', () => {
   });
 });
 
-describe('an entry carries its term to the applier', () => {
-  test('so that it can detect a proposal that a later leader committed', () => {
+describe('an applied entry carries its original term', () => {
+  test('even if a leader of a later term committed it', () => {
     const terms: number[] = [];
     const lone = new Lone({ log: logOf([1, 2]) });
     lone.member.onApply = ({ term }) => terms.push(term);

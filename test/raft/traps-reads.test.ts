@@ -17,8 +17,8 @@ function leading(settings = {}): Lone {
 
 const read = (context: number) => ({ type: 'read' as const, context });
 
-describe('a read index before the term’s first commit would be stale', () => {
-  test('it is postponed, not dropped, and answered with an index that covers it', () => {
+describe('a read before the leader’s first commit in its term', () => {
+  test('is postponed until that commit, and gets an index that covers it', () => {
     const lone = new Lone({ log: logOf([1, 1]) });
     lone.becomeLeader();
     lone.tell(read(7));
@@ -59,7 +59,7 @@ describe('a read index before the term’s first commit would be stale', () => {
   });
 });
 
-describe('rounds and read ids are never reused', () => {
+describe('heartbeat rounds and read ids are never reused', () => {
   test('responses to heartbeats sent before the read do not confirm it', () => {
     const lone = leading();
     lone.tell(read(1));
@@ -123,7 +123,7 @@ describe('rounds and read ids are never reused', () => {
     expect(lone.member.reads).toEqual([]);
   });
 
-  test('all reads between two outputs share a round; later ones open another', () => {
+  test('reads between two ready() calls share a heartbeat round, and later ones start another', () => {
     const lone = leading();
     lone.member.step(read(1));
     lone.member.step(read(2));
@@ -205,7 +205,7 @@ describe('the stored commit index may lag what was acknowledged', () => {
   });
 });
 
-describe('a lease counts from when its round was sent', () => {
+describe('a leader’s read lease, which runs from when its heartbeats were sent', () => {
   const tickMs = 100;
   const leases = {
     reads: 'lease' as const,
@@ -255,7 +255,7 @@ describe('a lease counts from when its round was sent', () => {
     expect(lone.member.reads).toHaveLength(1);
   });
 
-  test('asking another member to campaign ends it for the term', () => {
+  test('it ends for the rest of the term once a leadership transfer sends timeout-now', () => {
     const lone = leased();
     lone.tell({ type: 'transfer-leadership', target: 2 });
     expect(lone.sent('timeout-now')).toHaveLength(1);
@@ -308,7 +308,7 @@ describe('reads that cannot be answered', () => {
     expect(() => lone.tell(read(1))).toThrow(expect.objectContaining({ code: 'no-leader' }));
   });
 
-  test('when leadership changes, those of leader and follower are reported dropped', () => {
+  test('are reported as dropped on both leader and follower when leadership changes', () => {
     const cluster = new Cluster({ members: [1, 2, 3] });
     cluster.elect(1);
     cluster.drop(({ type }) => type === 'read-index-reply' || type === 'heartbeat-reply');
@@ -345,7 +345,7 @@ describe('reads that cannot be answered', () => {
   });
 });
 
-describe('a reader that forms a quorum with the leader', () => {
+describe('a reading follower that forms a quorum together with the leader', () => {
   const settings = { readerConfirms: true };
   const request = message('read-index', { from: 3, incarnation: 5, readId: 8 });
 
@@ -364,7 +364,7 @@ describe('a reader that forms a quorum with the leader', () => {
     expect(lone.sent('read-index-reply')).toEqual([]);
   });
 
-  test('reads nothing in a minority of five', () => {
+  test('gets no read index if it and the leader are only two of five members', () => {
     const cluster = new Cluster({ members: [1, 2, 3, 4, 5], settings });
     cluster.elect(1);
     cluster.drop(({ from }) => from > 2);

@@ -262,7 +262,7 @@ it.each([
   ['data longer than the section', '010102ac020601' + '05' + '05' + '010101' + 'ff7f'],
   ['more members than bytes', '090102ac02' + '01' + '0101' + 'ffffffff0f'],
   ['a number of 2^53', '0a0102' + '8080808080808010'],
-  ['a number that is longer than need be', '0a0102' + '8000'],
+  ['an overlong integer encoding', '0a0102' + '8000'],
   ['a flag of 2', '100102ac0202'],
   ['an unknown type', '00'],
   ['an unknown version of snapshots', '090102ac0202'],
@@ -273,7 +273,7 @@ it.each([
   );
 });
 
-it('copies no data when reading, and encodes no entry twice', () => {
+it('decodes without copying entry data, and encodes each entry only once', () => {
   const wire = encodeMessage(golden.append[0]);
   const read = decodeMessage(wire);
   if (read.type !== 'append') throw new Error(read.type);
