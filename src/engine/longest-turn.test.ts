@@ -1,7 +1,7 @@
 import { expect, it } from 'vitest';
 import { LongestTurn } from './longest-turn.ts';
 
-it('reports a long turn for at least a minute, and forgets it within two', () => {
+it('reports the longest event loop turn for at least a minute, and forgets it within two', () => {
   const longest = new LongestTurn();
   const reported = [0, 59, 61, 119, 122].map((second) => {
     const beganMs = second * 1_000;

@@ -35,7 +35,7 @@ function turn(notes: CommitNotes, ...spokenTo: number[]): string[] {
   return links.sent;
 }
 
-describe('commit notes', () => {
+describe('messages that carry only a commit index', () => {
   test('are piggybacked on other messages to the same member', () => {
     const notes = new CommitNotes();
     notes.add(7, note(2, 5));
@@ -48,14 +48,14 @@ describe('commit notes', () => {
     expect(notes.isHolding).toBe(false);
   });
 
-  test('are held for one turn if an append is expected', () => {
+  test('are held for one event loop turn if an append is expected', () => {
     const notes = new CommitNotes();
     notes.add(7, note(2, 5));
     notes.expectsAppend = true;
     expect([turn(notes, 2), turn(notes, 2)]).toEqual([[], ['2/7: 5']]);
   });
 
-  test('are sent alone after the second reminder', () => {
+  test('are sent on their own once they have been held through two release() calls', () => {
     const notes = new CommitNotes();
     notes.add(7, note(2, 5));
     notes.release();
@@ -70,7 +70,7 @@ describe('commit notes', () => {
     expect(notes.isHolding).toBe(false);
   });
 
-  test('are not delayed further when a newer note replaces them', () => {
+  test('are not delayed further when a newer one replaces them', () => {
     const notes = new CommitNotes();
     notes.add(7, note(2, 5));
     notes.release();

@@ -18,7 +18,7 @@ describe('patterns', () => {
     ['^\\p{Greek}+$', 'ελ', true],
     ['^\\Qa.b\\E$', 'axb', false],
     ['^[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12}$', '01234567-89ab-cdef-0123-456789abcdef', true],
-  ])('%s on %j: %s', (expression, text, expected) => {
+  ])('test whether %s matches %j: %s', (expression, text, expected) => {
     expect(re2Patterns.compile(expression)?.matches(text)).toBe(expected);
   });
 

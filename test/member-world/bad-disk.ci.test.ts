@@ -21,28 +21,31 @@ const failures: readonly (readonly [PlannedFailure['operation'], PlannedFailure[
 const named = ['disk-failed', 'disk-sync-failed', 'disk-full', 'short-write'];
 
 describe('a disk that fails once', () => {
-  it.each(failures)('at the Nth %s with %s', async (operation, code) => {
-    let stopped = 0;
-    for (const [round, after] of places.entries()) {
-      const world = new MemberWorld({ seed: 200 + round, thinkMs: 10 });
-      await world.allRunning();
-      await world.until(() => world.leader() !== undefined, 60_000);
-      const victim = round % 2 === 0 ? world.leader()! : 'b';
-      world.node(victim).volume.failNext({ operation, code, after });
-      const done = world.history.count('done');
-      await world.until(() => world.history.count('done') > done + 60, 120_000);
-      const ended = world.life(victim)?.ended;
-      if (ended !== undefined) {
-        stopped++;
-        expect(named).toContain(ended?.code);
-        world.node(victim).volume.clearFailures();
-        world.restart(victim);
+  it.each(failures)(
+    'at the Nth %s with %s: the member continues or stops with a code, and recovers',
+    async (operation, code) => {
+      let stopped = 0;
+      for (const [round, after] of places.entries()) {
+        const world = new MemberWorld({ seed: 200 + round, thinkMs: 10 });
+        await world.allRunning();
+        await world.until(() => world.leader() !== undefined, 60_000);
+        const victim = round % 2 === 0 ? world.leader()! : 'b';
+        world.node(victim).volume.failNext({ operation, code, after });
+        const done = world.history.count('done');
+        await world.until(() => world.history.count('done') > done + 60, 120_000);
+        const ended = world.life(victim)?.ended;
+        if (ended !== undefined) {
+          stopped++;
+          expect(named).toContain(ended?.code);
+          world.node(victim).volume.clearFailures();
+          world.restart(victim);
+        }
+        await world.allRunning();
+        await world.finish();
       }
-      await world.allRunning();
-      await world.finish();
-    }
-    expect(stopped).toBeGreaterThan(places.length / 2);
-  });
+      expect(stopped).toBeGreaterThan(places.length / 2);
+    },
+  );
 
   it('on every sync: the member fails to start, and the others continue', async () => {
     const world = new MemberWorld({ seed: 220 });

@@ -38,7 +38,7 @@ const addressOf = (world: MemberWorld, name: string) =>
   world.running('b')!.engine.system.state.members.find((each) => each.name === name)!.address;
 
 it.each(['a', 'c'])(
-  'a copy of %s is rejected, and stays so while the original is down',
+  "a second process on a copy of %s's disk is rejected, even once the original is down",
   async (name) => {
     const world = await cluster();
     // A short stall of the original only delays the decision.
@@ -70,7 +70,7 @@ it('a member that lost power is admitted at a new address', async () => {
   expect(ends).toEqual([]);
 });
 
-it('the original survives a peer that meets the copy first', async () => {
+it('the original member keeps running if a peer connects to its clone first', async () => {
   const world = await cluster();
   const { network } = world.world;
   world.clientsActive = false;

@@ -18,16 +18,19 @@ describe.each(seedsOr([631], [632, 633]))('failover, seed %i', (seed) => {
     expect(await write(...followers)).toBeLessThan(timeoutMs / 10);
   });
 
-  it.each([0, 1])('elects the longer log when follower %i is behind', async (at) => {
-    const { world, leader, followers, write, elections } = await start(seed);
-    world.network.cut(leader, followers[at]!);
-    await write(leader);
-    world.node(leader).crash({ power: 'kept' });
-    world.network.heal();
-    world.network.reset(leader, followers[at]!);
-    expect(await write(...followers)).toBeLessThan(timeoutMs / 10);
-    expect(elections()).toBe(1);
-  });
+  it.each([0, 1])(
+    'elects the follower with the longer log when follower %i is behind',
+    async (at) => {
+      const { world, leader, followers, write, elections } = await start(seed);
+      world.network.cut(leader, followers[at]!);
+      await write(leader);
+      world.node(leader).crash({ power: 'kept' });
+      world.network.heal();
+      world.network.reset(leader, followers[at]!);
+      expect(await write(...followers)).toBeLessThan(timeoutMs / 10);
+      expect(elections()).toBe(1);
+    },
+  );
 
   it.each([0, 1])('redials when the dying leader resets a dial of follower %i', async (at) => {
     const { world, leader, followers, write, failures, elections } = await start(seed);

@@ -13,7 +13,7 @@ const soonMs = 900;
 const names = ['a', 'b', 'c', 'd', 'e'];
 
 it.each(seedsOr([621], [622, 623, 624]))(
-  'a leader that closes right after its predecessor hands over to a running member, seed %i',
+  'when two leaders close in a row, each hands over to a running member, seed %i',
   async (seed) => {
     const world = new World({ seed, trap: true });
     const peers = names.map((name) => ({ name, address: `${name}:7000` }));

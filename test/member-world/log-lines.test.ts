@@ -99,7 +99,7 @@ test('a peer with the wrong secret is logged once, with its address', async () =
   }
 });
 
-test('a member that is not in peers logs a warning, and so does its later absence', async () => {
+test('warns when a member that is not in `peers` joins, and when it becomes unreachable', async () => {
   const world = new World({ seed: 81, trap: true });
   const founders = ['a', 'b', 'c'];
   const { lines, members, start } = membersOf(world, founders);

@@ -59,7 +59,7 @@ describe('a member whose disk is lost', () => {
     },
   );
 
-  it('waits until the old member has been silent long enough', async () => {
+  it('is replaced only after its old id has been unreachable for a grace period', async () => {
     const world = open(911);
     await world.until(() => isWhole(world), 60_000);
     wipe(world, 'c');

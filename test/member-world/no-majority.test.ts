@@ -72,7 +72,7 @@ it('group errors explain the lost quorum, and it is logged once', async () => {
   expect(majority()[1]).toBe('quorum restored: a majority of the members is reachable again');
 });
 
-it('store errors explain it too, and keep the code timeout', async () => {
+it('store errors explain the lost quorum, and keep the error code `timeout`', async () => {
   const {
     world,
     first: store,

@@ -94,7 +94,7 @@ describe('while a member is being repaired', () => {
     await world.finish();
   });
 
-  it('the scenario fails if the loss is not tracked', async () => {
+  it('the election check fails if the member forgets that it lost entries (control)', async () => {
     vi.spyOn(MemberLog.prototype, 'isSuspect').mockReturnValue(false);
     await expect(runLostCopy(524)).rejects.toThrow();
   });

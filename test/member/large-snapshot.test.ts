@@ -55,7 +55,7 @@ class Large implements Machine {
   }
 }
 
-test('takes one snapshot chunk per turn, and applies commands in between', async () => {
+test('serializes one snapshot chunk per event loop turn, and applies commands in between', async () => {
   const turns = new Turns();
   const cluster = await testCluster({
     members: 1,

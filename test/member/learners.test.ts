@@ -17,7 +17,7 @@ afterEach(async () => {
 
 const addressOf = ({ address }: Member): string => `${address.host}:${address.port}`;
 
-test('an announced learner waits for promotion, while other members become voters automatically', async () => {
+test('a member registered as a learner awaits promotion, while others are promoted automatically', async () => {
   const directory = await temporaryDirectory();
   ends.push(() => directory.remove());
   const open = async (name: string, more: { join?: string[]; listen?: string }) => {

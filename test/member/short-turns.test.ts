@@ -24,7 +24,7 @@ class Bursts {
   }
 }
 
-test('a backlog of costly commands is applied over many turns', async () => {
+test('a backlog of costly commands is applied over many event loop turns', async () => {
   cluster = await testCluster({ members: 1, options: { logger: silentLogger } });
   const bursts = new Bursts();
   class Costly extends Journal {
@@ -40,7 +40,7 @@ test('a backlog of costly commands is applied over many turns', async () => {
   expect(bursts.most).toBe(10);
 });
 
-test('an idle machine prepares a slice per turn, and is flushed only when it is ready', async () => {
+test('an idle machine prepares its flush one step per event loop turn, and flushes when done', async () => {
   cluster = await testCluster({ members: 1, options: { logger: silentLogger } });
   const bursts = new Bursts();
   const leftAtFlush: number[] = [];

@@ -77,7 +77,7 @@ afterAll(async () => {
   await directory.remove();
 });
 
-test('bootstraps, grows, shrinks, and survives lost disks', async () => {
+test('a cluster bootstraps, grows, shrinks, and survives lost disks', async () => {
   const ports = await freePorts(all.length);
   const peers = all.map(({ name }, at) => ({ name, address: `127.0.0.1:${ports[at]}` }));
   const three = peers.slice(0, 3);

@@ -125,7 +125,7 @@ const calls: readonly (readonly [
   ],
 ];
 
-it.each(calls)('%# %s', async (refusal, call, given) => {
+it.each(calls)('case %# fails with invalid-config: %s', async (refusal, call, given) => {
   const error = { code: 'invalid-config', message: expect.stringContaining(refusal) };
   await expect((async () => call(given as never))()).rejects.toMatchObject(error);
 });
@@ -194,7 +194,7 @@ async function openOther(options: object): Promise<void> {
   await (await openMember({ name: 'd', dataDir: join(directory, 'd'), ...options })).close();
 }
 
-it.each(tolerated)('%# warns: %s', async (warning, call, given) => {
+it.each(tolerated)('case %# only warns: %s', async (warning, call, given) => {
   const warnings = captureWarnings();
   // Some fail for another reason, such as a missing file.
   const [outcome] = await Promise.allSettled([(async () => call(given as never))()]);
@@ -214,7 +214,7 @@ it('converts numbers from the environment, and does not warn about valid options
 });
 
 it.each(['SIGTERM', 0, null, new Error('fatal')])(
-  'closes as a callback that receives %s',
+  'close() works as a callback, ignoring the argument %s',
   async (argument) => {
     const other = await openMember({ name: 'd', dataDir: join(directory, 'd') });
     await expect(other.close(argument as never)).resolves.toBeUndefined();

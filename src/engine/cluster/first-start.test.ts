@@ -59,7 +59,7 @@ describe('a process with an empty directory', () => {
     });
   });
 
-  it('adopts the initial state of a cluster that lists its own incarnation', () => {
+  it('adopts the initial state of a cluster that lists this incarnation of the process', () => {
     const b = member({ a: [1, 10], b: [2, 11], c: [3, 12] });
     const { beginning: state } = b.cluster;
     expect(verdict({ b, c: 'refused' })).toEqual({ type: 'found', state });

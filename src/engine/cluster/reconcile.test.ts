@@ -8,7 +8,7 @@ it.each([
   [1_100, 100, false],
   [10, 2 ** 18, true],
   [900, 2 ** 18, false],
-])('a learner that lacks %i entries of %i bytes is promoted: %s', (lag, bytes, isPromoted) => {
+])('promotes a learner that lags by %i entries of %i bytes: %s', (lag, bytes, isPromoted) => {
   const status = {
     id: 1,
     lastIndex: 2_000,

@@ -39,7 +39,7 @@ describe('proposals of a member', () => {
     });
   }
 
-  it('are offered together, in arrival order', () => {
+  it('are sent to the leader together, in arrival order', () => {
     add(1);
     add(2);
     expect(proposals.hasQueued).toBe(true);
@@ -107,7 +107,7 @@ describe('proposals of a member', () => {
     expect(tickets(proposals.offer(4))).toEqual([2]);
   });
 
-  it('ignore a late rejection after they were offered to a newer leader', () => {
+  it('ignore a late rejection after they were sent to a newer leader', () => {
     add(1);
     const offered = proposals.offer(3);
     proposals.termBegan(4);
@@ -116,7 +116,7 @@ describe('proposals of a member', () => {
     expect(proposals.hasQueued).toBe(false);
   });
 
-  it('are offered again when the next term starts, unless they require the old term', () => {
+  it('are sent again when the next term starts, unless they require the old term', () => {
     add(1);
     add(2, { requiredTerm: 3 });
     add(3);
@@ -127,7 +127,7 @@ describe('proposals of a member', () => {
     expect(tickets(proposals.offer(4))).toEqual([3]);
   });
 
-  it('are not requeued when the term they were offered in starts', () => {
+  it('are not requeued when the term they were sent in starts', () => {
     add(1);
     proposals.offer(4);
     proposals.termBegan(4);

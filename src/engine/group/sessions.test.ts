@@ -23,7 +23,7 @@ function encoded(sessions: Sessions): Uint8Array {
   return Uint8Array.from(bytes);
 }
 
-describe('sessions', () => {
+describe('client sessions for deduplication', () => {
   it('return the cached result for a retry, and recognize a new command', () => {
     const sessions = new Sessions(limits);
     const first = { client: 'a', sequence: 1 };
@@ -102,8 +102,8 @@ function counter(): Machine & { count: number; times: number[] } {
 const command = { kind: 'command', origin: 1, sequence: 1, timeMs: 5, guards: noGuards } as const;
 const body = Uint8Array.of(1);
 
-describe('command guards', () => {
-  it('apply a command once per session sequence', () => {
+describe('the term and session checks on applied commands', () => {
+  it('apply a command only once per session and sequence number', () => {
     const [machine, state] = [counter(), new GroupState()];
     const guards = { requiredTerm: 0, session: { client: 'a', sequence: 1 } };
     const first = state.apply(machine, { ...command, guards, body }, 2, 1);
@@ -126,7 +126,7 @@ describe('command guards', () => {
     expect(state.apply(machine, { ...command, guards, body }, 3, 4)).toMatchObject({ ok: true });
   });
 
-  it('give the machine a time that never decreases', () => {
+  it('give the state machine a timestamp that never decreases', () => {
     const [machine, state] = [counter(), new GroupState()];
     for (const [i, timeMs] of [5, 9, 7, 12].entries()) {
       state.apply(machine, { ...command, timeMs, body }, i + 1, 1);
@@ -134,7 +134,7 @@ describe('command guards', () => {
     expect(machine.times).toEqual([5, 9, 9, 12]);
   });
 
-  it('survive encoding and decoding together with the configuration', () => {
+  it('still deduplicate after their state is encoded and decoded with the configuration', () => {
     const [machine, state] = [counter(), new GroupState()];
     const guards = { requiredTerm: 0, session: { client: 'a', sequence: 1 } };
     state.apply(machine, { ...command, guards, body }, 2, 1);

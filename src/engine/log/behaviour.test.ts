@@ -101,7 +101,7 @@ describe('group commit', () => {
     expect(sameEntries(allEntries(again, model, 0), entries)).toBe(true);
   });
 
-  it('seals an idle log once, and then stops writing', () => {
+  it('writes one end marker when the log goes idle, and then stops writing', () => {
     const model = new DiskModel();
     const one = opened(model);
     one.log.openGroup(0);
@@ -244,7 +244,7 @@ describe('segments', () => {
 });
 
 describe('a full disk', () => {
-  it('releases a reserve that is smaller than wanted and cannot grow', () => {
+  it('deletes the space reserve file even if it could not grow to its configured size', () => {
     const model = new DiskModel();
     opened(model, { ...tight, reserveBytes: 4096 });
     model.freeBytes = 8192;
@@ -256,7 +256,7 @@ describe('a full disk', () => {
     expect(log.space).toBe('reserve');
   });
 
-  it('releases the reserve while a tick is trying to enlarge it', () => {
+  it('deletes the space reserve file even while a tick is trying to enlarge it', () => {
     const model = new DiskModel();
     opened(model, { ...tight, reserveBytes: 4096 });
     model.freeBytes = 8192;
@@ -331,7 +331,7 @@ describe('many groups', () => {
 });
 
 describe('a repaired log', () => {
-  it('marks its groups as suspect until they are cleared, across restarts', () => {
+  it('flags its groups as possibly missing entries until each is cleared, across restarts', () => {
     const model = new DiskModel();
     const one = opened(model, tight);
     one.log.openGroup(0);

@@ -94,7 +94,7 @@ function expectRefusal(result: unknown, path?: string): void {
 }
 
 describe('a corrupt log', () => {
-  it('is rejected or fully recovered after any sealed byte is flipped', () => {
+  it('is rejected or fully recovered after any byte up to its end marker is flipped', () => {
     const { model, ends } = life(true);
     const refusals = { 'log-damaged': 0, 'vote-damaged': 0 };
     for (let at = 0; at < ends[3]! + 64; at++) {
@@ -117,7 +117,7 @@ describe('a corrupt log', () => {
     expect(refusals['log-damaged']).toBeGreaterThan(500);
   });
 
-  it('drops a corrupt last batch that has no seal, but retains its vote', () => {
+  it('drops a corrupt last batch that has no end marker, but retains its vote', () => {
     const { model, ends } = life(false);
     for (let at = ends[2]!; at < ends[3]!; at++) {
       const copy = model.copy();
@@ -133,7 +133,7 @@ describe('a corrupt log', () => {
     }
   });
 
-  it('is recovered, rejected or loses only its last batch when cut within the last two', () => {
+  it('is recovered, rejected or loses only its last batch when cut within its last two batches', () => {
     const { model, ends } = life(false);
     for (let at = ends[1]!; at <= ends[3]!; at++) {
       const zeroed = model.copy();
@@ -183,7 +183,7 @@ describe('a corrupt log', () => {
     }
   });
 
-  it('ignores stale batches after the seal, as in a recycled file', () => {
+  it('ignores stale batches after the end marker, as in a recycled file', () => {
     const { model, ends } = life(true);
     const old = model.content(segment).slice();
     const copy = model.copy();

@@ -28,7 +28,7 @@ function codeOf(act: () => unknown): string {
   return 'none';
 }
 
-describe('the identity', () => {
+describe('the identity file', () => {
   it('survives an encode and decode round trip', () => {
     fc.assert(
       fc.property(identities, (any) => {

@@ -57,7 +57,7 @@ test('frames are reassembled however the stream is split', () => {
   );
 });
 
-test('large parts are not copied, and small ones share a buffer', () => {
+test('large frame payloads are not copied, and small ones share a buffer', () => {
   const large = new Uint8Array(100_000).fill(5);
   const outbox = new Outbox();
   for (let turn = 0; turn < 50; turn++) outbox.frame('ping', Uint8Array.of(turn));

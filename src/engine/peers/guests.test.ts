@@ -10,7 +10,7 @@ import {
 import type { CallResult } from './calls.ts';
 import { magic } from './hello.ts';
 
-describe('calls-only links', () => {
+describe('links from non-members, which carry only RPC calls', () => {
   function joiner(options: ProcessOptions = {}, host: ProcessOptions = {}) {
     const { network, a } = listener(host);
     const guest = network.start('new:1', { member: 0, clusterId: 0, incarnation: 9, ...options });

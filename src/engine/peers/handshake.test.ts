@@ -43,7 +43,7 @@ describe('handshake rejections', () => {
     ['wrong-member', { certificate: ['m3', '10.0.0.3'] }, {}, { certificate: ['m1'] }],
     ['wrong-member', { certificate: [] }, {}, { certificate: ['m1'] }],
   ];
-  test.each(cases)('%s: %j', (code, two, known, one) => {
+  test.each(cases)('both sides report %s for a peer with %j', (code, two, known, one) => {
     const { a, b } = meet(two, known, one);
     const [first, second] = [codes(a), codes(b)];
     // One side rejects each link, and notifies the other.
@@ -119,7 +119,7 @@ describe('handshake rejections', () => {
     expect(codes(b)).toContain('wrong-incarnation by peer');
   });
 
-  test('an incarnation seen before the cluster registered one is enforced', () => {
+  test('a peer must keep the incarnation it first connected with, even if none is registered', () => {
     const { network, a, b } = meet({ incarnation: 5 }, { incarnation: undefined });
     expect(a.peers.isUp(2)).toBe(true);
     network.kill(b);
@@ -129,16 +129,19 @@ describe('handshake rejections', () => {
     expect(codes(wiped)).toContain('wrong-incarnation by peer');
   });
 
-  test.each(['member 1 dials itself', 'a joiner does'])('self-dial: %s', (who) => {
-    const network = new WiredNetwork();
-    const member = who.startsWith('member') ? 1 : 0;
-    const process = network.start('m1:1', { member, clusterId: member === 0 ? 0 : CLUSTER });
-    if (member === 1) process.peers.setPeers(recordsOf([1, 2], { 2: { address: 'm1:1' } }));
-    else process.peers.dialAddress('m1:1');
-    network.run(100);
-    expect(codes(process)).toContain('wrong-member by self');
-    expect(process.told.refusals[0]!.message).toContain('itself');
-  });
+  test.each(['member 1 dials itself', 'a joiner does'])(
+    'a process that dials its own address is rejected: %s',
+    (who) => {
+      const network = new WiredNetwork();
+      const member = who.startsWith('member') ? 1 : 0;
+      const process = network.start('m1:1', { member, clusterId: member === 0 ? 0 : CLUSTER });
+      if (member === 1) process.peers.setPeers(recordsOf([1, 2], { 2: { address: 'm1:1' } }));
+      else process.peers.dialAddress('m1:1');
+      network.run(100);
+      expect(codes(process)).toContain('wrong-member by self');
+      expect(process.told.refusals[0]!.message).toContain('itself');
+    },
+  );
 
   test('a member rejects a process that claims its own id', () => {
     const network = new WiredNetwork();

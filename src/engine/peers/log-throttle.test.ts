@@ -12,7 +12,7 @@ test('logs a repeated message once every ten minutes', () => {
   expect(said.isNew('10.0.0.2', 'wrong-secret', 0)).toBe(true);
 });
 
-test('forget resets only the given peer', () => {
+test('forget() resets the throttle only for the given peer', () => {
   const said = new LogThrottle();
   for (const who of ['member 1', 'member 11']) said.isNew(who, 'timeout', 0);
   said.forget('member 1');

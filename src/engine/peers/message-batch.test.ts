@@ -42,7 +42,7 @@ test('every message of every group arrives as it was sent, in order', () => {
   );
 });
 
-test('messages from a suspect member retain their suspect flag', () => {
+test('messages from a member that lost log entries retain the flag that says so', () => {
   const ends = { from: 3, to: 4, term: 7, suspect: true } as const;
   const rejected = { rejected: true, hintIndex: 2, hintTerm: 1 };
   const messages: Grouped[] = [
@@ -178,7 +178,7 @@ test('the same entries are encoded once for all followers', () => {
   expect(blocks.of(of(4).entries)).toEqual(first);
 });
 
-test('heartbeats are dropped first', () => {
+test('dropHeartbeats() removes heartbeats and their replies, and keeps other messages', () => {
   const batch = new MessageBatch();
   const envelope = { from: 3, to: 4, term: 1 };
   batch.add(1, { type: 'heartbeat', ...envelope, commit: 1, round: 1 });

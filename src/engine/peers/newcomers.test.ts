@@ -72,12 +72,15 @@ describe('a member that joined while this one was offline', () => {
   test.each([
     ['removed-member', { removed: true }],
     ['wrong-incarnation', { incarnation: 5 }],
-  ])('is rejected with %s if the updated membership shows that', (code, record) => {
-    const { a } = returning();
-    a.peers.setPeers(recordsOf([1, 2], { 2: record }));
-    expect(codes(a)).toEqual([`${code} by self`]);
-    expect(a.peers.isUp(2)).toBe(false);
-  });
+  ])(
+    'is rejected with %s if its record in the updated membership does not match',
+    (code, record) => {
+      const { a } = returning();
+      a.peers.setPeers(recordsOf([1, 2], { 2: record }));
+      expect(codes(a)).toEqual([`${code} by self`]);
+      expect(a.peers.isUp(2)).toBe(false);
+    },
+  );
 
   test('needs a certificate that matches its membership record', () => {
     const { a, asked } = returning({ certificate: ['m1'] }, { certificate: ['m3'] });
@@ -96,7 +99,7 @@ describe('a member that joined while this one was offline', () => {
     expect(codes(a)).toEqual([`${code} by self`]);
   });
 
-  test('is rejected at once if its id is below a known one, as it must have been removed', () => {
+  test('is rejected outright if its id is below a known one, as it must have been removed', () => {
     const { network, a, asked } = returning();
     a.peers.setPeers(recordsOf([1, 4]));
     const c = network.start('m3:1', { member: 3 });

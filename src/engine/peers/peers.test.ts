@@ -73,7 +73,7 @@ describe('connecting', () => {
     expect([a.peers.isUp(2), b.peers.isUp(1)]).toEqual([true, true]);
   });
 
-  test('redials with exponential backoff, and at once when the address changes', () => {
+  test('redials with exponential backoff, and without delay when the address changes', () => {
     const network = new WiredNetwork();
     const a = network.start('m1:1', { member: 1 });
     a.peers.setPeers(recordsOf([1, 2]));
@@ -184,7 +184,7 @@ describe('links that fail', () => {
   });
 
   test.each(['lower', 'higher'])(
-    'a %s member that lost power and came back is admitted when its old link times out',
+    'after a power loss, the member with the %s id is admitted once its old link times out',
     (which) => {
       const { network, a, b } = pair();
       const [gone, stays] = which === 'lower' ? [a, b] : [b, a];

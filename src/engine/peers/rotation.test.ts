@@ -26,13 +26,16 @@ test.each<[Secret, Secret]>([
     ['a', 'b', 'c'],
     ['d', 'c'],
   ],
-])('%j connects to %j in one attempt', (dialer, listener) => {
+])('a client with secrets %j connects to a member with %j in one attempt', (dialer, listener) => {
   expect(call(dialer, listener)).toEqual({ isUp: true, refusals: [], streams: 1 });
 });
 
 test.each<[Secret, Secret]>([
   ['old', ['new', 'newer']],
   [['old', 'older'], 'new'],
-])('%j is rejected by %j, and is told once', (dialer, listener) => {
-  expect(call(dialer, listener)).toEqual({ isUp: false, refusals: ['wrong-secret'], streams: 0 });
-});
+])(
+  'a client with secrets %j gets one wrong-secret error from a member with %j',
+  (dialer, listener) => {
+    expect(call(dialer, listener)).toEqual({ isUp: false, refusals: ['wrong-secret'], streams: 0 });
+  },
+);

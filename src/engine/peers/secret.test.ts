@@ -56,12 +56,12 @@ describe('the join secret', () => {
         ),
     ],
     ['for another member', (welcome) => proofOf(1, helloOf({ secret: true, member: 3 }), welcome)],
-    ['cut off', (welcome) => proofOf(1, own, welcome).slice(0, 31)],
+    ['that is truncated', (welcome) => proofOf(1, own, welcome).slice(0, 31)],
     [
-      'with more behind',
+      'with trailing bytes',
       (welcome) => joined([proofOf(1, own, welcome), nothing, Uint8Array.of(0)]),
     ],
-    ['empty', () => nothing],
+    ['that is empty', () => nothing],
   ])('a proof %s is rejected, and gets no proof in response', (_what, proof) => {
     const { a, stranger, welcome } = begin(own);
     stranger.say(say(['proof', proof(welcome)]));

@@ -16,7 +16,7 @@ import { ByteWriter } from '../../base/binary.ts';
 import { decodeHello, magic } from './hello.ts';
 
 describe('unidentified connections', () => {
-  test('accepts a hand-written handshake', () => {
+  test('accepts a valid handshake that is built frame by frame', () => {
     const { network, a } = listener();
     const stranger = network.stranger(a);
     stranger.say(say(magic, hello()));
@@ -48,10 +48,7 @@ describe('unidentified connections', () => {
     ['a hello that ends early', say(magic, ['hello', helloOf().slice(0, 20)])],
     ['a hello with a short nonce', say(magic, hello({ nonce: new Uint8Array(8) }))],
     ['a hello that is too long', say(magic, hello({ features: ['x'.repeat(10_000)] }))],
-    [
-      'a call on a link for Raft that is damaged',
-      say(magic, hello(), ['proof', nothing], ['call', nothing]),
-    ],
+    ['a corrupt call on a Raft link', say(magic, hello(), ['proof', nothing], ['call', nothing])],
   ];
   test.each(cases)('%s: rejected as malformed', (_what, bytes) => {
     const { network, a } = listener();
@@ -125,7 +122,7 @@ describe('unidentified connections', () => {
 });
 
 describe('other protocols', () => {
-  test('a connection without the magic is handed over with the bytes received', () => {
+  test('a connection without our magic bytes is passed to another handler with the data read', () => {
     const { network, a } = listener();
     const http = network.stranger(a);
     http.say(new TextEncoder().encode('GET /'));
@@ -137,7 +134,7 @@ describe('other protocols', () => {
     expect(a.told.refusals).toEqual([]);
   });
 
-  test('a connection is handed over after a partial magic that arrives byte by byte', () => {
+  test('a connection is passed on after a partial match of the magic bytes, sent one by one', () => {
     const { network, a } = listener();
     const other = network.stranger(a);
     for (const byte of [0x51, 0x52, 0x54, 0x20]) other.say(Uint8Array.of(byte));

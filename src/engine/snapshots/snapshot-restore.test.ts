@@ -38,7 +38,7 @@ function restoring(
   return ends[0];
 }
 
-it('asks for a turn when a store is ready for more, instead of waiting for a tick', () => {
+it('a restore continues as soon as the store has drained, without waiting for a tick', () => {
   const turns: (() => void)[] = [];
   expect(restoring({ drain: (done) => turns.push(() => done(null)) }, turns)).toBeUndefined();
 });

@@ -24,7 +24,7 @@ describe('a snapshot for a disconnected member', () => {
 });
 
 describe('a machine that is installing a snapshot', () => {
-  it('is not saved, because its position still refers to the previous state', () => {
+  it('is not checkpointed, because its applied index still refers to the previous state', () => {
     const saved: string[] = [];
     const kept = {
       mark: () => undefined,

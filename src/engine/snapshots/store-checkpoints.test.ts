@@ -55,7 +55,7 @@ function leader() {
   return { follower, replica, flush };
 }
 
-it('retains the entries that the member lacks, until it has caught up once', () => {
+it('retains the log entries that a follower needs after a snapshot, until it first catches up', () => {
   const { follower, flush } = leader();
   const compacted = [0, 20_000, 45_000, 20_000].map((match) => {
     follower.match = match;
@@ -64,14 +64,14 @@ it('retains the entries that the member lacks, until it has caught up once', () 
   expect(compacted).toEqual([1_000, 20_000, 40_000, 40_000]);
 });
 
-it('retains nothing more for a disconnected member, or after losing leadership', () => {
+it('retains no extra log entries for a disconnected follower, or after losing leadership', () => {
   const [first, second] = [leader(), leader()];
   first.follower.isUp = false;
   second.replica.role = 'follower';
   expect([first.flush(), second.flush()]).toEqual([40_000, 40_000]);
 });
 
-it('retains at most a hundred times `keptEntries`', () => {
+it('retains at most a hundred times `keptEntries` log entries for a lagging follower', () => {
   const { replica, flush } = leader();
   replica.appliedIndex = 3_000_000;
   expect(flush()).toBe(2_000_000);

@@ -20,7 +20,7 @@ it('finds every member by each id that is printed for it', () => {
   }
 });
 
-it('pads only the ids that could be misread', () => {
+it('zero-pads only the ids that could be mistaken for another member', () => {
   expect([1, 2, 10, 16].map((id) => decimalId(id, members))).toEqual(['001', '2', '010', '16']);
   expect([2, 16].map((id) => hexadecimalId(id, members))).toEqual(['2', '0000000000000010']);
 });

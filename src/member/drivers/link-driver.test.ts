@@ -320,7 +320,7 @@ describe('TLS between members', () => {
   });
 
   test.each(['client', 'revoked', 'expired', 'foreign'])(
-    'a dialer with a certificate that is %s gets nowhere',
+    'a dialer with a certificate that is %s cannot connect',
     async (name) => {
       const a = start(1, secured('server'));
       const address = await listen(a);

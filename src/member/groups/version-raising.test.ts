@@ -73,7 +73,7 @@ test('logs a failed proposal and retries it with backoff until it succeeds', asy
   expect(timers).toEqual([]);
 });
 
-test('the leader activates the next version once all members preserve plain values', async () => {
+test('the leader activates the next version once all members can migrate non-collection state', async () => {
   const late = raised(0, { leads: true, knows: false });
   late.raising.update();
   await late.goOn();
@@ -86,7 +86,7 @@ test('the leader activates the next version once all members preserve plain valu
   expect(warnings).toHaveLength(2);
 });
 
-test('the leader skips a version that it does not define', async () => {
+test('the leader does not activate a version that its own definition lacks', async () => {
   const { raising, proposed, machine, goOn } = raised(0, { leads: true });
   machine.definition.chain = [{ version: 3 }, { version: 1 }];
   raising.update();

@@ -23,7 +23,7 @@ test.each([
   ['PS384', rsa],
   ['ES256', curve],
   ['EdDSA', edwards],
-] as const)('%s signs, verifies, and refuses what was changed', (algorithm, pair) => {
+] as const)('%s verifies its own signatures, and rejects altered input', (algorithm, pair) => {
   const signer = signing.signer({ algorithm, ...pair });
   const signature = signer.sign!(bytes);
   const verifier = signing.signer({ algorithm, publicKey: pair.publicKey });
@@ -38,7 +38,7 @@ test.each([
   ).toBe(false);
 });
 
-test('a secret', () => {
+test('HS256 verifies its own signature with a shared secret, and rejects a wrong one', () => {
   const signer = signing.signer({ algorithm: 'HS256', privateKey: 'a secret of enough letters' });
   expect(signer.verify(bytes, signer.sign!(bytes))).toBe(true);
   expect(signer.verify(bytes, new Uint8Array(32))).toBe(false);

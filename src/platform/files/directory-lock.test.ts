@@ -70,7 +70,7 @@ describe('the directory lock', () => {
     expect(left.length).toBe(1);
   });
 
-  test('leaves only files that can be copied, and names the directory', async () => {
+  test('names the directory when it is held, and leaves a directory that can be copied', async () => {
     const disk = new NodeDisk(root);
     const lock = await ask<DirectoryLock>(world, (answer) => disk.lock('', answer));
     const refused = await outcome<DirectoryLock>(world, (end) => disk.lock('', end));

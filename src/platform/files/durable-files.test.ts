@@ -28,13 +28,13 @@ afterEach(() => {
   fs.rmSync(root, { recursive: true });
 });
 
-test('a file is written, renamed and synced', async () => {
+test('an atomic file write leaves only the target file', async () => {
   await writeFileAtomically(join(root, 'file'), (write) => write(Uint8Array.of(1)));
   await syncFile(join(root, 'file'));
   expect(fs.readdirSync(root)).toEqual(['file']);
 });
 
-test('a directory is filled and renamed', async () => {
+test('atomic creation of a directory leaves only the target directory', async () => {
   await makeDirectoryAtomically(join(root, 'data'), async () => {});
   expect(fs.readdirSync(root)).toEqual(['data']);
 });

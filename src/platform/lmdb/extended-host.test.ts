@@ -4,7 +4,9 @@ import { QuorateError } from '../../base/errors.ts';
 import { temporaryDirectory } from '../files/temporary-directory.ts';
 import { openStore } from './store.ts';
 
-it('writes and scans every record', async ({ onTestFinished }) => {
+it('writes and scans every record although Object.prototype has extra properties', async ({
+  onTestFinished,
+}) => {
   const directory = await temporaryDirectory();
   onTestFinished(() => directory.remove());
   const store = await openStore(directory.path, 'test');

@@ -97,7 +97,7 @@ test('a failed long batch leaves no trace', async () => {
   await close(store);
 });
 
-test('a long batch passes few records to LMDB at once, and recovers from a failed slice', async () => {
+test('a long batch reaches LMDB in slices of 250 records, and recovers from a failed slice', async () => {
   const store = await open('kv');
   const { write } = RecordWriter.prototype;
   const sizes: number[] = [];
@@ -116,7 +116,7 @@ test('a long batch passes few records to LMDB at once, and recovers from a faile
   await close(store);
 });
 
-test('a long batch of small records takes few of them in each turn', async () => {
+test('a long batch reads a bounded number of small records per event loop turn', async () => {
   const store = await open('kv');
   const taken = { inTurn: 0, most: 0 };
   function* counted(): Generator<StoreWrite, void> {
@@ -132,7 +132,7 @@ test('a long batch of small records takes few of them in each turn', async () =>
   expect(taken.most).toBeLessThanOrEqual(1_001);
 });
 
-test('a closing store leaves the rest of a long batch to the next startup', async () => {
+test('a long batch that is interrupted by close() is complete after reopening', async () => {
   let store = await open('kv');
   const written = act(world, (done) => store.writeLong!(batchOf(1), done));
   await close(store);
@@ -142,7 +142,7 @@ test('a closing store leaves the rest of a long batch to the next startup', asyn
   await close(store);
 });
 
-test('a startup without space to resume a long batch leaves it to the next', async () => {
+test('a long batch that cannot resume on a full disk completes at the next startup', async () => {
   const store = await open('kv');
   const written = act(world, (done) => store.writeLong!(batchOf(1), done));
   await close(store);

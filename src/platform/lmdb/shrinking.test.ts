@@ -89,7 +89,7 @@ test('reclaims unused space during reads and writes', async () => {
   await close();
 });
 
-test('a small copy is made on a volume that is nearly full', async () => {
+test('shrinks a mostly empty store even on a nearly full volume', async () => {
   await empty();
   const fullBytes = fileBytes();
   vi.spyOn(fs, 'statfsSync').mockReturnValue({
@@ -102,7 +102,7 @@ test('a small copy is made on a volume that is nearly full', async () => {
   await close();
 });
 
-test('a store that is cleared during the copy stays empty', async () => {
+test('shrinking does not bring back records that were cleared meanwhile', async () => {
   await empty();
   const ended = act(world, shrink);
   await copying();
@@ -195,7 +195,7 @@ function imitateWindows(busy: number): void {
   });
 }
 
-test('on Windows it waits for snapshots, and reads and writes continue', async () => {
+test('on Windows, shrinking waits for open snapshots while reads and writes continue', async () => {
   imitateWindows(1);
   const before = store.snapshot();
   await empty();

@@ -16,7 +16,7 @@ function record(level?: 'debug' | 'warn') {
   return { lines, logger };
 }
 
-test("writes lines as etcd's logger does, and who wrote them", () => {
+test("writes lines in etcd's log format, with the caller's file and line", () => {
   const { lines, logger } = record();
   logger.debug({ hidden: true }, 'not at this level');
   logger.child({ member: 'a' }).info({ bytes: 12n }, 'elected');
@@ -48,7 +48,7 @@ test('never throws', () => {
   expect(lines).toMatchObject([{ itself: '(not serializable)', msg: 'round' }]);
 });
 
-test('reports the caller of a line that passes through a timeline', () => {
+test('reports the original caller of a line that is logged through a recording wrapper', () => {
   const { lines, logger } = record();
   const kept = new Timeline({ wallMs: () => 0 }).recording(logger).child({ member: 'a' });
   kept.info({}, 'i');

@@ -63,7 +63,7 @@ test('leaves other files alone, and reports a missing directory', async (context
   expect(await listen(join(path, 'socket'))).toBeInstanceOf(QuorateError);
 });
 
-test("a certificate names the file, as etcd's clients want it", () => {
+test("the TLS server name of a Unix socket is its file name, as etcd's clients expect", () => {
   const at = (path: string) => serverNameOf({ host: 'localhost', port: 0, path });
   expect(at('/run/quorate/db.internal')).toBe('db.internal');
   expect(at('localhost:2379')).toBe('localhost');

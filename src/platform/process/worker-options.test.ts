@@ -8,7 +8,7 @@ import { expect, it } from 'vitest';
 import { temporaryDirectory } from '../files/temporary-directory.ts';
 import { withoutPreloads } from './worker-options.ts';
 
-it('changes nothing without preloads', () => {
+it('changes no worker options if the process preloads no application modules', () => {
   const env = { NODE_OPTIONS: '--require /app/.pnp.cjs' };
   expect(withoutPreloads({ execArgv: ['--max-old-space-size=400'], env })).toEqual({});
 });
