@@ -19,7 +19,7 @@ test('allocations are zeroed, have the requested length and do not overlap', () 
   );
 });
 
-test('small strings share a buffer, and a long string gets its own', () => {
+test('small allocations share a buffer, and a large one gets its own', () => {
   const slab = new ByteSlab();
   const first = slab.take(100);
   expect(slab.take(100).buffer).toBe(first.buffer);

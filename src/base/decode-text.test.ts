@@ -7,12 +7,12 @@ const swapped = (bytes: Uint8Array): Uint8Array => new Uint8Array(Buffer.from(by
 
 test.each([
   ['UTF-8', Buffer.from(text)],
-  ['UTF-8 with a mark', Buffer.from(`\uFEFF${text}`)],
+  ['UTF-8 with a BOM', Buffer.from(`\uFEFF${text}`)],
   ['UTF-16', utf16('')],
-  ['UTF-16 with a mark', utf16('\uFEFF')],
-  ['UTF-16 the other way round', swapped(utf16(''))],
-  ['UTF-16 the other way round, with a mark', swapped(utf16('\uFEFF'))],
-])('%s', (_name, bytes) => {
+  ['UTF-16 with a BOM', utf16('\uFEFF')],
+  ['big-endian UTF-16', swapped(utf16(''))],
+  ['big-endian UTF-16 with a BOM', swapped(utf16('\uFEFF'))],
+])('decodes to the same text: %s', (_name, bytes) => {
   expect(decodeText(bytes)).toBe(text);
 });
 

@@ -31,10 +31,10 @@ it.each([
 });
 
 it.each([
-  ['what is known', { name: 'a', client: {} }],
-  ['what is like nothing that is known', { port: 80, historyMs: 5, to: 'x' }],
-  ['what is close to an option that is given too', { name: 'a', names: ['a', 'b'] }],
-  ['what is undefined', { clients: undefined }],
+  ['known options', { name: 'a', client: {} }],
+  ['options that resemble no known one', { port: 80, historyMs: 5, to: 'x' }],
+  ['a near miss of an option that is also given', { name: 'a', names: ['a', 'b'] }],
+  ['a misspelt option that is undefined', { clients: undefined }],
 ])('accepts %s', (_, given) => {
   expect(() => checkOptions(given, known)).not.toThrow();
 });
@@ -64,7 +64,7 @@ it.each([{ match: 'a*' }, { match: undefined }, /a/, new Set(['a'])])(
   },
 );
 
-it('checks only the values of options that are passed on', () => {
+it('checkOptionValues checks the types of known options, and ignores unknown ones', () => {
   expect(() => checkOptionValues({ timeout: 1 }, known)).not.toThrow();
   expect(() => checkOptionValues({ priority: 'high' }, known)).toThrow('must be a number');
 });

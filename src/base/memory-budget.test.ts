@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest';
 import { MemoryBudget } from './memory-budget.ts';
 
-test('evicts the holder that has been stalled longest, but never a sole holder', () => {
+test('evicts the consumer that has gone longest without progress, but never the only one', () => {
   const room = new MemoryBudget(100);
   const gone: string[] = [];
   const holder = (name: string) => ({ onEvicted: () => void gone.push(name) });

@@ -2,7 +2,7 @@ import { expect, test } from 'vitest';
 import { ByteReader } from './binary.ts';
 import { PackedWriter } from './packed-writer.ts';
 
-test('a finished string is unaffected by later writes', () => {
+test('a finished byte string is unaffected by later writes', () => {
   const packed = new PackedWriter();
   const texts = Array.from({ length: 300 }, (_, at) => `${at}`.repeat(at));
   const written = texts.map((text) => {

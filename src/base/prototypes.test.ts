@@ -13,11 +13,11 @@ function extended<Result>(prototype: object, name: string, value: unknown, run: 
   }
 }
 
-it('leaves parsed objects ordinary on a clean host', () => {
+it('parsed objects keep Object.prototype if nothing was added to it', () => {
   expect(Object.getPrototypeOf(parseJson('{}'))).toBe(Object.prototype);
 });
 
-it('reads an absent field as undefined, also in an object older than the addition', () => {
+it('an absent field reads as undefined even if Object.prototype gains that name later', () => {
   const older: { items: { ttlMs?: number }[] } = { items: [{}] };
   const read = extended(Object.prototype, 'ttlMs', 1, () => {
     const parsed = parseJson('{"items":[{}]}') as typeof older;
@@ -37,7 +37,7 @@ it.each([
   expect(extended(prototype, 'code', 1, look)).toEqual([false, true]);
 });
 
-it('hides an addition from our code only, and restores it after an exception', () => {
+it('hides Object.prototype additions from library code only, and restores them after a throw', () => {
   const read = () => ({}) as { ttlMs?: number };
   const seen = extended(Object.prototype, 'ttlMs', 1, () => {
     const values: unknown[] = [];
@@ -64,7 +64,7 @@ it('hides an addition from our code only, and restores it after an exception', (
   expect(seen).toEqual([undefined, 1, undefined, undefined, 1, false]);
 });
 
-it('checks once for nested work, and again after code of the host has run', () => {
+it('inspects Object.prototype once for nested calls, and again after application code has run', () => {
   const checks = vi.spyOn(Object, 'getOwnPropertyNames');
   onTestFinished(() => checks.mockRestore());
   withoutAdditions(() => withoutAdditions(() => parseJson('{}')));

@@ -15,6 +15,6 @@ test.each([
   ['Object.create(Object.create(null))', []],
   ['new (class {})()', []],
   ['[]', []],
-])('classifies %s', (code, expected) => {
+])('classifies %s from another VM context', (code, expected) => {
   expect(checks.filter((check) => check(runInNewContext(code)))).toEqual(expected);
 });

@@ -10,7 +10,7 @@ test.each([
   ['a', 0x550d7456],
   ['abc', 0x32d153ff],
   ['Nobody inspects the spammish repetition', 0xe2293b2f],
-])('the hash of %j', (text, hash) => {
+])('matches the test vector for %j', (text, hash) => {
   expect(xxhash32Of(bytes(text))).toBe(hash);
 });
 

@@ -20,7 +20,7 @@ async function printed(...args: string[]): Promise<string> {
 const variablesRead = (text: string): string[] =>
   Array.from(text.matchAll(/\benv\.([A-Z_]+)/g), (match) => match[1]!);
 
-test('a Deployment', async () => {
+test('generates a Kubernetes Deployment with its Service and disruption budget', async () => {
   const flags = ['--name=shop', '--replicas=5', '--port=8080', '--script=dist/main.js'];
   const text = await printed('kubernetes', '--app', '--bucket', bucket, ...flags);
   const [service, budget, deployment, ...rest] = parseAllDocuments(text).map((each) => {
@@ -66,7 +66,7 @@ test('a Deployment', async () => {
     expect(env[key]).toEqual({ secretKeyRef: { name: 'shop-store', key } });
 });
 
-test('a Compose file whose only volume is the bucket', async () => {
+test('generates a Compose file whose only volume is the bucket', async () => {
   const text = await printed('compose', '--app');
   const { services, volumes } = parse(text);
   const { app } = services;
@@ -98,14 +98,26 @@ test('a Compose file with S3 has no volumes', async () => {
   });
 });
 
-test.each(['compose', 'kubernetes'])('names stay text in YAML: %s', async (kind) => {
-  const read = async (name: string): Promise<string> => {
-    const text = await printed(kind, '--app', '--bucket', bucket, '--name', name, '--image', name);
-    return JSON.stringify(parseAllDocuments(text, { version: '1.1' }).map((each) => each.toJS()));
-  };
-  for (const name of ['no', 'null'])
-    expect(await read(name)).toBe((await read('placeholder')).replaceAll('placeholder', name));
-});
+test.each(['compose', 'kubernetes'])(
+  'names that YAML could read as another type stay strings: %s',
+  async (kind) => {
+    const read = async (name: string): Promise<string> => {
+      const text = await printed(
+        kind,
+        '--app',
+        '--bucket',
+        bucket,
+        '--name',
+        name,
+        '--image',
+        name,
+      );
+      return JSON.stringify(parseAllDocuments(text, { version: '1.1' }).map((each) => each.toJS()));
+    };
+    for (const name of ['no', 'null'])
+      expect(await read(name)).toBe((await read('placeholder')).replaceAll('placeholder', name));
+  },
+);
 
 test.each([
   ['kubernetes --app', /needs --bucket/],

@@ -28,7 +28,7 @@ test.each([composeFile, kubernetesFile])(
   },
 );
 
-test.each(['123', '1e3', 'true', 'no', 'null'])('the name %s stays text in YAML', (name) => {
+test.each(['123', '1e3', 'true', 'no', 'null'])('the name %s stays a string in YAML', (name) => {
   for (const file of [composeFile, kubernetesFile]) {
     const read = (name: string): string =>
       JSON.stringify(
@@ -40,7 +40,7 @@ test.each(['123', '1e3', 'true', 'no', 'null'])('the name %s stays text in YAML'
   }
 });
 
-test('the image gets a tarball dependency before it installs', () => {
+test('the Dockerfile copies tarball dependencies before it runs npm ci', () => {
   expect(dockerfile(deployed)).toMatch(/^COPY .*\*\.tgz.*\nRUN npm ci/m);
 });
 
@@ -49,7 +49,7 @@ test('Kubernetes uses a locally built image', () => {
   expect(spec.template.spec.containers[0].imagePullPolicy).toBe('IfNotPresent');
 });
 
-test('a unit mounts an installation in a private directory, and no other', () => {
+test('a systemd unit bind-mounts the installation only if it is in a private directory', () => {
   const unit = (root: string): string => {
     vi.spyOn(fs, 'realpathSync').mockReturnValue(
       `${root}/my app/node_modules/quorate/dist/cli/main.js`,

@@ -19,7 +19,7 @@ function setUp(isManaged: boolean) {
   return { time, fetch, poller: new RolesPoller(clock as Clock, fetch, isManaged) };
 }
 
-test('viewers share a request', async () => {
+test('concurrent viewers share one request for the roles', async () => {
   const { fetch, poller } = setUp(false);
   fetch.mockResolvedValue(status);
   const seen = [...(await Promise.all([poller.current(), poller.current()]))];
@@ -27,7 +27,7 @@ test('viewers share a request', async () => {
   expect(fetch).toHaveBeenCalledTimes(1);
 });
 
-test('a request that hangs holds up no update, and old roles expire', async () => {
+test('a hanging request does not block updates, and the cached roles expire', async () => {
   const { time, fetch, poller } = setUp(false);
   fetch.mockResolvedValueOnce(status).mockReturnValue(new Promise(() => {}));
   await poller.current();

@@ -44,7 +44,7 @@ afterEach(async () => {
 });
 
 describe('members', () => {
-  test('join, change tags, fail and leave, as a live view and as changes', async () => {
+  test('that join, change tags, fail or leave appear in the member list and the change stream', async () => {
     const a = await open('a', { tags: { role: 'first' } });
     const changes = a.members.changes();
     const b = await open('b', { join: [at(a)] });

@@ -59,15 +59,15 @@ test('enforces the list size limit when a short index repeats a long field', () 
 });
 
 test.each([
-  ['an index of nothing', '80'],
+  ['index zero', '80'],
   ['an index beyond the table', 'be'],
-  ['a number without end', 'ffffffffffff'],
-  ['a text that is longer than the block', '4001617f'],
-  ['table size exceeds the limit', '3fe21f'],
-  ['a size behind a field', '8220'],
+  ['an unterminated integer', 'ffffffffffff'],
+  ['a string that is longer than the block', '4001617f'],
+  ['a table size above the limit', '3fe21f'],
+  ['a table size update after a field', '8220'],
   ['Huffman padding of eight bits', '400161821fff'],
   ['Huffman padding of zeros', '4001618100'],
-  ['the end symbol within a text', '40016184ffffffff'],
+  ['the EOS symbol within a string', '40016184ffffffff'],
 ])('rejects %s', (_what, hex) => {
   expect(() => new FieldDecoder(4096).decode(bytes(hex))).toThrow(
     expect.objectContaining({ code: 'malformed-message' }),

@@ -115,17 +115,17 @@ describe('protocol violations get the right error code on the stream or connecti
   const open = (client: Client) => client.send(types.headers, head, 1, post);
   const done = (client: Client) => client.send(types.headers, whole, 1, post);
   test.each<[string, string, (client: Client) => unknown]>([
-    ['DATA of stream 0', 'goAway protocol', (c) => c.send(types.data, 0, 0, '00')],
-    ['DATA of an idle stream', 'goAway protocol', (c) => c.send(types.data, 0, 5, '00')],
-    ['DATA behind the end', 'reset 1 streamClosed', (c) => done(c).send(types.data, 0, 1, '00')],
+    ['DATA on stream 0', 'goAway protocol', (c) => c.send(types.data, 0, 0, '00')],
+    ['DATA on an idle stream', 'goAway protocol', (c) => c.send(types.data, 0, 5, '00')],
+    ['DATA after END_STREAM', 'reset 1 streamClosed', (c) => done(c).send(types.data, 0, 1, '00')],
     [
       'DATA with too much padding',
       'goAway protocol',
       (c) => open(c).send(types.data, 8, 1, '05aa'),
     ],
-    ['HEADERS of an even stream', 'goAway protocol', (c) => c.send(types.headers, whole, 2, post)],
+    ['HEADERS on an even stream', 'goAway protocol', (c) => c.send(types.headers, whole, 2, post)],
     [
-      'HEADERS of an older stream',
+      'HEADERS on an older stream',
       'goAway streamClosed',
       (c) => {
         c.onExchange = (stream) => stream.respondOnly(200, {});
@@ -133,23 +133,23 @@ describe('protocol violations get the right error code on the stream or connecti
       },
     ],
     [
-      'HEADERS that wait for themselves',
+      'HEADERS that depend on their own stream',
       'goAway protocol',
       (c) => c.send(types.headers, 0x25, 1, `0000000100${post}`),
     ],
     [
-      'fields that are interrupted',
+      'a header block interrupted by a PING',
       'goAway protocol',
       (c) => c.send(types.headers, 1, 1, post).send(types.ping, 0, 0, '00'.repeat(8)),
     ],
     [
-      'fields of another stream',
+      'CONTINUATION on another stream',
       'goAway protocol',
       (c) => c.send(types.headers, 1, 1, post).send(types.continuation, 4, 3),
     ],
-    ['CONTINUATION of nothing', 'goAway protocol', (c) => c.send(types.continuation, 4, 1)],
+    ['a stray CONTINUATION', 'goAway protocol', (c) => c.send(types.continuation, 4, 1)],
     [
-      'fields that cannot be read',
+      'an undecodable header block',
       'goAway compression',
       (c) => c.send(types.headers, whole, 1, '80'),
     ],
@@ -158,9 +158,9 @@ describe('protocol violations get the right error code on the stream or connecti
       'reset 1 frameSize',
       (c) => open(c).send(types.priority, 0, 1, '00000000'),
     ],
-    ['RST_STREAM of stream 0', 'goAway protocol', (c) => c.send(types.reset, 0, 0, '00000008')],
+    ['RST_STREAM on stream 0', 'goAway protocol', (c) => c.send(types.reset, 0, 0, '00000008')],
     [
-      'RST_STREAM of an idle stream',
+      'RST_STREAM on an idle stream',
       'goAway protocol',
       (c) => c.send(types.reset, 0, 1, '00000008'),
     ],
@@ -169,19 +169,19 @@ describe('protocol violations get the right error code on the stream or connecti
       'goAway frameSize',
       (c) => open(c).send(types.reset, 0, 1, '000008'),
     ],
-    ['SETTINGS of a stream', 'goAway protocol', (c) => c.send(types.settings, 0, 1)],
+    ['SETTINGS on a stream', 'goAway protocol', (c) => c.send(types.settings, 0, 1)],
     [
       'SETTINGS of five bytes',
       'goAway frameSize',
       (c) => c.send(types.settings, 0, 0, '0000000000'),
     ],
     [
-      'an ACK that says something',
+      'a SETTINGS ACK with a payload',
       'goAway frameSize',
       (c) => c.send(types.settings, 1, 0, '000100000000'),
     ],
     [
-      'push that is neither',
+      'ENABLE_PUSH other than 0 or 1',
       'goAway protocol',
       (c) => c.send(types.settings, 0, 0, '000200000002'),
     ],
@@ -191,19 +191,19 @@ describe('protocol violations get the right error code on the stream or connecti
       (c) => c.send(types.settings, 0, 0, '000480000000'),
     ],
     [
-      'frames that may be too small',
+      'MAX_FRAME_SIZE below the minimum',
       'goAway protocol',
       (c) => c.send(types.settings, 0, 0, '000500003fff'),
     ],
     ['PING of seven bytes', 'goAway frameSize', (c) => c.send(types.ping, 0, 0, '00'.repeat(7))],
-    ['PING of a stream', 'goAway protocol', (c) => c.send(types.ping, 0, 1, '00'.repeat(8))],
+    ['PING on a stream', 'goAway protocol', (c) => c.send(types.ping, 0, 1, '00'.repeat(8))],
     [
-      'WINDOW_UPDATE by nothing',
+      'WINDOW_UPDATE of zero',
       'goAway protocol',
       (c) => c.send(types.windowUpdate, 0, 0, '00000000'),
     ],
     [
-      'WINDOW_UPDATE of a stream by nothing',
+      'WINDOW_UPDATE of zero on a stream',
       'reset 1 protocol',
       (c) => open(c).send(types.windowUpdate, 0, 1, '00000000'),
     ],
@@ -218,26 +218,30 @@ describe('protocol violations get the right error code on the stream or connecti
       (c) => open(c).send(types.windowUpdate, 0, 1, '7fffffff'),
     ],
     ['PUSH_PROMISE', 'goAway protocol', (c) => c.send(types.pushPromise, 4, 1, '00000002')],
-    ['GOAWAY of a stream', 'goAway protocol', (c) => c.send(types.goAway, 0, 1, '00'.repeat(8))],
+    ['GOAWAY on a stream', 'goAway protocol', (c) => c.send(types.goAway, 0, 1, '00'.repeat(8))],
     [
       'a request without a path',
       'reset 1 protocol',
       (c) => c.send(types.headers, whole, 1, '8386'),
     ],
-    ['one with two', 'reset 1 protocol', (c) => c.send(types.headers, whole, 1, `${post}84`)],
+    ['a repeated :path', 'reset 1 protocol', (c) => c.send(types.headers, whole, 1, `${post}84`)],
     [
-      'a pseudo-header behind a field',
+      'a pseudo-header after a regular header',
       'reset 1 protocol',
       (c) => c.send(types.headers, whole, 1, `8386${field('a', 'b')}84`),
     ],
-    ['one of an answer', 'reset 1 protocol', (c) => c.send(types.headers, whole, 1, `${post}88`)],
+    [
+      ':status in a request',
+      'reset 1 protocol',
+      (c) => c.send(types.headers, whole, 1, `${post}88`),
+    ],
     [
       'an upper-case name',
       'reset 1 protocol',
       (c) => c.send(types.headers, whole, 1, post + field('A', 'b')),
     ],
     [
-      'a field of connections',
+      'a connection-specific header',
       'reset 1 protocol',
       (c) => c.send(types.headers, whole, 1, post + field('connection', 'x')),
     ],
@@ -247,12 +251,12 @@ describe('protocol violations get the right error code on the stream or connecti
       (c) => c.send(types.headers, whole, 1, post + field('te', 'gzip')),
     ],
     [
-      'a value of two lines',
+      'a header value with a newline',
       'reset 1 protocol',
       (c) => c.send(types.headers, whole, 1, post + field('a', 'b\nc')),
     ],
     [
-      'trailers that do not end',
+      'trailers without END_STREAM',
       'reset 1 protocol',
       (c) => open(c).send(types.headers, head, 1, field('a', 'b')),
     ],
@@ -278,7 +282,7 @@ describe('protocol violations get the right error code on the stream or connecti
           .send(types.data, endStream, 1, '0000'),
     ],
     [
-      'fields without end',
+      'a flood of empty CONTINUATION frames',
       'goAway calm',
       (c) => {
         c.send(types.headers, 1, 1, post);
@@ -286,14 +290,14 @@ describe('protocol violations get the right error code on the stream or connecti
       },
     ],
     [
-      'frames that bring nothing',
+      'a flood of PRIORITY frames',
       'goAway calm',
       (c) => {
         for (let i = 0; i < 10_100; i++) c.send(types.priority, 0, 1, '0000000001');
       },
     ],
     [
-      'streams that are broken off',
+      'a flood of reset streams',
       'goAway calm',
       (c) => {
         for (let i = 0; i < 900; i++)
@@ -311,7 +315,7 @@ describe('protocol violations get the right error code on the stream or connecti
     }
   });
 
-  test('an invalid preface, or a frame before SETTINGS', () => {
+  test('an invalid preface, or a frame before SETTINGS, gets GOAWAY with PROTOCOL_ERROR', () => {
     const client = new Client();
     client.connection.receive(Buffer.from(preface, 'latin1'));
     client.send(types.headers, whole, 1, post);
@@ -321,7 +325,7 @@ describe('protocol violations get the right error code on the stream or connecti
     expect(other.replies()).toContain('goAway protocol');
   });
 
-  test("data that exceeds a stream's window", () => {
+  test("data beyond a stream's window resets it with FLOW_CONTROL_ERROR", () => {
     const client = new Client().greet();
     client.onExchange = (stream) => stream.pause();
     client.send(types.headers, head, 1, post);
@@ -391,7 +395,7 @@ describe('requests and responses', () => {
     expect(client.replies()).toEqual(['data 3 16384', 'data 3 16384']);
   });
 
-  test('a writer that resumes on drain waits for its turn', () => {
+  test('a stream that writes again on drain still alternates with the other streams', () => {
     const client = new Client();
     client.drained = (stream) => {
       if (stream.id === 1) stream.write(new Uint8Array(65_536));
@@ -411,8 +415,8 @@ describe('requests and responses', () => {
   });
 
   test.each([
-    ['after a while', 100],
-    ['while this process stood still, so that all is read at once', 0],
+    ['after a delay', 100],
+    ['during a stall, so that all frames are read together', 0],
   ])('allows thousands of requests to be cancelled: %s', (_when, waitedMs) => {
     const client = new Client({ streamsMax: 20_000 }).greet();
     client.send(types.headers, whole, 1, post);

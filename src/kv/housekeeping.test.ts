@@ -95,7 +95,7 @@ test('raises and logs the alarm when the disk is nearly full, and clears it once
   housekeeping.close();
 });
 
-test('free pages in the store count as space, unless the log has run out', async () => {
+test('free pages in the store count as disk space, unless the log is on its space reserve', async () => {
   const { housekeeping, volume, size, log, alarms, pass } = keeping();
   volume.freeBytes = 3 * 2 ** 20;
   size.fileBytes = size.usedBytes = 180 * 2 ** 20;
@@ -114,19 +114,22 @@ test('free pages in the store count as space, unless the log has run out', async
 test.each([
   [true, [0, 500, 1000], 1],
   [false, [0, 0, 0], 0],
-])('near the quota with compactEarly: %s', async (compactEarly, expected, warnings) => {
-  const { size, model, lines, pass } = keeping({ compactEarly, quotaBytes: 100 });
-  const compacted = [];
-  for (const usedBytes of [79, 85, 95]) {
-    size.usedBytes = usedBytes;
-    await pass(1_000);
-    compacted.push(model.compactRevision);
-  }
-  expect(compacted).toEqual(expected);
-  expect(lines).toHaveLength(warnings);
-});
+])(
+  'compacts history near the storage quota only if compactEarly is set (%s)',
+  async (compactEarly, expected, warnings) => {
+    const { size, model, lines, pass } = keeping({ compactEarly, quotaBytes: 100 });
+    const compacted = [];
+    for (const usedBytes of [79, 85, 95]) {
+      size.usedBytes = usedBytes;
+      await pass(1_000);
+      compacted.push(model.compactRevision);
+    }
+    expect(compacted).toEqual(expected);
+    expect(lines).toHaveLength(warnings);
+  },
+);
 
-test('defragmenting uses the reserve only if the copy fits then', async () => {
+test('defragmenting releases the disk space reserve only if that makes the copy fit', async () => {
   const { housekeeping, volume, size, pass } = keeping();
   volume.freeBytes = 0;
   size.usedBytes = 50 * 2 ** 20;

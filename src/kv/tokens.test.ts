@@ -25,7 +25,7 @@ describe('a JWT', () => {
 
   it.each([
     ['another key', token, signer('other')],
-    ['another algorithm than is pinned', token, signer('key', 'HS512')],
+    ['an algorithm other than the configured one', token, signer('key', 'HS512')],
     [
       'a changed claim',
       token.replace(/\.[^.]+\./, `.${base64Url('{"username":"root","revision":7,"exp":1000}')}.`),
@@ -36,14 +36,10 @@ describe('a JWT', () => {
       `${base64Url('{"alg":"none"}')}.${base64Url('{"username":"root","revision":7,"exp":1000}')}.`,
       signer('key'),
     ],
-    [
-      'algorithm none, where that is what the header says',
-      `${base64Url('{"alg":"none"}')}..`,
-      signer('key', 'HS256'),
-    ],
-    ['no end', `${token}.x`, signer('key')],
-    ['no sense', 'abc', signer('key')],
-    ['a signature that is no base64', token.replace(/[^.]+$/, '!!'), signer('key')],
+    ['algorithm none and no claims', `${base64Url('{"alg":"none"}')}..`, signer('key', 'HS256')],
+    ['a fourth segment', `${token}.x`, signer('key')],
+    ['only one segment', 'abc', signer('key')],
+    ['a signature that is not base64', token.replace(/[^.]+$/, '!!'), signer('key')],
   ])('with %s is rejected', (_, wrong, by) => {
     expect(() => readJwt(wrong, by, 0)).toThrow(
       expect.objectContaining({ code: 'invalid-auth-token' }),
@@ -77,7 +73,7 @@ describe('a simple token', () => {
     expect(tokens.user('abc.1')).toBeUndefined();
   });
 
-  it('has sixteen letters and an index', () => {
+  it('is valid only as sixteen letters, a dot and an index', () => {
     const secret = SimpleTokens.secret(Uint8Array.from({ length: 16 }, (_, i) => i * 16));
     expect(simpleTokenIndex(`${secret}.42`)).toBe(42);
     for (const wrong of [

@@ -34,7 +34,7 @@ const place: fc.Arbitrary<Place> = fc.record(
   { requiredKeys: ['kind', 'seed', 'members', 'deeds'] },
 );
 
-it('round-trips a place through a URL', () => {
+it('round-trips the state of a session through a URL', () => {
   fc.assert(
     fc.property(place, (there) => {
       const { hash } = new URL(`file:///lab.html#${encodeLink(there)}`);

@@ -8,7 +8,7 @@ const state = { values: map<string, number>() };
 const commands = { clear: () => {} };
 
 test.each([
-  { what: 'nothing at all', init: undefined, setting: 'state', says: '`state` and `commands`' },
+  { what: 'no definition', init: undefined, setting: 'state', says: '`state` and `commands`' },
   { what: 'no commands', init: { state }, setting: 'commands', says: 'needs `commands`' },
   { what: 'no state', init: { commands }, setting: 'state', says: 'needs `state`' },
   {
@@ -18,30 +18,30 @@ test.each([
     says: 'did you mean `commands`?',
   },
   {
-    what: 'another word for one',
+    what: 'another word for commands',
     init: { state, actions: commands },
     setting: 'commands',
     says: 'needs `commands`; unknown options: `actions`',
   },
   {
-    what: 'commands that are none',
+    what: 'invalid commands',
     init: { state, commands: () => {} },
     setting: 'commands',
     says: '`commands` of a machine must be an object',
   },
   {
-    what: 'a migration that is none',
+    what: 'an invalid migration',
     init: { state, commands, version: 2, from: machine({ state, commands }), migrate: true },
     setting: 'migrate',
     says: 'must be a function',
   },
   {
-    what: 'what was given to the version before',
+    what: 'a from option that is not a machine',
     init: { state, commands, version: 2, from: { state, commands } },
     setting: 'from',
     says: 'the previous version of the machine',
   },
-])('$what', ({ init, setting, says }) => {
+])('rejects with invalid-config: $what', ({ init, setting, says }) => {
   const refusal = { code: 'invalid-config', message: expect.stringContaining(says) };
   expect(() => untyped(init)).toThrow(
     expect.objectContaining({ ...refusal, details: { setting } }),

@@ -77,7 +77,7 @@ test('scans and counts agree with a sorted list at slice boundaries', () => {
   );
 });
 
-test('a scan of a 6 MB key allocates about its size, and closes every layer when it ends early', () => {
+test('scanning a 6 MB key allocates a small multiple of its size, and an early exit closes all scans', () => {
   const { store, add } = setUp();
   const key = 'x'.repeat(6_000_000);
   add(key);

@@ -91,7 +91,7 @@ test.each([
   { between: [put('c', '', { lease: 7n })], left: 0 },
   { between: [put('a')], left: 1 },
 ])(
-  'a small lease that was looked at ahead ends with the keys it has by then: %#',
+  'a prepared lease revocation deletes the keys that are attached when it is applied: %#',
   ({ between, left }) => {
     const { model } = new ModelWorld();
     model.apply({ type: 'lease-grant', id: 7n, ttlSeconds: 9 });

@@ -167,7 +167,7 @@ describe('transactions', () => {
   const many = (count: number): TxnOperation[] =>
     Array.from({ length: count }, (_, at) => put(`k${at}`));
 
-  test('allow 128 entries per list, and nested ones get the remainder', () => {
+  test('allow 128 operations per list, and nested transactions count against the same limit', () => {
     const model = fresh();
     const outcome = (request: TxnOperation): string =>
       refusal(() => model.apply(request as KvCommand));
@@ -181,23 +181,23 @@ describe('transactions', () => {
   });
 
   test.each([
-    ['a key put twice', [put('a'), put('a')]],
+    ['put twice', [put('a'), put('a')]],
     ['put and deleted', [put('a'), del('a')]],
     ['deleted in a range and put', [del('0', 'b'), put('a')]],
     ['deleted to the end of all keys and put', [del('0', '\0'), put('a')]],
-    ['put again inside', [put('a'), txn([put('a')])]],
-    ['put inside two', [txn([put('a')]), txn([], [put('a')])]],
-    ['deleted before, put inside', [del('a'), txn([put('a')])]],
-    ['deleted inside, put behind', [txn([del('a')]), put('a')]],
-  ])('%s is a duplicate', (_, operations) => {
+    ['put again in a nested txn', [put('a'), txn([put('a')])]],
+    ['put in two nested txns', [txn([put('a')]), txn([], [put('a')])]],
+    ['deleted, then put in a nested txn', [del('a'), txn([put('a')])]],
+    ['deleted in a nested txn, then put', [txn([del('a')]), put('a')]],
+  ])('reject a key that is %s', (_, operations) => {
     expect(refusal(() => fresh().apply(txn(operations)))).toBe('duplicate-key');
   });
 
   test.each([
-    ['in then and in else', [txn([put('a')], [put('a')])]],
+    ['put in both branches', [txn([put('a')], [put('a')])]],
     ['deleted twice', [del('a', 'c'), del('b', 'd')]],
-    ['in a range that ends before it', [del('0', 'a'), put('a')]],
-  ])('%s is not a duplicate', (_, operations) => {
+    ['put at the exclusive end of a deleted range', [del('0', 'a'), put('a')]],
+  ])('allow a key that is %s', (_, operations) => {
     expect(refusal(() => fresh().apply(txn(operations)))).toBe('nothing');
   });
 

@@ -31,16 +31,16 @@ describe('recording serialization', () => {
   });
 
   it.each([
-    ['what is no JSON', 'GIF89a', 'recording-damaged', 'not JSON'],
-    ['half of one', encodeRecording(small).slice(0, 99), 'recording-damaged', 'not JSON'],
+    ['text that is not JSON', 'GIF89a', 'recording-damaged', 'not JSON'],
+    ['a truncated recording', encodeRecording(small).slice(0, 99), 'recording-damaged', 'not JSON'],
     ['another kind of JSON', '{"format":"other"}', 'recording-damaged', 'not a cluster recording'],
-    ['nothing in particular', 'null', 'recording-damaged', 'not a cluster recording'],
+    ['JSON null', 'null', 'recording-damaged', 'not a cluster recording'],
     ['a later version', changed({ version: 2 }), 'format-too-new', 'version 2'],
     ['no version', changed({ version: 'x' }), 'recording-damaged', 'version'],
     ['no title', changed({ title: 7 }), 'recording-damaged', 'title'],
     ['no events', changed({ events: {} }), 'recording-damaged', 'no events'],
     [
-      'an unknown fact',
+      'an unknown event type',
       changed({ events: [{ atMs: 0, type: 'toString' }] }),
       'recording-damaged',
       'unknown type',
@@ -52,12 +52,12 @@ describe('recording serialization', () => {
       'event 1',
     ],
     [
-      'a fact with a wrong field',
+      'an event with an invalid field',
       changed({ events: [...small.events, { atMs: 9, type: 'process', member: 'a', state: '?' }] }),
       ...(['recording-damaged', 'event 11 (process) has an invalid state'] as const),
     ],
     [
-      'time that goes back',
+      'events out of time order',
       changed({ events: [...small.events].reverse() }),
       ...(['recording-damaged', 'earlier than the one before'] as const),
     ],
@@ -67,7 +67,7 @@ describe('recording serialization', () => {
       'file-too-large',
       '500001',
     ],
-    ['a text without end', ' '.repeat(2 ** 26 + 1), 'file-too-large', 'characters'],
+    ['oversized text', ' '.repeat(2 ** 26 + 1), 'file-too-large', 'characters'],
   ])('rejects with an error code: %s', (_, text, code, words) => {
     expect(() => decodeRecording(text)).toThrow(
       expect.objectContaining({ code, message: expect.stringContaining(words) }),

@@ -85,7 +85,7 @@ test('stays small when nearly everything is cancelled, and keeps the order', () 
   expect(order.length).toBe(200);
 });
 
-test('a stale ticket does not cancel a later event', () => {
+test('cancelling an event that already ran does not cancel a later one', () => {
   const heap = new EventHeap<null>();
   const first = heap.push(1, null, 'first', () => {});
   heap.pop();

@@ -52,7 +52,7 @@ test('behaves as an array does, also when pages are shared with a copy', () => {
   );
 });
 
-test('counts what is allocated', () => {
+test('counts its allocated pages', () => {
   const paged = new PagedBytes();
   paged.truncate(10 * pageBytes);
   expect(paged.pageCount).toBe(0);

@@ -146,7 +146,7 @@ describe('a power loss', () => {
     machine.restart({ power: 'lost' });
   });
 
-  test('frees locks, and so does a kill', async () => {
+  test('releases directory locks, as does killing the process', async () => {
     const machine = new Machine(1);
     for (const power of ['kept', 'lost'] as const) {
       await ask(machine, (answer) => machine.disk.lock('', answer));

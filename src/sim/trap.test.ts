@@ -6,7 +6,7 @@ import { AssertionError } from '../base/assert.ts';
 import { trapNondeterminism } from './trap.ts';
 import { World } from './world.ts';
 
-describe('the trap', () => {
+describe('the guard against nondeterministic APIs', () => {
   let release = (): void => {};
   afterEach(() => release());
 
@@ -58,7 +58,7 @@ describe('the trap', () => {
     expect(utc).toBe(1_767_225_600_000);
   });
 
-  test('can be nested, and is lifted by the last release', () => {
+  test('can be nested, and stays active until the last release', () => {
     const outer = trapNondeterminism();
     const inner = trapNondeterminism();
     inner();
@@ -74,7 +74,7 @@ describe('the trap', () => {
     expect(Math.random()).toBeLessThan(1);
   });
 
-  test('names the node that bypassed its ports', () => {
+  test('names the node that called one', () => {
     const world = new World({ seed: 1, trap: true });
     world.node('a').run(({ clock }) => {
       clock.after(5, () => void Date.now());
@@ -83,7 +83,7 @@ describe('the trap', () => {
     expect(Date.now()).toBeGreaterThan(0);
   });
 
-  test('is set while promises settle, too', async () => {
+  test('is also active in promise callbacks', async () => {
     const world = new World({ seed: 1, trap: true });
     let caught: unknown;
     world.node('a').run(({ clock }) => {

@@ -168,7 +168,7 @@ describe('processes', () => {
     expect(node.starts).toBe(2);
   });
 
-  test('can crash between any two port calls of one callback', () => {
+  test('can crash between any two I/O calls of one callback', () => {
     const done: number[] = [];
     for (let call = 1; call <= 4; call++) {
       const world = new World({ seed: call });
@@ -318,7 +318,7 @@ describe('time', () => {
 });
 
 describe('runs', () => {
-  test('fail with the source of a condition that never holds', () => {
+  test('fail with the source code of an awaited condition that never holds', () => {
     const world = new World({ seed: 5 });
     expect(() => world.runUntil(() => world.nowMs < 0, { limitMs: 10 })).toThrow(
       /ran out of events.*world\.nowMs < 0.*seed 5/,

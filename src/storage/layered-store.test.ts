@@ -70,7 +70,7 @@ class Place {
 
 const markAt = (index: number) => ({ position: { index, term: 1 }, state: bytes(`at ${index}`) });
 
-test('holds what was written, in the layer and in the store', () => {
+test('reads combine buffered writes with the flushed data', () => {
   const place = new Place(1);
   place.put('a', '1');
   place.put('b', '1');
@@ -90,7 +90,7 @@ test('holds what was written, in the layer and in the store', () => {
   expect(place.layer.mark()).toEqual(markAt(1));
 });
 
-test('searches its layers for few of the keys that they do not have', () => {
+test('a lookup of an absent key rarely searches the in-memory write buffers', () => {
   const place = new Place(1);
   const keys = Array.from({ length: 2_000 }, (_, at) => `key ${at}`);
   for (const key of keys.slice(0, 1_000)) place.put(key, key);
@@ -105,7 +105,7 @@ test('searches its layers for few of the keys that they do not have', () => {
   expect(ofLayers.length).toBeLessThan(50);
 });
 
-test('changes made while a batch is written are not part of it', () => {
+test('changes made while a flush is in progress are not part of that flush', () => {
   const place = new Place(2);
   place.put('a', '1');
   place.layer.commit();
@@ -246,7 +246,7 @@ const step = fc.oneof(
   { weight: 3, arbitrary: fc.record({ run: fc.integer({ min: 1, max: 30 }) }) },
 );
 
-test('behaves like a map, and recovers to its mark after a crash', () => {
+test('behaves like a map, and recovers the state of its last flush after a crash', () => {
   fc.assert(
     fc.property(fc.array(step, { maxLength: 150, size: 'max' }), fc.nat(), (steps, seed) => {
       const place = new Place(seed);

@@ -47,7 +47,7 @@ describe('a broadcast queue', () => {
     expect(take(queue)).toEqual([2, 4, 3, 1]);
   });
 
-  it('keeps only the newest message per subject, and finishes the one it replaces', () => {
+  it('keeps only the newest message per subject, and reports the replaced one as finished', () => {
     const queue = new BroadcastQueue(limits);
     const finished: number[] = [];
     queue.add({ bytes: piece(1), subject: 'a', finished: () => finished.push(1) });

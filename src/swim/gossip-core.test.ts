@@ -248,7 +248,7 @@ describe('encryption', () => {
 });
 
 describe('names', () => {
-  it('in conflict go to the member that the majority knows', () => {
+  it('that conflict are kept by the member that the majority knows', () => {
     const world = cluster(5);
     const impostor = world.add('m2', { address: { host: '10.7.7.7', port: 7946 } });
     world.join(impostor, world.members[0]!);

@@ -36,7 +36,7 @@ function effectsOf(world: GossipWorld, member: WorldMember, bytes: Uint8Array): 
   return effects;
 }
 
-describe('early nack', () => {
+describe('nacks that are sent before the probe deadline', () => {
   const afterCrash = (earlyNack: boolean): GossipWorld => {
     const lifeguard = { ...lanSettings.lifeguard, earlyNack, patience: false };
     const world = cluster(8, { ...quiet, lifeguard }, 3);
@@ -45,7 +45,7 @@ describe('early nack', () => {
     return world;
   };
 
-  it('keeps a member healthy when its indirect probers respond', () => {
+  it('keep a member’s Lifeguard health score at zero when a peer crashes', () => {
     // Memberlist sends its nack after the prober's deadline. Healthy members then count it as
     // missed, and take up to eight times as long to detect failures.
     expect(
@@ -56,7 +56,7 @@ describe('early nack', () => {
     for (const member of afterCrash(true).members.slice(0, 7)) expect(score(member)).toBe(0);
   });
 
-  it('waits for the late nacks of other implementations', () => {
+  it('are not required: the late nacks of other implementations also count', () => {
     const world = cluster(8, quiet, 3);
     for (const member of world.members.slice(1, 7)) {
       world.crash(member);
@@ -271,7 +271,7 @@ describe('settings', () => {
   });
 });
 
-describe('intents', () => {
+describe('join and leave intent messages', () => {
   const leave = (node: string, lamportTime: number, prune = false) =>
     encodeUser(encodeLeave({ lamportTime, node, prune }));
 
@@ -311,7 +311,7 @@ describe('intents', () => {
     for (const member of [a!, b!, c!]) expect(member.statuses().get('m2')).toBe('alive');
   });
 
-  it('that force a live member to leave are refuted even at the time of its last join', () => {
+  it('that force a live member to leave are refuted even at the Lamport time of its last join', () => {
     const world = cluster(2);
     const [, member] = world.members;
     const lamportTime = member!.core!.lamportTimes.member - 1;

@@ -2,8 +2,8 @@
 import { describe, expect, it } from 'vitest';
 import { Suspicion, suspicionMinMs, suspicionTimeoutMs } from './suspicion.ts';
 
-describe('a suspicion', () => {
-  it('of 100 members on a LAN lasts from 8 s to 48 s', () => {
+describe('the timeout for a member that is suspected of failure', () => {
+  it('with 100 members on a LAN lasts from 8 s to 48 s', () => {
     const minMs = suspicionMinMs(4, 100, 1_000);
     expect(minMs).toBe(8_000);
     const timeouts = [0, 1, 2, 3].map((confirmations) =>
@@ -18,7 +18,7 @@ describe('a suspicion', () => {
     expect(suspicionMinMs(4, 3, 1_000)).toBe(4_000);
   });
 
-  it('counts each accuser once, excluding the first', () => {
+  it('counts one confirmation per member, excluding the member that raised the suspicion', () => {
     const suspicion = new Suspicion({
       startMs: 100,
       firstAccuser: 'a',
@@ -47,7 +47,7 @@ describe('a suspicion', () => {
     ]);
   });
 
-  it('drops to the minimum timeout once another member declares the suspect dead', () => {
+  it('drops to the minimum once another member declares the suspected member dead', () => {
     const options = { startMs: 0, firstAccuser: 'a', minMs: 1_000, maxMs: 6_000 };
     const suspicion = new Suspicion({ ...options, confirmationsExpected: 2 });
     suspicion.hasten();

@@ -31,7 +31,7 @@ function token(store: Store): Promise<number> {
 }
 
 test.each(['running', 'stopped', 'stopped after a flush'])(
-  'from a member that is %s',
+  'fencing tokens keep growing after a restore with a bump, from a member that is %s',
   async (kind) => {
     const { path, from } = await workspace();
     const old = await openStore({ name: 'a', dataDir: path('old'), logger });
@@ -78,7 +78,7 @@ test.each(['running', 'stopped', 'stopped after a flush'])(
   },
 );
 
-test('a single group accepts a term bump, and invalid bumps are rejected', async () => {
+test('restoring one group can bump its term, and invalid revision bumps are rejected', async () => {
   const { path, from } = await workspace();
   const member = await openMember({ name: 'a', dataDir: path('a'), logger });
   await (await member.group('kv', notes)).commands.add('x');

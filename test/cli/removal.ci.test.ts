@@ -140,7 +140,7 @@ it('a server removes by name, and needs force to lose its majority', async () =>
 });
 
 it.each([false, true])(
-  'a removed store stops its handler before its lock passes on, with thread: %s',
+  'a removed store stops its lock handler before the next holder starts, with thread: %s',
   async (thread) => {
     // The test would time out if the lock waited for the session.
     const { a, c } = await embedded({ thread, secret: 'shared', sessionTtlMs: 3_600_000 });
@@ -162,7 +162,7 @@ it.each([false, true])(
   },
 );
 
-it('split instances on worker threads are unhealthy, and status says why', async () => {
+it('threaded instances in separate clusters report as unhealthy, and status says why', async () => {
   const { a, access } = await embedded({ thread: true }, true);
   const output = captureOutput();
   await until('the split is reported', async () => (await a.health()).status === 'error');

@@ -96,7 +96,7 @@ test('status fails on embedded members with an alarm', async () => {
   });
 });
 
-test('a listed voter counts in every group, and a replaced member opens caught up', async () => {
+test('a member listed as a voter votes in every group, and a replacement opens caught up', async () => {
   const lines: string[] = [];
   const { open, root } = await embedded({
     ...silentLogger,

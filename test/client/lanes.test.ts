@@ -30,7 +30,7 @@ function stalled() {
   return { kinds, limits, clock: ports.clock, backend: new RemoteBackend({ ...ports, client }) };
 }
 
-it('sends renewals and batches when other calls fill every slot and the queue', async () => {
+it('sends lease renewals and command batches even if other calls fill the request queue', async () => {
   const { kinds, limits, clock, backend } = stalled();
   const read = () =>
     backend.range(rangeRequest('key'), { ...limits, signal: new CancelController() });
@@ -42,7 +42,7 @@ it('sends renewals and batches when other calls fill every slot and the queue', 
   expect(kinds.slice(200)).toEqual([storeRequestKinds.keepLease, storeRequestKinds.native]);
 });
 
-it('leaves slots for reads when each wait needs a poll of its own', async () => {
+it('hundreds of long polls do not block a read', async () => {
   const { kinds, limits, clock, backend } = stalled();
   for (let left = 300; left > 0; left--)
     void backend.native(Uint8Array.of(messageKinds.poll), limits);

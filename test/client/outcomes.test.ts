@@ -13,7 +13,7 @@ const failure = (code: ErrorCode, maybeApplied: boolean) =>
   new QuorateError(code, `injected ${code}`, { maybeApplied });
 
 it.each([true, false])(
-  'remembers an earlier attempt when a later one is rejected (%s)',
+  'a rejected retry reports maybeApplied only if an earlier attempt was sent (%s)',
   async (wasSent) => {
     const clock = new ManualClock(0);
     const failures = [failure('connection-lost', wasSent), failure('entry-too-large', false)];
@@ -32,7 +32,7 @@ it.each([true, false])(
 );
 
 it.each(['message-too-large', 'no-space', 'too-many-requests', 'leader-changed'] as const)(
-  'carries a possibly applied %s through gRPC',
+  'preserves maybeApplied on a %s error through gRPC',
   async (code) => {
     const thrown = await Promise.reject(failure(code, true)).catch(keepDoubt).catch(statusOfError);
     expect(codedError(thrown).maybeApplied).toBe(true);

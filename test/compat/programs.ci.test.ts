@@ -67,7 +67,7 @@ test('a 0.1 directory with an empty secret and a dropped command keeps opening',
   }
 });
 
-test('a list of secrets joins a released member that has only its second', async (context) => {
+test('a member with two secrets joins an older release that has only the second', async (context) => {
   const checkout = await releasedCheckout(context, 'e5ad7aa');
   const listen = `127.0.0.1:${(await freePorts(1))[0]}`;
   const options = { name: 'a', dataDir: setUp().dataDir, listen, secret: 'old' };
@@ -83,7 +83,7 @@ test('a list of secrets joins a released member that has only its second', async
   expect(member.members().map(({ name }) => name)).toEqual(['a', 'b']);
 });
 
-test('a later or new directory rejects both', async (context) => {
+test('a directory newer than 0.1 rejects an empty secret and a dropped command', async (context) => {
   const { open } = await writtenBy(context, '350120c', { secret: 'shared' });
   await expect(open({ secret: '' })).rejects.toThrow('`secret` must not be empty');
   await expect(open({ secret: '', dataDir: setUp().dataDir })).rejects.toThrow(

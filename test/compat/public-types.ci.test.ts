@@ -8,7 +8,7 @@ import { TypeGraph } from './type-graph.mjs';
 const graph = new TypeGraph(path.resolve(import.meta.dirname, '../..'));
 afterAll(() => graph.close());
 
-test('nothing in the report has disappeared', () => {
+test('every released declaration is still in the public types', () => {
   const report = parseReport(readFileSync(reportFile, 'utf8'));
   expect(report.size).toBeGreaterThan(1000);
   expect(missingFrom(graph, report)).toEqual([]);
@@ -22,6 +22,6 @@ test.each([
   ['quorate#openMember -> (0) (1)', 'quorate#openMember (1)'],
   ['quorate#openMember (0) -> .name .gone', 'quorate#openMember (0) .gone'],
   ['quorate#type:ErrorCode -> :"timeout" :"gone"', 'quorate#type:ErrorCode :"gone"'],
-])('%s reports the removal, and no additions', (line, missing) => {
+])('the check reports only what is missing, given the released declaration %s', (line, missing) => {
   expect(missingFrom(graph, parseReport(line))).toEqual([missing]);
 });

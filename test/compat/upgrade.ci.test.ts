@@ -27,7 +27,7 @@ function newFolder(): string {
 }
 
 describe.each(releases)('an upgrade from %s', (release) => {
-  test('of embedded members, with a new version of their machine', async (context) => {
+  test('succeeds for embedded members, with a new version of their state machine', async (context) => {
     const released = await releasedCheckout(context, release);
     const folder = newFolder();
     const ports = await freePorts(names.length);

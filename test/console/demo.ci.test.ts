@@ -15,7 +15,7 @@ async function openDemo() {
   return { demo, url, data: /Logs: +(.+)/.exec(demo.log)![1]!, page: await pages.open(url) };
 }
 
-test('an order outlives its instance and is charged once', async () => {
+test('an order completes and is charged once although its instance is killed', async () => {
   const { demo, url, data, page } = await openDemo();
 
   // Clicked from inside the page, because a slow driver could miss the step.

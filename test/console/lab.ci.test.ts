@@ -33,7 +33,7 @@ async function seen(page: Page): Promise<readonly (string | null)[]> {
   ];
 }
 
-test('it is one file of a few hundred kilobytes', () => {
+test('the laboratory page is one file of under 800 kB', () => {
   expect(statSync(file).size).toBeLessThan(800_000);
 });
 

@@ -76,7 +76,7 @@ test.each(kinds)('%s: changes items, and runs and deletes a job', async (kind) =
   expect(await store.jobs()).toEqual([]);
 });
 
-test('a store that is not finalized stays so, and its failed items can be managed', async () => {
+test('managing failed queue items does not finalize the upgrade of a store', async () => {
   const { store, url } = await deploy('embedded');
   expect(await call(url, 'queue', { queue: name })).toMatchObject({ native: false });
   await store.served!.kv.put(putRequest('quorate/counter/old', '1'));

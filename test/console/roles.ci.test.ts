@@ -46,7 +46,7 @@ function shows(page: Page, label: string, value: string): Promise<void> {
   return region.locator(`dt:text-is("${label}") + dd:text-is("${value}")`).waitFor();
 }
 
-test('a member shows standbys, and offers no changes that the cluster makes itself', async () => {
+test('a member shows standbys, and has no add or promote buttons in a self-managing cluster', async () => {
   const open = await replicas(1, { thread: false, share: false });
   const page = await overviewOf(await open('first', 'a'));
   await open('second', 'b');

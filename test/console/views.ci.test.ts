@@ -108,7 +108,7 @@ test('shows locks with their waiters, and revokes leases', async () => {
   await lock.getByRole('link', { name: waiting }).waitFor();
 });
 
-test('alarms, snapshots and compaction', async () => {
+test('disarms an alarm, downloads a snapshot and compacts history', async () => {
   const page = await pages.open(cluster.page());
   const { members } = await cluster.ask('cluster/member/list');
   const { ID } = (members as { name: string; ID: string }[]).find(({ name }) => name === 'm1')!;

@@ -6,7 +6,7 @@ import { documentedErrors } from '../../src/cli/error-remedies.ts';
 
 const reference = errorReference(documentedErrors);
 
-it('matches docs/errors.md (npm run generate updates it)', () => {
+it('the generated error reference matches docs/errors.md (npm run generate updates it)', () => {
   const page = readFileSync(new URL('../../docs/errors.md', import.meta.url), 'utf8');
   expect(page.replaceAll('\r\n', '\n')).toContain(reference);
 });

@@ -7,7 +7,7 @@ import { json, memoryStore, openStore } from '../../src/store.ts';
 import { items, rejects, rig } from '../store/support/rig.ts';
 import { all } from '../store/support/virtual-cluster.ts';
 
-it('completes work that returns during a shutdown', async () => {
+it('records the result of a handler that returns during a shutdown', async () => {
   const { store, other, queue, remote, pass, within } = rig();
   const stopEarly = ({ signal }: { signal: AbortSignal }) =>
     new Promise((resolve) => signal.addEventListener('abort', () => resolve('early')));
@@ -36,7 +36,7 @@ it('times calls out after 10 seconds without a quorum, while settings keep their
   expect(setting.value).toBe(2);
 });
 
-it('counts downtime of the whole cluster', async () => {
+it('a rate-limit window keeps elapsing while the whole cluster is down', async () => {
   const directory = await temporaryDirectory();
   onTestFinished(() => directory.remove());
   const session = async () => {

@@ -138,7 +138,7 @@ describe('every method', () => {
   });
 
   test.each([
-    ['a token that is none', () => 'abcdefghijklmnop.1'],
+    ['a made-up token', () => 'abcdefghijklmnop.1'],
     ['a token without signature', () => `${tokens.root!.split('.').slice(0, 2).join('.')}.`],
     [
       'a token that says its algorithm is none',

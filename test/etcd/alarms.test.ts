@@ -14,7 +14,7 @@ afterAll(() => own?.stop());
 
 const all = { action: 'get', memberId: 0n, alarm: 'no-space' } as const;
 
-test('rejects puts once the quota is exceeded, until space is freed', async () => {
+test('rejects puts once the storage quota is exceeded, until space is freed', async () => {
   const value = 'v'.repeat(100_000);
   const fill = async (): Promise<void> => {
     for (;;) await kv.put(putRequest('full', value));

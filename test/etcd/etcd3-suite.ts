@@ -15,7 +15,7 @@ export function etcd3Suite(name: string, options: () => IOptions): void {
       client.close();
     });
 
-    test('puts, gets, deletions and their builders', async () => {
+    test("puts, gets and deletes keys through the client's builders", async () => {
       await client.put('foo1').value('bar1');
       await client.put('foo2').value(Buffer.from('bar2'));
       await client.put('foo3').value('{"deep":[1]}');
@@ -42,7 +42,7 @@ export function etcd3Suite(name: string, options: () => IOptions): void {
       expect(await client.delete().key('foo1')).toMatchObject({ deleted: '0' });
     });
 
-    test('transactions by comparison, and software transactions that retry', async () => {
+    test('runs compare-based transactions, and software transactions that retry', async () => {
       await client.put('count').value(1);
       const won = await client
         .if('count', 'Value', '==', 1)
@@ -64,7 +64,7 @@ export function etcd3Suite(name: string, options: () => IOptions): void {
       expect(await client.get('count').number()).toBe(7);
     });
 
-    test('watchers: a key, a prefix, from a revision, cancelled', async () => {
+    test('watches a key or a prefix, starts from a revision, and cancels', async () => {
       const events: string[] = [];
       const watcher = await client.watch().prefix('w/').withPreviousKV().create();
       watcher.on('put', (kv, previous) => {
@@ -155,7 +155,7 @@ export function etcd3Suite(name: string, options: () => IOptions): void {
       expect(await inner.getAll().strings()).toEqual({ k: 'v' });
     });
 
-    test('maintenance and cluster', async () => {
+    test('reports the server status and the member list', async () => {
       const status = await client.maintenance.status();
       expect(status.version).toMatch(/^3\.\d+\.\d+$/);
       const { members } = await client.cluster.memberList({});

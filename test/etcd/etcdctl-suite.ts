@@ -15,7 +15,7 @@ export function etcdctlSuite(name: string, given: () => Etcdctl): void {
     const json = async (...args: string[]) => JSON.parse(await ctl.run(...args, '-w', 'json'));
     const revisionNow = async (): Promise<number> => (await json('get', '-')).header.revision;
 
-    test('put and get with all its options', async () => {
+    test('put writes keys, and get reads them with each of its options', async () => {
       for (const [key, value] of [
         ['g/a', '3'],
         ['g/b', '1'],
@@ -53,7 +53,7 @@ export function etcdctlSuite(name: string, given: () => Etcdctl): void {
       );
     });
 
-    test('del', async () => {
+    test('del deletes a key, a prefix or a range, and rejects an empty key', async () => {
       for (const key of ['d/1', 'd/2', 'd/3', 'e']) await ctl.run('put', key, key);
       expect(await ctl.run('del', 'd/1')).toBe('1\n');
       expect(await ctl.run('del', 'd/1')).toBe('0\n');
@@ -63,7 +63,7 @@ export function etcdctlSuite(name: string, given: () => Etcdctl): void {
       expect(await ctl.fail('del', '')).toContain('etcdserver: key is not provided');
     });
 
-    test('txn', async () => {
+    test('txn runs the branch that its comparisons select, and rejects duplicate keys', async () => {
       await ctl.run('put', 't', 'before');
       const won = await ctl.try(
         ['txn'],
@@ -78,7 +78,7 @@ export function etcdctlSuite(name: string, given: () => Etcdctl): void {
       expect(await ctl.try(['txn'], conditions)).toMatchObject({ out: 'SUCCESS\n\nt\nafter\n' });
     });
 
-    test('watch: history, prefix, prev-kv, interactive, compacted', async () => {
+    test('watch supports history, prefixes, prev-kv and interactive mode, and reports compaction', async () => {
       await ctl.run('put', 'w/0', 'zero');
       const revision = await revisionNow();
       await ctl.run('put', 'w/1', 'one');
@@ -104,7 +104,7 @@ export function etcdctlSuite(name: string, given: () => Etcdctl): void {
       expect(gone.err).toContain('mvcc: required revision has been compacted');
     });
 
-    test('compaction', async () => {
+    test('compaction discards older revisions, and rejects a compacted or future one', async () => {
       await ctl.run('put', 'c', '1');
       const revision = await revisionNow();
       await ctl.run('put', 'c', '2');
@@ -120,7 +120,7 @@ export function etcdctlSuite(name: string, given: () => Etcdctl): void {
       expect(await ctl.run('get', 'c', `--rev=${now}`)).toBe('c\n2\n');
     });
 
-    test('leases: grant, keep-alive, timetolive, list, revoke', async () => {
+    test('lease supports grant, keep-alive, timetolive, list and revoke', async () => {
       const granted = await ctl.run('lease', 'grant', '100');
       const [, id] = /^lease ([0-9a-f]+) granted with TTL\(100s\)\n$/.exec(granted)!;
       await ctl.run('put', 'l', 'leased', `--lease=${id}`);
@@ -171,7 +171,7 @@ export function etcdctlSuite(name: string, given: () => Etcdctl): void {
       await observer.stop();
     });
 
-    test('status, health, hash, alarms, defragmentation', async () => {
+    test('the status, health, hashkv, alarm and defrag commands succeed', async () => {
       const [status] = await json('endpoint', 'status');
       expect(status.Status.version).toMatch(/^3\.\d+\.\d+$/);
       expect(status.Status.leader).toBeGreaterThan(0);

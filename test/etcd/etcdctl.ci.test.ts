@@ -47,7 +47,7 @@ const suite = (): void => {
     expect(await ctl.run('check', 'datascale', '--help')).toContain('datascale');
   });
 
-  test('move-leader', async () => {
+  test('move-leader transfers leadership, and needs the leader as its endpoint', async () => {
     const from = await leader();
     const to = (from + 1) % 3;
     const all = JSON.parse(await ctl.run('endpoint', 'status', '-w', 'json', '--hex'));
@@ -64,7 +64,7 @@ const suite = (): void => {
     expect(await at.fail('move-leader', hex)).toContain('no leader endpoint given');
   });
 
-  test('member add as learner, start, promote, update, remove', async () => {
+  test('a member can be added as a learner, started, promoted, updated and removed', async () => {
     const [client, peer, third] = (await freePorts(3)) as [number, number, number];
     const peerUrl = `http://127.0.0.1:${peer}`;
     const other = `http://127.0.0.1:${third}`;
@@ -145,7 +145,7 @@ const suite = (): void => {
     cluster.members.pop();
   });
 
-  test('alarm', async () => {
+  test('alarm list and alarm disarm print nothing without alarms', async () => {
     expect(await ctl.run('alarm', 'list')).toBe('');
     expect(await ctl.run('alarm', 'disarm')).toBe('');
   });
@@ -282,7 +282,7 @@ const suite = (): void => {
 
 if (hasEtcd()) describe('etcdctl', suite);
 else {
-  test('etcdctl', (context) => {
+  test('the etcdctl tests are skipped without the etcd packages', (context) => {
     context.skip(true, 'needs the Debian packages etcd-server and etcd-client');
   });
 }

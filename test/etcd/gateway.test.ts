@@ -151,7 +151,7 @@ describe('status endpoints', () => {
     return { status: answer.status, text: await answer.text() };
   };
 
-  test('/health', async () => {
+  test('/health responds with 200, or with 503 and the reason during an alarm', async () => {
     expect(await get('/health')).toEqual({ status: 200, text: '{"health":"true","reason":""}' });
     server.kv.health_ = 'no-space';
     expect(await get('/health')).toEqual({
@@ -160,7 +160,7 @@ describe('status endpoints', () => {
     });
   });
 
-  test('/livez and /readyz, verbose and with exclusions', async () => {
+  test('/livez and /readyz report their checks, and support verbose output and exclusions', async () => {
     expect(await get('/livez')).toEqual({ status: 200, text: 'ok\n' });
     expect(await get('/readyz')).toEqual({ status: 200, text: 'ok\n' });
     expect((await get('/readyz?verbose')).text).toContain('[+]linearizable_read ok\n');
@@ -174,7 +174,7 @@ describe('status endpoints', () => {
     expect((await get('/readyz/nothing')).status).toBe(404);
   });
 
-  test('/version and /metrics', async () => {
+  test("/version and /metrics respond in etcd's formats", async () => {
     expect(JSON.parse((await get('/version')).text)).toEqual({
       etcdserver: expect.stringMatching(/^3\.6\.\d+$/),
       etcdcluster: '3.6.0',

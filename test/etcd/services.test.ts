@@ -235,7 +235,7 @@ function partsOf(request: pb.RangeRequest): Promise<pb.RangeResponse[]> {
 const { ASCEND, DESCEND } = pb.RangeRequest_SortOrder;
 const { VALUE, MOD } = pb.RangeRequest_SortTarget;
 test.each<[string, Partial<pb.RangeRequest>, string]>([
-  ['a target without order', { sortTarget: VALUE }, 'ended'],
+  ['a sort target without an order', { sortTarget: VALUE }, 'ended'],
   ['by ascending keys', { sortOrder: ASCEND }, 'ended'],
   ['descending', { sortOrder: DESCEND }, '12 RangeStream does not support custom sort orders'],
   [
@@ -245,7 +245,7 @@ test.each<[string, Partial<pb.RangeRequest>, string]>([
   ],
   ['filtered', { minModRevision: 1n }, '12 RangeStream does not support revision filters'],
   ['without key', { key: new Uint8Array(0) }, '3 etcdserver: key is not provided'],
-])('rejects a streamed range: %s', async (_what, more, expected) => {
+])('accepts or rejects the options of a streamed range: %s', async (_what, more, expected) => {
   const request = { ...create(pb.RangeRequestSchema, { key: Uint8Array.of(1) }), ...more };
   const outcome = await new Promise<string>((resolve) => {
     const stream = peer.client.stream(

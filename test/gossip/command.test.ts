@@ -117,7 +117,7 @@ test('reports a port in use, an unreachable join address and invalid flags', asy
   }
 });
 
-test('help and keys', async () => {
+test('help lists the gossip flags, and keygen prints a 32-byte key', async () => {
   expect(await run('help', 'gossip')).toMatchObject({
     code: 0,
     output: expect.stringContaining('-join'),

@@ -3,7 +3,7 @@ import { expect, test } from 'vitest';
 import { soakDurationMs } from '../soak/duration.ts';
 import { runHealing } from './healing-scenario.ts';
 
-test('clusters of all sizes heal', async () => {
+test('clusters of 2 to 50 agents converge after random faults', async () => {
   const endMs = performance.now() + soakDurationMs;
   let seed = Math.floor(Math.random() * 2 ** 40);
   while (performance.now() < endMs) {

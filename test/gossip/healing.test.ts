@@ -4,7 +4,7 @@ import { runHealing } from './healing-scenario.ts';
 
 const key = new Uint8Array(32).fill(7);
 
-test('fifty agents heal', async () => {
+test('fifty agents converge after random faults', async () => {
   const healing = await runHealing({ seed: 1, members: 50, steps: 25, config: {}, network: {} });
   expect(healing.troubles).toEqual([]);
   expect(healing.writes).toBeGreaterThan(20);
@@ -12,7 +12,7 @@ test('fifty agents heal', async () => {
 });
 
 // Only encryption detects flipped bits: UDP and TCP checksums are weak, and are simulated that way.
-test('ten agents heal while bits flip, encrypted', async () => {
+test('ten agents with encryption converge despite bit flips', async () => {
   const network = { flipChance: 0.01 };
   const healing = await runHealing({ seed: 2, members: 10, steps: 30, config: { key }, network });
   expect(healing.troubles).toEqual([]);
@@ -22,7 +22,7 @@ test('ten agents heal while bits flip, encrypted', async () => {
 test.each([
   // A member that was given its own address joined itself and tried no other address.
   { seed: 677_594_985_998, members: 2 },
-])('%j heals (regression)', async ({ seed, members }) => {
+])('the cluster %j converges after random faults (regression)', async ({ seed, members }) => {
   const healing = await runHealing({ seed, members, steps: 40, config: {}, network: {} });
   expect(healing.troubles).toEqual([]);
 });

@@ -99,7 +99,7 @@ describe.each([
     });
   }
 
-  test('ours joins two real agents; the views agree, tags too', async (context) => {
+  test('a Quorate agent joins two Serf agents, and all agree on members and tags', async (context) => {
     context.skip(serfMissing() !== '', serfMissing());
     const first = await real('r1', '-tag=role=real');
     const second = await real('r2', `-join=127.0.0.1:${first.port}`);
@@ -113,7 +113,7 @@ describe.each([
     await until('the tag of r2', () => gossip.members.get('r2')?.tags.get('zone') === 'b');
   });
 
-  test('two real agents join ours, and both sides see a leave as left and a kill as failed', async (context) => {
+  test('two Serf agents join a Quorate agent, and both kinds tell a leave from a failure', async (context) => {
     context.skip(serfMissing() !== '', serfMissing());
     const gossip = await our('q1');
     const seed = `127.0.0.1:${gossip.address.port}`;

@@ -9,7 +9,7 @@ import { MixedCluster } from './mixed-cluster.ts';
 /** A real agent on a local network forgets the dead after 15 s, once it has probed all others. */
 const forgottenMs = 22_000;
 
-test('a current serf and ours agree on membership after departures and returns', async (context) => {
+test('current Serf and Quorate agents agree on membership after departures and returns', async (context) => {
   context.skip(goMissing() !== '', goMissing());
   const program = await buildCurrentSerf();
   const cluster = await MixedCluster.start({ program, reals: 4, ours: 4 });

@@ -10,7 +10,7 @@ const ways: readonly Going[] = ['leave', 'crash', 'restart'];
 /** Longer than Serf agents remember a departed member. */
 const awayMsMax = 30_000;
 
-test('a current serf and ours agree on membership throughout the soak', async (context) => {
+test('current Serf and Quorate agents agree on membership throughout the soak', async (context) => {
   context.skip(goMissing() !== '', goMissing());
   const program = await buildCurrentSerf();
   const endMs = performance.now() + soakDurationMs;

@@ -37,7 +37,7 @@ beforeEach((context) => {
   context.skip(serfMissing() !== '', serfMissing());
 });
 
-test('members, filtered and detailed', async () => {
+test('`serf members` lists the members, and filters them by tag and status', async () => {
   const members = await listedMembers(rpc);
   expect([...members.keys()].sort()).toEqual(['a', 'b']);
   expect(members.get('b')).toMatchObject({ status: 'alive', tags: { role: 'db' } });
@@ -52,14 +52,14 @@ test('rejects a wrong RPC auth key', async () => {
   expect(output).toContain('Invalid authentication token');
 });
 
-test('event', async () => {
+test('`serf event` delivers its payload to another member', async () => {
   const events = second.events({ name: 'deploy' });
   expect((await runSerf(rpc, 'event', 'deploy', 'v1')).code).toBe(0);
   const { value } = await events.next();
   expect(new TextDecoder().decode(value?.payload)).toBe('v1');
 });
 
-test('query', async () => {
+test('`serf query` collects acks and responses, and filters by node', async () => {
   const stop = second.answer('load', () => '0.5');
   const { output, code } = await runSerf(rpc, 'query', '-timeout=1s', 'load');
   stop();
@@ -71,7 +71,7 @@ test('query', async () => {
   expect(filtered.output).not.toContain("Ack from 'a'");
 });
 
-test('keys', async () => {
+test('`serf keys` installs, lists, activates and removes encryption keys', async () => {
   const next = createGossipKey();
   expect((await runSerf(rpc, 'keys', `-install=${next}`)).code).toBe(0);
   const { output } = await runSerf(rpc, 'keys', '-list');
@@ -81,7 +81,7 @@ test('keys', async () => {
   expect((await runSerf(rpc, 'keys', `-remove=${key}`)).code).toBe(0);
 });
 
-test('info, reachability, rtt, tags', async () => {
+test('`serf info`, `reachability` and `rtt` report on the cluster, and `tags` changes tags', async () => {
   const info = await runSerf(rpc, 'info');
   expect(info.output).toMatch(/name = a/);
   expect(info.output).toMatch(/members = 2/);
@@ -95,7 +95,7 @@ test('info, reachability, rtt, tags', async () => {
   expect(second.members.get('a')?.tags.has('role')).toBe(false);
 });
 
-test('monitor', async () => {
+test('`serf monitor` streams the log of the agent', async () => {
   const child = spawn('serf', ['monitor', `-rpc-addr=${rpc}`, '-log-level=debug']);
   let output = '';
   child.stdout.on('data', (bytes: Buffer) => {
@@ -110,7 +110,7 @@ test('monitor', async () => {
   }
 });
 
-test('join, force-leave and leave', async () => {
+test('`serf join`, `force-leave` and `leave` change the membership', async () => {
   const third = await open('c', []);
   // The key was rotated earlier, so this agent has a different key and cannot be joined.
   const refused = await runSerf(rpc, 'join', `127.0.0.1:${third.address.port}`);

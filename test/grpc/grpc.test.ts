@@ -70,7 +70,7 @@ describe('with @grpc/grpc-js', () => {
     expect(metadata.get('bytes-bin')).toEqual([Buffer.of(0, 255)]);
   });
 
-  test('an empty request, and one that fills many frames', async () => {
+  test('echoes an empty request, and one that fills many frames', async () => {
     expect((await unary(echo.once, '')).value).toBe('|');
     const long = 'y'.repeat(messageBytesMax);
     expect((await unary(echo.once, long)).value).toBe(`${long}|`);
@@ -90,7 +90,7 @@ describe('with @grpc/grpc-js', () => {
     });
   });
 
-  test('unknown methods and services, and a request that cannot be decoded', async () => {
+  test('rejects unknown methods and services, and a request that cannot be decoded', async () => {
     const of = (path: string) => unary({ ...echo.once, path }, 'x');
     expect((await of('/test.Echo/None')).error).toMatchObject({
       code: 12,
@@ -129,7 +129,7 @@ describe('with @grpc/grpc-js', () => {
     zipping.close();
   });
 
-  test('client streaming', async () => {
+  test('serves a client-streaming call', async () => {
     const value = await new Promise((resolve, reject) => {
       const call = client.makeClientStreamRequest(echo.gather.path, plain, read, (error, answer) =>
         error === null ? resolve(answer) : reject(error),
@@ -140,7 +140,7 @@ describe('with @grpc/grpc-js', () => {
     expect(value).toBe('a,b,c');
   });
 
-  test('server streaming', async () => {
+  test('serves a server-streaming call', async () => {
     const call = client.makeServerStreamRequest(echo.repeat.path, plain, read, '100');
     const all: string[] = [];
     call.on('data', (value: string) => all.push(value));
@@ -191,7 +191,7 @@ describe('with our own client', () => {
   });
   afterAll(() => connection.destroy());
 
-  test('calls of all kinds', async () => {
+  test('unary calls, errors and bidirectional streams work', async () => {
     expect(await own.unary(echo.once, 'x', { metadata: { 'x-name': 'Bo' } })).toBe('x|Bo');
     const error = await own.unary(echo.fail, 'no %').catch((reason: unknown) => reason);
     expect(error).toBeInstanceOf(QuorateError);
@@ -226,7 +226,7 @@ describe('with our own client', () => {
     await until('the handler to know', () => server.seen.over === over + 1);
   });
 
-  test('deadlines and cancellation', async () => {
+  test('a missed deadline gives DEADLINE_EXCEEDED, and an abort gives CANCELLED', async () => {
     const late = await own.unary(echo.never, '', { timeoutMs: 30 }).catch((error) => error);
     expect(late.details.status.code).toBe(4);
     const controller = new AbortController();

@@ -77,14 +77,14 @@ function call(
 
 describe('broken calls', () => {
   test.each([
-    ['a flag that is none', Buffer.of(2, 0, 0, 0, 0), '13'],
+    ['an invalid compression flag', Buffer.of(2, 0, 0, 0, 0), '13'],
     ['a length of 4 GiB', Buffer.of(0, 255, 255, 255, 255, 1, 2, 3), '8'],
     ['an end in the middle of a message', message('half').subarray(0, 7), '13'],
     ['an end in the middle of a prefix', Buffer.of(0, 0), '13'],
     ['no message', Buffer.alloc(0), '13'],
     ['two messages', Buffer.concat([message('a'), message('b')]), '13'],
-    ['compressed without saying how', Buffer.of(1, 0, 0, 0, 1, 65), '13'],
-  ])('%s', async (_what, body, code) => {
+    ['compressed without grpc-encoding', Buffer.of(1, 0, 0, 0, 1, 65), '13'],
+  ])('get the expected gRPC status: %s', async (_what, body, code) => {
     expect((await call({}, body)).trailers).toMatchObject({ 'grpc-status': code });
   });
 
@@ -101,7 +101,7 @@ describe('broken calls', () => {
     [{ ':path': '/nothing' }, message('x'), '12'],
     [{ ':path': '//' }, message('x'), '12'],
     [{ ':path': '/__proto__/constructor' }, message('x'), '12'],
-  ])('%j', async (headers, body, code) => {
+  ])('get the expected gRPC status for the headers %j', async (headers, body, code) => {
     expect((await call(headers, body)).trailers).toMatchObject({ 'grpc-status': code });
   });
 
@@ -202,7 +202,7 @@ describe('broken connections', () => {
     session.destroy();
   });
 
-  test('a flood of streams that are reset at once (CVE-2023-44487)', async () => {
+  test('closes one that floods it with opened and reset streams (CVE-2023-44487)', async () => {
     const socket = await open();
     socket.resume();
     socket.write(Buffer.concat([Buffer.from(preface), frame(4, 0, 0, Buffer.alloc(0))]));
@@ -219,7 +219,7 @@ describe('broken connections', () => {
     await until('its calls to be forgotten', () => server.grpc.calls === 0);
   });
 
-  test('a flood of CONTINUATION (CVE-2024-27983)', async () => {
+  test('closes one that floods it with CONTINUATION frames (CVE-2024-27983)', async () => {
     const socket = await open();
     socket.resume();
     socket.write(Buffer.concat([Buffer.from(preface), frame(4, 0, 0, Buffer.alloc(0))]));

@@ -187,7 +187,7 @@ describe('root-only changes', () => {
     ['role add', (o: { caller?: Caller | undefined }) => kv.roleAdd('x', o)],
     ['role delete', (o: { caller?: Caller | undefined }) => kv.roleDelete('rw', o)],
     ['disable', (o: { caller?: Caller | undefined }) => kv.authDisable(o)],
-  ])('%s', async (_, act) => {
+  ])('%s is denied to anonymous callers, other users and outdated credentials', async (_, act) => {
     await expect(act({})).rejects.toMatchObject({ code: 'user-name-empty' });
     await expect(act({ caller: callers.user })).rejects.toMatchObject({ code: 'access-denied' });
     await expect(act({ caller: { user: '', revision: 0 } })).rejects.toMatchObject({

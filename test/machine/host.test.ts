@@ -47,7 +47,7 @@ function run() {
 it.each<[string, PropertyDescriptor]>([
   ['read-only names', { value: 'junk' }],
   ['accessors', { get: () => 'junk', set: () => {} }],
-])('ignores inherited %s', (_, descriptor) => {
+])('results do not depend on %s inherited from Object.prototype', (_, descriptor) => {
   const names = ['total', 'code', 'details'];
   let extended: unknown;
   for (const name of names)
@@ -71,13 +71,16 @@ it('stops if memory runs out while it decodes an entry', () => {
   expect(() => driven.outcome('put', 1)).toThrow(noMemory);
 });
 
-it.each(['put', 'tolerant'])('stops if our code runs out of memory in the command %s', (name) => {
-  const driven = new Driven(define());
-  driven.run('put', 1);
-  const entry = driven.machine.encode(name, new Map()) as Uint8Array;
-  vi.spyOn(ValueWriter.prototype, 'take').mockImplementationOnce(failing);
-  expect(() => driven.apply(entry)).toThrow(noMemory);
-});
+it.each(['put', 'tolerant'])(
+  'stops if library code runs out of memory in the command %s',
+  (name) => {
+    const driven = new Driven(define());
+    driven.run('put', 1);
+    const entry = driven.machine.encode(name, new Map()) as Uint8Array;
+    vi.spyOn(ValueWriter.prototype, 'take').mockImplementationOnce(failing);
+    expect(() => driven.apply(entry)).toThrow(noMemory);
+  },
+);
 
 it.each(['put', 'tolerant'])('stops if a read fails in the command %s', (name) => {
   const store = new MemoryOrderedStore(() => {});
@@ -87,7 +90,7 @@ it.each(['put', 'tolerant'])('stops if a read fails in the command %s', (name) =
   expect(() => stored.apply(entry, { index: 2, term: 1, timeMs: 0 })).toThrow(noMemory);
 });
 
-it('keeps what a command itself throws as its outcome', () => {
+it('an error that a command itself throws becomes its result instead of stopping the machine', () => {
   expect(new Driven(define()).outcome('fail', noMemory.message)).toMatchObject({
     error: { code: 'command-failed' },
   });

@@ -42,7 +42,7 @@ const second = machine({
 });
 
 describe('a version that becomes active', () => {
-  test('keeps the plain values of the previous version', () => {
+  test('keeps the non-collection state of the previous version', () => {
     const driven = new Driven(second);
     driven.run('buy', 'Ada');
     driven.run('buy', 'Bob');
@@ -56,7 +56,7 @@ describe('a version that becomes active', () => {
     expect(again.machine.hash()).toBe(driven.machine.hash());
   });
 
-  test('resets plain values if the first release logged the activation', () => {
+  test('resets non-collection state if the activation was logged by the first release', () => {
     const driven = new Driven(second);
     driven.run('buy', 'Ada');
     driven.run('buy', 'Bob');
@@ -65,7 +65,7 @@ describe('a version that becomes active', () => {
     expect(driven.ask('guests')).toBe('host');
   });
 
-  test('passes plain values to the migration of each intermediate version', () => {
+  test('passes non-collection state to the migration of each intermediate version', () => {
     const third = machine({
       version: 3,
       from: machine({

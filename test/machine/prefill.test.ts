@@ -47,17 +47,20 @@ test.each([
   [{}, { total: 200, warned: ['total'] }],
   [{ prefill: true }, { total: 200, warned: [] }],
   [{ prefill: false }, { total: 100, warned: [] }],
-])('a machine with %j', async (choice, expected) => {
-  expect(await migrate(next(first, choice))).toEqual(expected);
-});
+])(
+  'a migration pre-fills the old state and warns according to the options %j',
+  async (choice, expected) => {
+    expect(await migrate(next(first, choice))).toEqual(expected);
+  },
+);
 
-test('each skipped version keeps its own choice', async () => {
+test('an upgrade over several versions uses the `prefill` option of each', async () => {
   const fourth = [false, true, false].reduce((from, prefill) => next(from, { prefill }), first);
   expect(await migrate(fourth)).toEqual({ total: 200, warned: [] });
 });
 
 test.each([true, false])(
-  'a migration logged with pre-filling %s replays unchanged',
+  'a migration replays with its logged `prefill` value (%s), not the current one',
   (keepsPlain) => {
     const driven = new Driven(next(first, { prefill: !keepsPlain }));
     driven.run('add', 100);

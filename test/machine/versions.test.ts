@@ -105,7 +105,7 @@ describe('a machine of version 2', () => {
     expect(driven.ask('total')).toBe(10);
   });
 
-  test('rolls back plain values that a failed migration modified', () => {
+  test('rolls back non-collection state that a failed migration modified', () => {
     const named = machine({
       state: { names: [] as string[], counts: map<string, number>() },
       commands: {

@@ -101,40 +101,43 @@ class Upgrade {
 }
 
 describe('a rolling upgrade in the simulated world', () => {
-  test.each([1, 2, 3])('seed %i', async (seed) => {
-    const upgrade = new Upgrade(seed);
-    const { world } = upgrade;
-    await upgrade.more(100);
-    await upgrade.upgrade('a', 2, 'lost');
-    await upgrade.more(100);
-    world.network.partition(['b'], ['a', 'c']);
-    await upgrade.upgrade('c', 2, 'kept');
-    await upgrade.more(100);
-    // One member still runs version 1, so version 2 stays inactive however long that member is
-    // away.
-    for (const name of ['a', 'c']) expect(upgrade.machine(name)?.activeVersion).toBe(1);
-    world.network.heal();
-    await upgrade.more(50);
-    await upgrade.upgrade('b', 2, 'lost');
-    await upgrade.until(() => names.every((name) => upgrade.machine(name)?.activeVersion === 2));
-    await upgrade.more(100);
-    const total = upgrade.machine('a')!.ask('total', undefined) as number;
-    // Other adds may be in flight.
-    expect(total).toBeGreaterThanOrEqual(upgrade.added - names.length);
-    expect(total).toBeLessThanOrEqual(upgrade.added + upgrade.unknown + names.length);
+  test.each([1, 2, 3])(
+    'activates version 2 only once all members run it, despite faults, seed %i',
+    async (seed) => {
+      const upgrade = new Upgrade(seed);
+      const { world } = upgrade;
+      await upgrade.more(100);
+      await upgrade.upgrade('a', 2, 'lost');
+      await upgrade.more(100);
+      world.network.partition(['b'], ['a', 'c']);
+      await upgrade.upgrade('c', 2, 'kept');
+      await upgrade.more(100);
+      // One member still runs version 1, so version 2 stays inactive however long that member is
+      // away.
+      for (const name of ['a', 'c']) expect(upgrade.machine(name)?.activeVersion).toBe(1);
+      world.network.heal();
+      await upgrade.more(50);
+      await upgrade.upgrade('b', 2, 'lost');
+      await upgrade.until(() => names.every((name) => upgrade.machine(name)?.activeVersion === 2));
+      await upgrade.more(100);
+      const total = upgrade.machine('a')!.ask('total', undefined) as number;
+      // Other adds may be in flight.
+      expect(total).toBeGreaterThanOrEqual(upgrade.added - names.length);
+      expect(total).toBeLessThanOrEqual(upgrade.added + upgrade.unknown + names.length);
 
-    // The downgrade fails with an error code, and the other members continue.
-    await upgrade.upgrade('b', 1, 'lost');
-    await upgrade.until(() => upgrade.lives.get('b')?.error != null);
-    expect(upgrade.lives.get('b')?.error?.code).toBe('machine-too-old');
-    await upgrade.more(50);
-    await upgrade.upgrade('b', 2, 'lost');
-    await upgrade.until(() => {
-      const machines = names.map((name) => upgrade.machine(name));
-      const [first] = machines;
-      return machines.every(
-        (machine) => machine?.lastIndex === first?.lastIndex && machine?.hash() === first?.hash(),
-      );
-    });
-  });
+      // The downgrade fails with an error code, and the other members continue.
+      await upgrade.upgrade('b', 1, 'lost');
+      await upgrade.until(() => upgrade.lives.get('b')?.error != null);
+      expect(upgrade.lives.get('b')?.error?.code).toBe('machine-too-old');
+      await upgrade.more(50);
+      await upgrade.upgrade('b', 2, 'lost');
+      await upgrade.until(() => {
+        const machines = names.map((name) => upgrade.machine(name));
+        const [first] = machines;
+        return machines.every(
+          (machine) => machine?.lastIndex === first?.lastIndex && machine?.hash() === first?.hash(),
+        );
+      });
+    },
+  );
 });

@@ -198,7 +198,7 @@ test.each([1, 2])('replicas with the same commands have the same hashes (%i)', (
   expect(hashes[2]).toEqual(hashes[0]);
 });
 
-test('a put of each key leaves exactly that key', () => {
+test('after puts of distinct keys, a full range returns exactly those keys', () => {
   fc.assert(
     fc.property(fc.uniqueArray(key), (chosen) => {
       const { model } = new ModelWorld();

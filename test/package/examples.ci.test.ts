@@ -66,7 +66,7 @@ async function running(
 
 const textOf = async (url: string, init?: RequestInit) => (await fetch(url, init)).text();
 
-test('express', { timeout: timeoutMs }, () =>
+test('the Express example counts visits in a session', { timeout: timeoutMs }, () =>
   running('express', ['server.mjs'], async (url) => {
     const first = await fetch(url);
     expect(await first.text()).toBe('visits: 1\n');
@@ -75,7 +75,7 @@ test('express', { timeout: timeoutMs }, () =>
   }),
 );
 
-test('fastify', { timeout: timeoutMs }, () =>
+test('the Fastify example charges each order once', { timeout: timeoutMs }, () =>
   running('fastify', ['server.mjs'], async (url) => {
     const charge = (order: number): Promise<string> =>
       textOf(`${url}orders/${order}/charge`, { method: 'POST' });
@@ -86,18 +86,21 @@ test('fastify', { timeout: timeoutMs }, () =>
   }),
 );
 
-test('nest', { timeout: timeoutMs }, () =>
-  running('nest', [join('dist', 'main.js')], async (url) => {
-    expect(await textOf(url)).toBe('reports: 1\n');
-    // This stream stays open, so the application only exits if it closes the console.
-    const init = { method: 'POST', headers: { 'content-type': 'application/json' }, body: '{}' };
-    const live = await fetch(`${url}console/api/live`, init);
-    expect(live.status).toBe(200);
-    live.text().catch(() => {});
-  }),
+test(
+  'the Nest example serves requests, and exits despite an open console stream',
+  { timeout: timeoutMs },
+  () =>
+    running('nest', [join('dist', 'main.js')], async (url) => {
+      expect(await textOf(url)).toBe('reports: 1\n');
+      // This stream stays open, so the application only exits if it closes the console.
+      const init = { method: 'POST', headers: { 'content-type': 'application/json' }, body: '{}' };
+      const live = await fetch(`${url}console/api/live`, init);
+      expect(live.status).toBe(200);
+      live.text().catch(() => {});
+    }),
 );
 
-test('next', { timeout: timeoutMs }, () => {
+test('the Next example counts visits across requests', { timeout: timeoutMs }, () => {
   const next = join('..', '..', 'node_modules', 'next', 'dist', 'bin', 'next');
   return running('next', [next, 'start', '-H', '127.0.0.1', '-p', '0'], async (url) => {
     expect(await textOf(url)).toContain('Hello, visits: 1');

@@ -63,7 +63,7 @@ test.each([
   expect(Number(headers.get('retry-after')) / 3_600).toBeCloseTo(5, 0);
 });
 
-test("a flexible limiter gives the same results as the library's own", async () => {
+test("the rate-limiter-flexible adapter gives the same results as that library's own limiter", async () => {
   const [ours, theirs] = (await (await fetch(`${fastify[0]}/methods`)).json()) as unknown[][];
   expect(ours).toHaveLength(10);
   expect(ours).toEqual(theirs);

@@ -25,7 +25,7 @@ function needPackages(context: TestContext, ...names: string[]): void {
 }
 
 it.each(['20.19.0', '22.0.0', '22.12.0', '24.0.0', '24.4.0', '26.0.0'])(
-  'passes on Node %s',
+  'passes the smoke test on Node %s',
   long,
   async (version) => {
     project.installPackage();

@@ -60,7 +60,7 @@ export function cryptoSuite(name: string, make: MakeHarness<Crypto>): void {
     });
 
     test.each([16, 24, 32])(
-      'seals with a key of %i bytes, and opens only what was sealed',
+      'encrypts with a key of %i bytes, and decrypts only unmodified input',
       (size) => {
         const key = crypto.randomBytes(size);
         const nonce = crypto.randomBytes(12);

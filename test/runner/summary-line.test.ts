@@ -35,10 +35,10 @@ describe('resultOfProgram', () => {
   });
 
   it.each([
-    ['no sum, though it ended well', 'done', clean],
-    ['a sum without failures, but a bad end', '2 passed, 0 failed', failed],
-    ['a sum without failures, but a signal', '2 passed, 0 failed', killed],
-    ['failures, but a good end', '2 passed, 1 failed', clean],
+    ['no summary line, despite a clean exit', 'done', clean],
+    ['no failures, but a nonzero exit code', '2 passed, 0 failed', failed],
+    ['no failures, but killed by a signal', '2 passed, 0 failed', killed],
+    ['failures, but a clean exit', '2 passed, 1 failed', clean],
   ])('is a crash: %s', (_, output, run) => {
     expect(resultOfProgram('raft', { output, ...run }).crash).toBeDefined();
   });

@@ -60,7 +60,7 @@ describe('verdict', () => {
     expect(sumOf([])).toBe('0 passed, 1 failed; exit 1');
   });
 
-  it('lets a selection leave a suite empty, but not every suite', () => {
+  it('lets a test filter leave one suite empty, but not every suite', () => {
     const selection = { ...lenient, selection: true };
     expect(sumOf([suite('raft-suite', { passed: 2 }), suite('tests')], selection)).toBe(
       '2 passed, 0 failed; exit 0',
@@ -103,9 +103,12 @@ it.each([
   { uid: 1000, reason: 'needs root', exitCode: 0 },
   { uid: 1000, reason: 'needs etcd', exitCode: 1 },
   { uid: 0, reason: 'needs root', exitCode: 1 },
-])('a skip that $reason exits with $exitCode for user $uid', ({ uid, reason, exitCode }) => {
-  const all = [{ reason: 'needs root', when: 'not-root', why: 'mounts' }] as const;
-  const expectedSkips = skipsExpectedOn(all, { platform: 'linux', uid });
-  const result = suite('tests', { passed: 1, skips: [{ test: 'mounts', reason }] });
-  expect(verdict([result], { ...strict, expectedSkips }).exitCode).toBe(exitCode);
-});
+])(
+  'a test skipped as $reason gives exit code $exitCode for user $uid',
+  ({ uid, reason, exitCode }) => {
+    const all = [{ reason: 'needs root', when: 'not-root', why: 'mounts' }] as const;
+    const expectedSkips = skipsExpectedOn(all, { platform: 'linux', uid });
+    const result = suite('tests', { passed: 1, skips: [{ test: 'mounts', reason }] });
+    expect(verdict([result], { ...strict, expectedSkips }).exitCode).toBe(exitCode);
+  },
+);

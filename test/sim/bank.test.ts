@@ -71,7 +71,7 @@ describe('a bank', () => {
     expect([...refused]).toEqual(['insufficient-funds']);
   });
 
-  it('that takes a fee fails the check, or its clients', async () => {
+  it('that loses money to a fee is caught by the invariant check or by its clients', async () => {
     const { report } = await failureOf(
       simulate(
         bankWith(() => 1n),

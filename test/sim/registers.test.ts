@@ -42,7 +42,7 @@ describe('the kinds of groups', () => {
   });
 });
 
-describe('changes of sessions', () => {
+describe('writes that use client sessions', () => {
   const change = (sessions: SessionChanges) => {
     const input = { type: 'add', key: 'k', by: 1 } as const;
     const [output, outcome] = [undefined, 'under way' as const];

@@ -108,7 +108,7 @@ async function groups(count: number): Promise<void> {
   }
 }
 
-describe('ten times as many cost at most ten times as much', () => {
+describe('ten times as many items take at most ten times the CPU time', () => {
   test.each([
     { what: 'keys', few: 10_000, work: keys },
     { what: 'watches', few: 2000, work: watches },

@@ -57,7 +57,7 @@ describe.each(['kv-rest', 'counters', 'raft-kv', 'one-value', 'ha-worker'])(
   'the script of %s',
   (name) => {
     test.each(Array.from({ length: timesInARow }, (_, i) => i + 1))(
-      'run %i',
+      'passes in run %i',
       () => runScript(name),
       scriptLimitMs + 10_000,
     );

@@ -21,7 +21,7 @@ test.each([
     { USERPROFILE, PSModulePath: `${USERPROFILE}\\Documents\\PowerShell\\Modules` },
     `$env:A = '1'; curl.exe u?v; '{"k":1}' | curl.exe u -d '@-'; taskkill /F /PID 7`,
   ],
-])('on %s with %j', (platform, env, expected) => {
+])('prints commands for the shell on %s with the environment %j', (platform, env, expected) => {
   const { setVariable, get, send, kill } = shellOf(platform, env);
   expect([setVariable('A', '1'), get('u?v'), send('u', '{"k":1}'), kill(7)].join('; ')).toBe(
     expected,

@@ -22,7 +22,7 @@ import { hostIndependence } from './rules/replicated.ts';
 const root = fileURLToPath(new URL('../..', import.meta.url));
 const project = readProject(root, [...Object.values(programs), 'src/worker/main.ts']);
 
-it('reads the tree', () => {
+it('loads the source and configuration files of the repository', () => {
   expect([...project.files.keys()].filter(isSource)).toContain('src/base/assert.ts');
   expect(project.files.has('package.json') && project.files.has('.ci/run')).toBe(true);
 });
@@ -39,12 +39,12 @@ it.each([
   ['files and folders are named in kebab-case after their subject', fileNames],
   ['no file is too long without a reason', fileLengths],
   ['every function fits on a screen', functionLengths],
-  ['each module opens with what it is', openings],
+  ['each module has an opening comment', openings],
   ['comments give the reason in place', reasonsInPlace],
-  ['no text of an assertion is made before it fails', assertionTexts],
+  ['assertion messages are built only on failure', assertionTexts],
   ['no forbidden words', forbiddenWords],
   ['package.json exports the entry points', entryPointsAreExported],
   ['the exports of entry points are documented', entryPointsAreDocumented],
-])('%s', (_, rule) => {
+])('the repository satisfies the rule: %s', (_, rule) => {
   expect(rule(project).join('\n')).toBe('');
 });

@@ -25,7 +25,7 @@ function importing(from: string, specifier: string, to: string): Project {
   });
 }
 
-describe('direction', () => {
+describe('the rule on import direction between layers', () => {
   it.each([
     ['src/base/a.ts', '../ports/clock.ts', 'src/ports/clock.ts', 'base may not import ports'],
     ['src/raft/a.ts', '../swim/b.ts', 'src/swim/b.ts', 'raft may not import swim'],
@@ -319,7 +319,7 @@ it('rejects assertion messages that are built even when the assertion holds', ()
   expect(assertionTexts(asserting("'it is odd'"))).toEqual([]);
 });
 
-describe('openings', () => {
+describe('the rule on opening comments', () => {
   it('requires a meaningful comment before any code', () => {
     const bare = 'export const a = 1;\n/** Something said too late to be an opening. */';
     expect(openings(project({ 'src/raft/a.ts': bare }))).toHaveLength(1);
@@ -345,7 +345,7 @@ describe('forbiddenWords', () => {
     expect(forbiddenWords(project({ 'README.md': `fine\n${line}` }))[0]).toMatch(/^README.md:2 /);
   });
 
-  it('accepts ordinary words', () => {
+  it('accepts words that only resemble forbidden ones', () => {
     const text = 'The registry of members; the key /home; a promise is resolved; network/work/x.';
     expect(forbiddenWords(project({ 'README.md': text }))).toEqual([]);
   });
@@ -386,7 +386,7 @@ describe('entryPointsAreDocumented', () => {
     ["export * from './raft/again.ts';", 2],
     ['export function open() {}', 1],
     ['/** Opens. */\nexport function open() {}', 0],
-  ])('%s: %i without docstring', (entryPoint, count) => {
+  ])('for the entry point %s, finds %i exports without a docstring', (entryPoint, count) => {
     const found = entryPointsAreDocumented(
       project({
         'src/raft.ts': entryPoint,

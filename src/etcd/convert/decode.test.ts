@@ -54,7 +54,7 @@ const txn = fc.record({
   failure: fc.array(operation, { maxLength: 4 }),
 });
 
-test('decodes deletions and transactions like the library', () => {
+test('decodes deletions and transactions like the protobuf library', () => {
   fc.assert(
     fc.property(deletion, txn, (ofDeletion, ofTxn) => {
       const aDeletion = create(pb.DeleteRangeRequestSchema, ofDeletion);
@@ -66,7 +66,7 @@ test('decodes deletions and transactions like the library', () => {
   );
 });
 
-test('falls back for nested transactions and empty operations', () => {
+test('leaves nested transactions and empty operations to the protobuf library', () => {
   const inner = { request: { case: 'requestTxn' as const, value: {} } };
   for (const success of [[inner], [{}]]) {
     const outer = create(pb.TxnRequestSchema, { success });
@@ -85,7 +85,7 @@ test("decodes the library's output to the same message", () => {
   );
 });
 
-test('arbitrary bytes either fall back or decode as the library does', () => {
+test('arbitrary bytes are left to the protobuf library, or decode as it would decode them', () => {
   const field = fc
     .tuple(fc.constantFrom(10, 18, 24, 32, 40, 48, 56, 64, 72, 80), fc.uint8Array({ maxLength: 9 }))
     .map(([tag, rest]) => [tag, ...rest]);
@@ -121,7 +121,7 @@ test('arbitrary bytes either fall back or decode as the library does', () => {
   );
 });
 
-test('falls back for negative or huge numbers and revision filters', () => {
+test('leaves negative or huge numbers and revision filters to the protobuf library', () => {
   const lease = create(pb.PutRequestSchema, { lease: -1n });
   expect(decodePutRequest(toBinary(pb.PutRequestSchema, lease))).toBeUndefined();
   const huge = create(pb.RangeRequestSchema, { limit: 2n ** 62n });

@@ -199,7 +199,7 @@ describe('a new connection', () => {
 });
 
 describe('requests', () => {
-  test('events, tags, join, keys, coordinates, leave', async () => {
+  test('for events, tags, join, keys, coordinates and leave get the expected responses', async () => {
     const client = await new Client().shake();
     const payload = Uint8Array.of(1, 2);
     expect(

@@ -241,7 +241,7 @@ describe('a cluster', () => {
     expect(world.read('b', { ...key, key: 'small' })).toBe('s');
   });
 
-  test('a joining member pulls everything in one comparison and is notified when done', () => {
+  test('a joining member pulls all entries in one sync exchange and is notified when done', () => {
     const world = new World(['old', 'new'], 3);
     for (let index = 0; index < 500; index++) {
       world.get('old').write({ ...key, key: `key-${index}` }, encodeValue(index));

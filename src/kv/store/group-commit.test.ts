@@ -35,14 +35,14 @@ it('lets busy clients share replication rounds', async () => {
 it.each([
   ['light clients', busyCallsMin - 1, 3],
   ['a single busy client', 1_000, 1],
-])('never holds %s', async (_, calls, clients) => {
+])('never delays the batches of %s', async (_, calls, clients) => {
   const t = leader();
   for (let at = 0; at < clients; at++) void t.client(calls, at * 0.375, 0.25);
   await t.clock.advance(1_000);
   expect(t.holds).toEqual(Array(50 * clients).fill(0));
 });
 
-it('holds a batch briefly for a client that just stopped, and not for one that stopped earlier', async () => {
+it('delays a batch briefly to wait for a recently active client, but not for an idle one', async () => {
   for (const [pauseMs, holdMs] of [
     [holdMsMax, holdMsMax],
     [holdMsMax + 1, 0],
@@ -56,7 +56,7 @@ it('holds a batch briefly for a client that just stopped, and not for one that s
   }
 });
 
-it('stops holding for a client that is always late, and tries again later', async () => {
+it('stops delaying batches for a client that is always late, and tries again later', async () => {
   const t = leader();
   void t.client(100, 0, 0, 4 * pausedBatches);
   // A batch that never finishes stands for one with a slow round trip.
@@ -67,7 +67,7 @@ it('stops holding for a client that is always late, and tries again later', asyn
   expect([held.length, Math.max(...t.holds)]).toEqual([12, holdMsMax]);
 });
 
-it('releases a full group, and one that waits for a batch that failed', async () => {
+it('releases delayed batches at the count limit, or when the batch they wait for fails', async () => {
   const t = leader();
   void t.send(100);
   await t.clock.advance(1);

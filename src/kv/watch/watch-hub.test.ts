@@ -71,7 +71,7 @@ const watching = (key: string, startRevision = 0) => ({
   fragment: false,
 });
 
-test('limits the events sent per turn while a thousand watches catch up', () => {
+test('limits the events sent per event loop turn while a thousand watches catch up', () => {
   const model = fresh({});
   for (let at = 0; at < 40; at++) model.apply(put('a', String(at)));
   const clock = new TurnClock();
@@ -189,7 +189,7 @@ test('ends existing and new requireLeader streams while there is no leader', () 
   expect(ended).toEqual(['early', 'late']);
 });
 
-test('fans out a very large revision over several turns, and delivers all events in order', () => {
+test('fans out a very large revision over several event loop turns, with all events in order', () => {
   for (const compacts of [false, true]) {
     const model = fresh({});
     const clock = new TurnClock();

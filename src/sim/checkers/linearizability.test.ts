@@ -35,30 +35,30 @@ const never = Number.POSITIVE_INFINITY;
 
 describe('a history that is linearizable', () => {
   it.each<[string, Row[]]>([
-    ['nothing', []],
+    ['no operations', []],
     [
-      'one after the other',
+      'sequential operations',
       [
         [1, 1, 2, { write: 1 }, 1],
         [2, 3, 4, 'read', 1],
       ],
     ],
     [
-      'a read beside a write sees the old value',
+      'a read concurrent with a write sees the old value',
       [
         [1, 1, 4, { write: 1 }, 1],
         [2, 2, 3, 'read', 0],
       ],
     ],
     [
-      'a read beside a write sees the new value',
+      'a read concurrent with a write sees the new value',
       [
         [1, 1, 4, { write: 1 }, 1],
         [2, 2, 3, 'read', 1],
       ],
     ],
     [
-      'writes beside each other, read in the other order',
+      'concurrent writes, read in the other order',
       [
         [1, 1, 10, { write: 1 }, 1],
         [2, 2, 9, { write: 2 }, 2],
@@ -75,21 +75,21 @@ describe('a history that is linearizable', () => {
       ],
     ],
     [
-      'an unknown write that is seen',
+      'a write of unknown outcome that is seen',
       [
         [1, 1, never, { write: 1 }],
         [2, 5, 6, 'read', 1],
       ],
     ],
     [
-      'an unknown write that never is',
+      'a write of unknown outcome that is never seen',
       [
         [1, 1, never, { write: 1 }],
         [2, 5, 6, 'read', 0],
       ],
     ],
     [
-      'an unknown write that is seen late',
+      'a write of unknown outcome that is seen late',
       [
         [1, 1, never, { write: 1 }],
         [2, 5, 6, 'read', 0],
@@ -120,7 +120,7 @@ describe('a history that is not linearizable', () => {
       ],
     ],
     [
-      'reads that go back',
+      'reads that go back in time',
       [
         [1, 1, 10, { write: 1 }, 1],
         [2, 2, 3, 'read', 1],
@@ -138,7 +138,7 @@ describe('a history that is not linearizable', () => {
       ],
     ],
     [
-      'an unknown write that comes and goes',
+      'a write of unknown outcome that is seen and then disappears',
       [
         [1, 1, never, { write: 1 }],
         [2, 5, 6, 'read', 1],
@@ -224,10 +224,10 @@ type Answer = Observed<RegisterInput, Register>;
 describe('ten thousand operations of fifty clients', () => {
   const usual = { count: 10_000, clients: 50, keys: 3 };
   it.each([
-    ['all known', { ...usual, unknown: 0 }],
+    ['all outcomes known', { ...usual, unknown: 0 }],
     ['one change in a hundred of unknown outcome', { ...usual, unknown: 0.016 }],
-    ['the same on a single key', { ...usual, keys: 1, unknown: 0.016 }],
-  ])('%s: are judged in seconds', (_, wishes) => {
+    ['unknown outcomes on a single key', { ...usual, keys: 1, unknown: 0.016 }],
+  ])('%s: are checked in seconds', (_, wishes) => {
     const good = largeHistory(wishes);
     expect(good.filter((each) => each.return === never).length).toBeGreaterThanOrEqual(
       wishes.unknown > 0 ? 80 : 0,
@@ -236,7 +236,7 @@ describe('ten thousand operations of fifty clients', () => {
   });
 
   it.each([
-    ['a value from nowhere', { version: 9_999, value: 1 }],
+    ['a value that was never written', { version: 9_999, value: 1 }],
     ['a stale value', { version: 1, value: 1 }],
   ])('%s among them is found', (_, output) => {
     const good = largeHistory({ ...usual, unknown: 0.016 });

@@ -90,20 +90,15 @@ describe('a read', () => {
   });
 
   it.each([
-    ['at less', 8, by(3, 4), /9 was already committed/],
-    ['of a leader that was confirmed before', 9, () => {}, /no majority has since confirmed/],
-    [
-      'of a leader that was confirmed in another term',
-      9,
-      by(3, 3),
-      /no majority has since confirmed/,
-    ],
+    ['below the commit index', 8, by(3, 4), /9 was already committed/],
+    ['on a leader confirmed only beforehand', 9, () => {}, /no majority has since confirmed/],
+    ['on a leader confirmed in another term', 9, by(3, 3), /no majority has since confirmed/],
   ])('%s is reported as stale', (_, index, confirmedBy, message) => {
     expect(found(index, confirmedBy)).toEqual([expect.stringMatching(message)]);
   });
 });
 
-describe('the sessions of two replicas', () => {
+describe('the client session tables of two replicas', () => {
   const member = (name: string, appliedIndex: number, answer: number) => {
     const state = new GroupState();
     state.sessions.keep({ client: 'c', sequence: 1 }, Uint8Array.of(answer));

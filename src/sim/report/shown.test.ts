@@ -10,7 +10,7 @@ it('shows the changed part of a long state', () => {
   expect(shown.length).toBeLessThan(210);
 });
 
-it('shows the start if it or nothing changed, and a short state in full', () => {
+it('shows the start of a state if the change is there or nothing changed, and a short one in full', () => {
   expect(cutAroundChange(state(1), state(1), 20)).toBe('"order 0": 1, "order…');
   expect(cutAroundChange('left: 7, more of it', 'left: 6, more of it', 8)).toBe('left: 7,…');
   expect(cutAroundChange('left: 7', '', 8)).toBe('left: 7');

@@ -118,13 +118,13 @@ describe('packets', () => {
     );
   });
 
-  it('that are decompression bombs stop at the cap', () => {
+  it('that are decompression bombs stop at the size limit', () => {
     const bomb = compressMessage(encodeUser(new Uint8Array(2 ** 20)), true);
     expect(bomb.length).toBeLessThan(65_536);
     expect(outcome(bomb)).toEqual({ messages: 0, dropped: ['lzw-too-large'] });
   });
 
-  it('that hold many bombs share one cap', () => {
+  it('that hold many decompression bombs share one size limit', () => {
     const small = compressMessage(encodeUser(new Uint8Array(40_000)), true);
     const { messages, dropped } = outcome(encodeCompound(new Array<Uint8Array>(50).fill(small)));
     expect(messages).toBe(1);
