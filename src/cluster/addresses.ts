@@ -6,7 +6,7 @@ import type { Streams } from '../ports/streams.ts';
 import type { ClusterMemberOptions, ClusterSettings } from './options.ts';
 import type { Endpoint } from './record.ts';
 
-/** Whether other machines can be let in. */
+/** Whether peers authenticate, so that the member may listen for other machines. */
 export function isAuthenticated({ secret, tls }: Pick<MemberOptions, 'secret' | 'tls'>): boolean {
   return secret !== undefined || tls !== undefined;
 }
@@ -41,13 +41,16 @@ export function listening(
   return { listen, advertise: addressText({ host, port: ownPort }) };
 }
 
-/** Platforms give a replica its address without a port. */
+/** Adds port 0 if none is given: hosting platforms tell a replica its address without a port. */
 function withPort(address: string): string {
   if (/^[^:]+:\d+$|\]:\d+$/.test(address)) return address;
   return addressText({ host: address.replace(/^\[(.*)\]$/, '$1'), port: 0 });
 }
 
-/** The own address that shares the most leading parts with a peer's, if any shares the first. */
+/**
+ * This machine's address with the longest prefix in common with a peer's, if any shares the first
+ * part.
+ */
 function nearestHost(streams: Streams, peers: readonly Endpoint[]): string | undefined {
   const others = peers.map(({ address }) => parseAddress(address).host.toLowerCase().split(/[.:]/));
   let best: { readonly host: string; readonly shared: number } | undefined;
@@ -77,7 +80,10 @@ export function resolveDns(
   );
 }
 
-/** The addresses in `peers` and `join`, which a cluster keeps while it adopts `cluster`. */
+/**
+ * The addresses in `peers` and `join`, which an existing cluster still uses while it switches to
+ * `cluster`.
+ */
 export function configuredEndpoints({ peers = [], join = [] }: ClusterMemberOptions): Endpoint[] {
   const joined = join.filter((address) => address.trim() !== '');
   return [...peers, ...joined.map((address) => ({ name: '', address }))];

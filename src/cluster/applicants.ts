@@ -1,15 +1,21 @@
-/** The replicas that are waiting for the coordinator's verdict, as clients or to become ready. */
+/**
+ * The replicas that wait for the coordinator to tell them whether to join, or whether they are
+ * ready.
+ */
 import { QuorateError } from '../base/errors.ts';
 import type { Application } from './messages.ts';
 import type { MemberView } from './plan.ts';
 
-/** How often a client replica repeats its application. */
+/** How often a client replica announces itself to the coordinator again. */
 export const applyEveryMs = 500;
 const forgetAfterMs = 6 * applyEveryMs;
 const applicantsMax = 10_000;
 
 export interface Applicant {
-  /** Reports from before this time may predate a failure that the applicant must wait out. */
+  /**
+   * When it first applied. Older member reports do not count for it, since they may hide a later
+   * failure.
+   */
   readonly sinceMs: number;
   seenMs: number;
   application: Application | undefined;
@@ -42,7 +48,9 @@ export class Applicants {
     this.#all.delete(id);
   }
 
-  /** Forgets those that have gone quiet. One that has joined counts as a member from now on. */
+  /**
+   * Forgets applicants that have gone quiet. One that has joined counts as a member from now on.
+   */
   expire(nowMs: number, memberNames: readonly string[]): void {
     for (const [id, applicant] of this.#all) {
       const { seenMs, admittedAs } = applicant;
@@ -65,7 +73,7 @@ export class Applicants {
     return this.#count(({ application, admittedAs }) => !!application && admittedAs === undefined);
   }
 
-  /** Whether any of them would join if it were asked to. */
+  /** Whether any applicant would join if it were asked to. */
   get hasCandidate(): boolean {
     return this.#count(({ application }) => !!application && application.joins !== 'never') > 0;
   }

@@ -1,6 +1,7 @@
 /**
- * Starts an epoch: fills the directory with an empty cluster or from the backup, and claims the record.
- * Several replicas may prepare at once. The compare-and-swap picks one, and the others join it.
+ * Starts an epoch (a new generation of the cluster): fills the directory with an empty cluster or
+ * from the backup, and claims the cluster's record in the bucket. Several replicas may prepare at
+ * once. The compare-and-swap picks one, and the others join it.
  */
 import type { CancelSignal } from '../base/cancel-signal.ts';
 import { QuorateError } from '../base/errors.ts';
@@ -42,7 +43,7 @@ export async function prepareBootstrap(host: ClaimHost, name: string): Promise<v
   const { access } = records;
   const objects = await access.request(stop, (bucket, options) => bucket.list('archive/', options));
   if (objects.length > 0) {
-    // A rival may have bootstrapped since the record was read.
+    // Another replica may have bootstrapped since the record was read.
     if ((await records.read(stop)) !== undefined) return;
     const text = `the bucket ${access.opened.location} has a backup but no cluster.json: put that object back, or empty the prefix to start a new store`;
     throw new QuorateError('backup-damaged', text);
@@ -61,7 +62,7 @@ export async function prepareRestore(
   const { ports, directory, records } = host;
   const { storeId, epoch, sealed } = record;
   const backup = await sealedBackup(host, record);
-  // The old files may be the last good copy.
+  // Verify the backup before deleting the old files, which may be the last good copy.
   if (backup !== undefined && local.hasData)
     await inspectBackup(backup.source, ports.crypto.createSha256());
   await directory.discard(storeId);
@@ -98,7 +99,10 @@ async function sealedBackup({ records, keys, stop: signal }: ClaimHost, record: 
   throw new QuorateError('backup-damaged', text);
 }
 
-/** A prepared or sealing member's claim. */
+/**
+ * A member's bid to run the epoch after `claimsAfter`. Made after it has prepared a directory, or
+ * has begun to seal (write the final backup).
+ */
 export interface Claim {
   readonly storeId: string;
   readonly clusterId: number;
@@ -106,7 +110,10 @@ export interface Claim {
   readonly archive: string | undefined;
 }
 
-/** `open` if the record still has the epoch that the claim follows. */
+/**
+ * Whether a claim can still be made (`open`), has succeeded, or has been beaten, going by the
+ * record.
+ */
 export function claimState(
   record: ClusterRecord | undefined,
   { storeId, clusterId, claimsAfter, archive }: Claim,
@@ -114,15 +121,17 @@ export function claimState(
   if (record === undefined) return claimsAfter === 0 ? 'open' : 'lost';
   if (record.storeId !== storeId) return 'lost';
   if (record.epoch > claimsAfter) return isRunning(record, clusterId) ? 'won' : 'lost';
-  // A record that was deleted and created again may repeat an epoch, but has another backup.
+  // Compare the backup id too: a record that was deleted and created again may repeat an epoch.
   if (record.state === 'sealed') return record.archive === archive ? 'open' : 'lost';
-  // A running record can be claimed only by the member that failed to seal it.
+  // A record that is still `running` can be claimed only by its own member, which failed to shut
+  // down cleanly.
   return record.clusterId === clusterId ? 'open' : 'lost';
 }
 
 /**
- * Resolves to whether this member has won. If it rejects, the outcome is unknown. It can't be cancelled:
- * a winner that stopped without knowing would leave the record unsealed.
+ * Resolves to whether this member has won. If it rejects, the outcome is unknown. It cannot be
+ * cancelled: a winner that stopped without knowing would leave the record `running`, and other
+ * replicas would wait for it.
  */
 export async function claimEpoch(
   { records }: ClaimHost,
@@ -138,7 +147,7 @@ export async function claimEpoch(
     const epoch = found.epoch + 1;
     return { ...found, epoch, clusterId, state: 'running', sealed: undefined, members, revision };
   };
-  // If only the response was lost, the second attempt finds the win.
+  // Retry once: if only the response was lost, the second attempt finds that this member has won.
   const record = await records.update(change).catch(() => records.update(change));
   return claimState(record, claim) === 'won';
 }

@@ -41,7 +41,10 @@ export class ClusterConnection {
     this.use(endpoints);
   }
 
-  /** Addresses get reused, so members of other clusters are rejected in the handshake. */
+  /**
+   * Sets the members to try. Addresses get reused, so the handshake rejects those of other
+   * clusters.
+   */
   use(endpoints: readonly Endpoint[]): void {
     if (endpoints.length > 0) this.client.redirect(this.clusterId, endpoints);
   }
@@ -54,7 +57,9 @@ export class ClusterConnection {
     return verdict;
   }
 
-  /** Asks the member that it is connected to. */
+  /**
+   * How far the connected member itself has got. This request is not forwarded to the coordinator.
+   */
   position(): Promise<Position> {
     return this.#send({ type: 'position' }, {});
   }

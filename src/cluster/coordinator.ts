@@ -23,7 +23,7 @@ export interface CoordinatorHost {
   /** Undefined without a bucket. */
   readonly bucket: PairHost | undefined;
   readonly stop: CancelSignal;
-  /** The latest record, if it is this cluster's. */
+  /** The latest cluster record from the bucket, if it names this cluster. */
   record(): ClusterRecord | undefined;
   backupAgeMs(): number;
   report(confirm: number | undefined): Report;
@@ -41,7 +41,7 @@ interface Situation {
   readonly next: readonly MemberId[];
   /** Whether a replica is about to become ready, or could be asked to. */
   readonly expectsMember: boolean;
-  /** Whether the members that are left all want to leave, and should wait no longer. */
+  /** Whether all remaining members want to leave, and no successor is worth waiting for. */
   readonly isEnding: boolean;
 }
 
@@ -50,7 +50,10 @@ const firstRoundMs = 250;
 const retryMs = 250;
 /** A removed member learns of it when it connects again, usually within this time. */
 const redialMs = 250;
-/** Keeps fast deploys without grace below the limit on members. */
+/**
+ * Beyond this many silent non-voters, one is removed at once. Otherwise fast deploys that kill
+ * replicas could reach the limit on members.
+ */
 const silentMembersMax = 8;
 
 export class Coordinator {
@@ -59,7 +62,7 @@ export class Coordinator {
   readonly #applicants = new Applicants();
   readonly #sinceMs: number;
   #proof = { revision: -1, groups: new Set<GroupId>() };
-  /** The revision that every group is known to have moved to. */
+  /** The latest assignment of voters, by revision, that every group is known to have adopted. */
   #settled = -1;
   #isActing = false;
   #retryAtMs = 0;
@@ -123,7 +126,8 @@ export class Coordinator {
     if (request.type === 'apply') this.#consider(applicant!, request);
     const situation = this.#situation();
     const pending = applicant && this.#pending(situation, applicant.sinceMs);
-    // A new applicant waits for fresh reports, and a member may have begun to leave.
+    // Poll the members now: a new applicant needs up-to-date reports, and one that asks may be
+    // leaving.
     if (request.type === 'ask' || applicant?.sinceMs === applicant?.seenMs) this.#host.wake();
     const isSettled = this.#settled === situation.revision;
     const released = situation.members.filter(
@@ -147,7 +151,8 @@ export class Coordinator {
       ({ id, state, report }) => id === self || (state !== 'silent' && report !== undefined),
     );
     const ready = live.filter(({ state }) => state === 'ready');
-    // A founder is listed with a placeholder until its address has been committed.
+    // Use this member's real address: a cluster's first member is listed with a placeholder at
+    // first.
     return (ready.length > 0 ? ready : live).map(({ id, name, address }) => ({
       name,
       address: id === self ? advertise : address,
@@ -166,7 +171,8 @@ export class Coordinator {
       voters: settings.voters,
       mayShrink: bucket?.records.access.isHealthy === true && this.#host.record() !== undefined,
     });
-    // Clients that applied to the previous coordinator have to be heard first.
+    // A new coordinator first waits for clients to apply again, unless the cluster has only ever
+    // had one member.
     const knowsClients =
       state.nextMemberId === 2 || member.nowMs() - this.#sinceMs > 1.5 * applyEveryMs;
     const leaving = members.filter(({ state }) => state === 'leaving');
@@ -226,7 +232,8 @@ export class Coordinator {
       return voters && (() => this.#assign(situation, undefined));
     const isKnown = ({ report, state }: Watched) => report !== undefined || state === 'silent';
     if (voters === undefined) {
-      // A dead member must not keep newcomers voting beside it. It can undo this if it returns.
+      // Assign voters without waiting for dead members. Until then every new member votes, and a
+      // dead one raises the quorum. If it returns without `cluster`, the assignment is undone.
       return members.every(isKnown) ? () => this.#assign(situation, next) : undefined;
     }
     const isFirstRound = member.nowMs() - this.#sinceMs < firstRoundMs;
@@ -248,7 +255,8 @@ export class Coordinator {
     const { member, bucket } = this.#host;
     const { revision: after, members } = from;
     const store = member.engine.system.roles?.store;
-    // Without a quorum the change cannot commit, and releasing the pair would rule out a takeover.
+    // Check the quorum first. Without one the change cannot commit, and `releasePair` would only
+    // stop the surviving one of two voters from taking over.
     await readBarrier(member, SYSTEM_GROUP);
     if (from.voters?.length === 2 && store !== undefined) await releasePair(bucket, store, after);
     const storeId = this.#host.record()?.storeId;
@@ -319,7 +327,10 @@ export class Coordinator {
     return record?.pair !== undefined && record.revision === revision;
   }
 
-  /** Why the platform must not kill a replica yet, going by the reports since `sinceMs`. */
+  /**
+   * Why the cluster could not survive the loss of a replica yet, going by the reports since
+   * `sinceMs`. Undefined if it could.
+   */
   #pending(situation: Situation, sinceMs: number): string | undefined {
     const { voters, members, next, revision, expectsMember } = situation;
     const { settings, bucket, member } = this.#host;

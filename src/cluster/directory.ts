@@ -28,7 +28,7 @@ export interface Marker {
   readonly storeId?: string | undefined;
   /** The member must not serve until it has claimed the epoch after this one. */
   readonly claimsAfter?: number | undefined;
-  /** The record's backup in that epoch. */
+  /** The id of the backup that the cluster's record named in the epoch `claimsAfter`. */
   readonly archive?: string | undefined;
   /** The files are incomplete, or belong to a member that has left. They are never opened again. */
   readonly isObsolete?: boolean | undefined;
@@ -107,7 +107,7 @@ export class ReplicaDirectory {
   /** Deletes the member's files, and leaves the directory marked as obsolete. */
   async discard(storeId: string | undefined): Promise<void> {
     const { disk, stores } = this.#ports;
-    // A process without `cluster` may be using the directory.
+    // Take the member's lock too: a process without `cluster` may be using the directory.
     const lock = await settled<DirectoryLock>((done) => disk.lock('', done));
     try {
       await this.mark({ storeId, isObsolete: true });
@@ -123,7 +123,10 @@ export class ReplicaDirectory {
     return (await this.#readFile(bootstrapPath, markerBytesMax)) !== undefined;
   }
 
-  /** A request is good for one start, so that a later loss of the cluster doesn't start an empty one. */
+  /**
+   * Removes the request of `quorate bootstrap`. It is good for one start, so that a later loss of
+   * the cluster does not start an empty one.
+   */
   async clearBootstrapRequest(): Promise<void> {
     if (!(await this.isBootstrapRequested())) return;
     await this.#removeTree(bootstrapPath);

@@ -1,4 +1,7 @@
-/** Finds the cluster from outside, and applies to its coordinator. It owns the replica's guest. */
+/**
+ * Finds the cluster from outside, and asks its coordinator whether to join. It owns the replica's
+ * client connection.
+ */
 import type { CancelController, CancelSignal } from '../base/cancel-signal.ts';
 import { QuorateError } from '../base/errors.ts';
 import { hexOf } from '../base/hex.ts';
@@ -22,7 +25,10 @@ export interface FinderInit {
   readonly records: RecordRepository | undefined;
   /** Ends the search, but doesn't close a member that it has led to. */
   readonly stop: CancelSignal;
-  /** Set if the replica can work as a client. Called with each verdict, and when a guest is dropped. */
+  /**
+   * Set if the replica can work as a client. Called with each response of the coordinator, and when
+   * the connection is dropped.
+   */
   readonly onConnection:
     | ((connection: ClusterConnection | undefined, isReady: boolean) => void)
     | undefined;
@@ -36,7 +42,7 @@ const restMs = 10_000;
 
 export class Finder {
   connection: ClusterConnection | undefined;
-  /** Whether the latest application got a verdict. */
+  /** Whether the coordinator answered the latest request. */
   isConnected = false;
   /** The members that the coordinator named last. */
   reported: readonly Endpoint[] = [];
@@ -44,7 +50,7 @@ export class Finder {
   #resolved: readonly Endpoint[] = [];
   #applicationId: string;
   #restsUntilMs = 0;
-  /** The last request of the previous attempt to join. Never rejects. */
+  /** Settles when `holdReservation` has ended for the previous attempt to join. Never rejects. */
   #holding: Promise<void> = Promise.resolve();
 
   constructor(init: FinderInit) {
@@ -94,7 +100,8 @@ export class Finder {
   }
 
   /**
-   * Keeps the seat and the addresses current until `joining` fires. Fires it if the cluster is gone.
+   * Keeps this replica's name reserved, and the members' addresses current, until `joining` fires.
+   * Fires it itself after a timeout, or if the cluster is gone.
    */
   holdReservation(name: string, joining: CancelController): void {
     const { ports, stop } = this.#init;
@@ -113,24 +120,25 @@ export class Finder {
     this.#holding = hold();
   }
 
-  /** Applies as a mere client for a while. */
+  /** Stops offering to join for a while, and stays a client. */
   rest(): void {
     this.#restsUntilMs = this.#init.ports.clock.monotonicMs() + restMs;
   }
 
   async resolve(): Promise<void> {
     const found = await resolveDns(this.#init.ports.streams, this.#init.settings.dns);
-    // Absence from DNS is not death.
+    // Keep the old addresses after an empty answer: replicas that are missing from DNS may still be
+    // alive.
     if (found.length > 0) this.#resolved = found;
   }
 
-  /** Closes a guest whose cluster has ended. */
+  /** Closes the client connection to a cluster that has ended, and tells the application. */
   async dropConnection(): Promise<void> {
     if (this.connection !== undefined) this.#init.onConnection?.(undefined, false);
     await this.releaseConnection();
   }
 
-  /** Closes a guest that the application no longer uses. */
+  /** Closes the client connection once the application no longer uses it. */
   async releaseConnection(): Promise<void> {
     const { connection } = this;
     this.connection = undefined;
@@ -140,7 +148,7 @@ export class Finder {
   }
 
   async close(): Promise<void> {
-    // Otherwise the last member would wait for this replica to take over.
+    // Withdraw, or a last member that is leaving would wait for this replica to take over.
     if (this.isConnected) {
       const { logger } = this.#init;
       await this.connection
@@ -175,7 +183,8 @@ export class Finder {
       return verdict;
     } catch (cause) {
       if (connection === this.connection) this.isConnected = false;
-      // A stopping replica still withdraws.
+      // A request cancelled by the shutdown is not a lost connection: `close()` must still
+      // withdraw.
       if (stop.aborted && connection === this.connection)
         this.isConnected = this.reported.length > 0;
       const tried = this.endpoints.map(({ address }) => address).join(', ');

@@ -1,6 +1,7 @@
 /**
- * Manages one member of a self-managing cluster: reports to the coordinator, becomes the coordinator
- * and keeps the backup while the member leads the system group, and waits for readiness and leave.
+ * Manages one member of a self-managing cluster: reports to the coordinator, becomes the
+ * coordinator and keeps the backup while the member leads the system group, and waits until the
+ * member is ready or has left.
  */
 import { CancelController, whenFired } from '../base/cancel-signal.ts';
 import { QuorateError } from '../base/errors.ts';
@@ -40,11 +41,19 @@ export interface ManagerInit {
   /** Undefined without a bucket. */
   readonly records: RecordRepository | undefined;
   readonly storeId: string | undefined;
-  /** The application holds the member, so this replica cannot become a client. */
+  /**
+   * The application uses the member directly (`openMember`), so this replica cannot become a
+   * client.
+   */
   readonly mustStay: boolean;
-  /** It has just claimed the store, and is ready only once the backup can restore it. */
+  /**
+   * This replica has just started a new epoch, and is ready only once the backup can restore it.
+   */
   readonly hasClaimed: boolean;
-  /** The sealed record that it has claimed, if any. */
+  /**
+   * The record of the cleanly stopped cluster (state `sealed`) that this replica has restarted, if
+   * any.
+   */
   readonly claimed?: ClusterRecord | undefined;
 }
 
@@ -160,7 +169,10 @@ export class Manager implements MemberManager {
     });
   }
 
-  /** For a replica that is serving already. Until this resolves, no other can become ready. */
+  /**
+   * Resolves once the first backup is complete, for a replica that is serving already. Until then,
+   * no other replica can become ready.
+   */
   backedUp(): Promise<void> {
     return this.#until({}, () => this.#firstBackup());
   }
@@ -175,7 +187,8 @@ export class Manager implements MemberManager {
     let checkedMs = member.nowMs();
     let unansweredMs = 0;
     let obstacle = 'no other member is ready to take it';
-    // Only its removal lets a member go: an assignment in flight may still make it a voter.
+    // Whether the coordinator is about to remove this member. It still waits for the removal,
+    // because an assignment in flight may make it a voter.
     let isReleased = false;
     while (!this.#stop.aborted) {
       if (this.#coordinator?.isLast === true && this.#keeper !== undefined)
@@ -189,11 +202,14 @@ export class Manager implements MemberManager {
       } catch (error) {
         if (this.#stop.aborted) return;
         obstacle = messageOf(error);
-        // A longer round means that this process was paused, which says nothing about the others.
+        // Cap each round: a longer one means that this process was paused, not that the others are
+        // silent.
         unansweredMs += Math.min(member.nowMs() - checkedMs, busyMs + forwardMsMax);
-        // The news of the removal never comes if the last member seals right after it.
+        // Stop waiting for the removal notice: it never comes if the last voter shut down right
+        // after it.
         if (isReleased && unansweredMs > calmMs && !this.#reachesVoter) break;
-        // With volumes and no quorum, the vote is best left where it is.
+        // Without a bucket or a quorum, the vote cannot be handed over. It stays with this member's
+        // volume.
         if (this.#keeper === undefined && !this.#reachesQuorum) return;
         if (unansweredMs > 2 * settings.failAfterMs) break;
       }
@@ -211,7 +227,8 @@ export class Manager implements MemberManager {
   async #seal(deadlineMs: number): Promise<void> {
     const { ports } = this.#init;
     const member = this.#member;
-    // No further role changes: the loop leaves a frozen member's coordinator alone.
+    // Freezing the system group also stops role changes, because `#step` then skips the
+    // coordinator.
     member.engine.replica(SYSTEM_GROUP)!.isFrozen = true;
     while (this.#backup === undefined || this.#keeper!.record === undefined) {
       if (this.#stop.aborted || member.nowMs() >= deadlineMs)
@@ -228,7 +245,10 @@ export class Manager implements MemberManager {
     }));
   }
 
-  /** Whether it has claimed a sealed record, and is alone, with no group opened or deleted yet. */
+  /**
+   * Whether this member has just restored a final (sealed) backup, and nothing has changed since:
+   * it is alone, and no group was opened or deleted.
+   */
   get #isUntouched(): boolean {
     const { engine } = this.#member;
     const { members } = engine.system.state;
@@ -237,7 +257,10 @@ export class Manager implements MemberManager {
     return this.#init.claimed !== undefined && this.#keeper?.record !== undefined && isUnused;
   }
 
-  /** A start that is cut short puts the seal back, because its closed groups cannot be uploaded. */
+  /**
+   * Marks the restored backup as final again, when the member closes during startup. It is
+   * unchanged, and groups that are not open could not be uploaded anyway.
+   */
   #reseal(deadlineMs: number): Promise<void> {
     const { records, record } = this.#keeper!;
     const init = { ...this.#init, records, record: record!, deadlineMs, stop: this.#stop };
@@ -280,7 +303,7 @@ export class Manager implements MemberManager {
         return member.stop(new QuorateError('member-failed', text, { cause }));
       }
       const dueMs = member.nowMs() + waitMs;
-      // However often it is woken, the loop leaves room for the application.
+      // Always pause briefly, so that frequent wake-ups cannot starve the application.
       await sleep(this.#init.ports.clock, busyMs / 4, [this.#stop]);
       await this.#pacer.wait(waitMs - busyMs / 4);
       const lateMs = member.nowMs() - dueMs;
@@ -292,7 +315,7 @@ export class Manager implements MemberManager {
   #step(blockedMs: number): boolean {
     const member = this.#member;
     const system = member.engine.replica(SYSTEM_GROUP)!;
-    // Messages that arrived during a pause have to be read before anyone is called silent.
+    // After a pause, read the messages that arrived meanwhile before treating any member as silent.
     if (blockedMs > 0) this.#trustsSilenceAtMs = member.nowMs() + calmMs / 2;
     if (member.nowMs() >= this.#trustsSilenceAtMs) this.#keeper?.check();
     const leads = system.role === 'leader';
@@ -330,10 +353,13 @@ export class Manager implements MemberManager {
     this.#backup = { id, archiver };
   }
 
-  /** Without it, a restore could not keep the fencing tokens growing. */
+  /**
+   * Uploads a new epoch's first backup, and returns why that is not done yet, if so. Without it, a
+   * restore could not keep the fencing tokens growing.
+   */
   async #firstBackup(): Promise<string | undefined> {
     const { leader } = this.#member.engine.replica(SYSTEM_GROUP)!;
-    // Another member has become the coordinator, and takes care of it.
+    // Another member has become the coordinator, and uploads the backup instead.
     if (leader !== NO_MEMBER && leader !== this.#member.id) this.#needsFirstBackup = false;
     if (!this.#needsFirstBackup) return undefined;
     const { ports, settings } = this.#init;
@@ -374,7 +400,8 @@ export class Manager implements MemberManager {
     if (role === 'leader') {
       this.#coordinator ??= this.#newCoordinator();
       const verdict = this.#coordinator.answer(request);
-      // A store's `ready()` makes the first upload, and other replicas must not overtake it.
+      // This member's own `ready()` uploads the first backup. Until then, other replicas are not
+      // ready.
       const isOwn = request.type === 'ask' && request.id.startsWith(`${member.id}-`);
       const isUploading = this.#needsFirstBackup && !this.#init.mustStay && !isOwn;
       return isUploading ? { ...verdict, pending: 'the first backup is not complete' } : verdict;
@@ -389,7 +416,7 @@ export class Manager implements MemberManager {
     }
   }
 
-  /** The leader has not adopted `cluster` yet, so every replica joins and votes. */
+  /** The answer while the leader runs without `cluster`: every replica joins and votes. */
   #unmanagedVerdict(request: CoordinatorRequest): Verdict {
     const { clusterId, system } = this.#member.engine;
     const endpoints = system.state.members.map(({ name, address }) => ({ name, address }));

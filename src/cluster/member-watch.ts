@@ -31,7 +31,7 @@ export interface WatchInit {
   readonly member: Member;
   readonly failAfterMs: number;
   ownReport(confirm: number | undefined): Report;
-  /** Called with each report. */
+  /** Called with the groups in which a report confirms an assignment of voters. */
   confirmed(revision: number, groups: readonly GroupId[]): void;
 }
 
@@ -57,7 +57,7 @@ export class MemberWatch {
     }
   }
 
-  /** After this process was blocked, the silence of the others proves nothing. */
+  /** Discounts a time in which this process was blocked, so that the others do not seem silent. */
   excuse(blockedMs: number): void {
     const nowMs = this.#init.member.nowMs();
     for (const entry of this.#entries.values())
@@ -140,7 +140,10 @@ export class MemberWatch {
   }
 }
 
-/** A voter that has restarted keeps its vote while it catches up. */
+/**
+ * A member's state. A voter counts as ready even while it catches up after a restart, so it keeps
+ * its vote.
+ */
 function stateOf(report: Report | undefined, isVoter: boolean): MemberView['state'] {
   if (report !== undefined && report.leaving !== 'no') return 'leaving';
   if (report?.isFaulty === true) return 'faulty';

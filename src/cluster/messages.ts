@@ -25,7 +25,7 @@ export interface Application extends Place {
   readonly names: readonly [string, string];
   /** `always` for a replica that cannot be a client. */
   readonly joins: 'never' | 'if-needed' | 'always';
-  /** Set while it is joining, to keep its seat under this name. */
+  /** Set while it is joining, to keep this name reserved for it. */
   readonly joinsAs?: string | undefined;
 }
 
@@ -39,7 +39,10 @@ export type CoordinatorRequest =
 export type RolesRequest =
   | (CoordinatorRequest & { readonly isForwarded?: boolean })
   | { readonly type: 'position' }
-  /** With `confirm`, the member proves that assignment in the groups that it leads. */
+  /**
+   * `confirm` is the revision of an assignment of voters. The member reports which of the groups
+   * that it leads have adopted it.
+   */
   | { readonly type: 'report'; readonly confirm?: number | undefined };
 
 /** A member's own state. */
@@ -49,7 +52,7 @@ export interface Report extends Place {
   readonly confirmed: readonly GroupId[];
   readonly isCaughtUp: boolean;
   readonly isFaulty: boolean;
-  /** Its application holds the member, so it cannot become a client. */
+  /** Its application uses the member directly (`openMember`), so it cannot become a client. */
   readonly mustStay: boolean;
   /** `urgent` once it can no longer wait for a successor to catch up. */
   readonly leaving: 'no' | 'yes' | 'urgent';
@@ -72,11 +75,14 @@ export interface Verdict {
   readonly status?: ManagedStatus | undefined;
   /** The name under which the applicant should join. */
   readonly admittedAs?: string | undefined;
-  /** Why the cluster could not lose a replica yet. */
+  /** Why the cluster could not survive the loss of a replica yet. Absent if it could. */
   readonly pending?: string | undefined;
   /** The leaving members that don't vote, and are about to be removed. */
   readonly released?: readonly MemberId[];
-  /** Whether leaving members should stop with their votes, since all have volumes and none stays. */
+  /**
+   * Whether leaving members should stop and keep their votes: the whole cluster is shutting down,
+   * and its data stays on their volumes.
+   */
   readonly mayStop?: boolean;
 }
 

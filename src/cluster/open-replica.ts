@@ -79,7 +79,7 @@ async function accessOf(
 }
 
 /**
- * Opens a member for an application that holds it, so the replica is never a client.
+ * Opens a member that the application uses directly, so the replica is never a client.
  * @throws QuorateError as documented on `openMember`
  */
 export async function openManagedMember(

@@ -1,6 +1,7 @@
 /**
- * An operator's restore, for a cluster that has lost a majority of its disks without sealing. It
- * chooses the best remaining state, and seals the record on it. The next replica then starts from there.
+ * An operator's restore, for a cluster that has lost a majority of its disks without a clean
+ * shutdown. It chooses the best remaining state, and marks the bucket's record as `sealed` (ready
+ * to be restored) with it. The next replica then starts from there.
  */
 import { QuorateError } from '../base/errors.ts';
 import type { ClientPorts } from '../client/connection.ts';

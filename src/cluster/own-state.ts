@@ -4,7 +4,7 @@ import type { Member } from '../member/member.ts';
 import type { Position } from './messages.ts';
 
 const barrierMsMax = 2_000;
-/** Less than a client's attempt. */
+/** Shorter than a client's timeout for one attempt, so that the response arrives in time. */
 const quorumMsMax = 1_500;
 
 /** Resolves once this member has applied everything that was committed before the call. */
@@ -30,7 +30,7 @@ export class OwnState {
     this.#member = member;
   }
 
-  /** Whether it replicates every group, and has been up to date since it started. */
+  /** Whether this member replicates every group, and has caught up once since it started. */
   get isCaughtUp(): boolean {
     if (!this.#replicatesAll()) return false;
     if (!this.#hasCaughtUp && !this.#isCatchingUp) void this.#catchUp();

@@ -16,7 +16,10 @@ export interface MemberView extends Place {
 
 export interface VoterRules {
   readonly voters: number;
-  /** Whether a failed voter may be dropped without a successor, which needs the bucket's takeover. */
+  /**
+   * Whether a failed voter may be dropped without a successor. That can leave two voters, which is
+   * safe only with a bucket through which one can take over.
+   */
   readonly mayShrink: boolean;
 }
 
@@ -30,7 +33,7 @@ export function chooseVoters(
   const failed = members.filter(
     ({ isVoter, state }) => isVoter && (state === 'silent' || state === 'faulty'),
   );
-  // A failed voter may return, so it keeps its seat while the others remain a majority.
+  // A failed voter may return, so it stays a voter while the others remain a majority.
   const spareVoters = Math.min(target - ready.length, ready.length - 1);
   const kept = mayShrink ? [] : failed.slice(0, Math.max(0, spareVoters));
   const available = Math.min(target, ready.length);
@@ -52,7 +55,10 @@ export function surplusMembers(
   return live.filter((each) => !each.isVoter && !kept.includes(each)).map(({ id }) => id);
 }
 
-/** Whether another replica should become a member: a seat is free, or it improves the spread. */
+/**
+ * Whether another replica should become a member: there are too few, or it spreads the voters over
+ * more zones or hosts.
+ */
 export function isNeeded(
   candidate: Place,
   members: readonly MemberView[],

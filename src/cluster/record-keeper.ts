@@ -1,6 +1,6 @@
 /**
- * A member's ties to the bucket. It watches the record, publishes its address there, takes over from
- * a failed partner, and stops when the record has moved on to another cluster.
+ * A member's ties to the bucket. It watches the record, publishes its address there, takes over if
+ * the other of two voters fails, and stops when the record has moved on to another cluster.
  */
 import type { CancelSignal } from '../base/cancel-signal.ts';
 import { QuorateError } from '../base/errors.ts';
@@ -18,9 +18,9 @@ import { claimTakeover, failedPartner, isRunning, type PairHost } from './takeov
 export interface KeeperInit extends PairHost {
   readonly settings: ClusterSettings;
   readonly directory: ReplicaDirectory;
-  /** Undefined for a member that is adopting `cluster`. */
+  /** Undefined for an existing member that is switching to `cluster`. */
   readonly storeId: string | undefined;
-  /** Whether this member keeps the backup, and it is complete. */
+  /** Whether this member uploads the backup, and the backup is up to date. */
   isBackedUp(): boolean;
 }
 
@@ -33,7 +33,7 @@ export class RecordKeeper implements PairHost {
   readonly records: RecordRepository;
   readonly clusterId: number;
   readonly stop: CancelSignal;
-  /** Undefined until an adopting member has found or created the record. */
+  /** Undefined until a member that is switching to `cluster` has found or created the record. */
   storeId: string | undefined;
   readonly #init: KeeperInit;
   readonly #pacer: Pacer;
@@ -65,7 +65,10 @@ export class RecordKeeper implements PairHost {
     this.#pacer.wake();
   }
 
-  /** Checks the partner and the quorum. It makes no request itself. */
+  /**
+   * Checks whether the other of two voters has failed, and warns of a lost quorum. It sends no
+   * request.
+   */
   check(): void {
     const { member, record } = this;
     const before = this.#partner;
@@ -116,7 +119,8 @@ export class RecordKeeper implements PairHost {
   #maintained(found: ClusterRecord | undefined): ClusterRecord | undefined {
     if (this.stop.aborted) return undefined;
     const { member, clusterId } = this;
-    // Without a leader, this member may belong to an old epoch.
+    // Recreate a missing record only with a leader. Without one, this member's cluster may be
+    // obsolete.
     const record = found ?? (this.#hasLeader ? this.#newRecord() : undefined);
     if (!isRunning(record, clusterId)) return undefined;
     const { removed } = member.engine.system.state;
@@ -130,9 +134,10 @@ export class RecordKeeper implements PairHost {
   }
 
   /**
-   * Continues a record that was deleted while this process ran, so that nobody mistakes it for a restore.
-   * Otherwise the store may still have a record in another bucket. It then gets a new id, or each of two
-   * voters could take over through its own bucket.
+   * Creates a missing record. If it was deleted while this process ran, it keeps its ids, so that
+   * other replicas do not see a restore. Otherwise the store may still have a record in another
+   * bucket, so it gets a new id. With the same id, each of two voters could take over through its
+   * own bucket.
    */
   #newRecord(): ClusterRecord {
     const { access } = this.records;
@@ -160,7 +165,7 @@ export class RecordKeeper implements PairHost {
       return this.member.stop(new QuorateError('removed-member', text));
     }
     const error = foreignRecordError(location);
-    // A cluster that has been serving is worth more than its backup.
+    // A member that has been serving only logs this: losing its backup is better than stopping it.
     if (this.storeId !== undefined) throw error;
     this.member.stop(error);
   }

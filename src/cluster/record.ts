@@ -32,7 +32,7 @@ export interface Recovery {
   readonly atMs?: number | undefined;
 }
 
-/** The end of a cluster that has lost nothing. */
+/** What the last member records at a clean shutdown, when the backup is complete (sealed). */
 export interface Seal {
   /** What the last member had applied. */
   readonly groups: readonly ArchivedGroup[];
@@ -41,9 +41,12 @@ export interface Seal {
 }
 
 export interface ClusterRecord {
-  /** Stays the same through every seal and restore. */
+  /** Identifies the store. It stays the same through every shutdown and restore. */
   readonly storeId: string;
-  /** Grows whenever a replica claims the store: at bootstrap, unsealing, takeover and restore. */
+  /**
+   * Grows whenever a replica claims the store: at bootstrap, restart from the backup, takeover and
+   * restore.
+   */
   readonly epoch: number;
   /** The Raft cluster of this epoch; 0 between an operator's restore and the next claim. */
   readonly clusterId: number;
@@ -56,10 +59,13 @@ export interface ClusterRecord {
   readonly sealed?: Seal | undefined;
   /** The number of restores by an operator. Each may have lost writes. */
   readonly restores: number;
-  /** The source of the latest of those. */
+  /** The state that the latest restore by an operator started from. */
   readonly recovery?: Recovery | undefined;
   readonly formerArchives: readonly FormerArchive[];
-  /** No assignment of voters before this revision may be recorded as a pair. */
+  /**
+   * The lowest revision of an assignment of voters that may still be recorded in `pair`. It makes a
+   * delayed write of an older pair fail.
+   */
   readonly revision: number;
   /** Two voters, each of which has every committed entry and may take over. */
   readonly pair?: readonly MemberId[] | undefined;
@@ -144,7 +150,7 @@ export class RecordRepository {
     return { record, version: object.version };
   }
 
-  /** Responses can arrive out of order. */
+  /** Keeps the newest version of the record, although responses can arrive out of order. */
   #note(record: Stored): void {
     const latest = this.#latest;
     const isOlder =

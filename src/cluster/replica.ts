@@ -3,7 +3,8 @@
  * stays a client, or starts an epoch. After its member is removed, it does so again.
  *
  * It starts an empty cluster only by creating the record or on an operator's request, and restores
- * only a sealed record. In every other case it waits.
+ * the backup only if the record is `sealed`: after a clean shutdown or an operator's restore. In
+ * every other case it waits.
  */
 import { CancelController, type CancelSignal, whenFired } from '../base/cancel-signal.ts';
 import { QuorateError } from '../base/errors.ts';
@@ -53,7 +54,7 @@ export class ClusterReplica {
   #isReady = false;
   #recordReadMs = Number.NEGATIVE_INFINITY;
   #hasBootstrapRequest = false;
-  /** The history that the application has seen, once it has been served. */
+  /** Identifies the data that the application has seen, so that a later restore can be detected. */
   #history: Pick<ClusterRecord, 'storeId' | 'restores'> | undefined;
   #hasServed = false;
   /** The Raft cluster that this replica was last in touch with. */
@@ -65,7 +66,10 @@ export class ClusterReplica {
     this.#notices = new Notices(init.ports.clock, init.logger, 2_000);
   }
 
-  /** From now on, a restore by an operator ends this replica, because it would rewind the state. */
+  /**
+   * Marks that the application is using the store. From now on, a restore by an operator ends this
+   * replica, because it would rewind the state.
+   */
   serve(): void {
     this.#hasServed = true;
     const record = this.#init.records?.latest;
@@ -125,7 +129,8 @@ export class ClusterReplica {
     const local = (await directory?.read()) ?? noDirectory;
     if (records !== undefined) return this.#attemptWithBucket(records, local);
     if (local.identity !== undefined) return this.#resume(local.identity, undefined);
-    // DNS is searched twice after the request, in case a cluster was only slow to respond.
+    // Act on `quorate bootstrap` only in the second attempt that sees its request file. Each
+    // attempt searches DNS, so an existing cluster that was slow to respond gets a second chance.
     const wasRequested = this.#hasBootstrapRequest;
     this.#hasBootstrapRequest = (await directory?.isBootstrapRequested()) === true;
     const verdict = await this.#apply(undefined);
@@ -163,7 +168,8 @@ export class ClusterReplica {
       const { claimsAfter, archive } = marker;
       const claim = { storeId: marker.storeId!, clusterId, claimsAfter, archive };
       if (claimState(record, claim) !== 'lost') return this.#claim(identity, claim, record);
-      // The empty cluster of a lost bootstrap would claim the bucket if the record went missing.
+      // This replica lost the race to bootstrap. Delete its empty cluster, which would otherwise
+      // claim the bucket if the record went missing.
       if (claimsAfter === 0) await directory!.discard(record!.storeId);
       else if (record !== undefined && record.storeId !== claim.storeId)
         throw foreignRecordError(location);
@@ -219,7 +225,8 @@ export class ClusterReplica {
   ): Promise<ManagedMember | undefined> {
     const { location } = records.access.opened;
     if (this.#isAdopting(local)) return this.#openConfigured();
-    // A running cluster creates its record again, or is about to adopt this bucket.
+    // Look for a running cluster first: it may be about to recreate its record, or to start using
+    // this bucket.
     const verdict = await this.#apply(undefined);
     if (typeof verdict !== 'string') return this.#follow(verdict, undefined);
     if (this.#init.directory === undefined || this.#hasServed)
@@ -245,7 +252,7 @@ export class ClusterReplica {
     return this.#attempt();
   }
 
-  /** Whether `peers` or `join` name a cluster that may not have adopted `cluster` yet. */
+  /** Whether `peers` or `join` name a cluster that may not have switched to `cluster` yet. */
   #isAdopting({ hasData }: LocalState): boolean {
     const { options, directory } = this.#init;
     const isConfigured = configuredEndpoints(options).length > 0;
@@ -283,7 +290,7 @@ export class ClusterReplica {
     const joining = new CancelController();
     this.#finder.holdReservation(name, joining);
     try {
-      // The cluster has a leader, so it has everything that the old files could contribute.
+      // Deleting the old files is safe: the cluster has a leader, so it has every committed write.
       await directory!.discard(storeId);
       await directory!.mark({ storeId });
       const member = await this.#open(name, clusterId, joining);
@@ -308,7 +315,10 @@ export class ClusterReplica {
     return this.#manage(member, { storeId: undefined, hasClaimed: false });
   }
 
-  /** The member opens first, so that a failure to listen leaves the record as it is. */
+  /**
+   * Opens the member and claims the record for it, in that order, so that a failure to listen
+   * leaves the record unchanged.
+   */
   async #claim(
     { name, clusterId }: Identity,
     claim: Claim,
@@ -391,7 +401,8 @@ export class ClusterReplica {
     });
     this.#notices.reset();
     this.#clusterId = member.engine.clusterId;
-    // While it catches up, the application may still be using the guest.
+    // Keep the client connection's addresses current: the application uses it until the member
+    // catches up.
     member.onMembership(() =>
       this.#finder.connection?.use(
         member.engine.cluster.members.filter(({ id }) => id !== member.id),

@@ -28,7 +28,8 @@ export interface SealInit {
 const retryMs = 100;
 
 /**
- * Performs the first two steps, and leaves the last to the member's cleanup. Never rejects.
+ * Finishes the backup and marks the directory (steps 1 and 2 above). The record is sealed in the
+ * member's cleanup, after it has stopped. Never rejects.
  * @param upload completes the backup, and resolves to what the record should say about it
  */
 export async function prepareSeal(
@@ -80,7 +81,8 @@ async function seal(init: SealInit, sealed: Seal | undefined): Promise<void> {
       }
     }
   });
-  // After a lost response, the next replica may have claimed the sealed record already.
+  // A later epoch counts as success: if the response was lost, the next replica may have claimed it
+  // already.
   const isSealed =
     record?.storeId === own.storeId &&
     record.restores === own.restores &&

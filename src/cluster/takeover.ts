@@ -43,7 +43,9 @@ export function isRunning(
   return record?.clusterId === clusterId && record.state === 'running';
 }
 
-/** Records two voters that every group has proven. */
+/**
+ * Records in the bucket that these two are the only voters of every group, so either may take over.
+ */
 export function recordPair(
   { records, clusterId, stop }: PairHost,
   { revision, voters }: { readonly revision: number; readonly voters: readonly MemberId[] },
@@ -77,7 +79,7 @@ export async function releasePair(
     throw new QuorateError('unsafe-change', 'one of the two voters has taken over');
 }
 
-/** The other voter of the pair, if it has failed and this member may take over. */
+/** The other of the two recorded voters, if it has failed and this member may take over. */
 export function failedPartner(
   { engine, id: self }: Member,
   { pair }: ClusterRecord,
@@ -92,7 +94,7 @@ export function failedPartner(
   return isIntact ? partner : undefined;
 }
 
-/** Claims the next epoch, unless the pair has changed. The record in effect shows who won. */
+/** Claims the next epoch, unless the two recorded voters have changed. The result shows who won. */
 export function claimTakeover(
   { member, records, clusterId, stop }: PairHost,
   evicted: MemberId,
