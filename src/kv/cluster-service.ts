@@ -111,7 +111,7 @@ export class ClusterService implements KvCluster {
   #rowOf(member: number): ClusterRow | undefined {
     const known = this.#machine.cluster.ofMember(member);
     if (known !== undefined) return known;
-    // A removed member has no row, but its id is still requested until the service closes.
+    // A removed member has no row, but callers still ask for its id while it closes.
     const address = this.#member.isClosing ? undefined : this.#info(member)?.address;
     const announced = this.#machine.cluster.rows.filter((row) => row.member === 0);
     return announced.find(({ peerUrls }) => peerUrls.some((url) => addressIn(url) === address));

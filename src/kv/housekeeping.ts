@@ -96,7 +96,8 @@ export class Housekeeping {
     const stopHearing = init.machine.onApplied(({ command, byMember }) => {
       if (command.type === 'compact') this.#sweep();
       else if (command.type === 'alarm' && command.memberId === this.#memberId()) {
-        // The entry decides, because a restarted member replays alarms that it raised itself.
+        // Read this from the log entry, because a restarted member replays alarms that it raised
+        // itself.
         this.#raisedByHand = command.action === 'activate' && !byMember;
       }
     });
@@ -154,14 +155,14 @@ export class Housekeeping {
       !this.#closed &&
       this.#volume.releaseReserveFor(this.#machine.model.size().usedBytes)
     ) {
-      // The reserve is removed in the background.
+      // Retry, because the log's reserve file is deleted in the background.
       for (let turn = 0; turn < STORE_TURNS_MAX && error?.code === 'disk-full'; turn++) {
         await this.#turn();
         error = await this.#shrink();
       }
     }
     if (error !== null) throw error;
-    // A put that follows at once must not raise the alarm again.
+    // Measure now, so that a put that follows at once does not raise the alarm again.
     if (!this.#closed) await new Promise<void>((resolve) => this.#measure(resolve));
   }
 
@@ -232,7 +233,8 @@ export class Housekeeping {
     );
     if (raised && !this.#raisedByHand) this.#checkSpace();
     else this.#freeSinceMs = undefined;
-    // Writes through other members are replicated to this disk too.
+    // Raise it without waiting for a local write: other members' writes are replicated to this disk
+    // too.
     if (!raised && this.#volume.isFull) void this.#alarm('activate');
     this.#compactByItself();
     if (this.#early !== undefined) this.#compactEarly(this.#early);

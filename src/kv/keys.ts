@@ -87,13 +87,15 @@ export class Keys implements KvKeys {
   /** Waits until local state is complete and, unless the read is serializable, up to date. */
   async #readable(options: ReadOptions): Promise<void> {
     if (options.serializable !== true) await this.#proposer.readIndex(options);
-    // A snapshot may be being installed. It is at least as new as the state that it replaces.
+    // Wait for a snapshot that is being installed. It is at least as new as the state that it
+    // replaces.
     while (!this.#machine.isComplete) await this.#proposer.untilComplete(options);
     if (options.serializable === true) rejectIfGone(options);
   }
 
   /**
-   * Usually undefined. A serializable read must work without a quorum, so it misses such holders.
+   * Writes keys for the locks in this range that are held without one, so that the read sees them.
+   * Undefined if there are none. A serializable read must work without a quorum, so it misses them.
    */
   #promoteLocks(
     request: RangeRequest | TxnRequest,

@@ -62,7 +62,8 @@ export interface KvMachineOptions extends ModelOptions {
 }
 
 /**
- * A store entry makes several revisions. Listeners get each one with this in place of the entry.
+ * One log entry of the store can create several revisions. Listeners get each with this as its
+ * command.
  */
 const partOfBatch: StoreCommand = {
   type: 'store',
@@ -162,7 +163,10 @@ export class KvMachine implements Machine {
     return withoutAdditions(() => this.store.records.saveSome());
   }
 
-  /** A changed key costs about as much as four changed records, and a written record as two. */
+  /**
+   * An estimate of the work done so far, in changed records. A changed key costs about four, and a
+   * record that is written back about two.
+   */
   get work(): number {
     const { changes, writes } = this.store.records;
     return changes + 2 * writes + 4 * this.#keyChanges;
@@ -222,7 +226,7 @@ export class KvMachine implements Machine {
     });
   }
 
-  /** The keys attached to a lease, with those of its fast-path locks. */
+  /** The keys attached to a lease, including those of its locks that have not been written yet. */
   leaseKeys(id: bigint): Uint8Array[] {
     const lease = id.toString(16);
     const holders = this.store.locks.all().filter((holder) => holder.lease === lease);
@@ -230,7 +234,8 @@ export class KvMachine implements Machine {
   }
 
   /**
-   * The command to apply before a read that reaches fast-path locks, so that it finds their keys.
+   * A no-op transaction that writes the keys of the locks which a read covers and which are held
+   * without a key so far. Undefined if there are none.
    */
   promotionFor(request: RangeRequest | TxnRequest): TxnRequest | undefined {
     const holders = this.store.locks.within(lockRangesOf(request));
@@ -246,7 +251,8 @@ export class KvMachine implements Machine {
   }
 
   workAhead(bytes: Uint8Array, { index }: Pick<CommandContext, 'index'>): boolean {
-    // Without persistence, each prepared command would leave a layer that is never flushed.
+    // Not without persistence: each prepared command would leave a write layer that is never
+    // flushed.
     if (this.kept === undefined || !mayTakeLong(bytes)) return false;
     return withoutAdditions(() => this.#prepare(bytes, index));
   }
@@ -272,7 +278,7 @@ export class KvMachine implements Machine {
     const { identity, command } = decoded;
     if (!isDeletion(command)) return decoded;
     this.#check(identity, command, allFeatures);
-    // The preparation needs the keys. `apply` would promote the same holders at the same revision.
+    // Write the keys of locks that are held without one. `apply` would do so at the same revision.
     this.store.promoteLocks(lockRangesIn(command));
     this.model.checkCost(command);
     return decoded;
@@ -295,7 +301,7 @@ export class KvMachine implements Machine {
       const { value, events } = this.#take(identity, command, index);
       this.#emit(command, events, value, identity?.user === memberIdentity.user);
       if (command.type === 'lease-revoke') this.store.leaseEnded(command.id, this.#features);
-      // Deletions that are still cached may be enough to end the alarm.
+      // Write back cached deletions: the space that they free may be enough to end the alarm.
       else if (command.type === 'alarm') this.store.records.saveSome();
       return { ok: true, value };
     } catch (error) {

@@ -136,7 +136,7 @@ export class Proposer {
     } catch (error) {
       return Promise.reject(error);
     }
-    // The store service has its own limit.
+    // Store commands are exempt, because the store service has its own size limit.
     if (command.type !== 'store' && bytes.length > this.#requestBytesMax) {
       const text = `the request is too large (${bytes.length} bytes)`;
       return Promise.reject(new QuorateError('request-too-large', text));

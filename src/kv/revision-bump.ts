@@ -70,7 +70,8 @@ async function replayLog({ scratch, read, group }: RevisionBump, state: GroupSta
     }
   }
   entries.finish();
-  // Such a backup may not name its machine, but every key-value group registers its members.
+  // A stopped member's backup may not name its machine. A key-value group always has rows for its
+  // members.
   if ((group.machine?.kind ?? group.store) !== 'kv' && machine.cluster.rows.length === 0) {
     const text = `group ${group.name} is not a key-value store: restore it without --bump-revision`;
     throw new QuorateError('wrong-machine', text);

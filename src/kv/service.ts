@@ -183,7 +183,8 @@ class KvService {
     const { machine, proposer, cluster } = this.parts;
     const { excludeAlarms: excluded = false } = options;
     if (excluded !== true) {
-      // Not an alarm, so it can't be excluded by name. Liveness ignores it: a restart won't help.
+      // A quarantine is not an alarm, so it cannot be excluded by name. Liveness checks exclude
+      // everything, because a restart would not help.
       if (cluster.quarantines.length > 0) return 'corrupt';
       const counts = (alarm: AlarmType): boolean => excluded === false || !excluded.includes(alarm);
       const raised = machine.model.alarms.find(({ alarm }) => counts(alarm));

@@ -9,9 +9,12 @@ const MIB = 2 ** 20;
 const FREE_BYTES_MIN = 16 * MIB;
 /** The same limit on a small volume, as a fraction of its size. */
 const FREE_FRACTION_MIN = 1 / 32;
-/** A new segment and an unflushed store take 64 MiB each, and must not overrun the limit. */
+/**
+ * The log saves space below this much free space. A new log segment and an unflushed store take 64
+ * MiB each, and must not fill the volume first.
+ */
 const SAVE_BELOW_BYTES = 256 * MIB;
-/** Enough for the log to grow back to its usual size. */
+/** The log stops saving space above this, which is enough for it to grow back to its usual size. */
 const SAVE_UNTIL_BYTES = 1024 * MIB;
 /** The space that releasing the log's reserve frees in space-saving mode. */
 const RESERVE_BYTES = 12 * MIB;
@@ -31,7 +34,8 @@ export class VolumeSpace {
   update({ freeBytes, totalBytes }: Space, unusedBytes: number): void {
     this.freeBytes = freeBytes;
     this.#bytesMin = Math.min(FREE_BYTES_MIN, totalBytes * FREE_FRACTION_MIN);
-    // Free pages may be too fragmented for large values, and copy-on-write always needs some.
+    // Count only half of the free pages: they may be fragmented, and copy-on-write always needs
+    // some.
     this.#reusableBytes = Math.max(0, unusedBytes - this.#bytesMin) / 2;
     this.#log.savesSpace = freeBytes < (this.#log.savesSpace ? SAVE_UNTIL_BYTES : SAVE_BELOW_BYTES);
   }

@@ -23,7 +23,7 @@ export class WriteCounts {
           else this.deletions++;
         }
         break;
-      // Its keys are removed one by one.
+      // A revocation counts one deletion per key, because etcd removes a lease's keys one by one.
       case 'lease-revoke':
         this.deletions += events.length;
     }

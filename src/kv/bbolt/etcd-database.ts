@@ -77,7 +77,8 @@ function* keyEntries(snapshot: ModelSnapshot): Generator<Entry> {
     yield { key, value: etcdKeyValue(revision, record) };
   }
   if (latest >= snapshot.revision || !hasRecords(snapshot)) return;
-  // A restore resumes from the last entry, and would issue the tokens of fast-path locks again.
+  // Record the current revision with a dummy deletion. A restore resumes from the last entry, and
+  // would otherwise reuse the revisions that locks took as tokens without writing a key.
   const revision = { main: snapshot.revision, sub: 0 };
   yield { key: etcdRevisionKey(revision, true), value: encodeFields([[1, text(lockPrefix)]]) };
 }

@@ -1,8 +1,9 @@
 /**
- * A member's note of how far its wall clock is ahead of cluster time. After a restart it gives the
- * cluster time that would have been reached without a stop. Only differences on this member's own
- * clock matter, so constant skew has no effect. Backups don't contain it, so a restore counts no downtime,
- * except that a sealed cluster passes its anchor on to its successor.
+ * The clock anchor: a file in which a member notes how far its wall clock is ahead of cluster time.
+ * After a restart it gives the cluster time that would have been reached without a stop. Only
+ * differences on this member's own clock matter, so constant skew has no effect. Backups don't
+ * contain it, so a restore counts no downtime, except after a clean shutdown of a self-managing
+ * cluster, which passes the offset on through its bucket.
  */
 import { QuorateError } from '../../base/errors.ts';
 import type { Clock } from '../../ports/clock.ts';
@@ -24,7 +25,7 @@ const fileBytesMax = 256;
 const anchorPattern = /^(\S+) (-?\d{1,15})\n$/;
 const anyOwner = '*';
 
-/** The anchor of a store's group. */
+/** The file that holds the store's offset between the wall clock and cluster time. */
 export const storeAnchorPath = 'kv-clock';
 
 /** The offset in a store's anchor; undefined if there is none to read. */
@@ -37,7 +38,10 @@ export function readAnchor(disk: AnchorInit['disk']): Promise<number | undefined
   );
 }
 
-/** Gives the next store in this directory an anchor. @throws QuorateError a disk error */
+/**
+ * Writes a clock offset that the next member in this directory will use. @throws QuorateError a
+ * disk error
+ */
 export function placeAnchor(disk: AnchorInit['disk'], offsetMs: number): Promise<void> {
   const content = new TextEncoder().encode(`${anyOwner} ${offsetMs}\n`);
   return new Promise((resolve, reject) =>
@@ -65,7 +69,7 @@ export class ClockAnchor {
     return this.#settled;
   }
 
-  /** The cluster time by this member's wall clock; undefined without an anchor. */
+  /** The cluster time by this member's wall clock; undefined if no offset has been recorded. */
   get nowMs(): number | undefined {
     if (this.#offsetMs === undefined) return undefined;
     return Math.max(0, Math.floor(this.#init.clock.wallMs() - this.#offsetMs));

@@ -1,7 +1,7 @@
 /**
  * Cluster time: the latest time in the log plus the monotonic time since this member applied it.
- * An election counts, because the next leader was counting too. Wall clocks play a part only after
- * the whole cluster was stopped: see `downtime.ts`.
+ * Time during an election counts, because the next leader kept the clock as a follower. Wall clocks
+ * play a part only after the whole cluster was stopped: see `downtime.ts`.
  */
 import type { Clock } from '../../ports/clock.ts';
 
@@ -14,7 +14,8 @@ export class ClusterClock {
   }
 
   /**
-   * Before the first entry it is the wall clock, which dates the items that a migration converts.
+   * The cluster time. Before the first entry it is the wall clock, as are the due times of the
+   * items that a migration converts.
    */
   get nowMs(): number {
     const nowMs = this.#clock.monotonicMs() + this.#offsetMs;

@@ -3,7 +3,8 @@
  * cluster was stopped, so it collects the voters' estimates before it stamps a command. It takes the
  * smallest of a majority: one wrong clock can then delay a timer, but never make it fire early.
  *
- * Followers report to each new leader and once a minute, and anchor their clocks to its response.
+ * Followers report to each new leader and once a minute, and record their wall clock's offset from
+ * the time in its response.
  */
 import { ByteReader, ByteWriter } from '../../base/binary.ts';
 import { CancelController } from '../../base/cancel-signal.ts';
@@ -34,11 +35,16 @@ export interface DowntimeHost {
 
 const reportEveryMs = 60_000;
 const retryMs = 250;
-/** A shorter gap is within the error of the anchors. */
+/**
+ * A shorter gap is within the error of the recorded clock offsets, and does not count as downtime.
+ */
 const downtimeMsMin = 500;
 
 export class Downtime {
-  /** Whether this process has been in touch with cluster time, and so has not missed any. */
+  /**
+   * Whether this process has learned the cluster time since it started, so no downtime is
+   * uncounted.
+   */
   isCurrent = false;
   readonly #host: DowntimeHost;
   /** By voter, while this member leads: its estimate minus our monotonic time, if it has one. */

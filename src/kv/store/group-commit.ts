@@ -15,7 +15,10 @@ export const holdMsMax = 4;
 export const busyCallsMin = 8;
 /** More batches in one round would save little, and leave the leader idle meanwhile. */
 export const heldMax = 8;
-/** A complete round earns 1, and a hold that times out costs `timeout`. In debt, holding pauses. */
+/**
+ * Decides whether holding batches pays. A hold that all expected batches join earns 1, and one that
+ * times out costs `timeout`. Below zero, holding pauses.
+ */
 const credit = { initial: 4, max: 32, timeout: 2 };
 export const pausedBatches = 500;
 

@@ -73,7 +73,7 @@ export async function withRecords(
 
 type Row = readonly [key: string, value: Uint8Array];
 
-/** Merges the records that have their own rows with the items in packs. */
+/** Merges the records that have their own rows with the queue items that share one. */
 function* documentedRows(
   store: StoreView,
   from: string,

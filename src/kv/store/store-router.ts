@@ -129,7 +129,8 @@ export class StoreRouter {
       isLeader: () => proposer.leadership.isLeader,
       isEnabled: () =>
         !member.isClosing &&
-        // Just after a start, the anchor may be the only proof that the feature is active.
+        // Just after a start, the saved clock offset may be the only proof that the feature is
+        // active.
         (member.engine.knows('store-downtime') || anchor.nowMs !== undefined) &&
         machine.isComplete &&
         machine.store.format !== undefined,
@@ -148,7 +149,7 @@ export class StoreRouter {
     command: StoreCommand,
     options: CallOptions,
   ): Promise<AppliedBatch | undefined> {
-    // A pipelined batch must not overtake the held ones that it releases.
+    // If this batch releases held ones, yield first, so that it does not overtake its predecessor.
     const followsHeld = this.#groupCommit.isHolding;
     const held = this.#groupCommit.admit();
     let applied: AppliedBatch | undefined;
@@ -174,7 +175,7 @@ export class StoreRouter {
 
   async #forward(request: Uint8Array, options: CallOptions): Promise<Uint8Array> {
     const { member, proposer, requestBytesMax } = this.#init;
-    // A read waits for the election, which a leader call does not.
+    // Wait for a leader with a read, because `callLeader` would fail at once during an election.
     if (proposer.leadership.leader === 0) await proposer.readIndex(options);
     const { caller, timeoutMs } = options;
     const payload = new ByteWriter(request.length + 64)

@@ -131,7 +131,8 @@ export class StoreService {
     machine.rules.checkUser(options.caller);
     if (batch.length > this.#host.requestBytesMax)
       throw tooLarge(batch.length, this.#host.requestBytesMax);
-    // A client can outlive its cluster. This also keeps the entry away from members that lack it.
+    // The client may have been connected to an earlier cluster. This check also keeps the entry
+    // away from members that do not know store commands.
     if (machine.store.format === undefined) return encodeResponse({ nowMs: 0, finalized: false });
     const applied = await this.#propose('commands', options, batch);
     this.#checkReadable(true);

@@ -33,7 +33,7 @@ export interface WaitSink {
 export interface WaitSource {
   /** May use the sink before it returns. The returned function is called once, however the wait ends. */
   start(subject: unknown, sink: WaitSink): Cancel;
-  /** How far all running waits are known to have no result; undefined if that is unknown. */
+  /** The revision or time up to which all running waits are known to have no result, if known. */
   position(): unknown;
 }
 
@@ -205,7 +205,7 @@ class WaitSession {
     this.#respondSoon();
   }
 
-  /** The results of one change share a response. */
+  /** Responds in a microtask, so that all results of one change share a response. */
   #respondSoon(): void {
     if (this.#isResponseDue || this.#held === undefined) return;
     this.#isResponseDue = true;

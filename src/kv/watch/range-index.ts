@@ -19,7 +19,10 @@ const RECENT_MAX = 256;
 const COMPARISONS_PER_RANGE = 8;
 /** Unused ranges are purged once they exceed both this number and a third of all ranges. */
 const EMPTIED_MAX = 256;
-/** Two such keys stay below the 16,383 characters that V8 hashes. */
+/**
+ * Longer keys get a checksum: a range's two keys must stay below the 16,383 characters that V8
+ * hashes.
+ */
 const PLAIN_KEY_BYTES_MAX = 8_000;
 
 export class RangeIndex<T> {
