@@ -3,8 +3,9 @@ import { QuorateError } from '../base/errors.ts';
 import { decodeFirstView } from '../engine/cluster/first-view.ts';
 
 /**
- * Later releases record every initial member's incarnation at bootstrap. A restored cluster does
- * not, and a member that joined by snapshot never saw that state, so both may be from 0.1.
+ * Whether release 0.1 may have created this cluster. Later releases record every initial member's
+ * incarnation at bootstrap. A restored cluster does not, and a member that joined by snapshot never
+ * saw that state, so both may be from 0.1.
  * @param firstView the content of the directory's `first-view` file, if it has one
  * @throws QuorateError `identity-damaged`
  */

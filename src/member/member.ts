@@ -630,7 +630,8 @@ export class Member implements TypedGroupHost {
         return this.#groups.get(effect.group)?.leadershipChanged({ role, term, leader, isLeader });
       }
       case 'membership':
-        // The change that removes this member also stops it, and listeners could read nothing.
+        // Skip the listeners after this member's own removal: it has stopped, so they could read
+        // nothing.
         if (this.isClosing) return;
         if (this.#startup.engine !== undefined) this.#groups.sweep(this.#startup.engine);
         for (const listener of this.#membershipListeners) listener();

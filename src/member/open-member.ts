@@ -32,7 +32,8 @@ export async function openMemberOn(
     );
   }
   for (const problem of linkSecurityProblems(options)) {
-    // Peers must agree on these, so a running cluster cannot fix them one member at a time.
+    // Only warn for an old cluster: peers must agree on these options, so they cannot be fixed one
+    // member at a time.
     if (tuning.isLegacy?.() !== true) throw new QuorateError('invalid-config', problem);
     (options.logger ?? ports.logger).warn(
       {},

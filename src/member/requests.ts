@@ -36,7 +36,7 @@ interface Waiting {
 export class Requests {
   readonly watch: RequestWatch;
   #next = 1;
-  /** The ticket being submitted to the engine right now, or 0. */
+  /** The id (ticket) of the request that is being submitted to the engine right now, or 0. */
   #beginning = 0;
   readonly #waiting = new RecentTable<Waiting>();
   readonly #endOfTurn: Clock['endOfTurn'];
@@ -88,7 +88,8 @@ export class Requests {
       try {
         begin(ticket);
       } catch (error) {
-        // The engine will never respond to it, and there is nothing to cancel.
+        // The engine never received the request, so it will not respond, and there is nothing to
+        // cancel.
         const waiting = this.#waiting.take(ticket);
         if (waiting !== undefined) this.#end(waiting, ticket, { ok: false, error: error as Error });
       }

@@ -3,7 +3,7 @@ import { QuorateError } from '../base/errors.ts';
 import type { Mac } from '../engine/peers/handshake.ts';
 import type { Crypto } from '../ports/crypto.ts';
 
-/** Each can cost a connection attempt. */
+/** The most secrets in a list, because each can cost a connection attempt. */
 const secretsMax = 8;
 
 /** Secrets are never part of the message. @throws QuorateError `invalid-config` */

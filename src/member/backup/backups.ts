@@ -77,7 +77,8 @@ export class Backups {
     for (;;) {
       await ready();
       const { engine } = this.#host;
-      // Otherwise the machine would do all of this work when its state is captured.
+      // Write back cached changes in slices first. Capturing the state would otherwise do it all at
+      // once.
       while (engine.replica(group)?.machine.kept?.prepare?.() === true)
         await new Promise<void>((resolve) => this.#ports.clock.endOfTurn(resolve));
       const replica = engine.replica(group);

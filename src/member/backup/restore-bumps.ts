@@ -44,7 +44,10 @@ export function checkBump(name: string, value: number): void {
   throw wrongValue(name, value, `an integer from 0 to ${bumpMax}`);
 }
 
-/** Falls back to the name, which is all there is if a stopped member never flushed its store. */
+/**
+ * Whether the group is a key-value store. It falls back to the group's name, which is the only
+ * evidence if a stopped member never flushed its store.
+ */
 export function holdsKeys({ machine, store, name }: BackupGroupHead): boolean {
   return (machine?.kind ?? store ?? name) === 'kv';
 }

@@ -113,8 +113,8 @@ export async function restoreMemberOn(
   const chosen = [...names].map(([old, called], i): Chosen => {
     const group = info.groups.find((each) => each.name === old)!;
     const isRewritten = changesRevision && holdsKeys(group);
-    // Every initial member has a log that starts at the origin. Any other group is marked as
-    // restored, so that it cannot start without its state.
+    // A group whose log is complete from the first entry needs no saved state. Any other is marked
+    // as restored, so that it cannot start without that state.
     const restored = !isRewritten && isBeginning(baseOf(group)) ? {} : { restored: info.sha256 };
     return { info: group, isRewritten, record: { id: i + 1, name: called, voters, ...restored } };
   });

@@ -16,7 +16,10 @@ export interface ManagedStatus {
   readonly failuresTolerated: number;
   /** The age of the oldest change that is not in the bucket yet; 0 if there is none. Absent without a bucket. */
   readonly backupAgeMs?: number;
-  /** Grows with each bootstrap, start from zero, takeover and restore. Absent without a bucket. */
+  /**
+   * Grows with each bootstrap, restart from the backup, takeover and restore. Absent without a
+   * bucket.
+   */
   readonly epoch?: number;
 }
 
@@ -26,7 +29,9 @@ export interface MemberManager {
   /** Undefined while some member lacks the `cluster` option. */
   status(): Promise<ManagedStatus | undefined>;
   ready(options: RequestOptions): Promise<void>;
-  /** Hands over the member's vote, or prepares the seal. Never rejects. */
+  /**
+   * Hands over the member's vote or, if it is the last member, completes the backup. Never rejects.
+   */
   leave(): Promise<void>;
   /** Whether {@link leave} was called, so that a removal is the expected end. */
   readonly isLeaving: boolean;

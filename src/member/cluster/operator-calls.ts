@@ -106,7 +106,7 @@ export class OperatorCalls {
 
   async #handleCluster(request: ClusterRequest): Promise<Uint8Array> {
     if (request.type === 'status') {
-      // A missing leader is among the problems already.
+      // Ignore a failure: it means that there is no leader, which `problems` already reports.
       const managed =
         request.roles === true && (await this.#member.manager?.status().catch(() => undefined));
       const status = { ...this.#status(), ...(managed && { managed }) };

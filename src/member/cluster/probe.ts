@@ -27,7 +27,7 @@ export function probeMember(
     ? { kind: callKinds.faults, payload: emptyBytes }
     : { kind: callKinds.term, payload: encodeTermCall(SYSTEM_GROUP) };
   return new Promise((resolve) => {
-    // A member that stops no longer expires its calls.
+    // Use a timer too, because this member no longer times out its calls once it has stopped.
     const cancel = host.after(timeoutMs, () => resolve(undefined));
     peers.call(member, { ...request, deadlineMs: host.nowMs() + timeoutMs }, (result) => {
       cancel();

@@ -1,7 +1,7 @@
 /**
- * Removes a member. Unless forced, a majority of the voters that remain must respond first, in every
- * group. The command names the membership that was checked, so concurrent removals cannot each
- * count on the other's member.
+ * Removes a member. Unless forced, a majority of the voters that remain must respond first, in
+ * every group. The command is conditional on the membership that was checked, so two concurrent
+ * removals cannot each count the other's member towards that majority.
  */
 import { QuorateError } from '../../base/errors.ts';
 import type { NamesOf } from '../../base/known-options.ts';
@@ -86,7 +86,10 @@ export async function removeMember(
   throw new QuorateError(outcome === 'late' ? 'timeout' : 'aborted', text, { maybeApplied: true });
 }
 
-/** Waits for a quorum and the current membership, so that a start or an election rejects nothing. */
+/**
+ * Waits for a quorum and the current membership, so that a removal is not rejected merely because
+ * this member has just started or an election is running.
+ */
 function catchUp(host: RemovalHost, options: RequestOptions, deadlineMs: number): Promise<unknown> {
   return host.requests.ask(
     options,

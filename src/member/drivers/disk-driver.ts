@@ -87,7 +87,7 @@ export class DiskDriver {
 
   /** Closes all files once in-flight operations finish. No operation may be started afterwards. */
   close(done: () => void): void {
-    // Some operations, such as `create`, open a file of their own.
+    // Wait for operations in flight, because some, such as `create`, open another file.
     if (this.#inFlight > 0) this.#whenIdle.push(() => this.close(done));
     else this.#closed([...this.#open.keys()], done);
   }

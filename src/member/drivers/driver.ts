@@ -43,7 +43,10 @@ export interface DriverInit {
   readonly handle: (effect: MemberEffect) => void;
 }
 
-/** One for a store's commands and one for its queries. More could starve the engine. */
+/**
+ * How often one turn may be postponed: once for a store's commands and once for its queries. More
+ * could starve the engine.
+ */
 const postponementsMax = 2;
 
 export class Driver {
@@ -91,7 +94,8 @@ export class Driver {
   }
 
   /**
-   * Moves a due turn after the callbacks queued so far, so that their requests share its writes.
+   * Moves the engine's next turn after the callbacks queued so far, so that their requests share
+   * its disk writes.
    */
   postponeTurn(): void {
     if (!this.#turnDue || this.#postponed === postponementsMax) return;

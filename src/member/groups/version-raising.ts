@@ -79,7 +79,7 @@ export class VersionRaising {
     if (common <= active) return;
     const target = nextTarget(machine.definition, active, common);
     const keepsPlain = target.keepsPlain && engine.knows('plain-values-kept');
-    // Release 0.1 would reset plain values, so wait until its last member is upgraded.
+    // Release 0.1 would reset plain values, so wait until no member runs that release.
     const { state } = machine.state.definition;
     const hasPlain = partsOf(state).some(({ kind }) => kind === 'value');
     if (hasPlain && keepsPlain !== target.keepsPlain) return;
@@ -172,7 +172,10 @@ export class VersionRaising {
   }
 }
 
-/** A member has closed. If it is this one, the group will be notified shortly. */
+/**
+ * Whether the error says that a member has closed. If it is this member, the group is notified
+ * shortly.
+ */
 function isClosing(error: unknown): boolean {
   return error instanceof QuorateError && error.code === 'closing';
 }
