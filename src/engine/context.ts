@@ -60,7 +60,9 @@ export class Context implements ContextInit {
   wallMs = 0;
   state: 'running' | 'closing' | 'closed' = 'running';
   #effects: Effect[] = [];
-  /** Application tickets count up from 0, and the engine's count down from -1. */
+  /**
+   * A ticket is a request's id. The application's count up from 0, and the engine's down from -1.
+   */
   #nextOwnTicket: Ticket = -1;
   /** Callbacks for the engine's own tickets. */
   readonly #own = new Map<Ticket, Done>();
@@ -92,14 +94,14 @@ export class Context implements ContextInit {
     this.#effects.push({ type: 'log', level, facts, message });
   }
 
-  /** Allocates a ticket for a request made by the engine or on behalf of a remote client. */
+  /** Allocates an id for a request made by the engine or on behalf of a remote client. */
   ownTicket(done: Done): Ticket {
     const ticket = this.#nextOwnTicket--;
     this.#own.set(ticket, done);
     return ticket;
   }
 
-  /** Delivers a request's outcome to its caller. Called once per ticket. */
+  /** Delivers a request's outcome to its caller. Called once per request. */
   readonly answer = (ticket: Ticket, outcome: Outcome): void => {
     if (ticket >= 0) {
       this.#effects.push({ type: 'answer', ticket, outcome });

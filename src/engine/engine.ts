@@ -123,7 +123,7 @@ export class Engine {
     const parts = { system, snapshots, hashes, messages, pendingCalls, clients, lostDisks };
     const faults = (): readonly string[] => this.faults;
     const calls = new IncomingCalls(context, { ...parts, cluster, admits, features, faults });
-    // As in etcd, a server's initial cluster says nothing about its members once it has data.
+    // As in etcd, a server ignores its configured initial members once it has data.
     const listed = init.isOperated ? { named: new Map(), addresses: () => [] } : init.hints;
     const splits = new SplitWatch(context, cluster, listed);
     this.#splits = splits;

@@ -78,7 +78,7 @@ export class Messages {
   message(_from: MemberId, group: GroupId, message: Message): void {
     const brings = message.type === 'snapshot' && isBeginning(message.snapshot);
     if (!brings || message.snapshot.data.length === 0) return this.receive(group, message);
-    // The leader resends it if the response is slow. One write at a time is enough.
+    // The leader resends the initial state if the response is slow. One write at a time is enough.
     if (this.#keepsBeginning) return;
     this.#keepsBeginning = true;
     this.#keepBeginning(message.snapshot.data, (error) => {
@@ -103,14 +103,16 @@ export class Messages {
     this.#context.logLine('debug', { from, group, type, err: refused }, 'rejected a Raft message');
   }
 
-  /** Schedules a reminder, which bounds how long held notes wait. */
+  /** Schedules a reminder, which bounds how long commit-index updates (notes) are held back. */
   remind(): void {
     if (!this.notes.isHolding || this.#isReminded) return;
     this.#isReminded = true;
     this.#context.emit({ type: 'remind', afterMs: noteDelayMs });
   }
 
-  /** Releases the notes that have been held since before the previous reminder. */
+  /**
+   * Sends the commit-index updates (notes) that have been held since before the previous reminder.
+   */
   reminded(): void {
     this.#isReminded = false;
     this.notes.release();
@@ -119,7 +121,7 @@ export class Messages {
   }
 }
 
-/** A note waits to be piggybacked for between one and two of these intervals. */
+/** A commit-index update (note) waits to be piggybacked for one to two of these intervals. */
 const noteDelayMs = 1;
 
 interface Note {
@@ -138,11 +140,12 @@ type Links = Pick<Peers, 'send' | 'isSpokenTo'>;
 
 export class CommitNotes {
   /**
-   * Holds notes back for one turn, because an append will soon carry their commit index. Followers then
-   * apply while they write that append, instead of before they send their own part of it.
+   * Holds commit-index updates (notes) back for one turn, because an append will soon carry the
+   * index. Followers then apply while they write that append, instead of delaying their own next
+   * request.
    */
   expectsAppend = false;
-  /** Notes waiting to be piggybacked on another message. */
+  /** Commit-index updates (notes) waiting to be piggybacked on another message. */
   readonly #held = new Map<MemberId, Map<GroupId, HeldNote>>();
   /** Notes to send in the next turn. */
   #due: Note[] = [];

@@ -103,8 +103,7 @@ export class PeerEvents implements PeerHandler {
     if (by === 'self' || !proven) return;
     if (code === 'duplicate-member') this.#duplicates.rejected(error);
     if (error.code === 'removed-member') this.#context.stop(removedError(self));
-    // This member's earlier votes are in the registered directory, so it must not vote from this
-    // one.
+    // Stop: the cluster knows this member by another directory, which holds its earlier votes.
     if (error.code === 'wrong-incarnation') this.#context.stop(directoryError(self));
   }
 }

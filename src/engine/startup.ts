@@ -257,7 +257,8 @@ export class Startup {
       if (error !== null) return this.#fail(error);
       foundLog(this.#disk, identity, this.#options.log, (opened) => {
         if (opened instanceof QuorateError) return this.#fail(opened);
-        // The incarnation is now in use. If the directory loses its identity, it needs a new one.
+        // Remove the join file, so that its incarnation is not reused if the directory loses its
+        // identity.
         this.#disk.run({ type: 'remove', path: JOINING_FILE }, () => this.#recovered(opened));
       });
     });

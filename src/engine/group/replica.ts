@@ -31,7 +31,9 @@ export class Replica {
   diverged: QuorateError | undefined;
   /** While set, the replica gets no messages or ticks; see guards/lost-logs.ts. */
   isHeld = false;
-  /** Set when the last member seals the cluster's backup: the log takes no more proposals. */
+  /**
+   * Set when the cluster's last member writes its final backup: the log takes no more proposals.
+   */
   isFrozen = false;
   /** The machine is installing a snapshot, so its state is incomplete. */
   isInstalling = false;

@@ -3,7 +3,7 @@ import type { QuorateError } from '../../base/errors.ts';
 import type { Context } from '../context.ts';
 import { duplicateMarkPath } from '../log/duplicate-mark.ts';
 
-/** How long the original tolerates rejections by a peer that happened to meet the copy first. */
+/** How long an established process tolerates rejections by a peer that met a copy of it first. */
 const GRACE_MS = 10_000;
 
 export class Duplicates {
@@ -21,7 +21,7 @@ export class Duplicates {
     const { nowMs } = this.#context;
     if (nowMs - this.#lastMs > GRACE_MS) this.#firstMs = nowMs;
     this.#lastMs = nowMs;
-    // The peers that accept this process reject the copy, which then stops.
+    // Wait: this is probably the original. Its peers reject the copy, which then stops.
     if (this.#isEstablished() && nowMs - this.#firstMs < GRACE_MS) return;
     if (!this.#isStopping) this.#stop(error);
   }

@@ -26,9 +26,11 @@ type Terms = Map<MemberId, number | undefined>;
 export class LostLogs {
   readonly #context: Context;
   readonly #quarantine: Quarantine;
-  /** Suspect replicas. */
+  /**
+   * Replicas that may have lost entries (suspect), with the terms that their peers have reported.
+   */
   readonly #suspect = new Map<Replica, Terms>();
-  /** Replicas that are paused until their suspect mark is durable. */
+  /** Replicas that are paused until the record that they lost entries is durable. */
   readonly #held = new Set<Replica>();
 
   constructor(context: Context, quarantine: Quarantine) {
@@ -62,7 +64,7 @@ export class LostLogs {
     this.#held.add(replica);
   }
 
-  /** Advances the recovery of all held and suspect replicas. */
+  /** Advances the recovery of all replicas that have lost entries. */
   tick(): void {
     if (this.#held.size > 0 && this.#context.log.votesSettled) {
       for (const replica of this.#held) {

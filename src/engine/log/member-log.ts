@@ -52,9 +52,9 @@ export interface LogStatus {
 }
 
 /**
- * The maximum number of twin seals written immediately per tick. Under load, the next batch soon
- * proves the previous one durable, so a short pause is not worth a write. If no batch follows, the
- * tick writes the seal.
+ * The maximum number of twin seals (markers that prove the last batch durable) written immediately
+ * per tick. Under load, the next batch soon proves that too, so a short pause is not worth a write.
+ * If no batch follows, the tick writes the seal.
  */
 const twinsPerTick = 4;
 /** With more batches than this per tick, the log counts as under load. */
@@ -85,7 +85,9 @@ export class MemberLog {
   #taken: Taken | undefined;
   /** The disk write in flight. There is at most one. */
   #inFlight: 'nothing' | 'votes' | 'batch' | 'seal' = 'nothing';
-  /** How many more twin seals may be written immediately before the next tick. */
+  /**
+   * How many more durability markers (twin seals) may be written immediately before the next tick.
+   */
   #twinsLeft = twinsPerTick;
   #batchesAtTick = 0;
   #starting: ((error: QuorateError | null) => void) | undefined;
@@ -171,7 +173,7 @@ export class MemberLog {
   }
 
   /**
-   * Whether a suspect group's term and vote may be older than ones this member has already sent.
+   * Whether a group that lost log entries may also have an older term and vote than it has sent.
    */
   isVoteLost(id: GroupId): boolean {
     return this.#votes.row(id)?.voteLost ?? this.#votes.unknownSuspect;
@@ -260,7 +262,10 @@ export class MemberLog {
     return ids;
   }
 
-  /** Call periodically. Seals the log when it is idle, and retries allocation if space is low. */
+  /**
+   * Call periodically. Writes a durability marker (seal) when the log is idle, and retries
+   * allocation if space is low.
+   */
   tick(): void {
     if (this.fault !== undefined) return;
     const { batches } = this.#counts;
@@ -361,7 +366,10 @@ export class MemberLog {
     });
   }
 
-  /** Writes the twin seal that proves the last batch durable. It does not delay later batches. */
+  /**
+   * Writes the twin seal: a marker at the end of the segment that proves the last batch durable. It
+   * does not delay later batches.
+   */
   #proveDurable(sync: boolean): void {
     this.#seals.twin(this.#sealFields(), sync, (error) => {
       if (error !== null) return this.#fail(error);
@@ -370,7 +378,10 @@ export class MemberLog {
     });
   }
 
-  /** Writes the seal directly after the last batch. The twin's sync then makes it durable. */
+  /**
+   * Writes the durability marker (seal) directly after the last batch. The sync of its copy at the
+   * end of the segment (the twin) then makes it durable.
+   */
   #seal(then: () => void): void {
     this.#inFlight = 'seal';
     this.#counts.seals++;

@@ -130,7 +130,9 @@ export class Segments {
     return this.#live[0]!;
   }
 
-  /** Whether `bytes` fit after the last batch, leaving space for a seal and its twin. */
+  /**
+   * Whether `bytes` fit after the last batch, leaving space for the two durability markers (seals).
+   */
   fits(bytes: number): boolean {
     return this.#position + bytes + 2 * blockBytes <= this.current.sizeBytes;
   }
@@ -334,7 +336,10 @@ export class Seals {
   readonly #disk: DiskRequests;
   readonly #identity: Identity;
   readonly #segments: Segments;
-  /** The last batch covered by a written twin, and the last covered by a synced one. */
+  /**
+   * The last batch whose durability marker at the end of the segment (twin) was written, and
+   * synced.
+   */
   #written = 0;
   #synced = 0;
   /** The active segment's seed and path, cached across seals. */

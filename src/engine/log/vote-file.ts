@@ -25,7 +25,10 @@ export class VoteFile {
   readonly #disk: DiskRequests;
   readonly #identity: Identity;
   readonly #rows: Map<GroupId, VoteRow>;
-  /** Groups that are not in the table are suspect too. */
+  /**
+   * Groups that are not in the table may also have lost data, and must not vote until they catch
+   * up.
+   */
   readonly unknownSuspect: boolean;
   /** The newest version that is durable. */
   sequence: number;

@@ -41,7 +41,10 @@ export interface VoteTable {
   readonly sequence: number;
   /** The last batch of the log that was known to be synced. */
   readonly logSyncedThrough: number;
-  /** Groups that are not in the table are suspect too, because the votes or the log were lost. */
+  /**
+   * Groups that are not in the table also must not vote yet, because the votes or the log were
+   * lost.
+   */
   readonly unknownSuspect: boolean;
   readonly rows: ReadonlyMap<GroupId, VoteRow>;
 }

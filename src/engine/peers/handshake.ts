@@ -248,7 +248,8 @@ export class Handshake {
   #checkMember(link: Link, hello: Hello): void {
     const names = link.certifiedNames;
     const isNonMember = hello.member === NO_MEMBER || this.self.member === NO_MEMBER;
-    // A member that was away may find only newer members at the addresses that it probes.
+    // A member that was offline may find only members that joined since at the addresses that it
+    // probes.
     const mayBeNew = link.dialed || !hello.callsOnly;
     link.isUnverified =
       this.acceptsUnknownMembers && !isNonMember && mayBeNew && hello.member > this.#newest;

@@ -223,7 +223,7 @@ export class Links {
   #reachOf(peer: MemberId): Reach {
     const known = this.#reach.get(peer);
     if (known !== undefined) return known;
-    // The side whose link would be kept dials first.
+    // If both sides dial, the link of the lower id is kept, so the higher id waits before dialing.
     const patient = this.self.member > peer;
     const made = new Reach(this.nowMs, patient, this.#settings);
     this.#reach.set(peer, made);
@@ -317,7 +317,9 @@ export class Links {
     if (link.isUnverified) this.#reject(link, unknown(link.peer));
   }
 
-  /** A member supports what its established process supports, whatever a copy of it announces. */
+  /**
+   * Take a member's features from its established link, not from the handshake of a possible copy.
+   */
   #noteFeatures(peer: MemberId): void {
     const hello = this.of(peer)?.hello;
     if (hello !== undefined) this.handshake.noteFeatures(hello);
@@ -432,7 +434,10 @@ export class Links {
     else this.#onRejected(link, error, { by: 'peer', proven });
   }
 
-  /** The owner sees one attempt, whose calls wait until a secret is accepted or none is left. */
+  /**
+   * Redials with the next secret. The owner sees a single attempt, whose calls wait until a secret
+   * is accepted or none is left.
+   */
   #restart(link: Link): void {
     const { address, peer, dialedName: name } = link;
     this.#effects.push({ type: 'close', link: link.stream });
@@ -456,7 +461,8 @@ export class Links {
     this.#links.delete(link.id);
     this.#restarted.delete(link.stream);
     if (state === 'closed' || link.callsOnly || this.of(peer) !== undefined) return;
-    // A hint may be outdated, so a failure there says nothing about the peer.
+    // An alternative address (hint) may be outdated, so a failure there says nothing about the
+    // peer.
     if (state === 'dialing' && address !== this.#records.get(peer)?.address) return;
     this.#owner.linkBroke(peer, link.fault!);
   }

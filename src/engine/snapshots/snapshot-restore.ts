@@ -39,7 +39,7 @@ export function restoreFile(
       then(restore.finish());
     });
   };
-  // A store calls back outside the engine's events, and the next read would wait for a tick.
+  // Wake the engine: a store calls back outside its events, so the next read would wait for a tick.
   const resume = (): void => {
     next();
     wake();

@@ -188,7 +188,8 @@ export class SnapshotWork {
   endOfTurn(busy: readonly Replica[]): void {
     this.receive.releaseHeld();
     for (const replica of busy) {
-      // Its state is only partly restored, so it does not match its applied position.
+      // Skip a replica that is installing a snapshot: its state does not match its applied
+      // position.
       if (replica.isInstalling) continue;
       const isKept = this.#kept.endOfTurn(replica, this.#context.settings.snapshotAfterBytes);
       const isDue = isKept ? this.#isWanted(replica) : this.#isDue(replica);

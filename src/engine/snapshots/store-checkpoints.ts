@@ -174,7 +174,8 @@ export class StoreCheckpoints {
     const retained = all.savesSpace
       ? { ...settings, keptBytes: Math.min(settings.keptBytes, lowSpaceBytes) }
       : settings;
-    // Otherwise a member that installs slowly would need one snapshot after another.
+    // Keep the entries that a member needs after its snapshot. Otherwise one that installs slowly
+    // would need snapshot after snapshot.
     const behind = index - this.#files.catchingUpFrom(group, index - retained.keptEntries);
     const keptEntries = Math.min(
       Math.max(retained.keptEntries, behind),
