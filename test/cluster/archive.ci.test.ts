@@ -85,7 +85,7 @@ for (const [fault, keptBytes, snapshots] of [
   });
 }
 
-test('keeps the retention period restorable, and deletes the rest', async (world) => {
+test('keeps every time in the retention period restorable, and deletes older objects', async (world) => {
   const a = await world.single();
   world.fault = ({ method, key }) =>
     method === 'put' && key.includes('snapshots/') ? 'hang' : undefined;

@@ -72,7 +72,7 @@ function plainObjects(open: () => Promise<Bucket>): void {
 }
 
 function conditionalWrites(open: () => Promise<Bucket>): void {
-  it('swaps only from the expected version', async () => {
+  it('compare-and-swap succeeds only with the expected version', async () => {
     const bucket = await open();
     const first = await bucket.swap('k', bytesOf('1'), undefined);
     expect(await bucket.swap('k', bytesOf('x'), undefined)).toBeUndefined();
@@ -84,7 +84,7 @@ function conditionalWrites(open: () => Promise<Bucket>): void {
     expect(await bucket.list('')).toEqual(['k']);
   });
 
-  it('does not accept a version from before a delete', async () => {
+  it('compare-and-swap rejects a version from before the object was deleted', async () => {
     const bucket = await open();
     const old = await bucket.swap('d/k', bytesOf('old'), undefined);
     await bucket.delete('d/k');

@@ -62,7 +62,7 @@ it('forwards bucket errors across threads, and rejects on abort even if the buck
   await fired;
 });
 
-it('reports missing methods and an invalid client', async () => {
+it('rejects a custom bucket that lacks methods, and an invalid S3 client', async () => {
   await expect(acrossThreads({ get() {} } as never)).rejects.toThrow('put, swap, list, delete');
   await expect(acrossThreads({ url: 's3://test', client: {} })).rejects.toThrow('S3Client');
 });

@@ -50,7 +50,7 @@ test('after all replicas crash and lose their disks, a new one waits for `quorat
   expect((await service.quorate(restore)).output).toMatch(/^The backup is sealed and complete/);
 });
 
-test('with DNS alone, a replica waits for `quorate bootstrap`', async (context) => {
+test('with DNS discovery and no bucket, a replica waits for `quorate bootstrap`', async (context) => {
   skipOnWindows(context, 'signals');
   const service = newService();
   const [port] = await freePorts(1);

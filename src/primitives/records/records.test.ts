@@ -13,7 +13,7 @@ function open(dirtyBytes: number, generationBytes: number) {
   return { store, stored, records: new Records(store, { dirtyBytes, generationBytes }) };
 }
 
-it('behaves like a map through evictions and restarts, also with keys too long for a row', () => {
+it('the record cache behaves like a map through evictions and restarts, also with very long keys', () => {
   const { store, records, stored } = open(4_000, 6_000);
   const random = new SeededRandom(1);
   const keys = [

@@ -9,7 +9,7 @@ import { SortedSet } from './sorted-set.ts';
 
 const newStore = (): LayeredStore => new LayeredStore(new MemoryOrderedStore(() => {}));
 
-it('matches a sorted array through splits and evictions, and leaves no page behind', () => {
+it('matches a sorted array through page splits and evictions, and deletes all pages when emptied', () => {
   const store = newStore();
   const records = new Records(store, { dirtyBytes: 20_000, generationBytes: 60_000 });
   const set = new SortedSet(records, '#set');

@@ -66,7 +66,7 @@ test('Keyv: instances share a cache with namespaces and TTLs', async () => {
   expect(await other.get('start')).toBe(2);
 });
 
-test('unstorage: items, bytes, TTLs and changes by other instances', async () => {
+test("unstorage: instances share items and bytes, expire them by TTL, and see each other's changes", async () => {
   const [here, there] = [a, b].map((store) => createStorage({ driver: storageDriver(store) }));
   const seen: string[] = [];
   const unwatch = await there!.watch((event, key) => void seen.push(`${event} ${key}`));

@@ -183,7 +183,7 @@ it('closes a recovering connection if messages are missed during its middleware'
   expect(await state).not.toBe('open');
 });
 
-it('fetches sockets without flags, as Socket.IO 4.5 does', async () => {
+it('fetchSockets() works without the `flags` option, which Socket.IO 4.5 omits', async () => {
   const [a] = await pair();
   expect(
     await a.io.of('/').adapter.fetchSockets({ rooms: new Set(), except: new Set() }),

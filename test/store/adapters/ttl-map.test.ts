@@ -48,7 +48,7 @@ it.each([
   },
 );
 
-it('hides a value from its last millisecond on, before the cluster deletes it', async () => {
+it('hides a value as soon as its TTL has elapsed, before the cluster deletes it', async () => {
   const t = maps();
   for (const key of 'ab') await t.map.put(key, 'value', 1_500);
   await t.pass(1_500);

@@ -202,7 +202,7 @@ it("does not count a follower's long polls as requests, which would be logged as
   });
 });
 
-it('clears an automatic space alarm that an earlier process raised', async () => {
+it('clears a no-space alarm that an earlier process raised, if there is space', async () => {
   const store = closing(await openStore({ name: 'a', dataDir: await directory(), logger }));
   const { parts, memberId } = store.served!.kv as ReturnType<typeof kvService>;
   // As in a replay of the log, this process is not waiting for the entry.

@@ -109,7 +109,7 @@ it('a non-owner store supports all APIs before and after it takes over a directo
   listener.close();
 });
 
-it('names the cause if the directory is held without share, or by another version', async () => {
+it('names the cause if the directory is held without `share`, or by another Quorate version', async () => {
   const [plain, shared] = [directory(), directory()];
   await open(plain, { name: 'a', share: false });
   await expect(open(plain)).rejects.toThrow(/locked by another process.*share: true/);

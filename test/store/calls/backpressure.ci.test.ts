@@ -22,7 +22,7 @@ it.each([
   ['plain.push({ at })', 61_000],
   ['configured.push({ at })', 61_000],
   ["store.get('key' + at)", 87_000],
-])('admits a large burst of %s, and leaves room in the heap', async (call, admittedMin) => {
+])('admits a large burst of %s without exhausting the heap', async (call, admittedMin) => {
   const flags = ['--expose-gc', `--max-old-space-size=${heapMiB}`, '--input-type=module'];
   const { stdout } = await promisify(execFile)(process.execPath, [...flags, '-e', program(call)]);
   const { admitted, usedMiB } = JSON.parse(stdout);

@@ -236,16 +236,19 @@ describe('optimistic transactions', () => {
     expect(await all(t.store.entries({ prefix: 'quorate/receipt/1/' }))).toHaveLength(1);
   });
 
-  it.each([1, 2])('replace revoked leases with %i writes in flight', async (count) => {
-    const t = await counting('optimistic');
-    await t.store.put('k', '', { keepMs: 1_000 });
-    t.cluster.revokeLeases();
-    await t.within(
-      0,
-      Promise.all(numbers(count).map((at) => t.store.put(`${at}`, '', { keepMs: 1_000 }))),
-    );
-    expect([await t.store.get('0'), t.logged()]).toEqual(['', [{ lease: '1' }]]);
-  });
+  it.each([1, 2])(
+    'replace a revoked lease while %i writes with a lifetime are in flight',
+    async (count) => {
+      const t = await counting('optimistic');
+      await t.store.put('k', '', { keepMs: 1_000 });
+      t.cluster.revokeLeases();
+      await t.within(
+        0,
+        Promise.all(numbers(count).map((at) => t.store.put(`${at}`, '', { keepMs: 1_000 }))),
+      );
+      expect([await t.store.get('0'), t.logged()]).toEqual(['', [{ lease: '1' }]]);
+    },
+  );
 
   it.each(['first write', 'later write', 'full store'])(
     'fail as outcome-unknown if a reply is lost and no deduplication record exists: %s',

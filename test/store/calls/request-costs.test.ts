@@ -17,7 +17,7 @@ it('encodes identical calls once per request, and gives each its own result', as
   expect(await Promise.all([store.get('key'), store.get('key')])).toEqual(['second', 'second']);
 });
 
-it('hands a lock to local waiters in order without waiting for the watch', async () => {
+it('passes a lock to waiters in the same process in order, without waiting for a watch event', async () => {
   const cluster = new VirtualCluster('native');
   const store = cluster.open((backend) => {
     backend.watch = () => ({ resume() {}, close() {} });

@@ -91,7 +91,7 @@ it('sends at most 8 queue claims per batch to old members that do not limit thei
   expect([t.seen.length, Math.max(...claims)]).toEqual([20, 8]);
 });
 
-it('reports that once() committed its writes when only its result is missing', async () => {
+it('once() reports maybeApplied if its writes committed but its result could not be stored', async () => {
   const t = rig();
   const done = t.store.once('job', ({ writes }) => {
     writes.put('k', 'written');

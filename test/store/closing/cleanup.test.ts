@@ -101,7 +101,7 @@ describe.each(modes)('in %s mode', (mode) => {
   });
 });
 
-it('disconnects, reconnects and closes an in-memory instance without advancing time by hand', async () => {
+it('an in-memory store can disconnect, reconnect and close without the test advancing its clock', async () => {
   const store = memoryStore();
   const other = store.another();
   other.disconnect();

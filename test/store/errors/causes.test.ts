@@ -86,7 +86,7 @@ it("explains the mistake when a member's port is used as a server endpoint", asy
   await expect(store.get('a', { timeoutMs: 1_000 })).rejects.toMatchObject(refusal);
 });
 
-it('explains how to make a member serve a store', async () => {
+it('using a plain member as a store fails with an error that points to openStore()', async () => {
   const member = await openMember({ name: 'a', dataDir: await directory() });
   ends.push(() => member.close());
   const { host, port } = member.address;

@@ -94,7 +94,7 @@ it('accepts endpoints as a comma-separated string', async () => {
   expect(() => connectStore({ endpoints: 'etcd.example:2379' })).toThrow('another host');
 });
 
-it('lists undecodable items among the failed ones', async () => {
+it('lists a queue item whose payload cannot be decoded among the failed items', async () => {
   const store = memoryStore();
   await store.queue('mails', text).push('no JSON');
   const mails = store.queue('mails', json(), { attempts: 1 });

@@ -15,7 +15,7 @@ async function releasedBuild(context: Parameters<typeof releasedCheckout>[0]): P
   return Object.assign({}, ...(await Promise.all(files.map(load))));
 }
 
-it('keeps two replicas equal under every command', () => {
+it('two replicas stay identical under random batches of every command', () => {
   const succeeded = new Set<string>();
   for (const seed of seeds(9))
     for (const name of fuzz(seed, { entries: 400, amplifying: 0 }).keys()) succeeded.add(name);
@@ -23,7 +23,7 @@ it('keeps two replicas equal under every command', () => {
   expect([...succeeded].sort()).toEqual(commands.map(({ name }) => name).sort());
 });
 
-it('continues from the state that releases 0.2 and 0.3 left', () => {
+it('random batches run correctly on state written by releases 0.2 and 0.3', () => {
   for (const seed of seeds(2)) fuzz(seed, { entries: 400, amplifying: 0, upgradeAfter: 250 });
 });
 

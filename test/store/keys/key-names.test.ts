@@ -33,7 +33,7 @@ it.each([
   expect(error.details).toEqual({ name });
 });
 
-it('replaces only a name that is too long or ill-formed with its digest', () => {
+it('replaces a name with its SHA-256 digest only if it is too long or ill-formed', () => {
   const crypto = { sha256: () => Uint8Array.of(1, 171) };
   const valid = ['é'.repeat(512), '€'.repeat(341)];
   const names = [...valid, `${valid[0]}a`, '€'.repeat(342), '\ud83d'];

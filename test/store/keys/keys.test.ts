@@ -127,7 +127,7 @@ it.each([
   },
 );
 
-it('repeats compareAndSet() after a rewrite with the same value, within one timeout', async () => {
+it('compareAndSet() retries after a concurrent write of the same value, within one overall timeout', async () => {
   const t = rig();
   const createRevision = await t.store.put('k', 'a');
   await t.pass(1_000);

@@ -86,7 +86,7 @@ it('resumes a watch after an outage, and ends it on errors that no retry fixes',
   await rejects(t.store.watch({ signal: AbortSignal.abort() }).next(), 'aborted');
 });
 
-it('keeps a setting through invalid values, failing listeners and compaction', async () => {
+it('a setting stays usable through invalid values, failing listeners and compaction', async () => {
   const t = rig();
   const key = 'quorate/setting/s';
   const writer = await t.other.setting('s', json(), { initial: undefined as never });

@@ -86,7 +86,7 @@ describe.each(modes)('in %s mode', (mode) => {
     );
   });
 
-  it('closes as soon as its handlers end, starts no others and revokes its session', async () => {
+  it('close() returns as soon as running lock handlers end, starts no others and revokes the session', async () => {
     const t = rig(mode);
     const slowly = (ms: number) =>
       t.store.lock(`${ms}`, ({ signal }) =>
@@ -153,7 +153,7 @@ it('detects a lost lock right after a blocked event loop, unless a thread renewe
   }
 });
 
-it('closes when its member stops, and rejects the calls whose handlers hang', async () => {
+it('the store closes when its member stops, and rejects lock() calls whose handlers hang', async () => {
   const t = rig();
   const onEnd = vi.fn();
   const store = t.cluster.open((backend) => Object.assign(backend, { onEnd }));

@@ -50,7 +50,7 @@ it('commits once() exactly once after an unknown outcome, even if the storage qu
   expect(t.logged()).toMatchObject([{ key: 'quorate/once/o' }]);
 });
 
-it('ends once() when its writes are rejected, its result is not JSON or its lock is lost', async () => {
+it('once() fails when its writes are rejected, its result is not JSON or its lock is lost', async () => {
   const t = rig();
   for (const code of [
     'message-too-large',

@@ -115,7 +115,7 @@ it('health() reports no-space when the storage quota is exceeded', async () => {
   await until('the alarm', async () => (await store.health()).status === 'no-space');
 });
 
-it('reports an unreachable cluster and wrong options without rejecting', async () => {
+it('health() reports an unreachable cluster and invalid options as a status, without rejecting', async () => {
   const memory = closing(memoryStore());
   memory.disconnect();
   expect(await memory.health()).toMatchObject({ ok: false, status: 'no-quorum' });

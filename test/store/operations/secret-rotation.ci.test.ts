@@ -8,7 +8,7 @@ import { connectStore, openStore, type Store } from '../../../src/store.ts';
 import { freePort } from '../../processes/ports.ts';
 import { patienceMs } from '../../processes/waiting.ts';
 
-it('rotates a secret in two deploys, while every write needs both members', async () => {
+it('rotates the secret of a two-member cluster in two rolling deploys, without a failed write', async () => {
   const folder = await temporaryDirectory();
   const stores = new Map<string, Store>();
   onTestFinished(async () => {

@@ -68,7 +68,7 @@ it.each([
   expect(w.errors.filter((line) => line.includes('different cluster'))).toEqual([]);
 });
 
-it('reports a quarantined member to its store, to probes and to an operator of another member', async () => {
+it('reports a member whose state has diverged as corrupt, locally and to an operator elsewhere', async () => {
   const w = new MembershipWorld();
   const instances = await w.cluster('abc');
   const groups = await w.run(

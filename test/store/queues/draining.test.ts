@@ -109,7 +109,7 @@ describe.each(modes)('a graceful shutdown with drainMs (%s)', (mode) => {
     expect(await t.other.jobs()).toMatchObject([{ last: { error: 'bad' } }]);
   });
 
-  it('ends during an outage when the session is lost', async () => {
+  it('ends during an outage when the session is lost, even with an infinite drainMs', async () => {
     const t = rig(mode);
     await t.queue.push(0);
     void t.queue.work((_, { signal }) => whenAborted(signal));

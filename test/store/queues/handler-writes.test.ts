@@ -32,7 +32,7 @@ it("publishes a handler's messages and sends its events only for the attempt tha
   await store.close();
 });
 
-it("gives a TTL to the handler's key and not to the record of once()", async () => {
+it("a TTL in a once() handler's put expires that key, but not the record that once() has run", async () => {
   const store = memoryStore();
   const work = vi.fn(({ writes }) => writes.put('code', '1', { ttlMs: 1_000 }));
   await store.once('seed', work);

@@ -322,7 +322,7 @@ it.each([
   },
 );
 
-it('starts no handler for a claim that is answered after its timeout, or after close()', async () => {
+it('starts no handler for an item that arrives after its visibility timeout, or after close()', async () => {
   const t = rig('native', { visibilityMs: 100, retryMs: 0 });
   const id = await t.queue.push(1);
   t.inject('claim', (send) =>

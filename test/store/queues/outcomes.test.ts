@@ -193,7 +193,7 @@ describe("a failed item's error details", () => {
     expect(await t.queue.get(id)).not.toHaveProperty('code');
   });
 
-  it('stay bounded for cycles, long chains and values that are not JSON', () => {
+  it('stay bounded in size for cycles, long chains and values that are not JSON', () => {
     const cyclic = Object.assign(new Error('outer'), { code: 'E' });
     cyclic.cause = cyclic;
     expect(decodeDetails(encodeDetails(cyclic))).toEqual({ code: 'E' });

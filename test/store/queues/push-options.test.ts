@@ -30,7 +30,7 @@ describe('ifExists', () => {
     expect([t.seen, t.records()]).toEqual([[[2, 150]], ['#queue/q', '#queues']]);
   });
 
-  it.each(['completed', 'failed', 'cancelled'])('replaces a %s item', async (state) => {
+  it.each(['completed', 'failed', 'cancelled'])('"replace" replaces a %s item', async (state) => {
     const t = rig('native', { attempts: 1 });
     await t.queue.push(state, { id: 'a' });
     if (state === 'cancelled') await t.queue.cancel('a');
@@ -103,7 +103,7 @@ describe('ifExists', () => {
     },
   );
 
-  it('lets a handler reschedule its own id', async () => {
+  it('"replace" lets a handler reschedule its own id', async () => {
     const t = rig();
     await t.queue.push(1, replace);
     void t.queue.work((value, { writes }) => {
@@ -113,7 +113,7 @@ describe('ifExists', () => {
     expect(t.seen).toEqual([0, 100, 200]);
   });
 
-  it('tells a handler of its cancellation when the id is in use again', async () => {
+  it("a cancelled item's handler is aborted with item-cancelled even if its id was pushed again", async () => {
     const t = rig();
     await t.queue.push(1, replace);
     void t.remote.work((_, { signal }) =>
@@ -222,7 +222,7 @@ it('rejects replace, purge, per-item attempts and hooks while some members are t
   expect(await t.queue.discard('a')).toBe(false);
 });
 
-it('discards any finished item, and no other', async () => {
+it('discard() deletes any finished item, but no unfinished one', async () => {
   const t = rig();
   await t.queue.pushMany(['a', 'b'].map((id) => ({ value: id, id })));
   expect(await t.queue.discard('a')).toBe(false);

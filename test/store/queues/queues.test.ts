@@ -21,7 +21,7 @@ describe.each(modes)('in %s mode', (mode) => {
     ['priority', 'high'],
     ['priority', 2 ** 31],
     ['group', {}],
-  ])('warns of %s: %j, which release 0.2 ignored', async (name, value) => {
+  ])('warns about the invalid option %s: %j, which release 0.2 ignored', async (name, value) => {
     forgetWarnings();
     const warned = vi.spyOn(process, 'emitWarning').mockImplementation(() => {});
     onTestFinished(() => warned.mockRestore());

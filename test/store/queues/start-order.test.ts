@@ -43,7 +43,7 @@ it('starts overdue items in push order until all members support due order, and 
   expect(await startOrder(t)).toEqual([20, 10, 100, 200]);
 });
 
-it('does not let resumed runs starve a new item', async () => {
+it('does not let a run that keeps waking from sleeps starve a new item', async () => {
   const t = rig('native', { rateLimit: { points: 1, perMs: 100 } });
   await t.queue.push('poller');
   void t.queue.work(async (value, run) => {

@@ -52,7 +52,7 @@ describe("a step's error, when recorded and replayed", () => {
     expect(Object.getOwnPropertyDescriptor(error, 'name')).toMatchObject(changeable);
   });
 
-  it('keeps an inherited code and 15 more primitive fields with short names', () => {
+  it('keeps an inherited `code` and up to 15 other primitive fields with short names', () => {
     const kept = { status: 0, isFatal: false, ['k'.repeat(64)]: 'text' };
     const dropped = { ['k'.repeat(65)]: 1, nan: Number.NaN, body: {}, none: null };
     const own = { name: 'Mine', message: 'm', stack: 's', cause: 1, errors: 'many' };
@@ -147,7 +147,7 @@ describe("the stored details of an item's error", () => {
   });
 });
 
-it('lists inner errors under the stack, and uses the first three for an empty message', () => {
+it('appends inner errors to the stack, and builds an empty message from the code and inner errors', () => {
   const thrown = { message: '', code: 'E', cause: { message: 'c', code: 1 }, errors: ['x', 'y'] };
   expect(describeFailure(thrown)).toEqual({
     error: 'Code: E; Caused by: [1] c; Includes: x',
@@ -180,7 +180,7 @@ it('describes an error without a message by its code and inner errors', () => {
   );
 });
 
-it('stays bounded for cycles, long chains and getters that throw', () => {
+it("an error's description stays bounded for cycles, long chains and getters that throw", () => {
   const cyclic = new Error('outer');
   cyclic.cause = cyclic;
   expect(describeFailure(cyclic).stack).toBe(cyclic.stack);

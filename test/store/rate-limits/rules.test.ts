@@ -47,7 +47,7 @@ describe('the hit count of a rate-limit adapter', () => {
     }
   });
 
-  it('can be read and deleted in a full store, but not changed', () => {
+  it('can be read and deleted when the storage quota is exceeded, but not changed', () => {
     const t = new Rig();
     t.hit('set', { hits: 5 });
     t.space = 1;

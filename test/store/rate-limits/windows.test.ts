@@ -123,7 +123,7 @@ describe.each(modes)('in %s mode', (mode) => {
     expect(allowed).toBe(5);
   });
 
-  it('keeps an hourly limit apart from a fixed daily one that ends with it', async () => {
+  it('counts an hourly limit separately from a daily one on the same key that ends at the same time', async () => {
     const { t, take, until } = day();
     await take(2, dayMs);
     await t.pass(7_200_000);

@@ -67,36 +67,42 @@ it('continues a subscription whose messages are all in the new cluster', async (
   expect((await next).value).toEqual({ offset: 2, value: 'b' });
 });
 
-it.each([0, 5])('ends a watch if the new cluster has %i other writes', async (count) => {
-  const t = replaceable();
-  const changes = t.store.watch();
-  await t.before.put('k', 'old');
-  await changes.next();
-  const failed = rejects(changes.next(), 'compacted', 'restored');
-  for (const at of numbers(count)) await t.after.put('k', `${at}`);
-  await t.replace();
-  expect((await failed).details).toMatchObject({ restored: true });
-});
+it.each([0, 5])(
+  'ends a watch when its cluster is replaced by one with %i different writes',
+  async (count) => {
+    const t = replaceable();
+    const changes = t.store.watch();
+    await t.before.put('k', 'old');
+    await changes.next();
+    const failed = rejects(changes.next(), 'compacted', 'restored');
+    for (const at of numbers(count)) await t.after.put('k', `${at}`);
+    await t.replace();
+    expect((await failed).details).toMatchObject({ restored: true });
+  },
+);
 
-it.each([0, 9])("gives a setting the new cluster's value after %i other writes", async (count) => {
-  const t = replaceable();
-  const open = (store: Store) => store.setting('s', text, { initial: '' });
-  const [setting, before, after] = await Promise.all([
-    open(t.store),
-    open(t.before),
-    open(t.after),
-  ]);
-  for (const value of ['a', 'b', 'c']) await before.set(value);
-  await after.set('restored');
-  for (const at of numbers(count)) await t.after.put('k', `${at}`);
-  await t.clock.advance(0);
-  const seen: string[] = [];
-  setting.onChange((value) => seen.push(value));
-  await t.replace();
-  await after.set('new');
-  await t.clock.advance(0);
-  expect(seen).toEqual(['restored', 'new']);
-});
+it.each([0, 9])(
+  "a setting takes the replacement cluster's value, which is followed by %i other writes",
+  async (count) => {
+    const t = replaceable();
+    const open = (store: Store) => store.setting('s', text, { initial: '' });
+    const [setting, before, after] = await Promise.all([
+      open(t.store),
+      open(t.before),
+      open(t.after),
+    ]);
+    for (const value of ['a', 'b', 'c']) await before.set(value);
+    await after.set('restored');
+    for (const at of numbers(count)) await t.after.put('k', `${at}`);
+    await t.clock.advance(0);
+    const seen: string[] = [];
+    setting.onChange((value) => seen.push(value));
+    await t.replace();
+    await after.set('new');
+    await t.clock.advance(0);
+    expect(seen).toEqual(['restored', 'new']);
+  },
+);
 
 it("stops waiting for a lock if the cluster's revision is now below the waiter's fencing token", async () => {
   const clock = new ManualClock(Date.UTC(2027, 0, 1));

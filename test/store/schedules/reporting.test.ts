@@ -103,7 +103,7 @@ it('ignores corrupt records of schedules with a warning', async () => {
   expect(t.logged()).toMatchObject(numbers(7).map((at) => ({ job: `${at + 1}` })));
 });
 
-it('keeps a schedule running if its user may not read requests for manual runs', async () => {
+it('keeps a schedule running if its user lacks permission to read manual run requests', async () => {
   const t = rig();
   const { backend } = t.store.core.client;
   const { range } = backend;

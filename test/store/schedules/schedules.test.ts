@@ -94,7 +94,7 @@ it('counts rejected writes as a failed attempt', async () => {
 });
 
 it.each([true, false])(
-  'retries a start and a completion that time out (applied: %s)',
+  "retries recording a run's start and completion after a timeout, and runs it once (applied: %s)",
   async (applied) => {
     const { store } = setUp();
     const { run } = Executor.prototype;
@@ -120,7 +120,7 @@ it.each([true, false])(
   },
 );
 
-it('continues after an outage', async () => {
+it('a schedule continues after an outage', async () => {
   const { store } = setUp();
   const work = vi.fn();
   store.schedule('job', hourly, work);
@@ -146,19 +146,22 @@ it.each([
   ['latest', [14]],
   ['each', [12, 13, 14]],
   ['none', []],
-] as const)('applies missed: %s when the clock jumps during a wait', async (missed, expected) => {
-  const { store, warnings } = setUp();
-  const hours: number[] = [];
-  store.schedule('job', hourly, ({ time }) => hours.push(time.getUTCHours()), { missed });
-  await store.advance(500);
-  shiftClock(2.5 * hourMs);
-  await store.advance(2_000);
-  expect(hours).toEqual(expected);
-  expect(warnings).toEqual([expect.stringContaining('clock jumped')]);
-  shiftClock(-hourMs);
-  await store.advance(31_000);
-  expect(warnings.at(-1)).toContain('future time');
-});
+] as const)(
+  'applies the `missed` policy %s when the clock jumps forward',
+  async (missed, expected) => {
+    const { store, warnings } = setUp();
+    const hours: number[] = [];
+    store.schedule('job', hourly, ({ time }) => hours.push(time.getUTCHours()), { missed });
+    await store.advance(500);
+    shiftClock(2.5 * hourMs);
+    await store.advance(2_000);
+    expect(hours).toEqual(expected);
+    expect(warnings).toEqual([expect.stringContaining('clock jumped')]);
+    shiftClock(-hourMs);
+    await store.advance(31_000);
+    expect(warnings.at(-1)).toContain('future time');
+  },
+);
 
 it.each([
   ['0,30 2 * * *', 'Europe/Berlin', '2027-03-28T00:00Z', ['28T01:00', '29T00:00']],
@@ -236,7 +239,7 @@ it('deletes a job once it is no longer scheduled', async () => {
   expect(await store.jobs()).toMatchObject([{ name: 'job2' }]);
 });
 
-it('keeps a manual run and a pending request through a crash, and skips no scheduled time', async () => {
+it('resumes a manual run and a pending manual request after a crash, and skips no scheduled time', async () => {
   const { store } = setUp();
   const first = store.another();
   first.schedule('job', hourly, never);
@@ -305,7 +308,7 @@ it.each([
   [undefined, 2 * hourMs, 1],
   [undefined, 1.5 * hourMs, 1],
 ] as const)(
-  'with missed: %s, a time that is %i ms late leads to %i runs',
+  'with the `missed` policy %s, a scheduled time that is %i ms late leads to %i runs',
   async (missed, lateMs, runs) => {
     const { store } = setUp();
     const work = vi.fn();

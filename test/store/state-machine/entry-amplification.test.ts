@@ -59,7 +59,7 @@ describe('a key with unusual content, when migrated to native mode', () => {
   it.each([
     [allFeatures, '000000000005000-x'],
     [released, 'a/b'],
-  ])('becomes an item that can be delayed and claimed (%#)', (features, id) => {
+  ])('becomes a queue item that can be delayed and claimed (%#)', (features, id) => {
     const t = replica(features);
     t.apply(putRequest('quorate/queue/q/waiting/000000000005000-x', '{"pushedId":"a/b"}\n1'));
     t.finalize();
@@ -232,7 +232,7 @@ describe("a transaction of etcd's API", () => {
     }
   });
 
-  it('may repeat reads that release 0.3 served without harm', () => {
+  it('may repeat moderately large reads that release 0.3 accepted', () => {
     const t = withData(allFeatures, true);
     const large = putRequest('large', new Uint8Array(1.5 * 2 ** 20));
     const prefixes = Array(100).fill(rangeRequest('k', { prefix: true }));

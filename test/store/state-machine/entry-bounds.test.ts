@@ -257,7 +257,7 @@ describe('access control', () => {
     expect(t.rows().filter(([key]) => key.startsWith('#worker'))).toEqual([]);
   });
 
-  it('replays a revocation that release 0.3 allowed', () => {
+  it('still accepts a cross-role lease revocation when it replays a log of release 0.3', () => {
     const t = replica(released);
     t.enableAuth();
     t.send([['push', { queue: 'q', id: 'i' }, 1], claim('q')]);

@@ -342,7 +342,7 @@ it('ends long polls at their deadline, on a leader change and on close', async (
   );
 });
 
-it('stops at a log entry or a state of another native format, instead of misreading it', async () => {
+it('fails with version-mismatch on a log entry or snapshot in another storage format version', async () => {
   const t = member();
   await t.send('status');
   const tick = {

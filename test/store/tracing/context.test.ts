@@ -62,7 +62,7 @@ it.each([`x${traceparent}`, `${traceparent}x`, traceparent.replaceAll('a', '0')]
 );
 
 it.each([1_024, 1_025])(
-  'stores what a propagator adds only up to 1,024 characters (%i)',
+  'stores the trace context that a propagator adds only up to 1,024 characters (%i)',
   (length) => {
     const value = 'x'.repeat(length - stored.length - 3);
     const read: unknown[] = [];

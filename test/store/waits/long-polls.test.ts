@@ -292,7 +292,7 @@ describe('the watches of a connected store', () => {
     expect(quiet).toMatchObject({ seen: ['unreachable'], revision });
   });
 
-  it('check for a restore if the member restarted or is behind', async () => {
+  it('check whether the cluster was restored if the member restarted or is behind', async () => {
     const { clock, watch, restart } = connected();
     const [current, ahead] = [watch('k'), watch('k', 100)];
     await clock.advance(1_500);

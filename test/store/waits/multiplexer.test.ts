@@ -89,15 +89,18 @@ it.each([
   [501, 0, [500, 1]],
   [5, 16_382, [5]],
   [5, 16_383, [4, 1]],
-])('splits %i waits of %i characters into requests of %j', async (count, length, sizes) => {
-  const t = multiplexer();
-  const signals = numbers(count).map(() => t.wait('x'.repeat(length)));
-  await t.pass();
-  expect(t.sent.map(({ added }) => added.length)).toEqual(sizes);
-  for (const signal of signals) signal.fire('stop');
-  await t.respond(0, {});
-  expect(t.sent.at(-1)!.removed).toHaveLength(Math.min(count, 500));
-});
+])(
+  'splits %i waits of %i characters each into requests with %j waits',
+  async (count, length, sizes) => {
+    const t = multiplexer();
+    const signals = numbers(count).map(() => t.wait('x'.repeat(length)));
+    await t.pass();
+    expect(t.sent.map(({ added }) => added.length)).toEqual(sizes);
+    for (const signal of signals) signal.fire('stop');
+    await t.respond(0, {});
+    expect(t.sent.at(-1)!.removed).toHaveLength(Math.min(count, 500));
+  },
+);
 
 it.each([false, true])(
   "applies a response's progress position only to the waits that it covers (progress callbacks: %s)",

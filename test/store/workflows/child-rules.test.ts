@@ -167,7 +167,7 @@ it("records a child's outcome in a parent that has failed, which stays failed", 
   expect(t.a()).toMatchObject({ state: 'failed', bytes, steps: [{ result: '123' }] });
 });
 
-it('cancels only the children of the steps that retry() forgets', () => {
+it('retry() from a step cancels only the children of the steps that it discards', () => {
   const t = new Rig();
   for (const name of 'jk') t.invoke(name);
   t.fail();

@@ -60,7 +60,7 @@ describe('invoke', () => {
     expect(await t.flow.result('a')).toBe('shipped');
   });
 
-  it('follows a child that is replaced, and throws if it is purged', async () => {
+  it("returns the result of a child's replacement, and throws if the child is purged", async () => {
     const t = await running(async (run, { child, seen }) => {
       seen.push(await run.invoke('first', child, 'old', { id: 'c', delayMs: 1_000 }));
       await rejects(run.invoke('bad', child, 0, { ifExists: 'throw' } as never), 'invalid-config');
@@ -142,7 +142,7 @@ describe('invoke', () => {
     expect(await t.child.counts()).toMatchObject({ waiting: 0 });
   });
 
-  it('fails the step if the outcome does not fit, or the child is the caller', async () => {
+  it("fails the step if the child's result is too large, or the child is the caller itself", async () => {
     const t = await running(async (run, { child, flow }) => {
       await rejects(run.invoke('self', flow, 0, { id: 'a' }), 'step-limit', 'itself');
       await rejects(run.invoke('typo', 'child' as never, 0), 'invalid-config', 'queue');

@@ -93,7 +93,7 @@ describe("a step's attempts", () => {
     },
   );
 
-  it('move no timer while the run is young, and still restart the timeout later on', () => {
+  it('restart the visibility timeout, without rewriting the timer index early in a run', () => {
     const t = new StepRig();
     const timers = () => JSON.stringify(t.machine.store.records.get('#timers'));
     const before = timers();

@@ -190,7 +190,7 @@ it('releases the locks around a suspended call, and takes them again on resume',
   await t.within(0, t.store.close());
 });
 
-it('keeps a lock that the whole worker runs under', async () => {
+it('does not release a lock around the whole worker when one of its items is suspended', async () => {
   const t = await running(forever);
   const inner = t.store.queue('inner');
   await inner.push(1);
@@ -267,7 +267,7 @@ it('records a running step when another throws, and keeps steps and events acros
   ]);
 });
 
-it('renews the visibility timeout with each step, also in a full store', async () => {
+it('renews the visibility timeout with each step, even when the storage quota is exceeded', async () => {
   const t = await running(
     async (run, { sleep }) => {
       for (const at of numbers(3))

@@ -363,7 +363,7 @@ it('sleeps until a date', async () => {
   expect(t.seen).toEqual([500]);
 });
 
-it('takes an event once per idempotency key, also after it was consumed', async () => {
+it('delivers an event once per idempotency key, even after it was consumed', async () => {
   const t = await running(async (run) => [await run.waitFor('e'), await run.waitFor('e')]);
   for (const [event, idempotencyKey] of ['k', 'k', 'l'].entries()) {
     expect(await t.flow.send('a', 'e', event, { idempotencyKey })).toBe(true);

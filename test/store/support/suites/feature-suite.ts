@@ -18,7 +18,7 @@ export function featureSuite(instances: () => Instances, isNative: boolean): voi
 }
 
 function everywhere(test: Define): void {
-  test('pushes atomically from pushMany, transactions and writes', {}, async (t) => {
+  test("pushes items atomically from pushMany(), transactions and a handler's writes", {}, async (t) => {
     await rejects(t.queue.pushMany([{ value: -1 }, { value: 1n as never }]), 'unsupported-value');
     await t.queue.pushMany([{ value: 0 }, { value: 1 }]);
     const failing = t.a.transaction((txn) => Promise.reject(new Error(txn.push(t.queue, -2))));
@@ -33,7 +33,7 @@ function everywhere(test: Define): void {
     expect(t.seen).toEqual([0, 1, 2, 11]);
   });
 
-  test('postpones, retries with jitter and fails permanently', {
+  test('a queue handler can postpone an item, have it retried, or fail it permanently', {
     retryMs: 20,
     jitter: 1,
   }, async (t) => {

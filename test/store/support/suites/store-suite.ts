@@ -138,7 +138,7 @@ export function storeSuite(
       expect(begun).toHaveLength(10);
     });
 
-    it('delivers changes in order from the call on, and can resume after a revision', async () => {
+    it('a watch delivers changes in order from the call on, and can resume after a revision', async () => {
       const jobs = b.keyspace('jobs/', text);
       const changes = jobs.watch();
       await b.put('jobs/1', 'new');
@@ -289,7 +289,7 @@ export function storeSuite(
       theirs.close();
     });
 
-    it('counts without losing or repeating an addition', async () => {
+    it('a counter neither loses nor repeats concurrent additions', async () => {
       const counters = [a.counter('visits'), b.counter('visits'), a.counter('visits')];
       const sums = await Promise.all(
         Array.from({ length: 30 }, (_, at) => counters[at % 3]!.add(at % 2 === 0 ? 1 : 2)),
