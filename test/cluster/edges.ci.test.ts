@@ -17,7 +17,7 @@ async function one(cluster: ClusterWorld): Promise<Replica> {
   return (await cluster.scaleUp(1))[0]!;
 }
 
-test('an old sealed directory cannot claim a record that was deleted and created again', async () => {
+test('a stale data directory cannot take over a bucket whose cluster record was deleted and recreated', async () => {
   const cluster = new ClusterWorld();
   const first = await one(cluster);
   await cluster.run(cluster.stop(first));
@@ -34,14 +34,14 @@ test('an old sealed directory cannot claim a record that was deleted and created
   expect(await add(cluster, await one(cluster))).toBe(2);
 });
 
-test('a claim on a sealed record holds only for the backup that it was prepared from', () => {
+test("a replica's claim to restart a stopped cluster is valid only for the backup that it restored", () => {
   const record = { ...firstRecord('store', 1, 'new'), state: 'sealed' } as const;
   const claim = { storeId: 'store', clusterId: 2, claimsAfter: 1 };
   const states = ['old', 'new'].map((archive) => claimState(record, { ...claim, archive }));
   expect(states).toEqual(['lost', 'open']);
 });
 
-test('two voters with different buckets cannot both take over', async () => {
+test('when two voters with different buckets are partitioned, only one continues alone', async () => {
   const cluster = new ClusterWorld();
   await cluster.scaleUp(2);
   const [first, second] = cluster.voters.sort((a, b) => a.member!.id - b.member!.id) as [
@@ -66,7 +66,7 @@ test('two voters with different buckets cannot both take over', async () => {
   expect(outcomes.map(({ status }) => status)).toEqual(['fulfilled', 'rejected']);
 });
 
-test('the loser of a bootstrap starts no empty store when the record is missing', async () => {
+test("a client replica starts no empty store when the only voter and the bucket's cluster record are lost", async () => {
   const cluster = new ClusterWorld();
   const replicas = await cluster.scaleUp(2, { cluster: { voters: 1, standbys: 0 } });
   const client = replicas.find(({ member }) => member === undefined)!;
@@ -77,7 +77,7 @@ test('the loser of a bootstrap starts no empty store when the record is missing'
   expect(cluster.record).toBeUndefined();
 });
 
-test("a start from zero waits out an outage of the application's bucket", async () => {
+test("a restart from zero replicas waits until the bucket's backup objects are reachable again", async () => {
   const cluster = new ClusterWorld();
   const first = await one(cluster);
   await add(cluster, first);
@@ -91,7 +91,7 @@ test("a start from zero waits out an outage of the application's bucket", async 
 });
 
 test.each(['a new bucket', 'a request'])(
-  '%s starts no empty store beside members that have no quorum',
+  'despite %s that allows a bootstrap, a replica starts no empty store while members lack a quorum',
   async (reason) => {
     const cluster = new ClusterWorld(1, { hasBucket: false });
     await cluster.run(requestBootstrap(cluster.world.node('r1').ports));
@@ -110,7 +110,7 @@ test.each(['a new bucket', 'a request'])(
   },
 );
 
-test('the removal of the only group survives scaling to zero', async () => {
+test('the deletion of the only Raft group survives scaling to zero', async () => {
   const cluster = new ClusterWorld();
   const counter = machine({ state: { count: 0 }, commands: { add: (state) => ++state.count } });
   const start = (name: string) => {
@@ -129,7 +129,7 @@ test('the removal of the only group survives scaling to zero', async () => {
   expect((await start('c')).engine.system.state.groups).toEqual([]);
 });
 
-test('a record that is created again does not look like a restore', async () => {
+test('a client does not mistake a recreated cluster record in the bucket for a restore', async () => {
   const cluster = new ClusterWorld();
   cluster.kill(await one(cluster));
   await cluster.run(cluster.restore());
@@ -141,7 +141,7 @@ test('a record that is created again does not look like a restore', async () => 
   expect([script!.error, cluster.record!.epoch]).toEqual([undefined, epoch]);
 });
 
-test('an aborted start seals again, although the response to its claim was lost', async () => {
+test('an aborted start marks the backup as complete again, even if its bucket write got no response', async () => {
   const cluster = new ClusterWorld();
   await cluster.run(cluster.stop(await one(cluster)));
   cluster.bucket.onRequest = (_, method, key) =>
@@ -152,7 +152,7 @@ test('an aborted start seals again, although the response to its claim was lost'
   expect(cluster.record!.state).toBe('sealed');
 });
 
-test('a restore without any backup says that fencing tokens may repeat', async () => {
+test('a restore without any backup warns that fencing tokens may repeat', async () => {
   const cluster = new ClusterWorld();
   cluster.kill(await one(cluster));
   const { objects } = cluster.bucket.memory;
@@ -163,7 +163,7 @@ test('a restore without any backup says that fencing tokens may repeat', async (
   });
 });
 
-test('no replica is ready before the first backup, without which tokens could repeat', async () => {
+test('no replica is ready before the first backup, without which fencing tokens could repeat', async () => {
   const cluster = new ClusterWorld();
   const { memory } = cluster.bucket;
   const put = memory.put.bind(memory);
@@ -175,7 +175,7 @@ test('no replica is ready before the first backup, without which tokens could re
   await cluster.run(Promise.all(replicas.map(({ opened }) => opened)));
 });
 
-test('a cluster that adopts `cluster` with a dead member gets no fourth voter', async () => {
+test('a cluster that switches to the `cluster` option with a dead member gets no fourth voter', async () => {
   const cluster = new ClusterWorld();
   const peers = ['r1', 'r2', 'r3'].map((name) => ({ name, address: `${name}:7000` }));
   const fixed = peers.map(({ name }) => cluster.start({ name, peers, cluster: undefined }));
@@ -190,7 +190,7 @@ test('a cluster that adopts `cluster` with a dead member gets no fourth voter', 
   expect(member!.engine.replica(SYSTEM_GROUP)!.configuration.voters).toEqual([1, 2, 4]);
 });
 
-test('a leaving standby stays if an assignment in flight makes it a voter', async () => {
+test('a standby that is shutting down stays a member if an in-flight change makes it a voter', async () => {
   const cluster = new ClusterWorld();
   await cluster.scaleUp(4);
   await cluster.pass(1_000);
@@ -213,7 +213,7 @@ test('a leaving standby stays if an assignment in flight makes it a voter', asyn
   expect(cluster.lines.filter((line) => !line.startsWith('info'))).toEqual([]);
 });
 
-test('replicas become ready after a client has restarted the store from its seal', async () => {
+test('new replicas become ready after a former client has restarted the stopped store from its backup', async () => {
   const cluster = new ClusterWorld();
   const single = { cluster: { voters: 1, standbys: 0 } };
   const [voter] = await cluster.scaleUp(1, single);
@@ -227,7 +227,7 @@ test('replicas become ready after a client has restarted the store from its seal
   expect(await add(cluster, (await cluster.scaleUp(1, single))[0]!)).toBe(2);
 });
 
-test('a replica is told only the real addresses of members that respond', async () => {
+test('a joining replica is given only the advertised addresses of members that respond', async () => {
   const cluster = new ClusterWorld();
   const first = await one(cluster);
   const { engine, manager, advertise, name } = first.member!;
@@ -241,7 +241,7 @@ test('a replica is told only the real addresses of members that respond', async 
   expect(decodeMessage<Verdict>(await response).endpoints).toEqual([{ name, address: advertise }]);
 });
 
-test('voters still leave if their host pauses meanwhile', async () => {
+test('voters that are shutting down still leave the cluster cleanly if their host pauses meanwhile', async () => {
   const cluster = new ClusterWorld();
   const [last, ...leaving] = await cluster.scaleUp(3);
   await cluster.pass(1_000);

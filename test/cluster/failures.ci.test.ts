@@ -8,8 +8,8 @@ const add = (cluster: ClusterWorld, { store }: Replica, timeoutMs = 10_000) =>
 const logged = (cluster: ClusterWorld, pattern: RegExp) =>
   cluster.until(() => cluster.lines.some((line) => pattern.test(line)));
 
-describe('voters', () => {
-  test('a silent one is swapped for a standby in one joint change', async () => {
+describe('cluster membership', () => {
+  test('an unresponsive voter is replaced by a standby in one joint consensus change', async () => {
     const cluster = new ClusterWorld();
     await cluster.scaleUp(4);
     const [dead, witness] = cluster.voters as [Replica, Replica];
@@ -27,7 +27,7 @@ describe('voters', () => {
     expect(await cluster.status()).toMatchObject({ failuresTolerated: 1, roles: { length: 4 } });
   });
 
-  test('a forgotten member rejoins by itself, without a restart', async () => {
+  test('a member that was removed after forgetAfterMs rejoins by itself, without a restart', async () => {
     const cluster = new ClusterWorld();
     const [away, other] = (await cluster.scaleUp(3, { cluster: { forgetAfterMs: 5_000 } })) as [
       Replica,
@@ -43,7 +43,7 @@ describe('voters', () => {
     expect(away.member!.id).toBeGreaterThan(id);
   });
 
-  test('are spread over zones, even if that takes a replica beyond the standbys', async () => {
+  test('voters are spread over zones, even with `standbys: 0`', async () => {
     const cluster = new ClusterWorld();
     await cluster.scaleUp(3, { cluster: { zone: 'a', standbys: 0 } });
     await cluster.scaleUp(1, { cluster: { zone: 'B ', standbys: 0 } });
@@ -54,7 +54,7 @@ describe('voters', () => {
     for (const replica of cluster.running) await add(cluster, replica);
   });
 
-  test('a script stays a client, starts no cluster, and does not hold up the seal', async () => {
+  test('a replica with `role: client` never becomes a member, starts no cluster and delays no shutdown', async () => {
     const cluster = new ClusterWorld();
     const script = cluster.start({ cluster: { role: 'client' } });
     await logged(cluster, /has no cluster; waiting/);
@@ -68,7 +68,7 @@ describe('voters', () => {
     expect(script.node.volume.files()).toEqual([]);
   });
 
-  test('replicas with the same name get distinct members', async () => {
+  test('replicas with the same name get distinct member names', async () => {
     const cluster = new ClusterWorld();
     const replicas = await cluster.scaleUp(3, { name: 'web' });
     const names = replicas.map(({ member }) => member!.name).sort();
@@ -97,7 +97,7 @@ describe('two replicas', () => {
     expect([await add(cluster, pair[0]!), await add(cluster, pair[1]!)]).toEqual([3, 4]);
   });
 
-  test('neither take over nor grow during a bucket outage, but keep serving', async () => {
+  test('neither fail over to one nor add a third during a bucket outage, but keep serving', async () => {
     const cluster = new ClusterWorld();
     const [first, second] = (await cluster.scaleUp(2)) as [Replica, Replica];
     cluster.bucket.cutOff.add('r1').add('r2');
@@ -117,7 +117,7 @@ describe('two replicas', () => {
     expect(await add(cluster, third)).toBeGreaterThan(1);
   });
 
-  test('complete a takeover whose response was lost, after a restart', async () => {
+  test('finish failing over to the survivor after it restarts, if its bucket write got no response', async () => {
     const cluster = new ClusterWorld();
     const [first, second] = (await cluster.scaleUp(2)) as [Replica, Replica];
     await add(cluster, second);
@@ -132,7 +132,7 @@ describe('two replicas', () => {
     expect(cluster.record).toMatchObject({ epoch: 2 });
   });
 
-  test('cannot be reduced by an operator, which would bypass the bucket', async () => {
+  test('cannot be reduced to one by removeMember(), which would bypass arbitration through the bucket', async () => {
     const cluster = new ClusterWorld();
     const [first, second] = (await cluster.scaleUp(2)) as [Replica, Replica];
     const removal = first.member!.removeMember(second.member!.id, { force: true });
@@ -141,7 +141,7 @@ describe('two replicas', () => {
 });
 
 describe('scaling to zero', () => {
-  test('counts the downtime for delays', async () => {
+  test('counts the time without replicas towards the delay of a queue item', async () => {
     const cluster = new ClusterWorld();
     const [first] = await cluster.scaleUp(1);
     await cluster.run(first!.store!.queue('later').push('due', { delayMs: 3_600_000 }));
@@ -152,7 +152,7 @@ describe('scaling to zero', () => {
     expect(await cluster.run(worked, 5_000)).toBe('due');
   });
 
-  test('says so if it cannot seal, and resumes from the directory in a new epoch', async () => {
+  test('logs an error if the final backup fails, and resumes from the data directory on the next start', async () => {
     const cluster = new ClusterWorld();
     const [first] = await cluster.scaleUp(1, { cluster: { leaveTimeoutMs: 2_000 } });
     await add(cluster, first!);
@@ -174,7 +174,7 @@ describe('scaling to zero', () => {
     expect([await add(cluster, again), cluster.record!.epoch]).toEqual([2, 2]);
   });
 
-  test('stays sealed if the next start is aborted at any moment', async () => {
+  test('keeps the final backup marked as complete if the next start is aborted at any moment', async () => {
     const cluster = new ClusterWorld();
     const [first] = await cluster.scaleUp(1);
     await add(cluster, first!);
@@ -190,7 +190,7 @@ describe('scaling to zero', () => {
     expect(await add(cluster, (await cluster.scaleUp(1))[0]!)).toBe(2);
   });
 
-  test('discards the directory of a sealed member once another replica has moved on', async () => {
+  test("discards a stopped member's stale data directory if another replica has run the store since", async () => {
     const cluster = new ClusterWorld();
     const [first] = await cluster.scaleUp(1);
     await cluster.run(cluster.stop(first!));
@@ -202,7 +202,7 @@ describe('scaling to zero', () => {
     expect(await add(cluster, again)).toBe(2);
   });
 
-  test('rejects a sealed backup that has lost its tail, or needs another key', async () => {
+  test('rejects a final backup that lacks its last objects or needs another encryption key', async () => {
     const cluster = new ClusterWorld();
     const options = { cluster: { encryptionKey: 'old' } };
     const [first] = await cluster.scaleUp(1, options);
@@ -226,7 +226,7 @@ describe('after a majority is lost', () => {
   const token = (cluster: ClusterWorld, { store }: Replica, name: string) =>
     cluster.run(store!.lock(name, ({ fencingToken }) => Number(fencingToken)));
 
-  test('replicas wait and name the command, and tokens grow across repeated restores', async () => {
+  test('replicas wait and log the restore command, and fencing tokens grow across repeated restores', async () => {
     const cluster = new ClusterWorld();
     let [replica] = (await cluster.scaleUp(1)) as [Replica];
     await add(cluster, replica);
@@ -257,7 +257,7 @@ describe('after a majority is lost', () => {
     }
   });
 
-  test('a survivor is preferred to an older backup, and then stops', async () => {
+  test("a restore prefers a surviving member's data to an older backup, and that member then stops", async () => {
     const cluster = new ClusterWorld();
     const [survivor, ...others] = (await cluster.scaleUp(3)) as [Replica, ...Replica[]];
     await expect(cluster.run(cluster.restore())).rejects.toMatchObject({ code: 'unsafe-change' });
@@ -286,7 +286,7 @@ describe('the bucket', () => {
     expect(cluster.bucket.memory.writes).toBe(writes);
   });
 
-  test('is rejected if it ignores conditions', async () => {
+  test('is rejected if it does not enforce conditional writes', async () => {
     const cluster = new ClusterWorld();
     const { memory } = cluster.bucket;
     memory.swap = (key, bytes) => memory.put(key, bytes).then(() => 'version');
@@ -296,7 +296,7 @@ describe('the bucket', () => {
     expect([...memory.objects.keys()]).toEqual([]);
   });
 
-  test('never counts as empty while it fails, or has lost only its record', async () => {
+  test('is never treated as empty while it is unreachable or has lost only its cluster record', async () => {
     const cluster = new ClusterWorld();
     cluster.bucket.cutOff.add('*');
     const first = cluster.start();
@@ -315,7 +315,7 @@ describe('the bucket', () => {
     });
   });
 
-  test('of another store leaves a directory untouched', async () => {
+  test("of another store is rejected, and the replica's data directory is left untouched", async () => {
     const cluster = new ClusterWorld();
     const [first] = await cluster.scaleUp(1);
     await add(cluster, first!);
