@@ -166,6 +166,11 @@ export function hasOwnRetention({ settings }: Readonly<QueueState>): boolean {
   return settings.keepCompleted !== undefined || settings.keepFailed !== undefined;
 }
 
+/** When the visibility timeout of a running item ends. */
+export function timeoutOf({ timerMs, sinceMs, claim }: RecordItem): number {
+  return timerMs ?? (claim!.renewedMs ?? sinceMs) + claim!.policy.visibilityMs;
+}
+
 export function emptyQueue(): QueueState {
   return {
     settings: {},

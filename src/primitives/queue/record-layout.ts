@@ -38,6 +38,7 @@ import {
   type QueueSettings,
   type QueueState,
   type RecordItem,
+  timeoutOf,
   weightOf,
 } from './queue-state.ts';
 import { isFresh, StartOrder } from './start-order.ts';
@@ -495,9 +496,4 @@ export class RecordLayout implements QueueLayout<RecordItem> {
     const tables = this.#tables;
     return state === 'failed' ? tables.failed : isFinished(state) ? tables.done : tables.waiting;
   }
-}
-
-/** When the visibility timeout of a running item ends. */
-export function timeoutOf({ timerMs, sinceMs, claim }: RecordItem): number {
-  return timerMs ?? (claim!.renewedMs ?? sinceMs) + claim!.policy.visibilityMs;
 }

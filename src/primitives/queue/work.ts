@@ -31,8 +31,8 @@ import {
 } from './lifecycle.ts';
 import { openNativeQueue, openQueue } from './open-queue.ts';
 import { yieldToSuccessor } from './push.ts';
-import type { RecordItem } from './queue-state.ts';
-import { RecordLayout, timeoutOf } from './record-layout.ts';
+import { type RecordItem, timeoutOf } from './queue-state.ts';
+import { RecordLayout } from './record-layout.ts';
 import { takeTurn } from './suspect-turns.ts';
 
 export interface Claimed {
