@@ -103,7 +103,9 @@ function traceMessages(member: Member): void {
       const short = (_: string, value: unknown) =>
         value instanceof Uint8Array ? `${value.length} bytes` : value;
       const way = `${nameOf(member, from)} → ${nameOf(member, to)}`;
-      console.log(`${event.type} ${way} ${type} ${JSON.stringify(facts, short)}`);
+      console.log(
+        `${event.type} ${way} ${type} ${JSON.stringify({ ...facts, group: event.group }, short)}`,
+      );
     },
     { messages: true },
   );

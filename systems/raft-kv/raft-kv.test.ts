@@ -2,13 +2,11 @@
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import path from 'node:path';
-import { setTimeout as pause } from 'node:timers/promises';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { LineClient } from '../../test/processes/line-client.ts';
 import { freePorts } from '../../test/processes/ports.ts';
 import { Program } from '../../test/processes/program.ts';
 import { until } from '../../test/processes/waiting.ts';
-import { skipOnWindows } from '../../test/processes/windows.ts';
 
 const script = 'dist/systems/raft-kv/main.js';
 
@@ -152,6 +150,9 @@ describe('a raft-kv cluster', () => {
     expect(other).toContainEqual(
       expect.objectContaining({ type: 'vote', candidate: `node${next + 1}` }),
     );
+    await until('its response', () =>
+      other.some(({ type, granted, pre }) => type === 'vote-given' && granted && !pre),
+    );
     // Then a write to the new leader is appended, committed and applied.
     await (await client(next)).call('KV.Put', { key: 'after', value: 'death' });
     for (const type of ['append', 'commit', 'apply']) {
@@ -161,54 +162,7 @@ describe('a raft-kv cluster', () => {
     expect(await (await client(dead)).call('KV.Get', { key: 'after' })).toBe('death');
   });
 
-  test('a candidate with a stale log is denied votes', async (context) => {
-    skipOnWindows(context, 'signals');
-    const refusal = ({ type, granted, to }: Event, name: string) =>
-      type === 'vote-given' && granted === false && to === name;
-    for (let attempt = 1; ; attempt++) {
-      const first = await leader();
-      const [voter, stale] = [(first + 1) % 3, (first + 2) % 3];
-      await members[stale]!.end('SIGKILL');
-      const writer = await client(first);
-      for (let i = 0; i < 5; i++) await writer.call('KV.Put', { key: `missed ${i}`, value: 'x' });
-      const events = (await client(voter)).stream('Raft.Events') as Event[];
-      await until('the stream', () => events.length > 0);
-      await members[first]!.end('SIGKILL');
-      // Pause the voter intermittently, so that the stale member usually campaigns first.
-      members[voter]!.signal('SIGSTOP');
-      const before = members[stale]!.log.length;
-      const back = members[stale]!.restart();
-      await until('a stale candidate', () => members[stale]!.log.includes(' pre-vote ', before));
-      const name = `node${stale + 1}`;
-      const over = () => events.some((event) => refusal(event, name) || event.role === 'leader');
-      await until('an end', async () => {
-        members[voter]!.signal('SIGCONT');
-        await pause(100);
-        if (over()) return true;
-        members[voter]!.signal('SIGSTOP');
-        await pause(300);
-        return false;
-      });
-      await back;
-      // Only the first election is certain: once the stale member has caught up, it may replace the
-      // voter, which was paused.
-      await until('the voter to win', () => events.some(({ role }) => role === 'leader'));
-      const election = events.slice(
-        0,
-        events.findIndex(({ role }) => role === 'leader'),
-      );
-      const granted = election.filter(({ type, granted }) => type === 'vote-given' && granted);
-      expect(granted.filter(({ to }) => to === name)).toEqual([]);
-      const found = election.some((event) => refusal(event, name));
-      await members[first]!.restart();
-      if (!found && attempt < 8) continue;
-      expect(found).toBe(true);
-      expect(await (await client(stale)).call('KV.Get', { key: 'missed 4' })).toBe('x');
-      return;
-    }
-  });
-
-  test('adds a fourth member and removes an original one', async () => {
+  test('adds a fourth member', async () => {
     const fourth = start(3);
     await until('the fourth to wait', () => fourth.log.includes('waiting to be added'));
     const one = await client(0);
@@ -220,6 +174,34 @@ describe('a raft-kv cluster', () => {
       return Members.filter(({ Role }) => Role === 'voter').length === 4;
     });
     expect(await (await client(3)).call('KV.Get', { key: 'kept' })).toBe('yes');
+  });
+
+  // Two of four members can elect nobody, so the stale one campaigns until it has been denied.
+  test('a candidate with a stale log is denied votes', async () => {
+    const [stale, voter, ...others] = members as [Program, Program, ...Program[]];
+    const kill = (some: Program[]) => Promise.all(some.map((member) => member.end('SIGKILL')));
+    const restart = (some: Program[]) => Promise.all(some.map((member) => member.restart()));
+    // It misses a write, and the first entry of a new term in every group.
+    await kill(members);
+    const restartedAt = voter.log.length;
+    await restart([voter, ...others]);
+    await until('the voter to have the new term of the system group', () =>
+      /node2.* append-reply .*"rejected":false.*"group":0/.test(voter.log.slice(restartedAt)),
+    );
+    await (await client(1)).call('KV.Put', { key: 'missed', value: 'x' });
+    // A voter that went on leading would update the stale log.
+    await kill(members);
+    const from = voter.log.length;
+    const votes = () =>
+      voter.log.slice(from).match(/(?<=sent node2 → node1 \S*vote-reply .*)"granted":\w+/g) ?? [];
+    const back = restart([stale, voter]);
+    await until('three responses to the stale candidate', () => votes().length >= 3);
+    expect(new Set(votes())).toEqual(new Set(['"granted":false']));
+    await Promise.all([back, restart(others)]);
+    expect(await (await client(0)).call('KV.Get', { key: 'missed' })).toBe('x');
+  });
+
+  test('removes an original member', async () => {
     const stream = (await client(0)).stream('Raft.Events') as Event[];
     await until('the stream', () => stream.length > 0);
     expect(await (await client(3)).call('Raft.Remove', { ID: 'node2' })).toEqual({ ID: 'node2' });
