@@ -66,9 +66,10 @@ async function seal(init: SealInit, sealed: Seal | undefined): Promise<void> {
   const { ports, member, records, record: own, deadlineMs } = init;
   const change = (record: ClusterRecord | undefined): ClusterRecord | undefined => {
     if (!isRunning(record, own.clusterId) || record.epoch !== own.epoch) return undefined;
-    return record.archive === own.archive
-      ? { ...record, state: 'sealed', sealed, members: [], pair: undefined }
-      : undefined;
+    if (record.archive !== own.archive) return undefined;
+    // The next cluster numbers its members anew, so no member id may outlive this one.
+    const noMembers = { members: [], pair: undefined, takeover: undefined };
+    return { ...record, state: 'sealed', sealed, ...noMembers };
   };
   const timeoutMs = deadlineMs - member.nowMs();
   const record = await withTimeout(ports.clock, { timeoutMs }, async (signal) => {
