@@ -257,7 +257,8 @@ export class Coordinator {
     const store = member.engine.system.roles?.store;
     // Check the quorum first. Without one the change cannot commit, and `releasePair` would only
     // stop the surviving one of two voters from taking over.
-    await readBarrier(member, SYSTEM_GROUP);
+    const barrier = readBarrier(member, SYSTEM_GROUP);
+    await Promise.all([barrier, ...heirs(members, voters).map(({ id }) => this.#watch.reach(id))]);
     if (from.voters?.length === 2 && store !== undefined) await releasePair(bucket, store, after);
     const storeId = this.#host.record()?.storeId;
     await member.proposeSystem({
@@ -383,6 +384,17 @@ export class Coordinator {
       ...(record && { epoch: record.epoch }),
     };
   }
+}
+
+/**
+ * The members that must be alive before a responding voter gives up its vote. A hung one counts as
+ * ready for a while, and could end up as part of every quorum.
+ */
+function heirs(members: readonly Watched[], next: readonly MemberId[] | undefined): Watched[] {
+  if (next === undefined) return [];
+  const responding = members.filter(({ state }) => state !== 'silent');
+  const dropsVoter = responding.some(({ id, isVoter }) => isVoter && !next.includes(id));
+  return dropsVoter ? responding.filter(({ id }) => next.includes(id)) : [];
 }
 
 function roleOf({ isVoter, state }: Watched): ManagedStatus['roles'][number]['role'] {

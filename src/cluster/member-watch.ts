@@ -57,6 +57,13 @@ export class MemberWatch {
     }
   }
 
+  /** Rejects unless the member responds now. Its latest report may predate a failure. */
+  async reach(id: MemberId): Promise<void> {
+    const { member, failAfterMs } = this.#init;
+    if (id !== member.id)
+      await callMember(member, id, { type: 'report', confirm: undefined }, failAfterMs);
+  }
+
   /** Discounts a time in which this process was blocked, so that the others do not seem silent. */
   excuse(blockedMs: number): void {
     const nowMs = this.#init.member.nowMs();
