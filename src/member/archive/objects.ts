@@ -13,6 +13,11 @@ import {
 } from './object-format.ts';
 
 const requestTimeoutMs = 30_000;
+/**
+ * The first attempt of a listing or a segment gets less, plus time for its bytes. Otherwise one dead
+ * connection would outlast the time that the last member has for its final upload.
+ */
+const firstAttempt = { timeoutMs: 5_000, bytesPerMs: 128 };
 /** The pauses between the attempts of an idempotent request. */
 const retryDelaysMs = [50, 200, 500, 1000];
 const deletesAtOnce = 8;
@@ -67,15 +72,21 @@ export class Objects {
   async create(key: string, content: Uint8Array): Promise<boolean> {
     const path = this.#root + key;
     const bytes = await encodeObject(this.archive, path, content);
-    const version = await this.#retried(path, (options) =>
-      this.archive.bucket.swap(path, bytes, undefined, options),
+    const version = await this.#retried(
+      path,
+      (options) => this.archive.bucket.swap(path, bytes, undefined, options),
+      firstTimeoutMs(bytes.length),
     );
     return version !== undefined;
   }
 
   async list(prefix: string): Promise<readonly string[]> {
     const path = this.#root + prefix;
-    const keys = await this.#retried(path, (options) => this.archive.bucket.list(path, options));
+    const keys = await this.#retried(
+      path,
+      (options) => this.archive.bucket.list(path, options),
+      firstTimeoutMs(0),
+    );
     return keys.map((key) => key.slice(this.#root.length));
   }
 
@@ -115,21 +126,25 @@ export class Objects {
     if (this.signal?.aborted === true) throw cancelled(this.signal.reason);
   }
 
-  async #retried<Value>(path: string, request: Request<Value>): Promise<Value> {
-    for (const delayMs of retryDelaysMs) {
+  async #retried<Value>(
+    path: string,
+    request: Request<Value>,
+    firstMs = requestTimeoutMs,
+  ): Promise<Value> {
+    for (const [at, delayMs] of retryDelaysMs.entries()) {
       try {
-        return await this.#attempt(path, request);
+        return await this.#attempt(path, request, at === 0 ? firstMs : requestTimeoutMs);
       } catch (error) {
         if (this.signal?.aborted === true) throw error;
         this.#onFailure(error);
       }
       await this.sleep(delayMs);
     }
-    return this.#attempt(path, request);
+    return this.#attempt(path, request, requestTimeoutMs);
   }
 
   /** Settles on a timeout or cancellation even if the bucket ignores its signal. */
-  #attempt<Value>(path: string, request: Request<Value>): Promise<Value> {
+  #attempt<Value>(path: string, request: Request<Value>, timeoutMs: number): Promise<Value> {
     if (this.signal?.aborted === true) return Promise.reject(cancelled(this.signal.reason));
     return new Promise((resolve, reject) => {
       const signal = new CancelController();
@@ -142,8 +157,8 @@ export class Objects {
         reject(error);
         signal.fire(error);
       };
-      const cancel = this.archive.ports.clock.after(requestTimeoutMs, () => {
-        const text = `the bucket did not respond within ${requestTimeoutMs} ms to a request for ${path}`;
+      const cancel = this.archive.ports.clock.after(timeoutMs, () => {
+        const text = `the bucket did not respond within ${timeoutMs} ms to a request for ${path}`;
         fail(new QuorateError('timeout', text));
       });
       const unlink = whenFired([this.signal], (reason) => fail(cancelled(reason)));
@@ -154,6 +169,11 @@ export class Objects {
 }
 
 type Request<Value> = (options: BucketRequestOptions) => Promise<Value>;
+
+function firstTimeoutMs(sizeBytes: number): number {
+  const { timeoutMs, bytesPerMs } = firstAttempt;
+  return Math.min(requestTimeoutMs, timeoutMs + Math.floor(sizeBytes / bytesPerMs));
+}
 
 function cancelled(cause: unknown): QuorateError {
   return new QuorateError('aborted', 'the backup request was aborted by its signal', { cause });
