@@ -53,11 +53,34 @@ export async function prepareBootstrap(host: ClaimHost, name: string): Promise<v
   await directory.mark({ storeId: access.randomId(), claimsAfter: 0 });
 }
 
-/** @throws QuorateError `backup-damaged`, `bucket-failed`, or a disk error */
+/** The next member's name, and what its directory holds now. */
+interface RestoreTarget {
+  readonly name: string;
+  readonly local: LocalState;
+}
+
+/**
+ * May resolve without a prepared member if the record has moved on.
+ * @throws QuorateError `backup-damaged`, `bucket-failed`, or a disk error
+ */
 export async function prepareRestore(
   host: ClaimHost,
   record: ClusterRecord,
-  { name, local }: { readonly name: string; readonly local: LocalState },
+  target: RestoreTarget,
+): Promise<void> {
+  try {
+    await restoreSealed(host, record, target);
+  } catch (error) {
+    if (!(error instanceof QuorateError) || error.code !== 'backup-damaged') throw error;
+    // A rival that has won deletes expired objects, even while they are being read here.
+    if ((await host.records.read(host.stop))?.epoch === record.epoch) throw error;
+  }
+}
+
+async function restoreSealed(
+  host: ClaimHost,
+  record: ClusterRecord,
+  { name, local }: RestoreTarget,
 ): Promise<void> {
   const { ports, directory, records } = host;
   const { storeId, epoch, sealed } = record;
