@@ -55,6 +55,8 @@ export interface ManagerInit {
    * any.
    */
   readonly claimed?: ClusterRecord | undefined;
+  /** Called with each record that names the member's cluster. */
+  onRecord(record: ClusterRecord): void;
 }
 
 /** The interval of the loop while roles are changing, and otherwise. */
@@ -328,12 +330,14 @@ export class Manager implements MemberManager {
   #newCoordinator(): Coordinator {
     // The record may have changed under the previous coordinator.
     this.#keeper?.wake();
+    const sinceMs = this.#member.nowMs();
     return new Coordinator({
       ...this.#init,
       bucket: this.#keeper,
       stop: this.#stop,
       record: () => this.#keeper?.record,
-      backupAgeMs: () => this.#backup?.archiver.lagMs ?? 0,
+      // Without the record, nothing is uploaded.
+      backupAgeMs: () => this.#backup?.archiver.lagMs ?? this.#member.nowMs() - sinceMs,
       report: (confirm) => this.#report(confirm),
       wake: () => this.#pacer.wake(),
     });

@@ -22,6 +22,8 @@ export interface KeeperInit extends PairHost {
   readonly storeId: string | undefined;
   /** Whether this member uploads the backup, and the backup is up to date. */
   isBackedUp(): boolean;
+  /** Called with each record that names this member's cluster. */
+  onRecord(record: ClusterRecord): void;
 }
 
 /** Bounds how long a member of an old epoch runs on, while it can reach the bucket. */
@@ -40,6 +42,7 @@ export class RecordKeeper implements PairHost {
   readonly #outage: Notices;
   readonly #noQuorum: Notices;
   #partner: MemberId | undefined;
+  #hadLeader = false;
   #isDeleting = false;
 
   constructor(init: KeeperInit) {
@@ -73,7 +76,9 @@ export class RecordKeeper implements PairHost {
     const { member, record } = this;
     const before = this.#partner;
     this.#partner = record && failedPartner(member, record, this.#init.settings.failAfterMs);
-    if (this.#partner !== before) this.wake();
+    // The lost leader may have recorded a pair since the last read.
+    if (this.#partner !== before || (this.#hadLeader && !this.#hasLeader)) this.wake();
+    this.#hadLeader = this.#hasLeader;
     this.#standIn();
     if (this.#hasLeader) return this.#noQuorum.reset();
     const advice = restoreAdvice(this.records.access.opened.location);
@@ -108,6 +113,7 @@ export class RecordKeeper implements PairHost {
     const record = await this.records.update((found) => this.#maintained(found), this.stop);
     if (this.stop.aborted || record === undefined) return;
     if (!isRunning(record, this.clusterId)) return this.#yieldTo(record);
+    this.#init.onRecord(record);
     this.#standIn();
     void this.#deleteExpired(record);
     if (this.storeId === record.storeId) return;

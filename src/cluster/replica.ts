@@ -72,8 +72,7 @@ export class ClusterReplica {
    */
   serve(): void {
     this.#hasServed = true;
-    const record = this.#init.records?.latest;
-    if (record?.clusterId === this.#clusterId) this.#history ??= record;
+    this.#noteHistory(this.#init.records?.latest);
   }
 
   /**
@@ -212,11 +211,16 @@ export class ClusterReplica {
       read().catch((err: unknown) => logger.debug({ err }, "could not read the cluster's record"));
     const record = inBackground ? records.latest : await read();
     if (!this.#hasServed || record === undefined) return record;
-    if (record.clusterId === this.#clusterId) this.#history ??= record;
+    this.#noteHistory(record);
     if (record.storeId === this.#history?.storeId && record.restores === this.#history.restores)
       return record;
     const text = `the store in ${records.access.opened.location} was restored or replaced, so what this process has read may no longer be true: restart it`;
     throw new QuorateError('cluster-restored', text);
+  }
+
+  /** A replica that has started during a bucket outage serves before it has seen a record. */
+  #noteHistory(record: ClusterRecord | undefined): void {
+    if (this.#hasServed && record?.clusterId === this.#clusterId) this.#history ??= record;
   }
 
   async #bootstrap(
@@ -397,6 +401,7 @@ export class ClusterReplica {
       directory,
       records,
       mustStay,
+      onRecord: (record) => this.#noteHistory(record),
       ...origin,
     });
     this.#notices.reset();
