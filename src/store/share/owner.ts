@@ -54,8 +54,8 @@ export class Owner {
     await client.rest(sweepWaitMs, swept);
   }
 
-  /** Ends the other stores too: a removed member's directory cannot be opened again. */
-  announceRemoval(error: QuorateError): void {
+  /** The other stores end too, because they must not open the directory again. */
+  announceEnd(error: QuorateError): void {
     for (const channel of this.#clients.values()) channel.notify('ended', error);
   }
 

@@ -157,7 +157,7 @@ class Participant {
       const backend = await this.#open(ownership);
       if (backend === undefined) return;
       const unlisten = backend.onEnd((error) => {
-        if (error.code === 'removed-member') owner.announceRemoval(error);
+        if (endsAll(error)) owner.announceEnd(error);
         this.#fail(error);
       });
       await owner.serve(backend);
@@ -225,11 +225,16 @@ class Participant {
       await directory.leave({ keepsSession: isRemoved });
     } finally {
       this.#left.fire(undefined);
-      if (isRemoved || !needsLastClose) this.#abandoned.fire(undefined);
+      if (endsAll(this.#failure) || !needsLastClose) this.#abandoned.fire(undefined);
       await this.#running.finally(cancel);
     }
     await this.#released;
   }
+}
+
+/** After a removal the directory cannot be opened, and after a restore it would rewind the state. */
+function endsAll(error: unknown): boolean {
+  return hasCode(error, 'removed-member') || hasCode(error, 'cluster-restored');
 }
 
 function fired(...signals: CancelSignal[]): Promise<unknown> {

@@ -268,6 +268,7 @@ describe('opening a shared directory', () => {
 
 it.each([
   ['removed-member', ['a', 'b']],
+  ['cluster-restored', ['a', 'b']],
   ['disk-failed', ['a']],
 ] as const)(
   "when the owner's member ends with %s, the stores %j end with that error",
