@@ -1,0 +1,130 @@
+/** A failure that overlaps with a planned change: leaving, sealing, or starting from the backup. */
+import { expect, test } from 'vitest';
+import { SYSTEM_GROUP } from '../../src/engine/ids.ts';
+import { ClusterWorld, type Replica, type ReplicaOptions } from './cluster-world.ts';
+
+const add = (cluster: ClusterWorld, { store }: Replica) =>
+  cluster.run(store!.counter('n').add(1, { timeoutMs: 10_000 }));
+
+const leads = ({ member }: Replica) => member!.engine.replica(SYSTEM_GROUP)!.role === 'leader';
+
+async function one(cluster: ClusterWorld, options?: ReplicaOptions): Promise<Replica> {
+  return (await cluster.scaleUp(1, options))[0]!;
+}
+
+/** Three voters, the coordinator first. */
+async function three(cluster: ClusterWorld) {
+  const replicas = await cluster.scaleUp(3);
+  const sorted = [...replicas.filter(leads), ...replicas.filter((each) => !leads(each))];
+  return sorted as [Replica, Replica, Replica];
+}
+
+test('a seal right after a takeover leaves the next cluster free to start', async () => {
+  const cluster = new ClusterWorld();
+  const [failed, last] = (await cluster.scaleUp(2)) as [Replica, Replica];
+  cluster.kill(failed);
+  await cluster.until(() => cluster.record!.takeover !== undefined);
+  cluster.bucket.cutOff.add('*');
+  await add(cluster, last);
+  const stop = cluster.stop(last);
+  await cluster.pass(1_500);
+  cluster.bucket.cutOff.clear();
+  await cluster.run(stop);
+  expect(await add(cluster, await one(cluster))).toBe(2);
+});
+
+test('a leaving voter does not rely on one that has just lost power', async () => {
+  const cluster = new ClusterWorld();
+  const [staying, leaving, failed] = await three(cluster);
+  cluster.kill(failed, 'lost');
+  await cluster.run(cluster.stop(leaving));
+  expect(await add(cluster, staying)).toBe(1);
+});
+
+test('two leaving voters seal if the third has just lost power', async () => {
+  const cluster = new ClusterWorld();
+  const [first, second, failed] = await three(cluster);
+  await add(cluster, first);
+  cluster.kill(failed, 'lost');
+  await cluster.run(Promise.all([cluster.stop(first), cluster.stop(second)]));
+  expect(cluster.record!.state).toBe('sealed');
+});
+
+test('a follower that has not read the new pair yet takes over without delay', async () => {
+  const cluster = new ClusterWorld();
+  const [leader, follower, leaving] = await three(cluster);
+  await cluster.pass(1_000);
+  await cluster.run(cluster.stop(leaving));
+  await cluster.until(() => cluster.record!.pair !== undefined);
+  cluster.kill(leader);
+  const sinceMs = cluster.world.nowMs;
+  await add(cluster, follower);
+  expect(cluster.world.nowMs - sinceMs).toBeLessThan(3_000);
+});
+
+test.each(['swap', 'list'] as const)(
+  'one %s that hangs does not prevent the seal',
+  async (name) => {
+    const cluster = new ClusterWorld();
+    const last = await one(cluster);
+    const { memory } = cluster.bucket;
+    const hang = (): Promise<never> => {
+      Reflect.deleteProperty(memory, name);
+      return new Promise(() => {});
+    };
+    memory[name] = hang;
+    await add(cluster, last);
+    await cluster.run(cluster.stop(last));
+    expect([memory[name] === hang, cluster.record!.state]).toEqual([false, 'sealed']);
+  },
+);
+
+test('a slow restore joins the winner, which has deleted the expired backup', async () => {
+  const cluster = new ClusterWorld();
+  const options = { cluster: { retentionMs: 1_000 } };
+  cluster.kill(await one(cluster, options));
+  await cluster.run(cluster.restore());
+  const slow = cluster.start(options);
+  cluster.bucket.onRequest = (_, method, key) => {
+    if (method !== 'get' || !key.includes('/snapshots/')) return undefined;
+    cluster.bucket.onRequest = undefined;
+    slow.node.pause();
+    return undefined;
+  };
+  await cluster.until(() => cluster.bucket.onRequest === undefined);
+  await add(cluster, await one(cluster, options));
+  await cluster.until(() => cluster.record!.formerArchives.length === 0);
+  slow.node.resume();
+  await cluster.run(slow.opened);
+  expect(await add(cluster, slow)).toBe(2);
+});
+
+test("the backup's age grows on a member that has started during an outage", async () => {
+  const cluster = new ClusterWorld();
+  const first = await one(cluster);
+  cluster.kill(first);
+  cluster.bucket.cutOff.add('*');
+  const again = cluster.start({}, first);
+  await cluster.run(again.opened);
+  await add(cluster, again);
+  await cluster.pass(3_000);
+  expect((await cluster.status()).backupAgeMs).toBeGreaterThanOrEqual(3_000);
+});
+
+test('a member that has started during an outage does not take a seal for a restore', async () => {
+  const cluster = new ClusterWorld();
+  const options = { listen: '0.0.0.0:7400', cluster: { voters: 1 } };
+  const [voter, standby] = [await one(cluster, options), await one(cluster, options)];
+  cluster.kill(standby);
+  cluster.bucket.cutOff.add('*');
+  const again = cluster.start({}, standby);
+  await cluster.run(again.opened);
+  cluster.bucket.cutOff.clear();
+  await cluster.pass(1_000);
+  again.node.pause();
+  await cluster.pass(3_500);
+  await cluster.run(cluster.stop(voter));
+  await one(cluster, options);
+  again.node.resume();
+  expect(await add(cluster, again)).toBe(1);
+});
