@@ -14,8 +14,8 @@ import {
 
 const requestTimeoutMs = 30_000;
 /**
- * The first attempt of a listing or a segment gets less, plus time for its bytes. Otherwise one dead
- * connection would outlast the time that the last member has for its final upload.
+ * The first attempt of a listing or a segment gets less, plus time for its bytes. Otherwise one
+ * dead connection would outlast the time that the last member has for its final upload.
  */
 const firstAttempt = { timeoutMs: 5_000, bytesPerMs: 128 };
 /** The pauses between the attempts of an idempotent request. */

@@ -232,7 +232,7 @@ class Participant {
   }
 }
 
-/** After a removal the directory cannot be opened, and after a restore it would rewind the state. */
+/** Opening the directory again fails after a removal, and rewinds the state after a restore. */
 function endsAll(error: unknown): boolean {
   return hasCode(error, 'removed-member') || hasCode(error, 'cluster-restored');
 }
