@@ -1,6 +1,10 @@
 /** A continuous load of requests during upgrades. */
+import { setTimeout as pause } from 'node:timers/promises';
 import { onTestFinished } from 'vitest';
 import { until } from '../processes/waiting.ts';
+
+/** Without a pause, the load would starve the member that is restarting, and lengthen its catch-up. */
+const pauseMs = 25;
 
 /** Calls `once` in a loop until stopped, and counts the acknowledged calls. */
 export class Load {
@@ -13,6 +17,7 @@ export class Load {
       while (!this.#stopped) {
         await once(this.done + 1);
         this.done++;
+        await pause(pauseMs);
       }
     })();
     // `stop()` reports the failure.

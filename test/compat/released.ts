@@ -1,8 +1,17 @@
 /** Built checkouts of the releases, made from the repository's history and cached in `.cache/`. */
 import { execFile, spawnSync } from 'node:child_process';
-import { existsSync, mkdirSync, mkdtempSync, renameSync, rmSync, symlinkSync } from 'node:fs';
+import {
+  existsSync,
+  mkdirSync,
+  mkdtempSync,
+  readdirSync,
+  renameSync,
+  rmSync,
+  symlinkSync,
+} from 'node:fs';
 import { createRequire } from 'node:module';
 import path from 'node:path';
+import { setTimeout as pause } from 'node:timers/promises';
 import { promisify } from 'node:util';
 
 /** The released commits, oldest first. */
@@ -19,7 +28,7 @@ const buildScript = `
 
 /**
  * Returns the checkout's directory, or skips the test in a shallow clone. Safe to call in parallel:
- * each caller builds in a private directory, and the first atomic rename wins.
+ * a caller waits for a build in progress. Each has a private directory, and the first rename wins.
  */
 export async function releasedCheckout(
   context: { skip(condition: boolean, reason: string): void },
@@ -30,7 +39,10 @@ export async function releasedCheckout(
   const known = spawnSync('git', ['cat-file', '-e', `${commit}^{commit}`], { cwd: root });
   context.skip(known.status !== 0, `the history here does not have ${commit}`);
   mkdirSync(path.dirname(cached), { recursive: true });
-  const folder = mkdtempSync(path.join(path.dirname(cached), 'build-'));
+  const prefix = `${cached}-build-`;
+  while (isBeingBuilt(prefix)) await pause(250);
+  if (existsSync(cached)) return cached;
+  const folder = mkdtempSync(`${prefix}${process.pid}-`);
   try {
     await build(commit, folder);
     renameSync(folder, cached);
@@ -41,6 +53,20 @@ export async function releasedCheckout(
     rmSync(folder, { recursive: true, force: true });
   }
   return cached;
+}
+
+/** A killed run leaves its directory behind, so the process in the name must still exist. */
+function isBeingBuilt(prefix: string): boolean {
+  const start = path.basename(prefix);
+  return readdirSync(path.dirname(prefix)).some((name) => {
+    try {
+      return (
+        name.startsWith(start) && process.kill(Number.parseInt(name.slice(start.length), 10), 0)
+      );
+    } catch {
+      return false;
+    }
+  });
 }
 
 async function build(commit: Release, folder: string): Promise<void> {

@@ -18,8 +18,8 @@ export function browserPages(): Pages {
   beforeAll(async () => {
     if (!existsSync(executablePath)) return;
     // Chromium's sandbox does not run as root, which is common in containers. Only our page is
-    // opened.
-    browser = await chromium.launch({ executablePath, args: ['--no-sandbox'] });
+    // opened. Without a graphics card, emulating one costs more than drawing in software.
+    browser = await chromium.launch({ executablePath, args: ['--no-sandbox', '--disable-gpu'] });
   });
   beforeEach((context) => {
     context.skip(browser === undefined, 'needs the Debian package chromium');

@@ -16,9 +16,10 @@ export async function until(
   limitMs = patienceMs,
 ): Promise<void> {
   const limit = new Limit(limitMs);
-  while (!(await condition())) {
+  for (let polls = 0; !(await condition()); polls++) {
     if (limit.isOver()) throw new Error(`waited ${limitMs} ms in vain for ${what}`);
-    await new Promise((resolve) => setTimeout(resolve, 20));
+    // Many conditions make requests, which would take the CPU from what they wait for.
+    await new Promise((resolve) => setTimeout(resolve, Math.min(20 + polls, 100)));
   }
 }
 
