@@ -12,6 +12,7 @@ import { resetLimit, takeLimit } from '../limit.ts';
 import { acquireLock, authorizeLock, openSession, releaseLock } from '../lock.ts';
 import { awaitItems, stopAwaiting } from '../queue/awaiting.ts';
 import { authorizeQueue } from '../queue/open-queue.ts';
+import { recordResult } from '../queue/steps.ts';
 import { invokeChild } from '../queue/workflow-steps.ts';
 import { authorizeTopic, lastOffset, publish } from '../topic.ts';
 import type { AnyRule, Rule, View } from '../view.ts';
@@ -55,6 +56,7 @@ const checks: ReadonlyMap<string, Check> = new Map([
     authorizeQueue(view, 'write', queue);
     authorizeQueue(view, 'write', child.queue);
   }),
+  check(recordResult, (view, [queue]) => authorizeQueue(view, 'write', queue)),
   check(openSession, () => {}),
   check(awaitItems, (view, { queue }) => authorizeQueue(view, 'read', queue)),
   check(stopAwaiting, (view, { queue }) => authorizeQueue(view, 'read', queue)),

@@ -24,6 +24,7 @@ import { cancelItem, configureQueue, discardItem, purgeItems, retryItem } from '
 import { RecordLayout } from '../queue/record-layout.ts';
 import {
   readSteps,
+  recordResult,
   recordStep,
   resumeItem,
   sendEvent,
@@ -56,7 +57,7 @@ const rules: readonly (readonly AnyRule[])[] = [
   [purgeItems, subscribeHook, awaitItems, stopAwaiting, whenRegularReady],
   [queueStats, listQueues, getItem, listItems, itemOutcomes, whenFinished, claimStatus],
   [recordStep, suspendItem, resumeItem, sendEvent, readSteps],
-  [checkWorkflows, startStep, failStep, invokeChild, whenStepEnds],
+  [checkWorkflows, startStep, recordResult, failStep, invokeChild, whenStepEnds],
   [publish, lastOffset, readTopic, followTopic],
 ];
 

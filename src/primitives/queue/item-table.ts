@@ -30,6 +30,8 @@ export class ItemTable {
   /** The pack used last. Reusing its key saves building and hashing a string per access. */
   #stem: ByteString | undefined;
   #packKey = '';
+  /** The last used id of that pack. One command selects the same id many times. */
+  #packedId: ByteString | undefined;
   /** The id used last among those that are not packed, and its key, cached for the same reason. */
   #ownId: ByteString | undefined;
   #ownKey = '';
@@ -91,14 +93,20 @@ export class ItemTable {
 
   /** Returns whether the id is packed, and then points `#packKey` at its pack. */
   #select(id: ByteString): boolean {
+    if (id === this.#packedId) return true;
     const stem = this.#stem;
-    if (stem?.length === id.length - 1 && id.startsWith(stem)) return digitOf(id) >= 0;
+    if (stem?.length === id.length - 1 && id.startsWith(stem)) {
+      if (digitOf(id) < 0) return false;
+      this.#packedId = id;
+      return true;
+    }
     if (id === this.#ownId) return false;
     if (!packedId.test(id)) {
       this.#ownId = id;
       this.#ownKey = this.#prefix + id;
       return false;
     }
+    this.#packedId = id;
     this.#stem = id.slice(0, -1);
     this.#packKey = packMark + this.#prefix + this.#stem;
     return true;

@@ -226,7 +226,9 @@ export function wakeHandler(items: Items, item: RecordItem, { backoffMs }: Journ
  */
 export function pageOut(items: Items, item: RecordItem, journal: Journal): void {
   const { view } = items;
-  if (!view.has('workflows')) return;
+  const { steps } = journal;
+  const isSmall = steps.length < pageSteps && steps.reduce(addSize, 0) < pageSize;
+  if (isSmall || !view.has('workflows')) return;
   let page: Step[] = [];
   let size = 0;
   const paged = new Set<Step>();
@@ -270,6 +272,8 @@ export function deleteJournal(items: Items, item: RecordItem): void {
   deletePages(items, item);
   if (item.hasSteps) items.view.records.delete(journalKey(items.name, item.id));
 }
+
+const addSize = (sum: number, step: Step): number => sum + sizeOfStep(step);
 
 export function sizeOfStep({ name, result, failure }: Step): number {
   return name.length + (result?.length ?? 0) + (failure?.length ?? 0);

@@ -147,6 +147,8 @@ export function newItem(
     result: undefined,
     error: undefined,
     stack: undefined,
+    hasSteps: undefined,
+    tickets: undefined,
   };
   if (attemptsMax !== undefined) item.attemptsMax = attemptsMax;
   return item;
@@ -199,5 +201,11 @@ export function entryOf({ sinceMs, sequence, id }: RecordItem): string {
 
 export const idOfEntry = (entry: string): ByteString => entry.slice(2 * sortableLength);
 
-export const journalKey = (queue: ByteString, id: ByteString): ByteString =>
-  `#steps/${queue}/${id}`;
+let lastJournal = { queue: '', id: '', key: '#steps//' };
+
+/** One command looks a journal up several times, and a reused key is hashed only once. */
+export function journalKey(queue: ByteString, id: ByteString): ByteString {
+  if (id !== lastJournal.id || queue !== lastJournal.queue)
+    lastJournal = { queue, id, key: `#steps/${queue}/${id}` };
+  return lastJournal.key;
+}

@@ -5,7 +5,7 @@
 import { applyChanges, changesShape, featureOfChanges } from '../changes.ts';
 import { checkFence, fenceShape } from '../fence.ts';
 import * as is from '../shape.ts';
-import { rule } from '../view.ts';
+import { rule, type View } from '../view.ts';
 import { deliverEvent, eventFields, eventSize, targetOf } from './events.ts';
 import { storedInstance } from './item-texts.ts';
 import {
@@ -18,6 +18,7 @@ import {
   keyOf,
   pageOut,
   type Step,
+  type StepRef,
   stepRefShape,
   stepsChannel,
   stepsMax,
@@ -47,63 +48,107 @@ const feature = 'durable steps';
 const ifGiven = (...values: unknown[]) =>
   values.some((value) => value !== undefined) ? 'workflows' : undefined;
 
+const recordShape = is.object({
+  queue: is.name,
+  claim: claimRefShape,
+  step: stepRefShape,
+  /** How long a step took, or how long a sleep or wait lasts. */
+  durationMs: is.optional(is.duration),
+  result: is.optional(is.text),
+  changes: is.optional(changesShape),
+  /** The `order` of the latest failed step that the handler had caught when it made this call. */
+  caught: is.optional(is.count),
+  /** The occurrences of the waits whose place this one takes, oldest first. */
+  supersedes: is.optional(is.list(is.count)),
+});
+
 /** Records a step's result with its writes, or starts a sleep or wait. Repeating it changes nothing. */
 export const recordStep = rule({
   name: 'step',
-  args: is.object({
-    queue: is.name,
-    claim: claimRefShape,
-    step: stepRefShape,
-    /** How long a step took, or how long a sleep or wait lasts. */
-    durationMs: is.optional(is.duration),
-    result: is.optional(is.text),
-    changes: is.optional(changesShape),
-    /** The `order` of the latest failed step that the handler had caught when it made this call. */
-    caught: is.optional(is.count),
-    /** The occurrences of the waits whose place this one takes, oldest first. */
-    supersedes: is.optional(is.list(is.count)),
-  }),
+  args: recordShape,
   needs: ({ caught, supersedes, changes }) =>
     featureOfChanges(changes) ?? ifGiven(caught, supersedes),
   run(view, args, blobs): Step {
-    const { queue, claim, step: ref, durationMs, result } = args;
-    const layout = openNativeQueue(view, 'write', queue, feature);
-    const item = requireClaim(layout, claim);
-    const { nowMs } = view;
-    const known = findStep(layout, item, ref);
-    if (known !== undefined && (known.kind !== 'step' || known.endedMs !== undefined)) {
-      const journal = editJournal(layout, item);
-      layout.renew(item);
-      if (known.kind === 'wait' && known.endedMs === undefined && args.supersedes !== undefined)
-        startWait(layout, item, journal, known, args.supersedes);
-      return copyOf(known);
-    }
-    const size = (result?.length ?? 0) + (known ? -(known.failure?.length ?? 0) : ref.name.length);
-    checkRoom(layout, item, known ? undefined : 'steps', size);
-    view.requireSpace(true);
-    applyChanges(view, args.changes, blobs, true);
-    const journal = editJournal(layout, item, size);
-    layout.renew(item);
-    noteProgress(journal, args.caught);
-    if (ref.kind === 'step') {
-      const step: Step = known ?? { ...ref, startedMs: nowMs - (durationMs ?? 0) };
-      step.by = item.by && storedInstance(item.by);
-      if (known === undefined) journal.steps.push(step);
-      else Object.assign(step, { failure: undefined, retryAtMs: undefined, token: undefined });
-      endStep(journal, step, nowMs, result);
-      pageOut(layout, item, journal);
-      // The caller has the result already.
-      return { ...copyOf(step), result: undefined };
-    }
-    const wakeMs = durationMs === undefined ? undefined : nowMs + durationMs;
-    const step: Step = { ...ref, startedMs: nowMs, wakeMs };
-    journal.steps.push(step);
-    if (ref.kind === 'wait') startWait(layout, item, journal, step, args.supersedes ?? []);
-    if (step.endedMs === undefined && durationMs === 0) endStep(journal, step, nowMs, undefined);
-    pageOut(layout, item, journal);
-    return { ...step };
+    const { step, isRepeat } = record(view, args, blobs);
+    if (isRepeat) return copyOf(step);
+    // The caller has the result of its own step already.
+    return step.kind === 'step' ? { ...copyOf(step), result: undefined } : { ...step };
   },
 });
+
+/**
+ * The short form of {@link recordStep} for a step without writes, which is the most frequent command
+ * of a workflow. Returns the step's order, or the step if it had already failed.
+ */
+export const recordResult = rule({
+  name: 'step-result',
+  since: 'workflows',
+  args: is.tuple(is.name, is.name, is.count, is.text, is.count, is.duration, is.text),
+  run(view, [queue, id, token, name, occurrence, durationMs, json], blobs): number | Step {
+    const ref = { kind: 'step', name, occurrence } as const;
+    // No JSON text is empty, so that stands for undefined.
+    const args = { queue, claim: { id, token }, step: ref, durationMs, result: json || undefined };
+    const { step } = record(view, args, blobs);
+    return step.failure === undefined ? step.order! : copyOf(step);
+  },
+});
+
+/** Returns the journal's own step. */
+function record(
+  view: View,
+  args: is.Infer<typeof recordShape>,
+  blobs: readonly Uint8Array[],
+): { readonly step: Step; readonly isRepeat: boolean } {
+  const { queue, claim, step: ref, durationMs, result } = args;
+  const layout = openNativeQueue(view, 'write', queue, feature);
+  const item = requireClaim(layout, claim);
+  const { nowMs } = view;
+  const known = findStep(layout, item, ref);
+  if (known !== undefined && (known.kind !== 'step' || known.endedMs !== undefined)) {
+    const journal = editJournal(layout, item);
+    layout.renew(item);
+    if (known.kind === 'wait' && known.endedMs === undefined && args.supersedes !== undefined)
+      startWait(layout, item, journal, known, args.supersedes);
+    return { step: known, isRepeat: true };
+  }
+  const size = (result?.length ?? 0) + (known ? -(known.failure?.length ?? 0) : ref.name.length);
+  checkRoom(layout, item, known ? undefined : 'steps', size);
+  view.requireSpace(true);
+  applyChanges(view, args.changes, blobs, true);
+  const journal = editJournal(layout, item, size);
+  layout.renew(item);
+  noteProgress(journal, args.caught);
+  if (ref.kind === 'step') {
+    const step: Step = known ?? newStep(ref, nowMs - (durationMs ?? 0));
+    step.by = item.by && storedInstance(item.by);
+    if (known === undefined) journal.steps.push(step);
+    else Object.assign(step, { failure: undefined, retryAtMs: undefined, token: undefined });
+    endStep(journal, step, nowMs, result);
+    pageOut(layout, item, journal);
+    return { step, isRepeat: false };
+  }
+  const wakeMs = durationMs === undefined ? undefined : nowMs + durationMs;
+  const step: Step = { ...ref, startedMs: nowMs, wakeMs };
+  journal.steps.push(step);
+  if (ref.kind === 'wait') startWait(layout, item, journal, step, args.supersedes ?? []);
+  if (step.endedMs === undefined && durationMs === 0) endStep(journal, step, nowMs, undefined);
+  pageOut(layout, item, journal);
+  return { step, isRepeat: false };
+}
+
+/** It has the fields of an ended step from the start, because adding them to a spread object is slow. */
+function newStep({ kind, name, occurrence }: StepRef, startedMs: number): Step {
+  return {
+    kind,
+    name,
+    occurrence,
+    startedMs,
+    by: undefined,
+    endedMs: undefined,
+    order: undefined,
+    result: undefined,
+  };
+}
 
 /** Frees the worker until one of the pending calls can continue. */
 export const suspendItem = rule({

@@ -102,7 +102,8 @@ export class ItemAttempt implements StepHost {
 
   get policy(): RetryPolicy {
     const { policy } = this.context;
-    return { ...policy, attempts: this.#details.attemptsMax ?? policy.attempts };
+    const { attemptsMax } = this.#details;
+    return attemptsMax === undefined ? policy : { ...policy, attempts: attemptsMax };
   }
 
   /** Whether the outcome is still open. */

@@ -4,7 +4,7 @@ import { QuorateError } from '../../base/errors.ts';
 import type { Cancel } from '../../ports/callbacks.ts';
 import { type Step, type StepRef, stepResultSizeMax } from '../../primitives/queue/journal.ts';
 import type { ClaimRef, RetryPolicy } from '../../primitives/queue/lifecycle.ts';
-import { recordStep, whenStepEnds } from '../../primitives/queue/steps.ts';
+import { recordResult, recordStep, whenStepEnds } from '../../primitives/queue/steps.ts';
 import { failStep, invokeChild, startStep } from '../../primitives/queue/workflow-steps.ts';
 import { wireDuration } from '../check-number.ts';
 import { escaped } from '../key-layout.ts';
@@ -299,11 +299,38 @@ export class StepCalls {
     const result = value === undefined ? undefined : resultText(ref, value);
     const writes = buffer.size === 0 ? undefined : await buffer.encode();
     const durationMs = wireDuration(core.clock.monotonicMs() - startedMs);
+    const isPlain = writes === undefined && subject.caught === undefined;
+    if (isPlain && core.executor.cluster.has('workflows'))
+      return this.#recordResult(ref, durationMs, result);
     const args = { queue, claim, ...subject, durationMs, result, changes: writes?.changes };
     const step = await this.#change('record a step', () =>
       core.executor.run(recordStep, args, {}, writes?.blobs),
     );
     return step && { ...step, result };
+  }
+
+  async #recordResult(
+    { kind, name, occurrence }: StepRef,
+    durationMs: number,
+    result: string | undefined,
+  ): Promise<Answer | undefined> {
+    const { context, claim } = this.#host;
+    const { core, queue } = context;
+    const args = [
+      queue,
+      claim.id,
+      claim.token,
+      name,
+      occurrence,
+      durationMs,
+      result ?? '',
+    ] as const;
+    const reply = await this.request('record a step', () => core.executor.run(recordResult, args));
+    if (reply === undefined) return undefined;
+    this.#host.renewed();
+    const { value: order, nowMs } = reply;
+    if (typeof order !== 'number') return order;
+    return { kind, name, occurrence, startedMs: nowMs - durationMs, endedMs: nowMs, order, result };
   }
 
   /** Settles with the callback, or earlier if it times out or is abandoned. */

@@ -99,11 +99,8 @@ export class StepRunner {
       const { context, policy: defaults } = this.#host;
       checkWork(work);
       if (context.isWorkflow) {
-        const policy = stepPolicyOf(
-          { ...defaults, timeoutMs: context.stepTimeoutMs },
-          options,
-          context.core.isStrict,
-        );
+        const { stepTimeoutMs, core } = context;
+        const policy = stepPolicyOf(defaults, stepTimeoutMs, options, core.isStrict);
         const isSuspect = this.#followsCrash;
         return ({ ref, subject }) => {
           const isKnown = this.#recorded.has(keyOf(ref));

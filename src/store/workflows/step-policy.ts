@@ -25,7 +25,8 @@ const stepOptionNames: NamesOf<StepOptions> = { attempts: true, retryMs: true, t
 
 /** @throws QuorateError `invalid-config` */
 export function stepPolicyOf(
-  defaults: RetryPolicy & { readonly timeoutMs: number | undefined },
+  defaults: RetryPolicy,
+  defaultTimeoutMs: number | undefined,
   options: StepOptions = {},
   isStrict: boolean,
 ): StepPolicy {
@@ -33,7 +34,7 @@ export function stepPolicyOf(
   const {
     attempts = defaults.attempts,
     retryMs = defaults.retryMs,
-    timeoutMs = defaults.timeoutMs,
+    timeoutMs = defaultTimeoutMs,
   } = options;
   checkNumber('attempts', attempts, { min: 1 });
   checkNumber('retryMs', retryMs);

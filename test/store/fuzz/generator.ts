@@ -351,6 +351,14 @@ export class EntryGenerator {
       ],
     ],
     [
+      'step-result',
+      () => {
+        const { queue, claim } = this.#held();
+        const { name, occurrence } = this.#step();
+        return [[queue, claim.id, claim.token, name, occurrence, this.#duration(), this.#text()]];
+      },
+    ],
+    [
       'step-start',
       () => [{ ...this.#workflowStep(), attempts: this.below(3), isSuspect: this.#chance(0.5) }],
     ],

@@ -41,7 +41,7 @@ it.each<[string, string, Handler]>([
   ['complete', 'complete a queue item', () => {}],
   ['fail', 'record a failed attempt', fail],
   ['release', 'return an item to its queue', (run) => run.postpone(60_000)],
-  ['step', 'record a step', (run) => run.step('s', () => 1)],
+  ['step-result', 'record a step', (run) => run.step('s', () => 1)],
   ['step', 'record a step', (run) => run.sleep('s', 1)],
   ['step-start', 'start a step', (run) => run.step('s', () => 1, { attempts: 1 })],
   ['step-fail', 'record a failed step', (run) => run.step('s', fail)],

@@ -44,6 +44,7 @@ it.each<[string, unknown, string[]]>([
   ['unlock', ['l/k'], ['write l/k']],
   ['session', {}, []],
   ['invoke', { queue: 'q', child: { queue: 'c' } }, [...writeQueue('q'), ...writeQueue('c')]],
+  ['step-result', ['q'], writeQueue('q')],
   ['await', item, [range('read', 'queue/q')]],
   ['unawait', item, [range('read', 'queue/q')]],
   ['publish', { topic: 't' }, [range('write', 'topic/t')]],
@@ -86,6 +87,7 @@ it.each<[string, Feature, unknown]>([
   ['workflows', 'workflows', 'q'],
   ['step-start', 'workflows', { ...step, attempts: 1 }],
   ['step-fail', 'workflows', { ...step, attempt: 1, failure: '', durationMs: 0 }],
+  ['step-result', 'workflows', ['q', 'i', 1, 's', 0, 0, '']],
   ['step-ended', 'workflows', { ...held, after: 0 }],
   ['invoke', 'workflows', { ...step, child: item }],
 ])(

@@ -225,7 +225,8 @@ it('needs no more requests per step late in a long run than early in it', async 
     };
     void queue.work(work, { concurrency: 10 });
     await Promise.all(ids.map((id) => queue.result(id)));
-    return t.sent('step') / steps;
+    expect(t.sent('step-result')).toBeGreaterThanOrEqual(steps);
+    return t.sent('step-result') / steps;
   };
   expect(await entriesFor(40)).toBeLessThanOrEqual(await entriesFor(4));
 });

@@ -5,7 +5,7 @@ import { claimStatus } from '../../../src/primitives/queue/inspect.ts';
 import { journalSizeMax } from '../../../src/primitives/queue/journal.ts';
 import { crashMessage } from '../../../src/primitives/queue/lifecycle.ts';
 import { discardItem } from '../../../src/primitives/queue/manage.ts';
-import { resumeItem, whenStepEnds } from '../../../src/primitives/queue/steps.ts';
+import { recordResult, resumeItem, whenStepEnds } from '../../../src/primitives/queue/steps.ts';
 import { releaseItem } from '../../../src/primitives/queue/work.ts';
 import { numbers } from '../support/rig.ts';
 import { throws } from '../support/rule-rig.ts';
@@ -106,6 +106,22 @@ describe("a step's attempts", () => {
     expect(t.a().state).toBe('running');
     t.pass(1);
     expect(t.run(claimStatus, t.held)).toBe('lost');
+  });
+
+  it('the short and the long command record the same step, and repeating one changes nothing', () => {
+    const [short, long] = [new StepRig(), new StepRig()];
+    const { id, token } = short.held.claim;
+    const end = (name: string, json: string) =>
+      short.run(recordResult, ['q', id, token, name, 0, 7, json]);
+    expect([end('a', '1'), end('b', ''), end('a', '2')]).toEqual([1, 2, 1]);
+    long.step('a', { durationMs: 7, result: '1' });
+    long.step('b', { durationMs: 7 });
+    expect(short.a()).toEqual(long.a());
+    const failed = short.failStep('c');
+    expect(failed.order).toBe(3);
+    expect(end('c', '1')).toEqual(failed);
+    short.crash();
+    throws(() => end('d', '1'), 'lock-lost');
   });
 
   it('cannot be started for a sleep', () => {

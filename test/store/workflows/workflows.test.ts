@@ -49,7 +49,7 @@ describe('attempts of a step', () => {
       { attempts: 2, retryMs: 10 },
     );
     await t.within(60, t.flow.result('a'));
-    expect([t.sent('step-start'), t.sent('step')]).toEqual([6, 7]);
+    expect([t.sent('step-start'), t.sent('step-result')]).toEqual([6, 7]);
   });
 
   it('keeps the order of a group across the backoff of a step', async () => {
