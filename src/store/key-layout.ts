@@ -1,5 +1,5 @@
 /**
- * The layout of the store's internal keys. This is a data format: different releases share these
+ * The layout of the store's internal keys. It must stay compatible: different releases share these
  * keys, and operators inspect them with etcd's tools.
  *
  * | Key | Value |

@@ -15,7 +15,7 @@ import { RecordWriter } from './record-writer.ts';
 await loadLmdb();
 
 const world = { until: untilReal };
-/** A long batch of this size has two pieces, and is unpacked in two steps. */
+/** A long batch of this size has two chunks, and is unpacked in two steps. */
 const count = 1_100;
 const valueBytes = 200;
 const keyOf = (at: number): Uint8Array => Uint8Array.of(1, at >> 8, at);
@@ -123,7 +123,7 @@ class StoreInUse {
     });
   }
 
-  /** Waits for all operations to complete, and frees the disk. */
+  /** Waits for all operations to complete, and ends the simulated full disk. */
   async wait(): Promise<void> {
     await untilReal(
       () => this.#shrinking === 0 && this.#asked.every(({ error }) => error !== undefined),
@@ -131,20 +131,20 @@ class StoreInUse {
     fullIn = -1;
   }
 
-  /** The next write recovers from a partly failed batch. */
+  /** Checks the contents after a write, which first recovers from any partly failed batch. */
   async look(): Promise<void> {
     await this.wait();
     await act(world, (done) => this.#store.write([], done));
     this.#possible = this.#rightOf(this.#store);
   }
 
-  /** The state that another process would see now. */
+  /** Checks the contents that a restart after a crash would find now. */
   async lookAfterCrash(): Promise<void> {
     await this.wait();
     const copy = `${this.#root}-crash`;
     fs.cpSync(this.#root, copy, { recursive: true });
     const store = await openAt(copy);
-    // It may be a different one of the possible states.
+    // It may differ from the running store, but must be one of the possible states.
     this.#rightOf(store);
     await act(world, (done) => store.close(done));
     fs.rmSync(copy, { recursive: true });

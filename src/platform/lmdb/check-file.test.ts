@@ -26,7 +26,7 @@ const write = (store: OrderedStore, batch: readonly StoreWrite[]): Promise<void>
   act(world, (done) => store.write(batch, done));
 const close = (store: OrderedStore): Promise<void> => act(world, (done) => store.close(done));
 
-/** Branches, leaves, overflow values and free pages. */
+/** Writes a store with branch, leaf, overflow and free pages. */
 async function fill(): Promise<void> {
   const store = await open();
   const value = (number: number): Uint8Array =>

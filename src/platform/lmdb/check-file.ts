@@ -1,7 +1,7 @@
 /**
  * Verifies an LMDB file before LMDB opens it: the headers, every live page, that the free list has
- * no live pages, and every record's checksum. A million small records take about a second, during
- * which it yields to the event loop.
+ * no live pages, and every record's checksum. A million small records take about a second, so the
+ * check yields to the event loop regularly.
  */
 import fs from 'node:fs';
 import { FreePages } from './free-pages.ts';
@@ -19,7 +19,7 @@ const knownFlags = 0xff;
 
 /**
  * A missing or empty file is valid.
- * @param name of the store, for errors
+ * @param name the store's name, for error messages
  * @throws QuorateError `store-damaged`, `format-too-new`
  */
 export async function checkFile(path: string, name: string): Promise<void> {

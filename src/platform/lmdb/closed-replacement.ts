@@ -1,6 +1,6 @@
 /**
- * Replaces a store's file by its copy where an open file cannot be renamed (Windows). Reads are
- * synchronous and cannot wait, so the file is closed, replaced and reopened within one tick.
+ * Replaces a store's file with its defragmented copy on Windows, which cannot rename open files.
+ * Reads are synchronous and cannot wait, so the file is closed, replaced and reopened in one tick.
  */
 import { setTimeout as sleep } from 'node:timers/promises';
 import { QuorateError } from '../../base/errors.ts';

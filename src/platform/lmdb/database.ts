@@ -56,7 +56,7 @@ export function openDatabase(
     encoder: valueCode,
     keyEncoder: keyCode,
     compression,
-    // We batch writes ourselves. LMDB's batching creates promises that cannot be caught.
+    // We batch writes ourselves. LMDB's batching creates promises whose rejections cannot be caught.
     eventTurnBatching: false,
     overlappingSync: false,
     safeRestore: true,
@@ -64,7 +64,7 @@ export function openDatabase(
     maxDbs: 1,
     ...options,
   } as Parameters<typeof open>[0];
-  // LMDB sets close-on-exec on its other descriptors, but not on this one.
+  // LMDB sets close-on-exec on its other descriptors, but not on the data file.
   const database = withCloseOnExec(path.join(directory, dataFileName), () =>
     withoutAdditions(() => open(settings)),
   );
@@ -89,8 +89,8 @@ const keyCode = {
 };
 
 /**
- * Commits what `write` puts and removes. LMDB takes an inherited `address` or `start` of a buffer for
- * its own note, and would then copy from the wrong memory.
+ * Commits what `write` puts and removes. Additions to `Object.prototype` are hidden meanwhile: `lmdb`
+ * would mistake an inherited `address` or `start` for its own field and copy from the wrong memory.
  */
 export function writeBatch(database: Database, write: () => void): Promise<unknown> {
   return withoutAdditions(() => database.batch(write));
@@ -122,7 +122,7 @@ export function scanRecords(
   const start = reverse ? range.to : from;
   const end = reverse ? from : range.to;
   const options = {
-    // An inherited `limit` or `offset` would shorten the scan.
+    // A `limit` or `offset` added to `Object.prototype` would shorten the scan.
     __proto__: null,
     start,
     end,

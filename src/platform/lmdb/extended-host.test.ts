@@ -1,4 +1,4 @@
-/** Additions to `Object.prototype` that are named like LMDB's own fields. */
+/** The store works when `Object.prototype` has properties named like LMDB's own fields. */
 import { expect, it } from 'vitest';
 import { QuorateError } from '../../base/errors.ts';
 import { temporaryDirectory } from '../files/temporary-directory.ts';

@@ -2,8 +2,8 @@
  * Checks LMDB's free list, which maps transactions to the pages they freed. A live page on that
  * list would eventually be overwritten.
  *
- * A value is a count followed by 64-bit numbers. 0 is an empty slot, a negative number is the
- * length of a run that starts at the next number, and any other is a page.
+ * A value is a count followed by 64-bit numbers. 0 is an unused entry, a negative number is the
+ * length of a run that starts at the next number, and any other is a page number.
  */
 import { type FoundValue, meet, type Pages } from './page.ts';
 import type { Span } from './record-form.ts';
@@ -43,7 +43,7 @@ export class FreePages implements TreeKind {
     }
   }
 
-  /** Call it once all live pages are known. @throws QuorateError `store-damaged` if one is free */
+  /** Call after visiting all live pages. @throws QuorateError `store-damaged` if one is free too */
   check(): void {
     const runs = this.#runs;
     for (let at = 0; at < runs.length; at += 2) meet(this.#pages, runs[at]!, runs[at + 1]);

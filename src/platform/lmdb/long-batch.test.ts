@@ -26,7 +26,7 @@ const open = (name: string): Promise<OrderedStore> =>
   ask(world, (answer) => new NodeStores(root).open(name, answer));
 const close = (store: OrderedStore): Promise<void> => act(world, (done) => store.close(done));
 
-/** Deletes every third key and gives the others batch-specific values, one larger than a piece. */
+/** Deletes every third key and gives the others batch-specific values, one larger than a chunk. */
 function* batchOf(number: number, began: () => void = () => {}): Generator<StoreWrite, void> {
   for (let at = 0; at < count; at++) {
     if (at % 1_000 === 0) began();
@@ -46,7 +46,7 @@ test('a long batch is atomic wherever the process crashes', async () => {
   const file = new OpenFile(openDatabase(join(root, 'kv')), 'kv');
   await file.writer.write([...batchOf(1)]);
   let copies = 0;
-  // No write is in flight when these are called.
+  // Copies the store as a crash would leave it. No write is in flight at these points.
   const copy = (): false => {
     fs.mkdirSync(join(root, `${copies}`));
     fs.copyFileSync(join(root, 'kv/data.mdb'), join(root, `${copies++}`, 'data.mdb'));
@@ -128,7 +128,7 @@ test('a long batch reads a bounded number of small records per event loop turn',
   }
   await act(world, (done) => store.writeLong!(counted(), done));
   await close(store);
-  // A staging write can complete before the turn ends, so two pieces may share one.
+  // A staging write can complete before the turn ends, so one turn may build two chunks.
   expect(taken.most).toBeLessThanOrEqual(1_001);
 });
 

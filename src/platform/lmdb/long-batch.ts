@@ -1,10 +1,10 @@
 /**
  * Writes a large batch incrementally but atomically, so that LMDB does not block the event loop.
  *
- * The batch is first staged as *pieces*: records under reserved keys. Writing their count to the
- * store's format record is the commit point. After an earlier crash the pieces are deleted; after a
- * later one, startup resumes. Finally the pieces are unpacked into their records. Earlier releases
- * do not understand pieces and reject a store in this state.
+ * The batch is first staged as *chunks*: records under reserved keys. Writing their count to the
+ * store's format record is the commit point. The chunks are then unpacked into their records. After
+ * a crash, startup deletes uncommitted chunks and finishes unpacking committed ones. Earlier releases
+ * reject a store that has committed chunks.
  */
 import { setImmediate as nextTurn } from 'node:timers/promises';
 import { QuorateError } from '../../base/errors.ts';
@@ -12,18 +12,18 @@ import type { StoreWrite } from '../../ports/store.ts';
 import type { OpenFile } from './open-file.ts';
 import { formKey } from './record-form.ts';
 
-/** The maximum size of a piece, unless a single record is larger. */
+/** The maximum size of a chunk, unless a single record is larger. */
 const chunkBytes = 128 * 2 ** 10;
-/** A piece is built in one turn of the event loop, and small records cost by their number. */
+/** A chunk is built in one turn of the event loop, so its record count is limited too. */
 const chunkRecordsMax = 500;
 /** How much is staged per transaction. */
 const stagedBytesMax = 2 ** 20;
 /** How many records are unpacked per turn of the event loop. */
 const spreadAtOnce = 250;
 const spreadBytesMax = 2 ** 19;
-/** The same at startup, when nothing else is waiting and each sync costs time. */
+/** Records unpacked per turn at startup: more, because no requests wait and syncs are slow. */
 const spreadAtStart = 20_000;
-/** How many of those slices may await their commit. LMDB syncs waiting slices together. */
+/** How many writes of unpacked records may be in flight. LMDB syncs pending writes together. */
 const slicesInFlight = { min: 8, max: 128 };
 
 /** The record header: the key length, then the value length plus one, or 0 for a deletion. */
@@ -85,7 +85,7 @@ async function spread(
       }
     }
   } finally {
-    // The pieces may be removed only once every slice is durable.
+    // The chunks may be removed only once all their unpacked records are durable.
     await committed(inFlight);
   }
   const chunks = Array.from({ length: count }, (_, number) => chunkKey(number));
@@ -97,7 +97,7 @@ interface Failure {
 }
 
 function failureOf(error: unknown): Failure {
-  // LMDB reports the cause in a promise of its own. The caller reads that of the first failure.
+  // `commitError` rejects with the cause. Only the first failure's is awaited, so mark all handled.
   (error as { commitError?: Promise<never> }).commitError?.catch(() => {});
   return { error };
 }
@@ -108,7 +108,7 @@ async function committed(writes: readonly Promise<Failure | undefined>[]): Promi
   if (failure !== undefined) throw failure.error;
 }
 
-/** Reads the records of the staged pieces, in slices of bounded count and size. */
+/** Reads the records of the staged chunks, in slices of bounded count and size. */
 function* slicesOf(file: OpenFile, count: number, atOnce: number): Generator<StoreWrite[], void> {
   let records: StoreWrite[] = [];
   let bytes = 0;
@@ -130,7 +130,7 @@ function* slicesOf(file: OpenFile, count: number, atOnce: number): Generator<Sto
   if (records.length > 0) yield records;
 }
 
-/** Piece keys sort after the format record and before all other keys. */
+/** Chunk keys sort after the format record and before all other keys. */
 function chunkKey(number: number): Uint8Array {
   const key = new Uint8Array(formKey.length + 4);
   key.set(formKey);

@@ -21,13 +21,13 @@ export class OpenFile {
     try {
       return new OpenFile(database, name);
     } catch (error) {
-      // LMDB closes a handle that has never written synchronously.
+      // No need to wait: closing is synchronous if the handle has never written.
       void database.close();
       throw error;
     }
   }
 
-  /** @param name of the store, for errors */
+  /** @param name the store's name, for error messages */
   constructor(database: Database, name: string) {
     this.database = database;
     this.source = { database, name };

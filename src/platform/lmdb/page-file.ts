@@ -2,8 +2,9 @@
  * Reads an LMDB file's pages directly, because LMDB trusts its file and crashes the process on an
  * invalid page. All numbers are little-endian.
  *
- * Every page has a 24-byte header: page number (0), transaction (8), flags (18), and either the
- * bounds of its free space (20, 22) or the overflow page count (20).
+ * Every page has a 24-byte header (byte offsets in parentheses):
+ * page number (0), transaction (8), flags (18), and either the bounds of its free space (20, 22)
+ * or the overflow page count (20).
  *
  * The first two pages are meta pages, written alternately; the later transaction wins. After the
  * header come the magic number, the format version, 8 ignored bytes, the map size, and two trees:
@@ -20,7 +21,7 @@ const headerBytes = 0xa0;
 const headerFlag = 8;
 const noPage = 2n ** 64n - 1n;
 
-/** The size of a page header. Offsets within a page are relative to its end. */
+/** The size of a page header. Offsets within a page count from the end of the header. */
 export const pageHeadBytes = 24;
 
 /** A meta page's description of one of the two trees. */
@@ -47,7 +48,7 @@ export class PageFile {
   readonly #descriptor: number;
   readonly sizeBytes: number;
 
-  /** @param name of the store, for errors */
+  /** @param name the store's name, for error messages */
   constructor(path: string, name: string) {
     this.#name = name;
     this.#descriptor = fs.openSync(path, 'r');
@@ -95,7 +96,7 @@ export class PageFile {
     };
   }
 
-  /** Transactions write the headers in turn, so the two are one transaction apart. */
+  /** Commits alternate between the two meta pages, so their transaction ids must differ by one. */
   #checkPair(first: DataView, second: DataView, transactions: readonly number[]): void {
     const version = first.getUint32(0x1c, true);
     if (version !== second.getUint32(0x1c, true)) throw this.corruptError('its headers differ');

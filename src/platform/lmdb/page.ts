@@ -2,9 +2,9 @@
  * A B+tree page of an LMDB file. The 24-byte header is followed by two-byte entry offsets in key
  * order. Entries fill the page from its end.
  *
- * An entry starts with four 16-bit numbers. In a leaf they are the value length (two), flags and
- * key length. In a branch the first three are the child page number. The only valid flag marks a
- * value stored in overflow pages, whose page number replaces it.
+ * An entry starts with four 16-bit numbers. In a leaf they are the value length (two numbers),
+ * flags and key length. In a branch the first three are the child page number. The only valid flag
+ * means that the entry holds a reference to overflow pages instead of the value.
  */
 import { type PageFile, pageHeadBytes } from './page-file.ts';
 import type { Span } from './record-form.ts';
@@ -13,7 +13,7 @@ const branchFlag = 1;
 const leafFlag = 2;
 const longValueFlag = 4;
 const entryHeadBytes = 8;
-/** The size of an overflow reference: its first page number and two more numbers. */
+/** The size of an overflow reference: first page number, transaction id and page count. */
 const longValueBytes = 24;
 
 /** The file metadata and state of a traversal. */
@@ -90,7 +90,7 @@ export class Page {
     return { bytes: this.bytes, from, end: from + this.#view.getUint16(from - 2, true) };
   }
 
-  /** Like `key`, but returns a reused object that stays valid until the second-next entry. */
+  /** Like `key`, but alternates between two reused objects, so the previous key stays valid. */
   lentKey(index: number): Span {
     const key = this.#lentKeys[index & 1]!;
     key.from = this.#entry(index) + entryHeadBytes;
@@ -121,7 +121,7 @@ export class Page {
     const { file, pageBytes } = this.#pages;
     meet(this.#pages, first, count);
     const end = pageHeadBytes + length;
-    // A value that became shorter in the transaction that wrote it keeps its pages.
+    // Spare pages are valid: a value that shrinks within one transaction keeps all its pages.
     if (end > count * pageBytes) throw this.#wrong(first);
     const long = new Page({ ...this.#pages, pageBytes: end });
     file.read(long.bytes, first * pageBytes);

@@ -3,7 +3,7 @@
  * verifies.
  *
  * Records from earlier releases have no checksum and are upgraded online in key order
- * (record-writer.ts). A format record, the store's *form*, tracks the progress. It is updated in
+ * (record-writer.ts). A reserved record, the *format record*, tracks the progress. It is updated in
  * the same transactions, so it is accurate after a crash.
  *
  * The checksum combines XXH32 of the value with FNV-1a of the key. It detects any corruption within
@@ -21,7 +21,7 @@ export const sumBytes = 4;
 export const formKey = Uint8Array.of(0, 0, 0, 0, 0, 0, 0, 1);
 
 const formVersion = 1;
-/** The format version while a long batch is in progress. The piece count follows. */
+/** The format version while a long batch is in progress. The record then holds the chunk count. */
 const chunksVersion = 2;
 const fnvOffset = 0x811c9dc5 | 0;
 const fnvPrime = 0x01000193;
@@ -29,7 +29,7 @@ const fnvPrime = 0x01000193;
 /** Which records have checksums: all, or those before a key. */
 export type RecordForm = 'all' | { readonly before: Uint8Array };
 
-/** The form of a store in which no record has a checksum. */
+/** The state of a store in which no record has a checksum. */
 export const withoutSums: RecordForm = { before: new Uint8Array(0) };
 
 /** A byte range in a buffer. */
@@ -77,7 +77,7 @@ export function hasSum(form: RecordForm, key: Uint8Array): boolean {
 
 /**
  * Encodes the value of the format record, which always has a checksum.
- * @param chunks the piece count of a long batch in progress (see long-batch.ts), or 0
+ * @param chunks the chunk count of a long batch in progress (see long-batch.ts), or 0
  */
 export function encodeForm(form: RecordForm, chunks = 0): Uint8Array {
   const before = form === 'all' ? new Uint8Array(0) : form.before;
@@ -90,7 +90,7 @@ export function encodeForm(form: RecordForm, chunks = 0): Uint8Array {
   return bytes;
 }
 
-/** Returns the piece count of a long batch in progress, or 0. */
+/** Returns the chunk count of a long batch in progress, or 0. */
 export function decodeChunkCount(bytes: Uint8Array): number {
   if (bytes[0] !== chunksVersion) return 0;
   return new DataView(bytes.buffer, bytes.byteOffset).getUint32(2);

@@ -19,7 +19,7 @@ import { storeError } from './store-error.ts';
 /** The database and its health, shared by all readers. */
 export interface RecordSource {
   readonly database: Database;
-  /** For errors. */
+  /** The store's name, for error messages. */
   readonly name: string;
   /** Why the store is no longer readable, usually a corrupt record. */
   damage?: QuorateError;
@@ -30,7 +30,7 @@ export class RecordReader {
   readonly #transaction: Transaction | undefined;
   /** Adjacent records usually share a buffer, so one view serves them all. */
   #view = new DataView(new ArrayBuffer(0) as ArrayBufferLike);
-  /** Which records have checksums, if that is fixed. Otherwise each read looks it up. */
+  /** Which records have checksums. Undefined while that can change: each read then looks it up. */
   form: RecordForm | undefined;
 
   /** @param transaction the transaction to read from; defaults to the current state */
@@ -73,7 +73,7 @@ export class RecordReader {
     return record === undefined ? withoutSums : decodeForm(this.#valueOf(formKey, record, 'all'));
   }
 
-  /** Returns the piece count of a long batch in progress, or 0. @throws as {@link get} */
+  /** Returns the chunk count of a long batch in progress, or 0. @throws as {@link get} */
   findChunkCount(): number {
     const record = this.#read(formKey);
     return record === undefined ? 0 : decodeChunkCount(this.#valueOf(formKey, record, 'all'));

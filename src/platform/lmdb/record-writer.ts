@@ -7,16 +7,16 @@ import type { StorePair, StoreWrite } from '../../ports/store.ts';
 import { type Database, scanRecords, writeBatch } from './database.ts';
 import { encodeForm, formKey, hasSum, isFormKey, type RecordForm, withSum } from './record-form.ts';
 
-/** The size of one conversion batch. A larger one would delay other writes. */
+/** How many bytes of old records get checksums per batch. More would delay other writes. */
 const convertedBytes = 256 * 2 ** 10;
 
-/** LMDB's types allow only a version number for this argument. */
+/** The options for `put`, cast because `lmdb` types that argument as a version number. */
 const appended = { append: true } as unknown as number;
 
 export class RecordWriter {
   readonly #database: Database;
   #form: RecordForm;
-  /** Whether the format record is stored. `clear` replaces it, so late writes cannot set it. */
+  /** Whether the format record is stored. `clear` swaps the object, so older writes cannot set it. */
   #formKept: { isSo: boolean };
 
   /** @param form undefined if the store is empty */
@@ -57,7 +57,7 @@ export class RecordWriter {
 
   /**
    * Writes the format record.
-   * @param chunks the piece count of a long batch in progress, or 0
+   * @param chunks the chunk count of a long batch in progress, or 0
    * @param removed keys to delete in the same transaction
    */
   async keepForm(chunks = 0, removed: readonly Uint8Array[] = []): Promise<void> {

@@ -21,7 +21,7 @@ export class Records implements TreeKind {
   /** Deferred checks of the records that precede the format record. */
   #early: (() => void)[] = [];
 
-  /** @param form by default unknown until the traversal reaches the format record */
+  /** @param form which records have checksums; by default, read from the format record */
   constructor(file: PageFile, form?: RecordForm) {
     this.#file = file;
     this.#form = form;

@@ -19,7 +19,7 @@ export class Scrubbing {
   /** Where the next step starts. Undefined means the first record. */
   #since: Span | undefined;
 
-  /** @param name of the store, for errors */
+  /** @param name the store's name, for error messages */
   constructor(path: string, name: string) {
     this.#path = path;
     this.#name = name;

@@ -1,21 +1,21 @@
 /**
- * Lets the store share a thread with another installation of `lmdb`.
+ * Keeps reads correct when the application loads its own copy of the `lmdb` package.
  *
- * Package managers hard-link equal files, and the system loads such a binary only once. LMDB copies each
- * value that it reads into one buffer per thread and binary, and loading it again replaces that buffer.
- * The installation that was loaded first then reads stale bytes.
+ * Package managers hard-link identical files, so the OS may load one native addon for both copies.
+ * The addon returns values through one buffer per thread, and initializing it a second time
+ * replaces that buffer. The copy that was loaded first then reads stale bytes.
  */
 import fs from 'node:fs';
 import { createRequire } from 'node:module';
 import path from 'node:path';
 import { packageRequire } from '../package-require.ts';
 
-/** Beyond the length of any value. */
+/** Larger than any value, so compression never starts. */
 const never = 2 ** 32 - 1;
 
 /**
- * Protects the store from a later installation. A database with compression has its own read buffer,
- * and with these settings no value is ever compressed or decompressed.
+ * Returns compression settings that compress nothing. A database with compression gets a private
+ * read buffer, which a copy of `lmdb` that is loaded later cannot replace.
  */
 export function ownReadBuffer(lmdb: object): object {
   const getValueBytes = Object.assign(Buffer.alloc(0), { maxLength: 0 });
@@ -26,14 +26,14 @@ export function ownReadBuffer(lmdb: object): object {
     dictionary: Buffer.alloc(0),
     getValueBytes,
   };
-  // Given plain settings, LMDB would load a module, which fails once Jest has ended an earlier sandbox.
+  // Given a plain object, `lmdb` would require() a module, which fails after a Jest sandbox teardown.
   const { Compression } = Reflect.get(lmdb, 'nativeAddon');
   return Object.assign(new Compression(settings), settings);
 }
 
 /**
- * Protects an earlier installation from the store: ours gets the addon that is already loaded, as when
- * one installation is both imported and required. Call it before importing `lmdb`.
+ * If the application's copy of `lmdb` has already loaded the same native addon, makes our copy reuse
+ * it. Initializing it again would corrupt the application's reads. Call this before importing `lmdb`.
  */
 export function reuseLoadedAddon(): void {
   try {

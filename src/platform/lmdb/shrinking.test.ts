@@ -75,7 +75,7 @@ test('reclaims unused space during reads and writes', async () => {
   expect(keysOf(store)).toEqual([...left, last]);
   if (before !== undefined) expect(keysOf(before)).toHaveLength(count);
   before?.close();
-  // It can be repeated, and the result survives a restart.
+  // Shrinking can be repeated, and the result survives a restart.
   await write(records);
   await empty();
   await act(world, shrink);
@@ -180,7 +180,7 @@ test('a crash at any point preserves all writes', async () => {
   }
 });
 
-/** Applies Windows' rule that an open file cannot be renamed or replaced; `busy` attempts fail anyway. */
+/** Makes renames of open files fail, as on Windows. The first `busy` renames always fail. */
 function imitateWindows(busy: number): void {
   const windows = profiles.systemProfile('win32');
   vi.spyOn(profiles, 'systemProfile').mockReturnValue({ ...windows, renameRetryMsMax: 100 });

@@ -26,7 +26,7 @@ export class MissedWrites {
   /** An undefined element stands for a `clear`. */
   #batches: (readonly StoreWrite[] | undefined)[] = [];
   #bytes = 0;
-  /** The error of a write that failed in the store, but that the copy would contain. */
+  /** Set if a recorded write failed in the store. The copy would differ, so it must be aborted. */
   failure: QuorateError | undefined;
 
   add(batch: readonly StoreWrite[] | undefined): void {
@@ -55,7 +55,7 @@ export class StoreCopy {
   readonly #check: () => void;
   #file: OpenFile | undefined;
 
-  /** @param init the store's directory, the name of its file, and its own name, for errors */
+  /** @param init the store's directory, its data file's name, and the store's name for errors */
   constructor(init: {
     readonly directory: string;
     readonly fileName: string;
@@ -105,7 +105,7 @@ export class StoreCopy {
     if (missed.failure !== undefined) throw missed.failure;
   }
 
-  /** Replaces the store's file and stays open. Sync the directory before acknowledging any write. */
+  /** Renames the open copy over the store's file. Sync the directory before acknowledging writes. */
   takePlace(): OpenFile {
     const file = this.#file!;
     file.database.resetReadTxn();
@@ -132,7 +132,7 @@ export class StoreCopy {
   }
 }
 
-/** Removes what a crash may have left. @param store the store's directory */
+/** Removes a partial copy left by a crash. @param store the store's directory */
 export function removeCopy(store: string): void {
   fs.rmSync(copyDirectory(store), { recursive: true, force: true });
 }

@@ -47,7 +47,7 @@ async function formOf(): Promise<unknown> {
   return form;
 }
 
-/** Counts what was written. */
+/** Returns the number of committed LMDB transactions. */
 function transactions(): number {
   const file = new PageFile(join(directory, 'data.mdb'), 'kv');
   const { transaction } = file.header();
@@ -55,7 +55,7 @@ function transactions(): number {
   return transaction;
 }
 
-/** Values as a text, which is compared much faster. */
+/** Summarizes values as a string, which compares much faster than arrays. */
 const textOf = (values: Iterable<Uint8Array>): string =>
   [...values].map((value) => `${value.length} × ${value[0]}`).join();
 const valuesOf = (view: Pick<OrderedStore, 'range'>): string =>
@@ -68,14 +68,14 @@ test('records of earlier releases get their checksums while the store is in use'
   for (let life = 0; (await formOf()) !== 'all'; life++) {
     const written = transactions();
     const store = await open();
-    // Of these, some have a checksum by now, and others do not.
+    // Overwrite records from both ends: some have a checksum by now, and others do not.
     for (const number of [life, count - 1 - life]) {
       const value = new Uint8Array(life + 1).fill(9);
       await act(world, (done) => store.write([{ key: keyOf(number), value }], done));
       right[number] = value;
     }
     const snapshot = store.snapshot();
-    // The two above, and at least one conversion batch.
+    // Wait for the two writes above and at least one batch that adds checksums.
     await untilReal(() => transactions() >= written + 3);
     expect(valuesOf(store)).toBe(textOf(right));
     expect(valuesOf(snapshot)).toBe(textOf(right));
@@ -172,7 +172,7 @@ test('readers get an error when the store closes', async () => {
 
 test('the error names a file that cannot be opened', async () => {
   await putRaw([[keyOf(1), filled(1)]]);
-  // Not even root may write to a directory.
+  // A directory in place of the lock file cannot be opened for writing, even by root.
   fs.rmSync(join(directory, 'lock.mdb'));
   fs.mkdirSync(join(directory, 'lock.mdb'));
   const error = await new Promise((resolve) => void new NodeStores(root).open('kv', resolve));

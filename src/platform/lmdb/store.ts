@@ -35,12 +35,12 @@ import { storeError } from './store-error.ts';
 
 const lockName = 'lock.mdb';
 
-/** The pause between conversion batches, to limit the impact on requests. */
+/** The pause between batches that add checksums to old records, to limit the impact on requests. */
 const convertEveryMs = 50;
-/** The pause after a failed conversion batch, since the disk may be full. */
+/** The pause after adding checksums has failed, since the disk may be full. */
 const convertAgainMs = 5_000;
 
-/** Other scrub errors, like `too-many-files`, may be transient. LMDB has its own descriptor. */
+/** The errors of a background integrity check that disable the store. Others may be transient. */
 const lastingCodes: ReadonlySet<ErrorCode> = new Set(['store-damaged', 'disk-failed']);
 
 /** Opens the store in a directory, creating it if necessary. `name` is for errors. */
@@ -94,7 +94,7 @@ class LmdbStore implements OrderedStore {
   #shrinking: Done[] = [];
   /** The writes that the copy in progress lacks. */
   #missed: MissedWrites | undefined;
-  /** The timer of the next background step: conversion, then scrubbing. */
+  /** The timer of the next background step: adding checksums, then verifying them. */
   #maintenanceTimer: NodeJS.Timeout | undefined;
   #closed: Done | undefined;
   #ended = false;
@@ -194,7 +194,7 @@ class LmdbStore implements OrderedStore {
     this.#endIfStill();
   }
 
-  /** The callback of a write that was in flight at `close` may start the next one. */
+  /** Fails `done` after `close`, when the callback of an in-flight write may still start another. */
   #rejectIfClosed(done: Done): boolean {
     if (this.#closed !== undefined) setImmediate(done, endedError());
     return this.#closed !== undefined;
@@ -225,7 +225,7 @@ class LmdbStore implements OrderedStore {
     this.#writing++;
     const end = (error: QuorateError | null): void => {
       this.#writing--;
-      // Otherwise reads would see the old state for the rest of the turn.
+      // Otherwise reads would miss this write until the next event loop turn.
       this.#file.database.resetReadTxn();
       if (error !== null && this.#missed !== undefined) this.#missed.failure ??= error;
       // A write is not durable if the file is corrupt or its rename was not synced.
@@ -236,7 +236,7 @@ class LmdbStore implements OrderedStore {
     written.then(
       () => end(null),
       async (error: unknown) => {
-        // The reason of a failed commit arrives in a promise of its own.
+        // `lmdb` reports the cause of a failed commit by rejecting `commitError`.
         const { commitError } = error as { commitError?: Promise<never> };
         const cause = commitError === undefined ? error : await commitError.catch((why) => why);
         end(storeError(cause, `${doing} the store ${this.#name}`, this.#path));
@@ -286,7 +286,7 @@ class LmdbStore implements OrderedStore {
   }
 
   async #rewrite(): Promise<void> {
-    // The copy will have all checksums anyway, but conversion also pauses writes, so wait for it.
+    // Adding checksums and copying both pause writes, so they must not run concurrently.
     while (this.#file.writer.isConverting) {
       this.#refuseIfClosing();
       await new Promise((resolve) => void setTimeout(resolve, convertEveryMs));
@@ -331,7 +331,7 @@ class LmdbStore implements OrderedStore {
     this.#use(file);
     this.#replaced.add(before);
     before.whenLeft(() => {
-      // After a failure it stays listed, so that closing the store reports the error.
+      // A file that fails to close stays in the set, so that closing the store reports the error.
       before.close().then(
         () => this.#replaced.delete(before),
         () => {},
@@ -363,7 +363,7 @@ class LmdbStore implements OrderedStore {
     this.#still = undefined;
   }
 
-  /** Resolves once any failed long batch is recovered, so that the copy gets none of its pieces. */
+  /** Resolves once any failed long batch is recovered, so that the copy gets none of its chunks. */
   #wholeness(): Promise<void> {
     return new Promise((resolve, reject) => {
       this.#settle(
@@ -405,12 +405,13 @@ class LmdbStore implements OrderedStore {
   }
 }
 
-/** For the copy's meta pages and lock file. */
+/** Extra disk space for the meta pages and lock file of a defragmented copy. */
 const copyOverheadBytes = 256 * 2 ** 10;
 
 /**
- * A copy must leave twice the free space at which a server rejects puts, so that it does not raise the
- * alarm. If the volume is that full already, or the copy reclaims more than that, it only has to fit.
+ * Throws unless the volume has room for a defragmented copy plus a margin, which is twice the free
+ * space at which a server raises its no-space alarm. The margin is waived if less than that is free
+ * already, or if defragmenting reclaims more than that.
  */
 function refuseIfFull(directory: string, { usedBytes, fileBytes }: StoreSize): void {
   const { bavail, bsize, blocks } = fs.statfsSync(directory);

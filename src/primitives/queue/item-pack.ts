@@ -1,4 +1,4 @@
-/** Up to 16 queue items in one record. This is a data format. */
+/** Up to 16 queue items in one record. The stored layout must stay compatible. */
 import { isolate } from '../../base/prototypes.ts';
 import type { ByteString } from '../byte-string.ts';
 import { Composite } from '../records/records.ts';

@@ -1,5 +1,5 @@
 /**
- * Where a native queue stores its items. This is a data format.
+ * Where a native queue stores its items. The stored layout must stay compatible.
  *
  * An item is a record under its documented key, unless its id is *packed*. A client gives consecutive
  * plain pushes ids that differ only in a final digit, and up to 16 of those share one record. A backlog

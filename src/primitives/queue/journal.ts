@@ -1,5 +1,6 @@
 /**
- * An item's journal: its steps, sleeps and waits, and events that arrived early. This is a data format.
+ * An item's journal: its steps, sleeps and waits, and events that arrived early. The stored layout
+ * must stay compatible.
  *
  * The main record (the head) holds what is pending or recent. Ended steps move to pages, so that
  * recording a step costs the same however many came before it.

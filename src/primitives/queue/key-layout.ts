@@ -1,6 +1,6 @@
 /**
- * Queue items as ordinary keys, for plain etcd and for clusters shared with release 0.2. This is a data
- * format.
+ * Queue items as ordinary keys, for plain etcd and for clusters shared with release 0.2. The stored
+ * layout must stay compatible.
  *
  * An item's key starts with its due time, so key order is start order. A claim rewrites the item and
  * puts a worker key on the session lease at the same revision; it is valid while that key exists.

@@ -1,6 +1,7 @@
 /**
- * A notice is a copy of a failed or cancelled item, for the hooks of `work()`. It is an item of a hidden
- * queue, so it is claimed and retried like any other, and outlives the original. This is a data format.
+ * A notice is a copy of a failed or cancelled item, for the hooks of `work()`. It is an item of a
+ * hidden queue, so it is claimed and retried like any other, and outlives the original. The stored
+ * layout must stay compatible.
  */
 import type { ByteString } from '../byte-string.ts';
 import { encodeRecord } from '../records/record-codec.ts';

@@ -1,4 +1,7 @@
-/** What a native queue stores about itself and about each item. This is a data format. */
+/**
+ * What a native queue stores about itself and about each item. The stored layout must stay
+ * compatible.
+ */
 import { type ByteString, sortable, sortableLength } from '../byte-string.ts';
 import * as is from '../shape.ts';
 import { storedError, storedTrace } from './item-texts.ts';

@@ -1,4 +1,7 @@
-/** The one item that may be queued after a running item with the same id. This is a data format. */
+/**
+ * The one item that may be queued after a running item with the same id. The stored layout must
+ * stay compatible.
+ */
 import type { ByteString } from '../byte-string.ts';
 import type { NativeView } from '../view.ts';
 import { storedTrace } from './item-texts.ts';

@@ -20,7 +20,7 @@ interface Participant {
   restsUntilMs?: number | undefined;
 }
 
-/** Exists while suspects are waiting. This is a data format. */
+/** Exists while crash-interrupted items wait. The stored layout must stay compatible. */
 interface Turns {
   participants: Participant[];
   /**

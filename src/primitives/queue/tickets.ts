@@ -1,7 +1,7 @@
 /**
  * Keeps an item's outcome for the callers that wait in `result()`. They share a ticket: a numbered
- * record that receives the outcome if the item is removed before they have read it. This is a data
- * format.
+ * record that receives the outcome if the item is removed before they have read it. The stored
+ * layout must stay compatible.
  */
 import type { ByteString } from '../byte-string.ts';
 import { timerKinds } from '../records/timers.ts';

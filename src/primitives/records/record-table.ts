@@ -1,5 +1,6 @@
 /**
- * Records in the ordered store, next to the revisioned keys. This is a data format.
+ * Records in the ordered store, next to the revisioned keys. The stored layout must stay
+ * compatible.
  *
  * A row's key is a prefix byte and the record's key. A key too long for the store is truncated and
  * gets a checksum of the rest; that row holds a list of (rest, value) pairs, so collisions are

@@ -7,7 +7,7 @@ import type { Keyspace } from '../keys/keyspace.ts';
 import type { CallOptions } from '../runtime/options.ts';
 import type { Store } from '../store.ts';
 
-/** The stored form of a value. This is a data format. */
+/** The stored form of a value, which must stay compatible. */
 interface Kept<Value> {
   readonly value: Value;
   /** The expiry time by the writer's clock. Absent if the value never expires. */

@@ -35,7 +35,7 @@ export interface OnceOptions extends LockOptions {
 
 const onceOptionNames: NamesOf<OnceOptions> = { ...lockOptionNames, keepMs: true };
 
-/** The stored record. This is a data format. */
+/** The stored record, whose layout must stay compatible. */
 interface Done {
   readonly value?: unknown;
   /** The result was too large, or not JSON. */
