@@ -35,7 +35,7 @@ it.each([
   ['options that resemble no known one', { port: 80, historyMs: 5, to: 'x' }],
   ['a near miss of an option that is also given', { name: 'a', names: ['a', 'b'] }],
   ['a misspelt option that is undefined', { clients: undefined }],
-])('accepts %s', (_, given) => {
+])('the check for misspelt options accepts %s', (_, given) => {
   expect(() => checkOptions(given, known)).not.toThrow();
 });
 

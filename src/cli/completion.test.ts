@@ -28,7 +28,7 @@ test.for<[string[], string]>([
   [['m'], 'members'],
   [['members', '--l'], '--learner'],
   [['completion', ''], 'bash zsh'],
-])('bash completes %j', ([words, completed], context) => {
+])('the bash completion script completes the typed words %j', ([words, completed], context) => {
   skipOnWindows(context, 'POSIX shell');
   const script = `${completionFor('bash', [members, shells])}
 COMP_WORDS=(quorate "$@")

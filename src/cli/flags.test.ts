@@ -36,13 +36,16 @@ test.each([
   [['-port=x'], '-port needs a number'],
   [['-port='], '-port needs a number'],
   [['-replay=maybe'], '-replay must be true or false'],
-])('rejects %j', (args, message) => {
-  try {
-    const { words } = parseFlags(args, kinds);
-    // Anything that is not a flag stays a positional argument.
-    expect(words).toEqual(args);
-  } catch (error) {
-    expect(error).toMatchObject({ code: 'invalid-config' });
-    expect((error as Error).message).toContain(message);
-  }
-});
+])(
+  'the invalid arguments %j are reported as an error or left as positional arguments',
+  (args, message) => {
+    try {
+      const { words } = parseFlags(args, kinds);
+      // Anything that is not a flag stays a positional argument.
+      expect(words).toEqual(args);
+    } catch (error) {
+      expect(error).toMatchObject({ code: 'invalid-config' });
+      expect((error as Error).message).toContain(message);
+    }
+  },
+);

@@ -130,7 +130,7 @@ test.each([
   ['compose --app --members 3', /use --replicas/],
   [`compose --bucket ${bucket}`, /--bucket needs --app/],
   ['systemd --app', /works with compose/],
-])('rejects init %s', async (args, message) => {
+])('the init command rejects the invalid arguments "%s"', async (args, message) => {
   await expect(initCommand(args.split(' '))).rejects.toMatchObject({
     code: 'invalid-config',
     message: expect.stringMatching(message),

@@ -16,7 +16,7 @@ test.each([
 });
 
 test.each(['host:65536', 'host:x', '[host]:1', '[::1', 'a b', '1:2:3:'])(
-  '%j is rejected',
+  'the malformed address %j is rejected with invalid-config',
   (text) => {
     expect(() => parseAddress(text, defaults, 'bind')).toThrow(
       expect.objectContaining({ code: 'invalid-config' }),

@@ -32,7 +32,7 @@ const invalid: GossipConfig[] = [
   { values: { bytesMax: 2 ** 40 } },
   { values: { entriesMax: Number.NaN } },
 ];
-test.each(invalid)('%j is rejected', (config) => {
+test.each(invalid)('the invalid gossip options %j are rejected with invalid-config', (config) => {
   expect(() => resolveConfig(config, 'm')).toThrow(
     expect.objectContaining({ code: 'invalid-config' }),
   );

@@ -68,7 +68,7 @@ test.each([
   ['Huffman padding of eight bits', '400161821fff'],
   ['Huffman padding of zeros', '4001618100'],
   ['the EOS symbol within a string', '40016184ffffffff'],
-])('rejects %s', (_what, hex) => {
+])('rejects a header block as malformed if it has %s', (_what, hex) => {
   expect(() => new FieldDecoder(4096).decode(bytes(hex))).toThrow(
     expect.objectContaining({ code: 'malformed-message' }),
   );

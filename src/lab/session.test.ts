@@ -87,7 +87,7 @@ it.each([
   [`${good}&do=5:write:a:k:%F0`, 'URL-encoded'],
   [`${good}&do=${new Array(501).fill('5:add').join(';')}`, 'more than 500'],
   [`${good}&do=${'x'.repeat(20_000)}`, 'too long'],
-])('rejects %s', (link, why) => {
+])('decoding fails with link-damaged for the invalid link %s', (link, why) => {
   expect(() => decodeLink(link)).toThrow(
     expect.objectContaining({ code: 'link-damaged', message: expect.stringContaining(why) }),
   );

@@ -25,13 +25,16 @@ const wrong: Readonly<Record<string, readonly [object, says: string]>> = {
   'nothing that can be joined': [{ join: [''] }, 'invalid address ""'],
 };
 
-it.each(Object.keys(wrong))('rejects %s', (what) => {
-  const [options, says] = wrong[what]!;
-  const refusal = { code: 'invalid-config', message: expect.stringContaining(says) };
-  expect(() => checkMemberOptions({ name: 'a', ...options })).toThrow(
-    expect.objectContaining(refusal),
-  );
-});
+it.each(Object.keys(wrong))(
+  'rejects member options with invalid-config in the case: %s',
+  (what) => {
+    const [options, says] = wrong[what]!;
+    const refusal = { code: 'invalid-config', message: expect.stringContaining(says) };
+    expect(() => checkMemberOptions({ name: 'a', ...options })).toThrow(
+      expect.objectContaining(refusal),
+    );
+  },
+);
 
 it.each([
   { peers: [a, b] },
@@ -40,6 +43,6 @@ it.each([
   // A list split from an environment variable may end with an empty string.
   { join: ['127.0.0.1:7001', ''] },
   { join: [] },
-])('accepts %j', (options) => {
+])('accepts the valid member options %j', (options) => {
   expect(() => checkMemberOptions({ name: 'a', ...options })).not.toThrow();
 });

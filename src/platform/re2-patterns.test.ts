@@ -22,9 +22,12 @@ describe('patterns', () => {
     expect(re2Patterns.compile(expression)?.matches(text)).toBe(expected);
   });
 
-  it.each(['(', ')', '[a', '*a', 'a{2,1}', '(?=a)', '\\', '(a)\\1'])('reject %s', (expression) => {
-    expect(re2Patterns.compile(expression)).toBeUndefined();
-  });
+  it.each(['(', ')', '[a', '*a', 'a{2,1}', '(?=a)', '\\', '(a)\\1'])(
+    'do not compile if they are invalid RE2 syntax: %s',
+    (expression) => {
+      expect(re2Patterns.compile(expression)).toBeUndefined();
+    },
+  );
 
   it('are rejected if they would be slow to compile', () => {
     for (const expression of [

@@ -147,7 +147,7 @@ describe('configuration changes', () => {
       [{ type: 'add-voter', member: 3 }],
       /in joint config/,
     ],
-  ])('rejects: %s', (_, state, changes, reason) => {
+  ])('reject an invalid change and give the reason: %s', (_, state, changes, reason) => {
     expect(() => simpleChange(group(state), changes, context)).toThrow(reason);
   });
 

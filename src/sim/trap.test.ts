@@ -32,7 +32,7 @@ describe('the guard against nondeterministic APIs', () => {
     ['crypto.randomUUID', () => crypto.randomUUID()],
     ['an import of node:crypto', () => randomBytes(1)],
     ['an import of node:fs', () => readFileSync(devNull)],
-  ])('catches %s', (_name, use) => {
+  ])('throws when simulated code uses %s', (_name, use) => {
     release = trapNondeterminism();
     let caught: unknown;
     try {

@@ -384,7 +384,7 @@ describe('options', () => {
     [{ address: { host: '127.0.0.1', port: 0 } }, 'port'],
     [{ keys: [first] }, 'cipher'],
     [{ keys: [new Uint8Array(5)], cipher: nodeCipher() }, '16, 24 or 32'],
-  ])('%j are rejected', (change, part) => {
+  ])('are rejected by the constructor if they include the invalid values %j', (change, part) => {
     expect(() => new GossipCore({ ...options, ...change })).toThrow(part);
   });
 });

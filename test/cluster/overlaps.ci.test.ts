@@ -19,7 +19,7 @@ async function three(cluster: ClusterWorld) {
   return sorted as [Replica, Replica, Replica];
 }
 
-test('a seal right after a takeover leaves the next cluster free to start', async () => {
+test('a new cluster can start after the last member stopped right after taking over from a failed one', async () => {
   const cluster = new ClusterWorld();
   const [failed, last] = (await cluster.scaleUp(2)) as [Replica, Replica];
   cluster.kill(failed);
@@ -33,7 +33,7 @@ test('a seal right after a takeover leaves the next cluster free to start', asyn
   expect(await add(cluster, await one(cluster))).toBe(2);
 });
 
-test('a leaving voter does not rely on one that has just lost power', async () => {
+test('the remaining voter can still write if one voter leaves just after another lost power', async () => {
   const cluster = new ClusterWorld();
   const [staying, leaving, failed] = await three(cluster);
   cluster.kill(failed, 'lost');
@@ -41,7 +41,7 @@ test('a leaving voter does not rely on one that has just lost power', async () =
   expect(await add(cluster, staying)).toBe(1);
 });
 
-test('two leaving voters seal if the third has just lost power', async () => {
+test('two voters that stop together record a clean shutdown in the bucket if the third just lost power', async () => {
   const cluster = new ClusterWorld();
   const [first, second, failed] = await three(cluster);
   await add(cluster, first);
@@ -50,7 +50,7 @@ test('two leaving voters seal if the third has just lost power', async () => {
   expect(cluster.record!.state).toBe('sealed');
 });
 
-test('a follower that has not read the new pair yet takes over without delay', async () => {
+test('a follower takes over within 3 s if the leader dies just after the cluster shrank to two voters', async () => {
   const cluster = new ClusterWorld();
   const [leader, follower, leaving] = await three(cluster);
   await cluster.pass(1_000);
@@ -63,7 +63,7 @@ test('a follower that has not read the new pair yet takes over without delay', a
 });
 
 test.each(['swap', 'list'] as const)(
-  'one %s that hangs does not prevent the seal',
+  'the last member records a clean shutdown even if one %s request to the bucket hangs',
   async (name) => {
     const cluster = new ClusterWorld();
     const last = await one(cluster);
@@ -79,7 +79,7 @@ test.each(['swap', 'list'] as const)(
   },
 );
 
-test('a slow restore joins the winner, which has deleted the expired backup', async () => {
+test('a replica paused while restoring joins the one that restored first and deleted the old backup', async () => {
   const cluster = new ClusterWorld();
   const options = { cluster: { retentionMs: 1_000 } };
   cluster.kill(await one(cluster, options));
@@ -99,7 +99,7 @@ test('a slow restore joins the winner, which has deleted the expired backup', as
   expect(await add(cluster, slow)).toBe(2);
 });
 
-test("the backup's age grows on a member that has started during an outage", async () => {
+test('the reported backup age grows on a member that restarted during a bucket outage', async () => {
   const cluster = new ClusterWorld();
   const first = await one(cluster);
   cluster.kill(first);
@@ -111,7 +111,7 @@ test("the backup's age grows on a member that has started during an outage", asy
   expect((await cluster.status()).backupAgeMs).toBeGreaterThanOrEqual(3_000);
 });
 
-test('a member that has started during an outage does not take a seal for a restore', async () => {
+test('a member restarted during a bucket outage does not mistake a clean cluster restart for a restore', async () => {
   const cluster = new ClusterWorld();
   const options = { listen: '0.0.0.0:7400', cluster: { voters: 1 } };
   const [voter, standby] = [await one(cluster, options), await one(cluster, options)];

@@ -147,7 +147,7 @@ describe('every method', () => {
         return `${none}.${tokens.root!.split('.')[1]}.`;
       },
     ],
-  ])('rejects %s', async (_what, token) => {
+  ])('fails with "invalid auth token" for %s', async (_what, token) => {
     for (const description of all()) {
       expect([description.name, await outcome(description, token())]).toEqual([
         description.name,

@@ -146,7 +146,7 @@ const table: readonly (readonly [
 
 const order: readonly Who[] = ['nobody', 'stranger', 'user', 'root'];
 
-describe.each(table)('%s', (name, from, act) => {
+describe.each(table)('access to the operation "%s"', (name, from, act) => {
   it.each(order)(`is allowed or denied as expected for %s`, async (who) => {
     const caller = who === 'nobody' ? undefined : callers[who];
     const allowed = order.indexOf(who) >= order.indexOf(from);

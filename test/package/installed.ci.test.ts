@@ -41,7 +41,7 @@ const sources = {
   'a git address': () => `git+file://${root}`,
 };
 
-describe.each(Object.entries(sources))('installed from %s', (_, sourceFor) => {
+describe.each(Object.entries(sources))('the package, when installed from %s', (_, sourceFor) => {
   const project = new NewProject();
   afterAll(() => project.remove());
   beforeAll(() => {

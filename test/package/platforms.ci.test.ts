@@ -53,7 +53,7 @@ describe('under Jest without configuration', () => {
   it.each([
     ['cjs', cjs, []],
     ['mjs', esm, ['--experimental-vm-modules']],
-  ])('passes %s tests', (extension, code, flags) => {
+  ])('two .%s test files that use the package pass in one process', (extension, code, flags) => {
     // Two files in one process: each gets a new sandbox, and they share the native code.
     const files = ['first', 'second'].map((name) => `${name}.test.${extension}`);
     for (const file of files) writeFileSync(join(project.folder, file), code);

@@ -24,7 +24,7 @@ describe('the catalogue of planted bugs', () => {
   });
 
   it.each(['commit with a minority', 'apply a command twice', 'forget to persist the vote'])(
-    '%s: is caught',
+    'the simulator finds the injected bug "%s"',
     (name) => {
       const hunt = built('test/planted-bugs/hunt.js');
       const { stdout } = spawnSync(process.execPath, [hunt, name], { encoding: 'utf8' });

@@ -10,7 +10,7 @@ import { nodeVersionProblem } from '../../scripts/set-up/node-version.mjs';
 const folder = mkdtempSync(join(tmpdir(), 'quorate-set-up-'));
 afterAll(() => rmSync(folder, { recursive: true, force: true }));
 
-describe('installDifferences', () => {
+describe('comparing installed packages with the lockfile', () => {
   const wanted = {
     '': { version: '0.1.0' },
     'node_modules/a': { version: '1.0.0', integrity: 'sha512-a' },
@@ -18,12 +18,12 @@ describe('installDifferences', () => {
   };
   const a = wanted['node_modules/a'];
 
-  it('finds none if everything matches the lockfile, or only optional packages are missing', () => {
+  it('finds no difference if all packages match, or only optional ones are missing', () => {
     expect(installDifferences(wanted, { ...wanted })).toEqual([]);
     expect(installDifferences(wanted, { 'node_modules/a': a })).toEqual([]);
   });
 
-  it("requires the project's direct optional dependencies", () => {
+  it('reports a missing optional package if the project depends on it directly', () => {
     const named = { ...wanted, '': { optionalDependencies: { 'b-win32': '2.0.0' } } };
     expect(installDifferences(named, { 'node_modules/a': a })).toEqual(['node_modules/b-win32']);
   });
@@ -42,20 +42,23 @@ describe('installDifferences', () => {
       { 'node_modules/a': a, 'node_modules/b-win32': { version: '2.0.1', optional: true } },
       'node_modules/b-win32',
     ],
-  ])('finds %s', (_, installed, path) => {
+  ])('reports %s as a difference', (_, installed, path) => {
     expect(installDifferences(wanted, installed)).toEqual([path]);
   });
 });
 
-describe('nodeVersionProblem', () => {
+describe('the check of the Node version against `engines`', () => {
   writeFileSync(join(folder, 'package.json'), '{ "engines": { "node": ">=20.19" } }');
 
-  it.each(['20.19.0', '20.20.2', '22.0.0', '100.1.0'])('accepts %s', (version) => {
-    expect(nodeVersionProblem(folder, version)).toBeUndefined();
-  });
+  it.each(['20.19.0', '20.20.2', '22.0.0', '100.1.0'])(
+    'accepts the supported version %s',
+    (version) => {
+      expect(nodeVersionProblem(folder, version)).toBeUndefined();
+    },
+  );
 
   it.each(['18.20.4', '20.9.0', '20.18.9'])(
-    'rejects %s and names the required version',
+    'rejects the old version %s and names the required one',
     (version) => {
       expect(nodeVersionProblem(folder, version)).toMatch(
         `20.19 or newer; this is Node ${version}`,
@@ -65,7 +68,7 @@ describe('nodeVersionProblem', () => {
 });
 
 describe('npmCommand', () => {
-  it('uses the npm that runs the script, and else the one on the path', () => {
+  it('uses the npm that started the script, or else the npm on PATH', () => {
     expect(npmCommand({ npm_execpath: '/npm/npm-cli.js' }, 'linux')).toEqual({
       command: process.execPath,
       args: ['/npm/npm-cli.js'],
@@ -90,14 +93,14 @@ describe('withLock', () => {
     expect(readdirSync(join(root, '.cache'))).toEqual([]);
   });
 
-  it('releases when the work fails', async () => {
+  it('releases the lock when the callback rejects', async () => {
     const root = join(folder, 'failing');
     const failing = withLock(root, () => Promise.reject(new Error('disk full')));
     await expect(failing).rejects.toThrow('disk full');
     await expect(withLock(root, async () => 'done')).resolves.toBe('done');
   });
 
-  it('takes over from an owner that died', async () => {
+  it('takes over a lock whose owner process has died', async () => {
     const root = join(folder, 'stale');
     mkdirSync(join(root, '.cache'), { recursive: true });
     // Above the largest process id that Linux, macOS or Windows hands out by default.

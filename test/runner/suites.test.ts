@@ -13,7 +13,7 @@ const everything: RunOptions = {
 const names = (options: Partial<RunOptions>) =>
   suites({ ...everything, ...options }).map(({ name }) => name);
 
-it('runs types and tests by default, and the format check on request', () => {
+it('selects the type check and the tests by default, and the format check on request', () => {
   expect(names({})).toEqual(expect.arrayContaining(['types', 'tests']));
   expect(names({})).not.toContain('format');
   expect(names({ format: true })).toContain('format');

@@ -17,8 +17,8 @@ function sumOf(results: SuiteResult[], rules = lenient): string {
   return `${lines.at(-1)}; exit ${exitCode}`;
 }
 
-describe('verdict', () => {
-  it('adds up the suites', () => {
+describe('the overall result of a test run', () => {
+  it('adds up the test counts of all suites', () => {
     expect(sumOf([suite('types', { passed: 1 }), suite('tests', { passed: 41 })])).toBe(
       '42 passed, 0 failed; exit 0',
     );
@@ -79,17 +79,20 @@ describe('verdict', () => {
       );
     });
 
-    it.each([undefined, '', '  '])('fails everywhere without a reason (%j)', (reason) => {
-      const result = suite('tests', { passed: 1, skips: [{ test: 'x', reason }] });
-      expect(sumOf([result])).toBe('1 passed, 1 failed; exit 1');
-    });
+    it.each([undefined, '', '  '])(
+      'fails the run, even outside CI, if it gives no reason (%j)',
+      (reason) => {
+        const result = suite('tests', { passed: 1, skips: [{ test: 'x', reason }] });
+        expect(sumOf([result])).toBe('1 passed, 1 failed; exit 1');
+      },
+    );
 
-    it('fails in CI unless it is listed as expected', () => {
+    it('fails the run in CI unless it is listed as an expected skip', () => {
       const result = suite('tests', { passed: 1, skips: [skip] });
       expect(sumOf([result], strict)).toBe('1 passed, 1 failed; exit 1');
     });
 
-    it('passes in CI if it is expected by name', () => {
+    it('is allowed in CI if the expected skips list its name', () => {
       const result = suite('tests', { passed: 1, skips: [skip] });
       const expectedSkips = [{ test: 'tests: disk.ci.test.ts > loop', why: 'containers' }];
       expect(sumOf([result], { ...strict, expectedSkips } as typeof strict)).toBe(
@@ -104,7 +107,7 @@ it.each([
   { uid: 1000, reason: 'needs etcd', exitCode: 1 },
   { uid: 0, reason: 'needs root', exitCode: 1 },
 ])(
-  'a test skipped as $reason gives exit code $exitCode for user $uid',
+  'a test skipped because it $reason gives exit code $exitCode in CI for uid $uid',
   ({ uid, reason, exitCode }) => {
     const all = [{ reason: 'needs root', when: 'not-root', why: 'mounts' }] as const;
     const expectedSkips = skipsExpectedOn(all, { platform: 'linux', uid });

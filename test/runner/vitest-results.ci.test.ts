@@ -36,7 +36,7 @@ function run(name: string, files: Record<string, string>) {
 const opening = "import { beforeAll, describe, expect, it } from 'vitest';\n";
 
 describe('resultOfVitest', () => {
-  it('tells passed, failed and skipped apart, and keeps reasons', () => {
+  it('distinguishes passed, failed and skipped tests, and keeps the reasons', () => {
     const result = run('mixed', {
       'good.test.mjs': `${opening}
         it('adds', () => expect(1 + 1).toBe(2));
@@ -58,7 +58,7 @@ describe('resultOfVitest', () => {
     expect(result.crash).toBeUndefined();
   });
 
-  it('does not overlook an error that was thrown outside the tests', () => {
+  it('reports an error that was thrown outside the tests', () => {
     const result = run('stray', {
       'stray.test.mjs': `${opening}
         it('passes', async () => {

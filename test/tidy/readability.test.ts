@@ -26,7 +26,7 @@ describe('reasonsInPlace', () => {
     );
 
   it.each(['See above.', 'Rule 3 of reliability.md.', 'See ./log/unstable.ts.'])(
-    'rejects %s',
+    'reports the comment "%s", which refers the reader elsewhere',
     (comment) => expect(findings(comment)).toHaveLength(1),
   );
 

@@ -127,9 +127,12 @@ describe('systemsUseEntryPoints', () => {
     expect(found('quorate')).toEqual([]);
   });
 
-  it.each(['../../src/index.ts', '../../src/raft/a.ts'])('rejects %s', (specifier) => {
-    expect(found(specifier)[0]).toContain('bypasses the entry points');
-  });
+  it.each(['../../src/index.ts', '../../src/raft/a.ts'])(
+    'reports the import of %s, which bypasses the entry points',
+    (specifier) => {
+      expect(found(specifier)[0]).toContain('bypasses the entry points');
+    },
+  );
 });
 
 describe('purity', () => {
@@ -154,7 +157,7 @@ describe('purity', () => {
     'export const ref = new WeakRef({});',
     "import { readFileSync } from 'node:fs';\nreadFileSync('x');",
     "import { pack } from 'msgpackr';\npack(1);",
-  ])('rejects %s', (line) => {
+  ])('reports this code in a layer that must be deterministic: %s', (line) => {
     for (const layer of ['raft', 'swim', 'mvcc', 'engine', 'base']) {
       expect(purity(project({ [`src/${layer}/a.ts`]: line }))).not.toEqual([]);
     }
@@ -169,7 +172,7 @@ describe('purity', () => {
     'export const f = (crypto: { hash(n: number): number }) => crypto.hash(1);',
     'export const f = ({ process }: { process: number }) => process;',
     'export const floor = Math.floor(1.5);',
-  ])('accepts %s', (line) => {
+  ])('allows this code in a layer that must be deterministic: %s', (line) => {
     expect(purity(project({ 'src/raft/a.ts': line }))).toEqual([]);
   });
 
@@ -282,13 +285,16 @@ describe('importsResolve', () => {
 
 describe('fileNames', () => {
   it.each(['src/raft/ReadIndex.ts', 'src/raft/read_index.ts', 'test/Raft/a.ts'])(
-    'rejects %s',
+    'reports the path %s, which is not kebab-case',
     (path) => expect(fileNames(project({ [path]: '' }))[0]).toContain('kebab-case'),
   );
 
-  it.each(['src/utils/a.ts', 'src/raft/helpers.ts', 'test/common.ts'])('rejects %s', (path) => {
-    expect(fileNames(project({ [path]: '' }))[0]).toContain('says nothing');
-  });
+  it.each(['src/utils/a.ts', 'src/raft/helpers.ts', 'test/common.ts'])(
+    'reports the path %s, whose name is too generic',
+    (path) => {
+      expect(fileNames(project({ [path]: '' }))[0]).toContain('says nothing');
+    },
+  );
 
   it('accepts valid names', () => {
     const names = ['src/raft/read-index.ts', 'src/raft/log.soak.test.ts', 'vitest.config.ts'];
@@ -341,7 +347,7 @@ describe('forbiddenWords', () => {
     join('see /wo', 'rk/quorate'),
     join('https://registry', '.npmjs.org/vite'),
     join('"resol', 'ved": "https://example.org/vite.tgz"'),
-  ])('rejects %s', (line) => {
+  ])('reports a file that contains the forbidden text %s', (line) => {
     expect(forbiddenWords(project({ 'README.md': `fine\n${line}` }))[0]).toMatch(/^README.md:2 /);
   });
 

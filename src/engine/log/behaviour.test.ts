@@ -164,7 +164,7 @@ describe('the entry cache', () => {
   });
 });
 
-describe('segments', () => {
+describe('log segment files', () => {
   it('are recycled when no group needs them', () => {
     const model = new DiskModel();
     const one = opened(model, { ...tight, spareSegmentsMax: 4 });
@@ -188,7 +188,7 @@ describe('segments', () => {
     expect(sameEntries(allEntries(again, model, 0), entriesOf(0, 196, 200, 1, 600))).toBe(true);
   });
 
-  it('pinned by an idle group are freed by relocating its entries', () => {
+  it('that an idle Raft group still needs are freed by copying its entries to a newer segment', () => {
     for (const cacheBytesMax of [0, 2 ** 20]) {
       const model = new DiskModel();
       const options = { ...tight, cacheBytesMax };
@@ -225,7 +225,7 @@ describe('segments', () => {
     expect([needless(10, 1e9), group.needlessUpTo(25, engineDefaults)]).toEqual([25, 25]);
   });
 
-  it('are not pinned by a removed group', () => {
+  it('are not retained for a removed Raft group', () => {
     const model = new DiskModel();
     const one = opened(model, tight);
     one.log.openGroup(0);
@@ -243,7 +243,7 @@ describe('segments', () => {
   });
 });
 
-describe('a full disk', () => {
+describe('the log on a full disk', () => {
   it('deletes the space reserve file even if it could not grow to its configured size', () => {
     const model = new DiskModel();
     opened(model, { ...tight, reserveBytes: 4096 });
@@ -306,7 +306,7 @@ describe('a full disk', () => {
   });
 });
 
-describe('many groups', () => {
+describe('many Raft groups in one log', () => {
   it('recover their terms and votes from one vote table', () => {
     const model = new DiskModel();
     const options = { segmentBytes: 2 ** 20, reserveBytes: 0 };
@@ -331,7 +331,7 @@ describe('many groups', () => {
 });
 
 describe('a repaired log', () => {
-  it('flags its groups as possibly missing entries until each is cleared, across restarts', () => {
+  it('flags each Raft group as possibly missing entries until its flag is cleared, across restarts', () => {
     const model = new DiskModel();
     const one = opened(model, tight);
     one.log.openGroup(0);
@@ -367,7 +367,7 @@ describe('a repaired log', () => {
     expect(last.log.group(0)!.lastIndex()).toBe(kept + 3);
   });
 
-  it('is still rejected after an interrupted repair, until the repair completes', () => {
+  it('still fails to open if the repair was interrupted, until a repair completes', () => {
     let refused = 0;
     for (let stopAfter = 1; stopAfter < 30; stopAfter++) {
       const model = new DiskModel();

@@ -236,8 +236,8 @@ describe('a corrupt log', () => {
   });
 });
 
-describe('a corrupt vote file', () => {
-  it('is rejected if any byte of the newest slot is flipped, but not of the older slot', () => {
+describe('a corrupt vote file, which holds two alternately written copies of the votes', () => {
+  it('is rejected if any byte of the newer copy is flipped, but accepted if the older copy is corrupt', () => {
     const { model } = life(true);
     const verdicts: string[] = [];
     for (const slot of [0, 2 ** 20]) {
@@ -260,7 +260,7 @@ describe('a corrupt vote file', () => {
     expect(verdicts.sort()).toEqual(['vote-damaged', 'whole']);
   });
 
-  it('is rejected if both slots are zeroed, and repair restores the votes from the log', () => {
+  it('is rejected if both copies are zeroed, and repair restores the votes from the log', () => {
     const { model } = life(true);
     const zeroed = model.copy();
     zeroed.damage(votePath, (content) => {

@@ -58,7 +58,7 @@ describe('the identity file', () => {
 describe('a segment’s header', () => {
   const header = { sequence: 9, sizeBytes: 2 ** 26, firstNumber: 0 };
 
-  it('round-trips, and is rejected in another directory or with any byte flipped', () => {
+  it('round-trips, and is rejected under another member identity or with any byte flipped', () => {
     const page = encodeSegmentHeader(identity, header);
     expect(decodeSegmentHeader(page, identity, 'x')).toEqual(header);
     for (const part of ['clusterId', 'memberId', 'incarnation'] as const) {
@@ -100,8 +100,8 @@ describe('a batch header', () => {
   });
 });
 
-describe('the vote table', () => {
-  it('decodes only from its own slot and directory', () => {
+describe('the table of terms and votes, which is written alternately to two places in its file', () => {
+  it('is rejected if read from the wrong place, under another member identity or with a bad length', () => {
     const row = { term: 2 ** 50, vote: 4, suspect: true, voteLost: false };
     const rows = new Map([
       [0, row],

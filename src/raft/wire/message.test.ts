@@ -80,7 +80,7 @@ const golden: { readonly [Type in MessageType]: [Message & { type: Type }, strin
 };
 const examples = Object.values(golden).map(([message]) => message as Message);
 
-describe.each(Object.entries(golden))('%s', (_, [message, wire]) => {
+describe.each(Object.entries(golden))('the Raft message %s', (_, [message, wire]) => {
   it('has a stable encoding', () => {
     expect(hex(encodeMessage(message))).toBe(wire);
     expect(decodeMessage(unhex(wire))).toEqual(message);

@@ -275,7 +275,7 @@ client-transport-security: { Cert-File: c, key-file: k, ca-file: a, trusted-ca-f
       ['--experimental-warning-unary-request-duration=1s', '--warning-unary-request-duration=1s'],
       'cannot set --experimental-warning-unary-request-duration and --warning-unary-request',
     ],
-  ])('rejects %j', async (args, message) => {
+  ])('rejects the invalid server flags %j and gives the reason', async (args, message) => {
     await expect(read(args)).rejects.toThrow(message);
   });
 
@@ -298,7 +298,7 @@ client-transport-security: { Cert-File: c, key-file: k, ca-file: a, trusted-ca-f
     [['--feature-gates=AllAlpha=true,Nope=true'], 'unrecognized feature gate: Nope'],
     [['--feature-gates=LeaseCheckpoint'], 'missing bool value for LeaseCheckpoint'],
     [['--feature-gates=LeaseCheckpoint=on'], 'invalid value of LeaseCheckpoint=on'],
-  ])('%j warns', async (args, message) => {
+  ])('accepts the server flags %j with a warning', async (args, message) => {
     expect((await read(args)).warnings).toContainEqual(expect.stringContaining(message));
   });
 

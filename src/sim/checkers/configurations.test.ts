@@ -16,7 +16,7 @@ describe('configuration transitions', () => {
     ['adding a learner', of([1, 2, 3]), of([1, 2, 3], [], [4])],
     ['entering a joint configuration', of([1, 2, 3]), of([4, 5, 6], [1, 2, 3])],
     ['leaving a joint configuration', of([4, 5, 6], [1, 2, 3]), of([4, 5, 6])],
-  ])('accepts: %s', (_, from, to) => {
+  ])('the checker accepts the safe transition: %s', (_, from, to) => {
     expect(breaks(from, to)).toBe(undefined);
   });
 
@@ -27,7 +27,7 @@ describe('configuration transitions', () => {
     ['leaving a joint configuration for its old voters', of([4, 5, 6], [1, 2, 3]), of([1, 2, 3])],
     ['changing the voters of a joint configuration', of([4, 5], [1, 2]), of([4, 6], [1, 2])],
     ['a learner that votes', of([1, 2, 3]), of([1, 2, 3], [], [3])],
-  ])('rejects %s', (_, from, to) => {
+  ])('the checker reports the unsafe transition: %s', (_, from, to) => {
     expect(breaks(from, to)).toMatch(/./);
   });
 });

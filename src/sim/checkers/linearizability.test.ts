@@ -96,7 +96,7 @@ describe('a history that is linearizable', () => {
         [2, 7, 8, 'read', 1],
       ],
     ],
-  ])('%s', (_, rows) => {
+  ])('is accepted by the checker: %s', (_, rows) => {
     expect(checkLinearizable(register, history(rows))).toEqual({ linearizable: true });
   });
 });
@@ -145,7 +145,7 @@ describe('a history that is not linearizable', () => {
         [2, 7, 8, 'read', 0],
       ],
     ],
-  ])('%s', (_, rows) => {
+  ])('is rejected by the checker: %s', (_, rows) => {
     expect(checkLinearizable(register, history(rows)).linearizable).toBe(false);
   });
 

@@ -150,7 +150,7 @@ test('an idle watch on plain etcd survives a compaction and a lost connection', 
   expect(starts).toEqual([after + 1, after + 1, revision + 1]);
 });
 
-test('a call is retried if the member is closing, but fails if its own client is closed', async () => {
+test('a call is retried if the member is closing, but fails if the calling client is closed', async () => {
   const { kv, client, guest } = await embedded();
   await guest.put('k', '1');
   vi.spyOn(kv, 'storeRequest').mockRejectedValueOnce(
@@ -164,7 +164,7 @@ test('a call is retried if the member is closing, but fails if its own client is
 test.each([
   ['etcd', async () => closedLater(connectStore({ endpoints: await etcdEndpoint(), logger }))],
   ['a member', async () => (await embedded()).guest],
-])('receives 20 MB of entries and events from %s', async (_, open) => {
+])('entries() and watch() each deliver 20 MB from %s', async (_, open) => {
   const store = await open();
   const after = await store.put('start', '');
   const keys = Array.from({ length: 20 }, (_, i) => `big/${10 + i}`);

@@ -37,7 +37,7 @@ describe('health()', () => {
       { status: 'no-quorum', message: expect.stringContaining('900') },
     ],
     ['a restricted user', { range: failing('access-denied') }, { ok: true, status: 'ok' }],
-  ])('reports %s', async (_, more, health) => {
+  ])('reports the matching status for %s', async (_, more, health) => {
     const t = storeWith(() => more, 'optimistic');
     expect(await t.cluster.within(900, t.store.health())).toEqual({ ok: false, ...health });
   });
@@ -145,7 +145,7 @@ it.each<[ErrorCode, number]>([
 );
 
 it.each(['null', '1', '{"results":1}', '{"results":[null]}', '{"results":[[1,1,0],[1,1,0]]}'])(
-  'rejects the response %s, and reports that the write may have been applied',
+  'rejects the malformed response %s, and reports that the write may have been applied',
   async (json) => {
     const t = rig();
     t.inject('put', async () => encodeMessage(0, json));

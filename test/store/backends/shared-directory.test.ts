@@ -153,7 +153,7 @@ describe('a shared data directory', () => {
       [],
     ],
   ])(
-    'whose owner has left, when the next store closes before taking over, is %s',
+    'after its owner has left and the next store closes before taking over, is %s',
     async (_, needsLastClose, change, events) => {
       const t = sharing();
       const [a, b] = [await t.join('a'), await t.join('b', { needsLastClose })];

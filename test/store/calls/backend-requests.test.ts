@@ -4,7 +4,7 @@ import { json, text } from '../../../src/store.ts';
 import { failing, forever, items, numbers, rejects, rig, whenAborted } from '../support/rig.ts';
 import { all, modes } from '../support/virtual-cluster.ts';
 
-describe.each(modes)('in %s mode', (mode) => {
+describe.each(modes)('a store in %s mode', (mode) => {
   it('gives each request a signal and a timeout, and reads no value that it does not need', async () => {
     const t = rig(mode);
     const large = 'x'.repeat(5_000);

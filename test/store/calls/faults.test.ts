@@ -15,7 +15,7 @@ async function counting(mode: (typeof modes)[number]) {
   return { ...t, counter, write: mode === 'native' ? 'counter-add' : 'transact' };
 }
 
-describe.each(modes)('in %s mode', (mode) => {
+describe.each(modes)('a store in %s mode', (mode) => {
   it('batches calls in order, each with its own outcome, and skips aborted ones', async () => {
     const t = await counting(mode);
     const stop = new AbortController();
@@ -273,7 +273,7 @@ describe('optimistic transactions', () => {
     expect(await t.within(100, t.counter.add())).toBe(1);
   });
 
-  it('run the calls of a rejected batch one by one, and read again after a compaction', async () => {
+  it('retry each call of a rejected batch separately, and retry a read that fails with compacted', async () => {
     const t = await counting('optimistic');
     t.inject('transact', failing('access-denied'), 2);
     expect(

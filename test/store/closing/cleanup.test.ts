@@ -26,7 +26,7 @@ function tracked(mode: (typeof modes)[number]) {
   return { ...t, timers, watches };
 }
 
-describe.each(modes)('in %s mode', (mode) => {
+describe.each(modes)('a store in %s mode', (mode) => {
   it('removes its listeners from a long-lived signal, and closes its watches', async () => {
     const { store, queue, watches, pass, within, inject, sleep } = tracked(mode);
     const options = { signal: new AbortController().signal };

@@ -67,12 +67,15 @@ const refused: Readonly<Record<string, readonly [code: string, Call]>> = {
   'an empty name': ['invalid-name', (s) => s.lock('', nothing)],
 };
 
-it.each(Object.keys(refused))('rejects %s', async (what) => {
-  const store = memoryStore();
-  const [code, call] = refused[what]!;
-  await expect((async () => call(store))()).rejects.toMatchObject({ code });
-  await store.close();
-});
+it.each(Object.keys(refused))(
+  'a store call fails with the matching error code for %s',
+  async (what) => {
+    const store = memoryStore();
+    const [code, call] = refused[what]!;
+    await expect((async () => call(store))()).rejects.toMatchObject({ code });
+    await store.close();
+  },
+);
 
 it('rejects a session TTL that is too short', () => {
   expect(() => memoryStore({ sessionTtlMs: 0 })).toThrow('sessionTtlMs is 0');

@@ -36,7 +36,7 @@ const calls: readonly (readonly [
   ['timezone', 'timeZone', (o) => store.schedule('a', '* * * * *', nothing, o)],
 ];
 
-it.each(calls)('rejects %s and suggests %s', async (given, meant, call) => {
+it.each(calls)('rejects the misspelt option %s and suggests %s', async (given, meant, call) => {
   const refusal = { code: 'invalid-config', message: expect.stringContaining(`mean \`${meant}\``) };
   const misspelt = { [given]: {} } as never;
   await expect((async () => call(misspelt))()).rejects.toMatchObject(refusal);

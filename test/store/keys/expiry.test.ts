@@ -21,7 +21,7 @@ describe.each(modes)('in %s mode', (mode) => {
   });
 });
 
-it('expires data after its TTL', async () => {
+it('expires a key after its TTL, and the record of a once() run after keepMs', async () => {
   const store = memoryStore();
   await store.put('code', '1234', { ttlMs: 60_000 });
   await store.once('mail', () => {}, { keepMs: 60_000 });
@@ -38,7 +38,7 @@ it('expires data after its TTL', async () => {
   await store.close();
 });
 
-it('keeps TTLs and delays through a wall clock jump, and limits and queues add no key revisions', async () => {
+it('a wall clock jump ends no rate limit or item delay early; neither kind of write advances the revision', async () => {
   const cluster = new VirtualCluster('native');
   const store = cluster.open();
   const revision = await store.put('k', 'v', { ttlMs: 5_000 });

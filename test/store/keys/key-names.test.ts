@@ -28,7 +28,7 @@ it.each([
   ['\ud83da', 'contains a lone surrogate'],
   ['a\ude00', 'contains a lone surrogate'],
   [`${'é'.repeat(512)}a`, 'has more than 1024 bytes'],
-])('says why a name is invalid (%#)', async (name, reason) => {
+])('the invalid-name error says what is wrong with the name (%#)', async (name, reason) => {
   const error = await rejects(() => wireName(name as string), 'invalid-name', `a name ${reason}`);
   expect(error.details).toEqual({ name });
 });

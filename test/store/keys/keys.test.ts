@@ -21,7 +21,7 @@ describe.each(modes)('in %s mode', (mode) => {
     [{ to: 'b' }, 'a ab'],
     [{ from: 'b', to: 'z' }, 'b y'],
     [{ from: 'z' }, 'z'],
-  ])('lists and deletes the range %j', async (range, expected) => {
+  ])('lists and deletes exactly the keys in the range %j', async (range, expected) => {
     const { store } = rig(mode);
     const keys = ['a', 'ab', 'b', 'y', 'z'];
     await Promise.all([fill(store, keys), store.once('o', () => 1)]);
@@ -177,7 +177,7 @@ it('lists long keys in short pages, and still deletes them atomically', async ()
   expect(await keysOf(t.store)).toEqual([]);
 });
 
-it('reports a partial deleteAll() as maybe applied, and keeps changes for a slow watcher', async () => {
+it('a deleteAll() that fails halfway reports maybeApplied, and a slow watcher still gets its deletions', async () => {
   const t = rig();
   const changes = t.store.watch();
   await fill(t.store, numbers(1_001));
@@ -194,7 +194,7 @@ it('reports a partial deleteAll() as maybe applied, and keeps changes for a slow
   expect(await changes.next()).toEqual({ done: true });
 });
 
-it('validates with asynchronous schemas, and keeps binary keys and values', async () => {
+it('a keyspace validates values with an asynchronous schema, and round-trips binary keys and values', async () => {
   const { store } = rig();
   const space = store.keyspace('é/', v.unionAsync([v.number(), v.date()]));
   await space.put('a😀a', 1);
@@ -211,7 +211,7 @@ it('validates with asynchronous schemas, and keeps binary keys and values', asyn
   await rejects(store.get(binary), 'invalid-input');
 });
 
-it('throws at the write that exceeds the request size, and counts a rewritten key once', async () => {
+it('a transaction throws at the write that exceeds the request size, counting a rewritten key once', async () => {
   const { store } = rig();
   await store.get('connect');
   const half = new Uint8Array(3 * 2 ** 20);

@@ -124,7 +124,7 @@ it('retries releasing a lock until that commits, and warns at most every 30 seco
 });
 
 it.each(['timeout', 'lock-taken', 'access-denied'] as const)(
-  'leaves no lock behind after %s',
+  'a lock() call that fails with %s leaves the lock free',
   async (code) => {
     const t = rig();
     void t.other.lock('l', () => t.sleep(1));

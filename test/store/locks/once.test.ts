@@ -24,7 +24,7 @@ describe.each(modes)('in %s mode', (mode) => {
     expect(await store.get('stale')).toBeUndefined();
   });
 
-  it('throws at the write that exceeds the limit on operations, and commits the earlier ones', async () => {
+  it('once() throws at the write that exceeds the operation limit, and commits the earlier writes', async () => {
     const limit = mode === 'native' ? 20_000 : 126;
     await store.once('o', ({ writes }) => {
       for (let at = 0; at < limit; at++) writes.put(`k${at}`, 'v');

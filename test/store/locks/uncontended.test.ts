@@ -188,7 +188,7 @@ it('ends only the locks of the lease that was revoked', async () => {
   await rejects(t.within(0, tryLock(third, 'b')), 'lock-taken');
 });
 
-it('grants a lock once if the response is lost, and admits as many as a semaphore permits', async () => {
+it('a lock is granted once despite a lost response, and a semaphore admits only `permits` holders', async () => {
   const t = await locks();
   t.inject('lock', losingReply);
   await t.within(50, tryLock(t.store));

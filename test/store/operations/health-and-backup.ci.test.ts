@@ -81,33 +81,36 @@ it.each([
   ['connect-only', connectOnly, fromBackup],
   ['server', async () => connected(await startServer()), fromSnapshot],
   ['etcd', async () => connected(await EtcdProcess.start()), fromSnapshot],
-])('reports health and restores a backup: %s', async (backend, open, restore) => {
-  const store = await open();
-  expect(await store.health({ timeoutMs })).toEqual({ ok: true, status: 'ok' });
-  await store.put('large', 'x'.repeat(600_000));
-  await store.counter('c').add(5);
-  await store.queue('q').push('item');
-  if (backend !== 'etcd') await store.topic('t').publish('message');
-  const file = backupFile(await newPath());
-  await expect(file.write(store.backup({ signal: AbortSignal.abort() }))).rejects.toMatchObject({
-    code: 'aborted',
-  });
-  for await (const _ of store.backup()) break;
-  await file.write(store.backup());
-  const closed = store.close();
-  expect(await store.health()).toMatchObject({ ok: false, status: 'closed' });
-  await closed;
-
-  const restored = await restore(file.path);
-  expect(await restored.get('large')).toHaveLength(600_000);
-  expect(await restored.counter('c').add()).toBe(6);
-  expect(await new Promise((resolve) => restored.queue('q').work(resolve))).toBe('item');
-  if (backend !== 'etcd')
-    expect((await restored.topic('t').subscribe({ after: 0 }).next()).value).toEqual({
-      offset: 1,
-      value: 'message',
+])(
+  'a store on the %s backend reports itself healthy, and its backup can be restored',
+  async (backend, open, restore) => {
+    const store = await open();
+    expect(await store.health({ timeoutMs })).toEqual({ ok: true, status: 'ok' });
+    await store.put('large', 'x'.repeat(600_000));
+    await store.counter('c').add(5);
+    await store.queue('q').push('item');
+    if (backend !== 'etcd') await store.topic('t').publish('message');
+    const file = backupFile(await newPath());
+    await expect(file.write(store.backup({ signal: AbortSignal.abort() }))).rejects.toMatchObject({
+      code: 'aborted',
     });
-});
+    for await (const _ of store.backup()) break;
+    await file.write(store.backup());
+    const closed = store.close();
+    expect(await store.health()).toMatchObject({ ok: false, status: 'closed' });
+    await closed;
+
+    const restored = await restore(file.path);
+    expect(await restored.get('large')).toHaveLength(600_000);
+    expect(await restored.counter('c').add()).toBe(6);
+    expect(await new Promise((resolve) => restored.queue('q').work(resolve))).toBe('item');
+    if (backend !== 'etcd')
+      expect((await restored.topic('t').subscribe({ after: 0 }).next()).value).toEqual({
+        offset: 1,
+        value: 'message',
+      });
+  },
+);
 
 it('health() reports no-space when the storage quota is exceeded', async () => {
   const store = await embedded({ quotaBytes: 500_000 });

@@ -42,12 +42,15 @@ it('rotates the secret of a two-member cluster in two rolling deploys, without a
   await expect(read(['old', 'older'])).rejects.toMatchObject({ code: 'wrong-secret' });
 });
 
-it.each([[[]], [['a', '']], [['a', undefined]]])('rejects the secrets %j', async (list) => {
-  const secret = list as string[];
-  expect(() => connect({ endpoints: ['127.0.0.1:1'], secret })).toThrow(/`secret` must be/);
-  const folder = await temporaryDirectory();
-  onTestFinished(() => folder.remove());
-  await expect(openStore({ name: 'a', dataDir: folder.path, secret })).rejects.toThrow(
-    /`secret` must be/,
-  );
-});
+it.each([[[]], [['a', '']], [['a', undefined]]])(
+  'connect() and openStore() reject the invalid list of secrets %j',
+  async (list) => {
+    const secret = list as string[];
+    expect(() => connect({ endpoints: ['127.0.0.1:1'], secret })).toThrow(/`secret` must be/);
+    const folder = await temporaryDirectory();
+    onTestFinished(() => folder.remove());
+    await expect(openStore({ name: 'a', dataDir: folder.path, secret })).rejects.toThrow(
+      /`secret` must be/,
+    );
+  },
+);

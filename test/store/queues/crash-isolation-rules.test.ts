@@ -55,7 +55,7 @@ describe('workers that alternate between crash-interrupted items, which run alon
     }
   });
 
-  it('stop draining for an interrupted item after 30 s, work for 30 s, and then drain twice as long', () => {
+  it('wait 30 s to become idle for an interrupted item, then take regular ones for 30 s, then wait 60 s', () => {
     const t = crashed();
     const turns = [t.busy('a'), t.busy('b'), t.busy('b')];
     for (const ms of [...Array(3).fill(9_999), 2, 1, 29_999, 1, 59_999, 1]) {
@@ -86,7 +86,7 @@ describe('workers that alternate between crash-interrupted items, which run alon
     },
   );
 
-  it('let another worker drain for an interrupted item if the draining one is silent for 3 s', () => {
+  it('let another worker prepare to run an interrupted item if the chosen worker is silent for 3 s', () => {
     const t = crashed();
     const turns = [t.busy('a')];
     for (const ms of [2_999, 1]) {
@@ -96,7 +96,7 @@ describe('workers that alternate between crash-interrupted items, which run alon
     expect([...turns, t.busy('a'), t.busy('c')]).toEqual(['wait', 'r0', 'wait', 'r1', 'r2']);
   });
 
-  it('reserve the next slot of a concurrency limit for the worker that has drained', () => {
+  it('start no regular item under a concurrency limit while an idle worker waits to run an interrupted one', () => {
     const t = crashed(20, { concurrency: 1 });
     expect([t.busy('a'), t.busy('b'), t.idle('a'), t.busy('b')]).toEqual([
       'wait',
@@ -108,7 +108,7 @@ describe('workers that alternate between crash-interrupted items, which run alon
     expect([t.busy('b'), t.idle('a')]).toEqual(['wait', 's0']);
   });
 
-  it('can claim several regular items while another runs an interrupted one, and learn that more wait', () => {
+  it('can claim several regular items while one worker runs an interrupted item and more of those wait', () => {
     const t = crashed();
     t.idle('a');
     const claimed = t.claim({ lease: 'b', max: 3, isolation: 1, takesTurns: true });

@@ -72,7 +72,7 @@ it.each<[workers: number, options: QueueOptions]>([
   },
 );
 
-it('a long item does not stall a worker that drains for a crash-interrupted item, which runs later', async () => {
+it('a worker stuck on a long item takes new items again, and runs a crash-interrupted item alone later', async () => {
   const t = await afterCrash(2);
   await t.queue.push(0);
   t.work(5, (value) => (value === 0 ? 100_000 : 100));

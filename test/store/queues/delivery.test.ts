@@ -25,7 +25,7 @@ describe.each(modes)('in %s mode', (mode) => {
     expect(seen.at(-1)).toBe(-1);
   });
 
-  it("keeps a handler's concurrency slot past the visibility timeout, and discards its late writes", async () => {
+  it('a handler past its visibility timeout still counts towards concurrency, and its writes are discarded', async () => {
     const queue = store.queue('q', json(), { visibilityMs: 100, attempts: 1 });
     await queue.pushMany([{ value: 1 }, { value: 2 }, { value: 3 }]);
     const starts: number[] = [];

@@ -8,7 +8,7 @@ import { modes } from '../support/virtual-cluster.ts';
 describe.each(modes)('a handler that ignores its signal (%s)', (mode) => {
   const options = { visibilityMs: 1_000, attempts: 1 };
 
-  it('is logged, and loses its concurrency slot after a minute', async () => {
+  it("is logged, and stops counting towards the worker's concurrency after a minute", async () => {
     const t = rig(mode, options);
     await t.queue.pushMany(items(2));
     void t.queue.work((at) => (at === 0 ? forever() : t.seen.push(t.now())));
@@ -20,7 +20,7 @@ describe.each(modes)('a handler that ignores its signal (%s)', (mode) => {
     expect(await t.store.metrics()).toContain('queue_abandoned_handlers_total{queue="q"} 1');
   });
 
-  it('cannot commit its writes or free a second slot when it returns after being abandoned', async () => {
+  it('neither commits its writes nor lets an extra item start when it returns after being abandoned', async () => {
     const t = rig(mode, { ...options, abandonAfterMs: 10 });
     await t.queue.pushMany(items(3));
     void t.queue.work(async (at, { writes }) => {
@@ -33,7 +33,7 @@ describe.each(modes)('a handler that ignores its signal (%s)', (mode) => {
     expect([await t.store.get('0'), await t.store.get('1')]).toEqual([undefined, '']);
   });
 
-  it('keeps its concurrency slot with `abandonAfterMs: Infinity`', async () => {
+  it("keeps counting towards the worker's concurrency with `abandonAfterMs: Infinity`", async () => {
     const t = rig(mode, options);
     await t.queue.pushMany(items(2));
     void t.queue.work((at) => (at === 0 ? forever() : t.seen.push(at)), {

@@ -65,7 +65,7 @@ it('rejects a hook on an internal notification queue, or on a queue whose name i
   expect(t.run(subscribeHook, { queue: 'x'.repeat(3_069), state: 'failed' })).toBe(true);
 });
 
-it('a new hook backfills 200 finished items per call, and notifies once for an item that ends meanwhile', () => {
+it('a new hook is notified of 200 earlier items per call, and only once of an item that ends meanwhile', () => {
   const t = new Rig();
   for (const at of numbers(202)) t.cancelled(`${at}`);
   expect([t.subscribe(), t.pending()]).toEqual([false, 200]);

@@ -22,7 +22,7 @@ it.each<[string, (t: RuleRig, held: Held) => unknown]>([
   ['is postponed', (t, held) => t.run(releaseItem, { ...held, delayMs: 1 })],
   ['times out', (t) => t.pass(29_000)],
 ])(
-  'queues the replacement of a running item, with its own options, when the attempt %s',
+  "queues the replacement of a running item, with the replacement's options, when the attempt %s",
   (_, end) => {
     const t = new RuleRig();
     t.push('a');

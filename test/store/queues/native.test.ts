@@ -25,7 +25,7 @@ it('keeps push order while the options of the queue are being stored', async () 
   expect(t.sent('queue-configure')).toBe(2);
 });
 
-it("reports a push as not applied if storing the queue's options fails, while a worker retries that", async () => {
+it("if a queue's options cannot be stored, push() fails as not applied but a worker keeps retrying", async () => {
   const t = rig('native', { concurrency: 1 });
   t.inject('queue-configure', failing('outcome-unknown', true), 3);
   expect(await rejects(t.queue.push(1), 'outcome-unknown')).toMatchObject({ maybeApplied: false });
@@ -409,7 +409,7 @@ it.each([
   [{ concurrency: 2 }, [0, 0, 100, 100, 200]],
   [{ groupConcurrency: 3 }, [0, 0, 0, 100, 100]],
   [{ rateLimit: { points: 2, perMs: 300 } }, [0, 0, 300, 300, 600]],
-])('enforces %j across instances', async (options, starts) => {
+])('enforces the queue limit %j across instances', async (options, starts) => {
   const { cluster, clock, queue, other, seen } = setUp(options);
   await queue.pushMany(starts.map(() => ({ value: '', group: 'g' })));
   const work = (): Promise<void> => {

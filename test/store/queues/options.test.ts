@@ -80,7 +80,7 @@ it.each<[unknown, string]>([
   [`${noon}:30.25-01:30`, '2027-01-01T13:30:30.250Z'],
   [` ${Date.parse(`${noon}Z`)}.00 `, `${noon}:00.000Z`],
   [{ valueOf: () => Date.parse(`${noon}Z`) }, `${noon}:00.000Z`],
-])('reads runAt: %j as %s', async (runAt, dueAt) => {
+])('parses the push option runAt: %j as the time %s', async (runAt, dueAt) => {
   const queue = strictStore().queue('q');
   const id = await queue.push(1, { runAt: runAt as never, ifExists: 'ignore' });
   expect((await queue.get(id))!.dueAt!.toISOString()).toBe(dueAt);

@@ -30,16 +30,19 @@ describe('ifExists', () => {
     expect([t.seen, t.records()]).toEqual([[[2, 150]], ['#queue/q', '#queues']]);
   });
 
-  it.each(['completed', 'failed', 'cancelled'])('"replace" replaces a %s item', async (state) => {
-    const t = rig('native', { attempts: 1 });
-    await t.queue.push(state, { id: 'a' });
-    if (state === 'cancelled') await t.queue.cancel('a');
-    void t.queue.work((value, run) => run.step('s', () => (value === 'failed' ? fail() : value)));
-    await t.pass(1);
-    await t.queue.push('new', replace);
-    expect(await t.within(1, t.queue.result('a'))).toBe('new');
-    expect(await t.queue.counts()).toMatchObject({ completed: 1, failed: 0, cancelled: 0 });
-  });
+  it.each(['completed', 'failed', 'cancelled'])(
+    '"replace" runs the new payload if the item with that id has already ended as %s',
+    async (state) => {
+      const t = rig('native', { attempts: 1 });
+      await t.queue.push(state, { id: 'a' });
+      if (state === 'cancelled') await t.queue.cancel('a');
+      void t.queue.work((value, run) => run.step('s', () => (value === 'failed' ? fail() : value)));
+      await t.pass(1);
+      await t.queue.push('new', replace);
+      expect(await t.within(1, t.queue.result('a'))).toBe('new');
+      expect(await t.queue.counts()).toMatchObject({ completed: 1, failed: 0, cancelled: 0 });
+    },
+  );
 
   it.each(['running', 'sleeping'])(
     '"replace" on a %s item queues only the latest replacement, to run after it',

@@ -25,7 +25,7 @@ class Rig extends RuleRig {
   kept = () => [...this.records('#ticket/'), ...this.records('#outcome/')].length;
 }
 
-describe("a result() call's reservation of an item's outcome", () => {
+describe("the record that keeps a removed item's outcome for callers waiting in result()", () => {
   it('is shared by all callers awaiting the item, and deleted when the last one releases it', () => {
     const t = new Rig();
     t.push('a');
@@ -38,7 +38,7 @@ describe("a result() call's reservation of an item's outcome", () => {
     expect([t.kept(), t.machine.store.nextTimerMs]).toEqual([0, undefined]);
   });
 
-  it('gets a new number after the previous one was released, and a released one keeps no outcome', () => {
+  it('gets a new id when it is created again, and stores no outcome once it has been released', () => {
     const t = new Rig();
     t.push('a');
     const first = t.ticket();
@@ -61,7 +61,7 @@ describe("a result() call's reservation of an item's outcome", () => {
     expect([t.outcome(ticket), t.kept()]).toEqual([{ id: 'a', ticket }, 0]);
   });
 
-  it('is kept for ten more minutes after the cluster was down, unlike an outcome that nobody awaits', () => {
+  it('is kept for ten more minutes after cluster downtime, unlike an outcome that nobody awaits', () => {
     const t = new Rig();
     for (const id of 'ab') t.push(id);
     t.ticket();
@@ -74,7 +74,7 @@ describe("a result() call's reservation of an item's outcome", () => {
     expect(t.kept()).toBe(0);
   });
 
-  it('refers to the latest replacement if it was made after a running item was replaced', () => {
+  it('gets the outcome of the latest replacement if it was created after a running item was replaced', () => {
     const t = new Rig();
     t.push('a');
     const own = t.ticket();
@@ -88,7 +88,7 @@ describe("a result() call's reservation of an item's outcome", () => {
     expect([t.outcome(own)?.result, t.outcome(next)?.result]).toEqual(['1', '2']);
   });
 
-  it('on a pending replacement reports cancelled when the running item is cancelled', () => {
+  it('reports a queued replacement as cancelled when the running item with the same id is cancelled', () => {
     const t = new Rig();
     t.push('a');
     t.hold();
@@ -98,7 +98,7 @@ describe("a result() call's reservation of an item's outcome", () => {
     expect([t.outcome(ticket)?.state, t.records('#successor/')]).toEqual(['cancelled', []]);
   });
 
-  it("moves to the item's replacement when an attempt fails, up to eight reservations per item", () => {
+  it("gets the replacement's outcome if the replaced item's attempt fails, for up to eight such records", () => {
     const t = new Rig();
     t.push('a');
     const tickets = [t.ticket()];
@@ -113,7 +113,7 @@ describe("a result() call's reservation of an item's outcome", () => {
     expect(tickets.map((ticket) => t.outcome(ticket)?.result).join('')).toBe('11111111');
   });
 
-  it('can be made for at most 250 ids per call, and for fewer if the items are large', () => {
+  it('can be created for at most 250 items per call, and for fewer if the items are large', () => {
     const t = new Rig();
     expect(t.run(awaitItems, { queue, ids: Array(250).fill('a') })).toHaveLength(250);
     throws(() => t.run(awaitItems, { queue, ids: Array(251).fill('a') }), 'malformed-message');

@@ -118,7 +118,9 @@ describe("the stored details of an item's error", () => {
     ],
     [{ cause: { stack: 'at', message: 'm' } }, { cause: { name: 'Error', message: 'm' } }],
     [{ cause: 1n }, { cause: { name: 'Error', message: '1' } }],
-  ])('of %o are %j', (thrown, details) => expect(stored(thrown)).toStrictEqual(details));
+  ])('for the thrown value %o are %j', (thrown, details) =>
+    expect(stored(thrown)).toStrictEqual(details),
+  );
 
   it('keep 20 inner errors, and texts of 2,000 characters unless they would not fit', () => {
     expect(stored({ cause: 1, errors: errors(30) }).errors).toHaveLength(19);
@@ -200,7 +202,7 @@ it.each([
     'an unreadable message',
     () => Object.defineProperty({}, 'message', { get: () => JSON.parse('{') }),
   ],
-])('describes an error that holds %s', (_, inner) => {
+])('describes an error by its own message if its cause or inner errors are %s', (_, inner) => {
   for (const name of ['cause', 'errors']) {
     const thrown = Object.assign(new Error('outer'), { [name]: inner() });
     expect(describeFailure(thrown).error).toBe('outer');

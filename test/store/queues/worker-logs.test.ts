@@ -289,7 +289,7 @@ describe('an onFailed or onCancelled hook', () => {
 });
 
 describe('result()', () => {
-  it('works even if the cluster refuses to reserve the outcome, and retries after an outage', async () => {
+  it('returns the result even if its request to retain it fails, and keeps waiting through an outage', async () => {
     const t = rig();
     const lines = linesOf(t);
     await t.queue.push(1, { id: 'a' });
@@ -309,7 +309,7 @@ describe('result()', () => {
     for (const { fields } of lines) expect(fields).toEqual({ queue: 'q', err });
   });
 
-  it('releases its reservation of the outcome if that is granted after the call timed out', async () => {
+  it('cancels its request to retain the result if that request succeeds after the call timed out', async () => {
     const t = rig();
     await t.queue.push(1, { id: 'a' });
     t.inject('await', (send) => t.sleep(100).then(send));

@@ -88,7 +88,7 @@ it.each([
     [1, 1, 1, 1, 1, 1, 1, 1, 2, 3],
   ],
 ])(
-  'calls on one key with perMs %j share a window if their lengths are close or it has eight already',
+  'calls with perMs %j share a window if the lengths are close or the key already has eight windows',
   async (lengths, used) => {
     const { store } = rig();
     const results = await Promise.all(

@@ -145,7 +145,7 @@ describe("matching a limit() call to its key's windows, where perMs may count do
     ],
     ['has other points and a new length', hourMs, 50_000, 50_000, more, { besideMs: [50_000] }],
   ])(
-    'reuses a window up to the exact limit of this case, and not beyond: the call %s',
+    'reuses a window at the tolerance boundary, but not just past it, when the call %s',
     (_, firstMs, leftMs, perMs, traits, outside) => {
       const { leftMs: otherLeftMs = leftMs, perMs: otherMs = perMs, ...changed } = outside;
       expect([

@@ -202,7 +202,7 @@ it.each([
   ['0 0 L * *', '2027-02-28'],
   ['0 0 29 2 *', '2024-02-29'],
   ['0 0 * * 5#2', '2027-03-12'],
-])('finds the latest missed time of %s', (cron, expected) => {
+])('finds the latest missed run time of the cron pattern %s', (cron, expected) => {
   const times = new Timetable(cron, 'UTC');
   expect(times.latest(times.next(0)!, Date.parse('2027-03-15'))).toBe(Date.parse(expected));
 });

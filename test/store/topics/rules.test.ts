@@ -22,7 +22,7 @@ class Rig extends RuleRig {
 }
 
 describe("a subscriber's position in a topic", () => {
-  it('carries a fingerprint of its message, which stays valid for the last trimmed message', () => {
+  it('includes a fingerprint of the last message read, and stays valid if that is the newest one trimmed', () => {
     const t = new Rig();
     expect([t.follow(0), t.follow(0, { peek: true })]).toEqual([null, { from: 0, isEnd: true }]);
     t.publish();

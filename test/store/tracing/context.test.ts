@@ -86,19 +86,24 @@ it.each([
   [new QuorateError('timeout', 'bad'), 'timeout'],
   [new TypeError('bad'), 'TypeError'],
   ['bad', '_OTHER'],
-])('records %s as the error type %s, and rethrows it', async (error, type) => {
-  const t = sdk({ context: { active: () => {}, with: (_: Context, work: () => void) => work() } });
-  const work = vi.fn(() => {
-    throw error;
-  });
-  await expect(traceStep({ name: 's', occurrence: 3 }, work)).rejects.toBe(error);
-  const attributes = { 'quorate.step.name': 's', 'quorate.step.occurrence': 3 };
-  expect(t.startSpan.mock.calls[0]!.slice(0, 2)).toEqual(['step s', { attributes }]);
-  const { setAttribute, recordException, setStatus, end } = t.span;
-  expect(
-    [work, setAttribute, recordException, setStatus, end].map(({ mock }) => mock.calls),
-  ).toEqual([[[]], [['error.type', type]], [[error]], [[{ code: 2, message: 'bad' }]], [[]]]);
-});
+])(
+  'records the thrown value %s on the span as the error type %s, and rethrows the value',
+  async (error, type) => {
+    const t = sdk({
+      context: { active: () => {}, with: (_: Context, work: () => void) => work() },
+    });
+    const work = vi.fn(() => {
+      throw error;
+    });
+    await expect(traceStep({ name: 's', occurrence: 3 }, work)).rejects.toBe(error);
+    const attributes = { 'quorate.step.name': 's', 'quorate.step.occurrence': 3 };
+    expect(t.startSpan.mock.calls[0]!.slice(0, 2)).toEqual(['step s', { attributes }]);
+    const { setAttribute, recordException, setStatus, end } = t.span;
+    expect(
+      [work, setAttribute, recordException, setStatus, end].map(({ mock }) => mock.calls),
+    ).toEqual([[[]], [['error.type', type]], [[error]], [[{ code: 2, message: 'bad' }]], [[]]]);
+  },
+);
 
 it('does not modify a span that has ended, and works without a span if the SDK throws', () => {
   const [t, warnings] = [sdk(), captureWarnings()];

@@ -207,7 +207,7 @@ describe("a session that multiplexes a client's long polls on a member", () => {
   });
 });
 
-describe('the watches of a connected store', () => {
+describe('the watches of a store that is connected as a remote client', () => {
   function connected(isReleased = false) {
     const cluster = new VirtualCluster('native');
     const { clock, memory } = cluster;

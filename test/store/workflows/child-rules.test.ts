@@ -105,7 +105,7 @@ it.each([
   ['b', 'q'],
   ['a', 'r'],
 ])(
-  'does not cancel a child whose creator was cancelled while item %s of queue %s also awaited it',
+  'does not cancel a child if item %s of queue %s also awaited it when its creator was cancelled',
   (id, queue) => {
     const t = new Rig();
     t.invoke('k');
@@ -117,7 +117,7 @@ it.each([
   },
 );
 
-it('cancels a child with the parent that created it, if its other parent was cancelled before', () => {
+it("cancels a child along with its creator if the child's other parent was cancelled earlier", () => {
   const t = new Rig();
   t.invoke('k');
   t.parent('b');

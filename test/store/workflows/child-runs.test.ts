@@ -74,7 +74,7 @@ describe('invoke', () => {
     expect([await t.flow.result('a'), t.seen]).toEqual(['item-cancelled', ['new', 'new']]);
   });
 
-  it('keeps the children of a failed parent until that is discarded', async () => {
+  it('keeps the children of a failed parent until the parent is discarded', async () => {
     const t = await running((run, { child }) =>
       Promise.all([run.invoke('ship', child, 1), run.step('bad', fail, { attempts: 1 })]),
     );

@@ -41,8 +41,8 @@ const race = (...calls: Call[]) => Promise.race(calls.map(({ promise }) => promi
 /** An async function hides the race from the promise. */
 const wrapped = async ({ promise }: Call) => await promise;
 
-describe('whether a step, sleep or wait counts as the loser of a promise race', () => {
-  it('it does once a rival has won, until it is awaited again', async () => {
+describe('a step, sleep or wait in a promise race', () => {
+  it('counts as the loser once a rival has won, until the handler awaits the loser again', async () => {
     const t = handler();
     const [winner, loser] = [t.sleep(), t.step()];
     const lost = () => [winner, loser].map(({ contender }) => t.tracker.hasLostRace(contender));
@@ -68,7 +68,7 @@ describe('whether a step, sleep or wait counts as the loser of a promise race', 
     expect(t.tracker.hasLostRace(other.contender)).toBe(hasLost);
   });
 
-  it('it does if it is raced against a call that had already finished', async () => {
+  it('counts as the loser if its rival had finished before the race began', async () => {
     const t = handler();
     const winner = t.sleep();
     await winner.end();
@@ -88,20 +88,23 @@ describe('whether a step, sleep or wait counts as the loser of a promise race', 
     ['not awaited yet', false, ignore],
     ['only given a callback', false, (_, second) => second.promise.then(ignore)],
     ['given a bound callback', false, (_, second) => second.promise.then(ignore.bind(null))],
-  ])('when another call finishes while it is %s: %s', async (_, hasLost, use) => {
-    const t = handler();
-    const [first, second] = [t.step('first'), t.step('second')];
-    void use(first, second);
-    await first.end();
-    const { tracker } = t;
-    expect([tracker.hasLost(second.contender), tracker.hasLostRace(second.contender)]).toEqual([
-      hasLost,
-      false,
-    ]);
-  });
+  ])(
+    'when another call finishes while this one is %s, counts as the loser: %s',
+    async (_, hasLost, use) => {
+      const t = handler();
+      const [first, second] = [t.step('first'), t.step('second')];
+      void use(first, second);
+      await first.end();
+      const { tracker } = t;
+      expect([tracker.hasLost(second.contender), tracker.hasLostRace(second.contender)]).toEqual([
+        hasLost,
+        false,
+      ]);
+    },
+  );
 });
 
-describe('a new waitFor() call, which may supersede an abandoned earlier one', () => {
+describe('a new waitFor() call, which takes over the events of earlier calls that the handler abandoned', () => {
   /** A round of a loop, in which the wait loses to its rival. */
   async function lostRound(
     t: Handler,
@@ -116,7 +119,7 @@ describe('a new waitFor() call, which may supersede an abandoned earlier one', (
   }
   const hidden = (...calls: Call[]) => Promise.race(calls.map(wrapped));
 
-  it('supersedes a wait of the same name that lost a race, and only once', async () => {
+  it('takes over from a wait of the same name that lost a race, unless another call already has', async () => {
     const t = handler();
     await lostRound(t, t.step());
     expect([t.wait('other'), t.wait(), t.wait()].map((wait) => t.takes(wait))).toEqual([0, 1, 0]);
@@ -125,11 +128,14 @@ describe('a new waitFor() call, which may supersede an abandoned earlier one', (
   it.each([
     ['w', 0],
     ['w2', 1],
-  ])('after a race won by the wait named %s, supersedes %i earlier waits', async (name, count) => {
-    const t = handler();
-    await lostRound(t, t.wait(name));
-    expect(t.takes(t.wait())).toBe(count);
-  });
+  ])(
+    'after a race won by the wait named %s, takes over from %i earlier waits',
+    async (name, count) => {
+      const t = handler();
+      await lostRound(t, t.wait(name));
+      expect(t.takes(t.wait())).toBe(count);
+    },
+  );
 
   it.each<[string, number, (t: Handler) => Call, (t: Handler) => unknown]>([
     ['the same sleep', 1, (t) => t.sleep('day 9'), (t) => t.sleep('day 10')],
@@ -138,7 +144,7 @@ describe('a new waitFor() call, which may supersede an abandoned earlier one', (
     ['nothing', 0, (t) => t.wait('w2'), ignore],
     ['the same step', 0, (t) => t.step(), (t) => t.step()],
   ])(
-    'after a race hidden by async wrappers, when the next round starts %s, supersedes %i waits',
+    'after a race of async wrappers, if the next loop iteration starts %s, takes over from %i waits',
     async (_, count, rival, next) => {
       const t = handler();
       await lostRound(t, rival(t), hidden);
@@ -147,7 +153,7 @@ describe('a new waitFor() call, which may supersede an abandoned earlier one', (
     },
   );
 
-  it('does not supersede an earlier wait if the handler has only awaited calls in sequence', async () => {
+  it('does not take over from an earlier wait if the handler has only awaited calls in sequence', async () => {
     const t = handler();
     const [earlier, sleep] = [t.wait(), t.sleep()];
     t.takes(earlier);
@@ -198,7 +204,7 @@ it.each<[string, number | undefined, (call: Call) => unknown]>([
   ['catch()', 5, ({ promise }) => promise.catch(ignore)],
   ['await', 5, (call) => wrapped(call).catch(ignore)],
 ])(
-  'tracks the latest caught step failure when failures are handled by %s: %s',
+  'with step failures handled by %s, the position of the latest caught failure is %s',
   async (_, order, use) => {
     const t = handler();
     const [late, early] = [t.step('late'), t.step('early')];

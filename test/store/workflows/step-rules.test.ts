@@ -43,7 +43,7 @@ describe("a step's attempts", () => {
     [{ isSuspect: true, attempts: 1 }, undefined],
     [{ isSuspect: false, attempts: 2 }, undefined],
   ])(
-    'begin with an earlier worker crash counted only if several are allowed: %j gives %s failures',
+    'include an earlier worker crash only if the step allows several attempts: %j gives %s failures',
     (args, failures) => {
       const t = new StepRig();
       const step = t.start('s', args);
@@ -108,7 +108,7 @@ describe("a step's attempts", () => {
     expect(t.run(claimStatus, t.held)).toBe('lost');
   });
 
-  it('the short and the long command record the same step, and repeating one changes nothing', () => {
+  it('are recorded alike by the compact and the full command, and a repeated command changes nothing', () => {
     const [short, long] = [new StepRig(), new StepRig()];
     const { id, token } = short.held.claim;
     const end = (name: string, json: string) =>
@@ -217,7 +217,7 @@ describe('a suspended item', () => {
     },
   );
 
-  it('is ready immediately if a pending call has already ended, unless that is a superseded waitFor()', () => {
+  it('is ready immediately if a call that it awaits has ended, unless that is an abandoned waitFor()', () => {
     const t = new StepRig();
     t.sleep('s', 0);
     t.suspend(ref('s', 'sleep'));
@@ -252,7 +252,7 @@ describe('a suspended item', () => {
 });
 
 describe('an event sent to an item', () => {
-  it("wakes the long poll of the running item's worker, as does cancelling the item", () => {
+  it('wakes the long poll of the worker that runs the item, as does cancelling the item', () => {
     const t = new StepRig();
     const ended = (after: number) => t.run(whenStepEnds, { ...t.held, after });
     expect(ended(0)).toBeNull();
@@ -264,7 +264,7 @@ describe('an event sent to an item', () => {
     expect(ended(1)).toBe(true);
   });
 
-  it('moves in order from superseded waitFor() calls to later ones, even from older step records', () => {
+  it('is passed on in order from abandoned waitFor() calls to later calls, even 32 steps later', () => {
     const t = new StepRig();
     for (const at of numbers(2)) t.wait('w', at);
     for (const value of '123') t.send('w', value);
@@ -277,7 +277,7 @@ describe('an event sent to an item', () => {
     expect(t.a().steps![0]).toEqual({ ...first, superseded: true });
   });
 
-  it('moves to an already recorded waitFor() when a replay finds that it supersedes an earlier one', () => {
+  it('is passed from an abandoned waitFor() to a pending one, even if only a replay reports the abandonment', () => {
     const t = new StepRig();
     for (const at of [1, 2, 3]) t.wait('w', at);
     t.send('w');

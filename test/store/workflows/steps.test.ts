@@ -202,7 +202,7 @@ it('does not release a lock around the whole worker when one of its items is sus
   );
 });
 
-it('times out a step that calls waitFor() inside itself, and frees its concurrency slot', async () => {
+it('times out a step that calls waitFor() inside itself, so that the worker can start the next item', async () => {
   const t = await running((run) => run.step('outer', () => run.waitFor('inner')), {
     attempts: 1,
     visibilityMs: 100,
