@@ -47,6 +47,8 @@ export interface RpcServer {
 export function serveRpc(options: RpcServerOptions): Promise<RpcServer> {
   const { crypto, authKey } = options;
   const open = new Set<Stream>();
+  /** Serf's client may report an error if the end of the stream arrives with the response to `leave`. */
+  const leaving = new WeakSet<Stream>();
   let emptied = (): void => {};
   const checkAuthKey =
     authKey === undefined
@@ -55,7 +57,13 @@ export function serveRpc(options: RpcServerOptions): Promise<RpcServer> {
   const accepted = (stream: Stream): void => {
     open.add(stream);
     const session = new RpcSession({
-      agent: options.agent,
+      agent: {
+        ...options.agent,
+        leave: () => {
+          leaving.add(stream);
+          return options.agent.leave();
+        },
+      },
       patterns: options.patterns,
       checkAuthKey,
       send: (bytes) => {
@@ -79,7 +87,7 @@ export function serveRpc(options: RpcServerOptions): Promise<RpcServer> {
       emptied = resolve;
       if (open.size === 0) resolve();
     });
-    for (const stream of open) stream.end();
+    for (const stream of open) if (!leaving.has(stream)) stream.end();
     const cut = options.clock.after(lingerMs, () => {
       for (const stream of open) stream.destroy();
     });
