@@ -13,7 +13,7 @@ import { type PreparedPush, WriteBuffer } from '../keys/write-buffer.ts';
 import type { Reply } from '../runtime/calls.ts';
 import { after } from '../runtime/deadline.ts';
 import { hasCode, isRejection } from '../runtime/failures.ts';
-import { LazySignal, withSignal } from '../runtime/lazy-signal.ts';
+import { LazySignal } from '../runtime/lazy-signal.ts';
 import type { LockScope } from '../runtime/lock-scopes.ts';
 import { traceStep } from '../tracing.ts';
 import { recordFailure } from '../workflows/recorded-failure.ts';
@@ -367,11 +367,13 @@ export class StepCalls {
       }
       this.#onCallback();
       try {
-        const step = {
+        const outcome = work({
           id: `${escaped(context.name)}/${escaped(id)}/${escaped(ref.name)}/${ref.occurrence}`,
+          get signal() {
+            return signal.signal;
+          },
           writes: buffer.root(),
-        };
-        const outcome = work(withSignal(step, signal));
+        });
         Promise.resolve(outcome).then(
           (value) => settle(resolve, value),
           (error: unknown) => settle(reject, error),
