@@ -5,8 +5,20 @@ import { openSession, releaseLock } from '../../primitives/lock.ts';
 import { sizeOf } from '../../primitives/native/entry-budget.ts';
 import { claimStatus } from '../../primitives/queue/inspect.ts';
 import { configureQueue } from '../../primitives/queue/manage.ts';
-import { readSteps, recordStep, resumeItem, suspendItem } from '../../primitives/queue/steps.ts';
-import { claimItems, completeItem, failItem, releaseItem } from '../../primitives/queue/work.ts';
+import {
+  readSteps,
+  recordResult,
+  recordStep,
+  resumeItem,
+  suspendItem,
+} from '../../primitives/queue/steps.ts';
+import {
+  claimItems,
+  completeItem,
+  failItem,
+  releaseItem,
+  reportProgress,
+} from '../../primitives/queue/work.ts';
 import {
   checkWorkflows,
   failStep,
@@ -37,7 +49,8 @@ export const pendingBytesDefault = { max: 2 ** 30 };
 const essentialRules: ReadonlySet<unknown> = new Set<unknown>([
   ...[openSession, releaseLock],
   ...[claimItems, claimStatus, completeItem, failItem, releaseItem],
-  ...[readSteps, recordStep, suspendItem, resumeItem, startStep, failStep, invokeChild],
+  ...[readSteps, recordStep, recordResult, suspendItem, resumeItem],
+  ...[startStep, failStep, invokeChild],
   // Pushes that were already accepted wait for these two.
   ...[configureQueue, checkWorkflows],
 ]);
@@ -136,6 +149,8 @@ export class PendingBytes {
 
 function isEssential(rule: Sized['rule'], args: unknown): boolean {
   if (essentialRules.has(rule)) return true;
+  // The worker renews a claim this way. A handler's `progress()` sets the field, even to undefined.
+  if (rule === reportProgress) return !Object.hasOwn(args as object, 'progress');
   // Records the end of a `once` or a scheduled run.
   return rule.name === 'write' && (args as { completion?: boolean }).completion === true;
 }

@@ -113,6 +113,12 @@ it('renews the session, releases locks and finishes work while it is overloaded'
   const sleep = () => new Promise<void>((resolve) => void clock.after(3_000, resolve));
   await other.queue('q').pushMany([{ value: 1 }, { value: 2 }]);
   void store.queue('q').work(sleep);
+  // The step outlasts its claim unless that is renewed.
+  const step = vi.fn(sleep);
+  const id = await other.workflow('w').push(0);
+  void store
+    .workflow('w', undefined, { visibilityMs: 2_000 })
+    .work((_, run) => run.step('s', step, { timeoutMs: 5_000 }));
   const held = Promise.all([store.lock('l', sleep), store.once('o', sleep)]);
   await clock.settle();
   // Reads that never return keep the store at its limit.
@@ -124,6 +130,8 @@ it('renews the session, releases locks and finishes work while it is overloaded'
   await rejects(store.put('key', ''), 'store-overloaded');
   await held;
   expect(await other.queue('q').size()).toBe(0);
+  expect(await other.workflow('w').get(id)).toMatchObject({ state: 'completed' });
+  expect(step).toHaveBeenCalledOnce();
   expect(await other.lock('l', () => 'free', { waitMs: 0 })).toBe('free');
 });
 
