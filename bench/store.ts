@@ -1,5 +1,6 @@
 /**
- * `quorate/store` against its peers: three application processes with 32 calls in flight each.
+ * `quorate/store` against its alternatives: three application processes, each with 32 calls in
+ * flight.
  *
  * `npm run bench -- store [--only REGEX] [--ms N] [--scale FRACTION] [--profile]`. `--only` matches the
  * operations and the scenarios `groups`, `steps`, `broadcasts`, `sleeping`, `backlog` and `etcd`.

@@ -1,4 +1,4 @@
-/** The peers' client libraries, which the first run installs into `.cache/`. */
+/** The client libraries of the compared systems, which the first run installs into `.cache/`. */
 import { execFileSync } from 'node:child_process';
 import { existsSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';

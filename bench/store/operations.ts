@@ -5,7 +5,7 @@ import { type Run, rateOf, withProcesses } from './processes.ts';
 import type { Contender } from './protocol.ts';
 import type { Order, Row } from './worker.ts';
 
-/** Each row with its target, as a multiple of synced Redis. */
+/** Each row's target, as a multiple of the throughput of Redis with `appendfsync always`. */
 const targets: Record<Row, number> = {
   'rate limit, 10,000 keys': 0.7,
   'rate limit, one key': 1,

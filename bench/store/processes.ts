@@ -29,7 +29,7 @@ export function total(replies: readonly Reply[], field: 'count' | 'cpuMs'): numb
   return replies.reduce((sum, reply) => sum + reply[field], 0);
 }
 
-/** Per second, for all processes together. */
+/** The rate of `field` per second, for all processes together. */
 export function rateOf(replies: readonly Reply[], field: 'count' | 'cpuMs' = 'count'): number {
   return (1000 * total(replies, field)) / Math.max(...replies.map(({ elapsedMs }) => elapsedMs));
 }

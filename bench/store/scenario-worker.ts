@@ -88,7 +88,10 @@ const actions = {
 
   steps: (durationMs: number) => repeat(runSteps, durationMs),
 
-  /** One WebSocket client per server. A lane emits again when its own client has the event. */
+  /**
+   * One WebSocket client per server. Each sending loop emits again once its own client has received
+   * the event.
+   */
   async startSocketIo(): Promise<void> {
     const adapter =
       store === undefined

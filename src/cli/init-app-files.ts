@@ -201,7 +201,7 @@ ${field('NODE_NAME', 'spec.nodeName')}
 ${field('ZONE', "metadata.labels['topology.kubernetes.io/zone']")}`;
 }
 
-/** The application's image. */
+/** A Dockerfile for the application's image. */
 export function appDockerfile({ image = 'node:22-slim', script }: App): string {
   return `# Save beside package.json, and list node_modules and .env in .dockerignore.
 # If you install Quorate from a tarball, keep that file beside package.json.

@@ -166,7 +166,7 @@ ${spreadConstraint(name, { over: 'kubernetes.io/hostname' })}
         resources: { requests: { storage: 8Gi } }`;
 }
 
-/** The image for the StatefulSet. */
+/** A Dockerfile for the image that the StatefulSet runs. */
 export function dockerfile({ image = 'node:22-slim' }: Deployed): string {
   return `# Installs the Quorate version in package.json. Run npm install, then docker build -t quorate .
 # If you install it from a tarball, keep that file beside package.json.

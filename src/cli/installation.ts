@@ -21,7 +21,7 @@ export function findInstallation({
   const target = realpathSync(script);
   // Dependencies are installed anywhere below the outermost node_modules; a clone has its own.
   const modules = /^.*?\/node_modules(?=\/)/.exec(target)?.[0] ?? join(target, '../../..');
-  // Some builds of Node load shared libraries from there.
+  // Some builds of Node load shared libraries from the `lib` folder next to their `bin`.
   const libraries = [join(node, '../../lib')].filter((path) => existsSync(path));
   return {
     // A symlink survives upgrades, so it is kept if the unit can follow it.

@@ -149,7 +149,7 @@ interface ManyOptions {
   readonly json: boolean;
 }
 
-/** A worker's assignment. */
+/** The seeds that one worker process runs. */
 interface Work {
   readonly from: number;
   readonly step: number;

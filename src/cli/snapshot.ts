@@ -160,7 +160,7 @@ function status(args: readonly string[]): number {
     skipHashCheck: flags['skip-hash-check'],
   });
   if (isJson(flags)) {
-    // The names are etcdctl's.
+    // The field names match etcdctl's output.
     const fields = { hash: Number.parseInt(hash, 16), revision, totalKey: totalKeys };
     console.log(JSON.stringify({ ...fields, totalSize: totalSizeBytes }));
   } else {

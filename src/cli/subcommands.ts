@@ -7,7 +7,7 @@ export interface Output {
 }
 
 export interface Subcommand {
-  /** Their names, as in the usage text. */
+  /** The names of the positional arguments, as in the usage text. */
   readonly operands: readonly string[];
   /** The flags that only some subcommands take. */
   readonly flags?: readonly string[];

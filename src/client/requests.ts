@@ -43,7 +43,8 @@ export class ClientRequests {
       throw closed(false);
     }
     if (signal?.aborted === true) throw aborted(signal, false);
-    // A store has only a few batches and renewals in flight, and its locks depend on them.
+    // Batches and lease renewals are exempt: a store has only a few in flight, and its locks depend
+    // on them.
     if (this.#open.size >= REQUESTS_MAX && lane !== 'batch' && lane !== 'lease') {
       throw new QuorateError('over-quota', `too many pending requests (limit: ${REQUESTS_MAX})`);
     }

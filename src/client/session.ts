@@ -29,7 +29,10 @@ export class ClientSession {
     return this.#isOver;
   }
 
-  /** Returns the mark for a new command, or undefined if it must wait or the session has ended. */
+  /**
+   * Returns the session name and sequence number for a new command, or undefined if it must wait or
+   * the session has ended.
+   */
   enter(): SessionMark | undefined {
     const [oldest = this.#next] = this.#open;
     const hasCapacity = this.#begun ? this.#next - oldest < WINDOW : this.#open.size === 0;

@@ -66,7 +66,7 @@ export interface Position {
   readonly hasQuorum: boolean;
 }
 
-/** The coordinator's response. */
+/** The coordinator's response to a replica's request about roles. */
 export interface Verdict {
   readonly clusterId: number;
   /** The members that clients should use. */

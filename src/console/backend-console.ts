@@ -1,4 +1,6 @@
-/** The console of a store, which follows its backend from one member to the next, or to none. */
+/**
+ * The web console of a store. It switches over when the store gains, replaces or loses its member.
+ */
 import type { HttpExchange } from '../ports/http.ts';
 import type { ConsoleHost, HostedConsole, Served } from '../store/backends/backend.ts';
 import type { Core } from '../store/runtime/core.ts';

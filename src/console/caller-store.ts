@@ -1,6 +1,7 @@
 /**
  * Runs store operations for one console request. They take the same path as an application's calls,
- * under the viewer's identity, so they obey the same permissions and work before `finalize`.
+ * under the viewer's identity, so they obey the same permissions and work before the store's switch
+ * to native commands.
  */
 import { AssertionError } from '../base/assert.ts';
 import {
@@ -52,7 +53,8 @@ function callerBackend({ kv, member, clock, options: { caller } }: Caller): Back
     random: member.random,
     logger: member.logger,
     async native(request, limits) {
-      // A status request finalizes an unused store, and opening a page must not do that.
+      // A status request permanently switches an unused store to native commands, and opening a
+      // page must not do that.
       if (request[0] === messageKinds.status) {
         const probe = encodeMessage(messageKinds.queries, '{"calls":[]}');
         const { header } = decodeMessage<Response>(

@@ -38,7 +38,7 @@ export class ClientConsole extends ConsoleServer {
       watch: (ranges) => watchBackend(core.client.backend, ranges),
       async update() {
         if (core.client.closed.aborted) throw new QuorateError('closing', 'the store is closed');
-        // This ends the stream, and the viewer reconnects to the member's console.
+        // Throwing ends the update stream, and the viewer reconnects to the member's console.
         if ((backend.served ?? backend.consoleHost) !== undefined)
           throw new QuorateError('connection-lost', 'this replica has become a member');
         const managed = await roles.current();

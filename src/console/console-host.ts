@@ -67,7 +67,8 @@ export function serveConsoles(
       const options = { hostNames, clock, readPage, authorize };
       consoles.set(id, new BackendConsole(core, options));
     },
-    // It stays in the map: a closed console still answers requests, as it does without a thread.
+    // The console stays in the map: once closed it still answers requests, as it does when the
+    // member has no thread of its own.
     closeConsole: (id) => consoles.get(id)?.close(),
     httpRequest: (request) => {
       const exchange = exchangeOf(request);

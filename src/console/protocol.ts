@@ -99,7 +99,7 @@ export interface KeyHistory {
   readonly changes: readonly KeyChange[];
   /** Pass as `before` to get the next page; absent on the last. */
   readonly next?: number;
-  /** Whether earlier ones were compacted away. */
+  /** Whether earlier changes were compacted away. */
   readonly compacted: boolean;
 }
 

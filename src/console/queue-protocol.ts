@@ -12,7 +12,10 @@ export interface Paged<Item> {
 export interface QueueSummary extends Pick<QueueState, 'counts' | 'totals' | 'settings'> {
   readonly name: string;
   readonly oldestAgeMs: number;
-  /** False before `finalize`, when only failed items can be listed and there are no totals. */
+  /**
+   * Whether the store runs native commands (see `quorate finalize`). If not, only failed items can
+   * be listed and there are no totals.
+   */
   readonly native: boolean;
 }
 
@@ -33,9 +36,9 @@ export interface ItemDetails extends ItemSummary {
   readonly group: string | undefined;
   readonly by: string | undefined;
   readonly stack: string | undefined;
-  /** JSON. */
+  /** The progress that the handler reported, as JSON text. */
   readonly progress: string | undefined;
-  /** JSON. */
+  /** The handler's result, as JSON text. */
   readonly result: string | undefined;
   readonly failedStep: string | undefined;
   readonly steps: readonly StepDetails[];
@@ -52,7 +55,7 @@ export interface StepDetails {
   readonly startedMs: number;
   readonly endedMs: number | undefined;
   readonly wakeMs: number | undefined;
-  /** JSON, truncated. */
+  /** The step's result, as truncated JSON text. */
   readonly result: string | undefined;
   /** The message of its last failure, truncated. */
   readonly error: string | undefined;

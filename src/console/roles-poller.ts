@@ -5,7 +5,9 @@ import { type Update, updateEveryMs } from './protocol.ts';
 
 /** How long an update waits for the roles. */
 const waitMs = 500;
-/** Older roles are not shown, because a wrong fault tolerance is worse than none. */
+/**
+ * Older roles are not shown, because showing a wrong fault tolerance is worse than showing none.
+ */
 const freshMs = 3_000;
 
 export class RolesPoller {

@@ -12,7 +12,7 @@ export class LongestTurn {
     return Math.max(this.#currentMs, this.#previousMs);
   }
 
-  /** Takes monotonic times. */
+  /** Records one turn, from its start and end on the monotonic clock. */
   note({ beganMs, endedMs }: { readonly beganMs: number; readonly endedMs: number }): void {
     if (endedMs >= this.#windowEndsMs) {
       this.#windowEndsMs = endedMs + windowMs;

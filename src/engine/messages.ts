@@ -103,7 +103,7 @@ export class Messages {
     this.#context.logLine('debug', { from, group, type, err: refused }, 'rejected a Raft message');
   }
 
-  /** Schedules a reminder, which bounds how long commit-index updates (notes) are held back. */
+  /** Schedules a reminder, a timer that bounds how long commit-index updates are held back. */
   remind(): void {
     if (!this.notes.isHolding || this.#isReminded) return;
     this.#isReminded = true;
@@ -131,11 +131,11 @@ interface Note {
 
 interface HeldNote {
   readonly message: Append;
-  /** Whether this note, or one that it replaced, was already held at the last reminder. */
+  /** Whether this update, or one that it replaced, was already held at the last reminder. */
   hasWaited: boolean;
 }
 
-/** The part of the peer links that notes are sent through. */
+/** The part of the peer links that commit-index updates are sent through. */
 type Links = Pick<Peers, 'send' | 'isSpokenTo'>;
 
 export class CommitNotes {
@@ -147,17 +147,17 @@ export class CommitNotes {
   expectsAppend = false;
   /** Commit-index updates (notes) waiting to be piggybacked on another message. */
   readonly #held = new Map<MemberId, Map<GroupId, HeldNote>>();
-  /** Notes to send in the next turn. */
+  /** Commit-index updates to send in the next turn. */
   #due: Note[] = [];
   /** For each member and group, the index of the last forwarded entry that it is waiting for. */
   readonly #awaited = new Map<MemberId, Map<GroupId, number>>();
 
-  /** Whether notes are due, which requires another turn. */
+  /** Whether commit-index updates are due to be sent, which requires another turn. */
   get isDue(): boolean {
     return this.#due.length > 0;
   }
 
-  /** Whether any notes are waiting to be piggybacked. */
+  /** Whether any commit-index updates are waiting to be piggybacked on another message. */
   get isHolding(): boolean {
     return this.#held.size > 0;
   }
@@ -167,7 +167,7 @@ export class CommitNotes {
     of(this.#awaited, member).set(group, index);
   }
 
-  /** Queues a note, replacing an older held one for the same member and group. */
+  /** Queues a commit-index update, replacing an older held one for the same member and group. */
   add(group: GroupId, message: Append): void {
     const { to, commit } = message;
     const awaited = this.#awaited.get(to);
@@ -184,12 +184,12 @@ export class CommitNotes {
     if (awaited!.size === 0) this.#awaited.delete(to);
   }
 
-  /** Drops the held note, because an append with entries carries the commit index. */
+  /** Drops the held commit-index update, because an append with entries carries the index too. */
   superseded(group: GroupId, { to }: Append): void {
     if (this.#held.size > 0) this.#forget(to, group);
   }
 
-  /** Sends the notes that became due before this turn. */
+  /** Sends the commit-index updates that became due before this turn. */
   sendDue(links: Links): void {
     const due = this.#due;
     if (due.length === 0) return;
@@ -197,7 +197,7 @@ export class CommitNotes {
     for (const { group, message } of due) links.send(message.to, group, message);
   }
 
-  /** Sends the held notes of members that get other messages in this turn. */
+  /** Piggybacks held commit-index updates on the messages that their members get in this turn. */
   join(links: Links): void {
     const { expectsAppend } = this;
     this.expectsAppend = false;
@@ -209,7 +209,10 @@ export class CommitNotes {
     }
   }
 
-  /** Marks notes as due if they were already held at the previous call. */
+  /**
+   * Marks commit-index updates as due if they were already held at the previous call: no message
+   * came to piggyback them on, so they are sent alone.
+   */
   release(): void {
     for (const [member, notes] of this.#held) {
       for (const [group, note] of notes) {

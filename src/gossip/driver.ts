@@ -60,7 +60,7 @@ export class Driver {
     this.#schedule();
   }
 
-  /** The core's time. */
+  /** The monotonic time on which the gossip protocol runs. */
   nowMs(): number {
     return this.#options.clock.monotonicMs();
   }

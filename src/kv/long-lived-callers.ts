@@ -9,14 +9,17 @@ import type { Caller } from './api.ts';
 
 export class LongLivedCallers {
   readonly #rules: AuthRules;
-  /** One shared caller per user, whose revision is updated whenever the rules change. */
+  /** One shared caller per user, whose revision is updated whenever the access rules change. */
   readonly #known = new Map<string, { readonly user: string; revision: number }>();
 
   constructor(rules: AuthRules) {
     this.#rules = rules;
   }
 
-  /** Returns a caller that tracks rule changes. A stale or unknown caller is returned unchanged. */
+  /**
+   * Returns a caller that follows changes to the access rules. A stale or unknown caller is
+   * returned unchanged.
+   */
   lasting(caller: Caller | undefined): Caller | undefined {
     const { revision } = this.#rules;
     if (caller === undefined || caller.revision !== revision) return caller;
@@ -30,7 +33,7 @@ export class LongLivedCallers {
     return known;
   }
 
-  /** Must be called before any permission check against the new rules. */
+  /** Call it when the access rules have changed, before any permission is checked against them. */
   rulesChanged(): void {
     for (const caller of this.#known.values()) {
       // A user who is later created with the same name must not inherit these requests.

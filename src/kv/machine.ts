@@ -46,7 +46,7 @@ export interface AppliedCommand {
   /** A member proposed it on its own behalf. */
   readonly byMember: boolean;
   readonly index: number;
-  /** The revision afterwards. */
+  /** The store's revision after the command. */
   readonly revision: number;
   /** The key changes, all at `revision`. */
   readonly events: KeyEvents;

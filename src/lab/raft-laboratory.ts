@@ -1,6 +1,6 @@
 /**
  * An interactive cluster of production members in virtual time, on a network slow enough to watch.
- * It records one group, which stores notes; the system group runs unrecorded.
+ * It records one group, which stores short texts; the system group runs unrecorded.
  */
 import type { QuorateError } from '../base/errors.ts';
 import { machine } from '../machine/definition.ts';

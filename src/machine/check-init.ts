@@ -43,13 +43,13 @@ export function checkInit(init: unknown): void {
   const { migrate } = init;
   if (migrate !== undefined && migrate !== null && typeof migrate !== 'function') {
     const text = '`migrate` of a machine must be a function';
-    // Without `from` it is never called.
+    // Without `from`, `migrate` is never called, so a warning is enough.
     if (init.from !== undefined) throw invalid('migrate', text);
     warnOnce(text);
   }
 }
 
-/** Lists the unknown names, since one of them may have been meant. */
+/** The error for a missing option. It lists unknown option names, since one may be a typo. */
 function missing(setting: string, init: Table): QuorateError {
   const names = Object.keys(init).filter((name) => !Object.hasOwn(known, name));
   const typo = names.find((name) => meantBy(name, [setting]) !== undefined);

@@ -35,7 +35,8 @@ export function versionRefusal(
     return new QuorateError('version-not-active', message);
   }
   if (command === undefined) {
-    // An earlier version may have had it, and been replaced while the command was in flight.
+    // An earlier machine version may have had this command, and an upgrade was activated between
+    // the proposal and its apply.
     if (version < active) return unknown('command', name);
     if (!inForce(context, 'commands-known') && (skips(name) || context.hasSession === true)) {
       return unknown('command', name);

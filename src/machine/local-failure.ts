@@ -1,6 +1,7 @@
 /**
- * Remembers a failure in our own code that other replicas do not share, such as a lack of memory. A
- * command may catch it or pass it on, so the exception alone cannot keep it from becoming an outcome.
+ * Remembers a failure in our own code that other replicas do not share, such as a lack of memory.
+ * It must never become a command's replicated outcome. Throwing is not enough for that, because the
+ * command may catch the exception or rethrow it as its own.
  */
 
 let noted: { readonly error: unknown } | undefined;
@@ -18,7 +19,10 @@ export function notingExhaustion(error: unknown): unknown {
   return isExhaustion ? localFailure(error) : error;
 }
 
-/** Call it before each entry: a failure in a query or another machine does not concern it. */
+/**
+ * Call it before applying each log entry: an earlier failure, in a query or another machine, does
+ * not concern that entry.
+ */
 export function forgetLocalFailure(): void {
   noted = undefined;
 }

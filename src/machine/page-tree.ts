@@ -186,7 +186,9 @@ export class PageTree<Value> {
     }
   }
 
-  /** The first entry at or after `key`, or after it if it was seen. */
+  /**
+   * The first entry at or after `key`, or strictly after it if the iterator already returned it.
+   */
   #seek(key: Key | undefined, seen: Key | undefined): [Leaf<Value>, number] | undefined {
     let page = this.#root;
     let rest: Page<Value> | undefined;

@@ -114,7 +114,8 @@ export class MachineState {
       try {
         return !sameBytes(this.#plain[i]!, encodeValue(this.forCommands[name]));
       } catch {
-        // A later migration step may still drop it. If not, `keepPlain` reports the error.
+        // The value cannot be encoded. A later migration step may still drop it. If not,
+        // `keepPlain` reports the error.
         return true;
       }
     });
@@ -207,7 +208,7 @@ export class MachineState {
     return [...this.#parts.values()].map(({ table }) => table);
   }
 
-  /** For a restore. @throws QuorateError `snapshot-damaged` */
+  /** Sets a plain value from a snapshot. @throws QuorateError `snapshot-damaged` */
   loadPlain(name: string, bytes: Uint8Array): void {
     const at = this.#plainNames.indexOf(name);
     if (at < 0)

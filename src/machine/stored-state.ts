@@ -40,7 +40,7 @@ export class StoredState implements Kept {
     this.#emptied = emptied;
   }
 
-  /** Returns the metadata written with the mark, or undefined if there is no complete state. */
+  /** Returns the metadata written by the last flush, or undefined if there is no complete state. */
   read(): StoredFacts | undefined {
     const bytes = this.store.get(factsKey);
     if (bytes === undefined || this.mark() === undefined) return undefined;

@@ -226,7 +226,8 @@ export class TypedMachine<
   }
 
   apply(command: Uint8Array, context: CommandContext): Outcome {
-    // Commands are the host's code, and a store's member hides additions from its engine.
+    // Commands are application code, so they must see the application's additions to built-in
+    // prototypes, which a store's member hides while its engine runs.
     return withAdditions(() => this.#apply(command, context));
   }
 

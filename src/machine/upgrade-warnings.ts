@@ -1,4 +1,4 @@
-/** Warnings for programs and logs written for 0.1. Each is logged once per replica. */
+/** Warnings for programs and logs written for release 0.1. Each is logged once per replica. */
 import { type WarningLogger, warnOnce } from '../base/warnings.ts';
 
 export class UpgradeWarnings {
@@ -14,7 +14,10 @@ export class UpgradeWarnings {
     this.#isLegacy = isLegacy;
   }
 
-  /** A migration changed a pre-filled value, and its machine does not set `prefill`. */
+  /**
+   * Warns that a migration changed a value copied from the previous version, although its machine
+   * does not set `prefill`.
+   */
   readonly prefillModified = (version: number, field: string): void => {
     this.#warn(
       { version, field },
@@ -24,7 +27,7 @@ export class UpgradeWarnings {
     );
   };
 
-  /** Whether to skip a logged command that the machine lacks, as 0.1 did. Warns if so. */
+  /** Whether to skip a logged command that the machine lacks, as release 0.1 did. Warns if so. */
   readonly skipsCommand = (command: string): boolean => {
     this.#skips ||= this.#isLegacy?.() === true;
     if (!this.#skips) return false;

@@ -220,7 +220,7 @@ export class ValueReader {
     try {
       return decoder.decode(bytes);
     } catch (error) {
-      // By name, because the decoder may belong to another realm.
+      // Compare the name, not the class, because the decoder may belong to another realm.
       if ((error as Error).name !== 'TypeError') throw error;
       throw this.#fault('a text is no UTF-8');
     }

@@ -26,7 +26,10 @@ export interface Bucket {
   count: number;
   /** Incremented when a split moves some of its keys to another bucket. */
   shape: number;
-  /** The count above which to split. Keys that share their first slice cannot be separated, and raise it. */
+  /**
+   * The count above which the bucket is split. It rises if no split is possible, because all keys
+   * share their first slice (see `key-index.ts`).
+   */
   splitAbove: number;
 }
 

@@ -26,9 +26,9 @@ export interface PastChange {
 /** The changes of a key, the latest first. */
 export interface KeyHistoryPart {
   readonly changes: readonly PastChange[];
-  /** Whether there are earlier ones that can still be read. */
+  /** Whether there are earlier changes that can still be read. */
   readonly more: boolean;
-  /** Whether earlier ones were compacted away. */
+  /** Whether earlier changes were compacted away. */
   readonly compacted: boolean;
 }
 

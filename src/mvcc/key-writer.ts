@@ -158,7 +158,7 @@ export function writeState(
   const { store, index, metadata } = parts;
   const { key, value, before, latest } = change;
   const { jump, nextJump, depth } = jumpsAfter(parts, before);
-  // Spelled out: spreading `state` would cost more than all the rest of this.
+  // The fields are listed because spreading `state` would cost more than the rest of this function.
   const { deleted, createRevision, version, lease } = change.state;
   const previous = before?.latest;
   const record = encodeRecord({
@@ -235,7 +235,10 @@ function jumpsAfter(
   return { jump: nextJump, nextJump: jumpOf(parts, nextJump), depth: depth + 1 };
 }
 
-/** The jump of an earlier record; one below the compaction counts as none, on every replica. */
+/**
+ * The skip pointer (`jump`) of an earlier record. A compacted record has none, whether or not this
+ * replica has removed it yet.
+ */
 function jumpOf(
   { store, metadata }: Pick<ModelParts, 'store' | 'metadata'>,
   at: Revision | undefined,

@@ -65,7 +65,7 @@ export class LongTransaction {
     );
   }
 
-  /** As {@link LongRange.step}. */
+  /** Visits some keys and returns whether there is more to do, like {@link LongRange.step}. */
   step(keysMax: number): boolean {
     const range = this.#ranges[this.#responses.length];
     if (range === undefined) return false;

@@ -14,7 +14,7 @@ export interface RevisionRecord {
   readonly record: KeyRecord;
 }
 
-/** The caller must close it. */
+/** A point-in-time view of the key-value model. The caller must close it. */
 export class ModelSnapshot {
   readonly revision: number;
   readonly compactRevision: number;

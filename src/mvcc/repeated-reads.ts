@@ -17,7 +17,9 @@ import type { Compare, PutRequest, RangeRequest, TxnOperation, TxnRequest } from
 const freeReads = 4;
 /** Within etcd's default limits, a transaction that is not nested can read one key 128 times. */
 const repeatedBytesMax = 256 * 2 ** 20;
-/** The time to visit a key, to start a scan and to compare two keys, as bytes. */
+/**
+ * The costs of visiting a key, starting a scan and comparing two keys, in equivalent bytes read.
+ */
 const keyBytes = 800;
 const scanBytes = 256 * 1024;
 const searchBytes = 32;
@@ -76,7 +78,8 @@ function fits(state: Readable, comparisons: readonly Compare[], steps: readonly 
 }
 
 function writtenWithin({ from, to, needsValues }: Read, puts: readonly PutRequest[]): number {
-  // Charging for the search bounds it, however many ranges and puts are nested.
+  // The search through the puts is charged too, which bounds it however many ranges and puts are
+  // nested.
   let bytes = puts.length * searchBytes;
   for (const { key, value } of puts) {
     if (compareBytes(key, from) < 0 || (to !== undefined && compareBytes(key, to) >= 0)) continue;
@@ -104,7 +107,7 @@ function readsOf(comparisons: readonly Compare[], steps: readonly Step[]): Read[
   return reads;
 }
 
-/** Without the reads that this returns, no key is covered more than {@link freeReads} times. */
+/** Returns the excess reads. The others cover no key more than {@link freeReads} times. */
 function repeatedAmong(reads: Read[]): Read[] {
   let open: Read[] = [];
   return reads

@@ -24,7 +24,7 @@ export const changesShape = is.object({
 });
 export type Changes = is.Infer<typeof changesShape>;
 
-/** The cluster feature that these changes require, for the `needs` of a rule that takes changes. */
+/** The cluster feature that these changes require, for the `needs` of a store operation. */
 export function featureOfChanges(changes: Changes | undefined): Feature | undefined {
   if ((changes?.ttls ?? changes?.messages ?? changes?.events) !== undefined) return 'full-writes';
   return changes?.pushes?.some(featureOfPush) ? 'queue-controls' : undefined;

@@ -1,4 +1,4 @@
-/** The rules of counters. A counter is a record that holds a safe integer. */
+/** The store operations on counters. A counter is a record that holds a safe integer. */
 import { QuorateError } from '../base/errors.ts';
 import { toText } from './byte-string.ts';
 import { counterPrefix } from './record-keys.ts';

@@ -30,7 +30,7 @@ export function checkFence(view: View, fence: FenceArgs | undefined): void {
 
 /**
  * Whether a queue claim is still held. `key` is the item's key or, for a claim made before the
- * store was finalized, the worker key.
+ * store switched to native commands, the worker key.
  */
 function isClaimed(view: NativeView, key: string, token: number): boolean {
   if (!key.startsWith(queuePrefix)) return false;

@@ -1,6 +1,6 @@
 /**
- * The rule behind the rate-limit adapters: a hit count that expires. Their libraries decide what is
- * allowed, and can prolong the window of a client that exceeds its limit.
+ * The store operation behind the rate-limit adapters: a hit count that expires. Their libraries
+ * decide what is allowed, and can prolong the window of a client that exceeds its limit.
  */
 import { openWindows, saveWindows } from './limit.ts';
 import { limitPrefix } from './record-keys.ts';

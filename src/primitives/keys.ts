@@ -1,4 +1,4 @@
-/** The rules for reading and writing keys. Settings, `once` and schedules build on them. */
+/** The store operations that read and write keys. Settings, `once` and schedules build on them. */
 import { applyChanges, changesShape, featureOfChanges } from './changes.ts';
 import { readCounter } from './counter.ts';
 import { checkFence, fenceShape } from './fence.ts';

@@ -137,7 +137,7 @@ export function newWindow(others: readonly Window[], { points, perMs, nowMs }: C
   return { used: 0, endsMs: nowMs + perMs, perMs, points, steadyMs: 0, besideMs };
 }
 
-/** Updates a window that did not count a call: it notes the call's length, if that is shorter. */
+/** Updates a window that did not count a call: it records the call's length, if that is shorter. */
 export function windowBeside(window: Window, { perMs }: Call): Window {
   const { besideMs = [] } = window;
   if (perMs >= (window.perMs ?? 0) || besideMs.includes(perMs)) return window;

@@ -1,6 +1,6 @@
 /**
- * The rules of rate limits: fixed windows that start with the first point taken. A key has one window
- * for each limit, so a burst limit and a daily limit can share it.
+ * The store operations on rate limits: fixed windows that start with the first point taken. A key
+ * has one window for each limit, so a burst limit and a daily limit can share it.
  */
 import type { ByteString } from './byte-string.ts';
 import {

@@ -1,9 +1,9 @@
 /**
- * The rules of locks and semaphores. Each contender puts a key under the lock's prefix, attached to
- * its session lease. The oldest keys hold the permits, and a key's create revision is its fencing
- * token. etcd's own locks and release 0.2 use the same layout, so all of them exclude each other.
- * In a native store, the key of an uncontended holder is written only when it is needed: see
- * `native/fast-locks.ts`.
+ * The store operations on locks and semaphores. Each contender puts a key under the lock's prefix,
+ * attached to its session lease. The oldest keys hold the permits, and a key's create revision is
+ * its fencing token. etcd's own locks and release 0.2 use the same layout, so all of them exclude
+ * each other. In a native store, the key of an uncontended holder is written only when it is
+ * needed: see `native/fast-locks.ts`.
  */
 import { endOf, toBytes } from './byte-string.ts';
 import { rejectRecordKey } from './record-keys.ts';

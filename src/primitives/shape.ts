@@ -4,7 +4,10 @@
  */
 import { isolateShallow } from '../base/prototypes.ts';
 
-/** The intersection makes TypeScript infer a shape before the rule that uses it, unlike a plain function. */
+/**
+ * A runtime type check. The intersection makes TypeScript infer a shape before the store operation
+ * that uses it, which it would not do for a plain function.
+ */
 export type Shape<Value> = ((value: unknown) => value is Value) & { readonly type?: Value };
 export type Infer<Check> = Check extends (value: unknown) => value is infer Value ? Value : never;
 

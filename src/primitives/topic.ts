@@ -1,5 +1,6 @@
 /**
- * The rules of topics: an append-only log of messages with consecutive offsets and bounded retention.
+ * The store operations on topics. A topic is an append-only log of messages with consecutive
+ * offsets and bounded retention.
  *
  * A removed topic leaves only its last offset and time, in one of a fixed number of hash buckets. A
  * new removable topic starts above its bucket's offset, so a name never reuses an offset.

@@ -1,5 +1,5 @@
 /**
- * The transactional view that the rules of every store primitive are written against. The state
+ * The transactional view that every store operation (a "rule") is written against. The state
  * machine implements it natively; on plain etcd the client implements it with reads and compares.
  *
  * A rule validates first and changes afterwards: records are not rolled back when it throws.
@@ -25,7 +25,7 @@ export interface Lifetime {
 interface CommonView {
   /** Cluster time, or the caller's wall clock on plain etcd. */
   readonly nowMs: number;
-  /** If false, `authorize` accepts everything, and a rule need not build its arguments. */
+  /** If false, `authorize` accepts everything, and callers need not build its arguments. */
   readonly checksAccess: boolean;
   /**
    * Whether a cluster feature is active for this command. Always true outside the log: in queries,
@@ -101,7 +101,8 @@ export interface ScanOptions {
 }
 
 /**
- * The view on plain etcd, where the client runs the rule and commits if what it read is unchanged.
+ * The view on plain etcd, where the client runs the operation and commits if what it read is
+ * unchanged.
  */
 export interface OptimisticView extends CommonView {
   readonly native: false;
@@ -144,7 +145,7 @@ export interface Rule<Args, Result, Response = Result> {
 
 export type AnyRule = Rule<unknown, unknown, unknown>;
 
-/** Infers a rule's types from its definition. */
+/** Defines a store operation, and infers its types from the definition. */
 export function rule<Args, Result, Response = Result>(
   definition: Rule<Args, Result, Response>,
 ): Rule<Args, Result, Response> {

@@ -115,8 +115,9 @@ function checkLeaderTakes(core: Core, entries: readonly Proposal[], requiredTerm
 /** One change at a time, and a joint configuration is left before the next (thesis §4.3). */
 function whyUnsafe(core: Core, change: ConfigurationChange): string | undefined {
   const { pendingChangeIndex, log } = core;
-  // Until then, an earlier leader's change may still commit, and the quorums of two consecutive
-  // changes may not intersect. A sole voter cannot have had such a leader.
+  // Until an entry of this term commits, an earlier leader's change may still commit, and the
+  // quorums of two consecutive changes may not intersect. A sole voter cannot have had such a
+  // leader.
   if (!core.committedInTerm && !core.isOnlyVoter) {
     return `no entry of term ${core.term} is committed yet`;
   }

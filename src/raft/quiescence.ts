@@ -37,7 +37,7 @@ const routine: ReadonlySet<Input['type']> = new Set([...restful, 'heartbeat', 'a
 export function noteActivity(core: Core, type: Input['type']): void {
   if (core.quiet && type === 'pre-vote' && core.role === 'follower') {
     // The candidate may be cut off from a healthy leader, which would stay silent until this member
-    // timed out too. Repeating the last acknowledgement wakes it, and tells it nothing new.
+    // timed out too. Repeating the last acknowledgement wakes the leader, and tells it nothing new.
     acceptUpTo(core, core.leader, core.log.committed);
   }
   if (core.quiet && !restful.has(type)) wake(core);

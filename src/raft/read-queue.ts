@@ -42,7 +42,7 @@ export class ReadQueue {
   /** Follower: reads forwarded to the leader, by read id, oldest first. */
   forwarded = new Map<number, ForwardedRead>();
   nextReadId = 1;
-  /** Output. */
+  /** Output for the host: the confirmed reads, and the contexts of the dropped ones. */
   states: ReadState[] = [];
   dropped: number[] = [];
 

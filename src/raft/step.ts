@@ -120,8 +120,8 @@ function replyToEarlierTerm(core: Core, message: Rpc): void {
   // This member never requests a vote from an unknown sender, so the sender must learn the later
   // term from a reply. Otherwise neither would ever follow the other.
   const unknown = core.progressOf(from) === undefined;
-  // With either setting, this member's campaigns may be ignored forever, and a member that is not
-  // promotable never campaigns. In those cases, notify the stale leader directly.
+  // With check-quorum or pre-vote, this member's campaigns may be ignored forever, and a member
+  // that is not promotable never campaigns. In those cases, notify the stale leader directly.
   const unheard = checkQuorum || preVote || !core.promotable || unknown;
   if (speaksAsLeader(type) && type !== 'snapshot' && unheard) {
     replyToDeposedLeader(core, from);

@@ -123,7 +123,7 @@ function listen(
       {
         ...limits,
         alsoPlain,
-        // Otherwise the system would choose between IPv6 and IPv4.
+        // Otherwise the system would resolve `localhost` to either IPv6 or IPv4.
         address: { ...address, host: address.host === 'localhost' ? '127.0.0.1' : address.host },
         ...(credentials === undefined || tls === undefined
           ? {}

@@ -188,7 +188,7 @@ async function openBehind(
     const served: { kv?: Kv } = {};
     const options: MemberOptions = {
       ...(await memberOptions(ports, settings)),
-      // As in etcd, `member add` comes first.
+      // As in etcd, a member may join only after it was announced with `member add`.
       admits: (address) => served.kv?.isAnnounced(address) === true,
       signal,
     };
@@ -277,7 +277,10 @@ function warnOfOtherAddress(member: Member, settings: ServerSettings, logger: Lo
   logger.warn({ known, given: settings.advertisePeerUrls }, message);
 }
 
-/** So does `--initial-cluster`: a member that was bootstrapped alone stays alone. */
+/**
+ * `--initial-cluster` applies only to the first start: a member that was bootstrapped alone stays
+ * alone.
+ */
 function warnOfOthersMissing(member: Member, settings: ServerSettings, logger: Logger): void {
   const others = settings.initialCluster.filter(({ name }) => name !== settings.name);
   if (member.members().length > 1 || others.length === 0) return;

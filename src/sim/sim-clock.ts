@@ -23,7 +23,7 @@ export const turnMsMaxDefault = 0.02;
 export class NodeClocks {
   readonly #scheduler: Scheduler;
   #rate = 1;
-  /** Virtual time, and this clock's, when the rate was last changed. */
+  /** The virtual time and this clock's reading at the last change of its rate. */
   #anchorMs = 0;
   #elapsedMs = 0;
   /** The wall clock's offset from the true time. */

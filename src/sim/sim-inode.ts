@@ -41,7 +41,7 @@ export class SimFileNode {
   durable = new PagedBytes();
   /** Completed but unsynced changes, in order. */
   #unsynced: Unsynced[] = [];
-  /** How many of them set a size. */
+  /** How many of the unsynced changes set the file's size. */
   #resizes = 0;
   /** All unsynced writes are in the range [`#unsyncedFrom`, `#unsyncedEnd`). */
   #unsyncedFrom = Number.POSITIVE_INFINITY;

@@ -207,7 +207,7 @@ export class SimStream implements Stream {
     });
   }
 
-  /** Sends as much as the window allows, then the end if it is due. */
+  /** Sends as much as the window allows, and then the end of the stream if that is pending. */
   #pump(): void {
     while (this.#queue.length > 0 && this.#inFlightBytes < windowBytes) {
       const chunk = this.#nextChunk();

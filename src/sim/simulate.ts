@@ -148,7 +148,7 @@ export interface MachineKind<Service> {
   readonly open: Subject<Service>['application']['open'];
   readonly fresh: (() => Machine) | undefined;
   readonly words?: Pick<MachineDescriber, 'command' | 'state'>;
-  /** A machine without a member, for the user's check. */
+  /** Wraps a standalone machine, which has no member, so that the user's check can run on it. */
   readonly alone: (machine: Machine) => Service;
 }
 

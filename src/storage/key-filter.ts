@@ -24,7 +24,7 @@ export class KeyFilter {
     return (this.#words[bit >>> 5]! & (1 << bit)) !== 0;
   }
 
-  /** For keys that were added without their hashes. */
+  /** Makes the filter match every key. Call it after keys were stored without being hashed. */
   addAll(): void {
     this.#words.fill(-1);
   }

@@ -41,7 +41,10 @@ export interface LayerLimits {
   readonly fullBytes: number;
 }
 
-/** `fullBytes` leaves room for a write-back of all cached records, so that it delays no command. */
+/**
+ * `fullBytes` is large enough to take all of the record cache's changes at once, so that saving
+ * them delays no command.
+ */
 export const defaultLayerLimits: LayerLimits = { muchBytes: 2 ** 20, fullBytes: 8 * 2 ** 20 };
 
 /**
@@ -61,7 +64,7 @@ const entryOverheadBytes = 200;
 
 const markKey = Uint8Array.of(0);
 
-/** Implements the engine's `Kept` interface for the state machine that uses it. */
+/** Implements the engine's `Kept` interface (on-disk state) for the state machine that uses it. */
 export class LayeredStore implements StoreView {
   readonly #store: OrderedStore;
   readonly #limits: LayerLimits;

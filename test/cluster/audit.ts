@@ -57,7 +57,9 @@ export class Audit {
     }
   }
 
-  /** A restore raises the revision by 10^10 for each one so far, which names the history. */
+  /**
+   * The number of restores so far. Each raises the revision by 10^10, so a fencing token shows it.
+   */
   async #generation(replica: Replica, store: Store): Promise<number | undefined> {
     while (!replica.isStopping && replica.error === undefined) {
       try {

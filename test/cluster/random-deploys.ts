@@ -46,7 +46,7 @@ export async function runRandomDeploys(
 
 /** For planted bugs: fails only if the audit does, not if the cluster merely stays down. */
 export async function runForViolations(seed: number): Promise<void> {
-  // A busy platform has no faults that the orderly one lacks, and takes longer.
+  // Skip the `busy` platform: it has no faults that `orderly` lacks, and takes longer.
   const run = new Run(seed, platforms[seed % platforms.indexOf('busy')]!);
   await Promise.allSettled([run.play()]);
   const [violation] = run.violations;
@@ -227,7 +227,10 @@ class Run {
     });
   }
 
-  /** With a bucket, the disk of a replica that has closed without a complaint is never needed. */
+  /**
+   * Decides whether a stopped replica's disk comes back. With a bucket, the disk of a replica that
+   * closed cleanly is never needed.
+   */
   #park(replica: Replica, mayBeNeeded: boolean): void {
     const keepsDisk =
       this.#platform === 'dns' ||

@@ -116,7 +116,7 @@ export async function playLifecycle(service: Service): Promise<void> {
     await service.add(1);
     await service.stop([killed], 'SIGKILL');
   }
-  // Down to two, of which the newer has become ready beside the older. That one then crashes.
+  // Scale down to one replica, and start a second. Once that is ready, the older one crashes.
   await service.add(1);
   await service.stop(service.running.slice(1));
   const [crashed] = service.running;

@@ -19,7 +19,10 @@ export class StoreLoad {
   readonly #workerErrors: QuorateError[] = [];
   #isLocked = false;
 
-  /** Runs rounds on a store until the result is stopped. Any failed call fails the audit or the stop. */
+  /**
+   * Repeats the workload until the returned load is stopped. A failed call fails `stop()` or the
+   * audit.
+   */
   run(store: Store, group: string): Load {
     return new Load(async () => {
       const id = String(++this.#rounds);
@@ -38,7 +41,7 @@ export class StoreLoad {
     });
   }
 
-  /** Starts workers. Each commit has its own key, so that a repeated one shows. */
+  /** Starts workers. Each commit writes its own key, so that a duplicate commit is visible. */
   work(store: Store): void {
     const key = (prefix: string): string => `${prefix}/${String(++this.#commits).padStart(8, '0')}`;
     const options = { attempts: 20, groupConcurrency: 1 };

@@ -261,7 +261,10 @@ function applyChange(names: Map<string, File>, change: NameChange): void {
   }
 }
 
-/** Whether two operations must keep their order: one changes names, and they share a path. */
+/**
+ * Whether two operations must keep their order: they share a path, and one of them creates,
+ * renames, removes or closes the file.
+ */
 function conflicts(a: DiskTask, b: DiskTask): boolean {
   const shared = pathsOf(a).some((path) => pathsOf(b).includes(path));
   const names = ['rename', 'remove', 'create', 'close'];

@@ -22,7 +22,7 @@ interface State {
   readonly kv: KeyValue | undefined;
 }
 
-/** Keys by their number among the generated ones, which is quicker than by their bytes. */
+/** Names a key by its index among the generated keys, which is faster than using its bytes. */
 const name = (key: Uint8Array): string => `key ${keys.findIndex((of) => equalBytes(of, key))}`;
 
 /** A change, in the form that tests compare. */

@@ -22,7 +22,7 @@ export interface Surroundings {
   commands: number;
   /** The probability that a storage read is unavailable. */
   readonly away: number;
-  /** The most units that a disk takes for a task. */
+  /** The longest time that a disk task takes, in units of virtual time. */
   readonly diskMax: number;
   foundation(id: MemberId): Snapshot | undefined;
   send(message: Message, from: Dweller): void;

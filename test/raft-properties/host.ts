@@ -30,7 +30,7 @@ export class Host {
   /** The incarnation number. Callbacks scheduled by an earlier incarnation are ignored. */
   life = 0;
   machine: MachineState;
-  /** Nothing is handled until then; ticks are missed. */
+  /** The process is paused until this time: it handles nothing, and misses its ticks. */
   pausedUntil = 0;
   /** Each disk task takes `by` extra units until the time `until`. */
   slowness = { by: 0, until: 0 };

@@ -51,7 +51,7 @@ interface Seen {
   applied: number;
   /** The term and role of the last candidacy that was checked. */
   candidacy: string;
-  // These outlive the process.
+  // The durable term and vote outlive the process.
   durableTerm: number;
   durableVote: MemberId;
 }

@@ -91,7 +91,7 @@ export interface GroupPlan {
   /** The maximum latency in units of a normal message, and of a delayed one. */
   readonly delayMax: number;
   readonly detourMax: number;
-  /** Units that a disk takes for a task, at most. */
+  /** The longest time that a disk task takes, in units of virtual time. */
   readonly diskMax: number;
   /** The chance that a read of the storage has to wait. */
   readonly away: number;

@@ -1,4 +1,4 @@
-/** `add-nodes`: new members that start from nothing, or all from the same snapshot. */
+/** The script command `add-nodes`: new members that start empty, or all from the same snapshot. */
 import { emptyConfiguration } from '../../src/raft/configuration.ts';
 import { emptyBytes, type Snapshot } from '../../src/raft/entry.ts';
 import { CommandError, firstMember, singleValue, truth, wholeNumber } from './arguments.ts';
@@ -10,7 +10,7 @@ export const ELECTION_TICKS = 3;
 export const HEARTBEAT_TICKS = 1;
 const UNLIMITED = Number.MAX_SAFE_INTEGER;
 
-/** The defaults that the scripts expect: no limits and no optional features. */
+/** The defaults that the conformance scripts expect: no limits and no optional features. */
 const defaults: MemberOptions = {
   electionTicks: ELECTION_TICKS,
   heartbeatTicks: HEARTBEAT_TICKS,
@@ -45,7 +45,7 @@ const optionOfKey: ReadonlyMap<string, (value: string) => MemberOptions> = new M
   ['priority', (value) => ({ priority: wholeNumber(value) })],
 ]);
 
-/** A window of `bytes`; one message must fit in it, so messages hold one entry each. */
+/** Limits in-flight appends to `bytes`. A message must fit, so each holds only one entry. */
 function byteWindow(bytes: number): MemberOptions {
   return { inflightBytesMax: bytes, messageBytesMax: 0 };
 }

@@ -1,4 +1,4 @@
-/** The commands that the suite's scripts know, each a few lines over an `Environment`. */
+/** The commands that Raft conformance scripts can use. Each acts on an `Environment`. */
 
 import type { Transition } from '../../src/raft/configuration.ts';
 import type { Proposal } from '../../src/raft/entry.ts';
@@ -235,7 +235,7 @@ export const suiteCommands: ReadonlyMap<string, Handler> = new Map<string, Handl
   ['transfer-leadership', transferLeadership],
 ]);
 
-/** Errors whose text belongs to the output. */
+/** Whether a script may list this error's message as its expected output. */
 export function isExpectable(error: unknown): error is Error {
   return error instanceof CommandFailure || error instanceof StorageError;
 }

@@ -1,4 +1,4 @@
-/** Formats configurations and each member's progress as the scripts expect. */
+/** Formats configurations and each member's progress as the Raft conformance scripts expect. */
 import type { ConfigurationState } from '../../src/raft/configuration.ts';
 import type { MemberProgress } from '../../src/raft/status.ts';
 

@@ -1,5 +1,5 @@
 /**
- * Formats entries, messages, snapshots and Ready as the scripts expect.
+ * Formats entries, messages, snapshots and Ready as the Raft conformance scripts expect.
  *
  * The scripts use one shape for all messages: sender, receiver, type, term, a `Log:` position and
  * any other non-zero fields. This module maps each of our message types to that shape.
@@ -11,16 +11,19 @@ import type { Ready, Role, SoftState } from '../../src/raft/ready.ts';
 import { decodeProposedChange, formatSteps } from './change-notation.ts';
 import { quote } from './quote.ts';
 
-/** A message in the scripts' one shape. Absent and zero fields are not shown. */
+/**
+ * A Raft message of any type, as the conformance scripts print it. Absent and zero fields are not
+ * shown.
+ */
 export interface Drawn {
   readonly from: string;
   readonly to: string;
   readonly type: string;
   readonly term: number;
-  /** `Log:`, always shown. */
+  /** Printed as `Log:` with `logIndex`, even if both are zero. */
   readonly logTerm?: number;
   readonly logIndex?: number;
-  /** `Rejected (Hint: …)` where given. */
+  /** Printed as `Rejected (Hint: …)` if it is set. */
   readonly hint?: number | undefined;
   readonly commit?: number;
   readonly vote?: number;
@@ -118,7 +121,7 @@ export function drawMessage(message: Message, detail: Detail): Drawn {
     case 'read-index-reply':
       return { ...drawn, logIndex: message.index, more: more(`Read:${message.readId}`) };
     case 'transfer':
-      // The scripts show the target as the sender.
+      // The conformance scripts show the target as the sender.
       return { ...drawn, from: memberName(message.target) };
     case 'quiesce':
       return { ...drawn, commit: message.commit };

@@ -1,4 +1,4 @@
-/** Finds scripts on the disk. */
+/** Finds Raft conformance scripts on the disk. */
 import { readdirSync, statSync } from 'node:fs';
 import { join } from 'node:path';
 

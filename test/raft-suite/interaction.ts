@@ -1,4 +1,7 @@
-/** Runs the scripts about whole clusters: one environment for a script, one command at a time. */
+/**
+ * Runs the Raft conformance scripts about whole clusters: one environment for a script, one command
+ * at a time.
+ */
 import { CommandError } from './arguments.ts';
 import { isExpectable, suiteCommands } from './commands.ts';
 import { Environment } from './environment.ts';

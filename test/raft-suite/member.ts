@@ -99,7 +99,7 @@ export class Member {
     }
   }
 
-  /** Its messages and, with asynchronous writes, its two tasks. */
+  /** A Ready's messages and, with asynchronous writes, its append and apply tasks. */
   parcelsOf(ready: Ready): {
     readonly messages: readonly Parcel[];
     readonly append: Work<AppendTask> | undefined;

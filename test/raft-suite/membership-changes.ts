@@ -1,5 +1,6 @@
 /**
- * Runs the scripts about membership changes: `simple`, `enter-joint` and `leave-joint`.
+ * Runs the Raft conformance scripts about membership changes: `simple`, `enter-joint` and
+ * `leave-joint`.
  *
  * A script builds one configuration from scratch. Each command adds one log entry, even if it is
  * rejected, so a member's initial `next` shows which command added it.

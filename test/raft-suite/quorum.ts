@@ -1,5 +1,5 @@
 /**
- * Runs the scripts about majorities: `committed` and `vote`.
+ * Runs the Raft conformance scripts about majorities: `committed` and `vote`.
  *
  * `cfg=` and `cfgj=` are the two voter sets. The values of `idx=` and `votes=` belong to the
  * distinct voters in order of appearance. `_` means no report, which differs from 0. `cfgj=zero`

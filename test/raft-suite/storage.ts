@@ -11,7 +11,7 @@ import { type Entry, entryBytes, type HardState, type Snapshot } from '../../src
 import type { LogStorage } from '../../src/raft/storage.ts';
 import { CommandError } from './arguments.ts';
 
-/** An error that a script may expect to read. */
+/** An error whose message a script may list as its expected output. */
 export class StorageError extends Error {
   override readonly name = 'StorageError';
 }
@@ -22,7 +22,7 @@ export class ScriptStorage implements LogStorage {
   /** The states that the member's machine has gone through, the latest last; never empty. */
   readonly #history: () => readonly Snapshot[];
   #written = nothing;
-  /** What of the hard state would survive a loss of power. */
+  /** The hard state as of the last sync, which would survive a power loss. */
   #synced = nothing;
   #offset = { term: 0, index: 0 };
   #entries: Entry[] = [];

@@ -44,7 +44,8 @@ function withOwnExports(project: Project, path: string, code: string): string {
   const names = syntaxOf(project, path)
     .exports.map((each) => each.name)
     .filter((name) => words.has(name));
-  // On the first line, so that the compiler's line numbers stay those of the example.
+  // The import shares the first line, so that the compiler's line numbers stay those of the
+  // example.
   const up = posix.join('..', '..', path);
   return names.length === 0 ? code : `import { ${names.join(', ')} } from '${up}'; ${code}`;
 }

@@ -48,7 +48,7 @@ export const mayImport: Readonly<Record<string, readonly string[]>> = {
   cluster: [...services, 'client'],
   store: [...services, 'etcd', 'client', 'cluster'],
   operator: [...services, 'etcd', 'client', 'store'],
-  // Replay code reads it, also in a browser.
+  // The format of recordings, which replay code also reads in a browser.
   recording: ['base'],
   sim,
   lab: [...sim, 'sim'],

@@ -200,7 +200,7 @@ class Walk {
     if (object.type === 'Identifier') this.uses.push({ name: `${object.name}${member}`, line });
   }
 
-  /** Notes the names that a pattern binds: `a`, `{ a, b: c }`, `[a, ...b]`, `a = 1`. */
+  /** Records the names that a pattern binds: `a`, `{ a, b: c }`, `[a, ...b]`, `a = 1`. */
   #declare(pattern: unknown): void {
     if (!isNode(pattern)) return;
     if (pattern.type === 'Identifier') this.declared.add(String(pattern.name));

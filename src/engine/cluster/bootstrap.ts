@@ -27,7 +27,7 @@ export interface BootstrapInit {
   readonly nowMs: number;
   /** The array that effects are appended to. */
   readonly effects: Effect[];
-  /** Called once. */
+  /** Called once, when bootstrapping has reached a decision. */
   readonly decided: (verdict: Exclude<Verdict, { readonly type: 'wait' }>) => void;
 }
 

@@ -44,7 +44,7 @@ export interface Frame {
   readonly type: FrameType;
   /** Verified against its checksum. Both parts are views of the receive buffer. */
   readonly meta: Uint8Array;
-  /** Not verified. */
+  /** The bulk payload. It is not verified yet: its consumer checks it. */
   readonly bulk: Uint8Array;
 }
 

@@ -27,7 +27,7 @@ interface TransferKey {
 type CallSender = (kind: number, payload: Uint8Array, done: (result: CallResult) => void) => void;
 type RespondToCall = (result: CallResult) => void;
 
-/** The leader's side. */
+/** The leader's side of a snapshot transfer. */
 export class SnapshotSend {
   readonly message: InstallSnapshot;
   readonly group: GroupId;

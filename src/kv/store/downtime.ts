@@ -22,7 +22,7 @@ export interface DowntimeHost {
   readonly waitMs: number;
   voters(): readonly number[];
   isLeader(): boolean;
-  /** Whether the store is finalized and every member supports the feature. */
+  /** Whether the store runs native commands and every member supports counting downtime. */
   isEnabled(): boolean;
   /** Cluster time, without downtime that has not been counted yet. */
   nowMs(): number;

@@ -37,7 +37,7 @@ export interface StoreHost {
   /** The minimum interval between ticks, and the maximum while a timer is due soon. */
   readonly tickMs: { readonly min: number; readonly max: number };
   isLeader(): boolean;
-  /** Called after each entry of a finalized store. */
+  /** Called after each log entry, once the store has switched to native commands. */
   advanced?(): void;
   /** Whether every member supports a feature. */
   supports(feature: Feature): boolean;

@@ -49,7 +49,7 @@ export class Backlog {
     return oldestMs === Infinity ? 0 : Math.max(1, Math.round(this.#member.nowMs() - oldestMs));
   }
 
-  /** Notes what was applied since the previous call. */
+  /** Records what was applied since the previous call. */
   sample(): void {
     const member = this.#member;
     const { system } = member.engine;
@@ -102,7 +102,7 @@ export class Backlog {
     return backlog.changedIndex > index || backlog.seenIndex - index >= idleEntriesMax;
   }
 
-  /** Notes that a group is restorable up to `index`. */
+  /** Records that a group is restorable up to `index`. */
   restorable(id: GroupId, index: number): void {
     const backlog = this.#groups.get(id);
     if (backlog === undefined) return;
@@ -110,7 +110,7 @@ export class Backlog {
     backlog.seenIndex = Math.max(backlog.seenIndex, index);
   }
 
-  /** Notes that the archive has all groups of this version of the cluster, and no others. */
+  /** Records that the archive has all groups of this version of the cluster, and no others. */
   groupsRestorable(version: number): void {
     if (version === this.#groupsVersion) this.#groupsSinceMs = undefined;
   }

@@ -28,7 +28,7 @@ export interface Track {
 
 export interface SegmentHead {
   readonly sequence: number;
-  /** The uploader's cluster. */
+  /** The id of the cluster that uploaded this segment. */
   readonly clusterId: number;
   /** Clusters that wrote earlier segments and must not write again, newest last. */
   readonly formerClusters: readonly number[];

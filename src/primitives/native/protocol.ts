@@ -25,7 +25,9 @@ export function isLongPoll(request: Uint8Array): boolean {
   return request[0] === messageKinds.poll || request[0] === messageKinds.waits;
 }
 
-/** A call: the rule's name, its arguments, and how many of the message's blobs belong to it. */
+/**
+ * A call: the operation's name, its arguments, and how many of the message's blobs belong to it.
+ */
 export type WireCall = readonly [name: string, args: unknown, blobs: number];
 
 export const callShape = (value: unknown): value is WireCall =>
@@ -103,8 +105,8 @@ export function errorOf({ code, message, details = {}, maybeApplied }: WireError
 
 export interface Response {
   /**
-   * False if the store is no longer finalized, because the cluster was restored or recreated since
-   * the client checked. Nothing was applied.
+   * False if the store no longer runs native commands, because the cluster was restored or
+   * recreated since the client checked. Nothing was applied.
    */
   readonly finalized?: false;
   readonly nowMs: number;

@@ -36,9 +36,9 @@ export function isRejection(error: unknown): error is QuorateError {
 }
 
 /**
- * Whether an exception indicates a bug in a rule, which every replica hits alike. Release 0.3
- * turned every exception into an outcome, so its logs may hold such entries. A `RangeError` (out of
- * memory or stack) does not count, because it can differ between replicas.
+ * Whether an exception indicates a bug in a store operation, which every replica hits alike.
+ * Release 0.3 turned every exception into an outcome, so its logs may hold such entries. A
+ * `RangeError` (out of memory or stack) does not count, because it can differ between replicas.
  */
 export function isRuleBug(error: unknown): boolean {
   return error instanceof TypeError || error instanceof AssertionError;

@@ -1,5 +1,5 @@
 /**
- * Authorizes a retried call, whose result was saved in a receipt. The call's rule does not run
+ * Authorizes a retried call, whose result was saved in a receipt. The call's operation does not run
  * again, but the caller may have lost its permissions since, and a response can include current
  * state.
  */
@@ -64,7 +64,7 @@ const checks: ReadonlyMap<string, Check> = new Map([
   check(lastOffset, (view, topic) => authorizeTopic(view, 'read', topic)),
 ]);
 
-/** What the arguments of the queue rules have in common. */
+/** What the arguments of the queue operations have in common. */
 interface QueueArgs {
   readonly queue?: string;
   readonly changes?: Changes;
@@ -72,7 +72,8 @@ interface QueueArgs {
 }
 
 /**
- * @throws QuorateError `access-denied`. A rule with no check here needs write access to all keys.
+ * @throws QuorateError `access-denied`. An operation with no check here needs write access to all
+ * keys.
  */
 export function authorizeRetry(view: View, rule: AnyRule, args: unknown): void {
   const own = checks.get(rule.name);

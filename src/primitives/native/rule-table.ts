@@ -1,4 +1,7 @@
-/** All rules by their name on the wire and in the log. A new name needs a cluster feature. */
+/**
+ * All store operations ("rules") by their name on the wire and in the log. A new name needs a
+ * cluster feature.
+ */
 import { QuorateError } from '../../base/errors.ts';
 import { allFeatures, type Feature, type Features } from '../../base/features.ts';
 import { sortableLength } from '../byte-string.ts';

@@ -25,8 +25,9 @@ import { isRejection, isRuleBug, unexpectedFailure, wireError } from './rejectio
 import { ruleFor, rulesByName, timerHandlers } from './rule-table.ts';
 
 /**
- * In the order of their numbers in the log. `activate` finalizes only a store that was never used.
- * `resume` is a tick after the whole cluster was stopped.
+ * The kinds of log entries, in the order of their numbers in the log. `finalize` switches the store
+ * to native commands, and `activate` does so only if it was never used. `resume` is a tick after
+ * the whole cluster was stopped.
  */
 export const storeActions = ['commands', 'tick', 'activate', 'finalize', 'resume'] as const;
 
@@ -58,13 +59,13 @@ interface QueryResults {
   readonly blobs: readonly Uint8Array[];
 }
 
-/** Exists once the store is finalized. */
+/** The store's global metadata. It exists once the store has switched to native commands. */
 interface Format {
   readonly version: number;
   nowMs: number;
   /** Counts record changes, so that replicas can compare more than their keys. */
   changes: number;
-  /** The migration's cursor. */
+  /** Where the conversion of existing keys to native records resumes, while it is in progress. */
   migrating?: ByteString | undefined;
 }
 
@@ -98,7 +99,7 @@ export class StoreMachine {
     this.#batches = new BatchRunner(this.#view, (error) => this.#tolerate(error));
   }
 
-  /** Undefined until the store is finalized. */
+  /** Undefined until the store has switched to native commands. */
   get format(): Readonly<Format> | undefined {
     return this.records.get<Format>(formatKey);
   }
@@ -361,8 +362,8 @@ export class StoreMachine {
   }
 
   /**
-   * Rethrows, which stops the member. The exception is only reported if it is a bug in a rule and
-   * the entry may come from release 0.3, which continued after such bugs.
+   * Rethrows, which stops the member. The exception is only reported if it is a bug in a store
+   * operation and the entry may come from release 0.3, which continued after such bugs.
    */
   #tolerate(error: unknown): void {
     if (this.#view.has('store-guards') || !isRuleBug(error)) throw error;

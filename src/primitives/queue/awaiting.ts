@@ -1,4 +1,7 @@
-/** The rules with which `result()` registers and unregisters as a waiter. See `tickets.ts`. */
+/**
+ * The store operations with which `result()` registers and unregisters as a waiter. See
+ * `tickets.ts`.
+ */
 import * as is from '../shape.ts';
 import { rule } from '../view.ts';
 import { openNativeQueue } from './open-queue.ts';

@@ -1,4 +1,4 @@
-/** The rules behind `onFailed` and `onCancelled`. See `notices.ts`. */
+/** The store operations behind `onFailed` and `onCancelled`. See `notices.ts`. */
 import { type ByteString, leadingNumber, sortable } from '../byte-string.ts';
 import { timerKinds } from '../records/timers.ts';
 import * as is from '../shape.ts';

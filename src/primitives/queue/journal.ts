@@ -43,7 +43,7 @@ export interface Step extends StepRef {
   endedMs?: number | undefined;
   /** The order in which steps ended, so that a replayed race has the same winner. */
   order?: number | undefined;
-  /** JSON. */
+  /** The step's result, as JSON text. */
   result?: string | undefined;
   /** JSON. The failure is final if the step has ended. */
   failure?: string | undefined;

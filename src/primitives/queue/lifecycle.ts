@@ -116,7 +116,10 @@ export interface Failure {
   readonly errorDetails?: string | undefined;
   /** Skips the remaining attempts. */
   readonly permanent?: boolean | undefined;
-  /** The share of the backoff to skip, drawn by the worker because rules have no randomness. */
+  /**
+   * The share of the backoff to skip, drawn by the worker because store operations must be
+   * deterministic.
+   */
   readonly jitter?: number | undefined;
 }
 

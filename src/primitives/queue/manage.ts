@@ -1,4 +1,7 @@
-/** The rules for managing a queue from any process: settings, retry, discard, cancel and purge. */
+/**
+ * The store operations that manage a queue from any process: settings, retry, discard, cancel and
+ * purge.
+ */
 import { checkFence, fenceShape } from '../fence.ts';
 import * as is from '../shape.ts';
 import { native, rule } from '../view.ts';

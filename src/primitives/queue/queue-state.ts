@@ -64,7 +64,7 @@ export interface QueueState {
 
 export interface Claim {
   readonly lease: string;
-  /** The record that fences a claim made before the store was finalized. */
+  /** The record that fences a claim made before the store switched to native commands. */
   readonly key?: ByteString;
   readonly token: number;
   readonly policy: RetryPolicy;
@@ -93,7 +93,7 @@ export interface RecordItem extends Item {
    * `QueueState.untimed`.
    */
   timerMs?: number | undefined;
-  /** JSON texts. */
+  /** The handler's progress and its result, both as JSON text. */
   progress?: string | undefined;
   result?: string | undefined;
   hasSteps?: boolean | undefined;

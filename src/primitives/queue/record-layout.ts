@@ -218,8 +218,8 @@ export class RecordLayout implements QueueLayout<RecordItem> {
   }
 
   start(item: RecordItem, { lease, by, policy }: ClaimRequest): Grant {
-    // Add the revision, so the token exceeds those from before finalizing (which were revisions)
-    // and from before a restore that bumped the revision. Both terms only grow.
+    // Add the revision, so the token exceeds those from before the switch to native commands (which
+    // were revisions) and from before a restore that bumped the revision. Both terms only grow.
     const token = this.view.revision + this.view.records.increment('#tokens');
     item.by = storedInstance(by);
     this.assign(item, { lease, token, policy });

@@ -1,6 +1,6 @@
 /**
- * The rules of durable steps. A handler that runs again reads the item's journal instead of repeating
- * work.
+ * The store operations for durable steps. A handler that runs again reads the item's journal
+ * instead of repeating work.
  */
 import { applyChanges, changesShape, featureOfChanges } from '../changes.ts';
 import { checkFence, fenceShape } from '../fence.ts';

@@ -1,4 +1,4 @@
-/** The rules that workers use: claim items, report progress and end an attempt. */
+/** The store operations that workers use: claim items, report progress and end an attempt. */
 import { QuorateError } from '../../base/errors.ts';
 import { type ByteString, toText } from '../byte-string.ts';
 import { applyChanges, changesShape, featureOfChanges } from '../changes.ts';
@@ -119,7 +119,7 @@ export const claimItems = rule({
 
 /**
  * Picks the next item for a worker that alternates between regular items and suspects (items
- * retried after a crash). Also notes in `claimed` what the worker should wait for.
+ * retried after a crash). Also records in `claimed` what the worker should wait for.
  */
 function nextInTurn(
   layout: RecordLayout,

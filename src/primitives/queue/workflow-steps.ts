@@ -1,4 +1,4 @@
-/** The rules that only workflows use: a step's own attempts, and child runs. */
+/** The store operations that only workflows use: a step's own attempts, and child runs. */
 import { QuorateError } from '../../base/errors.ts';
 import { toText } from '../byte-string.ts';
 import * as is from '../shape.ts';

@@ -18,7 +18,7 @@ const codeNames: Readonly<Record<number, string>> = Object.fromEntries(
 
 /** The counters of one method. */
 interface MethodCounts {
-  /** Sorted alphabetically, as the Go library writes them. */
+  /** The method's Prometheus labels, sorted alphabetically as the Go library writes them. */
   readonly labels: string;
   readonly type: EndedCall['type'];
   readonly codes: Map<number, number>;

@@ -23,7 +23,10 @@ import { optionsOf, reading, type ServiceHost } from './context.ts';
 import type { Handlers } from './registry.ts';
 import { streamHandler } from './stream-handler.ts';
 
-/** Streams support only key order and unfiltered ranges. The rules and messages are etcd's. */
+/**
+ * Streamed range reads support only key order and unfiltered ranges. The rules and messages are
+ * etcd's.
+ */
 function refuseOrders(request: pb.RangeRequest): void {
   const { sortOrder, sortTarget } = request;
   const { NONE, ASCEND } = pb.RangeRequest_SortOrder;

@@ -17,7 +17,10 @@ const known: ReadonlySet<string> = new Set([
   'TxnModeWriteWithSharedBuffer',
 ]);
 
-/** etcd rejects these, but 0.1 started with them. */
+/**
+ * Warns about invalid gates. etcd rejects them, but release 0.1 accepted them, so they must not
+ * fail.
+ */
 export function featureGateWarnings(flags: Flags): string[] {
   return flags.list('feature-gates').flatMap((gate) => {
     const problem = problemOf(gate);

@@ -35,10 +35,10 @@ interface TlsFlags {
   readonly hostNames: FlagName;
 }
 
-/** Receives a flag that lacks another one to be effective, and either throws or warns. */
+/** Reports a flag that has no effect without another flag, by throwing or by warning. */
 export type OnIneffective = (problem: string) => void;
 
-/** Throws `invalid-config`. */
+/** The TLS files for client connections. Throws `invalid-config`. */
 export function clientTls(flags: Flags, ineffective: OnIneffective): TlsFiles | undefined {
   return tlsFiles(flags, ineffective, {
     certificate: 'cert-file',
@@ -50,7 +50,7 @@ export function clientTls(flags: Flags, ineffective: OnIneffective): TlsFiles | 
   });
 }
 
-/** Throws `invalid-config`. */
+/** The TLS files for peer connections. Throws `invalid-config`. */
 export function peerTls(flags: Flags, ineffective: OnIneffective): TlsFiles | undefined {
   // A member uses one certificate for both incoming and outgoing connections.
   for (const side of ['cert', 'key'] as const) {

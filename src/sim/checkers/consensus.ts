@@ -36,9 +36,9 @@ interface Committed {
 interface GroupInfo {
   /** The leader of each term. */
   readonly leaders: Map<number, string>;
-  /** The most recently elected leader, frozen if it has crashed. */
+  /** The Raft state of the most recently elected leader. If that has crashed, its last state. */
   leading: Core | undefined;
-  /** By index. Some entries are compacted before they are seen. */
+  /** Committed entries by index, except those that were compacted before the checker saw them. */
   readonly committed: Map<number, Committed>;
   /** The highest commit index of each term with commits, in ascending order. */
   readonly commitsByTerm: { term: number; index: number }[];
@@ -47,7 +47,7 @@ interface GroupInfo {
   lastChange: number;
   /** The highest acknowledged index, by member id and term. */
   readonly acknowledged: Map<MemberId, Map<number, number>>;
-  /** Heartbeat responses. */
+  /** The heartbeat responses with which members confirmed a leader, for checking reads. */
   readonly confirmations: Confirmations;
   /** All granted votes that members have sent. */
   readonly granted: { term: number; voter: MemberId; candidate: MemberId }[];
@@ -90,7 +90,7 @@ export class ConsensusChecker {
   readonly #findings: Findings;
   readonly #onLeader: LeaderListener;
   readonly #groups = new Map<number, GroupInfo>();
-  /** By member and group. */
+  /** What each member has promised its peers, by member name and group. */
   readonly #promises = new Map<string, Map<number, Invariants>>();
   /** Members whose disk was corrupted on purpose, and may have lost durable state. */
   readonly forgiven = new Set<string>();

@@ -50,7 +50,7 @@ export class DurableLedger {
   tooEarly(group: number, message: Message): string | undefined {
     const { lastIndex, lastTerm, term, vote } = this.#group(group);
     if (message.type === 'append-reply' && !message.rejected && message.index > lastIndex) {
-      // A later leader has replaced it since, and it was never committed.
+      // A later leader has replaced the acknowledged entry since, and it was never committed.
       if (lastTerm > message.term) return undefined;
       return `acknowledged entry ${message.index}, but the durable log ends at ${lastIndex}`;
     }

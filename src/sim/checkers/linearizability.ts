@@ -36,7 +36,7 @@ export type Verdict<Input, Output> =
       readonly before: readonly Observed<Input, Output>[];
     };
 
-/** How many operations to look ahead for one that a state makes impossible. */
+/** How many upcoming operations are checked to see whether a state makes one of them impossible. */
 const aheadMax = 64;
 /** How many operations of the longest order are shown. */
 const shownMax = 12;

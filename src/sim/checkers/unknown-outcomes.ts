@@ -103,7 +103,7 @@ export class UnknownOutcomes<State, Input, Output> {
     return undefined;
   }
 
-  /** The states reached with one more unknown outcome, except those that fewer reach as well. */
+  /** The states reached by one more operation of unknown outcome, unless fewer reach them too. */
   #furtherOn(
     level: readonly Reached<State>[],
     known: Map<string, Borrowed[]>,

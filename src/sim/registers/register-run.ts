@@ -25,7 +25,7 @@ const stepsPerRepeat = 6;
 /** Short enough that some outcomes are unknown. */
 const sessionTimeoutMs = 500;
 
-/** The subject, and what its clients have seen so far. */
+/** The application under test with its checks, and what its clients have seen so far. */
 export interface RegisterRun {
   readonly subject: Subject<RegisterService>;
   readonly history: History<RegisterInput, Register>;

@@ -129,7 +129,7 @@ export class Registers implements Machine {
         for (const line of lines) {
           const [key, version, value] = line.split(' ');
           if (version === undefined) continue;
-          // An id and a count.
+          // A line with two fields holds a change's id and how often it took effect.
           if (value === undefined) this.#effects.set(key!, Number(version));
           else this.#registers.set(key!, { version: Number(version), value: Number(value) });
         }

@@ -65,7 +65,7 @@ function toldOnes(applied: readonly AppliedCommand[], words: MachineDescriber): 
   return new Set(places);
 }
 
-/** The position of the command after which the check keeps failing, if it ever held. */
+/** The position of the command from which the user's check keeps failing, if it ever passed. */
 export function firstBreaking(
   applied: readonly AppliedCommand[],
   { fresh, check }: MachineDescriber,

@@ -14,7 +14,10 @@ type Begin = (ground: FaultGround, name: string, fault: PlannedFault) => boolean
 
 /** The maximum number of port calls before a scheduled crash. */
 const crashCallsMax = 400;
-/** The log's tail is never corrupted, because no later data may prove it durable yet. */
+/**
+ * The size of the log's tail, which is never corrupted: there may be no later data yet to prove
+ * that it was durable.
+ */
 const unsealedBytes = 4096;
 /** The maximum cluster size. */
 const membersMax = 7;
@@ -68,7 +71,7 @@ export const kinds: Readonly<Record<FaultKind, Begin>> = {
   },
   partition(ground, name, { dice, forMs }) {
     const { cluster } = ground;
-    // Two sides; the side of the target has one to half of the members.
+    // The target's side has at least one member, and at most half of them.
     const others = cluster.present.filter((each) => each !== name);
     const extra = below(dice[0], Math.max(1, Math.floor(cluster.present.length / 2)));
     const side = [name, ...others.slice(0, extra)];

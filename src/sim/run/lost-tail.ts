@@ -9,7 +9,10 @@ import type { SimVolume } from '../sim-volume.ts';
 import type { PlannedFault } from './plan.ts';
 import type { FaultGround } from './repairs.ts';
 
-/** The log's tail is never corrupted, because no later data may prove it durable yet. */
+/**
+ * The size of the log's tail, which is never corrupted: there may be no later data yet to prove
+ * that it was durable.
+ */
 const unsealedBytes = 4096;
 const lostBytesMax = 2_000;
 /** A run of this many printable bytes counts as text. */
@@ -52,7 +55,8 @@ export function loseTail(
   };
   const isTrusted = (): boolean => {
     const engine = cluster.running(name)?.engine;
-    // Check the disk: a repair that is only in memory is suspect again after a restart.
+    // The repair must be on disk: otherwise the member would count as damaged again after a
+    // restart.
     if (engine === undefined || !engine.log.votesSettled) return false;
     return [0, ...engine.system.state.groups.map(({ id }) => id)].every(
       (id) => !engine.log.isSuspect(id),

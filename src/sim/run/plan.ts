@@ -143,7 +143,7 @@ export function drawPlan(seed: number, wishes: PlanWishes = {}): Plan {
   const meanMs = pick([300, 600, 1_200]);
   const allowed = wishes.faults ?? faultKinds.filter((kind) => kind !== 'clone');
   const { oneKindOf = 3 } = wishes;
-  // A run with a subset of the kinds explores deeper than one with all.
+  // A run with only some kinds of faults explores them more deeply than a run with all kinds.
   const late = new SeededRandom(seed).fork();
   const chosen = allowed.filter((kind) =>
     isLate(kind) ? late.below(3) === 0 : random.below(oneKindOf) === 0,
@@ -168,7 +168,10 @@ export function drawPlan(seed: number, wishes: PlanWishes = {}): Plan {
   return { seed, members, clientsPerMember, thinkMs, faultyMs, faults, hardware };
 }
 
-/** One plan in three gets a clone, drawn separately so that the seed's other faults stay the same. */
+/**
+ * One plan in three gets a `clone` fault, drawn separately so that the seed's other faults stay the
+ * same.
+ */
 function drawClone(random: SeededRandom, id: number, faultyMs: number): PlannedFault[] {
   if (random.below(3) !== 0) return [];
   const atMs = Math.floor(faultyMs * random.fraction() ** 2);

@@ -78,7 +78,7 @@ export class Repairs {
     this.changed = true;
     const name = this.#cluster.join();
     // A member that crashed while joining may already be registered under its old incarnation. And
-    // while one with the old version joins, all others may have upgraded.
+    // all others may finish upgrading while a member with the old version is joining.
     this.#cluster.excuse(name, ['name-taken', 'wrong-incarnation', 'timeout', 'machine-too-old']);
     this.#joining.add(name);
     this.#await();

@@ -43,7 +43,7 @@ export interface RunResult {
   readonly standing: readonly string[];
   readonly events: number;
   readonly virtualMs: number;
-  /** Same plan, same digest. */
+  /** A hash of the run's events. The same plan gives the same digest. */
   readonly digest: string;
   readonly faults: ReadonlyMap<FaultKind, number>;
   readonly operations: { done: number; failed: number; unknown: number; placed: number };
@@ -110,7 +110,7 @@ export async function run<Service>(
   };
 }
 
-/** The liveness phase. */
+/** The liveness phase: ends the faults, after which all pending work must finish. */
 async function finish<Service>(
   cluster: SimCluster<Service>,
   faults: Faults,

@@ -1,4 +1,7 @@
-/** Runs the store's rules against etcd's API: read, compute, commit with compares, and retry on conflict. */
+/**
+ * Runs the store's operations ("rules") against etcd's API: read, compute, commit with compares,
+ * and retry on conflict.
+ */
 
 import { CancelController } from '../../base/cancel-signal.ts';
 import { QuorateError } from '../../base/errors.ts';
@@ -109,8 +112,8 @@ export class OptimisticExecutor {
     } catch (error) {
       const open = calls.filter(({ settled }) => !settled);
       if (open.length > 0 && !open.some(({ maybeApplied }) => maybeApplied)) {
-        // The write may have failed because the store was finalized; then send the calls as native
-        // commands. If that check fails too, report the first error.
+        // The write may have failed because the store has switched to native commands. If so, send
+        // the calls that way. If checking for that fails too, report the first error.
         if (
           await retry((limits) => cluster.check(limits)).then(
             () => cluster.isNative,
@@ -148,8 +151,8 @@ export class OptimisticExecutor {
   async #transact(all: readonly StoreCall[], lane: Lane | undefined, retry: Retry): Promise<void> {
     const { client, cluster, reroute } = this.#init;
     let snapshot = new Snapshot();
-    // The time is fixed per snapshot. Otherwise a rule that scans by time would need a new range on
-    // every run, and never finish.
+    // The time is fixed per snapshot. Otherwise an operation that scans by time would need a new
+    // range on every run, and never finish.
     let nowMs = 0;
     for (;;) {
       const calls = all.filter(({ settled }) => !settled);
@@ -172,8 +175,8 @@ export class OptimisticExecutor {
         }
         revision = written.revision;
       } else if (calls[0]!.rule.name !== 'get' && cluster.mayHaveChanged) {
-        // Check whether the store was finalized. That moves counters, limits and queues out of the
-        // keys, which makes a write fail but a read silently find nothing.
+        // Check whether the store has switched to native commands. That moves counters, limits and
+        // queues out of the keys, which makes a write fail but a read silently find nothing.
         await retry((limits) => cluster.check(limits));
         if (cluster.isNative) continue;
       }
@@ -207,7 +210,7 @@ export class OptimisticExecutor {
     }
   }
 
-  /** Resolves to undefined if nothing was sent and the rules have to run again. */
+  /** Resolves to undefined if nothing was sent and the operations have to run again. */
   async #commit(
     calls: readonly StoreCall[],
     view: SnapshotView,
@@ -260,7 +263,7 @@ export class OptimisticExecutor {
   }
 }
 
-/** A rule that is aborted by {@link missing} has put its reads into `view.wanted`. */
+/** An operation that lacks a key throws {@link missing}, and lists its reads in `view.wanted`. */
 function runRule({ rule, args, blobs }: StoreCall, view: SnapshotView): Outcome {
   view.attached = [];
   try {

@@ -1,7 +1,7 @@
 /**
- * The transactional view on plain etcd. Rules are synchronous, so reading a key that has not been
- * fetched aborts the rule with {@link missing}; the executor fetches it and runs the rule again. What a
- * rule read becomes the compares of its transaction.
+ * The transactional view on plain etcd. Store operations ("rules") are synchronous, so reading a
+ * key that has not been fetched aborts the rule with {@link missing}; the executor fetches it and
+ * runs the rule again. What a rule read becomes the compares of its transaction.
  */
 import { stringifyJson } from '../../base/json.ts';
 import { compareOf, rangeRequest } from '../../mvcc/make-request.ts';
@@ -37,7 +37,7 @@ export class SnapshotView implements OptimisticView {
   readonly native = false;
   readonly checksAccess = false;
   readonly nowMs: number;
-  /** Reads to fetch before the rules can finish. */
+  /** Reads to fetch before the store operations can finish. */
   readonly wanted = new Map<string, RangeRequest>();
   /**
    * Reads whose result was assumed instead of fetched. The transaction's compares verify them; if

@@ -43,7 +43,10 @@ export class KeyScan {
     this.#fromMs = Math.max(0, Math.min(firstDueMs ?? nowMs, nowMs) - lookBackMs);
   }
 
-  /** Resolves when the queue has changed since the claim, an item is due, or the store was finalized. */
+  /**
+   * Resolves when the queue has changed since the claim, an item is due, or the store has switched
+   * to native commands.
+   */
   async whenReady({ value, revision }: Reply<Claimed>): Promise<void> {
     // Claim again at once. A claim that wrote has a later revision than its scan, so a watch from
     // that revision would miss the changes in between.

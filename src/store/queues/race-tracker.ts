@@ -2,10 +2,11 @@
  * Finds the losers of races, the waits that a later round of a loop has superseded, and the failures that
  * the handler has caught.
  *
- * `Promise.race` does not tell its losers, and the order of calls alone cannot tell a loser from a wait
- * that the handler still needs. So the promises of calls note how they are used: a race passes the same
- * `resolve` to each contender's `then`, and `await` reads a promise's `constructor`. Both hooks are on a
- * prototype of our own, because on a promise itself they would turn off V8's fast paths for all promises.
+ * `Promise.race` does not tell its losers, and the order of calls alone cannot tell a loser from a
+ * wait that the handler still needs. So the promises of calls record how they are used: a race
+ * passes the same `resolve` to each contender's `then`, and `await` reads a promise's
+ * `constructor`. Both hooks are on a prototype of our own, because on a promise itself they would
+ * turn off V8's fast paths for all promises.
  */
 import { isPlainObject } from '../../base/type-checks.ts';
 import type { StepRef } from '../../primitives/queue/journal.ts';

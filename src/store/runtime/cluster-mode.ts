@@ -1,4 +1,7 @@
-/** Finds out whether the cluster runs store commands natively, and notices when an upgrade is finalized. */
+/**
+ * Finds out whether the cluster runs store commands natively, and notices when it starts to. After
+ * an upgrade, `finalize()` makes that switch, which is permanent.
+ */
 import { QuorateError } from '../../base/errors.ts';
 import type { Feature } from '../../base/features.ts';
 import { rangeRequest, txnRequest } from '../../mvcc/make-request.ts';
@@ -68,8 +71,9 @@ export class ClusterMode {
   }
 
   /**
-   * Whether the store may have been finalized since the last check. Not if plain etcd was confirmed
-   * just now, because its members would have to restart first.
+   * Whether the cluster may have switched to native store commands since the last check. False if a
+   * check has just found only etcd's API: the members would have to restart on a newer release
+   * first.
    */
   get mayHaveChanged(): boolean {
     return (
@@ -147,7 +151,7 @@ export class ClusterMode {
     this.#confirmedMs = this.#checkedMs;
     this.#features = status?.features ?? [];
     if (status?.mode === 'native') this.requestBytesMax = status.requestBytesMax;
-    // A late response from before the store was finalized must not switch the mode back.
+    // A late response from before the switch to native commands must not switch the mode back.
     if (this.isNative) return;
     if (status?.mode === 'finalizable' && this.mode !== 'finalizable') {
       this.#client.backend.logger.warn(

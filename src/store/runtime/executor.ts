@@ -1,4 +1,8 @@
-/** Runs the store's rules: inside the cluster if it supports them, otherwise optimistically from here. */
+/**
+ * Runs the store's operations ("rules"), such as a put or a queue claim. They run inside the
+ * cluster if it supports native store commands. Otherwise they run in this process, and commit as
+ * optimistic etcd transactions.
+ */
 
 import type { CancelSignal } from '../../base/cancel-signal.ts';
 import type { AnyRule, Rule } from '../../primitives/view.ts';
@@ -48,7 +52,8 @@ export class Executor {
 
   /**
    * Runs one operation. It takes effect at most once, however often it has to be sent.
-   * @throws QuorateError `timeout`, `aborted`, `closing`, `store-overloaded`, or the rule's rejection
+   * @throws QuorateError `timeout`, `aborted`, `closing`, `store-overloaded`, or the operation's
+   * rejection
    */
   run<Args, Result, Value>(
     rule: Rule<Args, Result, Value>,

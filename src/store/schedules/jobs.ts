@@ -20,7 +20,7 @@ export interface RunRecord {
   readonly time: string;
   readonly startedAt: string;
   readonly endedAt: string;
-  /** The instance. */
+  /** The name of the application instance that ran the job. */
   readonly by: string;
   readonly attempts: number;
   /** Set if `runSchedule()` requested the run. */

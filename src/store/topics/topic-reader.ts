@@ -20,7 +20,7 @@ const polls = new WeakMap<Core, Map<string, Poll>>();
 /** Keeps a subscriber from spinning on a deposed leader. */
 const staleRetryMs = 100;
 
-/** Whether every member has the newer topic rules. Until then, it checks again in the background. */
+/** Whether every member supports removing topics. Until then, it checks again in the background. */
 export function hasTopicRemoval(core: Core): boolean {
   return hasFeature(core, 'topic-removal');
 }

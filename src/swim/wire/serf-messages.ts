@@ -121,7 +121,7 @@ export interface SerfState {
 export interface KeyResponse {
   readonly result: boolean;
   readonly message: string;
-  /** Base64. */
+  /** The encryption keys, in base64. */
   readonly keys: readonly string[];
   readonly primaryKey: string;
 }

@@ -13,7 +13,9 @@ type Maker = () => [args: unknown, blobs?: number];
 export interface GeneratorOptions {
   /** The share of batches that repeat a call with a very long text hundreds of times. */
   readonly amplifying: number;
-  /** Only what release 0.3 stores unchanged: no diagnostic text beyond its limit. */
+  /**
+   * Generates only input that release 0.3 stores unchanged: no diagnostic text beyond its limit.
+   */
   readonly released?: boolean;
 }
 

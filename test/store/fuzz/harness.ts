@@ -81,7 +81,7 @@ class Replica {
   }
 }
 
-/** @returns how many calls of each rule succeeded */
+/** @returns how many calls of each store operation succeeded */
 export function fuzz(seed: number, options: FuzzOptions): Map<string, number> {
   const { entries, build = thisBuild, upgradeAfter } = options;
   let index = 0;

@@ -1,4 +1,7 @@
-/** Makes the keys of a store that is not finalized: as release 0.2 wrote them, or an operator edited them. */
+/**
+ * Makes the keys of a store that has not switched to native commands: as release 0.2 wrote them, or
+ * as an operator edited them.
+ */
 import type { Command } from '../../../src/kv/command.ts';
 import { putRequest, txnRequest } from '../../../src/mvcc/make-request.ts';
 import type { EntryGenerator } from './generator.ts';

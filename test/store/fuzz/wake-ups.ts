@@ -1,4 +1,7 @@
-/** A wait is checked again only when its channel is notified, so a missing notification is forever. */
+/**
+ * Detects missing notifications. A waiting call is checked again only when its channel is notified,
+ * so it would otherwise hang forever.
+ */
 import { expect } from 'vitest';
 import type { KvMachine } from '../../../src/kv/machine.ts';
 import { whenReady, whenRegularReady } from '../../../src/primitives/queue/work.ts';

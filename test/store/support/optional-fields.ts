@@ -1,4 +1,7 @@
-/** The names of the optional fields in our sources: an addition of such a name could pass for the field. */
+/**
+ * Lists the names of the optional fields in our sources. A property with such a name on
+ * `Object.prototype` could be mistaken for the field.
+ */
 import { readdirSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 

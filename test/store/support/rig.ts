@@ -24,7 +24,7 @@ export const losingReply: Fault = (send) => send().then(failing('connection-lost
 export function rig(mode: (typeof modes)[number] = 'native', options: QueueOptions = {}) {
   const cluster = new VirtualCluster(mode);
   const { clock, memory } = cluster;
-  /** For each backend call: the names of its rules, or else the method. */
+  /** For each backend call: the names of the store operations in it, or else the method's name. */
   const requests: string[][] = [];
   const faults: { name: string; fault: Fault; times: number }[] = [];
   const store = cluster.open((backend) => {

@@ -1,4 +1,7 @@
-/** A state machine that runs one rule per log entry, synchronously, at times that the test chooses. */
+/**
+ * A state machine that runs one store operation ("rule") per log entry, synchronously, at times
+ * that the test chooses.
+ */
 import { expect } from 'vitest';
 import type { ErrorCode } from '../../../src/base/errors.ts';
 import { type Feature, knownFeatures } from '../../../src/base/features.ts';
@@ -132,7 +135,7 @@ export class RuleRig {
     const command = { type: 'store', action, nowMs: this.nowMs, space: this.space, batch } as const;
     const { store } = this.machine;
     const applied = store.apply(command, undefined, this.features);
-    // As after a restart: a change is lost unless its rule has marked the record as modified.
+    // As after a restart: a change is lost unless its operation has marked the record as modified.
     store.records.save();
     store.reset();
     return applied;

@@ -1,4 +1,6 @@
-/** The rule rig with a running workflow item `a`, and short forms of the rules of steps. */
+/**
+ * The rig of `rule-rig.ts` with a running workflow item `a`, and shorthands for step operations.
+ */
 
 import type { StepRef } from '../../../src/primitives/queue/journal.ts';
 import { cancelItem, retryItem } from '../../../src/primitives/queue/manage.ts';

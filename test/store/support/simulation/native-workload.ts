@@ -50,7 +50,7 @@ export class SimulatedFeatures {
   readonly #cluster: VirtualCluster;
   readonly #random: SeededRandom;
   readonly #violations: unknown[] = [];
-  /** By item or message; true once any call has taken effect. */
+  /** The outcomes of calls, by item or message. True once any call for it has taken effect. */
   readonly #pushed = new Map<number, Outcome>();
   readonly #cancelled = new Map<number, Outcome>();
   readonly #sent = new Map<number, Outcome>();

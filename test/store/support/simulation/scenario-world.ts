@@ -5,10 +5,10 @@ import type { Store } from '../../../../src/store.ts';
 import { all, VirtualCluster } from '../virtual-cluster.ts';
 import { faultyBackend } from './faulty-backend.ts';
 
-/** It checks safety while the faults last, and liveness after them. */
+/** A scenario checks safety while the faults last, and liveness after them. */
 export type Scenario = (world: World) => Promise<void>;
 
-/** A call that is retried until its outcome is known. */
+/** Options for a call that is retried until its outcome is known. */
 export const patient = { timeoutMs: 600_000 };
 
 export class World {

@@ -30,7 +30,8 @@ export const abandonedHandlers: Scenario = async (w) => {
   const queue = w.operator.queue('q');
   await queue.pushMany(items(30));
   await w.suffer();
-  // More of these hang forever than there are slots, and no crash frees a slot any more.
+  // More of these items hang forever than the workers have slots, and the crashes that would free a
+  // slot have ended.
   await queue.pushMany(items(54).slice(30));
   await w.settle('q');
   await w.cluster.clock.advance(8_000);
@@ -137,7 +138,8 @@ export const dueOrder: Scenario = async (w) => {
       w.require(w.now() >= runAt - 1, `item ${run.id} started before its runAt`);
       const isResumed = starts.some(({ id }) => id === run.id);
       starts.push({ id: run.id, token: run.fencingToken, isResumed });
-      // Longer than faults delay the suspension, before which the item cannot become due.
+      // The sleep outlasts any delay that faults add to suspending the run: the item cannot become
+      // due before it is suspended.
       if (run.id.endsWith('0')) await run.sleep('nap', 8_000);
       await w.linger(1_500);
     });

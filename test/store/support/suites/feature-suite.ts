@@ -1,4 +1,7 @@
-/** Queue features, durable steps, topics and semaphores. Each works on a backend or names its error. */
+/**
+ * Tests queue features, durable steps, topics and semaphores. A backend that lacks one of these
+ * features must reject it with `native-store-required`.
+ */
 import { expect, it } from 'vitest';
 import { type ItemRun, json, PermanentError } from '../../../../src/store.ts';
 import { numbers, rejects, whenAborted } from '../rig.ts';

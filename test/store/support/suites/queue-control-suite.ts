@@ -1,4 +1,7 @@
-/** Replacing pushes, hooks, awaited results and purges. Each works on a backend or names its error. */
+/**
+ * Tests pushes that replace an item, hooks, awaited results and purges. A backend that lacks one of
+ * these features must reject it with `native-store-required`.
+ */
 import { expect, onTestFinished } from 'vitest';
 import type { ItemInfo } from '../../../../src/store.ts';
 import { rejects } from '../rig.ts';

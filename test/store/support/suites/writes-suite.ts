@@ -1,4 +1,4 @@
-/** TTLs, messages and events in writes that commit together, on every backend. */
+/** Tests TTLs, messages and events as parts of one atomic write, on every backend. */
 import { expect, it } from 'vitest';
 import type { Store } from '../../../../src/store.ts';
 import type { Instances } from './instances.ts';
