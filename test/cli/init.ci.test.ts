@@ -75,7 +75,7 @@ async function untilReady(urls: readonly string[], page: string): Promise<void> 
   await until('all are ready', async () => (await Promise.all(urls.map(isReady))).every(Boolean));
 }
 
-test('generates a compose file that starts a cluster', async () => {
+test('`quorate init compose` generates services whose settings start a working cluster', async () => {
   const { services, volumes } = parse(written('compose'), { merge: true });
   expect(Object.keys(services)).toEqual(['quorate-1', 'quorate-2', 'quorate-3']);
   const all = Object.values(services as Readonly<Record<string, Service>>);
@@ -93,7 +93,7 @@ test('generates a compose file that starts a cluster', async () => {
   expect(await exitCode(node!, [flag!, script!.replace('2379', '9')])).toBe(1);
 });
 
-test('generates a StatefulSet that starts a cluster', async () => {
+test('`quorate init kubernetes` generates a StatefulSet whose settings start a working cluster', async () => {
   const documents = parseAllDocuments(written('kubernetes', '--name', 'store'));
   const all = documents.map((each) => each.toJS());
   expect(all.map(({ kind }) => kind)).toEqual([
@@ -115,7 +115,7 @@ test('generates a StatefulSet that starts a cluster', async () => {
   await untilReady(urls, container.startupProbe.httpGet.path);
 });
 
-test('generates a unit that systemd accepts unchanged', async (context) => {
+test('`quorate init systemd` generates a unit file that passes `systemd-analyze verify`', async (context) => {
   const directory = await temporaryDirectory();
   undo.push(() => directory.remove());
   const cluster = 'a=http://10.0.0.1:2380,b=http://10.0.0.2:2380';
@@ -135,7 +135,7 @@ test('generates a unit that systemd accepts unchanged', async (context) => {
   expect([verified.status, verified.stderr]).toEqual([0, '']);
 });
 
-test('the application in a Deployment gets ready, and exits cleanly on SIGTERM', async () => {
+test('the sample application from `quorate init kubernetes --app` becomes ready, and exits with 0 on SIGTERM', async () => {
   const directory = await temporaryDirectory();
   undo.push(() => directory.remove());
   const text = written('kubernetes', '--app', '--bucket', 's3://my-bucket/shop');
@@ -164,7 +164,7 @@ test('the application in a Deployment gets ready, and exits cleanly on SIGTERM',
   }
 });
 
-test('rejects options that would not produce a working deployment', () => {
+test('`quorate init` exits with 2 when its options would not produce a working deployment', () => {
   const run = (...args: string[]) =>
     spawnSync(process.execPath, [program, 'init', ...args], { encoding: 'utf8' }).status;
   expect(run('compose', '--members', '0')).toBe(2);

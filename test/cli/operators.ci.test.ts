@@ -75,7 +75,7 @@ class Run {
 describe.each([
   ['a server', server],
   ['an embedded member', embedded],
-] as const)('with %s', (_, start) => {
+] as const)('the CLI, connected to %s', (_, start) => {
   let home: Home;
   beforeAll(async () => {
     home = await start();
@@ -88,7 +88,7 @@ describe.each([
   };
   const quorate = (args: readonly string[], input?: string) => command(args, input).result();
 
-  test('status lists the members and the leader', async () => {
+  test('lists the members and the leader in `status`', async () => {
     const { code, out } = await quorate(['status', '--json']);
     expect(code).toBe(0);
     const { healthy, members } = JSON.parse(out);
@@ -127,7 +127,7 @@ describe.each([
     ]);
   });
 
-  test('a lock has one holder, and is released when its command exits', async () => {
+  test('fails a second `lock` with lock-taken while the first holds it, and passes a fencing token to the command that `elect` runs', async () => {
     const holding = command(['lock', 'backup']);
     await until('it is held', () => holding.out.includes('backup is held'));
     const other = await quorate(['lock', 'backup', '--wait', '0', '--', 'true']);
@@ -139,7 +139,7 @@ describe.each([
     expect([ran.code, ran.out]).toEqual([7, expect.stringMatching(/^token \d+\n$/)]);
   });
 
-  test('members are listed, and only those that exist are changed', async () => {
+  test('lists members, adds a learner, and fails with member-not-found when asked to remove an unknown member', async () => {
     const { out } = await quorate(['members', '--json']);
     expect(JSON.parse(out)).toMatchObject([{ name: 'own', leader: true }]);
     const gone = await quorate(['members', 'remove', 'nobody']);
@@ -150,7 +150,7 @@ describe.each([
   });
 });
 
-test('five embedded members: a learner is promoted, the leader and another one are removed', async () => {
+test('`quorate members` promotes a learner, then removes the leader and a follower, in a cluster of five embedded members', async () => {
   const directory = await temporaryDirectory();
   const secretFile = join(directory.path, 'secret');
   writeFileSync(secretFile, 'a secret of the members\n');

@@ -5,66 +5,70 @@ import { bytes } from '../../src/store.ts';
 import { deploy, failedQueue, idleJob, markup } from '../console/queue-fixtures.ts';
 import { until } from '../processes/waiting.ts';
 
-test.each(['embedded', 'server'] as const)('manages queues and jobs: %s', async (kind) => {
-  const { store, flags } = await deploy(kind);
-  const log = vi.spyOn(console, 'log').mockImplementation(() => {});
-  onTestFinished(() => log.mockRestore());
-  const text = async (line: string): Promise<string> => {
-    const [command, ...args] = line.split(' ');
-    expect(await (await commands[command!]!()).run([...flags, '--timeout=60s', ...args])).toBe(0);
-    return log.mock.lastCall![0];
-  };
-  const json = async (line: string) => JSON.parse(await text(`${line} --json`));
-  const fails = (line: string, code: string) => expect(text(line)).rejects.toMatchObject({ code });
+test.each(['embedded', 'server'] as const)(
+  '`quorate queue` and `quorate schedule` inspect and change the queues and scheduled jobs of a store (%s)',
+  async (kind) => {
+    const { store, flags } = await deploy(kind);
+    const log = vi.spyOn(console, 'log').mockImplementation(() => {});
+    onTestFinished(() => log.mockRestore());
+    const text = async (line: string): Promise<string> => {
+      const [command, ...args] = line.split(' ');
+      expect(await (await commands[command!]!()).run([...flags, '--timeout=60s', ...args])).toBe(0);
+      return log.mock.lastCall![0];
+    };
+    const json = async (line: string) => JSON.parse(await text(`${line} --json`));
+    const fails = (line: string, code: string) =>
+      expect(text(line)).rejects.toMatchObject({ code });
 
-  const queue = await failedQueue(store, 'orders', 120);
-  await text('queue pause orders');
-  expect(await text('queue')).toMatch(/orders +paused( +0){5} +120/);
-  await text('queue resume orders');
-  expect(await json('queue list --sample 10ms')).toMatchObject([
-    { paused: false, completedPerSecond: 0 },
-  ]);
-  expect(await json('queue items orders failed --limit 3 --reverse')).toHaveLength(3);
-  expect(await json('queue show orders id/0')).toMatchObject({
-    payload: JSON.stringify({ markup }),
-    steps: [{ name: 'reserve' }],
-  });
-  const shown = await text('queue show orders id/0');
-  expect(shown).toMatch(/State: +failed.*reserve +step.*queue-fixtures/s);
-  expect(shown + (await text('queue items orders failed'))).not.toContain('\u001b');
-  await store.queue('raw', bytes).push(Uint8Array.of(255));
-  expect(await json('queue items raw waiting')).toMatchObject([
-    { payload: '/w==', encoding: 'base64' },
-  ]);
+    const queue = await failedQueue(store, 'orders', 120);
+    await text('queue pause orders');
+    expect(await text('queue')).toMatch(/orders +paused( +0){5} +120/);
+    await text('queue resume orders');
+    expect(await json('queue list --sample 10ms')).toMatchObject([
+      { paused: false, completedPerSecond: 0 },
+    ]);
+    expect(await json('queue items orders failed --limit 3 --reverse')).toHaveLength(3);
+    expect(await json('queue show orders id/0')).toMatchObject({
+      payload: JSON.stringify({ markup }),
+      steps: [{ name: 'reserve' }],
+    });
+    const shown = await text('queue show orders id/0');
+    expect(shown).toMatch(/State: +failed.*reserve +step.*queue-fixtures/s);
+    expect(shown + (await text('queue items orders failed'))).not.toContain('\u001b');
+    await store.queue('raw', bytes).push(Uint8Array.of(255));
+    expect(await json('queue items raw waiting')).toMatchObject([
+      { payload: '/w==', encoding: 'base64' },
+    ]);
 
-  for (const line of [
-    'purge',
-    'retry orders',
-    'pause ordres',
-    'items orders dead',
-    'retry orders --all waiting',
-    'discard orders id/0 --all failed',
-    'discard orders --all failed --limit 1',
-  ]) {
-    await fails(`queue ${line}`, 'invalid-config');
-  }
-  await fails('queue cancel orders id/0', 'item-not-found');
-  await text('queue retry orders id/0');
-  await text('queue cancel orders id/0');
-  await text('queue discard orders id/1');
-  await fails('queue show orders id/1', 'item-not-found');
-  // Items that fail again are retried only once.
-  void queue.work(() => Promise.reject(new Error('again')), { concurrency: 50 });
-  expect(await json('queue retry orders --all failed')).toEqual({ changed: 118 });
+    for (const line of [
+      'purge',
+      'retry orders',
+      'pause ordres',
+      'items orders dead',
+      'retry orders --all waiting',
+      'discard orders id/0 --all failed',
+      'discard orders --all failed --limit 1',
+    ]) {
+      await fails(`queue ${line}`, 'invalid-config');
+    }
+    await fails('queue cancel orders id/0', 'item-not-found');
+    await text('queue retry orders id/0');
+    await text('queue cancel orders id/0');
+    await text('queue discard orders id/1');
+    await fails('queue show orders id/1', 'item-not-found');
+    // Items that fail again are retried only once.
+    void queue.work(() => Promise.reject(new Error('again')), { concurrency: 50 });
+    expect(await json('queue retry orders --all failed')).toEqual({ changed: 118 });
 
-  const schedule = await idleJob(store);
-  await text('schedule run report');
-  await until('the manual run', async () => (await store.scheduleHistory('report')).length === 1);
-  expect(await text('schedule history report')).toContain('manual');
-  expect(await text('schedule')).toContain('0 0 29 2 * (UTC)');
-  await fails('schedule delete report', 'lock-taken');
-  await schedule.stop();
-  await fails('schedule run report', 'job-not-scheduled');
-  await text('schedule delete report');
-  expect(await json('schedule')).toEqual([]);
-});
+    const schedule = await idleJob(store);
+    await text('schedule run report');
+    await until('the manual run', async () => (await store.scheduleHistory('report')).length === 1);
+    expect(await text('schedule history report')).toContain('manual');
+    expect(await text('schedule')).toContain('0 0 29 2 * (UTC)');
+    await fails('schedule delete report', 'lock-taken');
+    await schedule.stop();
+    await fails('schedule run report', 'job-not-scheduled');
+    await text('schedule delete report');
+    expect(await json('schedule')).toEqual([]);
+  },
+);

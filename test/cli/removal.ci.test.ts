@@ -80,7 +80,7 @@ async function rejectionOf(args: readonly string[]): Promise<unknown> {
 
 const isClosed = async (store: Store) => (await store.health()).status === 'closed';
 
-it('the CLI needs --force to remove a member that the majority needs', async () => {
+it('the CLI requires --force to remove a member when the removal would leave no live majority', async () => {
   const { b, c, access } = await embedded();
   const output = captureOutput();
   await c.close();
@@ -97,18 +97,21 @@ it('the CLI needs --force to remove a member that the majority needs', async () 
   expect(output()).toContain('The cluster does not accept writes: ');
 });
 
-it.each([false, true])('the console needs force too, with thread: %s', async (thread) => {
-  const { a, b, c } = await embedded({ thread });
-  const remove = await consoleOf(a);
-  await c.close();
-  await a.put('k', 'v');
-  expect(await remove({ member: 'b' })).toContain('not-enough-started-members');
-  await b.put('k', 'w');
-  await remove({ member: 'b', force: true });
-  await until('the quorum is lost', async () => (await a.health()).status === 'no-quorum');
-});
+it.each([false, true])(
+  'the web console requires `force` to remove a member when the removal would leave no live majority (store in a worker thread: %s)',
+  async (thread) => {
+    const { a, b, c } = await embedded({ thread });
+    const remove = await consoleOf(a);
+    await c.close();
+    await a.put('k', 'v');
+    expect(await remove({ member: 'b' })).toContain('not-enough-started-members');
+    await b.put('k', 'w');
+    await remove({ member: 'b', force: true });
+    await until('the quorum is lost', async () => (await a.health()).status === 'no-quorum');
+  },
+);
 
-it('a server removes by name, and needs force to lose its majority', async () => {
+it('operator.remove() on a server requires `force` when the removal would leave no live majority', async () => {
   const root = await newRoot();
   const urls = (await freePorts(6)).map((port) => `http://127.0.0.1:${port}`);
   const servers = await Promise.all(
@@ -140,7 +143,7 @@ it('a server removes by name, and needs force to lose its majority', async () =>
 });
 
 it.each([false, true])(
-  'a removed store stops its lock handler before the next holder starts, with thread: %s',
+  'a lock passes to the next holder only after its handler has stopped when the holding member is removed (store in a worker thread: %s)',
   async (thread) => {
     // The test would time out if the lock waited for the session.
     const { a, c } = await embedded({ thread, secret: 'shared', sessionTtlMs: 3_600_000 });
@@ -162,7 +165,7 @@ it.each([false, true])(
   },
 );
 
-it('threaded instances in separate clusters report as unhealthy, and status says why', async () => {
+it('`quorate status` reports the cluster as unhealthy when configured peers, run in worker threads, have each formed their own cluster', async () => {
   const { a, access } = await embedded({ thread: true }, true);
   const output = captureOutput();
   await until('the split is reported', async () => (await a.health()).status === 'error');

@@ -38,7 +38,7 @@ async function embedded(logger: Logger = silentLogger) {
   return { open, address: peers[0]!.address, root: directory.path };
 }
 
-test('servers that advertise the same client URL are told apart', async () => {
+test('members() reports the reachability of each server separately when all advertise the same client URL', async () => {
   const directory = await temporaryDirectory();
   onTestFinished(() => directory.remove());
   const urls = (await freePorts(6)).map((port) => `http://127.0.0.1:${port}`);
@@ -84,7 +84,7 @@ test('servers that advertise the same client URL are told apart', async () => {
   });
 });
 
-test('status fails on embedded members with an alarm', async () => {
+test('`quorate status` exits with 1 when an embedded member has a no-space alarm', async () => {
   const { open, address } = await embedded();
   const store = await open('a', 1);
   await store.put('key', 'value');
@@ -96,7 +96,7 @@ test('status fails on embedded members with an alarm', async () => {
   });
 });
 
-test('a member listed as a voter votes in every group, and a replacement opens caught up', async () => {
+test('a joining member is listed as a voter only once it votes in every Raft group, also when it replaces a lost member', async () => {
   const lines: string[] = [];
   const { open, root } = await embedded({
     ...silentLogger,

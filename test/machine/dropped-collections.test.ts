@@ -84,7 +84,7 @@ function flush(typed: TypedMachine, index: number): Promise<void> {
 const at = (index: number) => ({ index, term: 1, timeMs: 0 });
 const activate = (version: number) => encodeEntry({ type: 'activate', version });
 
-test('a dropped collection is deleted incrementally on each flush, across restarts', async () => {
+test('each flush deletes part of an on-disk collection that a new machine version dropped, even after a restart', async () => {
   const root = folder();
   let store = await openStore(root);
   const first = three.create({ store });
@@ -138,7 +138,7 @@ test('a dropped collection is deleted incrementally on each flush, across restar
   await close(store);
 });
 
-test('a migration that fails drops nothing', async () => {
+test('an on-disk collection that the new machine version drops keeps its entries when the migration fails', async () => {
   const store = await openStore(folder());
   const typed = refusing.create({ store });
   const other = await openStore(folder());
@@ -153,7 +153,7 @@ test('a migration that fails drops nothing', async () => {
   await close(store);
 });
 
-test('a member deletes a dropped collection automatically', async () => {
+test('a member deletes the entries of an on-disk collection when it upgrades to a machine version without it', async () => {
   const dataDir = folder();
   const settings = { log: { segmentBytes: 65_536, batchBytesMax: 16_384, reserveBytes: 0 } };
   const options = { name: 'a', dataDir, tickMs: 10, settings };

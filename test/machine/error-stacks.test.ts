@@ -13,7 +13,7 @@ const careless = machine({
   },
 });
 
-test('an unexpected exception keeps its stack as the cause, and a rejection has none', () => {
+test("a command's error has the thrown exception and its stack as `cause`, unless the command threw a Refusal", () => {
   const driven = new Driven(careless);
   const slipped = driven.outcome('slip', null);
   const { cause } = (slipped as { readonly error: Error }).error;

@@ -47,32 +47,35 @@ function run() {
 it.each<[string, PropertyDescriptor]>([
   ['read-only names', { value: 'junk' }],
   ['accessors', { get: () => 'junk', set: () => {} }],
-])('results do not depend on %s inherited from Object.prototype', (_, descriptor) => {
-  const names = ['total', 'code', 'details'];
-  let extended: unknown;
-  for (const name of names)
-    Object.defineProperty(Object.prototype, name, { ...descriptor, configurable: true });
-  try {
-    extended = run();
-  } finally {
-    for (const name of names) Reflect.deleteProperty(Object.prototype, name);
-  }
-  expect(extended).toEqual(run());
-});
+])(
+  'a machine gives the same results, snapshot and hash when Object.prototype has extra %s',
+  (_, descriptor) => {
+    const names = ['total', 'code', 'details'];
+    let extended: unknown;
+    for (const name of names)
+      Object.defineProperty(Object.prototype, name, { ...descriptor, configurable: true });
+    try {
+      extended = run();
+    } finally {
+      for (const name of names) Reflect.deleteProperty(Object.prototype, name);
+    }
+    expect(extended).toEqual(run());
+  },
+);
 
-it('exports a date without its toJSON', () => {
+it("the JSON export of a machine's state does not call Date.prototype.toJSON", () => {
   vi.spyOn(Date.prototype, 'toJSON').mockReturnValue('junk');
   expect(jsonText(new Date(0))).toBe('{"$date":"1970-01-01T00:00:00.000Z"}');
 });
 
-it('stops if memory runs out while it decodes an entry', () => {
+it('apply() throws instead of returning a failed result when memory runs out while it decodes a log entry', () => {
   const driven = new Driven(define());
   vi.spyOn(ValueReader.prototype, 'value').mockImplementation(failing);
   expect(() => driven.outcome('put', 1)).toThrow(noMemory);
 });
 
 it.each(['put', 'tolerant'])(
-  'stops if library code runs out of memory in the command %s',
+  'apply() throws instead of returning a failed result when encoding a value runs out of memory in the command "%s"',
   (name) => {
     const driven = new Driven(define());
     driven.run('put', 1);
@@ -82,15 +85,18 @@ it.each(['put', 'tolerant'])(
   },
 );
 
-it.each(['put', 'tolerant'])('stops if a read fails in the command %s', (name) => {
-  const store = new MemoryOrderedStore(() => {});
-  const stored = define('disk').create({ store });
-  const entry = stored.encode(name, 1) as Uint8Array;
-  store.get = failing;
-  expect(() => stored.apply(entry, { index: 2, term: 1, timeMs: 0 })).toThrow(noMemory);
-});
+it.each(['put', 'tolerant'])(
+  'apply() throws instead of returning a failed result when a disk read fails in the command "%s"',
+  (name) => {
+    const store = new MemoryOrderedStore(() => {});
+    const stored = define('disk').create({ store });
+    const entry = stored.encode(name, 1) as Uint8Array;
+    store.get = failing;
+    expect(() => stored.apply(entry, { index: 2, term: 1, timeMs: 0 })).toThrow(noMemory);
+  },
+);
 
-it('an error that a command itself throws becomes its result instead of stopping the machine', () => {
+it("apply() returns a command-failed result when the command's own code throws", () => {
   expect(new Driven(define()).outcome('fail', noMemory.message)).toMatchObject({
     error: { code: 'command-failed' },
   });

@@ -96,8 +96,8 @@ function flush({ machine, index }: Driven): Promise<void> {
   });
 }
 
-describe('a machine on disk', () => {
-  test('matches one in memory across flushes, reopens and restores', async () => {
+describe('a state machine with on-disk collections', () => {
+  test('gives the same results as an in-memory machine across flushes, reopens and snapshot restores', async () => {
     const name = fc.constantFrom('a', 'b', 'c', 'd', 'é', '\u{1f600}');
     const kinds = ['add', 'add', 'fail', 'take', 'forget', 'flush', 'reopen', 'restore'] as const;
     const step = fc.tuple(fc.constantFrom(...kinds), name);
@@ -150,7 +150,7 @@ describe('a machine on disk', () => {
     expect(again.run('add', 'c')).toBe(2);
   });
 
-  test('takes a point-in-time snapshot, which frees its resources when abandoned', async () => {
+  test('leaves a command out of a snapshot when the command runs after the snapshot began', async () => {
     const store = await open('snapshot');
     const driven = await drivenOn(store);
     for (let i = 0; i < 3000; i++) driven.run('add', `name ${i}`);
@@ -172,7 +172,7 @@ describe('a machine on disk', () => {
   });
 });
 
-describe('keys as bytes', () => {
+describe('collection keys encoded as bytes', () => {
   const key: fc.Arbitrary<Key> = fc.letrec<{ key: Key }>((tie) => ({
     key: fc.oneof(
       { depthSize: 'small', maxDepth: 3 },
@@ -189,7 +189,7 @@ describe('keys as bytes', () => {
   const prefix = Uint8Array.of(1);
   const order = (a: Uint8Array, b: Uint8Array): number => Buffer.compare(a, b);
 
-  test('preserve their order and round-trip', () => {
+  test('sort in the same order as the original keys, and decode back to them', () => {
     fc.assert(
       fc.property(key, key, (a, b) => {
         const [left, right] = [keyBytes(prefix, a, 1e6), keyBytes(prefix, b, 1e6)];

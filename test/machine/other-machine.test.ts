@@ -41,7 +41,7 @@ const foreign = expect.objectContaining({
   message: expect.stringContaining('the command take'),
 });
 
-describe('a log with a command that the machine lacks', () => {
+describe('applying a log entry whose command the state machine does not define', () => {
   const entry = new Driven(taking).machine.encode('take', 'a') as Uint8Array;
 
   /** Applies the entry inside a session. */
@@ -51,16 +51,16 @@ describe('a log with a command that the machine lacks', () => {
     return () => typed.apply(entry, features === undefined ? context : { ...context, features });
   }
 
-  test('is rejected as belonging to another machine', () => {
+  test('throws wrong-machine', () => {
     expect(() => new Driven(reserving).apply(entry)).toThrow(foreign);
     expect(inSession(new Set(['commands-known']))).toThrow(foreign);
   });
 
-  test('still replays if it dates from when clients could send unknown commands', () => {
+  test('returns unknown-command instead of throwing when the entry is from a release that let clients log unknown commands', () => {
     expect(inSession()()).toMatchObject({ ok: false, error: { code: 'unknown-command' } });
   });
 
-  test('still replays if a later version removed the command while it was in flight', () => {
+  test('returns unknown-command instead of throwing when the command existed in the previous machine version, and the active version removed it', () => {
     const driven = new Driven(renamedInTwo);
     expect(driven.apply(entry)).toEqual({ ok: true, value: 1 });
     driven.apply(encodeEntry({ type: 'activate', version: 2 }));
@@ -68,13 +68,13 @@ describe('a log with a command that the machine lacks', () => {
     expect(driven.run('reserve', 'b')).toBe(2);
   });
 
-  test('is rejected if the previous version lacks the command too', () => {
+  test('throws wrong-machine when the previous machine version does not define the command either', () => {
     const two = machine({ version: 2, from: reserving, state, commands: { reserve: take } });
     expect(() => new Driven(two).apply(entry)).toThrow(foreign);
   });
 });
 
-test('a stricter validator and different queries do not affect replay', () => {
+test('a machine replays a log entry to the same state when its input schema has become stricter and its queries have changed', () => {
   const atMost = (length: number): StandardSchema<string, string> => ({
     '~standard': {
       version: 1,
@@ -109,7 +109,7 @@ describe('members', () => {
   let cluster: TestCluster | undefined;
   afterEach(() => cluster?.close());
 
-  test('refuse to start with a renamed command, and lose nothing', async () => {
+  test('stop with wrong-machine, and keep their data, when a logged command was renamed without a new machine version', async () => {
     const settings = { snapshotAfterBytes: 20_000 };
     cluster = await testCluster({ members: 1, options: { logger: silentLogger, settings } });
     const [group] = await cluster.group('seats', taking);
@@ -122,7 +122,7 @@ describe('members', () => {
     expect(await again.queries.size()).toBe(20);
   });
 
-  test('accept only commands that their machine defines from clients', async () => {
+  test("reject a client's command with unknown-command when their own machine does not define it", async () => {
     cluster = await testCluster({ members: 1, options: { logger: silentLogger } });
     const [group] = await cluster.group('seats', taking);
     const { host, port } = cluster.members[0]!.address;
@@ -143,7 +143,7 @@ describe('members', () => {
     }
   });
 
-  test('can rename a command in a new version', async () => {
+  test('keep their data and accept the new name when a new machine version renames a command', async () => {
     cluster = await testCluster({ members: 1, options: { logger: silentLogger } });
     const [group] = await cluster.group('seats', taking);
     await group!.commands.take('a');

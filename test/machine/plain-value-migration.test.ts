@@ -41,7 +41,7 @@ const second = machine({
   },
 });
 
-describe('a version that becomes active', () => {
+describe('a newly activated state machine version', () => {
   test('keeps the non-collection state of the previous version', () => {
     const driven = new Driven(second);
     driven.run('buy', 'Ada');
@@ -56,7 +56,7 @@ describe('a version that becomes active', () => {
     expect(again.machine.hash()).toBe(driven.machine.hash());
   });
 
-  test('resets non-collection state if the activation was logged by the first release', () => {
+  test('resets non-collection state to its initial values when Quorate 0.1 wrote the log entry that activates it', () => {
     const driven = new Driven(second);
     driven.run('buy', 'Ada');
     driven.run('buy', 'Bob');

@@ -48,19 +48,19 @@ test.each([
   [{ prefill: true }, { total: 200, warned: [] }],
   [{ prefill: false }, { total: 100, warned: [] }],
 ])(
-  'a migration pre-fills the old state and warns according to the options %j',
+  "migrate() starts from the previous version's values unless `prefill` is false, and changing one logs a warning if `prefill` is unset: %j",
   async (choice, expected) => {
     expect(await migrate(next(first, choice))).toEqual(expected);
   },
 );
 
-test('an upgrade over several versions uses the `prefill` option of each', async () => {
+test("each migration uses its own version's `prefill` option when an upgrade spans several machine versions", async () => {
   const fourth = [false, true, false].reduce((from, prefill) => next(from, { prefill }), first);
   expect(await migrate(fourth)).toEqual({ total: 200, warned: [] });
 });
 
 test.each([true, false])(
-  'a migration replays with its logged `prefill` value (%s), not the current one',
+  'a replayed migration uses the `prefill` value in the log (%s) when the machine definition now has the opposite one',
   (keepsPlain) => {
     const driven = new Driven(next(first, { prefill: !keepsPlain }));
     driven.run('add', 100);

@@ -18,7 +18,7 @@ afterAll(async () => {
   rmSync(folder, { recursive: true, force: true });
 });
 
-test('upgrades from version 1 to 2 under load, and rejects a downgrade', async () => {
+test('three member processes upgrade their machine from version 1 to 2 under load, and one exits when it is restarted with version 1', async () => {
   const ports = await freePorts(3);
   const peers = names.map((name, i) => `${name}=127.0.0.1:${ports[i]}`).join(',');
   const start = (index: number, version: number): Program => {

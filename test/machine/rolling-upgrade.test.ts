@@ -8,7 +8,7 @@ import { bookOne, bookTwo } from './versions.ts';
 let cluster: TestCluster | undefined;
 afterEach(() => cluster?.close());
 
-test('upgrades from version 1 to 2, and rejects a downgrade', async () => {
+test('three members upgrade their machine from version 1 to 2 in turn, and one fails with machine-too-old when it goes back to version 1', async () => {
   cluster = await testCluster({ options: { logger: silentLogger } });
   const [first] = await cluster.group('book', bookOne);
   expect(await first!.commands.add({ name: 'a', by: 1 })).toBe('one: 1');

@@ -30,7 +30,7 @@ describe('a typed group on three members', () => {
     expect(code).toBe('command-failed');
   });
 
-  test('runs a job on the leader, whose commands are fenced', async () => {
+  test("runs a lead() job on the leader, and rejects the job's commands once leadership has moved", async () => {
     const groups = await cluster.group('led', counters);
     const stop = new AbortController();
     const first = Promise.race(
@@ -67,7 +67,7 @@ describe('a typed group on three members', () => {
     expect(await b!.queries.get(1n)).toBe(1n);
   });
 
-  test('reports rejections, and streams changes from the requested position', async () => {
+  test('streams the successful commands after a given log index from changes(), and leaves out rejected ones', async () => {
     const [a, b] = await cluster.group('everything', everything);
     const abort = new AbortController();
     const seen: string[] = [];

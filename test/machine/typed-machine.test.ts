@@ -14,7 +14,7 @@ describe('commands', () => {
     expect(driven.ask('get', 2n)).toBeUndefined();
   });
 
-  test('that throw change nothing, and keep their error code', () => {
+  test('leave the state unchanged and return their own error code when they throw a Refusal', () => {
     const driven = new Driven(everything);
     for (const name of ['a', 'b', 'c']) driven.run('add', name);
     const before = { hash: driven.machine.hash(), snapshot: driven.snapshot() };
@@ -39,7 +39,7 @@ describe('commands', () => {
     expect(driven.ask('count')).toBe(3);
   });
 
-  test('may throw anything', () => {
+  test('fail with command-failed when they throw a value that is not an Error', () => {
     const driven = new Driven(everything);
     const codes = [{ code: 'x' }, 'words', 7n].map((what) => driven.outcome('throwing', what));
     for (const outcome of codes) {
@@ -47,7 +47,7 @@ describe('commands', () => {
     }
   });
 
-  test('cannot be asynchronous', () => {
+  test('fail and change nothing when they are async functions', () => {
     const waiting = machine({
       state: { values: map<string, number>() },
       commands: {
@@ -63,7 +63,7 @@ describe('commands', () => {
     expect(driven.ask('size')).toBe(0);
   });
 
-  test('are rejected with a code: unknown name, bad bytes, too many entries, large plain state', () => {
+  test('are rejected when the name is unknown, the log entry is malformed, or the state would exceed a size limit', () => {
     const driven = new Driven(everything);
     expect(() => driven.machine.encode('nothing', 1)).toThrow('no command nothing');
     expect(driven.apply(Uint8Array.of(9, 9))).toMatchObject({
@@ -79,7 +79,7 @@ describe('commands', () => {
     expect(driven.ask('settings')).toMatchObject({ colours: ['red'] });
   });
 
-  test('change the state only through set, not by mutating values they read', () => {
+  test('cannot change a collection by mutating a value that they read from it', () => {
     const driven = new Driven(everything);
     driven.run('add', 'a');
     const { hash } = { hash: driven.machine.hash() };
@@ -129,7 +129,7 @@ describe('commands', () => {
   });
 });
 
-test('can destructure their context', () => {
+test('a command gets the same ids, random numbers and time when it destructures its context argument', () => {
   const drawing = machine({
     state: {},
     commands: {
@@ -157,7 +157,7 @@ test('can destructure their context', () => {
   });
 });
 
-test('queries cannot write', () => {
+test('a query throws read-only when it tries to change the state', () => {
   const driven = new Driven(everything);
   expect(() => driven.ask('sneaky')).toThrow(expect.objectContaining({ code: 'read-only' }));
   driven.run('add', 'a');
@@ -166,7 +166,7 @@ test('queries cannot write', () => {
 });
 
 describe('snapshots', () => {
-  test('restore the same state however they are chunked', () => {
+  test('restore the same state wherever their bytes are split into chunks', () => {
     const driven = new Driven(everything);
     for (const name of ['a', 'b', 'c']) driven.run('add', name);
     driven.run('take');
@@ -183,7 +183,7 @@ describe('snapshots', () => {
     }
   });
 
-  test('capture the state at their start, despite concurrent commands', () => {
+  test('contain the state from when they began, even if commands run while they are being read', () => {
     const driven = new Driven(counters);
     for (let key = 0n; key < 20_000n; key++) driven.run('inc', { key, by: 1n });
     const hash = driven.machine.hash();
@@ -233,8 +233,8 @@ test('replicas with the same state have the same hash, and different states diff
   );
 });
 
-describe('changes', () => {
-  test('are reported by index, with the last change of each key', () => {
+describe("the state changes in a machine's history", () => {
+  test('are grouped by the log index of their command, and list each changed key once', () => {
     const driven = new Driven(everything);
     driven.run('add', 'a');
     driven.outcome('addAndFail', 'b');
@@ -252,7 +252,7 @@ describe('changes', () => {
     expect(driven.machine.history.after(3)).toBeUndefined();
   });
 
-  test('are copies, so mutating a byte key does not affect the state', () => {
+  test('are copies, so a reader that mutates a Uint8Array key or value does not affect the state', () => {
     const blobs = machine({
       state: { values: map<Uint8Array, Uint8Array>() },
       commands: { put: ({ values }, key: Uint8Array) => void values.set(key, key) },
@@ -266,7 +266,7 @@ describe('changes', () => {
     expect(driven.ask('has', Uint8Array.of(7))).toBe(true);
   });
 
-  test('fail with an error code once they are no longer retained', () => {
+  test('cannot be read (changes-compacted) once they are no longer retained', () => {
     const small = machine({
       state: { values: map<number, number>() },
       commands: { put: ({ values }, key: number) => void values.set(key, key) },
@@ -283,7 +283,7 @@ describe('changes', () => {
     expect(restored.machine.history.after(10)).toBeUndefined();
   });
 
-  test('are unavailable if retention is disabled', () => {
+  test('cannot be read (changes-compacted) when changesKeptMax is 0', () => {
     const silent = machine({
       state: { values: map<number, number>() },
       commands: { put: ({ values }, key: number) => void values.set(key, key) },

@@ -10,8 +10,8 @@ declare const group: TypedGroup<typeof counters>;
 declare const every: TypedGroup<typeof everything>;
 declare const cluster: TestCluster;
 
-describe('types', () => {
-  test('of calls are inferred from the definition', () => {
+describe('TypeScript types', () => {
+  test('of command and query calls are inferred from the machine definition', () => {
     expectTypeOf<typeof group.commands.inc>().returns.toEqualTypeOf<Promise<bigint>>();
     expectTypeOf<typeof group.commands.inc>()
       .parameter(0)
@@ -47,7 +47,7 @@ describe('types', () => {
     expectTypeOf(calls).toBeFunction();
   });
 
-  test('of plain state are widened, those of collections inferred', () => {
+  test('of a state field are widened from its initial value (0 to number), or inferred from its collection', () => {
     machine({
       state: { count: 0, values: map<string, number>() },
       commands: {

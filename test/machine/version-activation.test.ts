@@ -46,7 +46,7 @@ async function restartAll<Definition extends Seats[keyof Seats]>(
 }
 
 test.each(places)(
-  'in %s: `from` can be removed once all members report fromMayGo',
+  'with state in %s, members can restart without the previous machine version (`from`) once all report fromMayGo',
   async (place) => {
     const { one, two, alone } = seatsIn(place);
     cluster = await testCluster({ options: { logger: silentLogger } });
@@ -64,7 +64,7 @@ test.each(places)(
   },
 );
 
-test('a failed migration is reported to waiting callers, and can be fixed', async () => {
+test("a call to a new command fails with the migration's error when the migration threw, and works once a later version fixes it", async () => {
   const migrate = (): never => {
     throw new Error('no seats in row 13');
   };

@@ -36,7 +36,7 @@ describe('a machine of version 2', () => {
     );
   });
 
-  test("rejects an old caller's command whose meaning has changed", () => {
+  test("rejects a command from a version 1 caller with machine-too-old when version 2 has changed that command's input", () => {
     const two = new Driven(bookTwo);
     two.run('add', add);
     two.apply(activate(2));
@@ -135,7 +135,7 @@ describe('a machine of version 2', () => {
     expect(driven.run('add', 'b')).toBe('a,b');
   });
 
-  test('must have a higher version than its predecessor', () => {
+  test('cannot be defined when its `from` machine has the same version number', () => {
     const init = { state: {}, commands: {}, from: bookTwo };
     expect(() => machine({ ...init, version: 2 })).toThrow('must be greater than');
     expect(() => machine({ ...init, from: undefined as never, version: 0 })).toThrow(

@@ -102,7 +102,7 @@ class Upgrade {
 
 describe('a rolling upgrade in the simulated world', () => {
   test.each([1, 2, 3])(
-    'activates version 2 only once all members run it, despite faults, seed %i',
+    'activates machine version 2 only once all members have it, despite crashes and a partition (seed %i)',
     async (seed) => {
       const upgrade = new Upgrade(seed);
       const { world } = upgrade;

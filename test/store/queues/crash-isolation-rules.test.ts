@@ -32,8 +32,8 @@ function crashed(regular = 20, settings: QueueSettings = {}) {
   });
 }
 
-describe('workers that alternate between crash-interrupted items, which run alone, and regular items', () => {
-  it('take regular items after an interrupted item, for as long as that item ran', () => {
+describe('after a worker crash, when each interrupted item must be retried on a worker that runs nothing else', () => {
+  it('a worker that finishes an interrupted item takes regular items for as long as that item took', () => {
     const t = crashed();
     expect(t.idle('a')).toBe('s0');
     t.pass(5_000);
@@ -45,7 +45,7 @@ describe('workers that alternate between crash-interrupted items, which run alon
     expect([t.busy('a'), t.idle('a')]).toEqual(['wait', 's1']);
   });
 
-  it('run interrupted items back to back if no others wait, and leave no state after the last', () => {
+  it('a worker takes interrupted items back to back when no regular items are waiting', () => {
     const t = crashed(0);
     for (const at of numbers(4)) {
       expect(t.idle('a')).toBe(`s${at}`);
@@ -55,7 +55,7 @@ describe('workers that alternate between crash-interrupted items, which run alon
     }
   });
 
-  it('wait 30 s to become idle for an interrupted item, then take regular ones for 30 s, then wait 60 s', () => {
+  it('a busy worker gets no new items for 30 s so that it can become idle, then regular items for 30 s, then none for 60 s', () => {
     const t = crashed();
     const turns = [t.busy('a'), t.busy('b'), t.busy('b')];
     for (const ms of [...Array(3).fill(9_999), 2, 1, 29_999, 1, 59_999, 1]) {
@@ -65,7 +65,7 @@ describe('workers that alternate between crash-interrupted items, which run alon
     expect(turns.join(' ')).toBe('wait r0 r1 wait wait wait wait r2 r3 wait wait r4');
   });
 
-  it('run interrupted items on at most half of the workers', () => {
+  it('the queue gives interrupted items to at most half of its workers at a time, and regular items to the rest', () => {
     const t = crashed();
     expect([...'abc'].map(t.idle)).toEqual(['s0', 'r0', 'r1']);
     expect([t.idle('d'), t.idle('b'), t.busy('c')]).toEqual(['s1', 'r2', 'r3']);
@@ -77,7 +77,7 @@ describe('workers that alternate between crash-interrupted items, which run alon
     [9_999, 's1'],
     [10_000, 'none'],
   ])(
-    'count an idle worker towards the pool size only for 10 s (idle for %i ms, next item: %s)',
+    'an idle worker stops counting towards the number of workers 10 s after its last claim (idle for %i ms, a new worker gets: %s)',
     (idleMs, expected) => {
       const t = crashed(0);
       expect([...'abc'].map(t.idle)).toEqual(['s0', 'none', 'none']);
@@ -86,7 +86,7 @@ describe('workers that alternate between crash-interrupted items, which run alon
     },
   );
 
-  it('let another worker prepare to run an interrupted item if the chosen worker is silent for 3 s', () => {
+  it('the queue reserves another busy worker for an interrupted item when the reserved one has sent no claim for 3 s', () => {
     const t = crashed();
     const turns = [t.busy('a')];
     for (const ms of [2_999, 1]) {
@@ -96,7 +96,7 @@ describe('workers that alternate between crash-interrupted items, which run alon
     expect([...turns, t.busy('a'), t.busy('c')]).toEqual(['wait', 'r0', 'wait', 'r1', 'r2']);
   });
 
-  it('start no regular item under a concurrency limit while an idle worker waits to run an interrupted one', () => {
+  it('the queue starts no regular item when an idle worker is waiting for the concurrency limit to admit an interrupted item', () => {
     const t = crashed(20, { concurrency: 1 });
     expect([t.busy('a'), t.busy('b'), t.idle('a'), t.busy('b')]).toEqual([
       'wait',
@@ -108,14 +108,14 @@ describe('workers that alternate between crash-interrupted items, which run alon
     expect([t.busy('b'), t.idle('a')]).toEqual(['wait', 's0']);
   });
 
-  it('can claim several regular items while one worker runs an interrupted item and more of those wait', () => {
+  it('a second worker can claim several regular items at once while the first runs an interrupted item', () => {
     const t = crashed();
     t.idle('a');
     const claimed = t.claim({ lease: 'b', max: 3, isolation: 1, takesTurns: true });
     expect(claimed).toMatchObject({ grants: { length: 3 }, suspects: 1, isolation: 0 });
   });
 
-  it('dead-letter interrupted items that have no attempts left on any claim, unless the queue is paused', () => {
+  it('the next claim dead-letters all interrupted items that have no attempts left, unless the queue is paused', () => {
     const t = crashed(1, { paused: true });
     const claim = () =>
       t.claim({ max: 9, isolation: 0, takesTurns: true, policy: { ...policy, attempts: 1 } });
@@ -125,13 +125,13 @@ describe('workers that alternate between crash-interrupted items, which run alon
   });
 });
 
-it('gives a crash-interrupted item first, and alone, to a worker that claims without `takesTurns`', () => {
+it('a claim without the `takesTurns` flag gets only the crash-interrupted item, even when a regular item is waiting', () => {
   const t = crashed(1);
   expect(t.claim({ isolation: 0 })).toMatchObject({ grants: [], isolation: 1, drained: false });
   expect(t.claim({ max: 9 })).toMatchObject({ grants: [{ id: 's0' }], isolation: 1 });
 });
 
-it('ends a claim before a crash-interrupted item, which must run alone, in a log of release 0.3', () => {
+it('a claim of several items stops before a crash-interrupted item when the cluster has only the features of release 0.3', () => {
   const t = new RuleRig('queue-controls');
   t.push('suspect');
   t.claim();
@@ -140,14 +140,14 @@ it('ends a claim before a crash-interrupted item, which must run alone, in a log
   expect(t.claim({ max: 9 })).toMatchObject({ grants: [{ id: 'urgent' }], isolation: 0 });
 });
 
-it('wakes only idle workers for an item that was running during a worker crash', () => {
+it('a waiting crash-interrupted item wakes a worker that polls for any item, but not one that polls only for regular items', () => {
   const t = crashed(0);
   expect([t.run(whenReady, queue), t.run(whenRegularReady, queue)]).toEqual([true, null]);
   t.push('r');
   expect(t.run(whenRegularReady, queue)).toBe(true);
 });
 
-it("starts crash-interrupted items by priority, and within their group's concurrency limit", () => {
+it("crash-interrupted items start in priority order, and within their group's concurrency limit", () => {
   const t = new RuleRig();
   t.push('low', { group: 'g', priority: 1 });
   t.claim();

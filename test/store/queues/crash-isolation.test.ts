@@ -39,7 +39,7 @@ it.each([
   [2, 1],
   [5, 2],
 ])(
-  'keeps at least half of %i workers free for new items while crash-interrupted items run alone',
+  'at least half of %i workers stay free for new items while the others each retry one crash-interrupted item',
   async (workers, isolated) => {
     const t = await afterCrash(6);
     for (const _ of numbers(workers)) t.work(10, () => 20_000);
@@ -59,7 +59,7 @@ it.each<[workers: number, options: QueueOptions]>([
   [3, { concurrency: 3 }],
   [3, { rateLimit: { points: 3, perMs: 1_000 } }],
 ])(
-  'runs both crash-interrupted items and a backlog of others with %i workers and the options %j',
+  'crash-interrupted items and a backlog of regular items both make progress with %i workers and the queue options %j',
   async (workers, options) => {
     const t = await afterCrash(3, options);
     await t.queue.pushMany(numbers(300).map((value) => ({ value })));
@@ -72,7 +72,7 @@ it.each<[workers: number, options: QueueOptions]>([
   },
 );
 
-it('a worker stuck on a long item takes new items again, and runs a crash-interrupted item alone later', async () => {
+it('a worker that is busy with a long item resumes taking new items, and retries a crash-interrupted item once it is idle', async () => {
   const t = await afterCrash(2);
   await t.queue.push(0);
   t.work(5, (value) => (value === 0 ? 100_000 : 100));
@@ -95,7 +95,7 @@ it("a group's items wait for its crash-interrupted item, while other groups proc
   expect(Object.fromEntries(t.startedMs)).toEqual({ '-1': 0, 2: 0, 1: 1_000 });
 });
 
-it('does not poll or run crash-interrupted items while the queue is paused', async () => {
+it('a worker neither repeats its claim nor retries crash-interrupted items while the queue is paused', async () => {
   const t = await afterCrash(2);
   await t.queue.pause();
   void t.queue.work((value) => t.seen.push(value));
@@ -106,7 +106,7 @@ it('does not poll or run crash-interrupted items while the queue is paused', asy
   expect(t.seen).toEqual([-1, -2]);
 });
 
-it('workers start to share crash-interrupted and new items once every member is upgraded', async () => {
+it('one of two workers stays free for new items after a crash, even when both started before the cluster was upgraded to support that', async () => {
   const t = rig();
   const { memory } = t.cluster;
   const { features } = memory;

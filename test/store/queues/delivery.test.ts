@@ -12,7 +12,7 @@ describe.each(modes)('in %s mode', (mode) => {
     store = cluster.open();
   });
 
-  it('starts due items in push order, and delayed ones on time', async () => {
+  it('a worker starts undelayed items in push order, and a delayed item when its delay ends', async () => {
     const queue = store.queue<number>('q');
     const numbers = Array.from({ length: 80 }, (_, at) => at);
     await queue.push(-1, { delayMs: 5_000 });
@@ -43,7 +43,7 @@ describe.each(modes)('in %s mode', (mode) => {
     expect(await all(queue.failed())).toHaveLength(3);
   });
 
-  it('doubles the backoff, and reports failures in the log and the metrics', async () => {
+  it('a queue doubles the retry delay after each failed attempt, and reports the failures in the log and the metrics', async () => {
     const queue = store.queue('q', json(), { attempts: 3, retryMs: 100 });
     await queue.push(1);
     const starts: number[] = [];
@@ -80,7 +80,7 @@ describe.each(modes)('in %s mode', (mode) => {
     expect(await all(queue.failed())).toMatchObject([{ error: 'unknown card' }]);
   });
 
-  it('dead-letters an item that crashes its worker, but not the items that ran concurrently with it', async () => {
+  it('a queue dead-letters an item that keeps crashing its worker, but not the items that ran concurrently with it', async () => {
     await store.queue('q').pushMany(['a', 'poison', 'b'].map((value) => ({ value })));
     let crashes = 0;
     const start = (): void => {
@@ -103,7 +103,7 @@ describe.each(modes)('in %s mode', (mode) => {
     expect(await store.queue('q').size()).toBe(0);
   });
 
-  it('does not count a run interrupted by shutdown as an attempt, even after the grace period', async () => {
+  it('an item uses no attempt when close() interrupts its handler, even if the handler outlasts the grace period', async () => {
     const queue = store.queue('q', json(), { visibilityMs: Number.POSITIVE_INFINITY });
     await queue.push(1);
     const working = queue.work(forever);

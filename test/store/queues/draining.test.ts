@@ -8,7 +8,7 @@ import { modes } from '../support/virtual-cluster.ts';
 describe.each(modes)('a handler that ignores its signal (%s)', (mode) => {
   const options = { visibilityMs: 1_000, attempts: 1 };
 
-  it("is logged, and stops counting towards the worker's concurrency after a minute", async () => {
+  it("is logged, and stops counting towards the worker's concurrency a minute after its visibility timeout", async () => {
     const t = rig(mode, options);
     await t.queue.pushMany(items(2));
     void t.queue.work((at) => (at === 0 ? forever() : t.seen.push(t.now())));
@@ -43,7 +43,7 @@ describe.each(modes)('a handler that ignores its signal (%s)', (mode) => {
     expect(t.seen).toEqual([]);
   });
 
-  it('does not keep a stopped worker from ending', async () => {
+  it('does not keep work() from resolving after the worker is stopped', async () => {
     const t = rig(mode, { visibilityMs: Infinity, abandonAfterMs: 100 });
     const stop = new AbortController();
     await t.queue.push(0);
@@ -56,7 +56,7 @@ describe.each(modes)('a handler that ignores its signal (%s)', (mode) => {
 });
 
 describe.each(modes)('a graceful shutdown with drainMs (%s)', (mode) => {
-  it('finishes running work, starts nothing new, and ends as soon as it can', async () => {
+  it('lets running handlers finish, starts no new ones, and resolves when the last one ends', async () => {
     const t = rig(mode);
     const slow = (name: string, durationMs: number) => async (run: { signal: AbortSignal }) => {
       await t.sleep(durationMs);
@@ -101,7 +101,7 @@ describe.each(modes)('a graceful shutdown with drainMs (%s)', (mode) => {
     expect(t.seen).toEqual([1]);
   });
 
-  it("records the error of a job's last attempt", async () => {
+  it("records the error when a scheduled job's last attempt fails during the shutdown", async () => {
     const t = rig(mode);
     t.store.schedule('job', '* * * * * *', () => t.sleep(500).then(fail), { attempts: 1 });
     await t.pass(1_100);
@@ -146,7 +146,7 @@ describe.each(modes)('a graceful shutdown with drainMs (%s)', (mode) => {
     expect(await t.within(1_000, closing)).toBe(150);
   });
 
-  it('also works for a single worker, when its signal fires', async () => {
+  it('of a single worker, started by the signal of work(), lets its handlers run until the deadline and then aborts them', async () => {
     const t = rig(mode);
     const stop = new AbortController();
     await t.queue.pushMany(items(3));
@@ -177,7 +177,7 @@ it('close() with drainMs lets a running item finish on an in-memory store', asyn
   expect(await other.queue('q').result(id)).toBe('done');
 });
 
-it('reports an invalid drainMs', async () => {
+it('close() warns about an invalid drainMs, or rejects when the store is strict', async () => {
   const warnings = captureWarnings();
   const options = { drainMs: '20s' as never };
   await rejects(memoryStore({ strict: true }).close(options), 'invalid-config', 'drainMs');

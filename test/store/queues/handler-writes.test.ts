@@ -4,7 +4,7 @@ import { KeyvStorage } from '../../../src/keyv.ts';
 import { connectStore, json, memoryStore, openStore, type Store } from '../../../src/store.ts';
 import { numbers, rejects, rig } from '../support/rig.ts';
 
-it("publishes a handler's messages and sends its events only for the attempt that completes", async () => {
+it("topic messages and events in a handler's `writes` take effect only when the attempt completes", async () => {
   const store = memoryStore();
   const [jobs, waiters, news] = [
     store.queue('jobs'),
@@ -53,7 +53,7 @@ it('a transaction writes nothing if it sends an item more events than the item c
   expect([await store.get('key'), await queue.get('a')]).toEqual([undefined, undefined]);
 });
 
-it('writes a key without its TTL, and warns, while a member is too old to support it', async () => {
+it('a transaction writes a key without its TTL, and warns, when a member is too old to support TTLs in transactions', async () => {
   const t = rig();
   t.cluster.memory.features = new Set(['store-commands']);
   const warn = vi.spyOn(t.store.core.logger, 'warn');
@@ -75,14 +75,17 @@ it.each<[string, (store: Store) => unknown]>([
   ['a push', (store) => store.queue('q').push(1, { priority: 0.5 })],
   ['a TTL in writes', (store) => store.transaction((txn) => txn.put('k', 'v', { ttlMs: -1 }))],
   ['an adapter', (store) => new KeyvStorage(store, unknown)],
-])('a wrong option of %s is an error only with strict', async (_, call) => {
-  const warned = vi.spyOn(process, 'emitWarning').mockImplementation(() => {});
-  onTestFinished(() => warned.mockRestore());
-  const strict = memoryStore({ strict: true });
-  await rejects(() => call(strict), 'invalid-config');
-  await rejects(() => call(strict.another()), 'invalid-config');
-  await call(memoryStore());
-});
+])(
+  'an unknown or invalid option of %s throws invalid-config only when the store is strict',
+  async (_, call) => {
+    const warned = vi.spyOn(process, 'emitWarning').mockImplementation(() => {});
+    onTestFinished(() => warned.mockRestore());
+    const strict = memoryStore({ strict: true });
+    await rejects(() => call(strict), 'invalid-config');
+    await rejects(() => call(strict.another()), 'invalid-config');
+    await call(memoryStore());
+  },
+);
 
 it('`strict` rejects unknown store options, but still converts a bigint id to a string', async () => {
   const options = { strict: true, colour: 'red' };
@@ -100,7 +103,7 @@ it('`strict` rejects unknown store options, but still converts a bigint id to a 
   ).toBe('42');
 });
 
-it('types JSON results as their serialized form (Date as string) only with `strict`', async () => {
+it('the TypeScript type of a JSON result is its serialized form (Date becomes string) only when `strict` is set', async () => {
   const work = () => ({ at: new Date(0) });
   const exact = await memoryStore({ strict: true }).once('a', work);
   expectTypeOf(exact).toEqualTypeOf<{ at: string }>();

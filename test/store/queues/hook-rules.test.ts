@@ -21,7 +21,7 @@ class Rig extends RuleRig {
   }
 }
 
-it("the notification item for onFailed has the failed item's data, steps and trace, with sorted keys", () => {
+it("the notification queued for an onFailed hook contains the failed item's payload, error, steps and trace context", () => {
   const t = new Rig();
   t.run(subscribeHook, { queue, state: 'failed' });
   t.push('a', { trace: 'parent' });
@@ -45,7 +45,7 @@ it("the notification item for onFailed has the failed item's data, steps and tra
   expect(t.run(listQueues, {})).toEqual([queue]);
 });
 
-it('omits a very long item id from the id of its hook notification, and deletes a handled notification', () => {
+it("a hook notification's id leaves out the item's id when that is longer than 1,000 characters", () => {
   const t = new Rig();
   t.subscribe();
   const lengths = [1_000, 1_001].map((length) => {
@@ -58,14 +58,14 @@ it('omits a very long item id from the id of its hook notification, and deletes 
   expect([lengths, t.records('#outcome/')]).toEqual([[1_000, 0], []]);
 });
 
-it('rejects a hook on an internal notification queue, or on a queue whose name is too long', () => {
+it('registering a hook fails when the queue is itself an internal queue of hook notifications, or its name is too long', () => {
   const t = new Rig();
   for (const name of [notices, 'q%!f', 'x'.repeat(3_070), 'a/b'])
     throws(() => t.run(subscribeHook, { queue: name, state: 'failed' }), 'malformed-message');
   expect(t.run(subscribeHook, { queue: 'x'.repeat(3_069), state: 'failed' })).toBe(true);
 });
 
-it('a new hook is notified of 200 earlier items per call, and only once of an item that ends meanwhile', () => {
+it('registering a hook queues notifications for at most 200 already finished items per request, and none twice', () => {
   const t = new Rig();
   for (const at of numbers(202)) t.cancelled(`${at}`);
   expect([t.subscribe(), t.pending()]).toEqual([false, 200]);
@@ -74,7 +74,7 @@ it('a new hook is notified of 200 earlier items per call, and only once of an it
   expect([t.subscribe(), t.subscribe(), t.pending()]).toEqual([true, true, 202]);
 });
 
-it('spreads the backfill and expiry of large hook notifications over several log entries', () => {
+it('large hook notifications are created for already finished items, and later expired, over several Raft log entries', () => {
   const t = new Rig();
   for (const at of numbers(6)) t.cancelled(`${at}`, new Uint8Array(2 ** 21));
   expect([t.subscribe(), t.pending()]).toEqual([false, 2]);
@@ -85,7 +85,7 @@ it('spreads the backfill and expiry of large hook notifications over several log
   expect(t.pending()).toBe(0);
 });
 
-it('drops an unhandled hook notification after a week, and checks at most once a minute', () => {
+it('an unhandled hook notification is dropped after a week, by a cleanup that runs at most once a minute', () => {
   const t = new Rig();
   t.subscribe();
   for (const [id, laterMs] of Object.entries({ a: 1_000, b: 119_000, c: 0 })) {
@@ -100,7 +100,7 @@ it('drops an unhandled hook notification after a week, and checks at most once a
   expect(t.machine.store.nextTimerMs).toBeUndefined();
 });
 
-it('keeps overdue hook notifications for an hour after the cluster was down', () => {
+it('a hook notification that expired while the cluster was down is kept for an hour after the restart', () => {
   const t = new Rig();
   t.subscribe();
   t.cancelled('a');
@@ -112,7 +112,7 @@ it('keeps overdue hook notifications for an hour after the cluster was down', ()
 });
 
 it.each(['running', 'delayed'])(
-  'still expires a hook notification that was %s when it became a week old',
+  'a hook notification that was %s when it became a week old is dropped by a later cleanup',
   (state) => {
     const t = new Rig();
     t.subscribe();

@@ -22,7 +22,7 @@ it.each<[string, (t: RuleRig, held: Held) => unknown]>([
   ['is postponed', (t, held) => t.run(releaseItem, { ...held, delayMs: 1 })],
   ['times out', (t) => t.pass(29_000)],
 ])(
-  "queues the replacement of a running item, with the replacement's options, when the attempt %s",
+  'an item pushed with `ifExists: "replace"` takes the place of the running item with its id, with its own options, when the running attempt %s',
   (_, end) => {
     const t = new RuleRig();
     t.push('a');
@@ -37,7 +37,7 @@ it.each<[string, (t: RuleRig, held: Held) => unknown]>([
   },
 );
 
-it('keeps the replacement of a running item pending if that item is only released back to the queue', () => {
+it('an item pushed with `ifExists: "replace"` keeps waiting when the running item with its id is only released back to the queue', () => {
   const t = new RuleRig();
   t.push('a');
   const held = t.hold();
@@ -46,7 +46,7 @@ it('keeps the replacement of a running item pending if that item is only release
   expect(t.item('a')).toMatchObject({ state: 'waiting', hasSuccessor: true });
 });
 
-it("restarts a running item's visibility timeout after the cluster was down", () => {
+it("a running item's visibility timeout starts again when the cluster comes back from downtime", () => {
   const t = new RuleRig();
   t.push('a');
   t.hold();
@@ -66,7 +66,7 @@ it.each([
   ],
   ['a crash', (t: RuleRig) => t.crash(), crashMessage],
 ])(
-  'dead-letters an item that last failed with %s when a deploy has lowered the attempt limit',
+  "a claim dead-letters an item that last failed with %s when the claim's attempt limit is now too low for a retry",
   (_, end, error) => {
     const t = new RuleRig();
     t.push('a');
@@ -76,7 +76,7 @@ it.each([
   },
 );
 
-it('reports the last 32 cancelled claims of a reused item id as cancelled, and older ones as lost', () => {
+it('when an item id is reused and cancelled repeatedly, its last 32 claims are reported as cancelled and older ones as lost', () => {
   const t = new RuleRig();
   const claims = numbers(33).map(() => {
     t.push('a', { ifExists: 'replace' });
@@ -93,7 +93,7 @@ it.each([
   [[], dayMs + 1],
   [['store-downtime'], dayMs],
 ] as const)(
-  'with the cluster features %j off, keeps a completed item for %i ms by default',
+  'with the cluster features %j disabled, a queue keeps a completed item for %i ms by default',
   (inactive, keptMs) => {
     const t = new RuleRig(...inactive);
     t.push('a');
@@ -109,7 +109,7 @@ it.each([
   [501, 1, 1],
   [6, 2 ** 20, 2],
 ])(
-  'spreads the removal of %i finished items of at least %i bytes over several log entries',
+  'a queue deletes %i finished items of at least %i bytes each over several Raft log entries when its retention is lowered',
   (count, bytes, left) => {
     const t = new RuleRig();
     if (bytes === 1) pushAll(t, count);
@@ -125,7 +125,7 @@ it.each([
   },
 );
 
-it('purges 250 items per call, and counts unfinished ones as cancelled', () => {
+it("a purge request deletes at most 250 items, and adds unfinished ones to the queue's total of cancelled items", () => {
   const t = new RuleRig();
   pushAll(t, 251);
   const first = t.run(purgeItems, { queue, state: 'waiting' });
@@ -141,7 +141,7 @@ it('purges 250 items per call, and counts unfinished ones as cancelled', () => {
   throws(() => t.run(purgeItems, { queue, state: 'waiting', holding }), 'lock-lost', 'lost is no');
 });
 
-it('gives a listing a cursor only if more items follow', () => {
+it('a page of listed items includes a cursor only when more items follow', () => {
   const t = new RuleRig();
   pushAll(t, 2);
   const list = (limit: number) => t.run(listItems, { queue, state: 'waiting', limit });

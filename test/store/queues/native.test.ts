@@ -14,7 +14,7 @@ import {
 } from '../support/rig.ts';
 import { all, VirtualCluster } from '../support/virtual-cluster.ts';
 
-it('keeps push order while the options of the queue are being stored', async () => {
+it("items keep their push order when they are pushed while the request that stores the queue's options is still pending", async () => {
   const t = rig('native', { concurrency: 1 });
   t.inject('queue-configure', (send) => t.sleep(10).then(send), 2);
   for (const value of numbers(4)) {
@@ -38,7 +38,7 @@ it("if a queue's options cannot be stored, push() fails as not applied but a wor
 });
 
 it.each(['running', 'retrying'])(
-  'applies a raised groupConcurrency to a %s group',
+  'a group with a %s item starts its next item at once when groupConcurrency is raised',
   async (state) => {
     const t = rig('native', { groupConcurrency: 1 });
     await t.queue.pushMany([
@@ -57,7 +57,7 @@ it.each(['running', 'retrying'])(
   },
 );
 
-it('orders groups by their most urgent item', async () => {
+it('a worker starts items in priority order when they belong to different groups', async () => {
   const t = rig();
   const priorities = [2 ** 31 - 1, 3, -(2 ** 31 - 1), 0, -2];
   await t.queue.pushMany(
@@ -68,7 +68,7 @@ it('orders groups by their most urgent item', async () => {
   expect(t.seen).toEqual(priorities.toSorted((a, b) => a - b));
 });
 
-it("enforces a queue's rate limit over a sliding window", async () => {
+it("a queue's rateLimit limits how many items start within a sliding window", async () => {
   const t = rig('native', { rateLimit: { points: 3, perMs: 1_000 } });
   await t.queue.pushMany(
     [0, 10, 600, 700, 700, 700, 700].map((delayMs) => ({ value: 0, delayMs })),
@@ -78,7 +78,7 @@ it("enforces a queue's rate limit over a sliding window", async () => {
   expect(t.seen).toEqual([0, 10, 600, 1_010, 1_010, 1_600, 2_010]);
 });
 
-it('spreads retries by jitter, below the cap of an hour', async () => {
+it('`jitter` gives failed items different retry delays, none longer than the maximum of an hour', async () => {
   const t = rig('native', { retryMs: 9_000_000, jitter: 0.25 });
   await t.queue.pushMany(items(20));
   void t.queue.work(fail, { concurrency: 20 });
@@ -145,7 +145,7 @@ it('get() describes an item in each state, and pushes with the same id are ignor
   ]);
 });
 
-it('lists, awaits and purges more items than fit in one request', async () => {
+it('list(), result() and retention handle all items when there are more than fit in one request', async () => {
   const t = rig();
   const ids = await t.queue.pushMany(items(520));
   const listed = async (options: object) =>
@@ -162,7 +162,7 @@ it('lists, awaits and purges more items than fit in one request', async () => {
   expect(t.records()).toEqual(['#queue/q', '#queues']);
 });
 
-it('splits claims, list pages and results into several responses by size', async () => {
+it('claims, list() and result() deliver all items over several responses when the items are too large for one', async () => {
   const t = rig();
   const value = 'x'.repeat(256 * 1024 - 2);
   const ids = await t.queue.pushMany(numbers(7).map(() => ({ value })));
@@ -180,7 +180,7 @@ it('splits claims, list pages and results into several responses by size', async
   expect([t.sent('items'), t.seen]).toEqual([2, [2, 4, 6, 7]]);
 });
 
-it('limits retained items by total bytes, and drops completed payloads when the store is full', async () => {
+it('a queue limits its completed items to `keepCompleted.bytes`, and keeps them without their payloads when the store is full', async () => {
   const t = rig('native', { keepCompleted: { bytes: 8 } });
   await t.queue.pushMany([...items(3), { value: 3, delayMs: 5 }, { value: 4, delayMs: 5 }]);
   void t.queue.work((value, run) =>
@@ -197,7 +197,7 @@ it('limits retained items by total bytes, and drops completed payloads when the 
   expect(await all(t.queue.failed())).toMatchObject([{ value: 4 }]);
 });
 
-it('cancels items in every unfinished state, and leaves no record after a day', async () => {
+it('cancel() cancels a sleeping, delayed, running or waiting item, whose records are deleted a day later', async () => {
   const t = rig();
   const ids = ['sleeping', 'delayed', 'running', 'waiting'];
   await t.queue.pushMany(ids.map((id) => ({ value: 0, id, group: id })));
@@ -227,7 +227,7 @@ it('cancels items in every unfinished state, and leaves no record after a day', 
   ]);
 });
 
-it('aborts the signal of only the cancelled item, for each of several cancellations', async () => {
+it("cancel() aborts only the cancelled item's handler when a worker runs several items", async () => {
   const t = rig('native', { keepCompleted: { count: 0 } });
   void t.queue.work(
     (value, { signal }) => whenAborted(signal).catch(({ code }) => t.seen.push([value, code])),
@@ -250,7 +250,7 @@ it.each([
   ['progress', 'lock-lost'],
   ['step', 'lock-lost'],
 ])(
-  "aborts a handler's signal when its %s() call finds that it no longer holds the item: %s",
+  "a handler's signal is aborted when its %s() call finds that the worker no longer holds the item (code %s)",
   async (call, code) => {
     const t = rig();
     const id = await t.queue.push(1);
@@ -271,7 +271,7 @@ it.each([
   },
 );
 
-it('completes an item whose result cannot be stored, and fails one whose writes are rejected', async () => {
+it("an item completes when its result cannot be stored, but fails when its handler's writes are rejected", async () => {
   const t = rig('native', { attempts: 1 });
   const results = ['fits alone', undefined, 1n, 'x'.repeat(256 * 1024), undefined];
   const ids = await t.queue.pushMany(items(5));
@@ -322,7 +322,7 @@ it.each([
   },
 );
 
-it('starts no handler for an item that arrives after its visibility timeout, or after close()', async () => {
+it("a worker does not run a claimed item when the claim's response arrives after the visibility timeout, or after close()", async () => {
   const t = rig('native', { visibilityMs: 100, retryMs: 0 });
   const id = await t.queue.push(1);
   t.inject('claim', (send) =>
@@ -343,7 +343,7 @@ it('starts no handler for an item that arrives after its visibility timeout, or 
   });
 });
 
-it('wakes one idle worker for an item, and another if the first one stalls', async () => {
+it('a push wakes one idle worker, and a second one when the first does not claim the item', async () => {
   const t = rig();
   for (const queue of [t.queue, t.remote]) {
     void queue.work(() => t.seen.push(t.now()));
@@ -355,7 +355,7 @@ it('wakes one idle worker for an item, and another if the first one stalls', asy
   expect(t.seen).toEqual([50]);
 });
 
-it('shares one long poll between result() calls, which time out or fail independently', async () => {
+it('concurrent result() calls share one long poll, but time out or fail independently', async () => {
   const t = rig();
   const id = await t.queue.push(1);
   t.inject('outcomes', failing('access-denied'));
@@ -370,7 +370,7 @@ it('shares one long poll between result() calls, which time out or fail independ
   expect(await t.within(0, patient)).toBe(7);
 });
 
-it('checks the arguments of progress() and postpone()', async () => {
+it('progress() rejects a value over 16 KiB, and postpone() rejects an invalid delay', async () => {
   const t = rig('native', { attempts: 1 });
   void t.queue.work(async (_, run) => {
     await run.progress('x'.repeat(16_382));
@@ -381,7 +381,7 @@ it('checks the arguments of progress() and postpone()', async () => {
   await t.queue.result(await t.queue.push(1));
 });
 
-it('ends long polls on an unused queue when its counts of finished items are reset', async () => {
+it('a long poll for finished items returns when its queue has been unused for a day and the count is reset to 0', async () => {
   const t = rig();
   const { executor, client } = t.store.core;
   await t.within(1_000, t.queue.cancel(await t.queue.push(1)));
@@ -409,19 +409,22 @@ it.each([
   [{ concurrency: 2 }, [0, 0, 100, 100, 200]],
   [{ groupConcurrency: 3 }, [0, 0, 0, 100, 100]],
   [{ rateLimit: { points: 2, perMs: 300 } }, [0, 0, 300, 300, 600]],
-])('enforces the queue limit %j across instances', async (options, starts) => {
-  const { cluster, clock, queue, other, seen } = setUp(options);
-  await queue.pushMany(starts.map(() => ({ value: '', group: 'g' })));
-  const work = (): Promise<void> => {
-    seen.push(clock.monotonicMs());
-    return cluster.sleep(100);
-  };
-  for (const each of [queue, other]) void each.work(work, { concurrency: 5 });
-  await clock.advance(1_000);
-  expect(seen).toEqual(starts);
-});
+])(
+  'the queue limit %j applies to the workers of two store instances together',
+  async (options, starts) => {
+    const { cluster, clock, queue, other, seen } = setUp(options);
+    await queue.pushMany(starts.map(() => ({ value: '', group: 'g' })));
+    const work = (): Promise<void> => {
+      seen.push(clock.monotonicMs());
+      return cluster.sleep(100);
+    };
+    for (const each of [queue, other]) void each.work(work, { concurrency: 5 });
+    await clock.advance(1_000);
+    expect(seen).toEqual(starts);
+  },
+);
 
-it('keeps the order of a group across a retry, whose delay jitter shortens', async () => {
+it("a group's next item waits for the retry of a failed item, and `jitter` shortens the retry delay", async () => {
   const { clock, queue, seen } = setUp({ groupConcurrency: 1, jitter: 1 });
   await queue.pushMany(['a', 'b'].map((value) => ({ value, group: 'g' })));
   void queue.work(
@@ -451,7 +454,7 @@ it('progress() renews the visibility timeout, and cancel() aborts the running ha
   await expect(other.result(id)).rejects.toMatchObject({ code: 'item-cancelled' });
 });
 
-it('retains finished items by count and age', async () => {
+it('a queue deletes finished items when they exceed the count or age in keepCompleted and keepFailed', async () => {
   const { clock, queue } = setUp({
     attempts: 1,
     keepCompleted: { count: 2, ageMs: 5_000 },

@@ -56,7 +56,7 @@ it.each<[keyof typeof uses, string, string, unknown[]]>([
   ['work', 'onFailed', 'a function', [true]],
   ['work', 'onCancelled', 'a function', ['log']],
 ])(
-  'warns about an invalid %s option %s, or throws if strict',
+  'an invalid value for the %s() option `%s` is ignored with a warning, or throws when the store is strict',
   async (use, option, text, values) => {
     const [{ store }, strict, warnings] = [rig(), strictStore(), captureWarnings()];
     for (const [at, value] of values.entries()) {
@@ -80,13 +80,13 @@ it.each<[unknown, string]>([
   [`${noon}:30.25-01:30`, '2027-01-01T13:30:30.250Z'],
   [` ${Date.parse(`${noon}Z`)}.00 `, `${noon}:00.000Z`],
   [{ valueOf: () => Date.parse(`${noon}Z`) }, `${noon}:00.000Z`],
-])('parses the push option runAt: %j as the time %s', async (runAt, dueAt) => {
+])('push() parses the runAt value %j as the time %s', async (runAt, dueAt) => {
   const queue = strictStore().queue('q');
   const id = await queue.push(1, { runAt: runAt as never, ifExists: 'ignore' });
   expect((await queue.get(id))!.dueAt!.toISOString()).toBe(dueAt);
 });
 
-it('reads negative and infinite numbers from strings', async () => {
+it('numeric queue and push options accept the strings "-12" and "Infinity"', async () => {
   const queue = strictStore().queue('q', json(), { rateLimit: 'Infinity' as never });
   const id = await queue.push(1, { priority: '-12' as never, attempts: 'Infinity' as never });
   expect((await queue.get(id))!.priority).toBe(-12);
@@ -115,7 +115,7 @@ describe('on plain etcd', () => {
     ['group', {}, { group: 1n }],
     ['priority', {}, { priority: '1' }],
   ])(
-    'an unsupported %s option that needed type conversion only warns, unless strict (%#)',
+    'the unsupported option `%s` warns instead of throwing when its value needed conversion (such as "1" to 1), unless the store is strict (%#)',
     async (option, options, item) => {
       const [t, warnings] = [rig('optimistic'), captureWarnings()];
       const queue = 'q';
@@ -145,7 +145,7 @@ describe('on plain etcd', () => {
   });
 });
 
-it("rejects onFailed on a queue whose name is too long to derive the hook's queue name from", async () => {
+it("work() rejects an onFailed hook when the queue's name is too long to name the hook's internal queue after it", async () => {
   const queue = rig().store.queue('/'.repeat(1_024));
   await rejects(queue.work(forever, { onFailed: forever }), 'invalid-name', 'too long for hooks');
 });
@@ -165,7 +165,7 @@ it.each<[string, (run: WorkflowRun) => Promise<unknown>]>([
     (run) => run.invoke('c', rig().queue, 1, { ifExists: 'replace' } as never),
   ],
 ])(
-  'rejects an invalid step call with a message containing "%s", and records no step',
+  'a step, sleep, wait or invoke with an invalid argument records no step, and rejects with a message containing "%s"',
   async (text, call) => {
     const t = await running((run) => call(run).catch(({ code, message }) => `${code}: ${message}`));
     const { result, steps } = await t.item();
@@ -174,7 +174,7 @@ it.each<[string, (run: WorkflowRun) => Promise<unknown>]>([
   },
 );
 
-it('rejects a workflow with a timeoutMs of 0', async () => {
+it('store.workflow() throws invalid-config when timeoutMs is 0', async () => {
   await rejects(
     () => rig().store.workflow('w', json(), { timeoutMs: 0 }),
     'invalid-config',
@@ -183,7 +183,7 @@ it('rejects a workflow with a timeoutMs of 0', async () => {
 });
 
 it.each([false, true])(
-  'step options on a plain queue warn, or throw if strict, that they need a workflow (strict: %s)',
+  'run.step() on a plain queue ignores workflow-only options with a warning, or throws when the store is strict (strict: %s)',
   async (strict) => {
     captureWarnings();
     const cluster = new VirtualCluster('native');
@@ -207,7 +207,7 @@ it.each<[unknown, number | undefined, boolean]>([
   [{ ttlMs: 0 }, undefined, true],
   [{ ttlMs: Number.POSITIVE_INFINITY }, undefined, true],
 ])(
-  'gives a put with %j in a transaction a lifetime of %s ms',
+  'a key that a transaction puts with the options %j expires after %s ms (undefined means never)',
   async (options, ttlMs, isInvalid) => {
     const t = rig();
     const warnings = captureWarnings();
@@ -230,20 +230,23 @@ it.each([
   [42n, '42'],
   [42, '42'],
   [{ toHexString: () => '65f0c0ffee' }, '65f0c0ffee'],
-])('deduplicates and finds an item by the id %o', async (given, text) => {
-  const t = rig();
-  const id = given as never;
-  expect([await t.queue.push(1, { id }), await t.queue.push(2, { id })]).toEqual([text, text]);
-  expect(await t.queue.get(id)).toMatchObject({ id: text, value: 1 });
-  expect([await t.queue.size(), await t.queue.cancel(id)]).toEqual([1, true]);
-});
+])(
+  'push(), get() and cancel() convert the non-string item id %o to the same string',
+  async (given, text) => {
+    const t = rig();
+    const id = given as never;
+    expect([await t.queue.push(1, { id }), await t.queue.push(2, { id })]).toEqual([text, text]);
+    expect(await t.queue.get(id)).toMatchObject({ id: text, value: 1 });
+    expect([await t.queue.size(), await t.queue.cancel(id)]).toEqual([1, true]);
+  },
+);
 
 it.each([
   { concurrency: '2' },
   { rateLimit: { max: 2, duration: 60_000 } },
   { rateLimit: { points: '2', perMs: '60000' } },
 ])(
-  'applies a queue limit given as strings or with alternative field names: %j',
+  'a queue enforces a limit that is given as strings or with alternative field names: %j',
   async (options) => {
     const t = rig('native', options as never);
     await t.queue.pushMany(items(5));
@@ -253,7 +256,7 @@ it.each([
   },
 );
 
-it('lifts a stored rate limit with Infinity', async () => {
+it('opening a queue with `rateLimit: Infinity` removes the rate limit that was stored for it', async () => {
   const t = rig('native', { rateLimit: { points: 1, perMs: 60_000 } });
   await t.queue.pushMany(items(5));
   void t.other.queue('q', json(), { rateLimit: Infinity as never }).work(() => {});
@@ -261,7 +264,7 @@ it('lifts a stored rate limit with Infinity', async () => {
   expect(await t.queue.size()).toBe(0);
 });
 
-it('warns about an invalid option once per queue', () => {
+it('store.queue() warns once per queue name when it is repeatedly given an invalid option', () => {
   const t = rig();
   const warnings = captureWarnings();
   for (const name of ['a', 'a', 'b']) t.store.queue(name, json(), { concurrency: '' as never });
@@ -271,7 +274,7 @@ it('warns about an invalid option once per queue', () => {
   ]);
 });
 
-it('plain etcd ignores a string concurrency and a bigint id, with a warning', async () => {
+it('a store on plain etcd ignores a string `concurrency` and a bigint item id, with a warning', async () => {
   const warnings = captureWarnings();
   const t = rig('optimistic', { concurrency: '2' as never });
   for (const value of [1, 2]) await t.queue.push(value, { id: 42n as never });
@@ -282,7 +285,7 @@ it('plain etcd ignores a string concurrency and a bigint id, with a warning', as
   ]);
 });
 
-it('push() copies its payload synchronously, even when plain etcd ignores its bigint id', async () => {
+it('push() copies its payload before it returns, even on plain etcd with a bigint id that is ignored', async () => {
   captureWarnings();
   const t = rig('optimistic');
   const value = { at: 1 };
@@ -295,7 +298,7 @@ it('push() copies its payload synchronously, even when plain etcd ignores its bi
 });
 
 it.each(['native', 'optimistic'] as const)(
-  'accepts keepCompleted.count as a string: applied in native mode, else a warning (%s)',
+  'keepCompleted.count given as a string is applied in native mode, and ignored with a warning otherwise (%s mode)',
   async (mode) => {
     const warnings = captureWarnings();
     const t = rig(mode, { keepCompleted: { count: '1' as never } });
@@ -308,7 +311,7 @@ it.each(['native', 'optimistic'] as const)(
 );
 
 it.each(['optimistic', 'native'] as const)(
-  'ignores `attempts` and `onFailed` with a warning until the cluster supports them (%s)',
+  'a queue ignores per-item `attempts` and `onFailed`, with a warning, while the cluster does not support them (%s mode)',
   async (mode) => {
     const warnings = captureWarnings();
     const t = rig(mode, { attempts: 2, retryMs: 1 });

@@ -35,7 +35,7 @@ describe('the onFailed and onCancelled hooks', () => {
     expect(await t.store.queues()).toMatchObject([{ name: 'q', totals: { failed: 3 } }]);
   });
 
-  it('run again after a crash or an error, and commit their writes once', async () => {
+  it('run again when the hook throws or its process crashes, and commit their writes once', async () => {
     const t = rig('native', { attempts: 2, retryMs: 1 });
     const doomed = t.cluster.open();
     void doomed.queue('q', json(), { attempts: 2, retryMs: 1 }).work(
@@ -62,7 +62,7 @@ describe('the onFailed and onCancelled hooks', () => {
     expect(await t.store.queue('alerts').size()).toBe(1);
   });
 
-  it('are called for items that ended in the day before they were first registered, once each', async () => {
+  it('are called once for each item that ended up to a day before the hook was first registered', async () => {
     const t = rig();
     await t.queue.cancel(await t.queue.push('old'));
     await t.other.queue('q', json(), { keepCompleted: { ageMs: 9 * dayMs } }).pushMany([]);
@@ -74,7 +74,7 @@ describe('the onFailed and onCancelled hooks', () => {
     expect(t.seen.sort((a, b) => Number(a) - Number(b))).toEqual(numbers(250));
   });
 
-  it("are still called if a worker starts within a week of the item's end", async () => {
+  it('are called for an item that ended while no worker ran, when a worker starts within a week', async () => {
     const t = rig('native', keepsNothing);
     const onCancelled = ({ value }: ItemInfo<unknown>) => t.seen.push(value);
     const gone = t.cluster.open();
@@ -107,7 +107,7 @@ describe('result()', () => {
     await rejects(t.queue.result(ids[2]!), 'item-not-found');
   });
 
-  it('gets the result when it is called right after the push', async () => {
+  it('returns the result of an item that is not retained when it is called right after the push', async () => {
     const t = rig('native', keepsNothing);
     void t.remote.work((value) => value);
     await t.pass(1);
@@ -115,7 +115,7 @@ describe('result()', () => {
       expect(await t.queue.result(await t.queue.push(value))).toBe(value);
   });
 
-  it('gets the outcome of an unretained item for one second after it has finished', async () => {
+  it("returns the outcome of an item that is not retained when it is called within a second of the item's end", async () => {
     const t = rig('native', keepsNothing);
     void t.remote.work((value) => (value === 0 ? Promise.reject(new PermanentError('no')) : value));
     t.inject('await', (send) => t.sleep(500).then(send), 2);
@@ -131,7 +131,7 @@ describe('result()', () => {
     expect(t.records()).toEqual(['#queue/q', '#queues']);
   });
 
-  it('gets the result after an outage in which the id was used again', async () => {
+  it("returns the original item's result when the id was pushed again while the caller was disconnected", async () => {
     const t = rig('native', keepsNothing);
     await t.queue.push('first', { id: 'a' });
     const result = t.queue.result('a');
@@ -146,7 +146,7 @@ describe('result()', () => {
     expect(await t.within(10_000, result)).toBe('first');
   });
 
-  it('does not check thousands of waiters again after every finish', async () => {
+  it('does not query all awaited items again each time one finishes, when 1,000 calls are waiting', async () => {
     const t = rig();
     const results = (await t.queue.pushMany(items(1_000))).map((id) => t.queue.result(id));
     void Promise.allSettled(results);
@@ -156,7 +156,7 @@ describe('result()', () => {
     expect(t.sent('outcomes')).toBeLessThan(70);
   });
 
-  it('the outcome kept for a caller that crashed is deleted after ten minutes', async () => {
+  it("leaves the item's outcome stored for only ten minutes when the waiting caller has crashed", async () => {
     const t = rig('native', keepsNothing);
     t.remote.result(await t.queue.push(1)).catch(() => {});
     await t.pass(1);

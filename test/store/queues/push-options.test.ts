@@ -72,7 +72,7 @@ describe('ifExists', () => {
     },
   );
 
-  it('runs the pending replacement after the item fails, and drops it if the item is cancelled', async () => {
+  it('"replace" on a running item runs the new item when the running one fails, and drops the new item when the id is cancelled', async () => {
     const t = rig('native', { attempts: 1 });
     void t.queue.work((value) => t.seen.push(value) && t.sleep(100).then(fail));
     await t.queue.push(1, replace);
@@ -88,7 +88,7 @@ describe('ifExists', () => {
   });
 
   it.each(['throws', 'hangs', 'postpones'])(
-    'replaces an item whose handler %s on every attempt',
+    '"replace" runs the new item in place of a retry when the old item\'s handler %s on every attempt',
     async (kind) => {
       const t = rig('native', { attempts: Infinity, visibilityMs: 200 });
       void t.queue.work(async (value, { signal, postpone }) => {
@@ -146,7 +146,7 @@ describe('ifExists', () => {
 });
 
 it.each(['native', 'optimistic'] as const)(
-  'starts an item at its runAt time in %s mode',
+  'an item starts at its runAt time in %s mode',
   async (mode) => {
     const t = rig(mode);
     const zeroMs = t.cluster.clock.wallMs();
@@ -165,7 +165,7 @@ it.each(['native', 'optimistic'] as const)(
 );
 
 it.each(['push', 'writes'])(
-  'starts an item at runAt even if its %s call is delayed by a slow cluster',
+  'an item starts at its runAt time even when the request that pushes it is slow (pushed through: %s)',
   async (kind) => {
     const t = rig();
     const runAt = t.cluster.clock.wallMs() + 5_000;
@@ -197,7 +197,7 @@ it("a push's `attempts` overrides the queue's, for errors and timeouts alike", a
 });
 
 it.each([{ runAt: new Date(Number.NaN) }, { runAt: 'soon' }, { attempts: 0 }, { ifExists: 'yes' }])(
-  'warns about %j in pushMany(), as release 0.3 did, unless the store is strict',
+  'pushMany() warns about the invalid item option %j, or rejects when the store is strict',
   async (options) => {
     const warnings = captureWarnings();
     const given = [{ value: 1, ...(options as object) }];
@@ -208,7 +208,7 @@ it.each([{ runAt: new Date(Number.NaN) }, { runAt: 'soon' }, { attempts: 0 }, { 
   },
 );
 
-it('rejects replace, purge, per-item attempts and hooks while some members are too old for them', async () => {
+it('`ifExists: "replace"` and purge() fail when members are too old for them, as do per-item attempts and hooks on a strict store', async () => {
   const t = rig();
   t.cluster.memory.features = new Set(['store-commands', 'store-guards']);
   const strict = t.cluster.open(undefined, { strict: true }).queue('q');
@@ -255,7 +255,7 @@ describe('purge', () => {
     expect([await t.queue.purge('completed'), await t.queue.purge('failed')]).toEqual([1, 0]);
   });
 
-  it('spreads large items over several requests', async () => {
+  it('deletes items in several requests when they are large', async () => {
     const t = rig();
     const large = t.store.queue('large', json());
     for (const _ of items(20)) await large.push('x'.repeat(500_000));
@@ -263,7 +263,7 @@ describe('purge', () => {
     expect(t.sent('purge')).toBeGreaterThan(1);
   });
 
-  it('cancels unfinished items, and rejects the state "running" and unknown options', async () => {
+  it('treats the unfinished items that it deletes as cancelled, and rejects the state "running" and unknown options', async () => {
     const t = rig();
     const id = await t.queue.push(1);
     void t.queue.work((_, run) => run.waitFor('never'), {
@@ -279,7 +279,7 @@ describe('purge', () => {
   });
 });
 
-it('deduplicates by a numeric id', async () => {
+it('push() treats the ids 42 and "42" as the same item', async () => {
   const queue = new VirtualCluster('native').open().queue('q');
   for (const id of ['42', '"42"']) expect(await queue.push(1, { id: JSON.parse(id) })).toBe('42');
   expect(await queue.size()).toBe(1);

@@ -21,22 +21,25 @@ describe.each(modes)('in %s mode', (mode) => {
     ['priority', 'high'],
     ['priority', 2 ** 31],
     ['group', {}],
-  ])('warns about the invalid option %s: %j, which release 0.2 ignored', async (name, value) => {
-    forgetWarnings();
-    const warned = vi.spyOn(process, 'emitWarning').mockImplementation(() => {});
-    onTestFinished(() => warned.mockRestore());
-    const isOfItem = ['id', 'priority', 'group'].includes(name);
-    const { queue } = rig(mode, isOfItem ? {} : { [name]: value });
-    for (const given of [value, value, null])
-      await queue.push(1, isOfItem ? { [name]: given } : {});
-    if (isOfItem) await expect(queue.pushMany([{ value: 1, [name]: value }])).rejects.toThrow();
-    expect(await queue.size()).toBe(3);
-    expect(warned.mock.calls.map(([message]) => message)).toEqual([
-      expect.stringMatching(`\`${name}\`.*\\d`),
-    ]);
-  });
+  ])(
+    'a queue warns once instead of throwing when the option `%s` has the invalid value %j',
+    async (name, value) => {
+      forgetWarnings();
+      const warned = vi.spyOn(process, 'emitWarning').mockImplementation(() => {});
+      onTestFinished(() => warned.mockRestore());
+      const isOfItem = ['id', 'priority', 'group'].includes(name);
+      const { queue } = rig(mode, isOfItem ? {} : { [name]: value });
+      for (const given of [value, value, null])
+        await queue.push(1, isOfItem ? { [name]: given } : {});
+      if (isOfItem) await expect(queue.pushMany([{ value: 1, [name]: value }])).rejects.toThrow();
+      expect(await queue.size()).toBe(3);
+      expect(warned.mock.calls.map(([message]) => message)).toEqual([
+        expect.stringMatching(`\`${name}\`.*\\d`),
+      ]);
+    },
+  );
 
-  it('counts items by state, and lists queues with their oldest age', async () => {
+  it('store.queues() lists each queue with its item counts by state and the age of its oldest waiting item', async () => {
     const t = rig(mode, { attempts: 1 });
     await t.queue.pushMany([...items(4), { value: 4, delayMs: 501 }]);
     await t.store.queue('é/b').push(1, { delayMs: 9_000 });
@@ -59,7 +62,7 @@ describe.each(modes)('in %s mode', (mode) => {
     expect(await t.store.metrics()).toContain('quorate_queue_oldest_age_seconds{queue="q"} 0.5');
   });
 
-  it('pages through failed items, and retries and discards them', async () => {
+  it('failed() lists all failed items, retry() reruns one, and discard() deletes one', async () => {
     const t = rig(mode, { attempts: 1 });
     const ids = await t.queue.pushMany(items(20));
     void t.queue.work((_, run) => (t.now() === 0 ? fail() : t.seen.push(run.id, run.attempt)), {
@@ -83,7 +86,7 @@ describe.each(modes)('in %s mode', (mode) => {
     expect(await t.queue.counts()).toMatchObject({ failed: 18, waiting: 0 });
   });
 
-  it("stores any thrown value as the item's error, and fails an item whose payload cannot be decoded", async () => {
+  it('a failed item stores a text as its error whatever the handler threw, also when its payload could not be decoded', async () => {
     const t = rig(mode, { attempts: 1 });
     const thrown = ['text', null, Object.create(null), [1], new Error('x'.repeat(9_000))];
     await t.queue.pushMany(items(5));
@@ -132,7 +135,7 @@ describe.each(modes)('in %s mode', (mode) => {
     expect([t.seen, t.logged()]).toEqual([[31_001, 33_501], []]);
   });
 
-  it('an aborted worker waits for its handlers, and counts only a PermanentError as a failure', async () => {
+  it('a worker whose signal is aborted waits for its running handlers, and counts only a PermanentError from them as a failure', async () => {
     const t = rig(mode);
     const stop = new AbortController();
     await t.queue.pushMany(items(4));
@@ -154,7 +157,7 @@ describe.each(modes)('in %s mode', (mode) => {
     expect(t.seen).toEqual(['aborted', 'aborted', 'aborted', [1, 1], [3, 1]]);
   });
 
-  it("discards a handler's writes when its session is lost, and continues on a new session", async () => {
+  it("a worker discards a handler's writes when the store's session is lost, and continues on a new session", async () => {
     const t = rig(mode, { attempts: 2 });
     const id = await t.queue.push(1);
     void t.queue.work(async (_, { signal, writes }) => {
@@ -187,7 +190,7 @@ describe.each(modes)('in %s mode', (mode) => {
     expect(t.seen).toEqual(['a@0', '0@100', '1@100', 'b@250']);
   });
 
-  it('warns when close() cannot return a running item', async () => {
+  it('close() logs a warning when its request to return a running item to the queue hangs', async () => {
     const t = rig(mode);
     await t.queue.push(1);
     void t.queue.work(forever);
@@ -197,7 +200,7 @@ describe.each(modes)('in %s mode', (mode) => {
     expect(t.logged()).toEqual([{ timeoutMs: 1_000 }]);
   });
 
-  it('keeps push order when the wall clock is set back, and runs items pushed by a slow clock', async () => {
+  it("items run in push order when the pushing process's wall clock is set back between pushes", async () => {
     const t = rig(mode);
     const startMs = t.store.now().getTime();
     const pushAt = (skewMs: number) => {

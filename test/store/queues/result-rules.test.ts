@@ -38,7 +38,7 @@ describe("the record that keeps a removed item's outcome for callers waiting in 
     expect([t.kept(), t.machine.store.nextTimerMs]).toEqual([0, undefined]);
   });
 
-  it('gets a new id when it is created again, and stores no outcome once it has been released', () => {
+  it('gets a new id when a caller awaits the item again, and stores no outcome when every caller has stopped waiting', () => {
     const t = new Rig();
     t.push('a');
     const first = t.ticket();
@@ -74,7 +74,7 @@ describe("the record that keeps a removed item's outcome for callers waiting in 
     expect(t.kept()).toBe(0);
   });
 
-  it('gets the outcome of the latest replacement if it was created after a running item was replaced', () => {
+  it('gets the newest item\'s outcome when it was created after a push with `ifExists: "replace"` on the running item', () => {
     const t = new Rig();
     t.push('a');
     const own = t.ticket();
@@ -88,7 +88,7 @@ describe("the record that keeps a removed item's outcome for callers waiting in 
     expect([t.outcome(own)?.result, t.outcome(next)?.result]).toEqual(['1', '2']);
   });
 
-  it('reports a queued replacement as cancelled when the running item with the same id is cancelled', () => {
+  it('reports an item that waits to replace a running item as cancelled when their shared id is cancelled', () => {
     const t = new Rig();
     t.push('a');
     t.hold();
@@ -98,7 +98,7 @@ describe("the record that keeps a removed item's outcome for callers waiting in 
     expect([t.outcome(ticket)?.state, t.records('#successor/')]).toEqual(['cancelled', []]);
   });
 
-  it("gets the replacement's outcome if the replaced item's attempt fails, for up to eight such records", () => {
+  it('gets the new item\'s outcome when an item replaced by `ifExists: "replace"` fails its attempt, for up to eight records per id', () => {
     const t = new Rig();
     t.push('a');
     const tickets = [t.ticket()];
@@ -123,13 +123,13 @@ describe("the record that keeps a removed item's outcome for callers waiting in 
   });
 });
 
-describe('an outcome that nobody awaits yet', () => {
+describe('the outcome of an unretained item that no result() call awaits yet', () => {
   it.each([
     [30_000, 999, true],
     [30_001, 0, false],
     [0, 1_000, false],
   ])(
-    'of an item that took %i ms is still available %i ms after its end: %s',
+    'when the item took %i ms, is still available %i ms after its end: %s',
     (tookMs, laterMs, isThere) => {
       const t = new Rig();
       t.push('a');
@@ -142,7 +142,7 @@ describe('an outcome that nobody awaits yet', () => {
     },
   );
 
-  it('is dropped with its timer when the id is used again', () => {
+  it('is deleted, along with its expiry timer, when an item with the same id is pushed', () => {
     const t = new Rig();
     t.push('a');
     t.complete();
@@ -150,7 +150,7 @@ describe('an outcome that nobody awaits yet', () => {
     expect([t.kept(), t.machine.store.nextTimerMs]).toEqual([0, undefined]);
   });
 
-  it('is not kept if the store is full, members are too old, or the item itself is retained', () => {
+  it('is not stored separately when the store is full, members are too old, or the queue does retain the item', () => {
     for (const t of [new Rig(), new Rig('queue-controls'), new RuleRig()]) {
       t.push('a');
       t.space = t instanceof Rig && t.features.has('queue-controls') ? 1 : 0;
@@ -160,7 +160,7 @@ describe('an outcome that nobody awaits yet', () => {
   });
 });
 
-it('truncates a list of outcomes after 1 MiB, and then omits the count of finished items', () => {
+it('a response with item outcomes is cut off after 1 MiB, and then omits the count of finished items', () => {
   const t = new RuleRig();
   t.push('a');
   t.run(completeItem, { ...t.hold(), result: 'x'.repeat(2 ** 18 - 1) });

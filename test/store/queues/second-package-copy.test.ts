@@ -2,7 +2,7 @@
 import { expect, it } from 'vitest';
 import { rig } from '../support/rig.ts';
 
-it('does not retry a PermanentError of another copy of the package', async () => {
+it('a worker does not retry an item when its handler throws a PermanentError from another copy of the package', async () => {
   const copy = '../../../src/store/queues/item-run.ts?copy';
   const { PermanentError } = await import(copy);
   const t = rig();

@@ -9,7 +9,7 @@ async function startOrder(t: ReturnType<typeof rig>): Promise<unknown[]> {
   return t.seen;
 }
 
-it('starts overdue items by due time, and simultaneous ones in push order', async () => {
+it('a worker starts overdue items in order of due time, and in push order when their due times are equal', async () => {
   const t = rig();
   await t.queue.pushMany([
     { value: 'late', delayMs: 200 },
@@ -25,14 +25,14 @@ it('starts overdue items by due time, and simultaneous ones in push order', asyn
   expect(t.cluster.lines).toEqual([]);
 });
 
-it('keeps push order within a group', async () => {
+it('overdue items of one group start in push order, even when the later push was due first', async () => {
   const t = rig();
   await t.queue.push('late', { delayMs: 200, group: 'g' });
   await t.queue.push('early', { delayMs: 100, group: 'g' });
   expect(await startOrder(t)).toEqual(['late', 'early']);
 });
 
-it('starts overdue items in push order until all members support due order, and loses none in the upgrade', async () => {
+it('items that became due before all members supported ordering by due time start in push order, and later ones by due time', async () => {
   const t = rig();
   const { memory } = t.cluster;
   const { features } = memory;
@@ -43,7 +43,7 @@ it('starts overdue items in push order until all members support due order, and 
   expect(await startOrder(t)).toEqual([20, 10, 100, 200]);
 });
 
-it('does not let a run that keeps waking from sleeps starve a new item', async () => {
+it('a new item gets its turn under a rate limit when another item keeps waking from short sleeps', async () => {
   const t = rig('native', { rateLimit: { points: 1, perMs: 100 } });
   await t.queue.push('poller');
   void t.queue.work(async (value, run) => {

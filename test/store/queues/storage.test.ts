@@ -16,7 +16,7 @@ function reload({ cluster }: ReturnType<typeof rig>): void {
   cluster.memory.machine.store.records.reset();
 }
 
-it('packs up to 16 plain items into one record, and stores large or customized items separately', async () => {
+it('a queue stores up to 16 small items in one record, and an item in its own record when it is large or has a priority, group or delay', async () => {
   const t = rig();
   const ids = await t.queue.pushMany([
     ...items(17),
@@ -32,7 +32,7 @@ it('packs up to 16 plain items into one record, and stores large or customized i
   expect(undelayed.toSorted()).toEqual(undelayed);
 });
 
-it('reads back items that share a record in every state, and leaves no record behind', async () => {
+it('get() returns the same items, in every state, when the record that they share is reloaded from storage', async () => {
   const t = rig('native', { attempts: 1, keepCompleted: { ageMs: 60_000 } });
   const values = ['done', 'large result', 'failed', 'running', large, 'cancelled', 'waiting'];
   const ids = await t.queue.pushMany(values.map((value) => ({ value })));
@@ -72,7 +72,7 @@ it('reads back items that share a record in every state, and leaves no record be
   expect(t.records()).toEqual(['#queue/q', '#queues']);
 });
 
-it('deduplicates a chosen id that equals a generated one', async () => {
+it('push() ignores an item when its explicit id equals the generated id of an existing item', async () => {
   const t = rig();
   const id = await t.queue.push('first');
   await t.remote.push('second', { id });
@@ -84,7 +84,7 @@ it('deduplicates a chosen id that equals a generated one', async () => {
   ]);
 });
 
-it("shows items that share a record to etcd's Range call under their own keys", async () => {
+it("etcd's Range call returns each item under its own key when several items are stored in one record", async () => {
   const t = rig();
   const values = numbers(40).map((at) => (at % 7 === 3 ? large : at));
   const queue = t.store.queue('a.b');
@@ -109,7 +109,7 @@ it("shows items that share a record to etcd's Range call under their own keys", 
   expect([JSON.parse(line!), payload]).toMatchObject([{ id: ids[6], state: 'waiting' }, '6']);
 });
 
-it('starts a mix of plain, delayed and prioritized items by priority and push order, and lists by time', async () => {
+it('a worker starts a mix of plain, delayed and prioritized items by priority and then push order, while list() orders them by time', async () => {
   const t = rig();
   const random = new SeededRandom(1);
   const pushed: { value: number; priority: number; delayMs: number }[] = [];
@@ -128,7 +128,7 @@ it('starts a mix of plain, delayed and prioritized items by priority and push or
   expect(t.seen).toEqual(pushed.sort((a, b) => a.priority - b.priority).map(({ value }) => value));
 });
 
-it('times out each item of a disconnected worker at its own visibility deadline', async () => {
+it('each running item times out at its own visibility deadline when its worker is disconnected', async () => {
   const t = rig();
   const failedAt = async (id: string) =>
     +(await t.remote.get(id))!.finishedAt! - Date.UTC(2027, 0, 1);
@@ -147,7 +147,7 @@ it('times out each item of a disconnected worker at its own visibility deadline'
   expect(await Promise.all(ids.map(failedAt))).toEqual([900, 450, 1_800, 1_050]);
 });
 
-it('leaves no timer pending once all items have finished', async () => {
+it('a queue leaves no timer pending once all its items have finished', async () => {
   const t = rig('native', { keepCompleted: { count: 0 } });
   await t.queue.pushMany(items(3));
   void t.queue.work(() => t.sleep(5), { concurrency: 2 });
@@ -159,7 +159,7 @@ it('leaves no timer pending once all items have finished', async () => {
   ]);
 });
 
-it('requeues the running items of a crashed worker in every queue, but not those of other workers', async () => {
+it('the running items of a crashed worker are requeued in every queue, while those of other workers keep running', async () => {
   const t = rig();
   const queues = ['p', 'q'].map((name) => t.other.queue(name));
   for (const queue of queues) await queue.pushMany(items(3));
@@ -173,7 +173,7 @@ it('requeues the running items of a crashed worker in every queue, but not those
     expect(await queue.counts()).toMatchObject({ waiting: 2, running: 1 });
 });
 
-it("accepts a handler's run as `holding` only for its own item and its current attempt", async () => {
+it("a write fenced by a handler's run (`holding`) is rejected when the run is of an earlier attempt or its key is not the item's", async () => {
   const t = rig('native', { retryMs: 0 });
   const id = await t.queue.push(0);
   const runs: ItemRun[] = [];

@@ -46,11 +46,18 @@ describe("a step's error, when recorded and replayed", () => {
   it.each([
     { name: 'QuorateError', code: 'unheard-of' },
     { name: 'HttpError', code: 'timeout' },
-  ])('becomes a plain Error that keeps the fields %j', (fields) => {
-    const error = replayed(errorWith(fields));
-    expect([error.constructor, error.name, error.code]).toEqual([Error, fields.name, fields.code]);
-    expect(Object.getOwnPropertyDescriptor(error, 'name')).toMatchObject(changeable);
-  });
+  ])(
+    'becomes a plain Error with the same name and code when its class cannot be restored: %j',
+    (fields) => {
+      const error = replayed(errorWith(fields));
+      expect([error.constructor, error.name, error.code]).toEqual([
+        Error,
+        fields.name,
+        fields.code,
+      ]);
+      expect(Object.getOwnPropertyDescriptor(error, 'name')).toMatchObject(changeable);
+    },
+  );
 
   it('keeps an inherited `code` and up to 15 other primitive fields with short names', () => {
     const kept = { status: 0, isFatal: false, ['k'.repeat(64)]: 'text' };
@@ -80,13 +87,13 @@ describe("a step's error, when recorded and replayed", () => {
     expect(['cause' in error.cause, 'errors' in error.cause]).toEqual([false, false]);
   });
 
-  it('keeps 32 errors in all, and fewer and shorter ones if they would not fit', () => {
+  it('keeps at most 31 inner errors, and fewer with shorter messages when they would exceed the size limit', () => {
     expect(replayed(new AggregateError(errors(40))).errors).toHaveLength(31);
     const error = replayed(new AggregateError(errors(40, 5_000)));
     expect([error.errors.length, error.errors[0]!.message.length]).toEqual([19, 500]);
   });
 
-  it('shortens long texts', () => {
+  it('has its name cut to 100 characters, and its code and stack to 4,000', () => {
     const long = 'x'.repeat(5_000);
     const error = replayed(errorWith({ name: long, code: long, stack: long }));
     const texts = [replayed(long), error.name, error.code, error.stack];
@@ -99,7 +106,7 @@ describe("a step's error, when recorded and replayed", () => {
     ['an error without a stack', errorWith({ stack: undefined }), 'Error: bad'],
     ['a long value', { message: 'long', data: 'x'.repeat(4_000) }, 'Error: long'],
     ['a value that is not JSON', 1n, 'Error: 1'],
-  ])('is an Error for %s', (_, thrown, text) => {
+  ])('is an Error instance when the step threw %s', (_, thrown, text) => {
     expect([replayed(thrown) instanceof Error, String(replayed(thrown))]).toEqual([true, text]);
   });
 });
@@ -122,7 +129,7 @@ describe("the stored details of an item's error", () => {
     expect(stored(thrown)).toStrictEqual(details),
   );
 
-  it('keep 20 inner errors, and texts of 2,000 characters unless they would not fit', () => {
+  it('keep at most 20 inner errors, and cut texts to 2,000 characters, or shorter when the total would exceed the size limit', () => {
     expect(stored({ cause: 1, errors: errors(30) }).errors).toHaveLength(19);
     const { code, cause } = stored({ code: 'x'.repeat(3_000), cause: 'x'.repeat(1_998) });
     expect([code.length, cause.length]).toEqual([2_000, 1_998]);
@@ -149,7 +156,7 @@ describe("the stored details of an item's error", () => {
   });
 });
 
-it('appends inner errors to the stack, and builds an empty message from the code and inner errors', () => {
+it('describeFailure() appends inner errors to the stack, and builds a message from the code and inner errors when the message is empty', () => {
   const thrown = { message: '', code: 'E', cause: { message: 'c', code: 1 }, errors: ['x', 'y'] };
   expect(describeFailure(thrown)).toEqual({
     error: 'Code: E; Caused by: [1] c; Includes: x',
@@ -161,7 +168,7 @@ it('appends inner errors to the stack, and builds an empty message from the code
 
 const refused = () => Object.assign(new Error('connect failed'), { code: 'ECONNREFUSED' });
 
-it("stores an error's cause with the item", async () => {
+it("a failed item's stored stack includes the `cause` of the error that its handler threw", async () => {
   const store = memoryStore();
   const queue = store.queue('q', undefined, { attempts: 1 });
   const id = await queue.push(0);
@@ -175,7 +182,7 @@ it("stores an error's cause with the item", async () => {
   );
 });
 
-it('describes an error without a message by its code and inner errors', () => {
+it("describeFailure() uses an error's code and inner errors when the error has no message", () => {
   const thrown = Object.assign(new AggregateError([refused()]), { code: 'ECONNREFUSED' });
   expect(describeFailure(thrown).error).toBe(
     'Code: ECONNREFUSED; Includes: [ECONNREFUSED] connect failed',
@@ -202,13 +209,16 @@ it.each([
     'an unreadable message',
     () => Object.defineProperty({}, 'message', { get: () => JSON.parse('{') }),
   ],
-])('describes an error by its own message if its cause or inner errors are %s', (_, inner) => {
-  for (const name of ['cause', 'errors']) {
-    const thrown = Object.assign(new Error('outer'), { [name]: inner() });
-    expect(describeFailure(thrown).error).toBe('outer');
-  }
-  expect(describeFailure(inner()).error).toBe('an object was thrown');
-});
+])(
+  "describeFailure() uses only an error's own message when its cause or inner errors are %s",
+  (_, inner) => {
+    for (const name of ['cause', 'errors']) {
+      const thrown = Object.assign(new Error('outer'), { [name]: inner() });
+      expect(describeFailure(thrown).error).toBe('outer');
+    }
+    expect(describeFailure(inner()).error).toBe('an object was thrown');
+  },
+);
 
 function revoked(): object {
   const { proxy, revoke } = Proxy.revocable({}, {});

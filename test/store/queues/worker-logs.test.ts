@@ -80,7 +80,7 @@ it.each<[string, string, Handler]>([
 );
 
 describe('a workflow', () => {
-  it("logs each failed attempt of a step and then the item's failure, and counts only the attempts in metrics", async () => {
+  it("logs each failed attempt of a step and then the item's failure, which the failed-attempts metric does not count again", async () => {
     const t = await workflow((run) => run.step('s', fail), { attempts: 2 });
     await t.pass(1_000);
     const fields = { ...item, step: 's', attempt: 1, err };
@@ -92,7 +92,7 @@ describe('a workflow', () => {
     expect(await t.store.metrics()).toContain('quorate_queue_failed_attempts_total{queue="w"} 2');
   });
 
-  it('names no step for an error of the handler itself', async () => {
+  it('logs a failure without a step name when the handler throws outside any step', async () => {
     const t = await workflow(fail);
     expect(t.lines).toStrictEqual([
       {
@@ -107,17 +107,20 @@ describe('a workflow', () => {
   it.each([
     [8, 's'],
     [9, undefined],
-  ])("with a step's error wrapped in %i causes, reports failedStep as %s", async (depth, step) => {
-    const wrap = (cause: unknown, left: number): unknown =>
-      left === 0 ? cause : wrap(new Error('wrapped', { cause }), left - 1);
-    const t = await workflow(
-      (run) => run.step('s', fail).catch((error) => Promise.reject(wrap(error, depth))),
-      { attempts: 1 },
-    );
-    expect((await t.item()).failedStep).toBe(step);
-  });
+  ])(
+    "whose handler wraps a step's error in %i levels of `cause` reports failedStep as %s",
+    async (depth, step) => {
+      const wrap = (cause: unknown, left: number): unknown =>
+        left === 0 ? cause : wrap(new Error('wrapped', { cause }), left - 1);
+      const t = await workflow(
+        (run) => run.step('s', fail).catch((error) => Promise.reject(wrap(error, depth))),
+        { attempts: 1 },
+      );
+      expect((await t.item()).failedStep).toBe(step);
+    },
+  );
 
-  it('logs an interruption by a shutdown at the info level', async () => {
+  it('logs at the info level when a shutdown interrupts a step', async () => {
     const t = await workflow((run) => run.step('s', ({ signal }) => whenAborted(signal)));
     t.stop.abort();
     await t.pass(0);
@@ -134,15 +137,18 @@ describe('a workflow', () => {
   it.each<[string, string, Handler]>([
     ['progress', 'could not renew a claim', (run) => run.step('s', forever, { timeoutMs: 9_000 })],
     ['step-ended', 'events now reach this run only between steps', waitBesideStep],
-  ])('warns once if the %s request is denied: %s', async (rule, text, handler) => {
-    const t = await workflow(handler, { visibilityMs: 1_000 }, (t) =>
-      t.inject(rule, failing('access-denied'), 9),
-    );
-    await t.pass(900);
-    expect(t.lines.filter((line) => line.text === text)).toMatchObject([
-      { level: 'warn', fields: { ...item, err: { code: 'access-denied' } } },
-    ]);
-  });
+  ])(
+    'warns once when the %s request fails with access-denied, with the message "%s"',
+    async (rule, text, handler) => {
+      const t = await workflow(handler, { visibilityMs: 1_000 }, (t) =>
+        t.inject(rule, failing('access-denied'), 9),
+      );
+      await t.pass(900);
+      expect(t.lines.filter((line) => line.text === text)).toMatchObject([
+        { level: 'warn', fields: { ...item, err: { code: 'access-denied' } } },
+      ]);
+    },
+  );
 
   it('polls for events only once a step has run concurrently with waitFor() for 20 ms', async () => {
     const alone = await workflow((run) =>
@@ -208,7 +214,7 @@ describe('a handler that ignores its signal', () => {
       ],
     ],
   ])(
-    'is abandoned after %i ms, with an earlier warning only if that is over 4 s',
+    'is abandoned after an abandonAfterMs of %i, with a warning at 4 s when it has not been abandoned by then',
     async (abandonAfterMs, lines) => {
       const t = await workflow(forever, { abandonAfterMs });
       t.stop.abort();
@@ -230,7 +236,7 @@ describe('a handler that ignores its signal', () => {
   );
 });
 
-it('logs when an item is retried alone after its worker died, and when it has no attempts left', async () => {
+it('a worker logs a warning when it retries an item whose previous worker died, and an error when that item has no attempts left', async () => {
   const t = rig('native', { attempts: 2 });
   const lines = linesOf(t);
   await t.queue.push(1, { id: 'a' });
@@ -268,7 +274,7 @@ describe('an onFailed or onCancelled hook', () => {
     expect(t.logged().at(-1)).toMatchObject({ queue: 'q:onFailed', attempt: 3 });
   });
 
-  it('warns while members are too old for it, and starts within ten seconds of the upgrade', async () => {
+  it('causes a warning while members are too old to support hooks, and is called within ten seconds of their upgrade', async () => {
     const [t, warnings] = [rig(), captureWarnings()];
     const { memory } = t.cluster;
     const { features } = memory;
@@ -289,7 +295,7 @@ describe('an onFailed or onCancelled hook', () => {
 });
 
 describe('result()', () => {
-  it('returns the result even if its request to retain it fails, and keeps waiting through an outage', async () => {
+  it('returns the result even when its request to protect the result from retention fails, and logs that failure', async () => {
     const t = rig();
     const lines = linesOf(t);
     await t.queue.push(1, { id: 'a' });
@@ -309,7 +315,7 @@ describe('result()', () => {
     for (const { fields } of lines) expect(fields).toEqual({ queue: 'q', err });
   });
 
-  it('cancels its request to retain the result if that request succeeds after the call timed out', async () => {
+  it('releases the result that it asked to have retained when that request succeeds only after the call has timed out', async () => {
     const t = rig();
     await t.queue.push(1, { id: 'a' });
     t.inject('await', (send) => t.sleep(100).then(send));

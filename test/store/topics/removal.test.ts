@@ -7,7 +7,7 @@ import { numbers, rejects, rig } from '../support/rig.ts';
 const open = (store: Store, name = 't') =>
   store.topic(name, text, { keep: { ageMs: 1_000 }, removeAfterMs: 5_000 });
 
-it('removes a topic once it is empty and idle, and never reuses its offsets', async () => {
+it('a topic is removed when it is empty and has been idle for removeAfterMs, and its offsets continue when it is recreated', async () => {
   const t = rig();
   expect(await open(t.store).publish('a')).toBe(1);
   await t.pass(4_000);
@@ -24,7 +24,7 @@ it('removes a topic once it is empty and idle, and never reuses its offsets', as
   await rejects(() => t.store.topic('t', text, { removeAfterMs: -1 }), 'invalid-config');
 });
 
-it('keeps a topic with retained messages, or whose latest publisher did not set removeAfterMs', async () => {
+it('an idle topic is not removed when it still retains messages, or when its latest publisher did not set removeAfterMs', async () => {
   const t = rig();
   await t.store.topic('full', text, { removeAfterMs: 0 }).publish('a');
   await open(t.store).publish('a');
@@ -33,7 +33,7 @@ it('keeps a topic with retained messages, or whose latest publisher did not set 
   expect(t.records()).toEqual(expect.arrayContaining(['#topic/full', '#topic/t']));
 });
 
-it('delivers to a waiting subscriber across removals of its idle topic, while other topics come and go', async () => {
+it('a waiting subscriber receives every message when its topic is removed as idle and recreated between messages', async () => {
   const t = rig();
   const reading = (async () => {
     for await (const { value } of open(t.other).subscribe()) if (t.seen.push(value) === 3) break;
@@ -50,7 +50,7 @@ it('delivers to a waiting subscriber across removals of its idle topic, while ot
   expect(t.records().length).toBeLessThan(260);
 });
 
-it('resumes a subscription after its topic was removed, and reports messages that were removed unread', async () => {
+it('a subscriber continues after its topic was removed if it had read every message, and otherwise fails with subscriber-behind', async () => {
   const t = rig();
   const topic = open(t.store);
   const unread = topic.subscribe();
@@ -66,7 +66,7 @@ it('resumes a subscription after its topic was removed, and reports messages tha
     expect((await rejects(each.next(), 'subscriber-behind')).details.oldestOffset).toBe(3);
 });
 
-it('delivers during a rolling upgrade, and removes topics after it', async () => {
+it('a topic with removeAfterMs delivers messages during a rolling upgrade, but is removed only once all members support removal', async () => {
   const t = rig();
   t.cluster.memory.features = new Set(['store-commands']);
   const subscription = open(t.other).subscribe({ after: 0 });

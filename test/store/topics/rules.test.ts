@@ -22,7 +22,7 @@ class Rig extends RuleRig {
 }
 
 describe("a subscriber's position in a topic", () => {
-  it('includes a fingerprint of the last message read, and stays valid if that is the newest one trimmed', () => {
+  it('stays valid when retention deletes the last message read, and fails with subscriber-behind when it deletes an unread one', () => {
     const t = new Rig();
     expect([t.follow(0), t.follow(0, { peek: true })]).toEqual([null, { from: 0, isEnd: true }]);
     t.publish();
@@ -43,7 +43,7 @@ describe("a subscriber's position in a topic", () => {
     });
   });
 
-  it("has a fingerprint that depends on the message's time, length and first 256 bytes", () => {
+  it("includes a fingerprint of the last message read, which depends on that message's time, length and first 256 bytes", () => {
     const markOf = (laterMs: number, length: number, changedAt: number) => {
       const t = new Rig();
       t.pass(laterMs);
@@ -63,7 +63,7 @@ describe("a subscriber's position in a topic", () => {
     [2, 3, 'any'],
     [2, 2, 'other'],
   ])(
-    'is rejected as from another history if the topic has %i messages, for offset %i and fingerprint %s',
+    'is rejected as out-of-range when it matches no message of the topic (%i messages, offset %i, fingerprint %s)',
     (last, after, mark) => {
       const t = new Rig();
       for (const _ of numbers(last)) t.publish();
@@ -75,16 +75,16 @@ describe("a subscriber's position in a topic", () => {
     },
   );
 
-  it('is not reported as the end when a read stops at the page limit of 1 MiB', () => {
+  it('is not reported as the end of the topic when a read stops at the page limit of 1 MiB', () => {
     const t = new Rig();
     for (const _ of numbers(3)) t.publish({}, new Uint8Array(2 ** 19));
     expect([t.follow(0)!.isEnd, t.blobs.length]).toEqual([false, 2]);
   });
 });
 
-describe('after an idle topic is removed', () => {
+describe('the removal of an idle topic', () => {
   it.each([false, true])(
-    'a subscriber continues only if it saw the last message (topic recreated: %s)',
+    'makes a subscriber fail with subscriber-behind unless it had read the last message (topic recreated: %s)',
     (isBack) => {
       const t = new Rig();
       const publishedMs = t.nowMs;
@@ -103,7 +103,7 @@ describe('after an idle topic is removed', () => {
     },
   );
 
-  it('subscribers are woken by the removal, one log entry after the last message has expired', () => {
+  it("happens when the next Raft log entry is applied after the topic's last message has expired, and wakes the subscribers", () => {
     const t = new Rig();
     t.publish({ removeAfterMs: 0 });
     t.pass(5_000);
@@ -131,20 +131,20 @@ describe('a subscription that first replays recent messages', () => {
     [100, 50, 1],
     [10, 15, 11],
   ])(
-    'with %i messages retained and %i requested starts at offset %i',
+    'when the topic retains %i of its 20 messages and the latest %i are requested, starts at offset %i',
     async (count, history, offset) => {
       expect(await (await published(count)).first(history)).toBe(offset);
     },
   );
 
-  it('starts halfway through the retained messages if more are trimmed while it subscribes', async () => {
+  it('starts halfway through the retained messages when retention deletes the oldest one while it is subscribing', async () => {
     const t = await published(10);
     let reads = 0;
     t.inject('topic-follow', async (send) => (++reads === 4 ? t.publish(1).then(send) : send()), 9);
     expect(await t.first(15)).toBe(17);
   });
 
-  it('still reports messages that it misses after its start', async () => {
+  it('fails with subscriber-behind when retention deletes unread messages after it has started', async () => {
     const t = await published(2);
     const messages = t.store.topic('t').subscribeWithHistory(1, {});
     await messages.next();
@@ -153,7 +153,7 @@ describe('a subscription that first replays recent messages', () => {
   });
 });
 
-it("retries with a delay if only a lagging member reports a subscriber's offset as out of range", async () => {
+it('a subscriber retries after a delay, instead of failing, when only a lagging member reports its offset as out of range', async () => {
   const t = rig();
   const messages = t.store.topic('t').subscribe();
   await messages.ready;
@@ -165,7 +165,7 @@ it("retries with a delay if only a lagging member reports a subscriber's offset 
   expect((await t.within(1_000, next)).value).toEqual({ offset: 1, value: 1 });
 });
 
-it('checks an offset against the end of the topic while members are too old for message fingerprints', async () => {
+it('subscribe() rejects an offset past the end of the topic even when members are too old to support message fingerprints', async () => {
   const t = rig();
   t.cluster.memory.features = new Set(['store-commands']);
   const topic = t.store.topic('t');

@@ -4,7 +4,7 @@ import { bytes, json, memoryStore, text } from '../../../src/store.ts';
 import { failing, numbers, rejects, rig } from '../support/rig.ts';
 import { all } from '../support/virtual-cluster.ts';
 
-it('delivers a topic in order from now or from an offset, within its retention', async () => {
+it('a subscriber receives messages in order, from now or from an offset, and fails with subscriber-behind when they are no longer retained', async () => {
   const store = memoryStore();
   const topic = store.topic('t', json<number>(), { keep: { count: 2, ageMs: 5_000 } });
   await topic.publish(1);
@@ -22,7 +22,7 @@ it('delivers a topic in order from now or from an offset, within its retention',
   expect(await received).toMatchObject([{ value: 2 }, { value: 3 }]);
 });
 
-it('retains a topic by bytes and age, but always its latest message', async () => {
+it('a topic deletes its oldest messages when they exceed `keep.bytes` or `keep.ageMs`, but keeps a latest message that alone exceeds `keep.bytes`', async () => {
   const t = rig();
   const topic = t.store.topic('t', text, { keep: { bytes: 4, ageMs: 2_000 } });
   const oldest = () =>
@@ -45,18 +45,21 @@ it('retains a topic by bytes and age, but always its latest message', async () =
 it.each([
   [1_003, 1],
   [3, 2 ** 19],
-])('reads and trims %i messages of %i bytes in several batches', async (count, size) => {
-  const t = rig();
-  const topic = t.store.topic('t', bytes);
-  await Promise.all(numbers(count).map(() => topic.publish(new Uint8Array(size))));
-  for await (const { offset } of topic.subscribe({ after: 0 })) if (offset === count) break;
-  expect(t.sent('topic-follow')).toBe(2);
-  await t.store.topic('t', json(), { keep: { count: 1 } }).publish(1);
-  const messages = () => t.records().filter((key) => key.startsWith('#message')).length;
-  expect([messages(), await t.pass(1).then(messages)]).toEqual([count > 1_000 ? 4 : 1, 1]);
-});
+])(
+  'a topic with %i messages of %i bytes is read in several requests, and trimmed when its retention is lowered',
+  async (count, size) => {
+    const t = rig();
+    const topic = t.store.topic('t', bytes);
+    await Promise.all(numbers(count).map(() => topic.publish(new Uint8Array(size))));
+    for await (const { offset } of topic.subscribe({ after: 0 })) if (offset === count) break;
+    expect(t.sent('topic-follow')).toBe(2);
+    await t.store.topic('t', json(), { keep: { count: 1 } }).publish(1);
+    const messages = () => t.records().filter((key) => key.startsWith('#message')).length;
+    expect([messages(), await t.pass(1).then(messages)]).toEqual([count > 1_000 ? 4 : 1, 1]);
+  },
+);
 
-it('subscribers share one long poll, survive its failure, and end independently', async () => {
+it('subscribers of a topic share one long poll that is retried when it fails, and ending one subscriber does not end the others', async () => {
   const t = rig();
   const topic = t.store.topic('t');
   const stop = new AbortController();

@@ -51,7 +51,7 @@ it.each<[string, (t: Rig) => unknown, { result?: string; failure?: string }]>([
     coded('answer-not-kept', `${subject} has completed, but its result was too large or not JSON`),
   ],
 ])(
-  "records %s of a child in the parent's step, wakes the parent, and counts the stored bytes",
+  'a parent is woken and its invoke() step stores the outcome when its child ends with %s',
   (_, end, outcome) => {
     const t = new Rig();
     t.invoke('k');
@@ -65,7 +65,7 @@ it.each<[string, (t: Rig) => unknown, { result?: string; failure?: string }]>([
   },
 );
 
-it("fails the parent's step if the child's result exceeds the parent's size limit, and stores no result", () => {
+it("a parent's invoke() step fails with step-limit when the child's result would exceed the parent's size limit", () => {
   const t = new Rig();
   t.step('s', { result: 'x'.repeat(journalSizeMax - 3) });
   t.invoke('k');
@@ -75,14 +75,14 @@ it("fails the parent's step if the child's result exceeds the parent's size limi
   expect({ result, failure }).toEqual(coded('step-limit', text));
 });
 
-it('a repeated invoke pushes one child, and invoking a finished child returns its result directly', () => {
+it('invoke() pushes no second child when it is repeated, and returns the result at once when the child has already finished', () => {
   const t = new Rig();
   expect(t.invoke('k')).toEqual(t.invoke('k', { id: 'other' }));
   t.completeChild('1');
   expect([t.state('other'), t.invoke('again', { id: 'k' }).result]).toEqual([undefined, '1']);
 });
 
-it('allows at most 16 waiting parents per child, and rejects an item that invokes itself', () => {
+it('invoke() fails with step-limit when the child already has 16 waiting parents, or is the calling item itself', () => {
   const t = new Rig();
   throws(
     () => t.invoke('k', { queue: 'q', id: 'a' }),
@@ -105,7 +105,7 @@ it.each([
   ['b', 'q'],
   ['a', 'r'],
 ])(
-  'does not cancel a child if item %s of queue %s also awaited it when its creator was cancelled',
+  'a child is not cancelled with the parent that pushed it when a second parent (item %s of queue %s) also awaits it',
   (id, queue) => {
     const t = new Rig();
     t.invoke('k');
@@ -117,7 +117,7 @@ it.each([
   },
 );
 
-it("cancels a child along with its creator if the child's other parent was cancelled earlier", () => {
+it('a child is cancelled with the parent that pushed it when its only other parent was cancelled earlier', () => {
   const t = new Rig();
   t.invoke('k');
   t.parent('b');
@@ -128,7 +128,7 @@ it("cancels a child along with its creator if the child's other parent was cance
 });
 
 it.each([{ id: 'other' }, { queue: 'd' }])(
-  "an old child's result does not reach a new parent that reuses the id and awaits the child %j",
+  "a new parent that reuses a discarded parent's id, and invokes a different child (%j), does not get the old child's result",
   (child) => {
     const t = new Rig();
     t.push('k', { queue: 'c' });
@@ -142,7 +142,7 @@ it.each([{ id: 'other' }, { queue: 'd' }])(
   },
 );
 
-it('cancels eight levels of descendants in one log entry, and the rest through timers', () => {
+it('cancelling a parent cancels eight levels of descendants in the same Raft log entry, and deeper ones from a timer', () => {
   const t = new Rig();
   for (const at of numbers(10)) {
     t.invoke(`${at}`);
@@ -158,7 +158,7 @@ it('cancels eight levels of descendants in one log entry, and the rest through t
   expect(t.state('9')).toBe('cancelled');
 });
 
-it("records a child's outcome in a parent that has failed, which stays failed", () => {
+it("a failed parent stores its child's result, and stays failed, when the child completes later", () => {
   const t = new Rig();
   t.invoke('k');
   t.fail();
@@ -167,7 +167,7 @@ it("records a child's outcome in a parent that has failed, which stays failed", 
   expect(t.a()).toMatchObject({ state: 'failed', bytes, steps: [{ result: '123' }] });
 });
 
-it('retry() from a step cancels only the children of the steps that it discards', () => {
+it('retry() with `from` cancels the children invoked by that step and later ones, but not by earlier steps', () => {
   const t = new Rig();
   for (const name of 'jk') t.invoke(name);
   t.fail();
@@ -187,7 +187,7 @@ function retried(): Rig {
   return t;
 }
 
-it('a retried parent retries its failed child with fresh attempts, and cancels it when cancelled', () => {
+it('a retried parent requeues its failed child with the attempt count reset, and cancelling the parent then cancels that child', () => {
   const t = retried();
   expect(t.invoke('k', { id: 'new' }).child).toEqual({ queue: 'c', id: 'k' });
   expect(t.item('k', 'c')).toMatchObject({ state: 'waiting', attempts: 0 });
@@ -195,7 +195,7 @@ it('a retried parent retries its failed child with fresh attempts, and cancels i
   expect(t.state('k')).toBe('cancelled');
 });
 
-it("a retried parent pushes a new child if a deploy has changed the child's queue", () => {
+it('a retried parent pushes a new child when its invoke() step now names a different queue', () => {
   const t = retried();
   expect(t.invoke('k', { queue: 'd', id: 'new' }).child).toEqual({ queue: 'd', id: 'new' });
   expect(t.state('k')).toBe('failed');
@@ -209,7 +209,7 @@ it('cancelling a retried parent does not cancel a child that was retried separat
   expect(t.state('k')).toBe('waiting');
 });
 
-it('does not retry an existing child that failed or was cancelled before the first invoke', () => {
+it("invoke() does not rerun an existing item with the child's id when that item has already failed or been cancelled", () => {
   const t = new Rig();
   for (const id of 'jk') t.push(id, { queue: 'c' });
   t.failChild();
@@ -218,7 +218,7 @@ it('does not retry an existing child that failed or was cancelled before the fir
   expect([t.state('j'), t.state('k')]).toEqual(['failed', 'cancelled']);
 });
 
-it('drops the retry delay of a failed step that a deploy has turned into an invoke()', () => {
+it("invoke() clears a step's recorded failure and retry delay when it reuses the name of a failed ordinary step", () => {
   const t = new Rig();
   t.failStep('k', { retryMs: 1_000 });
   const { failure, retryAtMs } = t.invoke('k');

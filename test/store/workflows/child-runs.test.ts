@@ -4,8 +4,8 @@ import { json, type QueueOptions } from '../../../src/store.ts';
 import { fail, failing, losingReply, numbers, rejects, rig, whenAborted } from '../support/rig.ts';
 import { running, workflowRig } from '../support/workflow-rig.ts';
 
-describe('invoke', () => {
-  it('pushes each child once, frees the worker while waiting, and keeps results of unretained children', async () => {
+describe('run.invoke() in a parent workflow', () => {
+  it('pushes each child once despite a lost response, and returns its result on a replay even if the child is not retained', async () => {
     const t = await running(
       async (run, { flow, inject, seen }) => {
         if (seen.push(0) === 1) inject('invoke', losingReply);
@@ -31,7 +31,7 @@ describe('invoke', () => {
     expect([t.sent('invoke'), t.sent('suspend')]).toEqual([sent, 5]);
   });
 
-  it('throws the failure of a child, and retry() resumes that child', async () => {
+  it("throws the child's error when the child fails, and retrying the parent resumes the child at its failed step", async () => {
     const t = await running((run, { child, seen }) =>
       run.invoke('ship', child, 1).catch((error) => seen.push(error) && Promise.reject(error)),
     );
@@ -50,7 +50,7 @@ describe('invoke', () => {
     expect(await t.child.counts()).toMatchObject({ completed: 1, failed: 0 });
   });
 
-  it('throws if the child is cancelled, and retry() pushes it again', async () => {
+  it('throws when the child is cancelled, and retrying the parent pushes the child again', async () => {
     const t = await running((run, { child }) => run.invoke('ship', child, 1, { id: 'c' }));
     expect((await t.item()).steps).toMatchObject([{ child: { queue: 'child', id: 'c' } }]);
     await t.child.cancel('c');
@@ -60,7 +60,7 @@ describe('invoke', () => {
     expect(await t.flow.result('a')).toBe('shipped');
   });
 
-  it("returns the result of a child's replacement, and throws if the child is purged", async () => {
+  it('returns the new item\'s result when a push with `ifExists: "replace"` replaces the child, and throws when the child is purged', async () => {
     const t = await running(async (run, { child, seen }) => {
       seen.push(await run.invoke('first', child, 'old', { id: 'c', delayMs: 1_000 }));
       await rejects(run.invoke('bad', child, 0, { ifExists: 'throw' } as never), 'invalid-config');
@@ -74,7 +74,7 @@ describe('invoke', () => {
     expect([await t.flow.result('a'), t.seen]).toEqual(['item-cancelled', ['new', 'new']]);
   });
 
-  it('keeps the children of a failed parent until the parent is discarded', async () => {
+  it('leaves the child queued when the parent fails, and cancels the child when the parent is discarded', async () => {
     const t = await running((run, { child }) =>
       Promise.all([run.invoke('ship', child, 1), run.step('bad', fail, { attempts: 1 })]),
     );
@@ -84,7 +84,7 @@ describe('invoke', () => {
     expect(await t.child.counts()).toMatchObject({ waiting: 0, cancelled: 1 });
   });
 
-  it('waits for an existing item with the same id, and does not cancel it with the parent', async () => {
+  it("waits for an existing item that has the child's id, and leaves that item alone when the parent is cancelled", async () => {
     const t = workflowRig({});
     await t.child.push(1, { id: 'c' });
     void t.flow.work((_, run) => run.invoke('join', t.child, 2, { id: 'c' }));
@@ -96,7 +96,7 @@ describe('invoke', () => {
     expect(await t.flow.result(await t.flow.push(0))).toBe(1);
   });
 
-  it('cancels all descendants with their parent, however deep', async () => {
+  it('cancels 30 levels of descendants when the top parent is cancelled', async () => {
     const t = workflowRig({});
     void t.flow.work(
       (depth, run) =>
@@ -113,7 +113,7 @@ describe('invoke', () => {
     expect([await t.flow.counts(), t.seen]).toMatchObject([{ cancelled: 31 }, ['abort']]);
   });
 
-  it('cancels all children even if they are too large to cancel in one log entry', async () => {
+  it('cancels all children of a cancelled parent, even when they are too large for one Raft log entry to process', async () => {
     const value = 'x'.repeat(500_000);
     const t = await running((run, { child }) =>
       Promise.all(numbers(30).map(() => run.invoke('part', child, value))),
@@ -123,7 +123,7 @@ describe('invoke', () => {
     expect((await t.child.counts()).cancelled).toBe(30);
   });
 
-  it('cancels a child that is still running when the handler returns', async () => {
+  it("cancels an unfinished child when the parent's handler returns", async () => {
     const t = await running((run, { child }) =>
       Promise.race([run.invoke('ship', child, 1), run.sleep('patience', 10)]),
     );
@@ -131,7 +131,7 @@ describe('invoke', () => {
     expect(await t.child.counts()).toMatchObject({ cancelled: 1 });
   });
 
-  it('records a rejected push of a child, so that a replay does not push it again', async () => {
+  it('throws the same error on a replay, without pushing again, when the push of the child was rejected', async () => {
     const t = await running(async (run, { child, inject, seen }) => {
       if (seen.push(0) === 1) inject('invoke', failing('access-denied'));
       const code = await run.invoke('ship', child, 0).catch((error) => error.code);
@@ -142,7 +142,7 @@ describe('invoke', () => {
     expect(await t.child.counts()).toMatchObject({ waiting: 0 });
   });
 
-  it("fails the step if the child's result is too large, or the child is the caller itself", async () => {
+  it("throws when the child's result is too large, or when the child's id is that of the parent itself", async () => {
     const t = await running(async (run, { child, flow }) => {
       await rejects(run.invoke('self', flow, 0, { id: 'a' }), 'step-limit', 'itself');
       await rejects(run.invoke('typo', 'child' as never, 0), 'invalid-config', 'queue');
@@ -172,14 +172,14 @@ async function waitingParent(options: QueueOptions = {}) {
   return { ...t, parents: parents!, children: children!, result };
 }
 
-it('gives the parent the result of the replacement of a waiting child', async () => {
+it('a parent gets the new item\'s result when a push with `ifExists: "replace"` replaces its child before the child starts', async () => {
   const t = await waitingParent({ keepCompleted: { count: 0 } });
   await t.children.push('second', replace);
   void t.children.work((value) => value);
   expect(await t.within(1_000, t.result)).toBe('second');
 });
 
-it('gives the parent the result of a running child, not that of its queued replacement', async () => {
+it('a parent gets the original child\'s result when a push with `ifExists: "replace"` arrives while the child is running', async () => {
   const t = await waitingParent();
   void t.children.work((value) => t.sleep(100).then(() => value));
   await t.pass(50);
@@ -188,7 +188,7 @@ it('gives the parent the result of a running child, not that of its queued repla
   expect(await t.children.result('c')).toBe('second');
 });
 
-it('keeps the outcome of a child that is discarded before its parent resumes', async () => {
+it("a parent gets its child's result even when the completed child is discarded before the parent resumes", async () => {
   const t = await waitingParent();
   await t.parents.pause();
   void t.children.work((value) => value);
@@ -198,21 +198,21 @@ it('keeps the outcome of a child that is discarded before its parent resumes', a
   expect(await t.within(1_000, t.result)).toBe('first');
 });
 
-it('fails the parent of a purged child', async () => {
+it('a parent fails with item-cancelled when purge() deletes its child', async () => {
   const t = await waitingParent();
   expect(await t.children.purge('waiting')).toBe(1);
   await rejects(t.within(1_000, t.result), 'item-failed');
   expect(t.seen).toEqual([['p', 'item-cancelled']]);
 });
 
-it('cancels the child of a purged parent', async () => {
+it('a child is cancelled when purge() deletes its parent', async () => {
   const t = await waitingParent();
   expect(await t.parents.purge('sleeping')).toBe(1);
   await t.pass(1);
   expect(await t.children.get('c')).toMatchObject({ state: 'cancelled' });
 });
 
-it('cancelling a parent also removes its queued replacement and its child, and leaves no records', async () => {
+it("cancelling a parent removes both the child that it invoked and a new item that was pushed with the parent's id to replace it", async () => {
   const t = rig();
   const runs = t.store.workflow('runs', json(), { keepCompleted: { count: 0 } });
   void runs.work((_, run) => run.invoke('child', runs, 0, { delayMs: 60_000 }));

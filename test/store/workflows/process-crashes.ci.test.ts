@@ -42,7 +42,7 @@ function peakOf(spans: readonly { from: number; to: number }[]): number {
   );
 }
 
-it('ships or refunds every order through kills and deploys, and graceful shutdowns repeat no step', async () => {
+it('an order workflow ships or refunds every order, and reruns no recorded step, when its worker processes are killed or redeployed', async () => {
   const directory = await temporaryDirectory();
   const traceFile = join(directory.path, 'trace');
   const peers = (await freePorts(3)).map((port, at) => ({

@@ -42,7 +42,7 @@ const race = (...calls: Call[]) => Promise.race(calls.map(({ promise }) => promi
 const wrapped = async ({ promise }: Call) => await promise;
 
 describe('a step, sleep or wait in a promise race', () => {
-  it('counts as the loser once a rival has won, until the handler awaits the loser again', async () => {
+  it('counts as the loser once another call has won the race, until the handler awaits the loser again', async () => {
     const t = handler();
     const [winner, loser] = [t.sleep(), t.step()];
     const lost = () => [winner, loser].map(({ contender }) => t.tracker.hasLostRace(contender));
@@ -59,16 +59,19 @@ describe('a step, sleep or wait in a promise race', () => {
     ['any', false],
     ['all', false],
     ['allSettled', false],
-  ] as const)('when a rival rejects in Promise.%s: %s', async (combine, hasLost) => {
-    const t = handler();
-    const [failing, other] = [t.step('failing'), t.step('other')];
-    const combined = Reflect.apply(Promise[combine], Promise, [[failing.promise, other.promise]]);
-    combined.catch(ignore);
-    await failing.end(null, 1);
-    expect(t.tracker.hasLostRace(other.contender)).toBe(hasLost);
-  });
+  ] as const)(
+    'counts as the loser when another call in the same Promise.%s rejects: %s',
+    async (combine, hasLost) => {
+      const t = handler();
+      const [failing, other] = [t.step('failing'), t.step('other')];
+      const combined = Reflect.apply(Promise[combine], Promise, [[failing.promise, other.promise]]);
+      combined.catch(ignore);
+      await failing.end(null, 1);
+      expect(t.tracker.hasLostRace(other.contender)).toBe(hasLost);
+    },
+  );
 
-  it('counts as the loser if its rival had finished before the race began', async () => {
+  it('counts as the loser when the other call had finished before the race began', async () => {
     const t = handler();
     const winner = t.sleep();
     await winner.end();
@@ -88,23 +91,20 @@ describe('a step, sleep or wait in a promise race', () => {
     ['not awaited yet', false, ignore],
     ['only given a callback', false, (_, second) => second.promise.then(ignore)],
     ['given a bound callback', false, (_, second) => second.promise.then(ignore.bind(null))],
-  ])(
-    'when another call finishes while this one is %s, counts as the loser: %s',
-    async (_, hasLost, use) => {
-      const t = handler();
-      const [first, second] = [t.step('first'), t.step('second')];
-      void use(first, second);
-      await first.end();
-      const { tracker } = t;
-      expect([tracker.hasLost(second.contender), tracker.hasLostRace(second.contender)]).toEqual([
-        hasLost,
-        false,
-      ]);
-    },
-  );
+  ])('that is %s counts as the loser when another call finishes: %s', async (_, hasLost, use) => {
+    const t = handler();
+    const [first, second] = [t.step('first'), t.step('second')];
+    void use(first, second);
+    await first.end();
+    const { tracker } = t;
+    expect([tracker.hasLost(second.contender), tracker.hasLostRace(second.contender)]).toEqual([
+      hasLost,
+      false,
+    ]);
+  });
 });
 
-describe('a new waitFor() call, which takes over the events of earlier calls that the handler abandoned', () => {
+describe('a new waitFor() call, which receives the events of the abandoned waitFor() calls that it replaces', () => {
   /** A round of a loop, in which the wait loses to its rival. */
   async function lostRound(
     t: Handler,
@@ -119,7 +119,7 @@ describe('a new waitFor() call, which takes over the events of earlier calls tha
   }
   const hidden = (...calls: Call[]) => Promise.race(calls.map(wrapped));
 
-  it('takes over from a wait of the same name that lost a race, unless another call already has', async () => {
+  it('replaces an earlier wait for the same event name that lost a race, unless another call has already replaced it', async () => {
     const t = handler();
     await lostRound(t, t.step());
     expect([t.wait('other'), t.wait(), t.wait()].map((wait) => t.takes(wait))).toEqual([0, 1, 0]);
@@ -129,7 +129,7 @@ describe('a new waitFor() call, which takes over the events of earlier calls tha
     ['w', 0],
     ['w2', 1],
   ])(
-    'after a race won by the wait named %s, takes over from %i earlier waits',
+    'for the event "w", after an earlier wait for "w" lost a race to a wait for "%s", replaces %i waits',
     async (name, count) => {
       const t = handler();
       await lostRound(t, t.wait(name));
@@ -144,7 +144,7 @@ describe('a new waitFor() call, which takes over the events of earlier calls tha
     ['nothing', 0, (t) => t.wait('w2'), ignore],
     ['the same step', 0, (t) => t.step(), (t) => t.step()],
   ])(
-    'after a race of async wrappers, if the next loop iteration starts %s, takes over from %i waits',
+    'in a loop that races calls wrapped in async functions, when the next iteration also starts %s, replaces %i waits',
     async (_, count, rival, next) => {
       const t = handler();
       await lostRound(t, rival(t), hidden);
@@ -153,7 +153,7 @@ describe('a new waitFor() call, which takes over the events of earlier calls tha
     },
   );
 
-  it('does not take over from an earlier wait if the handler has only awaited calls in sequence', async () => {
+  it('does not replace an earlier pending wait when the handler has only awaited other calls in sequence, without a race', async () => {
     const t = handler();
     const [earlier, sleep] = [t.wait(), t.sleep()];
     t.takes(earlier);
@@ -185,7 +185,7 @@ describe('a new waitFor() call, which takes over the events of earlier calls tha
     ['a callback that consumes it', [0, 1, 0], mapping((_) => null)],
     ['a callback that returns a promise', [0, 1, 0], mapping(async (_) => {})],
   ])(
-    'takes over an event that reached the earlier wait too late for %s (queue, workflow, after the loop): %j',
+    'may replace a wait that got its event after losing a race, when that wait was passed to %s (waits replaced in a queue loop, in a workflow loop, after the loop: %j)',
     async (_, expected, use) => {
       const taken: number[] = [];
       for (const variant of ['queue', 'workflow', 'after the loop']) {
@@ -204,7 +204,7 @@ it.each<[string, number | undefined, (call: Call) => unknown]>([
   ['catch()', 5, ({ promise }) => promise.catch(ignore)],
   ['await', 5, (call) => wrapped(call).catch(ignore)],
 ])(
-  'with step failures handled by %s, the position of the latest caught failure is %s',
+  'when a handler handles two step failures with %s, RaceTracker reports the position of the latest caught one as %s',
   async (_, order, use) => {
     const t = handler();
     const [late, early] = [t.step('late'), t.step('early')];
@@ -215,7 +215,7 @@ it.each<[string, number | undefined, (call: Call) => unknown]>([
   },
 );
 
-it('does not wrap a promise of another class, and treats its failure as caught', async () => {
+it('track() returns an instance of a Promise subclass unwrapped, and its failure counts as caught by the handler', async () => {
   class Other extends Promise<void> {}
   const tracker = new RaceTracker();
   const call = tracker.begin(ref('s'));

@@ -6,7 +6,7 @@ import { fail, forever, numbers, rig, whenAborted } from '../support/rig.ts';
 
 type Handler = (run: ItemRun, t: ReturnType<typeof rig>) => unknown;
 
-describe.each(['queue', 'workflow'] as const)('on a %s', (kind) => {
+describe.each(['queue', 'workflow'] as const)('the worker of a %s', (kind) => {
   async function running(handler: Handler, early: readonly string[] = []) {
     const t = rig();
     const queue: Queue<number> =
@@ -23,20 +23,23 @@ describe.each(['queue', 'workflow'] as const)('on a %s', (kind) => {
     ['sleep', (run) => run.sleep('limit', 1_000)],
     ['timeout', (run) => run.waitFor('never', { timeoutMs: 1_000 })],
     ['event', (run) => run.waitFor('stop')],
-  ])('lets a %s win against a step that hangs, and aborts that step', async (_, rival) => {
-    const t = await running(async (run, { seen, now }) => {
-      const slow = run.step('slow', ({ signal }) =>
-        whenAborted(signal).finally(() => seen.push('aborted')),
-      );
-      await Promise.race([slow, rival(run)]);
-      return run.step('fallback', now);
-    });
-    await t.pass(1_000);
-    await t.send('stop');
-    expect([await t.result(), t.seen, t.logged()]).toEqual([1_000, ['aborted'], []]);
-  });
+  ])(
+    'continues the handler and aborts a hanging step when that step loses a Promise.race to a %s',
+    async (_, rival) => {
+      const t = await running(async (run, { seen, now }) => {
+        const slow = run.step('slow', ({ signal }) =>
+          whenAborted(signal).finally(() => seen.push('aborted')),
+        );
+        await Promise.race([slow, rival(run)]);
+        return run.step('fallback', now);
+      });
+      await t.pass(1_000);
+      await t.send('stop');
+      expect([await t.result(), t.seen, t.logged()]).toEqual([1_000, ['aborted'], []]);
+    },
+  );
 
-  it('records nothing of a step that ignores its signal after the handler has returned', async () => {
+  it("discards a step's error and writes when the step finishes after the handler has returned", async () => {
     const t = await running(async (run, { sleep }) => {
       void run.step('fails', () => sleep(100).then(fail));
       void run.step('writes', ({ writes }) => sleep(100).then(() => writes.put('k', '')));
@@ -49,7 +52,7 @@ describe.each(['queue', 'workflow'] as const)('on a %s', (kind) => {
     expect([await t.store.get('k'), t.logged()]).toEqual([undefined, []]);
   });
 
-  it('sleeps past the visibility timeout although the loser of a race hangs', async () => {
+  it('uses no extra attempt for a sleep longer than the visibility timeout when a step that lost a race still hangs', async () => {
     const t = await running(async (run) => {
       await Promise.race([run.step('slow', forever), run.sleep('limit', 100)]);
       await run.sleep('long', 3_600_000);
@@ -58,7 +61,7 @@ describe.each(['queue', 'workflow'] as const)('on a %s', (kind) => {
     expect(await t.result(3_700_000)).toBe(1);
   });
 
-  it('fails permanently without waiting for the step that lost a race', async () => {
+  it('fails the item on a PermanentError without waiting for a step that lost a race', async () => {
     const t = await running(async (run, { seen }) => {
       const slow = run.step('slow', ({ signal }) =>
         whenAborted(signal).finally(() => seen.push('aborted')),
@@ -78,7 +81,7 @@ describe.each(['queue', 'workflow'] as const)('on a %s', (kind) => {
       (run) => Promise.race([run.waitFor('e'), run.sleep('s', 100)]),
     ],
   ])(
-    'passes an event consumed by a waitFor() that lost a race on to %s',
+    'redelivers an event that reached a waitFor() after it lost a race, when the handler next waits in %s',
     async (_, first, next) => {
       const t = await running(async (run, { sleep }) => {
         await Promise.race([first(run), run.sleep('s', 100)]);
@@ -128,7 +131,7 @@ describe.each(['queue', 'workflow'] as const)('on a %s', (kind) => {
     ['nothing', () => {}],
     ['a step', (run) => run.step('save', () => {})],
     ['a sleep', (run) => run.sleep('rest', 50)],
-  ])('with %s between the rounds of a loop', (_, between) => {
+  ])('with %s between the iterations of a loop that races two waitFor() calls', (_, between) => {
     it.each([100, 0, 'at once', 'early'])(
       'delivers events to the latest waitFor(), not to those that lost earlier races (sent: %s)',
       async (gap) => {
@@ -147,7 +150,7 @@ describe.each(['queue', 'workflow'] as const)('on a %s', (kind) => {
     ['directly', (run) => run.waitFor('ok')],
     ['in an async function', async (run) => await run.waitFor('ok')],
   ])(
-    'delivers an event to the latest waitFor(), not to those that lost to sleeps, when called %s',
+    'delivers an event to the latest waitFor() of a loop, not to earlier ones that lost races to sleeps, when waitFor() is called %s',
     async (_, wait) => {
       const t = await running(async (run) => {
         for (let round = 0; ; round++)
@@ -161,7 +164,7 @@ describe.each(['queue', 'workflow'] as const)('on a %s', (kind) => {
     },
   );
 
-  it('delivers an event to the latest waitFor(), not to those that lost to a timeout that throws', async () => {
+  it('delivers an event to the latest waitFor() of a loop, not to earlier ones that lost races to a timeout that throws', async () => {
     const t = await running(async (run) => {
       for (let round = 0; ; round++) {
         const timeout = run.sleep('timeout', 100).then(fail);
@@ -215,7 +218,7 @@ describe.each(['queue', 'workflow'] as const)('on a %s', (kind) => {
   });
 });
 
-it('needs no more requests per step late in a long run than early in it', async () => {
+it('a worker sends no more requests per step when handlers have 40 steps than when they have 4', async () => {
   const entriesFor = async (steps: number): Promise<number> => {
     const t = rig();
     const queue = t.store.queue<number>('q');
@@ -231,7 +234,7 @@ it('needs no more requests per step late in a long run than early in it', async 
   expect(await entriesFor(40)).toBeLessThanOrEqual(await entriesFor(4));
 });
 
-it('spreads the 400 sleeps of one Promise.all over several requests', async () => {
+it('a worker records sleeps in several requests when a handler starts 400 of them in one Promise.all', async () => {
   const t = rig();
   const id = await t.queue.push(0);
   void t.queue.work((_, run) => Promise.all(numbers(400).map(() => run.sleep('s', 10))));
@@ -240,7 +243,7 @@ it('spreads the 400 sleeps of one Promise.all over several requests', async () =
   await t.within(10, t.queue.result(id));
 });
 
-it('warns once when a handler of a plain queue continues after a step threw', async () => {
+it("a worker warns once, suggesting store.workflow(), when a queue handler catches a step's error and continues", async () => {
   forgetWarnings();
   const t = rig('native', { attempts: 1 });
   void t.queue.work(async (goesOn, run) => {

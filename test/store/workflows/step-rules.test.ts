@@ -11,8 +11,8 @@ import { numbers } from '../support/rig.ts';
 import { throws } from '../support/rule-rig.ts';
 import { ref, StepRig } from '../support/step-rig.ts';
 
-describe("a step's attempts", () => {
-  it('record a failure with a backoff, and then a result that replaces the failure', () => {
+describe('a workflow step', () => {
+  it('records its failure and retry time when an attempt fails, and replaces the failure with the result when a later attempt succeeds', () => {
     const t = new StepRig();
     const { nowMs, held } = t;
     const first = { ...ref('s'), by: 'host', startedMs: nowMs - 7, failures: 1 };
@@ -31,7 +31,7 @@ describe("a step's attempts", () => {
     expect(repeats).toEqual(Array(4).fill({ ...ended, result: '123' }));
   });
 
-  it('end with the last failure during a backoff if a deploy has lowered the attempt limit', () => {
+  it('fails permanently when it is waiting for a retry and is started with a lower attempt limit that it has already reached', () => {
     const t = new StepRig();
     t.failStep('s', { retryMs: 1_000 });
     const step = t.start('s', { attempts: 1 });
@@ -43,7 +43,7 @@ describe("a step's attempts", () => {
     [{ isSuspect: true, attempts: 1 }, undefined],
     [{ isSuspect: false, attempts: 2 }, undefined],
   ])(
-    'include an earlier worker crash only if the step allows several attempts: %j gives %s failures',
+    'counts a worker crash from before its first recorded start as a failure only if it allows several attempts: %j gives %s failures',
     (args, failures) => {
       const t = new StepRig();
       const step = t.start('s', args);
@@ -51,7 +51,7 @@ describe("a step's attempts", () => {
     },
   );
 
-  it('count a worker crash as one failure, and a shutdown as none', () => {
+  it('counts one failure when its worker crashes, and none when its worker shuts down', () => {
     const t = new StepRig();
     t.start('s');
     t.crash();
@@ -64,7 +64,7 @@ describe("a step's attempts", () => {
     expect([t.read().hasCrashed, t.start('s').failures, t.a().attempts]).toEqual([false, 1, 1]);
   });
 
-  it('that failed are left out of the step list for a worker of release 0.3', () => {
+  it('that failed is left out of the step list when a worker of release 0.3 reads the list', () => {
     const t = new StepRig();
     t.step('done');
     t.failStep('failed');
@@ -76,7 +76,7 @@ describe("a step's attempts", () => {
   });
 
   it.each(['step', 'start', 'failStep', 'invoke'] as const)(
-    'renew the visibility timeout in %s(), which works slightly over the storage quota but not far over',
+    "renews its item's visibility timeout in the %s request, which is accepted slightly over the storage quota but not far over",
     (call) => {
       const t = new StepRig();
       t.pass(10_000);
@@ -93,7 +93,7 @@ describe("a step's attempts", () => {
     },
   );
 
-  it('restart the visibility timeout, without rewriting the timer index early in a run', () => {
+  it("restarts its item's visibility timeout when it is recorded, without rewriting the timer index for the first step", () => {
     const t = new StepRig();
     const timers = () => JSON.stringify(t.machine.store.records.get('#timers'));
     const before = timers();
@@ -108,7 +108,7 @@ describe("a step's attempts", () => {
     expect(t.run(claimStatus, t.held)).toBe('lost');
   });
 
-  it('are recorded alike by the compact and the full command, and a repeated command changes nothing', () => {
+  it('is stored identically by the compact and the full form of the record command, and keeps its first result when recorded twice', () => {
     const [short, long] = [new StepRig(), new StepRig()];
     const { id, token } = short.held.claim;
     const end = (name: string, json: string) =>
@@ -124,14 +124,14 @@ describe("a step's attempts", () => {
     throws(() => end('d', '1'), 'lock-lost');
   });
 
-  it('cannot be started for a sleep', () => {
+  it('cannot be started when the start request names a sleep instead of a step', () => {
     const t = new StepRig();
     throws(() => t.start('s', { step: ref('s', 'sleep') }), 'malformed-message');
   });
 });
 
 describe("an item's journal of recorded steps", () => {
-  it('moves finished steps to separate records of 32, and still finds and lists them in order', () => {
+  it('moves finished steps into overflow records of 32 steps each, and still finds and lists them in order', () => {
     const t = new StepRig();
     t.wait('first');
     const names = numbers(70).map((at) => `s${at}`);
@@ -155,7 +155,7 @@ describe("an item's journal of recorded steps", () => {
     [32 * 1024 - 1, [], 1],
     [32 * 1024, ['workflows'], 0],
   ] as const)(
-    'with a result of %i characters and the features %j off, uses %i overflow records',
+    'given a step result of %i characters, with the cluster features %j disabled, uses %i overflow records',
     (size, off, pages) => {
       const t = new StepRig(...off);
       t.step('s', { result: 'x'.repeat(size) });
@@ -205,7 +205,7 @@ describe("an item's journal of recorded steps", () => {
 
 describe('a suspended item', () => {
   it.each([0, 9])(
-    'wakes for the earliest of its sleeps, with %i event waits also pending',
+    'is scheduled to wake when the earliest of its sleeps ends, with %i waitFor() calls also pending',
     (count) => {
       const t = new StepRig();
       const waits = numbers(count).map((at) => ref('w', 'wait', at));
@@ -217,7 +217,7 @@ describe('a suspended item', () => {
     },
   );
 
-  it('is ready immediately if a call that it awaits has ended, unless that is an abandoned waitFor()', () => {
+  it('is requeued at once when a sleep or wait that it awaits has already ended, unless that is an abandoned waitFor()', () => {
     const t = new StepRig();
     t.sleep('s', 0);
     t.suspend(ref('s', 'sleep'));
@@ -229,7 +229,7 @@ describe('a suspended item', () => {
     expect([t.a().state, t.a().timerMs]).toEqual(['sleeping', undefined]);
   });
 
-  it("wakes for an event during a step's retry backoff, but not during the whole item's", () => {
+  it('is woken by an event while one of its steps waits for a retry, but not while the whole item waits for a retry', () => {
     const t = new StepRig();
     for (const name of 'vw') t.wait(name);
     t.failStep('s', { retryMs: 5_000 });
@@ -242,7 +242,7 @@ describe('a suspended item', () => {
     expect(t.a().state).toBe('delayed');
   });
 
-  it('remembers the longest delay before suspension that a worker has requested', () => {
+  it('keeps the larger value when a worker twice asks to wait longer before suspending it again (`lingerMs`)', () => {
     const t = new StepRig();
     t.suspend();
     for (const lingerMs of [500, 100]) t.run(resumeItem, { queue: 'q', id: 'a', lingerMs });
@@ -252,7 +252,7 @@ describe('a suspended item', () => {
 });
 
 describe('an event sent to an item', () => {
-  it('wakes the long poll of the worker that runs the item, as does cancelling the item', () => {
+  it('ends the long poll of the worker that runs the item, and so does cancelling the item', () => {
     const t = new StepRig();
     const ended = (after: number) => t.run(whenStepEnds, { ...t.held, after });
     expect(ended(0)).toBeNull();
@@ -277,7 +277,7 @@ describe('an event sent to an item', () => {
     expect(t.a().steps![0]).toEqual({ ...first, superseded: true });
   });
 
-  it('is passed from an abandoned waitFor() to a pending one, even if only a replay reports the abandonment', () => {
+  it('moves from an abandoned waitFor() to a pending one when a replay of the handler later marks the first as abandoned', () => {
     const t = new StepRig();
     for (const at of [1, 2, 3]) t.wait('w', at);
     t.send('w');
@@ -287,7 +287,7 @@ describe('an event sent to an item', () => {
     expect(t.a().steps!.map(({ superseded }) => superseded)).toEqual([true, undefined, undefined]);
   });
 
-  it("counts towards the item's size, is stored once per name and idempotency key, and needs free quota", () => {
+  it("adds to the item's stored size, unless an event with the same name and idempotency key was already sent", () => {
     const t = new StepRig();
     const sizes = [
       ['n', 'key'],
@@ -306,7 +306,7 @@ describe('an event sent to an item', () => {
     expect(t.send('n', '1', { idempotencyKey: 'key' })).toBe(true);
   });
 
-  it("in a transaction counts towards the item's limits together with the transaction's other events", () => {
+  it("in a transaction is rejected when the transaction's events together would exceed the item's limits", () => {
     const t = new StepRig();
     const event = { queue: 'q', id: 'a', name: 'e', value: '1' };
     const send = (...events: (typeof event)[]) => t.run(write, { changes: { events } });
@@ -344,7 +344,7 @@ describe('retry()', () => {
     ['s', ['s', 't']],
     ['t', ['s']],
   ])(
-    'on a plain queue, from step %s, keeps the steps %j if a second step "s" failed',
+    'on a plain queue with `from: "%s"` keeps the steps %j when steps "s" and "t" succeeded and a second "s" then failed',
     (from, kept) => {
       const t = new StepRig();
       for (const name of 'st') t.step(name);
@@ -378,7 +378,7 @@ describe('retry()', () => {
     expect(t.names()).toEqual(['caught', 'refund', 'beside', 'late']);
   });
 
-  it('from the failed step of a workflow also forgets the steps after it', () => {
+  it("with `from` set to a workflow's failed step also forgets the steps that ran after that step", () => {
     const t = new StepRig();
     t.step('before');
     t.failStep('s');

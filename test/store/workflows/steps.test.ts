@@ -25,7 +25,7 @@ async function running(
   return { ...t, item: async () => (await t.remote.get('a'))! };
 }
 
-it('records the start and end of each step, sleep and wait, and gives each occurrence a stable id', async () => {
+it("get() lists an item's steps, sleeps and waits with their times, and a step keeps its id when it is retried", async () => {
   const t = await running(async (run, { seen, sleep }) => {
     for (const at of [0, 1]) {
       await run.step('x/y', async ({ id }) => {
@@ -52,7 +52,7 @@ it('records the start and end of each step, sleep and wait, and gives each occur
   expect(await t.queue.size()).toBe(1);
 });
 
-it('lets a deploy add and reorder steps', async () => {
+it("a replay reuses recorded step results by name when the handler's new code adds and reorders steps", async () => {
   let names = ['a', 'b'];
   const t = await running(async (run, { seen }) => {
     const results: number[] = [];
@@ -64,7 +64,7 @@ it('lets a deploy add and reorder steps', async () => {
   expect(await t.within(10, t.queue.result('a'))).toEqual([2, 3, 1]);
 });
 
-it('delivers events by name and in order, and not to a sleep or an expired wait', async () => {
+it('waitFor() receives the events of its name in order, and a sleep of that name or a timed-out wait consumes none', async () => {
   const t = await running(async (run) => {
     const expired = await run.waitFor('e', { timeoutMs: 10 });
     await run.sleep('e', 100);
@@ -88,7 +88,7 @@ it('delivers events by name and in order, and not to a sleep or an expired wait'
   ]);
 });
 
-it('does not miss an event that arrives just before the suspension', async () => {
+it('waitFor() receives an event that arrives just before the worker suspends the item', async () => {
   const t = await running((run, { inject, remote }) => {
     inject('suspend', (send) => remote.send('a', 'e', 1).then(send));
     return run.waitFor('e');
@@ -112,7 +112,7 @@ it.each([
   },
 );
 
-it('lets the shorter sleep win when both ended while the queue was paused', async () => {
+it('the shorter of two racing sleeps wins when both ended while the queue was paused', async () => {
   const t = await running((run) =>
     Promise.race([200, 100].map((ms) => run.sleep(`${ms}`, ms).then(() => ms))),
   );
@@ -123,7 +123,7 @@ it('lets the shorter sleep win when both ended while the queue was paused', asyn
 });
 
 it.each(['returns', 'steps', 'locks'])(
-  'finishes a handler that awaits I/O after a race and then %s',
+  'an item completes in one attempt when its handler awaits I/O outside a step after a race (variant: %s)',
   async (then) => {
     forgetWarnings();
     const t = await running(async (run, { sleep, store }) => {
@@ -144,7 +144,7 @@ it.each([
   [30_000, 300],
   [250, 200],
 ])(
-  'suspends a handler that awaits I/O while a wait is pending, within a visibility timeout of %i ms',
+  'a worker suspends an item before its visibility timeout of %i ms when the handler awaits I/O between starting and awaiting a waitFor()',
   async (visibilityMs, lingerMs) => {
     const t = await running(
       async (run, { sleep }) => {
@@ -162,7 +162,7 @@ it.each([
   },
 );
 
-it('keeps sleeping when a timeout around the suspended handler fires', async () => {
+it('an item stays asleep when an ordinary timer that its handler raced against run.sleep() fires', async () => {
   const t = await running(async (run, { sleep }) => {
     await run.step('first', () => {});
     await Promise.race([run.sleep('long', 5_000), sleep(100)]);
@@ -171,7 +171,7 @@ it('keeps sleeping when a timeout around the suspended handler fires', async () 
   expect(await t.item()).toMatchObject({ state: 'sleeping' });
 });
 
-it('releases the locks around a suspended call, and takes them again on resume', async () => {
+it('a handler releases its locks when it is suspended inside store.lock(), and takes them again when it resumes', async () => {
   const t = await running(async (run, { store, seen, sleep }) => {
     try {
       return await store.lock('l', async () => {
@@ -190,7 +190,7 @@ it('releases the locks around a suspended call, and takes them again on resume',
   await t.within(0, t.store.close());
 });
 
-it('does not release a lock around the whole worker when one of its items is suspended', async () => {
+it("a lock held around queue.work() stays held when one of that worker's items is suspended", async () => {
   const t = await running(forever);
   const inner = t.store.queue('inner');
   await inner.push(1);
@@ -202,7 +202,7 @@ it('does not release a lock around the whole worker when one of its items is sus
   );
 });
 
-it('times out a step that calls waitFor() inside itself, so that the worker can start the next item', async () => {
+it('an item times out, and its worker goes on to the next item, when the handler calls waitFor() inside a step', async () => {
   const t = await running((run) => run.step('outer', () => run.waitFor('inner')), {
     attempts: 1,
     visibilityMs: 100,
@@ -219,7 +219,7 @@ it('times out a step that calls waitFor() inside itself, so that the worker can 
 });
 
 it.each(['shutdown', 'cancel'])(
-  'runs no catch block and no further step after a %s',
+  'a handler runs neither its catch block nor another step when it is interrupted by a %s',
   async (cause) => {
     const t = await running(async (run, { seen, sleep }) => {
       await Promise.all([
@@ -241,7 +241,7 @@ it.each(['shutdown', 'cancel'])(
   },
 );
 
-it('records a running step when another throws, and keeps steps and events across retry()', async () => {
+it('a running step is still recorded when a concurrent step throws, and retry() does not rerun it', async () => {
   const t = await running(
     async (run, { seen, sleep, now }) => {
       await Promise.all([
@@ -267,7 +267,7 @@ it('records a running step when another throws, and keeps steps and events acros
   ]);
 });
 
-it('renews the visibility timeout with each step, even when the storage quota is exceeded', async () => {
+it("each recorded step renews the item's visibility timeout, even when the storage quota is exceeded", async () => {
   const t = await running(
     async (run, { sleep }) => {
       for (const at of numbers(3))
@@ -280,7 +280,7 @@ it('renews the visibility timeout with each step, even when the storage quota is
   await t.within(240, t.queue.result('a'));
 });
 
-it('commits the writes of a step once when recording it has to be repeated', async () => {
+it("a step's writes are committed once when the request that records the step is sent again", async () => {
   const t = await running(async (run, { inject, store }) => {
     inject('step', losingReply);
     inject('step', failing('outcome-unknown'));
@@ -291,7 +291,7 @@ it('commits the writes of a step once when recording it has to be repeated', asy
   expect(t.logged()).toMatchObject([{ queue: 'q', id: 'a' }]);
 });
 
-it('rejects invalid calls, and results and events beyond the limits', async () => {
+it('step(), sleep(), waitFor() and send() reject invalid arguments, and results or events over the size limits', async () => {
   const largest = 'x'.repeat(256 * 1024 - 2);
   const t = await running(async (run, { queue }) => {
     await rejects(
@@ -324,7 +324,7 @@ it('rejects invalid calls, and results and events beyond the limits', async () =
   ]);
 });
 
-it('allows 1,000 steps and 1,000 stored events', async () => {
+it('an item rejects a further step or event with step-limit when it already has 1,000 of them', async () => {
   const t = await running(async (run, { queue, seen }) => {
     await Promise.all(numbers(1_000).map(() => queue.send('a', 'e')));
     await rejects(queue.send('a', 'e'), 'step-limit', '1000 events');
@@ -335,7 +335,7 @@ it('allows 1,000 steps and 1,000 stored events', async () => {
   expect(t.seen).toEqual([]);
 });
 
-it('resumes steps after a crash, and suspends without using an attempt or running `finally` blocks', async () => {
+it('another worker resumes an item after its recorded steps when the first crashes, and suspending it uses no attempt and runs no `finally` block', async () => {
   const store = memoryStore();
   const doomed = store.another();
   const seen: string[] = [];
@@ -372,7 +372,7 @@ it('resumes steps after a crash, and suspends without using an attempt or runnin
   expect(await store.get('charges')).toBe('1');
 });
 
-it('records running steps before it suspends, and rejects a result that is too large', async () => {
+it('a worker records a running step before it suspends the item for a concurrent sleep, and fails the item when a step result is too large', async () => {
   const cluster = new VirtualCluster('native');
   const queue = cluster.open().queue('q', json<string>());
   const seen: unknown[] = [];
@@ -388,7 +388,7 @@ it('records running steps before it suspends, and rejects a result that is too l
   expect(seen).toEqual(['slow']);
 });
 
-it('does not repeat a step whose result is not JSON', async () => {
+it('an item fails without rerunning the step when a step returns a value that is not JSON', async () => {
   const cluster = new VirtualCluster('native');
   const queue = cluster.open().queue('q');
   let charges = 0n;

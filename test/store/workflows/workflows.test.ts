@@ -20,8 +20,8 @@ import {
 } from '../support/rig.ts';
 import { running, workflowRig } from '../support/workflow-rig.ts';
 
-describe('attempts of a step', () => {
-  it("retries with the step's own backoff, freeing the worker meanwhile and hiding errors from the handler", async () => {
+describe('a workflow worker', () => {
+  it("retries a failing step with the step's own backoff, runs other items meanwhile, and does not throw those failures to the handler", async () => {
     const t = await running(
       async (run, { seen, now }) => {
         const work = () => (seen.push(now()) < 4 ? fail() : 'done');
@@ -39,7 +39,7 @@ describe('attempts of a step', () => {
     expect((await t.item()).steps[0]).not.toHaveProperty('error');
   });
 
-  it("gives each step the workflow's full attempts, and records a first-try success in one request", async () => {
+  it("allows each step the workflow's `attempts` separately, and sends only one request for a step that succeeds at once", async () => {
     const t = await running(
       async (run, { seen }) => {
         for (const at of numbers(6))
@@ -52,7 +52,7 @@ describe('attempts of a step', () => {
     expect([t.sent('step-start'), t.sent('step-result')]).toEqual([6, 7]);
   });
 
-  it('keeps the order of a group across the backoff of a step', async () => {
+  it('does not start the next item of a group while a step of the current item waits for a retry', async () => {
     const t = workflowRig({ groupConcurrency: 1 });
     await t.flow.pushMany([1, 2].map((value) => ({ value, group: 'g' })));
     void t.flow.work((value, run) => run.step('s', () => t.seen.push(value) > 1 || fail()));
@@ -76,26 +76,29 @@ describe('attempts of a step', () => {
     [{ timeoutMs: 450 }, {}, 450],
     [{}, { timeoutMs: 70 }, 70],
     [{}, {}, 100],
-  ])('times out a step with %j in a workflow with %j', async (options, defaults, ms) => {
-    const t = await running(
-      (run, { seen, now }) =>
-        run
-          .step(
-            's',
-            ({ signal }) => {
-              signal.addEventListener('abort', () => seen.push(now()));
-              return forever();
-            },
-            options,
-          )
-          .catch((error) => error instanceof QuorateError && error.code),
-      { ...defaults, visibilityMs: 100, attempts: 2, retryMs: 10 },
-    );
-    expect(await t.within(2 * ms + 10, t.flow.result('a'))).toBe('timeout');
-    expect(t.seen).toEqual([ms, 2 * ms + 10]);
-  });
+  ])(
+    "times out a step by its own timeoutMs, else the workflow's, else the visibility timeout (step: %j, workflow: %j)",
+    async (options, defaults, ms) => {
+      const t = await running(
+        (run, { seen, now }) =>
+          run
+            .step(
+              's',
+              ({ signal }) => {
+                signal.addEventListener('abort', () => seen.push(now()));
+                return forever();
+              },
+              options,
+            )
+            .catch((error) => error instanceof QuorateError && error.code),
+        { ...defaults, visibilityMs: 100, attempts: 2, retryMs: 10 },
+      );
+      expect(await t.within(2 * ms + 10, t.flow.result('a'))).toBe('timeout');
+      expect(t.seen).toEqual([ms, 2 * ms + 10]);
+    },
+  );
 
-  it('restarts the default timeout on progress, and still times out code outside steps', async () => {
+  it("restarts a step's default timeout when the step calls progress(), and still times out a handler that hangs outside a step", async () => {
     const t = await running(
       async (run, { sleep }) => {
         await run.step('s', async () => {
@@ -111,7 +114,7 @@ describe('attempts of a step', () => {
     expect(error).toContain('visibility');
   });
 
-  it('counts an attempt once when recording its failure has to be repeated', async () => {
+  it("counts a step's failed attempt once when the request that records the failure is sent again", async () => {
     const t = await running(
       (run, { seen, inject }) => {
         for (const name of seen.length === 0 ? ['step-fail', 'step-start'] : []) {
@@ -147,18 +150,21 @@ describe('attempts of a step', () => {
     return item;
   }
 
-  it.each([1, 2, 4])('counts crashes against a step with %i attempts', async (attempts) => {
-    let starts = 0;
-    const { result } = await throughRestarts({ attempts: 1 }, async (run) => {
-      await run.step('before', () => {});
-      return run
-        .step('poison', () => ++starts && forever(), { attempts })
-        .catch(({ message }) => run.step('undo', () => message));
-    });
-    expect([starts, result]).toEqual([attempts, expect.stringContaining('died')]);
-  });
+  it.each([1, 2, 4])(
+    "fails a step when the worker process has crashed during each of the step's %i attempts",
+    async (attempts) => {
+      let starts = 0;
+      const { result } = await throughRestarts({ attempts: 1 }, async (run) => {
+        await run.step('before', () => {});
+        return run
+          .step('poison', () => ++starts && forever(), { attempts })
+          .catch(({ message }) => run.step('undo', () => message));
+      });
+      expect([starts, result]).toEqual([attempts, expect.stringContaining('died')]);
+    },
+  );
 
-  it('does not add up the crashes of different steps', async () => {
+  it('counts a process crash only against the attempts of the step that was running', async () => {
     let starts = 0;
     const { state } = await throughRestarts({ attempts: 2 }, async (run) => {
       for (const _ of numbers(5)) await run.step('s', () => ++starts % 2 === 0 || forever());
@@ -166,11 +172,11 @@ describe('attempts of a step', () => {
     expect([state, starts]).toEqual(['completed', 10]);
   });
 
-  it('fails an item that keeps crashing outside its steps', async () => {
+  it('fails an item when the worker process keeps crashing while the handler is outside any step', async () => {
     expect(await throughRestarts({ attempts: 2 }, forever)).toMatchObject({ state: 'failed' });
   });
 
-  it('uses no attempt for a shutdown', async () => {
+  it('does not count an attempt when a graceful shutdown interrupts a step', async () => {
     let starts = 0;
     const { state } = await throughRestarts(
       { attempts: 1 },
@@ -181,7 +187,7 @@ describe('attempts of a step', () => {
   });
 });
 
-describe("a step's final failure", () => {
+describe('a step that has failed with no retries left', () => {
   class CardError extends Error {
     override name = 'CardError';
     status = 402;
@@ -203,21 +209,24 @@ describe("a step's final failure", () => {
     [1n, { message: '1' }],
     [circular, { name: 'Error' }],
     [many, { name: 'AggregateError' }],
-  ])('looks the same on the first run and on a replay (%#)', async (thrown, expected) => {
-    let calls = 0;
-    const t = await running(
-      async (run, { seen }) => {
-        await run.step('s', () => ++calls && Promise.reject(thrown)).catch((e) => seen.push(e));
-        await run.sleep('replay', 10);
-      },
-      { attempts: 1 },
-    );
-    await t.within(10, t.flow.result('a'));
-    expect(t.seen).toMatchObject([expected, expected]);
-    expect([t.seen[0], calls]).toEqual([t.seen[1], 1]);
-  });
+  ])(
+    'throws the same error to the handler on the first run and on a replay (%#)',
+    async (thrown, expected) => {
+      let calls = 0;
+      const t = await running(
+        async (run, { seen }) => {
+          await run.step('s', () => ++calls && Promise.reject(thrown)).catch((e) => seen.push(e));
+          await run.sleep('replay', 10);
+        },
+        { attempts: 1 },
+      );
+      await t.within(10, t.flow.result('a'));
+      expect(t.seen).toMatchObject([expected, expected]);
+      expect([t.seen[0], calls]).toEqual([t.seen[1], 1]);
+    },
+  );
 
-  it('comes without retries for a PermanentError or a result that cannot be stored', async () => {
+  it('has run only once when it threw a PermanentError or returned a result that cannot be stored', async () => {
     const t = await running(async (run, { seen }) => {
       await run.step('json', () => BigInt(seen.push('json'))).catch(() => {});
       await run.sleep('replay', 10);
@@ -228,7 +237,7 @@ describe("a step's final failure", () => {
     expect(await t.item()).toMatchObject({ state: 'failed', error: '2', failedStep: 'permanent' });
   });
 
-  it('is not an unhandled rejection before the handler awaits it', async () => {
+  it('causes no unhandled rejection when the handler awaits it only later', async () => {
     const t = await running(async (run) => {
       const early = run.step('early', fail, { attempts: 1 });
       await run.sleep('s', 10);
@@ -262,7 +271,7 @@ describe("a step's final failure", () => {
     return { ...t, retry };
   }
 
-  it('fails the item, and retry() gives its step all attempts again', async () => {
+  it('fails its item, and gets all its attempts again when retry() is called', async () => {
     const broken = new Set(['charge']);
     const t = await order(broken);
     expect(await t.item()).toMatchObject({ state: 'failed', error: 'bad', failedStep: 'charge' });
@@ -272,7 +281,7 @@ describe("a step's final failure", () => {
     expect(await t.item()).not.toHaveProperty('failedStep');
   });
 
-  it('that the handler caught is kept by retry(), unless `from` names that step or an earlier one', async () => {
+  it('is not rerun by retry() when the handler caught its error, unless `from` names it or an earlier step', async () => {
     const broken = new Set(['ship', 'refund']);
     const t = await order(broken);
     broken.clear();
@@ -284,7 +293,7 @@ describe("a step's final failure", () => {
     expect(await t.retry('charge')).toEqual(['completed', 'charge', 'ship']);
   });
 
-  it('is rerun by retry() if the handler ran other steps before it awaited the failed one', async () => {
+  it('is rerun by retry() when the handler ran other steps before awaiting it, and did not catch its error', async () => {
     const t = await running(async (run, { seen, sleep }) => {
       const early = run.step('early', () => seen.push(0) > 1 || fail(), { attempts: 1 });
       for (const _ of numbers(2)) await run.step('other', () => sleep(10));
@@ -298,28 +307,31 @@ describe("a step's final failure", () => {
   it.each([
     ['caught', ['refund']],
     ['not caught', ['reserve', 'ship']],
-  ])('of two concurrent steps, whose error was %s: retry() reruns %j', async (how, expected) => {
-    const t = await running(
-      async (run, { seen, sleep }) => {
-        const step = (name: string, ms: number) =>
-          run.step(name, () => sleep(ms).then(() => seen.push(name) && fail()));
-        try {
-          await Promise.all([step('reserve', 1), step('ship', 10)]);
-        } catch (error) {
-          if (how === 'caught') await step('refund', 20);
-          throw error;
-        }
-      },
-      { attempts: 1 },
-    );
-    await t.pass(100);
-    t.seen.length = 0;
-    await t.flow.retry('a');
-    await t.pass(100);
-    expect(t.seen).toEqual(expected);
-  });
+  ])(
+    'along with another in the same Promise.all is rerun by retry(), unless the handler caught the error and ran a further step (error %s, steps rerun: %j)',
+    async (how, expected) => {
+      const t = await running(
+        async (run, { seen, sleep }) => {
+          const step = (name: string, ms: number) =>
+            run.step(name, () => sleep(ms).then(() => seen.push(name) && fail()));
+          try {
+            await Promise.all([step('reserve', 1), step('ship', 10)]);
+          } catch (error) {
+            if (how === 'caught') await step('refund', 20);
+            throw error;
+          }
+        },
+        { attempts: 1 },
+      );
+      await t.pass(100);
+      t.seen.length = 0;
+      await t.flow.retry('a');
+      await t.pass(100);
+      expect(t.seen).toEqual(expected);
+    },
+  );
 
-  it('can be retried from a step in the middle of a long run, and no step records outlive the item', async () => {
+  it('is not needed for retry() with `from`: when the handler itself threw after 100 steps, the steps rerun from the named one', async () => {
     const t = await running(
       async (run, { seen }) => {
         for (const at of numbers(100)) await run.step(`s${at}`, () => seen.push(at));
@@ -338,7 +350,7 @@ describe("a step's final failure", () => {
   });
 });
 
-it("steps use their item's `attempts`, and onFailed receives all steps of a long run", async () => {
+it("a step uses the `attempts` option of its item's push, and onFailed receives all 40 steps of the failed item", async () => {
   const { flow, seen, pass } = workflowRig({ retryMs: 1 });
   await flow.push(0, { attempts: 2 });
   void flow.work(
@@ -351,7 +363,7 @@ it("steps use their item's `attempts`, and onFailed receives all steps of a long
   expect(seen).toEqual(['s', 2]);
 });
 
-it('sleeps until a date', async () => {
+it('run.sleepUntil() resumes the handler at the given date, or at once when the date is in the past', async () => {
   const t = await running(async (run, { store, seen, now }) => {
     const due = await run.step('due', () => new Date(store.now().getTime() + 500));
     await run.sleepUntil('past', new Date(0));
@@ -363,7 +375,7 @@ it('sleeps until a date', async () => {
   expect(t.seen).toEqual([500]);
 });
 
-it('delivers an event once per idempotency key, even after it was consumed', async () => {
+it('send() delivers an event once per idempotency key, even when waitFor() has already consumed the first copy', async () => {
   const t = await running(async (run) => [await run.waitFor('e'), await run.waitFor('e')]);
   for (const [event, idempotencyKey] of ['k', 'k', 'l'].entries()) {
     expect(await t.flow.send('a', 'e', event, { idempotencyKey })).toBe(true);
@@ -372,7 +384,7 @@ it('delivers an event once per idempotency key, even after it was consumed', asy
   expect(await t.flow.result('a')).toEqual([0, 2]);
 });
 
-it("infers the TypeScript types of a workflow's results and events", async () => {
+it('the type parameters of store.workflow() determine the TypeScript types of its results and events', async () => {
   const { store } = rig();
   const typed = store.workflow<number, { at: Date }, { paid: { cents: number } }>('typed');
   void typed.work(async (_, run) => {
