@@ -126,17 +126,17 @@ describe('a member whose system calls fail', () => {
     context.skip(reason !== undefined, reason);
     await members.get(victim)!.kill();
     const directory = path.join(root, victim, 'log');
-    const segment = readdirSync(directory)
-      .filter((name) => name.endsWith('.log'))
-      .sort()[0]!;
-    const file = path.join(directory, segment);
-    const content = readFileSync(file);
-    // The table of the first batch. A later offset could be padding, which has no checksum.
-    content[4096 + 65]! ^= 4;
-    writeFileSync(file, content);
+    // Every segment, because the oldest may be obsolete, and recovery then rightly ignores it.
+    for (const segment of readdirSync(directory).filter((name) => name.endsWith('.log'))) {
+      const file = path.join(directory, segment);
+      const content = readFileSync(file);
+      // The table of the first batch. A later offset could be padding, which has no checksum.
+      content[4096 + 65]! ^= 4;
+      writeFileSync(file, content);
+    }
     const refused = start(victim);
-    await until('it to refuse', () => !refused.running, limitMs);
-    expect(refused.endedWith).toBe('log-damaged');
+    await until('it to exit or start', () => !refused.running || refused.ready, limitMs);
+    expect(refused.endedWith, refused.log).toBe('log-damaged');
     const before = acknowledged().length;
     const repaired = start(victim, [], true);
     await until('it to be back', () => repaired.ready, limitMs);

@@ -54,6 +54,7 @@ export class JournalProcess {
   #lacks: string | undefined;
   #rest = '';
   #errors = '';
+  #isClosed = false;
 
   constructor({ program, name, directory, peers, repair, under = [] }: JournalSettings) {
     this.name = name;
@@ -66,12 +67,16 @@ export class JournalProcess {
     this.#process.stderr!.on('data', (bytes: Buffer) => {
       this.#errors += bytes.toString();
     });
+    this.#process.on('close', () => {
+      this.#isClosed = true;
+    });
     // A killed process does not read any more.
     this.#process.stdin!.on('error', () => {});
   }
 
+  /** False once the process and its wrapper have exited and all their output has been read. */
   get running(): boolean {
-    return this.#process.exitCode === null && this.#process.signalCode === null;
+    return !this.#isClosed;
   }
 
   get log(): string {
