@@ -26,8 +26,8 @@ const computing = [
   'test/{store,gossip,kv}/**/{*-world,healing}{,.ci}.test.ts',
   'test/machine/world-upgrade.test.ts',
   'src/cluster/*.test.ts',
-  'test/cluster/{archive*,starting}.test.ts',
-  'test/cluster/{deploys,edges,failures,seeds}.ci.test.ts',
+  'test/cluster/{archive*,starting,interrupted-starts}.test.ts',
+  'test/cluster/{deploys,edges,failures,overlaps,seeds}.ci.test.ts',
 ];
 /**
  * Tests that open members and servers with real sockets and files. One checks the first line that a

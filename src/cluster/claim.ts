@@ -50,7 +50,7 @@ export async function prepareBootstrap(host: ClaimHost, name: string): Promise<v
   }
   await directory.discard(undefined);
   await foundEmptyCluster(ports, name);
-  await directory.mark({ storeId: access.randomId(), claimsAfter: 0 });
+  await directory.mark({ storeId: access.randomId(), claimsAfter: 0, lacksBackup: true });
 }
 
 /** The next member's name, and what its directory holds now. */
@@ -103,7 +103,8 @@ async function restoreSealed(
     await restoreMemberOn(ports, options, bumpRevision);
   }
   if (sealed?.clockOffsetMs !== undefined) await placeAnchor(ports.disk, sealed.clockOffsetMs);
-  await directory.mark({ storeId, claimsAfter: epoch, archive: record.archive });
+  const lacksBackup = backup === undefined;
+  await directory.mark({ storeId, claimsAfter: epoch, archive: record.archive, lacksBackup });
 }
 
 /** The state to start from; undefined if an operator has restored a store that had no backup. */

@@ -30,6 +30,8 @@ export interface Marker {
   readonly claimsAfter?: number | undefined;
   /** The id of the backup that the cluster's record named in the epoch `claimsAfter`. */
   readonly archive?: string | undefined;
+  /** The member started an empty store, and must not serve until the bucket has a backup of it. */
+  readonly lacksBackup?: boolean | undefined;
   /** The files are incomplete, or belong to a member that has left. They are never opened again. */
   readonly isObsolete?: boolean | undefined;
 }

@@ -25,7 +25,7 @@ import {
   type Verdict,
 } from './messages.ts';
 import { registerMetrics } from './metrics.ts';
-import { messageOf, Notices } from './notices.ts';
+import { messageOf, Notices, notLeftWarning } from './notices.ts';
 import type { ClusterSettings } from './options.ts';
 import { OwnState } from './own-state.ts';
 import { Pacer, sleep, withTimeout } from './pacer.ts';
@@ -50,6 +50,8 @@ export interface ManagerInit {
    * This replica has just started a new epoch, and is ready only once the backup can restore it.
    */
   readonly hasClaimed: boolean;
+  /** The bucket has no backup of this store at all. Unlike `hasClaimed`, it outlasts a restart. */
+  readonly lacksBackup?: boolean | undefined;
   /**
    * The record of the cleanly stopped cluster (state `sealed`) that this replica has restarted, if
    * any.
@@ -85,7 +87,7 @@ export class Manager implements MemberManager {
     const { ports, member, records } = init;
     this.#init = init;
     this.#member = member;
-    this.#needsFirstBackup = init.hasClaimed;
+    this.#needsFirstBackup = init.hasClaimed || init.lacksBackup === true;
     this.#pacer = new Pacer(ports.clock, this.#stop);
     this.#own = new OwnState(member);
     this.#firstGroups = member.engine.system.state.groups.map(({ id }) => id);
@@ -222,8 +224,7 @@ export class Manager implements MemberManager {
     if (isReleased && !this.#assignedVoters.includes(member.id))
       return member.stop(new QuorateError('removed-member', 'this member has left the cluster'));
     if (this.#isAlone && this.#keeper !== undefined) return reportUnsealed(member, obstacle);
-    const text = `closing without having left the cluster: ${obstacle}. Keep ${member.dataDir} until the cluster has a quorum`;
-    member.logger.warn({}, text);
+    member.logger.warn({}, notLeftWarning(obstacle, member.dataDir));
   }
 
   async #seal(deadlineMs: number): Promise<void> {
@@ -364,7 +365,7 @@ export class Manager implements MemberManager {
   async #firstBackup(): Promise<string | undefined> {
     const { leader } = this.#member.engine.replica(SYSTEM_GROUP)!;
     // Another member has become the coordinator, and uploads the backup instead.
-    if (leader !== NO_MEMBER && leader !== this.#member.id) this.#needsFirstBackup = false;
+    if (leader !== NO_MEMBER && leader !== this.#member.id) await this.#noteFirstBackup();
     if (!this.#needsFirstBackup) return undefined;
     const { ports, settings } = this.#init;
     const archiver = this.#backup?.archiver;
@@ -373,8 +374,16 @@ export class Manager implements MemberManager {
     await withTimeout(ports.clock, limits, (signal) => archiver.flush(signal)).catch((cause) => {
       throw new Error(`the first backup is not complete (${messageOf(cause)})`, { cause });
     });
-    this.#needsFirstBackup = false;
+    await this.#noteFirstBackup();
     return undefined;
+  }
+
+  async #noteFirstBackup(): Promise<void> {
+    const { directory, storeId, lacksBackup } = this.#init;
+    // A member that is leaving or has stopped writes its own marker, which must not be overwritten.
+    const isRunning = !this.isLeaving && !this.#stop.aborted;
+    if (this.#needsFirstBackup && lacksBackup && isRunning) await directory.mark({ storeId });
+    this.#needsFirstBackup = false;
   }
 
   #report(confirm: number | undefined): Report {
@@ -403,11 +412,15 @@ export class Manager implements MemberManager {
     if (isFrozen) throw new QuorateError('no-leader', 'the last member is sealing the backup');
     if (role === 'leader') {
       this.#coordinator ??= this.#newCoordinator();
-      const verdict = this.#coordinator.answer(request);
       // This member's own `ready()` uploads the first backup. Until then, other replicas are not
       // ready.
       const isOwn = request.type === 'ask' && request.id.startsWith(`${member.id}-`);
       const isUploading = this.#needsFirstBackup && !this.#init.mustStay && !isOwn;
+      // Admit nobody before any backup exists: as the next coordinator, it would not wait for one.
+      const isTooEarly = isUploading && this.#init.lacksBackup && request.type === 'apply';
+      const verdict = this.#coordinator.answer(
+        isTooEarly ? { ...request, joins: 'never' } : request,
+      );
       return isUploading ? { ...verdict, pending: 'the first backup is not complete' } : verdict;
     }
     if (leader === NO_MEMBER || isForwarded) throw noLeaderError(SYSTEM_GROUP, leader);

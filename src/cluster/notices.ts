@@ -40,3 +40,8 @@ export function shellWord(text: string): string {
 export function messageOf(error: unknown): string {
   return error instanceof Error ? error.message : String(error);
 }
+
+/** The warning of a replica that closes while the cluster may still need its vote or its data. */
+export function notLeftWarning(obstacle: string, dataDir: string): string {
+  return `closing without having left the cluster: ${obstacle}. Keep ${dataDir} until the cluster has a quorum`;
+}

@@ -23,11 +23,11 @@ import {
   prepareBootstrap,
   prepareRestore,
 } from './claim.ts';
-import type { LocalState, ReplicaDirectory } from './directory.ts';
+import type { LocalState, Marker, ReplicaDirectory } from './directory.ts';
 import { Finder, type FinderInit } from './finder.ts';
 import { Manager, type ManagerInit } from './manager.ts';
 import type { Verdict } from './messages.ts';
-import { messageOf, Notices, restoreAdvice, shellWord } from './notices.ts';
+import { messageOf, Notices, notLeftWarning, restoreAdvice, shellWord } from './notices.ts';
 import { sleep } from './pacer.ts';
 import type { ClusterRecord, RecordRepository } from './record.ts';
 import { foreignRecordError, readEveryMs } from './record-keeper.ts';
@@ -59,6 +59,11 @@ export class ClusterReplica {
   #hasServed = false;
   /** The Raft cluster that this replica was last in touch with. */
   #clusterId = 0;
+  /** What the directory held at the last attempt, until a manager runs its member. */
+  #unopened = noDirectory;
+  #hasReadRecord = false;
+  /** A claim whose response was lost may still have taken effect. */
+  #isClaimInDoubt = false;
 
   constructor(init: ReplicaInit) {
     this.#init = init;
@@ -111,8 +116,21 @@ export class ClusterReplica {
 
   /** Call it after the member has closed. */
   async close(): Promise<void> {
+    const { directory, logger, options } = this.#init;
+    if (this.#mayHoldVote)
+      logger.warn({}, notLeftWarning('it was still starting', options.dataDir));
     await this.#finder.close();
-    await this.#init.directory?.close();
+    await directory?.close();
+  }
+
+  /** Whether the cluster may need the member in the directory, which has had no chance to leave. */
+  get #mayHoldVote(): boolean {
+    const { identity, marker } = this.#unopened;
+    const { records } = this.#init;
+    if (identity === undefined || records === undefined) return false;
+    if (this.#isClaimInDoubt || !this.#hasReadRecord) return true;
+    const { latest } = records;
+    return latest === undefined ? marker.claimsAfter !== 0 : isRunning(latest, identity.clusterId);
   }
 
   #isFatal(error: unknown): boolean {
@@ -124,10 +142,11 @@ export class ClusterReplica {
 
   async #attempt(): Promise<ManagedMember | undefined> {
     const { directory, records, settings, options, stop } = this.#init;
-    if (stop.aborted) throw stop.reason;
     const local = (await directory?.read()) ?? noDirectory;
+    this.#unopened = local;
+    if (stop.aborted) throw stop.reason;
     if (records !== undefined) return this.#attemptWithBucket(records, local);
-    if (local.identity !== undefined) return this.#resume(local.identity, undefined);
+    if (local.identity !== undefined) return this.#resume(local.identity, {});
     // Act on `quorate bootstrap` only in the second attempt that sees its request file. Each
     // attempt searches DNS, so an existing cluster that was slow to respond gets a second chance.
     const wasRequested = this.#hasBootstrapRequest;
@@ -149,7 +168,7 @@ export class ClusterReplica {
     records: RecordRepository,
     local: LocalState,
   ): Promise<ManagedMember | undefined> {
-    const { directory, logger } = this.#init;
+    const { directory, logger, stop } = this.#init;
     const { identity, marker } = local;
     const { location } = records.access.opened;
     let record: ClusterRecord | undefined;
@@ -158,15 +177,15 @@ export class ClusterReplica {
     } catch (err) {
       // Raft alone keeps an existing member safe, so it needs no bucket to restart.
       const mayResume = identity !== undefined && marker.claimsAfter === undefined;
-      if (!mayResume || !isTransient(err)) throw err;
+      if (stop.aborted || !mayResume || !isTransient(err)) throw err;
       logger.warn({ err }, "starting without the cluster's record, which cannot be read");
-      return this.#resume(identity, marker.storeId);
+      return this.#resume(identity, marker);
     }
     if (identity !== undefined && marker.claimsAfter !== undefined) {
       const { clusterId } = identity;
       const { claimsAfter, archive } = marker;
       const claim = { storeId: marker.storeId!, clusterId, claimsAfter, archive };
-      if (claimState(record, claim) !== 'lost') return this.#claim(identity, claim, record);
+      if (claimState(record, claim) !== 'lost') return this.#claim(identity, marker, claim, record);
       // This replica lost the race to bootstrap. Delete its empty cluster, which would otherwise
       // claim the bucket if the record went missing.
       if (claimsAfter === 0) await directory!.discard(record!.storeId);
@@ -175,7 +194,7 @@ export class ClusterReplica {
     } else if (identity !== undefined) {
       const isOwnCluster = record?.clusterId === identity.clusterId;
       if (record === undefined || isRunning(record, identity.clusterId))
-        return this.#resume(identity, marker.storeId);
+        return this.#resume(identity, marker);
       if (!isOwnCluster && record.storeId !== marker.storeId) throw foreignRecordError(location);
     }
     if (record === undefined) return this.#bootstrap(records, local);
@@ -200,6 +219,7 @@ export class ClusterReplica {
     const read = async (): Promise<ClusterRecord | undefined> => {
       this.#recordReadMs = nowMs;
       const record = await records.read(stop);
+      this.#hasReadRecord = true;
       if (directory !== undefined) await records.access.probe(stop);
       return record;
     };
@@ -304,11 +324,11 @@ export class ClusterReplica {
     }
   }
 
-  async #resume(identity: Identity, storeId: string | undefined): Promise<ManagedMember> {
+  async #resume(identity: Identity, { storeId, lacksBackup }: Marker): Promise<ManagedMember> {
     await this.#init.directory!.clearBootstrapRequest();
     await this.#finder.resolve();
     const member = await this.#open(identity.name, identity.clusterId);
-    return this.#manage(member, { storeId, hasClaimed: false });
+    return this.#manage(member, { storeId, lacksBackup, hasClaimed: false });
   }
 
   async #openConfigured(): Promise<ManagedMember> {
@@ -325,6 +345,7 @@ export class ClusterReplica {
    */
   async #claim(
     { name, clusterId }: Identity,
+    { lacksBackup }: Marker,
     claim: Claim,
     before: ClusterRecord | undefined,
   ): Promise<ManagedMember | undefined> {
@@ -333,12 +354,15 @@ export class ClusterReplica {
     const member = await this.#open(name, clusterId);
     try {
       const own = { id: member.id, name, address: member.advertise };
-      if (await claimEpoch(this.#claimHost, claim, [own])) {
-        await this.#init.directory!.mark({ storeId });
+      this.#isClaimInDoubt = true;
+      const hasWon = await claimEpoch(this.#claimHost, claim, [own]);
+      this.#isClaimInDoubt = false;
+      if (hasWon) {
+        await this.#init.directory!.mark({ storeId, lacksBackup });
         const { epoch } = this.#init.records!.latest!;
         member.logger.info({ epoch }, 'started an epoch of the store');
         const claimed = before?.state === 'sealed' ? before : undefined;
-        return this.#manage(member, { storeId, hasClaimed: true, claimed });
+        return this.#manage(member, { storeId, lacksBackup, hasClaimed: true, claimed });
       }
     } catch (error) {
       await member.close();
@@ -364,7 +388,7 @@ export class ClusterReplica {
     const unlisten = whenFired([stop, joining], () => opening.abort());
     // The record may list hosts that are gone, and each would cost a joiner a timeout.
     const endpoints = () => (joining?.aborted === false ? finder.reported : finder.endpoints);
-    const addresses = () => endpoints().map(({ address }) => address);
+    const addresses = () => endpoints().flatMap((each) => (each.name === name ? [] : each.address));
     const where = listening(options, settings, ports.streams, finder.endpoints);
     try {
       const member = await openMemberOn(
@@ -389,7 +413,7 @@ export class ClusterReplica {
 
   #manage(
     member: Member,
-    origin: Pick<ManagerInit, 'storeId' | 'hasClaimed' | 'claimed'>,
+    origin: Pick<ManagerInit, 'storeId' | 'lacksBackup' | 'hasClaimed' | 'claimed'>,
   ): ManagedMember {
     const { ports, settings, records, onConnection } = this.#init;
     const directory = this.#init.directory!;
@@ -405,6 +429,7 @@ export class ClusterReplica {
       ...origin,
     });
     this.#notices.reset();
+    this.#unopened = noDirectory;
     this.#clusterId = member.engine.clusterId;
     // Keep the client connection's addresses current: the application uses it until the member
     // catches up.

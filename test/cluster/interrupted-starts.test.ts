@@ -1,0 +1,84 @@
+/** Replicas that crash or are stopped before they have become ready. */
+import { expect, test } from 'vitest';
+import { recordKey } from '../../src/cluster/record.ts';
+import { ClusterWorld } from './cluster-world.ts';
+
+const warnings = ({ lines }: ClusterWorld) => lines.filter((line) => !line.startsWith('info'));
+const keepDirectory = expect.stringMatching(/^warn r1: closing without having left .* Keep /);
+
+/** Makes uploads hang until the returned function is called. The record can still be changed. */
+function hangUploads({ bucket: { memory } }: ClusterWorld): () => void {
+  memory.put = () => new Promise(() => {});
+  return () => void Reflect.deleteProperty(memory, 'put');
+}
+
+test('a replica that crashed before the first backup does not serve after a restart until it has made one', async () => {
+  const cluster = new ClusterWorld();
+  const resumeUploads = hangUploads(cluster);
+  const first = cluster.start();
+  await cluster.pass(1_000);
+  cluster.kill(first);
+  cluster.bucket.cutOff.add('*');
+  const again = cluster.start({}, first);
+  await cluster.pass(5_000);
+  expect(again.store).toBeUndefined();
+  resumeUploads();
+  cluster.bucket.cutOff.clear();
+  await cluster.run(again.opened);
+
+  // Now that a backup exists, a restart needs no bucket.
+  cluster.kill(again);
+  cluster.bucket.cutOff.add('*');
+  await cluster.run(cluster.start({}, again).opened);
+});
+
+test('no other replica serves if the first one stalls before the first backup', async () => {
+  const cluster = new ClusterWorld();
+  hangUploads(cluster);
+  const first = cluster.start();
+  await cluster.pass(1_000);
+  const others = [cluster.start(), cluster.start()];
+  await cluster.pass(3_000);
+  first.node.pause();
+  await cluster.pass(10_000);
+  expect(others.map(({ store }) => store)).toEqual([undefined, undefined]);
+});
+
+test('a voter that is stopped while it restarts warns that its directory is still needed', async () => {
+  const cluster = new ClusterWorld();
+  const [first] = await cluster.scaleUp(1);
+  cluster.kill(first!);
+  const again = cluster.start({}, first);
+  await cluster.pass(1);
+  await cluster.run(cluster.stop(again));
+  expect(warnings(cluster)).toEqual([keepDirectory]);
+});
+
+test('a replica that is stopped while the outcome of its claim is unknown warns that its directory is needed', async () => {
+  const cluster = new ClusterWorld();
+  const first = cluster.start();
+  cluster.bucket.onRequest = (_, method, key) => {
+    if (method !== 'swap' || key !== recordKey) return undefined;
+    cluster.bucket.cutOff.add('*');
+    return 'lost';
+  };
+  await cluster.until(() => cluster.record !== undefined);
+  await cluster.run(cluster.stop(first));
+  expect(warnings(cluster)).toEqual([keepDirectory]);
+});
+
+test('a replica that is stopped while it waits for the cluster logs no warning about its empty directory', async () => {
+  const cluster = new ClusterWorld();
+  cluster.kill((await cluster.scaleUp(1))[0]!);
+  const waiting = cluster.start();
+  await cluster.pass(500);
+  await cluster.run(cluster.stop(waiting));
+  expect(warnings(cluster)).toEqual([]);
+});
+
+test('the first replica does not connect to itself', async () => {
+  const cluster = new ClusterWorld();
+  await cluster.scaleUp(1);
+  await cluster.pass(1_000);
+  expect(cluster.lines.filter((line) => line.includes('rejected'))).toEqual([]);
+});
