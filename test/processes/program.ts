@@ -1,9 +1,12 @@
 /** Runs a built program of this repository in its own process. */
 import { type ChildProcess, spawn } from 'node:child_process';
 import path from 'node:path';
-import { until } from './waiting.ts';
+import { Limit, until } from './waiting.ts';
 
 const root = path.resolve(import.meta.dirname, '../..');
+
+/** How long to wait for the end of the output, which a surviving child process can hold open. */
+const outputMsMax = 2_000;
 
 /** The working directory and environment of a program. */
 interface ProgramOptions {
@@ -65,10 +68,13 @@ export class Program {
     return this;
   }
 
-  /** Waits for the program to exit by itself, and returns the exit code. */
+  /** Waits for the program to exit by itself and for its last output, and returns the exit code. */
   async ended(): Promise<number | null> {
     await until(`${this.name} to end`, () => !this.running);
-    return this.#process.exitCode;
+    const { stdout, stderr, exitCode } = this.#process;
+    const limit = new Limit(outputMsMax);
+    await until('its output to end', () => (stdout!.closed && stderr!.closed) || limit.isOver());
+    return exitCode;
   }
 
   signal(signal: NodeJS.Signals): void {
@@ -85,11 +91,11 @@ export class Program {
     const { cwd = root, env = {} } = this.#surroundings;
     const options = { cwd, env: { ...process.env, ...env } };
     const child = spawn(process.execPath, [this.#script, ...this.args], options);
-    const note = (bytes: Buffer): void => {
-      this.#log += bytes.toString();
+    const note = (text: string): void => {
+      this.#log += text;
     };
-    child.stdout.on('data', note);
-    child.stderr.on('data', note);
+    child.stdout.setEncoding('utf8').on('data', note);
+    child.stderr.setEncoding('utf8').on('data', note);
     return child;
   }
 }
