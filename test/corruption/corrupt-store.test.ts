@@ -47,6 +47,8 @@ test('a corrupt store is refetched from the other members', async () => {
   const groups = await cluster.group('registers', registers);
   const set = (at: number): Promise<void> => groups[0]!.commands.set([`key ${at}`, `value ${at}`]);
   for (let at = 0; at < 100; at++) await set(at);
+  // The member must have applied the value that is to be corrupted.
+  expect(await groups[2]!.queries.all()).toHaveLength(100);
   const { dataDir } = cluster.members[2]!;
   await cluster.members[2]!.close();
   flipBitOf(join(dataDir, 'stores', 'registers', 'data.mdb'), 'value 42');

@@ -4,7 +4,7 @@
  */
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import { QuorateCluster, type QuorateProcess } from '../etcd/quorate-process.ts';
-import { until } from '../processes/waiting.ts';
+import { patienceMs, until } from '../processes/waiting.ts';
 import { ask, base64, fill, keysOf } from './gateway-keys.ts';
 
 let cluster: QuorateCluster;
@@ -43,5 +43,6 @@ test('a removed member reports why it exits', async () => {
   const ended = untilEnded(third!);
   await ask(first!, 'cluster/member/remove', { ID });
   expect(await ended).toBe(0);
-  expect(third!.log).toMatch(/\(removed-member\)\s*$/);
+  // The last output can arrive after the exit.
+  await expect.poll(() => third!.log, { timeout: patienceMs }).toMatch(/\(removed-member\)\s*$/);
 });

@@ -2,12 +2,13 @@
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { type TestCluster, testCluster } from '../../src/index.ts';
 import { silentLogger } from '../../src/ports/logger.ts';
+import { steady } from '../member/steady.ts';
 import { counters, everything } from './counters.ts';
 
 describe('a typed group on three members', () => {
   let cluster: TestCluster;
   beforeAll(async () => {
-    cluster = await testCluster({ options: { logger: silentLogger } });
+    cluster = await testCluster({ options: { ...steady(), logger: silentLogger } });
   });
   afterAll(() => cluster.close());
 

@@ -53,6 +53,9 @@ try {
   }
 } catch (error) {
   const { code } = /** @type {{ code?: unknown }} */ (error);
-  console.log(`ended ${code ?? error}`);
-  process.exit(3);
+  // If the member has stopped, `closed` reports the reason.
+  if (code !== 'closing') {
+    console.log(`ended ${code ?? error}`);
+    process.exit(3);
+  }
 }

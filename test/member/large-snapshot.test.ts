@@ -7,6 +7,8 @@ import { bytes } from './journal.ts';
 
 const chunks = 200;
 const chunkBytes = 64 * 2 ** 10;
+/** Small extra chunks keep the snapshot going while the next command waits for a slow sync. */
+const extraChunksMax = 500_000;
 
 /** Counts turns of the event loop. */
 class Turns {
@@ -31,6 +33,7 @@ class Turns {
 class Large implements Machine {
   readonly #turns: Turns;
   applied = 0;
+  isTaken = false;
   /** For each chunk of the first snapshot, its turn and the number of commands applied by then. */
   readonly taken: { readonly turn: number; readonly applied: number }[] = [];
 
@@ -43,11 +46,14 @@ class Large implements Machine {
   }
 
   *snapshot(): Generator<Uint8Array, void> {
-    const isFirst = this.taken.length === 0;
-    for (let chunk = 0; chunk < chunks; chunk++) {
-      if (isFirst) this.taken.push({ turn: this.#turns.count, applied: this.applied });
-      yield new Uint8Array(chunkBytes).fill(chunk);
+    if (this.isTaken) return;
+    const { taken } = this;
+    const hasApplied = (): boolean => taken.at(-1)!.applied > taken[0]!.applied;
+    while (taken.length < chunks || (!hasApplied() && taken.length < extraChunksMax)) {
+      taken.push({ turn: this.#turns.count, applied: this.applied });
+      yield new Uint8Array(taken.length <= chunks ? chunkBytes : 1).fill(taken.length);
     }
+    this.isTaken = true;
   }
 
   restore(): MachineRestore {
@@ -66,10 +72,10 @@ test('serializes one snapshot chunk per event loop turn, and applies commands in
     const group = await cluster.members[0]!.group('large', machine);
     await until('the whole snapshot to be taken', async () => {
       await Promise.all(Array.from({ length: 10 }, () => group.propose(bytes('x'.repeat(1000)))));
-      return machine.taken.length === chunks;
+      return machine.isTaken;
     });
     const { taken } = machine;
-    expect(new Set(taken.map(({ turn }) => turn)).size).toBe(chunks);
+    expect(new Set(taken.slice(0, chunks).map(({ turn }) => turn)).size).toBe(chunks);
     expect(taken.at(-1)!.applied).toBeGreaterThan(taken[0]!.applied);
   } finally {
     turns.stop();

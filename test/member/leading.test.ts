@@ -4,6 +4,7 @@ import { type Group, type TestCluster, testCluster } from '../../src/index.ts';
 import { counters } from '../machine/named-counters.ts';
 import { until } from '../processes/waiting.ts';
 import { bytes, Journal } from './journal.ts';
+import { steady } from './steady.ts';
 
 const ends: (() => Promise<unknown>)[] = [];
 afterEach(async () => {
@@ -11,7 +12,7 @@ afterEach(async () => {
 });
 
 async function cluster(members = 3): Promise<TestCluster> {
-  const opened = await testCluster({ members });
+  const opened = await testCluster({ members, options: steady() });
   ends.push(() => opened.close());
   return opened;
 }

@@ -5,7 +5,7 @@ import { type Member, openMember } from '../../src/index.ts';
 import { temporaryDirectory } from '../../src/platform/files/temporary-directory.ts';
 import { silentLogger } from '../../src/ports/logger.ts';
 import { freePorts } from '../processes/ports.ts';
-import { until } from '../processes/waiting.ts';
+import { patienceMs, until } from '../processes/waiting.ts';
 import { bytes, Journal } from './journal.ts';
 
 const log = { segmentBytes: 2 ** 22, reserveBytes: 0, spareSegmentsMax: 0 };
@@ -27,6 +27,7 @@ test('a member registered as a learner awaits promotion, while others are promot
       name,
       dataDir,
       tickMs: 10,
+      requestTimeoutMs: patienceMs,
       logger: silentLogger,
       settings: { log },
     });

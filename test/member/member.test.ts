@@ -14,12 +14,14 @@ import {
 import { temporaryDirectory } from '../../src/platform/files/temporary-directory.ts';
 import { silentLogger } from '../../src/ports/logger.ts';
 import { freePorts } from '../processes/ports.ts';
-import { until } from '../processes/waiting.ts';
+import { patienceMs, until } from '../processes/waiting.ts';
 import { bytes, Journal, text } from './journal.ts';
+import { steady } from './steady.ts';
 
 const settings = { log: { segmentBytes: 2 ** 22, reserveBytes: 0, spareSegmentsMax: 0 } };
 const quick = {
   tickMs: 10,
+  requestTimeoutMs: patienceMs,
   logger: silentLogger,
   settings: { ...settings, entryBytesMax: 2 ** 20 },
 } satisfies Partial<MemberOptions>;
@@ -147,7 +149,7 @@ describe('requests', () => {
   });
 
   test('requiredTerm fences out a former leader', async () => {
-    const all = await cluster();
+    const all = await cluster(steady(quick.settings));
     const groups = await all.group('j', () => new Journal());
     const leader = await leaderOf(groups);
     const { term: requiredTerm } = leader.leadership;
@@ -192,7 +194,7 @@ describe('requests', () => {
 
 describe('leadership', () => {
   test('changes are reported, and it can be transferred to a given member', async () => {
-    const all = await cluster();
+    const all = await cluster(steady(quick.settings));
     const groups = await all.group('j', () => new Journal());
     const leader = await leaderOf(groups);
     const [target] = await followersOf(groups);
@@ -329,6 +331,9 @@ describe('a snapshot', () => {
       );
       await Promise.all(writes);
     }
+    await until('both logs to be compacted', () =>
+      groups.slice(0, 2).every((group) => group.status().firstIndex > 20),
+    );
     await all.restart(2);
     const machine = new Journal();
     const group = await all.members[2]!.group('j', machine);

@@ -3,6 +3,7 @@ import { afterEach, expect, test } from 'vitest';
 import { type Logger, type TestCluster, testCluster } from '../../src/index.ts';
 import { until } from '../processes/waiting.ts';
 import { bytes, Journal } from './journal.ts';
+import { steady } from './steady.ts';
 
 let cluster: TestCluster | undefined;
 afterEach(async () => {
@@ -31,7 +32,7 @@ const logger: Logger = {
 };
 
 test('metrics cover groups, peers, the log and requests', async () => {
-  cluster = await testCluster({ options: { logger } });
+  cluster = await testCluster({ options: { ...steady(), logger } });
   const groups = await cluster.group('things', () => new Journal());
   for (let n = 0; n < 5; n++) await groups[0]!.propose(bytes(`${n}`));
   await groups[0]!.readIndex();

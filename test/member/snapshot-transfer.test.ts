@@ -10,6 +10,7 @@ import { temporaryDirectory } from '../../src/platform/files/temporary-directory
 import { freePorts } from '../processes/ports.ts';
 import { until } from '../processes/waiting.ts';
 import { bytes } from './journal.ts';
+import { steady } from './steady.ts';
 
 const chunks = 96;
 const chunkBytes = 64 * 2 ** 10;
@@ -122,11 +123,12 @@ async function trio() {
       listen: `127.0.0.1:${ports[at + 3]}`,
       advertise: `127.0.0.1:${ports[at]}`,
       logger,
-      settings,
+      // A new leader would send its own snapshot from the start.
+      ...steady(settings, 50),
     });
     ends.push(() => member.close());
     const machine = new Large();
-    const group = await member.group('large', machine, { timeoutMs: 60_000 });
+    const group = await member.group('large', machine);
     return { member, machine, group };
   };
   const all = await Promise.all(names.map((_, at) => open(at)));
@@ -146,12 +148,14 @@ async function trio() {
 
 test('a snapshot is rate-limited, and resumes after a broken connection', async () => {
   const { all, open, said, passed, cut } = await trio();
-  const [a, , c] = all;
+  const [a, b, c] = all;
   await c!.member.close();
   await Promise.all(
     Array.from({ length: commands }, () => a!.group.propose(bytes('x'.repeat(500)))),
   );
-  await until('c to be far behind', () => a!.group.status().firstIndex > 20);
+  await until('c to be far behind', () =>
+    [a, b].every((each) => each!.group.status().firstIndex > 20),
+  );
   const before = passed();
   const beganMs = performance.now();
   const again = open(2);

@@ -16,7 +16,7 @@ import {
 import { temporaryDirectory } from '../../src/platform/files/temporary-directory.ts';
 import { type Logger, silentLogger } from '../../src/ports/logger.ts';
 import { freePorts } from '../processes/ports.ts';
-import { until } from '../processes/waiting.ts';
+import { patienceMs, until } from '../processes/waiting.ts';
 
 const counters = machine({
   state: { values: map<string, number>() },
@@ -69,6 +69,7 @@ class Instance {
   }
 }
 
+const inTime = { timeoutMs: patienceMs };
 const directory = await temporaryDirectory();
 const all = ['a', 'b', 'c', 'd', 'e'].map((name) => new Instance(name));
 const [a, b, c, d, e] = all as [Instance, Instance, Instance, Instance, Instance];
@@ -97,8 +98,8 @@ test('a cluster bootstraps, grows, shrinks, and survives lost disks', async () =
   let isLoaded = true;
   const load = (async () => {
     while (isLoaded) {
-      const idempotencyKey = `${counted}`;
-      const answer = await a.group!.commands.inc('x', { idempotencyKey }).catch(() => undefined);
+      const once = { ...inTime, idempotencyKey: `${counted}` };
+      const answer = await a.group!.commands.inc('x', once).catch(() => undefined);
       if (answer !== undefined) expect(answer).toBe(++counted);
     }
   })();
@@ -112,7 +113,7 @@ test('a cluster bootstraps, grows, shrinks, and survives lost disks', async () =
   await untilVoters(a, b, c, d, e);
   await untilMore();
   for (const { member } of [d, e]) {
-    await a.member.removeMember(member.id, { timeoutMs: 60_000 });
+    await a.member.removeMember(member.id, inTime);
     expect(await member.closed).toMatchObject({ code: 'removed-member' });
   }
   await untilMore();
@@ -129,7 +130,7 @@ test('a cluster bootstraps, grows, shrinks, and survives lost disks', async () =
   await untilMore();
   isLoaded = false;
   await load;
-  expect(await c.group!.queries.get('x')).toBe(counted);
+  expect(await c.group!.queries.get('x', inTime)).toBe(counted);
 
   await lose(b, c);
   await until('what helps', () => [a, b, c].every(({ log }) => log.includes('quorate recover')));
@@ -140,5 +141,5 @@ test('a cluster bootstraps, grows, shrinks, and survives lost disks', async () =
   await recoverLostMajority({ dataDir: path.join(directory.path, 'a') });
   await start(a);
   await untilVoters(a, b, c);
-  for (const { group } of [a, b, c]) expect(await group!.queries.get('x')).toBe(counted);
+  for (const { group } of [a, b, c]) expect(await group!.queries.get('x', inTime)).toBe(counted);
 });
