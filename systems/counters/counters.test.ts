@@ -5,7 +5,7 @@ import path from 'node:path';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { freePorts } from '../../test/processes/ports.ts';
 import { Program } from '../../test/processes/program.ts';
-import { until } from '../../test/processes/waiting.ts';
+import { patienceMs, until } from '../../test/processes/waiting.ts';
 import { stoppedExitCode } from '../../test/processes/windows.ts';
 
 const script = 'dist/systems/counters/main.js';
@@ -28,6 +28,7 @@ describe('a three-member counters cluster', () => {
       members.push(new Program(name, script, args));
     }
     await Promise.all(members.map((member) => member.ready()));
+    for (const index of members.keys()) await untilServing(index);
   });
   afterAll(async () => {
     await Promise.all(members.map((each) => each.end('SIGKILL')));
@@ -40,12 +41,20 @@ describe('a three-member counters cluster', () => {
       // The content type that `curl -d` sends by default, even for JSON.
       headers: {
         'content-type': 'application/x-www-form-urlencoded',
+        // After a stall, the server may close an idle connection just as it is reused.
+        connection: 'close',
         ...(key === undefined ? {} : { 'idempotency-key': key }),
       },
       body,
-      signal: AbortSignal.timeout(20_000),
+      signal: AbortSignal.timeout(patienceMs),
     });
     return { status: response.status, text: (await response.text()).trim() };
+  }
+
+  /** A member listens before it has found a leader, and responds with 503 until then. */
+  function untilServing(member: number): Promise<void> {
+    const serves = async () => (await post(member, 'get', '{"key":0}')).status !== 503;
+    return until(`${names[member]} to find a leader`, serves);
   }
 
   test('put, get, inc and delete work across different members', async () => {
@@ -123,6 +132,7 @@ describe('a three-member counters cluster', () => {
     expect(again.status).toBe(200);
     expect((await post(living[1]!, 'get', '{"key":3}')).text).toBe(`{"value":${count}}`);
     await members[leader]!.restart();
+    await untilServing(leader);
     expect((await post(leader, 'get', '{"key":3}')).text).toBe(`{"value":${count}}`);
   });
 
@@ -131,6 +141,7 @@ describe('a three-member counters cluster', () => {
     expect((await post(0, 'inc', '{"key":4,"value":1}')).status).toBe(503);
     await members[0]!.end('SIGKILL');
     await Promise.all(members.map((member) => member.restart()));
+    await untilServing(2);
     expect((await post(2, 'get', '{"key":2}')).text).toBe('{"value":1000}');
     expect(await members[1]!.end('SIGTERM')).toBe(stoppedExitCode);
   });

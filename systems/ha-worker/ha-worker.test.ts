@@ -7,7 +7,7 @@ import path from 'node:path';
 import { Etcd3 } from 'etcd3';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { freePorts } from '../../test/processes/ports.ts';
-import { until } from '../../test/processes/waiting.ts';
+import { patienceMs, until } from '../../test/processes/waiting.ts';
 import { skipOnWindows } from '../../test/processes/windows.ts';
 
 const program = path.resolve(import.meta.dirname, '../../dist/systems/ha-worker/main.js');
@@ -28,8 +28,9 @@ describe('an ha-worker cluster', () => {
     folder = mkdtempSync(path.join(tmpdir(), 'quorate-ha-worker-'));
     ports = await freePorts(12);
   });
-  afterAll(() => {
-    for (const copy of copies.values()) copy.kill('SIGKILL');
+  afterAll(async () => {
+    const killed = [...copies.values()].filter((copy) => copy.kill('SIGKILL'));
+    await Promise.all(killed.map((copy) => once(copy, 'exit')));
     rmSync(folder, { recursive: true, force: true });
   });
 
@@ -59,7 +60,7 @@ describe('an ha-worker cluster', () => {
   async function status(name: string): Promise<Status | undefined> {
     try {
       const response = await fetch(`${httpUrl(name)}/status`, {
-        signal: AbortSignal.timeout(2000),
+        signal: AbortSignal.timeout(patienceMs),
       });
       return (await response.json()) as Status;
     } catch {
@@ -142,9 +143,13 @@ describe('an ha-worker cluster', () => {
     for (const name of ['a', 'b', 'c']) start(name, 'new', ['a', 'b', 'c']);
     // Two copies elect a worker while the third is still starting.
     for (const name of copies.keys()) await serving(name);
-    const leader = await worker();
-    await steps(3);
-    expect(await workers()).toEqual([leader]);
+    // A leader that stalls is replaced, so look for a period without an election.
+    let leader = '';
+    await until('one copy to work alone for three steps', async () => {
+      leader = await worker();
+      await steps(3);
+      return (await workers()).join() === leader;
+    });
     const [first, second] = ['a', 'b', 'c'].filter((name) => name !== leader);
     const noted = await fetch(`${httpUrl(first!)}/notes/x`, { method: 'PUT', body: 'hello' });
     expect(noted.status).toBe(200);
@@ -152,7 +157,7 @@ describe('an ha-worker cluster', () => {
   });
 
   test('a standard etcd client can put and get keys', async () => {
-    const client = new Etcd3({ hosts: clientUrl('b'), dialTimeout: 5000 });
+    const client = new Etcd3({ hosts: clientUrl('b'), dialTimeout: patienceMs });
     try {
       await client.put('ordinary').value('client');
       expect(await client.get('ordinary').string()).toBe('client');
@@ -206,7 +211,7 @@ describe('an ha-worker cluster', () => {
         if (leader !== undefined) await ask(leader, 'maintenance/transfer-leadership', target);
         throw new Error('not yet');
       },
-      /not yet|bad leader transferee|timed out|not leader/,
+      /not yet|bad leader transferee|timed out|not leader|no leader/,
     );
     // As in etcd, the remaining voters must have been connected for five seconds.
     const leaving = { ID: await memberId('a') };
@@ -224,7 +229,7 @@ describe('an ha-worker cluster', () => {
   });
 
   test('no job step was skipped or run twice', async () => {
-    const client = new Etcd3({ hosts: clientUrl('d'), dialTimeout: 5000 });
+    const client = new Etcd3({ hosts: clientUrl('d'), dialTimeout: patienceMs });
     try {
       // Read the position first, because the job keeps running.
       const last = Number((await client.get('yandaojiumozhi').string())!.slice('mibao-'.length));

@@ -3,7 +3,7 @@ import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import path from 'node:path';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
-import { KvRestProcess } from '../../test/processes/kv-rest-process.ts';
+import { KvRestProcess, type Node } from '../../test/processes/kv-rest-process.ts';
 import { freePorts } from '../../test/processes/ports.ts';
 import { until } from '../../test/processes/waiting.ts';
 import { stoppedExitCode } from '../../test/processes/windows.ts';
@@ -43,6 +43,10 @@ describe('a kv-rest cluster', () => {
     return nodes.filter(({ Role }) => Role === 'voter').map(({ ID }) => ID);
   };
 
+  /** A member listens before it has found a leader, and responds with 503 until then. */
+  const untilServing = (member: KvRestProcess): Promise<void> =>
+    until('a leader', async () => (await member.request('/hello')).status !== 503);
+
   test('a single member stores and returns a value', async () => {
     const first = await start(0);
     expect(await first.put('hello', 'medium')).toEqual({ status: 204, text: '' });
@@ -66,7 +70,7 @@ describe('a kv-rest cluster', () => {
     const [first, , third] = members;
     expect(await third!.end('SIGTERM')).toBe(stoppedExitCode);
     expect((await first!.request('/', 'POST', { Key: 'foo', Value: 'bar' })).status).toBe(204);
-    await third!.restart();
+    await untilServing(await third!.restart());
     expect(await third!.get('foo')).toBe('bar');
   });
 
@@ -87,7 +91,11 @@ describe('a kv-rest cluster', () => {
 
   test('lists the members, and a member removed by id exits on its own', async () => {
     const [first, second, third] = members;
-    const nodes = await second!.nodes();
+    let nodes: Node[] = [];
+    await until('a known leader', async () => {
+      nodes = await second!.nodes();
+      return nodes.some(({ Leader }) => Leader);
+    });
     expect(nodes.map(({ ID }) => ID)).toEqual(['1', '2', '3']);
     expect(nodes.filter(({ Leader }) => Leader)).toHaveLength(1);
     for (const { Address, API } of nodes) {
@@ -97,7 +105,9 @@ describe('a kv-rest cluster', () => {
     const { ID } = nodes.find(({ API }) => third!.url === `http://${API}`)!;
     expect((await first!.request(`/mgmt/nodes/${ID}`, 'DELETE')).status).toBe(204);
     expect(await third!.ended()).toBe(0);
-    expect((await second!.nodes()).map((node) => node.ID)).not.toContain(ID);
+    await until('the second to learn of the removal', async () =>
+      (await second!.nodes()).every((node) => node.ID !== ID),
+    );
   });
 
   test('changes the address of a member by id', async () => {
@@ -147,6 +157,7 @@ describe('a kv-rest cluster', () => {
     await Promise.all(living.map((each) => each.end('SIGKILL')));
     await Promise.all(living.map((each) => each.restart()));
     for (const member of living) {
+      await untilServing(member);
       expect(await member.get('last')).toBe('word');
       expect(await member.get('hello')).toBe('medium');
     }

@@ -47,7 +47,7 @@ describe('four members', () => {
 
   test('start with the value 42 and discover each other when joined in a chain', async () => {
     await everywhere('42');
-    await until('all in the log', () => /Members: .*127.0.0.4/.test(member(0).log), 10_000);
+    await until('all in the log', () => /Members: .*127.0.0.4/.test(member(0).log));
     await until('the state, too', () => member(0).log.includes('State: Val: 42 Gen: 0'));
   });
 

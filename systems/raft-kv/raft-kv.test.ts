@@ -80,6 +80,18 @@ describe('a raft-kv cluster', () => {
     return found;
   }
 
+  /** Connects once the member serves reads. An election can outlast a request's timeout. */
+  async function servingClient(index: number): Promise<LineClient> {
+    const opened = await client(index);
+    await until(`node${index + 1} to find a leader`, () =>
+      opened.call('Raft.Added').then(
+        () => true,
+        () => false,
+      ),
+    );
+    return opened;
+  }
+
   test('three members start from config files, log their startup and respond to a ping', async () => {
     for (const [index, { log }] of members.entries()) {
       expect(log).toContain(`starting node${index + 1}`);
@@ -91,7 +103,7 @@ describe('a raft-kv cluster', () => {
   });
 
   test('put, get and delete work through any member', async () => {
-    const [one, two, three] = await Promise.all([0, 1, 2].map(client));
+    const [one, two, three] = await Promise.all([0, 1, 2].map(servingClient));
     expect(await one!.call('KV.Put', { key: 'a', value: 'b' })).toBeNull();
     expect(await two!.call('KV.Get', { key: 'a' })).toBe('b');
     expect(await three!.call('KV.Delete', { key: 'a' })).toBe(true);
@@ -146,9 +158,9 @@ describe('a raft-kv cluster', () => {
         to: `node${next + 1}`,
       }),
     );
-    await until('the voter’s side', () => other.some(({ type }) => type === 'vote'));
-    expect(other).toContainEqual(
-      expect.objectContaining({ type: 'vote', candidate: `node${next + 1}` }),
+    // After a split vote, the first vote is for another candidate.
+    await until('the vote for the winner', () =>
+      other.some(({ type, candidate }) => type === 'vote' && candidate === `node${next + 1}`),
     );
     await until('its response', () =>
       other.some(({ type, granted, pre }) => type === 'vote-given' && granted && !pre),
@@ -159,7 +171,7 @@ describe('a raft-kv cluster', () => {
       await until(type, () => events.slice(at).some((event) => event.type === type));
     }
     await members[dead]!.restart();
-    expect(await (await client(dead)).call('KV.Get', { key: 'after' })).toBe('death');
+    expect(await (await servingClient(dead)).call('KV.Get', { key: 'after' })).toBe('death');
   });
 
   test('adds a fourth member', async () => {
@@ -188,7 +200,7 @@ describe('a raft-kv cluster', () => {
     await until('the voter to have the new term of the system group', () =>
       /node2.* append-reply .*"rejected":false.*"group":0/.test(voter.log.slice(restartedAt)),
     );
-    await (await client(1)).call('KV.Put', { key: 'missed', value: 'x' });
+    await (await servingClient(1)).call('KV.Put', { key: 'missed', value: 'x' });
     // A voter that went on leading would update the stale log.
     await kill(members);
     const from = voter.log.length;
@@ -198,19 +210,22 @@ describe('a raft-kv cluster', () => {
     await until('three responses to the stale candidate', () => votes().length >= 3);
     expect(new Set(votes())).toEqual(new Set(['"granted":false']));
     await Promise.all([back, restart(others)]);
-    expect(await (await client(0)).call('KV.Get', { key: 'missed' })).toBe('x');
+    expect(await (await servingClient(0)).call('KV.Get', { key: 'missed' })).toBe('x');
   });
 
   test('removes an original member', async () => {
     const stream = (await client(0)).stream('Raft.Events') as Event[];
     await until('the stream', () => stream.length > 0);
-    expect(await (await client(3)).call('Raft.Remove', { ID: 'node2' })).toEqual({ ID: 'node2' });
+    expect(await (await servingClient(3)).call('Raft.Remove', { ID: 'node2' })).toEqual({
+      ID: 'node2',
+    });
     expect(await members[1]!.ended()).toBe(0);
     await until('the configuration', () =>
       stream.some(
         ({ type, voters }) => type === 'configuration' && (voters as string[]).length === 3,
       ),
     );
+    await until('the member list', async () => (await status(0)).Members.length < 4);
     expect((await status(0)).Members.map(({ ID }) => ID)).toEqual(['node1', 'node3', 'node4']);
     expect(await (await client(2)).call('KV.Put', { key: 'last', value: 'word' })).toBeNull();
   });
@@ -220,6 +235,6 @@ describe('a raft-kv cluster', () => {
     expect(living).toHaveLength(3);
     await Promise.all(living.map((each) => each.end('SIGKILL')));
     await Promise.all(living.map((each) => each.restart()));
-    expect(await (await client(0)).call('KV.Get', { key: 'last' })).toBe('word');
+    expect(await (await servingClient(0)).call('KV.Get', { key: 'last' })).toBe('word');
   });
 });

@@ -19,8 +19,12 @@ export interface Node {
 
 /** Sends a request as curl would, and returns the response. */
 export async function request(url: string, method = 'GET', body?: unknown): Promise<Answer> {
-  // curl's default content type, which is not JSON.
-  const headers = { 'content-type': 'application/x-www-form-urlencoded' };
+  const headers = {
+    // curl's default content type, which is not JSON.
+    'content-type': 'application/x-www-form-urlencoded',
+    // After a stall, the server may close an idle connection just as it is reused.
+    connection: 'close',
+  };
   const text = typeof body === 'string' ? body : JSON.stringify(body);
   const init = { method, headers, signal: AbortSignal.timeout(8000) };
   const response = await fetch(url, body === undefined ? init : { ...init, body: text });
