@@ -8,7 +8,7 @@ import { silentLogger } from '../../src/ports/logger.ts';
 import { type OperatedMember, openStore, type Store } from '../../src/store.ts';
 import { startServer } from '../etcd/in-process-server.ts';
 import { freePorts } from '../processes/ports.ts';
-import { until } from '../processes/waiting.ts';
+import { patienceMs, until } from '../processes/waiting.ts';
 
 const program = path.resolve(import.meta.dirname, '../../dist/cli/main.js');
 
@@ -57,7 +57,8 @@ class Run {
     this.#child.stderr!.on('data', (bytes) => {
       this.err += bytes;
     });
-    this.#child.stdin!.end(input);
+    // A command that does not read its input may already have exited.
+    this.#child.stdin!.on('error', () => {}).end(input);
     this.ended = new Promise((resolve) => this.#child.once('close', resolve));
   }
 
@@ -84,7 +85,7 @@ describe.each([
 
   const command = (args: readonly string[], input?: string): Run => {
     const [verb, ...rest] = args;
-    return new Run([verb!, ...home.access, ...rest], input);
+    return new Run([verb!, ...home.access, '--timeout=60s', ...rest], input);
   };
   const quorate = (args: readonly string[], input?: string) => command(args, input).result();
 
@@ -144,7 +145,8 @@ describe.each([
     expect(JSON.parse(out)).toMatchObject([{ name: 'own', leader: true }]);
     const gone = await quorate(['members', 'remove', 'nobody']);
     expect([gone.code, gone.out]).toEqual([1, expect.stringContaining('member-not-found')]);
-    const address = home.access[0] === '--member' ? '127.0.0.1:9' : 'http://127.0.0.1:9';
+    const [port] = await freePorts(1);
+    const address = `${home.access[0] === '--member' ? '' : 'http://'}127.0.0.1:${port}`;
     const added = await quorate(['members', 'add', address, '--learner', '--json']);
     expect([added.code, added.out]).toEqual([0, expect.stringContaining('own')]);
   });
@@ -164,6 +166,7 @@ test('`quorate members` promotes a learner, then removes the leader and a follow
       peers: peers.slice(0, count),
       secret: 'a secret of the members',
       tickMs: 30,
+      timeoutMs: patienceMs,
       logger: silentLogger,
     });
   const access = ['--member', peers.map(({ address }) => address).join(), '--secret-file'];
@@ -197,7 +200,11 @@ test('`quorate members` promotes a learner, then removes the leader and a follow
     await members('promote', 'd');
     await until('d to vote', async () => (await roles()).includes('d voter'));
 
-    const leader = (await members()).find((each) => each.leader)!.name;
+    let leader = '';
+    await until('a leader', async () => {
+      leader = (await members()).find((each) => each.leader)?.name ?? '';
+      return leader !== '';
+    });
     const other = names.find((name) => name !== leader)!;
     const left = names.filter((name) => name !== leader && name !== other);
     for (const name of [leader, other]) {

@@ -8,7 +8,7 @@ import { type Logger, silentLogger } from '../../src/ports/logger.ts';
 import { openServer, readServerSettings } from '../../src/server.ts';
 import { connectStore, openStore } from '../../src/store.ts';
 import { freePorts } from '../processes/ports.ts';
-import { until } from '../processes/waiting.ts';
+import { patienceMs as timeoutMs, until } from '../processes/waiting.ts';
 
 const noSpace = { action: 'activate', memberId: 0n, alarm: 'no-space' } as const;
 
@@ -22,6 +22,9 @@ async function status(...args: string[]) {
   }
 }
 
+/** After a stall, a cluster is unhealthy until it has elected a leader. */
+const afterElections = { timeout: timeoutMs };
+
 async function embedded(logger: Logger = silentLogger) {
   const directory = await temporaryDirectory();
   onTestFinished(() => directory.remove());
@@ -31,7 +34,13 @@ async function embedded(logger: Logger = silentLogger) {
   }));
   const open = async (name: string, count = 3) => {
     const dataDir = join(directory.path, name);
-    const store = await openStore({ name, dataDir, logger, peers: peers.slice(0, count) });
+    const store = await openStore({
+      name,
+      dataDir,
+      logger,
+      timeoutMs,
+      peers: peers.slice(0, count),
+    });
     onTestFinished(() => store.close());
     return store;
   };
@@ -61,7 +70,7 @@ test('members() reports the reachability of each server separately when all adve
       return server;
     }),
   );
-  const store = connectStore({ endpoints, logger: silentLogger });
+  const store = connectStore({ endpoints, logger: silentLogger, timeoutMs });
   onTestFinished(() => store.close());
   const reachable = async () =>
     (await store.members())
@@ -73,22 +82,26 @@ test('members() reports the reachability of each server separately when all adve
   await servers[2]!.close();
   await until('m2 to be unreachable', async () => (await reachable()) === 'm0,m1');
   await store.put('key', 'value');
-  expect(await status('--endpoints', endpoints)).toMatchObject({ code: 0, problems: [] });
+  await expect
+    .poll(() => status('--endpoints', endpoints), afterElections)
+    .toMatchObject({ code: 0, problems: [] });
   expect(await store.get('health')).toBeUndefined();
 
   const body = JSON.stringify({ action: 'ACTIVATE', alarm: 'NOSPACE' });
   await (await fetch(`${endpoints}/v3/maintenance/alarm`, { method: 'POST', body })).text();
-  expect(await status('--endpoints', endpoints)).toMatchObject({
-    code: 1,
-    problems: [expect.stringContaining('NOSPACE')],
-  });
+  await expect
+    .poll(() => status('--endpoints', endpoints), afterElections)
+    .toMatchObject({
+      code: 1,
+      problems: [expect.stringContaining('NOSPACE')],
+    });
 });
 
 test('`quorate status` exits with 1 when an embedded member has a no-space alarm', async () => {
   const { open, address } = await embedded();
   const store = await open('a', 1);
   await store.put('key', 'value');
-  expect(await status('--member', address)).toMatchObject({ code: 0 });
+  await expect.poll(() => status('--member', address), afterElections).toMatchObject({ code: 0 });
   await store.served!.kv.alarm(noSpace);
   expect(await status('--member', address)).toMatchObject({
     code: 1,
@@ -118,7 +131,7 @@ test('a joining member is listed as a voter only once it votes in every Raft gro
   const lostId = lost.served!.member.id;
   await lost.close();
   rmSync(join(root, 'c'), { recursive: true });
-  await member.removeMember(lostId);
+  await member.removeMember(lostId, { timeoutMs });
   const c = await open('c');
   stop();
   expect(c.served!.kv.isVoter).toBe(true);

@@ -16,6 +16,18 @@ function makeRoot(): string {
   return fs.mkdtempSync(join(os.tmpdir(), 'quorate-disk-'));
 }
 
+/** The open descriptors of this process, each with its target. Linux only. */
+function descriptors(): string[] {
+  return fs.readdirSync('/proc/self/fd').flatMap((number) => {
+    try {
+      return [`${number} ${fs.readlinkSync(`/proc/self/fd/${number}`)}`];
+    } catch {
+      // Closed since the listing, like the listing's own descriptor.
+      return [];
+    }
+  });
+}
+
 for (const platform of ['this system', 'win32', 'aix'] as const) {
   // Windows' lock flag does not work here, but the rest of its profile is portable.
   const profile =
@@ -62,16 +74,17 @@ describe('a real disk', () => {
   test('does not leak the descriptors of a closed file', async () => {
     if (process.platform !== 'linux') return;
     const disk = new NodeDisk(root);
-    const open = (): number => fs.readdirSync('/proc/self/fd').length;
-    const before = open();
+    // Sockets of earlier test files may close meanwhile, so a count would not do.
+    const before = descriptors();
+    const opened = (): string[] => descriptors().filter((each) => !before.includes(each));
     const file = await ask<DiskFile>(world, (answer) => disk.open('f', 'create', answer));
     await act(world, (done) => file.writeAndSync([new Uint8Array(10)], 0, done));
-    expect(open()).toBeGreaterThan(before);
+    expect(opened()).not.toEqual([]);
     await act(world, (done) => file.close(done));
     const lock = await ask<DirectoryLock>(world, (answer) => disk.lock('', answer));
     await act(world, (done) => lock.release(done));
     await act(world, (done) => disk.writeAtomically('g', new Uint8Array(10), done));
-    expect(open()).toBe(before);
+    expect(opened()).toEqual([]);
   });
 
   test('detects a full volume from a short write', async (context) => {
