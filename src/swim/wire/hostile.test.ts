@@ -2,6 +2,7 @@
 import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { nodeCipher } from '../../../test/gossip/node-cipher.ts';
+import { decodeCompressed } from './decode-messages.ts';
 import {
   decodeConflictResponse,
   decodeCoordinate,
@@ -14,7 +15,7 @@ import {
 } from './decode-serf.ts';
 import { Keyring } from './keyring.ts';
 import { lzwCompress, lzwDecompress } from './lzw.ts';
-import { encodeAlive, encodePing, encodePushPull, encodeUser } from './messages.ts';
+import { encodeAlive, encodePing, encodePushPull, encodeUser, messageTypes } from './messages.ts';
 import { MsgpackReader } from './msgpack-reader.ts';
 import { fieldName, MsgpackWriter } from './msgpack-writer.ts';
 import { compressMessage, encodeCompound, PacketCodec } from './packet.ts';
@@ -101,6 +102,15 @@ const mutated = (from: readonly Uint8Array[]) =>
 const anyBytes = (from: readonly Uint8Array[]) =>
   fc.oneof(fc.uint8Array({ maxLength: 300 }), mutated(from));
 
+/** Whether a packet is a compound, compressed or not. */
+function isCompound(packet: Uint8Array): boolean {
+  const body =
+    packet[0] === messageTypes.compress
+      ? lzwDecompress(decodeCompressed(new MsgpackReader(packet, 1)), 65_536)
+      : packet;
+  return body[0] === messageTypes.compound;
+}
+
 describe('packets', () => {
   it('are decoded or dropped with a reason', () => {
     const encrypted = new PacketCodec(format, new Keyring([new Uint8Array(16)], nodeCipher()));
@@ -110,11 +120,11 @@ describe('packets', () => {
         for (const by of [codec, encrypted, labelled]) {
           const { messages, dropped } = outcome(bytes, by);
           // An empty compound is valid and yields nothing.
-          if (bytes[0] !== 7) expect(messages + dropped.length).toBeGreaterThan(0);
+          if (messages + dropped.length === 0) expect(isCompound(bytes)).toBe(true);
           for (const reason of dropped) expect(reason).toMatch(/^[a-z0-9-]+$/);
         }
       }),
-      { numRuns: 1_000 },
+      { numRuns: 1_000, examples: [[packets[4]!.with(17, 0)]] },
     );
   });
 
