@@ -14,7 +14,7 @@ import {
 } from '../../src/index.ts';
 import { silentLogger } from '../../src/ports/logger.ts';
 import { Journal } from '../member/journal.ts';
-import { until } from '../processes/waiting.ts';
+import { patienceMs, until } from '../processes/waiting.ts';
 import { expectMode } from '../processes/windows.ts';
 import { keptLedger, laterLedger, ledger, other } from './machines.ts';
 
@@ -38,7 +38,8 @@ function folder(): string {
 
 async function open(dataDir: string, name = 'a'): Promise<Member> {
   const settings = { log: { segmentBytes: 65_536, batchBytesMax: 16_384, reserveBytes: 0 } };
-  const member = await openMember({ name, dataDir, tickMs: 10, logger: silentLogger, settings });
+  const pace = { tickMs: 10, requestTimeoutMs: patienceMs };
+  const member = await openMember({ name, dataDir, ...pace, logger: silentLogger, settings });
   ends.push(() => member.close());
   return member;
 }
@@ -101,6 +102,9 @@ test('restores a group next to its source on all members, also as a later versio
   const file = backupFile(path.join(folder(), 'one.backup'));
   const backup = await groups[2]!.backup();
   const { index, hash } = backup.groups[0]!;
+  // An election may have put an entry between the last command and the backup's index.
+  const { lastIndex } = groups[2]!.machine;
+  expect(index).toBeGreaterThanOrEqual(lastIndex);
   await groups[0]!.commands.add('x');
   await file.write(backup);
 
@@ -116,7 +120,7 @@ test('restores a group next to its source on all members, also as a later versio
 
   const restored = await first!.restoreGroup('new', ledger, file);
   expect(restored.machine.hash()).toBe(hash);
-  expect(restored.machine.lastIndex).toBe(index);
+  expect(restored.machine.lastIndex).toBe(lastIndex);
   await until('the others to hear', () => second!.groups().length === 2);
   const elsewhere = await second!.group('new', ledger);
   expect(await elsewhere.queries.get('x')).toBe(50n);

@@ -18,7 +18,7 @@ import {
   testCluster,
 } from '../../src/index.ts';
 import { freePorts } from '../processes/ports.ts';
-import { until } from '../processes/waiting.ts';
+import { patienceMs, until } from '../processes/waiting.ts';
 import { keptLedger, ledger } from './machines.ts';
 
 const ends: (() => Promise<unknown>)[] = [];
@@ -43,7 +43,8 @@ function folder(): string {
 
 async function open(options: MemberOptions): Promise<Member> {
   const settings = { log: { segmentBytes: 65_536, batchBytesMax: 16_384, reserveBytes: 0 } };
-  const member = await openMember({ tickMs: 10, logger: silent, settings, ...options });
+  const pace = { tickMs: 10, requestTimeoutMs: patienceMs };
+  const member = await openMember({ ...pace, logger: silent, settings, ...options });
   ends.push(() => member.close());
   return member;
 }
@@ -177,8 +178,8 @@ test('three members restore one backup as a new cluster that is separate from th
     dataDir: path.join(place, 'late'),
     join: [`127.0.0.1:${ports[0]}`],
   });
-  const fourth = await late.group('ledger', ledger, { timeoutMs: 20_000 });
-  expect(await fourth.queries.get('x', { timeoutMs: 20_000 })).toBe(21n);
+  const fourth = await late.group('ledger', ledger);
+  expect(await fourth.queries.get('x')).toBe(21n);
 });
 
 test('an export waits for its index, and a client can export without the machine definition', async () => {
@@ -187,21 +188,24 @@ test('an export waits for its index, and a client can export without the machine
   const groups = await trio.group('ledger', ledger);
   await groups[0]!.commands.add('x');
   const { applied } = groups[0]!.status();
+  // Elections and new voters add entries too, but not this many.
+  const ahead = 30;
   let taken: number | undefined;
-  const waiting = groups[2]!.export({ at: applied + 3, consistency: 'local' });
+  const waiting = groups[2]!.export({ at: applied + ahead, consistency: 'local' });
   void waiting.then(({ index }) => {
     taken = index;
   });
   await groups[0]!.commands.add('x');
   expect(taken).toBeUndefined();
-  for (let n = 0; n < 5; n++) await groups[0]!.commands.add('x');
+  for (let n = 0; n < ahead; n++) await groups[0]!.commands.add('x');
   const exported = await waiting;
-  expect(exported.index).toBeGreaterThanOrEqual(applied + 3);
+  expect(exported.index).toBeGreaterThanOrEqual(applied + ahead);
   exported.close();
   const late = groups[1]!.export({ at: applied + 1000, timeoutMs: 50 });
   await expect(late).rejects.toMatchObject({ code: 'timeout' });
 
-  const client = connect({ endpoints: [addressOf(trio.members[1]!)], logger: silent });
+  const endpoints = [addressOf(trio.members[1]!)];
+  const client = connect({ endpoints, logger: silent, requestTimeoutMs: patienceMs });
   ends.push(() => client.close());
   const lines: string[] = [];
   for await (const line of exportBackup(await client.backup({ groups: ['ledger'] }))) {

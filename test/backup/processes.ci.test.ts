@@ -75,7 +75,7 @@ test('commands apply exactly once while leaders are killed, and a backup restore
   expect(backup).toMatchObject({ code: 0 });
   expectMode(file, 0o600);
   const locked = quorate('backup', '-data', path.join(folder, 'a'), '-out', `${file}2`);
-  expect(locked).toMatchObject({ code: 1, text: /directory-locked/ });
+  expect(locked).toMatchObject({ code: 1, text: expect.stringContaining('directory-locked') });
   await client.close();
   await Promise.all(trio.map((each) => each.end('SIGKILL')));
 
@@ -83,10 +83,15 @@ test('commands apply exactly once while leaders are killed, and a backup restore
   const own = `z=127.0.0.1:${port}`;
   const target = path.join(folder, 'z');
   const restored = quorate('restore', file, '-data', target, '-name', 'z', '-peer', own);
-  expect(restored).toMatchObject({ code: 0, text: /group counters, at index/ });
+  expect(restored.text).toContain('group counters, at index');
+  expect(restored.code).toBe(0);
   await start('z', own, target).ready();
   const endpoint = `127.0.0.1:${port}`;
-  const after = connect({ endpoints: [endpoint], machines: { counters } });
+  const after = connect({
+    endpoints: [endpoint],
+    machines: { counters },
+    requestTimeoutMs: 60_000,
+  });
   for (const n of [0, 1, 2, 3]) {
     expect(await after.counters.queries.get(`key ${n}`)).toBe(total[n]);
   }

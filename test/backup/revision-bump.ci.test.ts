@@ -13,6 +13,7 @@ import { temporaryDirectory } from '../../src/platform/files/temporary-directory
 import { silentLogger as logger } from '../../src/ports/logger.ts';
 import { openStore, type Store } from '../../src/store.ts';
 import { freePorts } from '../processes/ports.ts';
+import { patientStore } from '../processes/waiting.ts';
 
 const notes = machine({
   state: { values: map<string, number>() },
@@ -34,7 +35,7 @@ test.each(['running', 'stopped', 'stopped after a flush'])(
   'fencing tokens keep growing after a restore with a bump, from a member that is %s',
   async (kind) => {
     const { path, from } = await workspace();
-    const old = await openStore({ name: 'a', dataDir: path('old'), logger });
+    const old = await openStore({ name: 'a', dataDir: path('old'), logger, ...patientStore });
     onTestFinished(() => old.close());
     await (await old.served!.member.group('notes', notes)).commands.add('x');
     await old.counter('count').add();
@@ -53,7 +54,13 @@ test.each(['running', 'stopped', 'stopped after a flush'])(
     const stores = await Promise.all(
       peers.map(async ({ name }) => {
         await restoreMember({ ...options, name, dataDir: path(name) });
-        const store = await openStore({ name, dataDir: path(name), peers, logger, tickMs: 20 });
+        const store = await openStore({
+          name,
+          dataDir: path(name),
+          peers,
+          logger,
+          ...patientStore,
+        });
         onTestFinished(() => store.close());
         return store;
       }),

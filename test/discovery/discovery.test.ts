@@ -34,6 +34,7 @@ async function start(
     name,
     bind: `127.0.0.1:${gossipPort.own}`,
     preset: 'local',
+    settings: { tcpTimeoutMs: 10_000 },
     logger: quiet,
     ...(gossipPort.join !== undefined && { join: [`127.0.0.1:${gossipPort.join}`] }),
   });
@@ -46,10 +47,35 @@ async function start(
   return both;
 }
 
-test('members discover each other by gossip, and a policy decides whether a dead one is removed', async () => {
+/**
+ * Starts three voters, then stops `c`. Returns a function that lists the members as `a` sees them.
+ * Every member gets the options, because on a busy machine leadership may move.
+ */
+async function loseThird(
+  going: 'close' | 'leave',
+  options: Partial<MemberOptions>,
+): Promise<() => string> {
   const [peer, one, two, three] = (await freePorts(4)) as [number, number, number, number];
+  const peers = [{ name: 'a', address: `127.0.0.1:${peer}` }];
+  const a = await start('a', { own: one }, { peers, ...options });
+  const b = await start('b', { own: two, join: one }, options);
+  const c = await start('c', { own: three, join: one }, options);
+  const roles = () =>
+    a.member
+      .members()
+      .map(({ name, role }) => `${name} ${role}`)
+      .join();
+  await until('three voters', () => roles() === 'a voter,b voter,c voter');
+  // A member can detect a failure only after it has discovered the other member.
+  const others = ({ gossip }: typeof a): number => gossipDiscovery(gossip).addresses().length;
+  await until('all are known', () => others(a) === 2 && others(b) === 2);
+  await c.gossip[going]();
+  await c.member.close();
+  return roles;
+}
+
+test('members discover each other by gossip, and a policy decides whether a dead one is removed', async () => {
   const asked: string[] = [];
-  // Every member gets the policy, because on a busy machine leadership may move.
   const deadMembers: DeadMemberPolicy = {
     afterMs: 1000,
     decide: ({ name }) => {
@@ -57,42 +83,17 @@ test('members discover each other by gossip, and a policy decides whether a dead
       return 'remove';
     },
   };
-  const peers = [{ name: 'a', address: `127.0.0.1:${peer}` }];
-  const a = await start('a', { own: one }, { peers, deadMembers });
-  const b = await start('b', { own: two, join: one }, { deadMembers });
-  const c = await start('c', { own: three, join: one }, { deadMembers });
-  const roles = () => a.member.members().map(({ name, role }) => `${name} ${role}`);
-  await until('three voters', () => roles().join() === 'a voter,b voter,c voter');
-  // A member can detect a failure only after it has discovered the other member.
-  const others = ({ gossip }: typeof a): number => gossipDiscovery(gossip).addresses().length;
-  await until('all are known', () => others(a) === 2 && others(b) === 2);
-  await c.gossip.close();
-  await c.member.close();
-  await until('c is let go', () => roles().join() === 'a voter,b voter');
+  const roles = await loseThird('close', { deadMembers });
+  await until('c is let go', () => roles() === 'a voter,b voter');
   expect(new Set(asked)).toEqual(new Set(['c']));
 });
 
 test('without a policy a dead member stays a voter', async () => {
-  const [peer, one, two] = (await freePorts(3)) as [number, number, number];
   const warned: string[] = [];
   const logger = { ...quiet, warn: (_facts: object, text: string) => warned.push(text) };
-  const a = await start(
-    'a',
-    { own: one },
-    {
-      peers: [{ name: 'a', address: `127.0.0.1:${peer}` }],
-      deadMembers: { afterMs: 500 },
-      logger: { ...logger, child: () => quiet },
-    },
-  );
-  const b = await start('b', { own: two, join: one });
-  await until(
-    'two voters',
-    () => a.member.members().filter((m) => m.role === 'voter').length === 2,
-  );
-  await b.gossip.leave();
+  const roles = await loseThird('leave', { deadMembers: { afterMs: 500 }, logger });
   await until('a warning', () =>
     warned.some((text) => text.includes('unreachable for a long time')),
   );
-  expect(a.member.members()).toHaveLength(2);
+  expect(roles()).toBe('a voter,b voter,c voter');
 });
