@@ -11,6 +11,7 @@ import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { methodOf } from '../../src/etcd/methods.ts';
 import * as pb from '../../src/etcd/proto/gen/etcdserverpb/rpc_pb.ts';
 import type { Status } from '../../src/grpc/status.ts';
+import { patienceMs } from '../processes/waiting.ts';
 import { Peer } from './differential/compare.ts';
 import { type OwnServer, startServer } from './in-process-server.ts';
 
@@ -98,7 +99,7 @@ function outcome(description: DescMethod, token?: string): Promise<string> {
   return new Promise((resolve) => {
     const stream = peer.client.stream(
       method,
-      { metadata, timeoutMs: 5_000 },
+      { metadata, timeoutMs: patienceMs },
       {
         received: () => {
           resolve('answered');

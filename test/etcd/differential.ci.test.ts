@@ -14,7 +14,10 @@ describe('requests to etcd and to Quorate', () => {
   let own: OwnServer;
   beforeAll(async () => {
     if (!hasEtcd()) return;
-    [etcd, own] = await Promise.all([EtcdProcess.start(), startServer()]);
+    [etcd, own] = await Promise.all([
+      EtcdProcess.start(undefined, ['--bcrypt-cost=4']),
+      startServer(),
+    ]);
   });
   afterAll(async () => {
     await etcd?.stop();

@@ -80,7 +80,8 @@ export function etcd3Suite(name: string, options: () => IOptions): void {
       await until('three events', () => events.length === 3);
       expect(events).toEqual(['put w/1 a was nothing', 'put w/1 b was a', 'delete w/1 was b']);
       const past: string[] = [];
-      const other = await client.watch().key('w/1').startRevision(first.header.revision).create();
+      // Listen before the watch exists: its history may arrive together with its creation.
+      const other = client.watch().key('w/1').startRevision(first.header.revision).watcher();
       other.on('put', ({ value }) => past.push(value.toString()));
       other.on('delete', () => past.push('gone'));
       await until('the past', () => past.length === 3);
@@ -137,12 +138,14 @@ export function etcd3Suite(name: string, options: () => IOptions): void {
     });
 
     test("errors map to the client's error classes", async () => {
-      const error = await client
-        .lease(60)
+      const lease = client.lease(60);
+      const error = await lease
         .put('')
         .value('x')
         .exec()
         .catch((reason: unknown) => reason);
+      // Otherwise the client keeps trying to renew it after the server has gone.
+      await lease.revoke();
       expect(error).toBeInstanceOf(Error);
       expect(isRecoverableError(error as Error)).toBe(false);
       await expect(client.get('a').revision(1_000_000).string()).rejects.toThrow(/future revision/);

@@ -142,8 +142,9 @@ export function etcdctlSuite(name: string, given: () => Etcdctl): void {
     });
 
     test('a lease without keep-alives expires and its keys are deleted', async () => {
-      const [, id] = /^lease ([0-9a-f]+)/.exec(await ctl.run('lease', 'grant', '2'))!;
-      const watch = ctl.follow('watch', 'short');
+      // The watch may start after the lease has expired.
+      const watch = ctl.follow('watch', 'short', `--rev=${await revisionNow()}`);
+      const [, id] = /^lease ([0-9a-f]+)/.exec(await ctl.run('lease', 'grant', '5'))!;
       await ctl.run('put', 'short', 'x', `--lease=${id}`);
       await watch.says('DELETE\nshort\n');
       await watch.stop();

@@ -16,9 +16,13 @@ const certificate = (name: string): string =>
 const suite = (): void => {
   let cluster: QuorateCluster;
   let ctl: Etcdctl;
+  /** Member lists and snapshots show local state, which is current only where it was changed. */
+  let one: Etcdctl;
   beforeAll(async () => {
-    cluster = await QuorateCluster.start(3);
+    // A leader that stalls for an election timeout hands over, and tests rely on a known leader.
+    cluster = await QuorateCluster.start(3, ['--election-timeout=5000']);
     ctl = new Etcdctl(cluster.endpoints);
+    one = new Etcdctl([cluster.endpoints[0]!]);
   });
   afterAll(() => cluster?.stop());
 
@@ -52,7 +56,7 @@ const suite = (): void => {
     const to = (from + 1) % 3;
     const all = JSON.parse(await ctl.run('endpoint', 'status', '-w', 'json', '--hex'));
     const id = BigInt(all[to].Status.header.member_id);
-    const list = await ctl.run('member', 'list');
+    const list = await one.run('member', 'list');
     const hex = list
       .split('\n')
       .find((line) => line.includes(`m${to + 1},`))!
@@ -70,19 +74,19 @@ const suite = (): void => {
     const other = `http://127.0.0.1:${third}`;
     const notInSync = 'etcdserver: can only promote a learner member which is in sync with leader';
     await ctl.run('put', 'same', 'everywhere');
-    const added = await ctl.run('member', 'add', 'm4', '--learner', `--peer-urls=${peerUrl}`);
+    const added = await one.run('member', 'add', 'm4', '--learner', `--peer-urls=${peerUrl}`);
     const [, id] = /Member +([0-9a-f]+) added to cluster/.exec(added)!;
-    expect(await ctl.run('member', 'list')).toContain(`${id}, unstarted, , ${peerUrl}, , true`);
-    const again = await ctl.fail('member', 'add', 'm5', `--peer-urls=${peerUrl}`);
+    expect(await one.run('member', 'list')).toContain(`${id}, unstarted, , ${peerUrl}, , true`);
+    const again = await one.fail('member', 'add', 'm5', `--peer-urls=${peerUrl}`);
     expect(again).toContain('Peer URLs already exists');
-    expect(await ctl.fail('member', 'add', 'm5', '--learner', `--peer-urls=${other}`)).toContain(
+    expect(await one.fail('member', 'add', 'm5', '--learner', `--peer-urls=${other}`)).toContain(
       'etcdserver: too many learner members in cluster',
     );
-    expect(await ctl.fail('member', 'promote', id!)).toContain(notInSync);
+    expect(await one.fail('member', 'promote', id!)).toContain(notInSync);
     await cluster.join('m4', { client, peer }).ready();
     const fourth = new Etcdctl([`127.0.0.1:${client}`]);
     const line = `${id}, started, m4, ${peerUrl}, http://127.0.0.1:${client}`;
-    await until('it in the list', async () => (await ctl.run('member', 'list')).includes(line));
+    await until('it in the list', async () => (await one.run('member', 'list')).includes(line));
 
     // The learner replicates and serves stale reads. It stays a learner until it is promoted.
     await until('the learner to follow', async () => {
@@ -104,43 +108,43 @@ const suite = (): void => {
     expect(await fourth.run('snapshot', 'save', saved)).toContain('Snapshot saved at');
     const at = new Etcdctl([cluster.endpoints[await leader()]!]);
     expect(await at.fail('move-leader', id!)).toContain('bad leader transferee');
-    expect(await ctl.run('member', 'list')).toContain(`${line}, true`);
+    expect(await one.run('member', 'list')).toContain(`${line}, true`);
 
     await until('the promotion', async () => {
-      const { code, err } = await ctl.try(['member', 'promote', id!]);
+      const { code, err } = await one.try(['member', 'promote', id!]);
       if (code !== 0) expect(err).toContain(notInSync);
       return code === 0;
     });
-    expect(await ctl.run('member', 'list')).toContain(`${line}, false`);
-    expect(await ctl.fail('member', 'promote', id!)).toContain('can only promote a learner member');
+    expect(await one.run('member', 'list')).toContain(`${line}, false`);
+    expect(await one.fail('member', 'promote', id!)).toContain('can only promote a learner member');
     // This works immediately, even if some members have not applied the promotion yet.
     const from = new Etcdctl([cluster.endpoints[await leader()]!]);
     expect(await from.run('move-leader', id!)).toContain('Leadership transferred');
     expect(await fourth.run('get', 'same', '--print-value-only')).toBe('everywhere\n');
-    const updated = await ctl.run('member', 'update', id!, `--peer-urls=${peerUrl}`);
+    const updated = await one.run('member', 'update', id!, `--peer-urls=${peerUrl}`);
     // etcdctl pads ids with spaces instead of leading zeros.
     expect(updated).toMatch(new RegExp(`Member +${id} updated`));
-    expect(await ctl.run('member', 'remove', id!)).toMatch(new RegExp(`Member +${id} removed`));
+    expect(await one.run('member', 'remove', id!)).toMatch(new RegExp(`Member +${id} removed`));
     await until('the member to end', () => !cluster.members[3]!.running);
-    expect(await ctl.run('member', 'list')).not.toContain(id);
-    expect(await ctl.fail('member', 'remove', id!)).toContain('etcdserver: member not found');
+    expect(await one.run('member', 'list')).not.toContain(id);
+    expect(await one.fail('member', 'remove', id!)).toContain('etcdserver: member not found');
     cluster.members.pop();
   });
 
   test('a member added as a voter becomes one without a promotion', async () => {
     const [client, peer] = (await freePorts(2)) as [number, number];
     const peerUrl = `http://127.0.0.1:${peer}`;
-    const added = await ctl.run('member', 'add', 'm5', `--peer-urls=${peerUrl}`);
+    const added = await one.run('member', 'add', 'm5', `--peer-urls=${peerUrl}`);
     const [, id] = /Member +([0-9a-f]+) added to cluster/.exec(added)!;
     expect(added).toContain('ETCD_INITIAL_CLUSTER_STATE="existing"');
     await cluster.join('m5', { client, peer }).ready();
     const fifth = new Etcdctl([`127.0.0.1:${client}`]);
     expect(await fifth.run('put', 'fifth', 'x')).toBe('OK\n');
     expect(await fifth.run('endpoint', 'status')).toMatch(/, false, false, \d+, \d+, \d+,/);
-    expect(await ctl.fail('member', 'promote', id!)).toContain('can only promote a learner member');
+    expect(await one.fail('member', 'promote', id!)).toContain('can only promote a learner member');
     const from = new Etcdctl([cluster.endpoints[await leader()]!]);
     expect(await from.run('move-leader', id!)).toContain('Leadership transferred');
-    await ctl.run('member', 'remove', id!);
+    await one.run('member', 'remove', id!);
     await until('the member to end', () => !cluster.members[3]!.running);
     cluster.members.pop();
   });
@@ -162,8 +166,7 @@ const suite = (): void => {
       .finally(() => store.close());
     await ctl.run('put', 'kept', 'first');
     await ctl.run('put', 'kept', 'second', `--lease=${lease}`);
-    const found = JSON.parse(await ctl.run('get', 'kept', '-w', 'json'));
-    const one = new Etcdctl([cluster.endpoints[0]!]);
+    const found = JSON.parse(await one.run('get', 'kept', '-w', 'json'));
     expect(await one.run('snapshot', 'save', file)).toContain('Snapshot saved at');
     const status = JSON.parse(await one.run('snapshot', 'status', file, '-w', 'json'));
     expect(status.revision).toBe(found.header.revision);
@@ -226,7 +229,7 @@ const suite = (): void => {
   test('without a quorum, writes time out and local reads still work', async () => {
     const [first, ...others] = cluster.members;
     await ctl.run('put', 'here', 'still');
-    const alone = new Etcdctl([first!.endpoint], ['--command-timeout=30s']);
+    const alone = new Etcdctl([first!.endpoint]);
     await until('it here', async () => {
       return (await alone.run('get', 'here', '--consistency=s')) === 'here\nstill\n';
     });

@@ -13,7 +13,8 @@ export class Etcdctl {
   readonly flags: readonly string[];
 
   constructor(endpoints: readonly string[], flags: readonly string[] = []) {
-    const common = ['--command-timeout=10s', ...flags];
+    // The dial timeout, 2 s by default, also limits a login.
+    const common = ['--command-timeout=30s', '--dial-timeout=30s', ...flags];
     this.flags = endpoints.length === 0 ? flags : [`--endpoints=${endpoints.join()}`, ...common];
   }
 

@@ -14,6 +14,8 @@ export class QuorateProcess {
   readonly args: readonly string[];
   #child: ChildProcess;
   #log = '';
+  /** Resolves once the process has ended and its output is complete. */
+  #closed: Promise<unknown> = Promise.resolve();
 
   constructor(name: string, endpoint: string, args: readonly string[]) {
     this.name = name;
@@ -55,11 +57,8 @@ export class QuorateProcess {
   }
 
   async stop(signal: NodeJS.Signals = 'SIGTERM'): Promise<number | null> {
-    if (this.running) {
-      const ended = new Promise((resolve) => this.#child.once('exit', resolve));
-      this.#child.kill(signal);
-      await ended;
-    }
+    if (this.running) this.#child.kill(signal);
+    await this.#closed;
     return this.#child.exitCode;
   }
 
@@ -71,6 +70,7 @@ export class QuorateProcess {
         this.#log = (this.#log + bytes.toString()).slice(-50_000);
       });
     }
+    this.#closed = new Promise((resolve) => child.once('close', resolve));
     return child;
   }
 }
@@ -80,9 +80,11 @@ export class QuorateCluster {
   readonly members: QuorateProcess[] = [];
   readonly directory = newDirectory();
   readonly #peers: string[] = [];
+  #electionFlags: readonly string[] = [];
 
   static async start(count: number, flags: readonly string[] = []): Promise<QuorateCluster> {
     const cluster = new QuorateCluster();
+    cluster.#electionFlags = flags.filter((flag) => flag.startsWith('--election-timeout='));
     const ports = await freePorts(2 * count);
     const scheme = flags.includes('--cert-file') ? 'https' : 'http';
     for (let i = 0; i < count; i++) {
@@ -114,7 +116,8 @@ export class QuorateCluster {
   /** Starts a member that was added with `member add` for this peer URL. */
   join(name: string, ports: { readonly client: number; readonly peer: number }): QuorateProcess {
     this.#peers.push(`${name}=http://127.0.0.1:${ports.peer}`);
-    const member = this.#member(name, { ...ports, scheme: 'http', state: 'existing', flags: [] });
+    const flags = this.#electionFlags;
+    const member = this.#member(name, { ...ports, scheme: 'http', state: 'existing', flags });
     this.members.push(member);
     return member;
   }

@@ -24,7 +24,7 @@ interface Listed {
 }
 
 async function members(): Promise<readonly Listed[]> {
-  return (await ask('cluster/member/list', {})).members as Listed[];
+  return (await ask('cluster/member/list', { linearizable: true })).members as Listed[];
 }
 
 test('ignores bootstrap flags after the first start', async () => {
@@ -60,9 +60,9 @@ test('admits only members that were added first', async () => {
   const again = new QuorateProcess(stranger.name, stranger.endpoint, stranger.args);
   try {
     await until('it to end again', () => !again.running);
-    expect(again.log).toMatch(/member \d+ was removed from the cluster/);
     // Exit code 0 keeps a supervisor from restarting them.
     expect([await stranger.stop(), await again.stop()]).toEqual([0, 0]);
+    expect(again.log).toMatch(/member \d+ was removed from the cluster/);
   } finally {
     await again.stop();
   }

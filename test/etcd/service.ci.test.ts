@@ -11,9 +11,9 @@ import { newDirectory } from './etcd-process.ts';
 import { QuorateCluster } from './quorate-process.ts';
 
 const program = path.resolve(import.meta.dirname, '../../dist/cli/main.js');
-const undo: (() => void)[] = [];
-afterEach(() => {
-  for (const each of undo.splice(0).reverse()) each();
+const undo: (() => unknown)[] = [];
+afterEach(async () => {
+  for (const each of undo.splice(0).reverse()) await each();
 });
 
 interface Started {
@@ -46,10 +46,12 @@ async function start(options: {
     env: { PATH: process.env.PATH, ...env },
     stdio: ['ignore', 'ignore', stderr],
   });
-  undo.push(
-    () => rmSync(directory, { recursive: true, force: true }),
-    () => child.kill('SIGKILL'),
-  );
+  const closed = once(child, 'close');
+  undo.push(async () => {
+    child.kill('SIGKILL');
+    await closed;
+    rmSync(directory, { recursive: true, force: true });
+  });
   const ask = (page: string): Promise<Response | undefined> =>
     fetch(`${clientUrl}${page}`).catch(() => undefined);
   return { child, ask };
@@ -94,7 +96,7 @@ test('keeps running when its log is unwritable or its terminal hangs up', async 
 
 test('after a power loss, the first member to restart serves its local data', async () => {
   const cluster = await QuorateCluster.start(3, ['--wait-cluster-ready-timeout', '1s']);
-  undo.push(() => void cluster.stop());
+  undo.push(() => cluster.stop());
   const [first, ...others] = cluster.members;
   const ask = async (what: string, body: unknown) =>
     (

@@ -16,7 +16,7 @@ import { EtcdFront, type EtcdFrontOptions } from '../../src/server/etcd-front.ts
 import { Listening } from '../../src/server/listening.ts';
 import type { TlsFiles } from '../../src/server/settings/settings.ts';
 import { freePorts } from '../processes/ports.ts';
-import { until } from '../processes/waiting.ts';
+import { patienceMs, until } from '../processes/waiting.ts';
 import { SmallKv } from './stub-kv.ts';
 
 const certificates = join(import.meta.dirname, '../ports/certificates');
@@ -92,7 +92,7 @@ function put(port: number, identity?: string): Promise<number> {
       (bytes: Buffer) => bytes,
       {},
       new grpc.Metadata(),
-      { deadline: Date.now() + 5_000 },
+      { deadline: Date.now() + patienceMs },
       (error) => {
         client.close();
         resolve(error?.code ?? 0);

@@ -136,7 +136,7 @@ async function withServer(
 ): Promise<void> {
   const server = await serve(flags);
   try {
-    await use(new Etcdctl([new URL(server.clientUrls[0]!).host], ['--command-timeout=30s']));
+    await use(new Etcdctl([new URL(server.clientUrls[0]!).host]));
   } finally {
     await server.close();
   }

@@ -4,11 +4,11 @@
 import { execFile, spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { open } from 'node:fs/promises';
-import { createServer } from 'node:net';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
 import { afterAll, beforeAll, expect, it } from 'vitest';
 import { temporaryDirectory } from '../../src/platform/files/temporary-directory.ts';
+import { freePorts } from '../processes/ports.ts';
 import { until } from '../processes/waiting.ts';
 import { del, type KvCluster, kvCluster, put, range, txn } from './kv-cluster.ts';
 
@@ -29,15 +29,6 @@ afterAll(async () => {
 
 async function etcdctl(...args: string[]): Promise<string> {
   return (await run('etcdctl', args, { env: environment })).stdout.trim();
-}
-
-async function freePort(): Promise<number> {
-  const server = createServer().listen(0, '127.0.0.1');
-  await once(server, 'listening');
-  const address = server.address();
-  server.close();
-  await once(server, 'close');
-  return typeof address === 'object' && address !== null ? address.port : 0;
 }
 
 async function save(file: string): Promise<void> {
@@ -79,7 +70,7 @@ it('moves keys, revisions and leases into an etcd cluster', async () => {
   };
   expect(status.revision).toBe(revision);
 
-  const [client, peer] = [await freePort(), await freePort()];
+  const [client, peer] = await freePorts(2);
   const urls = { client: `http://127.0.0.1:${client}`, peer: `http://127.0.0.1:${peer}` };
   const dataDir = join(directory.path, 'etcd');
   await etcdctl(
@@ -117,7 +108,7 @@ it('moves keys, revisions and leases into an etcd cluster', async () => {
   );
   try {
     const ask = (...args: string[]): Promise<string> =>
-      etcdctl('--endpoints', urls.client, ...args);
+      etcdctl('--endpoints', urls.client, '--command-timeout=30s', ...args);
     await until('it to serve', () =>
       ask('endpoint', 'health').then(
         () => true,

@@ -16,14 +16,20 @@ export interface KvCluster {
   close(): Promise<void>;
 }
 
-/** Elections take at least 0.8 s. */
+/**
+ * Tests rely on a stable leader, which hands over if it stalls for this long. It also limits a
+ * lease's keep-alive, and makes the minimum TTL 6 s.
+ */
+const electionTimeoutMs = 4_000;
+const tickMs = 40;
+
 export async function kvCluster(
   count: number,
   options: Partial<KvOptions> = {},
 ): Promise<KvCluster> {
   const directory = await temporaryDirectory();
-  // Tests rely on a stable leader, even on a busy machine.
-  const pace = { logger: silentLogger, tickMs: 40 };
+  const settings = { electionTicks: electionTimeoutMs / tickMs };
+  const pace = { logger: silentLogger, tickMs, settings };
   const members = await testCluster({ members: count, options: pace });
   const kvs: Kv[] = [];
   const cluster: KvCluster = {
@@ -35,7 +41,7 @@ export async function kvCluster(
         dataDir: join(directory.path, String(index)),
         logger: silentLogger,
       });
-      const base = { member, ports, logger: silentLogger, electionTimeoutMs: 200 };
+      const base = { member, ports, logger: silentLogger, electionTimeoutMs };
       const kv = await openKv({ ...base, ...options });
       kvs[index] = kv;
       return kv;

@@ -230,14 +230,14 @@ describe('watches', () => {
   });
 });
 
-describe('leases', () => {
+describe.concurrent('leases', () => {
   it('expire after their TTL and delete their keys', async () => {
     const [a, b] = cluster.kvs;
     const { id, ttlSeconds } = await a!.leaseGrant({ id: 0n, ttlSeconds: 0 });
-    expect(ttlSeconds).toBe(1);
+    expect(ttlSeconds).toBe(6);
     await b!.put(put('leased', 'x', { lease: id }));
     const status = await b!.leaseTimeToLive({ id, keys: true });
-    expect(status).toMatchObject({ id, grantedTtlSeconds: 1, keys: [bytes('leased')] });
+    expect(status).toMatchObject({ id, grantedTtlSeconds: 6, keys: [bytes('leased')] });
     const watching = new Watching(b!).create('leased', { prevKv: true });
     await watching.until(({ events }) => events.length === 1);
     expect(watching.responses.at(-1)?.events[0]).toMatchObject({
@@ -252,10 +252,10 @@ describe('leases', () => {
 
   it('can be kept alive through a follower', async () => {
     const follower = cluster.kvs.find((kv) => !kv.isLeader)!;
-    const { id } = await follower.leaseGrant({ id: 4711n, ttlSeconds: 3 });
-    const endMs = performance.now() + 4500;
+    const { id } = await follower.leaseGrant({ id: 4711n, ttlSeconds: 6 });
+    const endMs = performance.now() + 7500;
     await until('enough of keeping alive', async () => {
-      await expect(follower.leaseKeepAlive(id)).resolves.toEqual({ id, ttlSeconds: 3 });
+      await expect(follower.leaseKeepAlive(id)).resolves.toEqual({ id, ttlSeconds: 6 });
       return performance.now() >= endMs;
     });
     expect(await follower.leases()).toContain(4711n);
