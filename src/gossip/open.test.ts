@@ -26,6 +26,9 @@ async function open(name: string, options: OpenGossipOptions = {}): Promise<Goss
       probeIntervalMs: 400,
       probeTimeoutMs: 200,
       gossipIntervalMs: 50,
+      // Joins and key operations must outlast a stall of the machine.
+      tcpTimeoutMs: 10_000,
+      queryTimeoutMult: 400,
       ...options.settings,
     },
   });
@@ -66,8 +69,8 @@ describe('members', () => {
 
   test('a failed member that comes back is alive again', async () => {
     const a = await open('a');
-    const b = await open('b', { join: [at(a)] });
-    const { port } = b.address;
+    const port = await freePort();
+    const b = await open('b', { bind: `127.0.0.1:${port}`, join: [at(a)] });
     await b.close();
     await until('failed', () => a.members.get('b')?.status === 'failed');
     await open('b', { bind: `127.0.0.1:${port}`, join: [at(a)] });

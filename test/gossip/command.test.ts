@@ -65,7 +65,8 @@ test('an agent joins, catches up after a SIGTERM and restart, and leaves on SIGI
       '-tag=role=web',
       '-tag',
       'zone=a=b',
-      '-profile=local',
+      // The local profile gives a join only one second.
+      '-profile=lan',
       `-snapshot=${path.join(folder, 'child.snapshot')}`,
       '--replay',
     ];

@@ -11,7 +11,7 @@ import { afterAll, afterEach, beforeAll, describe, expect, test } from 'vitest';
 import { createGossipKey, type Gossip, openGossip } from '../../src/gossip.ts';
 import { silentLogger } from '../../src/ports/logger.ts';
 import { freePort } from '../processes/ports.ts';
-import { until } from '../processes/waiting.ts';
+import { patienceMs, until } from '../processes/waiting.ts';
 import { SerfAgent, serfMissing } from './serf-process.ts';
 
 const encoder = new TextEncoder();
@@ -56,6 +56,8 @@ describe.each([
       join: join.map((agent) => `127.0.0.1:${agent.port}`),
       tags: { role: 'ours', unicode: 'añ' },
       ...(key === undefined ? {} : { key }),
+      // Key operations end with the last response, so a long timeout costs nothing.
+      settings: { queryTimeoutMult: 300 },
       logger: silentLogger,
     });
     ours.push(gossip);
@@ -135,9 +137,10 @@ describe.each([
     await second.kill('SIGKILL');
     await until('left and failed at ours', () => {
       const { members } = gossip;
-      return members.get('r1')?.status === 'left' && members.get('r2')?.status === 'failed';
+      return (
+        ['r1', 'r2', 'q2'].map((name) => members.get(name)?.status).join() === 'left,failed,failed'
+      );
     });
-    expect(gossip.members.get('q2')?.status).toBe('failed');
     await gossip.forceLeave('r2');
     expect(gossip.members.get('r2')?.status).toBe('left');
   });
@@ -162,17 +165,23 @@ describe.each([
       return text.includes('from ours');
     });
     const answers: string[] = [];
-    for await (const answer of gossip.query('load', '', { acknowledge: true })) {
+    const options = { acknowledge: true, timeoutMs: patienceMs };
+    for await (const answer of gossip.query('load', '', options)) {
       answers.push(answer.type === 'ack' ? `ack ${answer.from}` : decoder.decode(answer.payload));
       if (answers.includes('ack r1') && answers.includes('load of r1')) break;
     }
     expect(answers).toEqual(expect.arrayContaining(['ack r1', 'load of r1']));
     gossip.answer('name', ({ payload }) => `${decoder.decode(payload)} q1`);
-    const { output } = await first.run('query', '-format=json', '-timeout=3s', 'name', 'I am');
+    // Each command waits for its whole timeout, so they run together.
+    const query = (...args: string[]) => first.run('query', '-format=json', '-timeout=8s', ...args);
+    const [{ output }, relayed] = await Promise.all([
+      query('name', 'I am'),
+      query('-relay-factor=1', 'name', 'still'),
+    ]);
     const parsed = JSON.parse(output) as { Acks: string[]; Responses: Record<string, string> };
     expect(parsed.Acks).toEqual(expect.arrayContaining(['q1', 'r1']));
     expect(parsed.Responses).toEqual({ q1: 'I am q1' });
-    const relayed = await first.run('query', '-format=json', '-relay-factor=1', 'name', 'still');
+
     expect(relayed.output).toContain('still q1');
   });
 

@@ -49,6 +49,7 @@ class OurPlayer implements Player {
       name: this.name,
       bind: `127.0.0.1:${this.port}`,
       preset: 'local',
+      settings: { tcpTimeoutMs: 10_000 },
       key,
       join,
       logger: silentLogger,
@@ -104,7 +105,9 @@ class RealPlayer implements Player {
     const flags = [
       '-profile=local',
       `-encrypt=${key}`,
-      ...join.map((address) => `-join=${address}`),
+      // The local profile gives a join one second, and the agent exits if a plain one fails.
+      '-retry-interval=1s',
+      ...join.map((address) => `-retry-join=${address}`),
     ];
     this.#logRead = 0;
     this.#agent = await SerfAgent.startAt(this.port, {

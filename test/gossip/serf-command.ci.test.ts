@@ -20,6 +20,8 @@ const open = (name: string, join: string[]): Promise<Gossip> =>
     key,
     tags: { role: name === 'a' ? 'web' : 'db' },
     join,
+    // Key operations and `serf reachability` get 8 s.
+    settings: { queryTimeoutMult: 40 },
     logger: silentLogger,
   });
 
@@ -61,7 +63,7 @@ test('`serf event` delivers its payload to another member', async () => {
 
 test('`serf query` collects acks and responses, and filters by node', async () => {
   const stop = second.answer('load', () => '0.5');
-  const { output, code } = await runSerf(rpc, 'query', '-timeout=1s', 'load');
+  const { output, code } = await runSerf(rpc, 'query', '-timeout=8s', 'load');
   stop();
   expect(code).toBe(0);
   expect(output).toContain("Ack from 'a'");
@@ -122,6 +124,7 @@ test('`serf join`, `force-leave` and `leave` change the membership', async () =>
     bind: '127.0.0.1:0',
     rpc: '127.0.0.1:0',
     preset: 'local',
+    settings: { tcpTimeoutMs: 10_000 },
     logger: silentLogger,
   });
   const plainRpc = `127.0.0.1:${plain.rpcAddress!.port}`;

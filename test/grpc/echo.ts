@@ -35,6 +35,8 @@ export const echo = {
 
 /** Server-side observations that callers cannot see. */
 export interface Seen {
+  /** Calls that have reached the handler of `never`. */
+  waiting: number;
   aborted: number;
   over: number;
   /** The peak number of bytes buffered for a reader. */
@@ -54,7 +56,7 @@ export const messageBytesMax = 65_536;
 
 export async function startEcho(limits: HttpLimits = {}): Promise<EchoServer> {
   const clock = new NodeClock();
-  const seen: Seen = { aborted: 0, over: 0, bufferedBytesMax: 0, flooded: 0 };
+  const seen: Seen = { waiting: 0, aborted: 0, over: 0, bufferedBytesMax: 0, flooded: 0 };
   const grpc = new GrpcServer({
     clock,
     compression: new NodeCompression(),
@@ -70,6 +72,7 @@ export async function startEcho(limits: HttpLimits = {}): Promise<EchoServer> {
     throw rpcError({ ...statusOf('out-of-range', request), metadata: { detail: 'more' } });
   });
   grpc.unary(echo.never, (_request, call) => {
+    seen.waiting++;
     call.signal.addEventListener('abort', () => seen.aborted++);
     return new Promise(() => {});
   });

@@ -109,10 +109,14 @@ describe('with @grpc/grpc-js', () => {
   });
 
   test('a deadline ends the call on both sides', async () => {
-    const { aborted } = server.seen;
-    const { error } = await unary(echo.never, 'x', { call: { deadline: Date.now() + 50 } });
-    expect(error?.code).toBe(4);
-    await until('the abort', () => server.seen.aborted === aborted + 1);
+    const { seen } = server;
+    const { waiting } = seen;
+    // On a busy machine, a short deadline passes before the request is sent.
+    for (let limitMs = 50; seen.waiting === waiting; limitMs *= 2) {
+      const { error } = await unary(echo.never, 'x', { call: { deadline: Date.now() + limitMs } });
+      expect(error?.code).toBe(4);
+    }
+    await until('the abort', () => seen.aborted === seen.waiting);
   });
 
   test('accepts gzip requests, and applies the size limit after decompression', async () => {
@@ -310,8 +314,8 @@ test('draining finishes the calls in flight, then closes the connection', async 
   await until('the second answer', () => answers.length === 2);
   stream.end();
   await closed;
+  await until('the client to know', () => ended !== undefined && !connection.open);
   expect(ended?.code).toBe(0);
-  await until('the client to know', () => !connection.open);
 });
 
 async function connect(to: EchoServer, closed = (): void => {}): Promise<HttpConnection> {

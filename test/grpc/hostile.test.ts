@@ -9,7 +9,8 @@ let server: EchoServer;
 const sockets: net.Socket[] = [];
 beforeEach(async () => {
   server = await startEcho({
-    handshakeTimeoutMs: 200,
+    // Applies to the well-behaved connections too, so it must outlast a stall.
+    handshakeTimeoutMs: 4_000,
     pingIntervalMsMin: 1_000,
     headerBytesMax: 16_384,
     streamsMax: 100,
