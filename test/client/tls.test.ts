@@ -6,6 +6,7 @@ import { type ConnectOptions, connect, readAccess } from '../../src/client.ts';
 import { type Logger, openMember, type TestCluster, testCluster } from '../../src/index.ts';
 import { temporaryDirectory } from '../../src/platform/files/temporary-directory.ts';
 import { counters } from '../machine/named-counters.ts';
+import { until } from '../processes/waiting.ts';
 
 const pem = (name: string): string =>
   readFileSync(new URL(`../ports/certificates/${name}.pem`, import.meta.url), 'utf8');
@@ -90,9 +91,15 @@ test('rejects untrusted certificates on either side, and clients without TLS', a
     clientOf(solo, options).counters.commands.inc('a', { timeoutMs: 5_000 });
   await Promise.all([
     // The authority that the client trusts did not sign the member's certificate.
-    expect(asks({ tls: tlsOf(credentials('client', 'foreign')) })).rejects.toSatisfy(
-      causedBy('tls-failed'),
-    ),
+    until('an attempt that ends before its own timeout', async () => {
+      const call = asks({ tls: tlsOf(credentials('client', 'foreign')) });
+      const error = await call.catch((thrown: unknown) => thrown);
+      // A pause of the process can end the last attempt before its handshake fails.
+      const { code, cause } = Object(error) as { code?: string; cause?: { code: string } };
+      if (code === 'timeout' && (cause?.code ?? 'timeout') === 'timeout') return false;
+      expect(error).toSatisfy(causedBy('tls-failed'));
+      return true;
+    }),
     // The member's authority did not sign the client's certificate.
     expect(asks({ tls: tlsOf(credentials('foreign')) })).rejects.toThrow(),
     expect(asks({ tls: tlsOf(credentials('expired')) })).rejects.toThrow(),

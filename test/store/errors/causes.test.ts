@@ -5,9 +5,17 @@ import { openMember } from '../../../src/index.ts';
 import type { StandardSchema } from '../../../src/machine/standard-schema.ts';
 import { temporaryDirectory } from '../../../src/platform/files/temporary-directory.ts';
 import { type Logger, silentLogger } from '../../../src/ports/logger.ts';
-import { connectOperator, connectStore, memoryStore, openStore } from '../../../src/store.ts';
-import { freePorts } from '../../processes/ports.ts';
-import { until } from '../../processes/waiting.ts';
+import {
+  connectOperator,
+  connectStore,
+  memoryStore,
+  openStore,
+  type QuorateError,
+  type Store,
+} from '../../../src/store.ts';
+import { freePort, freePorts } from '../../processes/ports.ts';
+import { patientStore, until } from '../../processes/waiting.ts';
+import { rejects } from '../support/rig.ts';
 
 const ends: (() => Promise<unknown>)[] = [];
 afterEach(async () => {
@@ -18,6 +26,16 @@ async function directory(): Promise<string> {
   const { path, remove } = await temporaryDirectory();
   ends.push(remove);
   return path;
+}
+
+/** On a busy machine, a short timeout can pass before any attempt has failed. */
+async function timeoutAfterFailure(store: Store): Promise<string> {
+  let message = '';
+  await until('a timeout after a failed attempt', async () => {
+    ({ message } = await rejects(store.get('a', { timeoutMs: 300 }), 'timeout'));
+    return message.includes('the last attempt failed');
+  });
+  return message;
 }
 
 const positive: StandardSchema<number> = {
@@ -61,7 +79,7 @@ it('names a directory that another process has locked', async () => {
 it('rejects with aborted if opening is aborted before or while it waits for peers', async () => {
   const peers = [
     { name: 'a', address: '127.0.0.1:0' },
-    { name: 'b', address: '127.0.0.1:1' },
+    { name: 'b', address: `127.0.0.1:${await freePort()}` },
   ];
   const early = { name: 'a', dataDir: await directory(), signal: AbortSignal.abort('early') };
   await expect(openStore(early)).rejects.toMatchObject({ code: 'aborted', cause: 'early' });
@@ -70,10 +88,9 @@ it('rejects with aborted if opening is aborted before or while it waits for peer
 });
 
 it('reports the error of the last attempt to reach a server', async () => {
-  const store = connectStore({ endpoints: 'http://127.0.0.1:1' });
+  const store = connectStore({ endpoints: `http://127.0.0.1:${await freePort()}` });
   ends.push(() => store.close());
-  const refusal = { code: 'timeout', message: expect.stringContaining('ECONNREFUSED') };
-  await expect(store.get('a', { timeoutMs: 300 })).rejects.toMatchObject(refusal);
+  expect(await timeoutAfterFailure(store)).toContain('ECONNREFUSED');
 });
 
 it("explains the mistake when a member's port is used as a server endpoint", async () => {
@@ -82,8 +99,7 @@ it("explains the mistake when a member's port is used as a server endpoint", asy
   const { host, port } = member.address;
   const store = connectStore({ endpoints: `${host}:${port}` });
   ends.push(() => store.close());
-  const refusal = { code: 'timeout', message: expect.stringContaining('may not support HTTP/2') };
-  await expect(store.get('a', { timeoutMs: 1_000 })).rejects.toMatchObject(refusal);
+  expect(await timeoutAfterFailure(store)).toContain('may not support HTTP/2');
 });
 
 it('using a plain member as a store fails with an error that points to openStore()', async () => {
@@ -102,14 +118,26 @@ it('reports that a member was removed, also after it restarts with its directory
   const directories = await Promise.all(peers.map(directory));
   const open = (at: number) => {
     const { name } = peers[at]!;
-    return openStore({ name, dataDir: directories[at]!, peers, tickMs: 10, logger: silentLogger });
+    return openStore({ name, dataDir: directories[at]!, peers, logger: silentLogger });
   };
   const stores = await Promise.all(peers.map((_, at) => open(at)));
   for (const store of stores) ends.push(() => store.close());
-  const operator = connectOperator({ client: connect({ endpoints: [peers[0]!.address] }) });
+  const operator = connectOperator({
+    ...patientStore,
+    client: connect({ endpoints: [peers[0]!.address] }),
+  });
   ends.push(() => operator.close());
-  const [, , removed] = await operator.members();
-  await operator.remove(removed!.id);
+  const listed = async () => (await operator.members()).find(({ name }) => name === 'c');
+  await until('the member to be listed', async () => (await listed()) !== undefined);
+  await until('the removal', async () => {
+    const member = await listed();
+    if (member === undefined) return true;
+    // An election or a pause leaves the outcome unknown, and the operator does not retry then.
+    await operator.remove(member.id).catch((error: QuorateError) => {
+      if (!error.maybeApplied) throw error;
+    });
+    return false;
+  });
   await stores[2]!.closed;
   await expect(open(2)).rejects.toMatchObject({ code: 'removed-member' });
 });
