@@ -62,7 +62,7 @@ it.each([
   ['a server of Quorate', startServer],
 ])('ends a watch with an error code if its history is compacted: %s', async (_, start) => {
   const server = await start();
-  const store = connectStore({ endpoints: server.endpoint, logger: silentLogger });
+  const store = connectStore({ ...patientStore, endpoints: server.endpoint, logger: silentLogger });
   try {
     const first = await store.put('a', '1');
     const last = await store.put('a', '2');

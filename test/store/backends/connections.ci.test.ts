@@ -12,7 +12,7 @@ import { EtcdProcess } from '../../etcd/etcd-process.ts';
 import { Etcdctl } from '../../etcd/etcdctl.ts';
 import { startServer } from '../../etcd/in-process-server.ts';
 import { freePorts } from '../../processes/ports.ts';
-import { until } from '../../processes/waiting.ts';
+import { patientStore, until } from '../../processes/waiting.ts';
 
 function closedLater(store: Store): Store {
   onTestFinished(() => store.close());
@@ -35,13 +35,15 @@ async function embedded() {
   const directory = await temporaryDirectory();
   onTestFinished(() => directory.remove());
   const listen = `127.0.0.1:${(await freePorts(1))[0]}`;
-  const host = closedLater(await openStore({ name: 'a', dataDir: directory.path, listen, logger }));
+  const host = closedLater(
+    await openStore({ ...patientStore, name: 'a', dataDir: directory.path, listen, logger }),
+  );
   const client = connect({ endpoints: [listen] });
   return {
     kv: host.served!.kv,
     host,
     client,
-    guest: closedLater(connectStore({ client, logger })),
+    guest: closedLater(connectStore({ ...patientStore, client, logger })),
   };
 }
 
@@ -54,7 +56,14 @@ test.each([
     const endpoints = await start();
     const etcdctl = new Etcdctl([endpoints]);
     const open = () =>
-      closedLater(connectStore({ endpoints, user: { name: 'root', password: 'test' }, logger }));
+      closedLater(
+        connectStore({
+          ...patientStore,
+          endpoints,
+          user: { name: 'root', password: 'test' },
+          logger,
+        }),
+      );
     const [writer, watcher] = [open(), open()];
     const after = await writer.put('k', '1');
     await watcher.get('k');
@@ -75,7 +84,9 @@ test.each(['sends GOAWAY', 'hangs'])(
   'a watch moves to another endpoint, without sending pings, if its server %s',
   async (fault) => {
     const endpoint = await etcdEndpoint();
-    const revision = await closedLater(connectStore({ endpoints: endpoint, logger })).put('k', 'v');
+    const revision = await closedLater(
+      connectStore({ ...patientStore, endpoints: endpoint, logger }),
+    ).put('k', 'v');
     const pinged = vi.fn();
     const server = createServer().listen(0, '127.0.0.1');
     onTestFinished(() => void server.close());
@@ -86,7 +97,7 @@ test.each(['sends GOAWAY', 'hangs'])(
     });
     await once(server, 'listening');
     const endpoints = [`127.0.0.1:${(server.address() as AddressInfo).port}`, endpoint];
-    const changes = closedLater(connectStore({ endpoints, logger })).watch({
+    const changes = closedLater(connectStore({ ...patientStore, endpoints, logger })).watch({
       prefix: 'k',
       after: revision - 1,
     });
@@ -120,7 +131,7 @@ test('an idle watch of a client-only store resumes from a recent revision after 
 
 test('an idle watch on plain etcd survives a compaction and a lost connection', async () => {
   const endpoints = await etcdEndpoint();
-  const store = closedLater(connectStore({ endpoints, logger }));
+  const store = closedLater(connectStore({ ...patientStore, endpoints, logger }));
   const { backend } = store.core.client;
   const watch = backend.watch.bind(backend);
   const starts: number[] = [];
@@ -162,7 +173,11 @@ test('a call is retried if the member is closing, but fails if the calling clien
 });
 
 test.each([
-  ['etcd', async () => closedLater(connectStore({ endpoints: await etcdEndpoint(), logger }))],
+  [
+    'etcd',
+    async () =>
+      closedLater(connectStore({ ...patientStore, endpoints: await etcdEndpoint(), logger })),
+  ],
   ['a member', async () => (await embedded()).guest],
 ])('entries() and watch() each deliver 20 MB from %s', async (_, open) => {
   const store = await open();

@@ -19,7 +19,7 @@ import { EtcdProcess } from '../../etcd/etcd-process.ts';
 import { Etcdctl } from '../../etcd/etcdctl.ts';
 import { startServer } from '../../etcd/in-process-server.ts';
 import { freePorts } from '../../processes/ports.ts';
-import { until } from '../../processes/waiting.ts';
+import { patientStore, until } from '../../processes/waiting.ts';
 
 function closing<Resource extends { close(): Promise<unknown> }>(resource: Resource): Resource {
   onTestFinished(async () => void (await resource.close()));
@@ -38,9 +38,7 @@ it('does not report long polls as slow requests', async () => {
     logger: { ...logger, warn: ({ method }) => void slow.add(method) },
   });
   onTestFinished(stop);
-  const queue = closing(connectStore({ endpoints: endpoint, logger, timeoutMs: 60_000 })).queue(
-    'q',
-  );
+  const queue = closing(connectStore({ ...patientStore, endpoints: endpoint, logger })).queue('q');
   void queue.work(() => {});
   await queue.result(await queue.push(1, { delayMs: 200 }));
   expect(await (await fetch(`http://${endpoint}/metrics`)).text()).toContain('grpc_method="Poll"');
@@ -65,7 +63,7 @@ it('checks the permissions of each call in a batch separately', async () => {
       connectStore({
         endpoints: endpoint,
         logger,
-        timeoutMs: 60_000,
+        ...patientStore,
         user: { name, password: 'test' },
       }),
     );
@@ -97,7 +95,7 @@ it("exposes counters and queue items read-only through etcd's API, and restores 
   const folder = await directory();
   const { server, endpoint, stop } = await startServer();
   onTestFinished(stop);
-  const store = closing(connectStore({ endpoints: endpoint, logger }));
+  const store = closing(connectStore({ ...patientStore, endpoints: endpoint, logger }));
   await store.counter('c').add(41);
   const id = await store.queue('q').push('payload');
   const token = await store.lock('l', ({ fencingToken }) => fencingToken);
@@ -124,7 +122,7 @@ it("exposes counters and queue items read-only through etcd's API, and restores 
   ]);
   await restoreSnapshot(file, settings);
   closing(await openServer(settings));
-  const restored = closing(connectStore({ endpoints: client!, logger }));
+  const restored = closing(connectStore({ ...patientStore, endpoints: client!, logger }));
   expect(await restored.counter('c').add()).toBe(42);
   expect(await restored.lock('l', ({ fencingToken }) => fencingToken)).toBeGreaterThan(token);
   void restored.queue('q').work((value) => value);
@@ -135,7 +133,7 @@ it("exposes a held lock through etcd's API, and makes `etcdctl lock` wait for it
   const { server, endpoint, stop } = await startServer();
   onTestFinished(stop);
   const { kv } = server;
-  const store = closing(connectStore({ endpoints: endpoint, logger }));
+  const store = closing(connectStore({ ...patientStore, endpoints: endpoint, logger }));
   const contenders = async () => (await kv.range(rangeRequest('quorate/', { prefix: true }))).kvs;
   const order: string[] = [];
   let other: Promise<unknown> | undefined;
@@ -160,7 +158,10 @@ it('keeps fencing tokens growing in a snapshot that is restored into etcd', asyn
   const { endpoint, stop } = await startServer();
   onTestFinished(stop);
   const token = (endpoints: string) =>
-    closing(connectStore({ endpoints, logger })).lock('l', ({ fencingToken }) => fencingToken);
+    closing(connectStore({ ...patientStore, endpoints, logger })).lock(
+      'l',
+      ({ fencingToken }) => fencingToken,
+    );
   await token(endpoint);
   const before = await token(endpoint);
   const folder = await directory();
@@ -180,7 +181,9 @@ it("does not count a follower's long polls as requests, which would be logged as
     address: `127.0.0.1:${port}`,
   }));
   const stores = await Promise.all(
-    peers.map(({ name }) => openStore({ name, dataDir: join(folder, name), peers, logger })),
+    peers.map(({ name }) =>
+      openStore({ ...patientStore, name, dataDir: join(folder, name), peers, logger }),
+    ),
   );
   stores.forEach(closing);
   await stores[0]!.put('ready', '');
@@ -189,7 +192,7 @@ it("does not count a follower's long polls as requests, which would be logged as
     const [follower, publisher] = stores.filter(({ served }) => !served!.kv.isLeader);
     if (publisher === undefined) return false;
     const leaderCalls = async () =>
-      /_count\{.*kind="call-leader".*/.exec(await follower!.metrics())![0];
+      /_count\{.*kind="call-leader".*/.exec(await follower!.metrics())?.[0];
     const messages = follower!.topic('t').subscribe();
     await messages.ready;
     const before = await leaderCalls();
@@ -198,12 +201,14 @@ it("does not count a follower's long polls as requests, which would be logged as
     expect((await next).value).toEqual({ offset, value: 1 });
     const after = await leaderCalls();
     await messages.return!();
-    return after === before && !follower!.served!.kv.isLeader;
+    return before !== undefined && after === before && !follower!.served!.kv.isLeader;
   });
 });
 
 it('clears a no-space alarm that an earlier process raised, if there is space', async () => {
-  const store = closing(await openStore({ name: 'a', dataDir: await directory(), logger }));
+  const store = closing(
+    await openStore({ ...patientStore, name: 'a', dataDir: await directory(), logger }),
+  );
   const { parts, memberId } = store.served!.kv as ReturnType<typeof kvService>;
   // As in a replay of the log, this process is not waiting for the entry.
   await parts.proposer.propose(
@@ -215,7 +220,13 @@ it('clears a no-space alarm that an earlier process raised, if there is space', 
 });
 
 it('accepts pushes again after a restarted instance drains the queue that filled the storage quota', async () => {
-  const options = { name: 'a', dataDir: await directory(), logger, quotaBytes: 8 * 2 ** 20 };
+  const options = {
+    ...patientStore,
+    name: 'a',
+    dataDir: await directory(),
+    logger,
+    quotaBytes: 8 * 2 ** 20,
+  };
   let store = closing(await openStore(options));
   let pushed = 0;
   const push = (): Promise<string> =>
@@ -241,7 +252,7 @@ it('accepts pushes again after a restarted instance drains the queue that filled
 it('runs 30 watches and 30 subscriptions on a server that allows only 8 HTTP/2 streams', async () => {
   const { endpoint, stop } = await startServer(['--max-concurrent-streams', '8']);
   onTestFinished(stop);
-  const store = closing(connectStore({ endpoints: endpoint, logger, timeoutMs: 60_000 }));
+  const store = closing(connectStore({ ...patientStore, endpoints: endpoint, logger }));
   const after = await store.put('start', '');
   const names = Array.from({ length: 30 }, (_, at) => `k${at}/`);
   const open = (prefix: string) => store.watch({ prefix, after })[Symbol.asyncIterator]();

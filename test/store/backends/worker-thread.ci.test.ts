@@ -45,16 +45,17 @@ storeSuite('on a worker thread', async ({ strict }) => {
 });
 
 it.each([
-  [60_000, false],
-  [100, true],
+  // The worker must renew in time, so the TTL leaves room for a pause of the whole process.
+  [60_000, false, 10_000],
+  [100, true, 3_000],
 ])(
   'when the main thread blocks past the session TTL with blockedMsMax %i, the lock is lost: %s',
-  async (blockedMsMax, expected) => {
-    const store = await open({ sessionTtlMs: 3_000, blockedMsMax });
+  async (blockedMsMax, expected, sessionTtlMs) => {
+    const store = await open({ sessionTtlMs, blockedMsMax });
     let lost: boolean | undefined;
     const [outcome] = await Promise.allSettled([
       store.lock('busy', async ({ signal }) => {
-        block(4_500);
+        block(sessionTtlMs + 1_500);
         await sleep(1);
         await store.put('after', 'blocking');
         lost = signal.aborted;

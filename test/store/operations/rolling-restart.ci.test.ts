@@ -6,7 +6,7 @@ import { temporaryDirectory } from '../../../src/platform/files/temporary-direct
 import { silentLogger as logger } from '../../../src/ports/logger.ts';
 import { connectStore, openStore, type Store } from '../../../src/store.ts';
 import { freePorts } from '../../processes/ports.ts';
-import { until } from '../../processes/waiting.ts';
+import { patientStore, until } from '../../processes/waiting.ts';
 
 const secret = 'secret';
 
@@ -15,13 +15,20 @@ it('every call of a connected instance succeeds during a rolling restart', async
   const ports = await freePorts(3);
   const peers = ports.map((port, at) => ({ name: `m${at}`, address: `127.0.0.1:${port}` }));
   const open = (name: string): Promise<Store> =>
-    openStore({ name, dataDir: join(directory.path, name), peers, secret, logger });
+    openStore({
+      ...patientStore,
+      name,
+      dataDir: join(directory.path, name),
+      peers,
+      secret,
+      logger,
+    });
   const members = new Map<string, Store>();
   const opened = peers.map(async ({ name }) => members.set(name, await open(name)));
   await Promise.all(opened);
   const endpoints = peers.map(({ address }) => address);
   const client = connect({ endpoints, secret, logger });
-  const visitor = connectStore({ client, logger, timeoutMs: 60_000 });
+  const visitor = connectStore({ ...patientStore, client, logger });
   const done = { add: 0, lock: 0, put: 0 };
   const works: Record<keyof typeof done, () => Promise<unknown>> = {
     add: () => visitor.counter('all').add(),
