@@ -136,6 +136,8 @@ test('express-session: a login on one instance is valid on the others', async ()
     }),
   );
   const login = await fetch(`${urls[0]}login`);
+  // The headers arrive before the session is stored, and the end of the body after it.
+  expect(await login.text()).toBe('ada');
   const headers = { cookie: login.headers.get('set-cookie')!.split(';')[0]! };
   const who = async (at: number, action = '') =>
     (await fetch(`${urls[at]}${action}`, { headers })).text();

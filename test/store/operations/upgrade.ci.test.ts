@@ -103,6 +103,12 @@ it('an upgrade from 0.2 under load loses and repeats no work, and finalize() loc
   const straggler = old.connectStore({ client, logger, timeoutMs: 60_000 });
   stores.push(straggler);
   await push(straggler, 30);
+  // finalize() waits only briefly for the members to agree on their features.
+  await until('a finalizable store', async () => {
+    const { client, executor } = store.core;
+    const status = await client.retry({}, (limits) => executor.cluster.status(limits));
+    return status?.mode === 'finalizable';
+  });
   await store.finalize();
   await expect(straggler.queue('q').push('lost')).rejects.toMatchObject({ code: 'reserved-key' });
   await expect(straggler.counter('c').add()).rejects.toMatchObject({ code: 'reserved-key' });
