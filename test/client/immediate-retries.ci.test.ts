@@ -1,5 +1,5 @@
 /** A caller that retries every retryable error immediately must not prevent shutdown. */
-import { afterEach, it } from 'vitest';
+import { afterEach, it, onTestFinished } from 'vitest';
 import { connect } from '../../src/client.ts';
 import { QuorateError, testCluster } from '../../src/index.ts';
 import { memoryStore } from '../../src/store.ts';
@@ -59,6 +59,12 @@ it('immediate retries do not block closing a member or a client', async () => {
 });
 
 it('immediate retries do not block closing a store', async () => {
+  // Closing waits for 200,000 turns of the retry loop, and stack traces add half to their cost.
+  const { stackTraceLimit } = Error;
+  Error.stackTraceLimit = 0;
+  onTestFinished(() => {
+    Error.stackTraceLimit = stackTraceLimit;
+  });
   const store = memoryStore();
   await store.put('a', '1');
   await store.close();

@@ -1,4 +1,5 @@
 /** Keyv's own test suite for storage adapters, on the Keyv versions in common use. */
+import { cpSync } from 'node:fs';
 import { pathToFileURL } from 'node:url';
 import * as vitest from 'vitest';
 import { KeyvStorage } from '../../../src/keyv.ts';
@@ -10,11 +11,15 @@ type Suite = (test: typeof vitest, Keyv: unknown, store: () => KeyvStorage) => v
 const project = new NewProject();
 vitest.afterAll(() => project.remove());
 project.npm('init', '-y');
-// The suite depends on native database drivers, which need not be built here.
+// Only what the suite imports. It also depends on Vitest and a database driver, in open ranges.
 project.npm(
-  ...['install', '--ignore-scripts', '--no-audit', '--no-fund', '--legacy-peer-deps'],
-  ...['@keyv/test-suite@2.1.2', 'keyv@5.6.0', 'keyv-6@npm:keyv@6.1.0'],
+  ...['install', '--ignore-scripts', '--no-audit', '--no-fund', '--prefer-offline'],
+  ...['keyv@5.6.0', 'keyv-6@npm:keyv@6.1.0'],
+  ...['bignumber.js@9.3.1', 'json-bigint@1.0.0', 'timekeeper@2.3.1'],
 );
+cpSync(project.unpack('@keyv/test-suite@2.1.2'), project.tool('@keyv', 'test-suite'), {
+  recursive: true,
+});
 
 function load<Module>(...path: string[]): Promise<Module> {
   return import(pathToFileURL(project.tool(...path)).href) as Promise<Module>;

@@ -67,6 +67,8 @@ const names = [
   'value',
 ];
 
+let unextended: ReturnType<typeof replay> | undefined;
+
 it.each<[string, PropertyDescriptor]>([
   ['numbers', { value: 7, writable: true, enumerable: true }],
   ['methods', { value: () => 'junk', writable: true }],
@@ -77,6 +79,7 @@ it.each<[string, PropertyDescriptor]>([
   (_, descriptor) => {
     expect(names).toEqual(expect.arrayContaining(['ttlMs', 'lease', 'group']));
     expect(log.length).toBeGreaterThan(100);
-    expect(replay(names, descriptor)).toEqual(replay([], {}));
+    unextended ??= replay([], {});
+    expect(replay(names, descriptor)).toEqual(unextended);
   },
 );
