@@ -29,6 +29,8 @@ export class Progress {
   pendingSnapshot = 0;
   /** Set by any message of this term, and cleared by each quorum check (§6.2). */
   active = false;
+  /** The value of `active` at the last quorum check. */
+  wasActive = false;
   /** Blocks appends until the member responds to an append or heartbeat. */
   appendsPaused = false;
   /** The latest read confirmation round that the member has acknowledged. It only increases. */
@@ -142,6 +144,7 @@ export class Progress {
     this.next = next;
     this.commitSent = 0;
     this.active = false;
+    this.wasActive = false;
     this.roundConfirmed = 0;
     this.quiet = false;
     this.suspect = false;

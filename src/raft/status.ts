@@ -38,6 +38,8 @@ export interface MemberProgress {
   readonly next: number;
   readonly paused: boolean;
   readonly active: boolean;
+  /** @internal */
+  readonly wasActive: boolean;
   readonly learner: boolean;
   /** The index of the in-flight snapshot, or 0. */
   readonly pendingSnapshot: number;
@@ -79,6 +81,7 @@ function progressOf(core: Core): MemberProgress[] {
       next,
       paused,
       active,
+      wasActive: progress.wasActive,
       learner: core.isLearner(member),
       pendingSnapshot,
       inflightMessages: inflights.messages,

@@ -52,5 +52,8 @@ function stepDownWithoutQuorum(core: Core): void {
     return voter === core.id || (known?.active === true && !known.suspect);
   });
   if (activity !== 'won') becomeFollower(core, core.term, NO_MEMBER);
-  for (const each of progress.values()) if (each.member !== core.id) each.active = false;
+  for (const each of progress.values()) {
+    each.wasActive = each.active;
+    if (each.member !== core.id) each.active = false;
+  }
 }

@@ -45,3 +45,32 @@ it.each(seedsOr([621], [622, 623, 624]))(
     }
   },
 );
+
+it('a leader finds a successor right after a quorum check, before any follower has responded again', async () => {
+  const world = new World({ seed: 1, trap: true });
+  const peers = names.slice(0, 3).map((name) => ({ name, address: `${name}:7000` }));
+  const open: { readonly member: Member; readonly group: Group<Registers> }[] = [];
+  for (const { name } of peers) {
+    world.node(name).run(async (ports) => {
+      const member = await openMemberOn(ports, { name, dataDir: '', peers });
+      open.push({ member, group: await member.group('g', new Registers(() => {})) });
+    });
+  }
+  const limits = { limitMs: 60_000 };
+  const leader = () => open.find(({ group }) => group.status().role === 'leader');
+  await world.settleUntil(() => open.length === 3 && leader() !== undefined, limits);
+  const { member, group } = leader()!;
+  const activeMembers = () =>
+    [...member.engine.replicas()]
+      .at(-1)!
+      .raft.status()
+      .progress.filter(({ active }) => active).length;
+  await world.settleUntil(() => activeMembers() === 3, limits);
+  // Reads keep the group from going quiet, which would suspend the checks.
+  const read = (): void => void group.read(() => {}).then(() => world.after(50, 'read', read));
+  read();
+  await world.settleUntil(() => activeMembers() === 1, limits);
+  const transfer = Promise.allSettled([group.transferLeadership()]);
+  await world.settleTo(world.nowMs + soonMs);
+  expect(await transfer).toMatchObject([{ status: 'fulfilled' }]);
+});

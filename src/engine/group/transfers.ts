@@ -89,9 +89,13 @@ export function bestSuccessor(
   links: Links,
 ): MemberId | undefined {
   const candidates = progress.filter(
-    ({ member, active, suspect }) =>
-      active && !suspect && configuration.voters.includes(member) && links.isUp(member),
+    ({ member, active, wasActive, suspect }) =>
+      // A quorum check clears `active` for all members, until their next response.
+      (active || wasActive) &&
+      !suspect &&
+      configuration.voters.includes(member) &&
+      links.isUp(member),
   );
-  candidates.sort((a, b) => b.match - a.match);
+  candidates.sort((a, b) => Number(b.active) - Number(a.active) || b.match - a.match);
   return candidates[0]?.member;
 }
