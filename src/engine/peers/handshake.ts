@@ -184,6 +184,11 @@ export class Handshake {
     return known?.includes(feature) === true;
   }
 
+  /** Whether a member's last handshake lacked a feature. False if there has been none. */
+  lacks(member: MemberId, feature: Feature): boolean {
+    return this.#known.get(member)?.includes(feature) === false;
+  }
+
   /** @throws QuorateError `removed-member`, `wrong-incarnation`, `unknown-member`, `version-mismatch` */
   checkKnown(hello: Hello): void {
     const { member, incarnation } = hello;

@@ -79,6 +79,11 @@ export class Peers implements LinkOwner {
     return members.every((member) => this.#links.handshake.knows(member, feature));
   }
 
+  /** Whether one of these members did not announce the feature in its last handshake. */
+  anyLacks(members: readonly MemberId[], feature: Feature): boolean {
+    return members.some((member) => this.#links.handshake.lacks(member, feature));
+  }
+
   /** Handles an event from the stream driver. */
   handle(event: PeerEvent): void {
     this.#links.handle(event);

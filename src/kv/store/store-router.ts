@@ -62,6 +62,8 @@ export class StoreRouter {
       isLeader: () => proposer.leadership.isLeader,
       advanced: () => this.#downtime.start(),
       supports: (feature) => member.engine.knows(feature),
+      isRuledOut: (feature) =>
+        member.engine.peers.anyLacks(member.engine.cluster.participants, feature),
       space: () => this.#space(),
       readIndex: (options) => proposer.readIndex(options),
       propose: (command, options) =>

@@ -41,6 +41,8 @@ export interface StoreHost {
   advanced?(): void;
   /** Whether every member supports a feature. */
   supports(feature: Feature): boolean;
+  /** Whether some member is known to lack a feature. */
+  isRuledOut?(feature: Feature): boolean;
   /** One of `spaceLevels`. */
   space(): number;
   propose(command: StoreCommand, options: CallOptions): Promise<AppliedBatch | undefined>;
@@ -52,8 +54,12 @@ const noBatch = new Uint8Array(0);
 /** The maximum interval between ticks if all timers are distant, such as retention timers. */
 const distantTickMs = 60_000;
 const retryMs = 250;
-/** The members of a new cluster agree on their features a moment after the first election. */
-const featureWait = { times: 60, eachMs: 25 };
+/**
+ * The members of a new cluster agree on their features a moment after the first election. A slow
+ * member can delay that, so the wait lasts until `afterStartMs` unless some member runs an old
+ * release. A store that is used before then stays in compatibility mode.
+ */
+const featureWait = { times: 60, eachMs: 25, afterStartMs: 8_000 };
 
 export class StoreService {
   readonly #host: StoreHost;
@@ -61,6 +67,7 @@ export class StoreService {
   readonly #polls: LongPolls;
   readonly #sessions: WaitSessions;
   readonly #waitMsMax: number;
+  readonly #startedMs: number;
   readonly #stopListening: () => void;
   #loggedMs: number | undefined;
   #tick: { readonly atMs: number; readonly cancel: Cancel } | 'running' | undefined;
@@ -69,6 +76,7 @@ export class StoreService {
   constructor(host: StoreHost) {
     const { machine, clock, logger } = host;
     this.#host = host;
+    this.#startedMs = clock.monotonicMs();
     this.#time = new ClusterClock(clock);
     this.#polls = new LongPolls(clock);
     this.#waitMsMax = Math.min(host.tickMs.max, timerDelayMsMax);
@@ -209,7 +217,11 @@ export class StoreService {
     this.#checkReadable();
     rules.checkUser(options.caller);
     if (store.format === undefined && (action === 'finalize' || store.isUnused)) {
-      for (let left = featureWait.times; left > 0 && !isSupported(); left--) {
+      for (
+        let left = featureWait.times;
+        (left > 0 || this.#expectsFeatures) && !isSupported();
+        left--
+      ) {
         await new Promise<void>((resolve) => void host.clock.after(featureWait.eachMs, resolve));
         this.#checkReadable();
       }
@@ -228,6 +240,12 @@ export class StoreService {
         (host.space() === spaceLevels.free ? undefined : 'no-space'),
     };
     return encodeResponse(status);
+  }
+
+  get #expectsFeatures(): boolean {
+    const host = this.#host;
+    const isStarting = host.clock.monotonicMs() - this.#startedMs < featureWait.afterStartMs;
+    return isStarting && has(host, 'isRuledOut') && host.isRuledOut?.('store-commands') === false;
   }
 
   #propose(action: StoreCommand['action'], options: CallOptions, batch: Uint8Array = noBatch) {
