@@ -40,6 +40,8 @@ const serving = [
 /** The remaining tests start programs or measure the resource usage of their process. */
 const all = `${folders}/**/*.test.ts`;
 const left = tier === 'soak' ? [] : tier === 'ci' ? [soak] : [soak, ci];
+/** All property tests are in these groups, so the other processes need not load fast-check. */
+const sharing = { isolate: false, setupFiles: ['test/soak/property-seed.ts'] };
 const soakMinutes = Number(process.env.QUORATE_SOAK_MINUTES ?? '10');
 
 function project(
@@ -55,11 +57,11 @@ export default defineConfig({
       tier === 'soak'
         ? [project('soak', { include: [soak] })]
         : [
-            project('computing', { include: computing, exclude: left, isolate: false }),
+            project('computing', { include: computing, exclude: left, ...sharing }),
             project('serving', {
               include: serving,
               exclude: [...left, ...computing],
-              isolate: false,
+              ...sharing,
             }),
             project('others', { include: [all], exclude: [...left, ...computing, ...serving] }),
           ],
