@@ -13,9 +13,9 @@ import type { DiskFile } from '../src/ports/disk.ts';
 const writes = 2_000;
 const batchesBytes = [512, 4096, 65_536];
 
-type Way = (file: DiskFile, batch: readonly Uint8Array[], at: number) => Promise<void>;
+type WriteMethod = (file: DiskFile, batch: readonly Uint8Array[], at: number) => Promise<void>;
 
-const ways: Readonly<Record<string, Way>> = {
+const writeMethods: Readonly<Record<string, WriteMethod>> = {
   writeAndSync: (file, batch, at) => promise((done) => file.writeAndSync(batch, at, done)),
   'write, then sync': async (file, batch, at) => {
     await promise((done) => file.write(batch, at, done));
@@ -28,8 +28,9 @@ export async function main(directory = os.tmpdir()): Promise<void> {
   try {
     console.log('way                 bytes   median µs   p99 µs   CPU µs');
     for (let round = 0; round < 3; round++) {
-      for (const [name, way] of Object.entries(ways)) {
-        for (const bytes of batchesBytes) await measure(new NodeDisk(root), name, way, bytes);
+      for (const [name, writeMethod] of Object.entries(writeMethods)) {
+        for (const bytes of batchesBytes)
+          await measure(new NodeDisk(root), name, writeMethod, bytes);
       }
     }
   } finally {
@@ -37,11 +38,16 @@ export async function main(directory = os.tmpdir()): Promise<void> {
   }
 }
 
-async function measure(disk: NodeDisk, name: string, way: Way, bytes: number): Promise<void> {
+async function measure(
+  disk: NodeDisk,
+  name: string,
+  writeMethod: WriteMethod,
+  bytes: number,
+): Promise<void> {
   const file = await new Promise<DiskFile>((resolve, reject) => {
-    disk.open('log', 'create', (answer) => {
-      if (answer instanceof QuorateError) reject(answer);
-      else resolve(answer);
+    disk.open('log', 'create', (result) => {
+      if (result instanceof QuorateError) reject(result);
+      else resolve(result);
     });
   });
   const sizeBytes = Math.min(64 * 1024 * 1024, writes * bytes);
@@ -52,7 +58,7 @@ async function measure(disk: NodeDisk, name: string, way: Way, bytes: number): P
   const before = process.cpuUsage();
   for (let write = 0; write < writes; write++) {
     const startMs = performance.now();
-    await way(file, batch, (write * bytes) % sizeBytes);
+    await writeMethod(file, batch, (write * bytes) % sizeBytes);
     tookUs.push((performance.now() - startMs) * 1000);
   }
   const { user, system } = process.cpuUsage(before);

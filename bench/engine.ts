@@ -16,22 +16,22 @@ import type { DiskResult, DiskTask } from '../src/engine/log/disk-operation.ts';
 import { engineDefaults } from '../src/engine/settings.ts';
 import { Startup } from '../src/engine/startup.ts';
 
-function setting(name: string, otherwise: number): number {
+function setting(name: string, fallback: number): number {
   const at = process.argv.indexOf(`--${name}`);
-  return at === -1 ? otherwise : Number(process.argv[at + 1] ?? otherwise);
+  return at === -1 ? fallback : Number(process.argv[at + 1] ?? fallback);
 }
 
 const slices = setting('slices', 40);
 const commandBytes = setting('bytes', 256);
 const inFlights = [256, 64, 1] as const;
-const WRITES_A_SLICE = 8192;
+const WRITES_PER_SLICE = 8192;
 const TICK_MS = 50;
 
-const answer: Outcome = { ok: true, value: 1 };
+const outcome: Outcome = { ok: true, value: 1 };
 
 /** A stateless machine. */
-const nothingKept: Machine = {
-  apply: () => answer,
+const statelessMachine: Machine = {
+  apply: () => outcome,
   snapshot: () => [].values(),
   restore: () => ({ chunk: () => {}, finish: () => {} }),
 };
@@ -48,10 +48,12 @@ class MemoryDisk {
       }
       case 'stat': {
         const file = this.#files.get(task.path);
-        return file === undefined ? absent(task.path) : { kind: 'file', sizeBytes: file.length };
+        return file === undefined
+          ? fileNotFound(task.path)
+          : { kind: 'file', sizeBytes: file.length };
       }
       case 'read-whole':
-        return this.#files.get(task.path)?.slice() ?? absent(task.path);
+        return this.#files.get(task.path)?.slice() ?? fileNotFound(task.path);
       case 'write-atomically':
         this.#files.set(task.path, task.content.slice());
         return null;
@@ -92,7 +94,7 @@ class MemoryDisk {
   }
 }
 
-function absent(path: string): QuorateError {
+function fileNotFound(path: string): QuorateError {
   return new QuorateError('file-not-found', path);
 }
 
@@ -101,8 +103,8 @@ class EngineMember {
   readonly name: string;
   readonly startup: Startup;
   spentMs = 0;
-  answered = 0;
-  refused: Error | undefined;
+  responseCount = 0;
+  rejection: Error | undefined;
   isLeader = false;
   turnDue = false;
   readonly #world: World;
@@ -113,7 +115,10 @@ class EngineMember {
   constructor(name: string, world: World) {
     this.name = name;
     this.#world = world;
-    const founders = ['a', 'b', 'c'].map((founder) => ({ name: founder, address: `${founder}:1` }));
+    const founders = ['a', 'b', 'c'].map((initialName) => ({
+      name: initialName,
+      address: `${initialName}:1`,
+    }));
     this.startup = new Startup({
       name,
       address: `${name}:1`,
@@ -131,7 +136,7 @@ class EngineMember {
     });
   }
 
-  hand(event: Event): void {
+  deliver(event: Event): void {
     const startMs = performance.now();
     const effects = this.startup.handle(event);
     this.spentMs += performance.now() - startMs;
@@ -144,7 +149,7 @@ class EngineMember {
       case 'disk': {
         const { id, task } = effect.operation;
         const result = this.#disk.run(task);
-        this.#world.later(this, { type: 'disk', operation: id, result });
+        this.#world.enqueue(this, { type: 'disk', operation: id, result });
         return;
       }
       case 'dial': {
@@ -154,28 +159,28 @@ class EngineMember {
         this.#links.set(effect.link, { other, link });
         other.#links.set(link, { other: this, link: effect.link });
         const certifiedNames = undefined;
-        this.#world.later(other, { type: 'link-accepted', link, certifiedNames });
-        this.#world.later(this, { type: 'link-connected', link: effect.link, certifiedNames });
+        this.#world.enqueue(other, { type: 'link-accepted', link, certifiedNames });
+        this.#world.enqueue(this, { type: 'link-connected', link: effect.link, certifiedNames });
         return;
       }
       case 'write': {
         const { other, link } = this.#links.get(effect.link)!;
         // Copy into one new buffer, as a socket would deliver it.
         const bytes = new Uint8Array(Buffer.concat(effect.buffers as Uint8Array[]));
-        this.#world.later(other, { type: 'link-received', link, bytes });
+        this.#world.enqueue(other, { type: 'link-received', link, bytes });
         return;
       }
       case 'close': {
         const { other, link } = this.#links.get(effect.link)!;
-        this.#world.later(other, { type: 'link-closed', link, error: null });
+        this.#world.enqueue(other, { type: 'link-closed', link, error: null });
         return;
       }
       case 'turn':
         this.turnDue = true;
         return;
       case 'answer':
-        this.answered++;
-        if (!effect.outcome.ok) this.refused = effect.outcome.error;
+        this.responseCount++;
+        if (!effect.outcome.ok) this.rejection = effect.outcome.error;
         return;
       case 'leadership':
         if (effect.group !== 0) this.isLeader = effect.role === 'leader';
@@ -188,12 +193,12 @@ class EngineMember {
 
 class World {
   readonly members = ['a', 'b', 'c'].map((name) => new EngineMember(name, this));
-  #waiting: { readonly to: EngineMember; readonly event: Event }[] = [];
+  #pendingEvents: { readonly to: EngineMember; readonly event: Event }[] = [];
   #nowMs = 0;
   #ticket = 1;
 
-  later(to: EngineMember, event: Event): void {
-    this.#waiting.push({ to, event });
+  enqueue(to: EngineMember, event: Event): void {
+    this.#pendingEvents.push({ to, event });
   }
 
   member(address: string): EngineMember {
@@ -202,20 +207,20 @@ class World {
 
   /** Delivers all pending events, then ends the turn of each member that has one due. */
   turn(): void {
-    const waiting = this.#waiting;
-    this.#waiting = [];
-    for (const { to, event } of waiting) to.hand(event);
+    const events = this.#pendingEvents;
+    this.#pendingEvents = [];
+    for (const { to, event } of events) to.deliver(event);
     for (const member of this.members) {
       if (!member.turnDue) continue;
       member.turnDue = false;
-      member.hand({ type: 'end-of-turn' });
+      member.deliver({ type: 'end-of-turn' });
     }
   }
 
   tick(): void {
     this.#nowMs += TICK_MS;
     for (const member of this.members) {
-      member.hand({ type: 'tick', nowMs: this.#nowMs, wallMs: this.#nowMs });
+      member.deliver({ type: 'tick', nowMs: this.#nowMs, wallMs: this.#nowMs });
     }
   }
 
@@ -230,11 +235,11 @@ class World {
   openGroup(): void {
     const deadlineMs = 1e9;
     for (const member of this.members) {
-      const before = member.answered;
+      const before = member.responseCount;
       const ticket = this.#ticket++;
-      const machine = nothingKept;
-      member.hand({ type: 'open-group', ticket, name: 'bench', machine, deadlineMs });
-      this.until(() => member.answered > before);
+      const machine = statelessMachine;
+      member.deliver({ type: 'open-group', ticket, name: 'bench', machine, deadlineMs });
+      this.until(() => member.responseCount > before);
     }
     this.until(() => this.members.some(({ isLeader }) => isLeader));
   }
@@ -242,12 +247,12 @@ class World {
   /** Performs `count` writes, topping up to `inFlight` outstanding ones on each turn. */
   write(leader: EngineMember, inFlight: number, count: number): void {
     const command = new Uint8Array(commandBytes).fill(7);
-    const start = leader.answered;
-    let begun = 0;
-    for (let turns = 0; leader.answered - start < count; turns++) {
-      while (begun < count && begun - (leader.answered - start) < inFlight) {
-        begun++;
-        leader.hand({
+    const start = leader.responseCount;
+    let started = 0;
+    for (let turns = 0; leader.responseCount - start < count; turns++) {
+      while (started < count && started - (leader.responseCount - start) < inFlight) {
+        started++;
+        leader.deliver({
           type: 'propose',
           group: 1,
           ticket: this.#ticket++,
@@ -260,7 +265,7 @@ class World {
       this.turn();
       if (turns % 100 === 99) this.tick();
     }
-    if (leader.refused !== undefined) throw leader.refused;
+    if (leader.rejection !== undefined) throw leader.rejection;
   }
 }
 
@@ -273,17 +278,19 @@ console.log(
 );
 console.log('in flight   leader   both followers   all three');
 for (const inFlight of inFlights) {
-  let least = { leader: Number.POSITIVE_INFINITY, all: Number.POSITIVE_INFINITY };
+  let fastest = { leader: Number.POSITIVE_INFINITY, all: Number.POSITIVE_INFINITY };
   for (let slice = 0; slice < slices; slice++) {
     const leader = world.members.find(({ isLeader }) => isLeader)!;
     for (const member of world.members) member.spentMs = 0;
-    world.write(leader, inFlight, inFlight === 1 ? WRITES_A_SLICE / 16 : WRITES_A_SLICE);
-    const count = inFlight === 1 ? WRITES_A_SLICE / 16 : WRITES_A_SLICE;
+    world.write(leader, inFlight, inFlight === 1 ? WRITES_PER_SLICE / 16 : WRITES_PER_SLICE);
+    const count = inFlight === 1 ? WRITES_PER_SLICE / 16 : WRITES_PER_SLICE;
     const all = world.members.reduce((sum, { spentMs }) => sum + spentMs, 0);
     const each = { leader: (leader.spentMs * 1000) / count, all: (all * 1000) / count };
-    if (each.all < least.all) least = each;
+    if (each.all < fastest.all) fastest = each;
   }
-  const cells = [least.leader, least.all - least.leader, least.all].map((us) => us.toFixed(2));
+  const cells = [fastest.leader, fastest.all - fastest.leader, fastest.all].map((us) =>
+    us.toFixed(2),
+  );
   console.log(
     `${String(inFlight).padStart(9)}${cells[0]!.padStart(9)}${cells[1]!.padStart(17)}${cells[2]!.padStart(12)}`,
   );

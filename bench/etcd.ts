@@ -47,12 +47,12 @@ const rounds = Number(values.rounds ?? (short ? 1 : 3));
 const seconds = Number(values.seconds ?? (short ? 1 : 4));
 const keys = Number(values.keys ?? (short ? 20_000 : 1_000_000));
 
-const young = { 'young, one member': 1, 'young, three members': 3 };
+const coldStartRows = { 'young, one member': 1, 'young, three members': 3 };
 const kubernetes = 'kubernetes';
 const large = 'a million keys';
 const names = [
   ...sizes.flatMap(({ tables }) => tables).flatMap(({ rows }) => rows.map(({ what }) => what)),
-  ...Object.keys(young),
+  ...Object.keys(coldStartRows),
   kubernetes,
   large,
 ];
@@ -86,7 +86,7 @@ const peers = values.alone ? [] : [etcd()];
 const contenders = [...builds.map((build) => quorate(build, false)), ...peers];
 const underLoad = [...builds.map((build) => quorate(build, profile)), ...peers];
 
-for (const [name, members] of Object.entries(young)) {
+for (const [name, members] of Object.entries(coldStartRows)) {
   if (wanted.has(name)) await measureYoung(contenders, { members, rounds, folder });
 }
 for (const { members, tables } of sizes) {

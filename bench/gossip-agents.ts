@@ -27,7 +27,7 @@ interface Plan {
 }
 
 /** A command from the parent to a child process. */
-type Order =
+type Command =
   | {
       readonly type: 'open';
       readonly first: number;
@@ -50,15 +50,15 @@ interface Usage {
 /**
  * How many agents join concurrently in a process. Its first joins the seed; the rest join that one.
  */
-const openedTogether = 10;
+const concurrentJoins = 10;
 
 const goalConvergenceMs = 5_000;
 const goalCpuShare = 0.05;
 
 function readPlan(args: readonly string[]): Plan {
-  const number = (name: string, otherwise: number): number => {
+  const number = (name: string, fallback: number): number => {
     const at = args.indexOf(name);
-    return at < 0 ? otherwise : Number(args[at + 1]);
+    return at < 0 ? fallback : Number(args[at + 1]);
   };
   return {
     members: number('--members', 200),
@@ -69,19 +69,19 @@ function readPlan(args: readonly string[]): Plan {
 
 async function parent({ members, processes, idleMs }: Plan): Promise<void> {
   const children = Array.from({ length: processes }, () => new Child());
-  await Promise.all(children.map((each) => each.ask({ type: 'measure' })));
+  await Promise.all(children.map((each) => each.request({ type: 'measure' })));
   const startMs = performance.now();
   const share = Math.ceil(members / processes);
-  const seed = (await children[0]!.ask({ type: 'open', first: 0, count: 1 })) as string;
+  const seed = (await children[0]!.request({ type: 'open', first: 0, count: 1 })) as string;
   await Promise.all(
     children.map((each, index) => {
       const first = index * share + (index === 0 ? 1 : 0);
       const count = Math.min(members, (index + 1) * share) - first;
-      return each.ask({ type: 'open', first, count, join: seed });
+      return each.request({ type: 'open', first, count, join: seed });
     }),
   );
   const openedMs = performance.now() - startMs;
-  await Promise.all(children.map((each) => each.ask({ type: 'await', members })));
+  await Promise.all(children.map((each) => each.request({ type: 'await', members })));
   const convergedMs = performance.now() - startMs;
   console.log(`${members} agents in ${processes} processes`);
   console.log(`  opened and joined   ${openedMs.toFixed(0)} ms`);
@@ -109,10 +109,10 @@ async function parent({ members, processes, idleMs }: Plan): Promise<void> {
   console.log(`  idle bytes          ${each(after.bytes - before.bytes, 'B sent')}`);
   const memory = (after.memoryBytes / members / 1024).toFixed(0);
   console.log(`  memory              ${memory} KiB a member, the processes' own share included`);
-  await Promise.all(children.map((each) => each.ask({ type: 'close' })));
+  await Promise.all(children.map((each) => each.request({ type: 'close' })));
   const quiet = await usage(children);
   await Promise.all(
-    children.map((each) => each.ask({ type: 'bare', sockets: share, forMs: idleMs })),
+    children.map((each) => each.request({ type: 'bare', sockets: share, forMs: idleMs })),
   );
   const bare = ((await usage(children)).cpuMs - quiet.cpuMs) / idleMs;
   console.log(`  bare sockets        ${(bare * 100).toFixed(2)} % of a core for as many packets`);
@@ -120,7 +120,9 @@ async function parent({ members, processes, idleMs }: Plan): Promise<void> {
 }
 
 async function usage(children: readonly Child[]): Promise<Usage> {
-  const all = (await Promise.all(children.map((each) => each.ask({ type: 'measure' })))) as Usage[];
+  const all = (await Promise.all(
+    children.map((each) => each.request({ type: 'measure' })),
+  )) as Usage[];
   const sum = (read: (usage: Usage) => number): number =>
     all.reduce((total, each) => total + read(each), 0);
   return {
@@ -139,15 +141,15 @@ class Child {
     this.#process = fork(fileURLToPath(import.meta.url), ['--child']);
   }
 
-  ask(order: Order): Promise<unknown> {
+  request(command: Command): Promise<unknown> {
     return new Promise((resolve, reject) => {
       const died = (code: number | null): void => reject(new Error(`a process ended: ${code}`));
       this.#process.once('exit', died);
-      this.#process.once('message', (answer) => {
+      this.#process.once('message', (reply) => {
         this.#process.off('exit', died);
-        resolve((answer as { answer: unknown }).answer);
+        resolve((reply as { answer: unknown }).answer);
       });
-      this.#process.send(order);
+      this.#process.send(command);
     });
   }
 
@@ -159,15 +161,15 @@ class Child {
 function child(): void {
   const agents: Gossip[] = [];
   const counts = { packets: 0, bytes: 0 };
-  const carryOut = async (order: Order): Promise<unknown> => {
-    switch (order.type) {
+  const execute = async (command: Command): Promise<unknown> => {
+    switch (command.type) {
       case 'open': {
-        const last = order.first + order.count;
-        for (let index = order.first; index < last; index += openedTogether) {
-          const together = Math.min(openedTogether, last - index);
+        const last = command.first + command.count;
+        for (let index = command.first; index < last; index += concurrentJoins) {
+          const together = Math.min(concurrentJoins, last - index);
           const opening = Array.from({ length: together }, (_, at) => {
             const own = agents[0]?.address;
-            const join = own === undefined ? order.join : `${own.host}:${own.port}`;
+            const join = own === undefined ? command.join : `${own.host}:${own.port}`;
             return openGossipOn(host(counts), {
               name: `member-${index + at}`,
               bind: '127.0.0.1:0',
@@ -187,7 +189,7 @@ function child(): void {
         return `${ip}:${port}`;
       }
       case 'await':
-        while (!agents.every((agent) => agent.statistics().alive === order.members)) {
+        while (!agents.every((agent) => agent.statistics().alive === command.members)) {
           await new Promise((resolve) => setTimeout(resolve, 10));
         }
         return undefined;
@@ -197,15 +199,15 @@ function child(): void {
         return { ...counts, cpuMs, memoryBytes: process.memoryUsage().rss };
       }
       case 'bare':
-        await exchangeBare(order.sockets, order.forMs);
+        await exchangeBaselinePings(command.sockets, command.forMs);
         return undefined;
       case 'close':
         await Promise.all(agents.map((agent) => agent.close()));
         return undefined;
     }
   };
-  process.on('message', (order) => {
-    void carryOut(order as Order).then((answer) => process.send?.({ answer }));
+  process.on('message', (command) => {
+    void execute(command as Command).then((reply) => process.send?.({ answer: reply }));
   });
 }
 
@@ -213,7 +215,7 @@ function child(): void {
  * The baseline: the UDP traffic of idle agents, without agents. Each socket sends one ping and
  * receives one reply per second. It shows how much of the agents' idle cost is due to the machine.
  */
-async function exchangeBare(count: number, forMs: number): Promise<void> {
+async function exchangeBaselinePings(count: number, forMs: number): Promise<void> {
   const ping = new Uint8Array(113);
   const sockets = await Promise.all(
     Array.from({ length: count }, async () => {
@@ -238,13 +240,13 @@ async function exchangeBare(count: number, forMs: number): Promise<void> {
 function host(counts: { packets: number; bytes: number }): GossipHost {
   const packets = new NodePackets();
   const counting: Packets = {
-    bind: (address, events, answer) => {
+    bind: (address, events, reply) => {
       packets.bind(address, events, (socket) => {
         if (socket instanceof Error) {
-          answer(socket);
+          reply(socket);
           return;
         }
-        answer({
+        reply({
           address: socket.address,
           send: (bytes, to, done) => {
             counts.packets++;

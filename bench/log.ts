@@ -17,9 +17,9 @@ import { NodeDisk } from '../src/platform/files/node-disk.ts';
 import type { DiskFile } from '../src/ports/disk.ts';
 import type { Entry } from '../src/raft/entry.ts';
 
-function setting(name: string, otherwise: string): string {
+function setting(name: string, fallback: string): string {
   const at = process.argv.indexOf(`--${name}`);
-  return at === -1 ? otherwise : (process.argv[at + 1] ?? otherwise);
+  return at === -1 ? fallback : (process.argv[at + 1] ?? fallback);
 }
 
 const seconds = Number(setting('seconds', '3'));
@@ -27,7 +27,7 @@ const total = Number(setting('entries', '1000000'));
 /** Entry sizes for the write benchmark and for the recovery benchmark. */
 const recordBytes = 300;
 const commandBytes = 256;
-const floorBytes = 64 * 2 ** 20;
+const baselineFileBytes = 64 * 2 ** 20;
 
 /** Drives a log in a directory the way a member does. */
 class Runner {
@@ -46,16 +46,16 @@ class Runner {
     return this.#log;
   }
 
-  open(found: boolean): Promise<OpenedLog> {
+  open(create: boolean): Promise<OpenedLog> {
     return new Promise((resolve, reject) => {
-      const answer = (result: OpenedLog | 'new' | QuorateError): void => {
+      const callback = (result: OpenedLog | 'new' | QuorateError): void => {
         if (result === 'new' || result instanceof QuorateError) return reject(result);
         this.#log = result.log;
         resolve(result);
       };
       const identity = { clusterId: 1, memberId: 1, incarnation: 1, name: 'bench' };
-      if (found) foundLog(this.disk, identity, {}, answer);
-      else openLog(this.disk, {}, answer);
+      if (create) foundLog(this.disk, identity, {}, callback);
+      else openLog(this.disk, {}, callback);
       this.pump();
     });
   }
@@ -120,16 +120,16 @@ interface Rate {
 }
 
 /** The lower bound: only one checksum per record, and a write and sync of the same size. */
-async function bare(directory: string, size: number): Promise<Rate> {
+async function measureBaseline(directory: string, size: number): Promise<Rate> {
   const disk = new NodeDisk(directory);
   const opened = <T>(start: (done: (result: T | QuorateError) => void) => void): Promise<T> =>
     new Promise((resolve, reject) => {
       start((result) => (result instanceof QuorateError ? reject(result) : resolve(result)));
     });
   const done = (start: (done: (error: QuorateError | null) => void) => void): Promise<null> =>
-    opened<null>((answer) => start((error) => answer(error)));
-  const file = await opened<DiskFile>((answer) => disk.open('bare', 'create', answer));
-  await done((answer) => file.preallocate(floorBytes, answer));
+    opened<null>((callback) => start((error) => callback(error)));
+  const file = await opened<DiskFile>((callback) => disk.open('bare', 'create', callback));
+  await done((callback) => file.preallocate(baselineFileBytes, callback));
   const data = new Uint8Array(recordBytes).fill(7);
   const batch = new Uint8Array(size * (recordBytes + 10));
   let position = 0;
@@ -141,8 +141,8 @@ async function bare(directory: string, size: number): Promise<Rate> {
         crc32c(data);
         batch.set(data, i * (recordBytes + 10));
       }
-      await done((answer) => file.writeAndSync([batch], position, answer));
-      position = position + 2 * batch.length > floorBytes ? 0 : position + batch.length;
+      await done((callback) => file.writeAndSync([batch], position, callback));
+      position = position + 2 * batch.length > baselineFileBytes ? 0 : position + batch.length;
       records += size;
     }
   };
@@ -153,7 +153,7 @@ async function bare(directory: string, size: number): Promise<Rate> {
   await run((seconds * 1000) / 2);
   const { user, system } = process.cpuUsage(cpuBefore);
   const perSecond = (records / (performance.now() - startMs)) * 1000;
-  await done((answer) => file.close(answer));
+  await done((callback) => file.close(callback));
   return { perSecond, cpuUs: (user + system) / records };
 }
 
@@ -162,7 +162,7 @@ async function measureWriting(directory: string): Promise<void> {
   console.log(
     'batch     records/s   batches/s   CPU-µs a record   aim   (bare write: records/s, CPU-µs)',
   );
-  const aims = new Map([
+  const targets = new Map([
     [16, '12'],
     [256, '1.3'],
   ]);
@@ -178,15 +178,15 @@ async function measureWriting(directory: string): Promise<void> {
     const elapsedMs = performance.now() - startMs;
     const { user, system } = process.cpuUsage(cpuBefore);
     await runner.close();
-    const floor = await bare(path, size);
+    const baseline = await measureBaseline(path, size);
     const perSecond = (records / elapsedMs) * 1000;
     console.log(
       `${String(size).padEnd(6)}${Math.round(perSecond).toLocaleString('en').padStart(13)}` +
         `${Math.round(perSecond / size)
           .toLocaleString('en')
           .padStart(12)}` +
-        `${((user + system) / records).toFixed(2).padStart(18)}${(aims.get(size) ?? '').padStart(6)}` +
-        `   (${Math.round(floor.perSecond).toLocaleString('en')}, ${floor.cpuUs.toFixed(2)})`,
+        `${((user + system) / records).toFixed(2).padStart(18)}${(targets.get(size) ?? '').padStart(6)}` +
+        `   (${Math.round(baseline.perSecond).toLocaleString('en')}, ${baseline.cpuUs.toFixed(2)})`,
     );
     fs.rmSync(path, { recursive: true });
   }
@@ -222,8 +222,8 @@ async function measureRecovery(directory: string): Promise<void> {
   globalThis.gc?.();
   const heapBefore = process.memoryUsage();
   const startMs = performance.now();
-  const again = new Runner(path);
-  const { report } = await again.open(false);
+  const reopened = new Runner(path);
+  const { report } = await reopened.open(false);
   const elapsedMs = performance.now() - startMs;
   globalThis.gc?.();
   const heap = process.memoryUsage();
@@ -234,7 +234,7 @@ async function measureRecovery(directory: string): Promise<void> {
       `${report.segments} segments: ${elapsedMs.toFixed(0)} ms (aim < 2000), ` +
       `${grownMib.toFixed(0)} MiB of memory`,
   );
-  await again.close();
+  await reopened.close();
 }
 
 const directory = fs.mkdtempSync(join(setting('directory', os.tmpdir()), 'quorate-bench-log-'));

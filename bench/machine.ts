@@ -28,9 +28,9 @@ const LOAD_BATCH_BYTES = 32 * 2 ** 20;
 /** How many 16 KiB snapshot steps a member takes between two turns that apply commands. */
 const STEPS_BETWEEN_COMMANDS = 16;
 
-function setting(name: string, otherwise: string): string {
+function setting(name: string, fallback: string): string {
   const at = process.argv.indexOf(`--${name}`);
-  return at === -1 ? otherwise : (process.argv[at + 1] ?? otherwise);
+  return at === -1 ? fallback : (process.argv[at + 1] ?? fallback);
 }
 
 const seconds = Number(setting('seconds', '3'));
@@ -144,15 +144,15 @@ function heapBytes(): number {
 
 /** Takes a snapshot with commands interleaved between its chunks, as the engine does. */
 async function snapshotWhile(
-  walk: Iterator<Uint8Array, void>,
+  chunkIterator: Iterator<Uint8Array, void>,
   command: () => void,
-  behind: () => Promise<void> | undefined = () => undefined,
+  flushIfNeeded: () => Promise<void> | undefined = () => undefined,
 ) {
   let [longestMs, longestCpuMs, longestCommandMs, chunks, bytes] = [0, 0, 0, 0, 0];
   for (;;) {
     const startMs = performance.now();
     const cpu = process.cpuUsage();
-    const step = walk.next();
+    const step = chunkIterator.next();
     const { user, system } = process.cpuUsage(cpu);
     longestMs = Math.max(longestMs, performance.now() - startMs);
     longestCpuMs = Math.max(longestCpuMs, (user + system) / 1000);
@@ -162,7 +162,7 @@ async function snapshotWhile(
     const commandMs = performance.now();
     command();
     longestCommandMs = Math.max(longestCommandMs, performance.now() - commandMs);
-    await behind();
+    await flushIfNeeded();
   }
   return { longestMs, longestCpuMs, longestCommandMs, chunks, bytes };
 }
@@ -191,19 +191,19 @@ async function compareWithMap(): Promise<void> {
     `map()      ${typedEach.toFixed(0)} bytes an entry; ${applyUs.toFixed(2)} µs to encode and apply`,
   );
   const frozenMs = performance.now();
-  const walk = typed.snapshot();
+  const chunkIterator = typed.snapshot();
   const freezeMs = performance.now() - frozenMs;
   let next = 0;
-  const result = await snapshotWhile(walk, () => {
+  const result = await snapshotWhile(chunkIterator, () => {
     for (let i = 0; i < 20; i++) {
       next += 104_729;
       inc(next % entries);
     }
   });
-  say('snapshot', freezeMs, result);
+  printSnapshotResult('snapshot', freezeMs, result);
 }
 
-function say(
+function printSnapshotResult(
   what: string,
   freezeMs: number,
   result: Awaited<ReturnType<typeof snapshotWhile>>,
@@ -217,9 +217,9 @@ function say(
 
 function openStore(folder: string): Promise<OrderedStore> {
   return new Promise((resolve, reject) => {
-    new NodeStores(folder).open('s', (answer) => {
-      if (answer instanceof Error) reject(answer);
-      else resolve(answer);
+    new NodeStores(folder).open('s', (opened) => {
+      if (opened instanceof Error) reject(opened);
+      else resolve(opened);
     });
   });
 }
@@ -265,10 +265,10 @@ async function onDisk(): Promise<void> {
       `\n${count} entries of 1 kB on disk, ${loadUs.toFixed(1)} µs each to apply and flush`,
     );
     gc();
-    const held = heapBytes();
-    let heldMax = held;
+    const heapBefore = heapBytes();
+    let heapMax = heapBefore;
     const frozenMs = performance.now();
-    const walk = typed.snapshot();
+    const chunkIterator = typed.snapshot();
     const freezeMs = performance.now() - frozenMs;
     let next = 0;
     let steps = 0;
@@ -280,18 +280,18 @@ async function onDisk(): Promise<void> {
       }
     };
     // Like the engine, flush applied changes while the snapshot is in progress.
-    const behind = (): Promise<void> | undefined => {
+    const flushIfNeeded = (): Promise<void> | undefined => {
       const { heapUsed, arrayBuffers } = process.memoryUsage();
-      heldMax = Math.max(heldMax, heapUsed + arrayBuffers);
+      heapMax = Math.max(heapMax, heapUsed + arrayBuffers);
       return typed.kept!.pressure() === 'little' ? undefined : flush();
     };
     const beganMs = performance.now();
-    const result = await snapshotWhile(walk, commands, behind);
-    say('snapshot', freezeMs, result);
+    const result = await snapshotWhile(chunkIterator, commands, flushIfNeeded);
+    printSnapshotResult('snapshot', freezeMs, result);
     const tookS = ((performance.now() - beganMs) / 1000).toFixed(1);
     const mib = (bytes: number): string => (bytes / 2 ** 20).toFixed(0);
     console.log(
-      `           ${tookS} s; at most ${mib(heldMax)} MiB of heap and buffers, ${mib(held)} before`,
+      `           ${tookS} s; at most ${mib(heapMax)} MiB of heap and buffers, ${mib(heapBefore)} before`,
     );
     await flush();
   } finally {

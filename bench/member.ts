@@ -28,16 +28,16 @@ const COMMAND_BYTES = 256;
 const RECOVERED_COMMAND_BYTES = 24;
 const ELECTION_TIMEOUT_MS = 1000;
 const FAIL_OVERS = 3;
-const WARMING_WRITES = 300_000;
+const WARM_UP_WRITES = 300_000;
 /** How many times memory is sampled during the writes. The first sample is the baseline. */
 const MEMORY_SAMPLES = 8;
 /** Memory counts as flat if it grows by at most this factor from the first sample to the last. */
-const FLAT_TIMES = 1.15;
+const MEMORY_GROWTH_FACTOR_MAX = 1.15;
 const PROFILED_FUNCTIONS = 15;
 
-function setting(name: string, otherwise: string): string {
+function setting(name: string, fallback: string): string {
   const at = process.argv.indexOf(`--${name}`);
-  return at === -1 ? otherwise : (process.argv[at + 1] ?? otherwise);
+  return at === -1 ? fallback : (process.argv[at + 1] ?? fallback);
 }
 
 const seconds = Number(setting('seconds', '3'));
@@ -53,7 +53,7 @@ const inFlights = [256, 64, 1] as const;
 type InFlight = (typeof inFlights)[number];
 
 /** One contender's results over all rounds. */
-class Record {
+class Results {
   readonly writes = new Map<InFlight, Measured[]>(inFlights.map((inFlight) => [inFlight, []]));
 
   median(inFlight: InFlight, of: 'perSecond' | 'cpuUsEach' | 'medianMs'): number {
@@ -66,9 +66,9 @@ function write(inFlight: number, forSeconds = seconds) {
   return { type: 'write', inFlight, bytes: COMMAND_BYTES, seconds: forSeconds, countMax } as const;
 }
 
-async function measureWrites(trio: Trio, record: Record, inFlight: InFlight): Promise<void> {
+async function measureWrites(trio: Trio, results: Results, inFlight: InFlight): Promise<void> {
   const measured = await trio.load(await trio.leader(), write(inFlight));
-  record.writes.get(inFlight)!.push(measured);
+  results.writes.get(inFlight)!.push(measured);
 }
 
 async function measureReads(trio: Trio): Promise<number> {
@@ -81,8 +81,14 @@ async function measureRestart(contender: Contender, directory: string): Promise<
   const trio = await Trio.start(contender, directory);
   try {
     const bytes = RECOVERED_COMMAND_BYTES;
-    const ask = { type: 'write', inFlight: 4096, bytes, seconds: 600, countMax: entries } as const;
-    await trio.load(await trio.leader(), ask);
+    const request = {
+      type: 'write',
+      inFlight: 4096,
+      bytes,
+      seconds: 600,
+      countMax: entries,
+    } as const;
+    await trio.load(await trio.leader(), request);
     return await trio.restart(await trio.follower());
   } finally {
     await trio.kill();
@@ -113,14 +119,14 @@ async function showProfile({ name, command }: Contender, directory: string): Pro
     await trio.kill();
   }
   const [leader, follower] = readProfiles(folder);
-  for (const [who, profile] of [['leader', leader!] as const, ['follower', follower!] as const]) {
-    console.log(`\n${who}: ${profileLines(profile, PROFILED_FUNCTIONS).join('\n')}`);
+  for (const [role, profile] of [['leader', leader!] as const, ['follower', follower!] as const]) {
+    console.log(`\n${role}: ${profileLines(profile, PROFILED_FUNCTIONS).join('\n')}`);
   }
 }
 
 interface Run {
-  readonly own: Record;
-  readonly peer: Record | undefined;
+  readonly own: Results;
+  readonly peer: Results | undefined;
   readonly readsPerSecond: number;
   readonly durableWriteMs: number;
   readonly failOverMs: number;
@@ -129,21 +135,21 @@ interface Run {
 }
 
 async function measure(own: Contender, peer: Contender | undefined, root: string): Promise<Run> {
-  const trios: { trio: Trio; record: Record }[] = [];
+  const trios: { trio: Trio; results: Results }[] = [];
   for (const contender of peer === undefined ? [own] : [own, peer]) {
     const trio = await Trio.start(contender, join(root, `trio-${trios.length}`));
-    trios.push({ trio, record: new Record() });
+    trios.push({ trio, results: new Results() });
   }
   try {
-    const { trio: ownTrio, record: ownRecord } = trios[0]!;
+    const { trio: ownTrio, results: ownResults } = trios[0]!;
     // Warm up to exclude JIT compilation, which is slow on a busy machine.
-    const warming = { ...write(256, 10), countMax: WARMING_WRITES };
-    for (const { trio } of trios) await trio.load(await trio.leader(), warming);
+    const warmUp = { ...write(256, 10), countMax: WARM_UP_WRITES };
+    for (const { trio } of trios) await trio.load(await trio.leader(), warmUp);
     const reads: number[] = [];
     const durableWritesMs: number[] = [];
     for (let round = 0; round < rounds; round++) {
       for (const inFlight of inFlights) {
-        for (const { trio, record } of trios) await measureWrites(trio, record, inFlight);
+        for (const { trio, results } of trios) await measureWrites(trio, results, inFlight);
       }
       durableWritesMs.push(await medianDurableWriteMs(root));
       reads.push(await measureReads(ownTrio));
@@ -154,8 +160,8 @@ async function measure(own: Contender, peer: Contender | undefined, root: string
     for (const { trio } of trios) await trio.close();
     const restartMs = entries > 0 ? await measureRestart(own, join(root, 'restart')) : undefined;
     return {
-      own: ownRecord,
-      peer: trios[1]?.record,
+      own: ownResults,
+      peer: trios[1]?.results,
       readsPerSecond: median(reads),
       durableWriteMs: median(durableWritesMs),
       failOverMs: median(failOversMs),
@@ -181,11 +187,18 @@ function rowsOf(run: Run): readonly Row[] {
       ratio: ratio(ours, theirs),
     };
   };
-  const cpu = (inFlight: InFlight, aim: number): Row => {
+  const cpu = (inFlight: InFlight, target: number): Row => {
     const ours = own.median(inFlight, 'cpuUsEach');
     const theirs = peer?.median(inFlight, 'cpuUsEach');
     const what = `${inFlight} in flight: CPU-µs a write, all three`;
-    return { what, ours, theirs, aim: `≤ ${aim}`, met: ours <= aim, ratio: ratio(theirs, ours) };
+    return {
+      what,
+      ours,
+      theirs,
+      aim: `≤ ${target}`,
+      met: ours <= target,
+      ratio: ratio(theirs, ours),
+    };
   };
   const medianMs = own.median(1, 'medianMs');
   return [
@@ -239,8 +252,8 @@ function memoryRows(samples: readonly Usage[]): readonly Row[] {
     {
       what: writes(1),
       ours: last.rssBytes / 2 ** 20,
-      aim: `≤ ${FLAT_TIMES} × that`,
-      met: last.rssBytes <= first.rssBytes * FLAT_TIMES,
+      aim: `≤ ${MEMORY_GROWTH_FACTOR_MAX} × that`,
+      met: last.rssBytes <= first.rssBytes * MEMORY_GROWTH_FACTOR_MAX,
     },
   ];
 }

@@ -17,9 +17,9 @@ import { NodeStores } from '../src/platform/files/node-stores.ts';
 import type { OrderedStore } from '../src/ports/store.ts';
 import { LayeredStore } from '../src/storage/layered-store.ts';
 
-function setting(name: string, otherwise: string): string {
+function setting(name: string, fallback: string): string {
   const at = process.argv.indexOf(`--${name}`);
-  return at === -1 ? otherwise : (process.argv[at + 1] ?? otherwise);
+  return at === -1 ? fallback : (process.argv[at + 1] ?? fallback);
 }
 
 const keyCount = Number(setting('keys', '1000000'));
@@ -27,7 +27,7 @@ const directory = fs.mkdtempSync(join(setting('directory', os.tmpdir()), 'quorat
 const stores = new NodeStores(directory);
 const value = new Uint8Array(256).fill(0x76);
 /** How many commands the engine applies in one turn under load. */
-const turn = 256;
+const commandsPerTurn = 256;
 
 /** An 8-byte key. `scattered` hashes the number, so that consecutive keys are far apart. */
 const key = (of: number, scattered: boolean): Uint8Array => {
@@ -51,7 +51,7 @@ class Bench {
 
   async open(): Promise<void> {
     const store = await new Promise<OrderedStore>((resolve, reject) => {
-      stores.open('kv', (answer) => (answer instanceof Error ? reject(answer) : resolve(answer)));
+      stores.open('kv', (result) => (result instanceof Error ? reject(result) : resolve(result)));
     });
     this.store = new LayeredStore(store);
     this.model = new Model(this.store);
@@ -76,9 +76,9 @@ class Bench {
     this.worstTurnMs = 0;
     const delay = monitorEventLoopDelay({ resolution: 1 });
     delay.enable();
-    for (let from = 0; from < count; from += turn) {
-      const begunMs = threadMs();
-      for (let of = from; of < Math.min(count, from + turn); of++) {
+    for (let from = 0; from < count; from += commandsPerTurn) {
+      const startedMs = threadMs();
+      for (let of = from; of < Math.min(count, from + commandsPerTurn); of++) {
         this.#index++;
         this.model.apply(decodeCommand(command(of)).command);
       }
@@ -88,7 +88,7 @@ class Bench {
           this.#flushing = undefined;
         });
       }
-      this.worstTurnMs = Math.max(this.worstTurnMs, threadMs() - begunMs);
+      this.worstTurnMs = Math.max(this.worstTurnMs, threadMs() - startedMs);
       if (pressure === 'full') await this.#flushing;
       else await new Promise((resolve) => setImmediate(resolve));
     }
@@ -98,8 +98,8 @@ class Bench {
   }
 
   report(): void {
-    const [turn, stall] = [this.worstTurnMs.toFixed(1), this.stalledMs.toFixed(1)];
-    console.log(`  longest turn ${turn} ms CPU; event loop stalled ${stall} ms at most`);
+    const [cpu, stall] = [this.worstTurnMs.toFixed(1), this.stalledMs.toFixed(1)];
+    console.log(`  longest turn ${cpu} ms CPU; event loop stalled ${stall} ms at most`);
   }
 }
 
@@ -122,9 +122,9 @@ async function measure(
   work: () => Promise<void> | void,
 ): Promise<void> {
   const cpu = process.cpuUsage();
-  const begun = performance.now();
+  const startedMs = performance.now();
   await work();
-  const ms = performance.now() - begun;
+  const ms = performance.now() - startedMs;
   const { user, system } = process.cpuUsage(cpu);
   const rate = Math.round((count / ms) * 1000).toLocaleString('en');
   const each = ((user + system) / count).toFixed(1);

@@ -36,7 +36,7 @@ class Member {
         },
       },
       handler: {
-        call: ({ payload }, answer) => answer({ ok: true, value: payload }),
+        call: ({ payload }, respond) => respond({ ok: true, value: payload }),
         peerUp: () => {},
         peerDown: () => {},
         dropped: () => {},
@@ -57,9 +57,9 @@ class Member {
 }
 
 /** Delivers bytes as sockets do: in newly allocated chunks that ignore frame boundaries. */
-class Wires {
+class Network {
   readonly members = new Map(ids.map((id) => [id, new Member(id)]));
-  readonly #other = new Map<string, { member: Member; link: number }>();
+  readonly #remoteEnds = new Map<string, { member: Member; link: number }>();
   #nextLink = 2;
   bytes = 0;
 
@@ -83,13 +83,13 @@ class Wires {
       const other = this.members.get(Number(effect.address))!;
       const link = this.#nextLink;
       this.#nextLink += 2;
-      this.#other.set(key, { member: other, link });
-      this.#other.set(`${other.id}/${link}`, { member, link: effect.link });
+      this.#remoteEnds.set(key, { member: other, link });
+      this.#remoteEnds.set(`${other.id}/${link}`, { member, link: effect.link });
       other.peers.handle({ type: 'link-accepted', link, certifiedNames: undefined });
       member.peers.handle({ type: 'link-connected', link: effect.link });
       this.run(member);
     } else if (effect.type === 'write') {
-      const { member: other, link } = this.#other.get(key)!;
+      const { member: other, link } = this.#remoteEnds.get(key)!;
       for (const bytes of this.#chunks(effect.buffers)) {
         other.peers.handle({ type: 'link-received', link, bytes });
       }
@@ -122,16 +122,16 @@ function cpuOf(turns: number, turn: (at: number) => void): number {
   return user + system;
 }
 
-const wires = new Wires();
-const leader = wires.members.get(1)!;
+const network = new Network();
+const leader = network.members.get(1)!;
 
 console.log(`Appends of entries of ${ENTRY_BYTES} bytes to two followers, and their replies`);
 for (const count of [1, 64, 256]) {
   const turns = Math.ceil(300_000 / (count + 20));
   const entries = Array.from({ length: 50 }, (_, at) => entriesOf(count, 1 + at * count));
   for (const id of followers) {
-    const { peers } = wires.members.get(id)!;
-    wires.members.get(id)!.onMessage = (_from, group, { term }) => {
+    const { peers } = network.members.get(id)!;
+    network.members.get(id)!.onMessage = (_from, group, { term }) => {
       const reply = {
         type: 'append-reply',
         from: id,
@@ -156,14 +156,14 @@ for (const count of [1, 64, 256]) {
       } as const;
       leader.peers.send(to, 1, { ...envelope, previousIndex: sent[0]!.index - 1, entries: sent });
     }
-    wires.run(leader);
+    network.run(leader);
   });
   const perEntry = cpu / turns / count;
   const text = `${perEntry.toFixed(2)} CPU-µs an entry, three members together`;
   console.log(`  ${String(count).padStart(4)} at once: ${text}`);
 }
 for (const id of followers) {
-  const member = wires.members.get(id)!;
+  const member = network.members.get(id)!;
   member.onMessage = (_from, group, message) => {
     if (message.type !== 'heartbeat') return;
     const { term, round } = message;
@@ -171,7 +171,7 @@ for (const id of followers) {
   };
 }
 const turns = 300;
-wires.bytes = 0;
+network.bytes = 0;
 let rounds = 0;
 const cpu = cpuOf(turns, (at) => {
   rounds++;
@@ -181,9 +181,9 @@ const cpu = cpuOf(turns, (at) => {
       leader.peers.send(to, group, { ...beat, round: at });
     }
   }
-  wires.run(leader);
+  network.run(leader);
 });
-const perMessage = wires.bytes / rounds / GROUPS / 4;
+const perMessage = network.bytes / rounds / GROUPS / 4;
 console.log(`Heartbeats of ${GROUPS} groups to two peers, and their replies`);
 console.log(`  ${(cpu / turns / 1000).toFixed(2)} CPU-ms a round, three members together`);
 console.log(`  ${perMessage.toFixed(1)} bytes a message, in 4 frames a round`);

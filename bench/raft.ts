@@ -17,7 +17,7 @@ const ids = [1, 2, 3];
 const LEADER = 1;
 const PAYLOAD_BYTES = 256;
 /** How many applied entries the log retains, as in a real member. */
-const KEPT = 4096;
+const RETAINED_ENTRIES = 4096;
 
 interface Member {
   readonly id: number;
@@ -32,8 +32,8 @@ class Trio {
     const raft = new Raft({ id, storage, random: new SeededRandom(id) });
     return { id, storage, raft };
   });
-  #mail: Message[] = [];
-  #compactAt = 2 * KEPT;
+  #inFlight: Message[] = [];
+  #compactAt = 2 * RETAINED_ENTRIES;
   applied = 0;
 
   constructor() {
@@ -49,20 +49,20 @@ class Trio {
   settle(): void {
     for (;;) {
       for (const member of this.#members) {
-        while (member.raft.hasReady()) this.#work(member);
+        while (member.raft.hasReady()) this.#processReady(member);
       }
-      if (this.#mail.length === 0) return;
-      const mail = this.#mail;
-      this.#mail = [];
-      for (const message of mail) this.#members[message.to - 1]!.raft.step(message);
+      if (this.#inFlight.length === 0) return;
+      const messages = this.#inFlight;
+      this.#inFlight = [];
+      for (const message of messages) this.#members[message.to - 1]!.raft.step(message);
     }
   }
 
-  #work({ id, storage, raft }: Member): void {
+  #processReady({ id, storage, raft }: Member): void {
     const { hardState, entries, committed, messages } = raft.ready();
     if (hardState !== undefined) storage.setHardState(hardState);
     if (entries.length > 0) storage.append(entries);
-    for (const message of messages) this.#mail.push(message);
+    for (const message of messages) this.#inFlight.push(message);
     raft.advance();
     if (id === LEADER) this.applied += committed.length;
     this.#compact(raft.status().applied);
@@ -71,9 +71,9 @@ class Trio {
   /** All members compact together, so that none needs a snapshot. */
   #compact(applied: number): void {
     if (applied < this.#compactAt) return;
-    this.#compactAt = applied + KEPT;
+    this.#compactAt = applied + RETAINED_ENTRIES;
     for (const { storage } of this.#members) {
-      const keepFrom = Math.min(applied - KEPT, storage.lastIndex());
+      const keepFrom = Math.min(applied - RETAINED_ENTRIES, storage.lastIndex());
       if (keepFrom > storage.firstIndex()) storage.compact(keepFrom);
     }
   }
@@ -131,11 +131,11 @@ const rows: [string, number, string][] = [
   ['64', 64, '1,000,000/s'],
   ['256', 256, ''],
 ];
-for (const [name, size, aim] of rows) {
+for (const [name, size, target] of rows) {
   const { perSecond, cpuUsPer, heapGrowthMib } = measure(name, size, seconds);
   const rate = Math.round(perSecond).toLocaleString('en');
   console.log(
     `${name.padEnd(8)}${rate.padStart(15)}${cpuUsPer.toFixed(2).padStart(14)}` +
-      `${`${heapGrowthMib.toFixed(1)} MiB`.padStart(14)}   ${aim}`,
+      `${`${heapGrowthMib.toFixed(1)} MiB`.padStart(14)}   ${target}`,
   );
 }

@@ -49,7 +49,7 @@ function measure(contender: Contender, perSecond: number) {
   });
 }
 
-/** The longest request on the surviving instances. */
+/** Kills or pauses the leader, and returns the highest request latency on the other instances. */
 function failoverMs(signal: 'SIGKILL' | 'SIGSTOP'): Promise<number> {
   return warmedUp('quorate', async (run, { detach }) => {
     const leader = detach((await run(() => ({ kind: 'leads' }))).findIndex(({ count }) => count));
@@ -67,9 +67,9 @@ for (const perSecond of [900, 90].filter((rate) => only.test(`${rate}`))) {
   const ours = await measure('quorate', perSecond);
   const peers = [await measure('synced', perSecond), await measure('single', perSecond)];
   for (const row of Object.keys(ours) as (keyof typeof ours)[]) {
-    const figures = [ours, ...peers].map((each) => each[row].toFixed(1));
+    const cells = [ours, ...peers].map((each) => each[row].toFixed(1));
     const ratio = (ours[row] / peers[0]![row]).toFixed(2);
-    console.log(`| ${perSecond} requests/s: ${[row, ...figures, ratio].join(' | ')} |`);
+    console.log(`| ${perSecond} requests/s: ${[row, ...cells, ratio].join(' | ')} |`);
   }
 }
 if (only.test('failover')) {

@@ -13,16 +13,16 @@ import { World } from '../src/sim/world.ts';
 import { wholeMembers } from './sim/whole-members.ts';
 
 export async function main(): Promise<void> {
-  worlds();
+  measureEventKinds();
   await wholeMembers({ seeds: setting('seeds', 4), from: setting('from', 1) });
 }
 
-function setting(name: string, otherwise: number): number {
+function setting(name: string, fallback: number): number {
   const at = process.argv.indexOf(`--${name}`);
-  return at === -1 ? otherwise : Number(process.argv[at + 1] ?? otherwise);
+  return at === -1 ? fallback : Number(process.argv[at + 1] ?? fallback);
 }
 
-function worlds(): void {
+function measureEventKinds(): void {
   for (const waiting of [100, 10_000]) print(`heap alone, ${waiting} waiting`, heap(waiting));
   print('timers of five nodes', timers());
   print('packets of 300 bytes', packets());
@@ -42,13 +42,13 @@ function print(name: string, { events, ms }: Measured): void {
 function heap(waiting: number): Measured {
   const events = 2_000_000;
   const world = new World({ seed: 1 });
-  const planned = new EventHeap<null>();
+  const scheduled = new EventHeap<null>();
   const action = (): void => {
-    planned.push(planned.time + 10 * world.random.fraction(), null, 'event', action);
+    scheduled.push(scheduled.time + 10 * world.random.fraction(), null, 'event', action);
   };
   for (let count = 0; count < waiting; count++) action();
   const startMs = cpuMs();
-  for (let event = 0; event < events; event++) planned.pop()!();
+  for (let event = 0; event < events; event++) scheduled.pop()!();
   return { events, ms: cpuMs() - startMs };
 }
 
@@ -129,12 +129,12 @@ function streams(): Measured {
 
 function durableWrites(): Measured {
   const world = new World({ seed: 1 });
-  const head = new Uint8Array(32);
+  const header = new Uint8Array(32);
   const content = new Uint8Array(268);
   for (const name of 'abcde') {
     world.node(name).run(({ disk }) => {
       const write = (file: DiskFile, at: number): void => {
-        file.writeAndSync([head, content], at % 10_000_000, () => write(file, at + 300));
+        file.writeAndSync([header, content], at % 10_000_000, () => write(file, at + 300));
       };
       disk.open('log', 'create', (file) => {
         if (file instanceof QuorateError) throw file;

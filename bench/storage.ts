@@ -10,9 +10,9 @@ import { join } from 'node:path';
 import { NodeStores } from '../src/platform/files/node-stores.ts';
 import type { OrderedStore, StoreWrite } from '../src/ports/store.ts';
 
-function setting(name: string, otherwise: string): string {
+function setting(name: string, fallback: string): string {
   const at = process.argv.indexOf(`--${name}`);
-  return at === -1 ? otherwise : (process.argv[at + 1] ?? otherwise);
+  return at === -1 ? fallback : (process.argv[at + 1] ?? fallback);
 }
 
 const entries = Number(setting('entries', '100000'));
@@ -35,9 +35,9 @@ async function measure(
   work: () => Promise<void> | void,
 ): Promise<void> {
   const cpu = process.cpuUsage();
-  const begun = performance.now();
+  const startedMs = performance.now();
   await work();
-  const ms = performance.now() - begun;
+  const ms = performance.now() - startedMs;
   const { user, system } = process.cpuUsage(cpu);
   const rate = Math.round((count / ms) * 1000).toLocaleString('en');
   const each = ((user + system) / count).toFixed(1);
@@ -45,9 +45,9 @@ async function measure(
 }
 
 const store = await new Promise<OrderedStore>((resolve, reject) => {
-  new NodeStores(directory).open('store', (answer) => {
-    if (answer instanceof Error) reject(answer);
-    else resolve(answer);
+  new NodeStores(directory).open('store', (result) => {
+    if (result instanceof Error) reject(result);
+    else resolve(result);
   });
 });
 const write = (batch: StoreWrite[]): Promise<void> =>
@@ -70,9 +70,9 @@ for (const size of [16, 256, 4096]) {
             key: key(space, from + at, scattered),
             value,
           }));
-          const begun = performance.now();
+          const startedMs = performance.now();
           const written = write(batch);
-          stalledMs = Math.max(stalledMs, performance.now() - begun);
+          stalledMs = Math.max(stalledMs, performance.now() - startedMs);
           await written;
         }
       },

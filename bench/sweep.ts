@@ -12,7 +12,7 @@ import { workloads } from './sweep/workloads.ts';
 const ratioMax = 2;
 const worker = fileURLToPath(new URL('./sweep/worker.js', import.meta.url));
 
-/** A process for each row, so that no row collects the garbage of another. */
+/** Runs each row in its own process, so that no row pays for collecting another's garbage. */
 function measure(name: string, mode: string): [smallUs: number, largeUs: number] {
   const args = ['--expose-gc', worker, name, mode];
   return JSON.parse(execFileSync(process.execPath, args, { encoding: 'utf8' }));
@@ -25,8 +25,8 @@ for (const [name, { size }] of Object.entries(workloads)) {
     const row = `${name}, ${mode}`;
     if (!only.test(row)) continue;
     const [small, large] = measure(name, mode);
-    const figures = [small, large, large / small].map((each) => Number(each.toPrecision(3)));
-    console.log(`| ${[row, size, ...figures].join(' | ')} |`);
+    const cells = [small, large, large / small].map((each) => Number(each.toPrecision(3)));
+    console.log(`| ${[row, size, ...cells].join(' | ')} |`);
     if (large > ratioMax * small) failed.push(row);
   }
 }

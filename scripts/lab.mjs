@@ -8,10 +8,10 @@ import { join, resolve } from 'node:path';
 import { root } from './set-up/root.mjs';
 import { setUpOrExit } from './set-up.mjs';
 
-const [given] = process.argv.slice(2);
-const recording = given && resolve(process.env.INIT_CWD ?? process.cwd(), given);
+const [argument] = process.argv.slice(2);
+const recording = argument && resolve(process.env.INIT_CWD ?? process.cwd(), argument);
 if (recording && !existsSync(recording)) {
-  console.error(`${given} is not there. npm run lab [-- RECORDING] opens the laboratory.`);
+  console.error(`${argument} is not there. npm run lab [-- RECORDING] opens the laboratory.`);
   process.exit(1);
 }
 await setUpOrExit();

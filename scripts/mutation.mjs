@@ -29,7 +29,7 @@ const files = mutatedFiles().filter(
 if (files.length === 0) throw new Error(`no file in scope starts with ${positionals.join(', ')}`);
 const { Stryker, Instrumenter, vitestPlugin } = await loadStryker();
 
-// An ignored mutant is listed but not placed, which takes a fraction of the time.
+// Ignore every mutant: Stryker still lists them but skips instrumenting, which is much faster.
 const logger = { debug() {}, info() {}, warn: console.warn, isDebugEnabled: () => false };
 /** @type {{ mutants: Mutant[] }} */
 const { mutants } = await new Instrumenter(logger).instrument(

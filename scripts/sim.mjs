@@ -12,10 +12,10 @@ await setUpOrExit();
 
 const args = process.argv.slice(2);
 const [first = ''] = args;
-const ofBugs = { '--bugs': programs.plantedBugs, '--cost': programs.plantedBugsCost }[first];
+const bugsProgram = { '--bugs': programs.plantedBugs, '--cost': programs.plantedBugsCost }[first];
 const program =
-  ofBugs === undefined
+  bugsProgram === undefined
     ? [join(root, 'dist', 'cli', 'main.js'), 'sim', ...args]
-    : [builtPath(ofBugs), ...args.slice(1)];
+    : [builtPath(bugsProgram), ...args.slice(1)];
 const run = spawnSync(process.execPath, program, { cwd: root, stdio: 'inherit' });
 process.exitCode = run.status ?? 1;

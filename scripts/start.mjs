@@ -95,8 +95,8 @@ function argumentsOrExit() {
   const options = /** @type {const} */ ({ data: { type: 'string' }, help: { type: 'boolean' } });
   try {
     const { values, positionals } = parseArgs({ options, allowPositionals: true });
-    const [standard = ''] = starts.keys();
-    return { data: values.data, help: values.help ?? false, name: positionals[0] ?? standard };
+    const [defaultName = ''] = starts.keys();
+    return { data: values.data, help: values.help ?? false, name: positionals[0] ?? defaultName };
   } catch (error) {
     console.error(error instanceof Error ? error.message : error);
     return process.exit(1);

@@ -8,41 +8,41 @@ import { basename, join, resolve } from 'node:path';
 import { root } from './set-up/root.mjs';
 import { setUpOrExit } from './set-up.mjs';
 
-const [given, ...rest] = process.argv.slice(2);
+const [argument, ...rest] = process.argv.slice(2);
 const folder = process.env.INIT_CWD ?? process.cwd();
-const file = given === undefined ? '' : resolve(folder, given);
+const file = argument === undefined ? '' : resolve(folder, argument);
 if (!/\.m?ts$/.test(file) || !existsSync(file)) {
   console.error('npm run try -- FILE.ts runs a file like the examples of the README.');
-  if (given !== undefined) console.error(`${given} is not there, or is no TypeScript.`);
+  if (argument !== undefined) console.error(`${argument} is not there, or is no TypeScript.`);
   process.exit(1);
 }
 await setUpOrExit();
 
 // Copy the file into the package, where `quorate` resolves to this clone. Only this one file is
 // copied.
-const made = mkdtempSync(join(root, 'dist', 'try-'));
-process.on('exit', () => rmSync(made, { recursive: true, force: true }));
+const tempDir = mkdtempSync(join(root, 'dist', 'try-'));
+process.on('exit', () => rmSync(tempDir, { recursive: true, force: true }));
 for (const signal of ['SIGINT', 'SIGTERM']) process.on(signal, () => {});
 
 const name = basename(file);
-copyFileSync(file, join(made, name));
+copyFileSync(file, join(tempDir, name));
 const config = {
   extends: join(root, 'tsconfig.json'),
   compilerOptions: {
     noEmit: false,
-    outDir: made,
-    rootDir: made,
+    outDir: tempDir,
+    rootDir: tempDir,
     noUnusedLocals: false,
     noUnusedParameters: false,
   },
   include: [name],
   exclude: [],
 };
-writeFileSync(join(made, 'tsconfig.json'), JSON.stringify(config));
+writeFileSync(join(tempDir, 'tsconfig.json'), JSON.stringify(config));
 const tsc = join(root, 'node_modules', 'typescript', 'bin', 'tsc');
-const compiled = spawnSync(process.execPath, [tsc, '-p', made], { cwd: root, stdio: 'inherit' });
+const compiled = spawnSync(process.execPath, [tsc, '-p', tempDir], { cwd: root, stdio: 'inherit' });
 if (compiled.status !== 0) process.exit(1);
-const run = spawnSync(process.execPath, [join(made, name.replace(/ts$/, 'js')), ...rest], {
+const run = spawnSync(process.execPath, [join(tempDir, name.replace(/ts$/, 'js')), ...rest], {
   cwd: folder,
   stdio: 'inherit',
 });

@@ -66,7 +66,7 @@ function Navigation() {
   const view = viewShown();
   return (
     <nav aria-label={text.views}>
-      {views.filter(isOffered).map((name) => (
+      {views.filter(isAvailable).map((name) => (
         <a key={name} href={linkTo(name)} aria-current={name === view ? 'page' : undefined}>
           {text[name]}
         </a>
@@ -80,19 +80,19 @@ function Navigation() {
 }
 
 /** Whether the view has content that the current user may see. */
-function isOffered(view: View): boolean {
+function isAvailable(view: View): boolean {
   const { hasStore = false, hasMachines = false, user } = session.value ?? {};
   if (view === 'overview') return hasMember.value || isManaged.value;
   if ((view === 'access' || view === 'machines') && !hasMember.value) return false;
-  const isUser = user !== undefined && !user.everything;
-  if (view === 'machines') return hasMachines && !isUser;
-  return hasStore && !(view === 'access' && isUser);
+  const isRestrictedUser = user !== undefined && !user.everything;
+  if (view === 'machines') return hasMachines && !isRestrictedUser;
+  return hasStore && !(view === 'access' && isRestrictedUser);
 }
 
 function viewShown(): View {
   const { view } = route.value;
-  if (isOffered(view)) return view;
-  return isOffered('overview') ? 'overview' : 'queues';
+  if (isAvailable(view)) return view;
+  return isAvailable('overview') ? 'overview' : 'queues';
 }
 
 function CurrentView() {

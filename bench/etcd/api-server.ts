@@ -43,8 +43,8 @@ export class ApiServer {
   }
 
   async ready(): Promise<void> {
-    const endsMs = performance.now() + startMsMax;
-    while (performance.now() < endsMs && this.#child.exitCode === null) {
+    const deadlineMs = performance.now() + startMsMax;
+    while (performance.now() < deadlineMs && this.#child.exitCode === null) {
       if ((await this.ask('/readyz').catch(() => undefined)) === 200) return;
       // The certificate file may have been incomplete, so read it again on the next attempt.
       this.#agent = undefined;
@@ -68,10 +68,10 @@ export class ApiServer {
       https
         .request(
           { host, port: this.#port, path, method, headers, agent: this.#agent },
-          (answer) => {
-            answer
+          (response) => {
+            response
               .resume()
-              .on('end', () => resolve(answer.statusCode))
+              .on('end', () => resolve(response.statusCode))
               .on('error', reject);
           },
         )

@@ -81,8 +81,8 @@ export class Cluster {
     for (let tries = 0; tries < 100; tries++) {
       for (const [at, port] of this.ports.entries()) {
         const url = `http://127.0.0.1:${port}/v3/maintenance/status`;
-        const answer = await fetch(url, { method: 'POST', body: '{}' });
-        const { leader, header } = (await answer.json()) as {
+        const response = await fetch(url, { method: 'POST', body: '{}' });
+        const { leader, header } = (await response.json()) as {
           leader?: string;
           header?: { member_id: string };
         };
@@ -106,18 +106,18 @@ export class Cluster {
 
   /** Stops all members gracefully and starts them again. */
   async restart(): Promise<void> {
-    await Promise.all(this.#children.map((_, at) => this.#end(at, 'SIGTERM')));
+    await Promise.all(this.#children.map((_, at) => this.#stopMember(at, 'SIGTERM')));
     await this.#startAll();
   }
 
   /** Restarts one member, and returns the milliseconds until it serves a read. */
   async restartOne(at: number, read: (port: number) => Promise<boolean>): Promise<number> {
-    await this.#end(at, 'SIGTERM');
-    const begunMs = performance.now();
+    await this.#stopMember(at, 'SIGTERM');
+    const startedMs = performance.now();
     this.#start(at);
     const port = this.ports[at]!;
-    while (performance.now() - begunMs < startMsMax) {
-      if (await read(port).catch(() => false)) return performance.now() - begunMs;
+    while (performance.now() - startedMs < startMsMax) {
+      if (await read(port).catch(() => false)) return performance.now() - startedMs;
       await pause(5);
     }
     throw new Error(`${this.name} answers no read after a restart`);
@@ -125,7 +125,7 @@ export class Cluster {
 
   /** Kills all members and deletes their data. */
   async stop(): Promise<void> {
-    await Promise.all(this.#children.map((_, at) => this.#end(at, 'SIGKILL')));
+    await Promise.all(this.#children.map((_, at) => this.#stopMember(at, 'SIGKILL')));
     running.delete(this);
     rmSync(this.#directory, { recursive: true, force: true });
   }
@@ -138,7 +138,7 @@ export class Cluster {
 
   async #startAll(): Promise<void> {
     for (const at of this.#commands.keys()) this.#start(at);
-    for (const port of this.ports) await this.#healthy(port);
+    for (const port of this.ports) await this.#untilHealthy(port);
   }
 
   #start(at: number): void {
@@ -146,21 +146,21 @@ export class Cluster {
     this.#children[at] = spawn(program, args, { stdio: 'ignore' });
   }
 
-  async #end(at: number, signal: NodeJS.Signals): Promise<void> {
+  async #stopMember(at: number, signal: NodeJS.Signals): Promise<void> {
     const child = this.#children[at]!;
     if (child.exitCode !== null || child.signalCode !== null) return;
-    const ended = new Promise((resolve) => child.once('exit', resolve));
+    const exited = new Promise((resolve) => child.once('exit', resolve));
     child.kill(signal);
     const timer = setTimeout(() => child.kill('SIGKILL'), stopMsMax);
-    await ended;
+    await exited;
     clearTimeout(timer);
   }
 
-  async #healthy(port: number): Promise<void> {
-    const begunMs = performance.now();
-    while (performance.now() - begunMs < startMsMax) {
-      const answer = await fetch(`http://127.0.0.1:${port}/health`).catch(() => undefined);
-      if (answer?.status === 200) return;
+  async #untilHealthy(port: number): Promise<void> {
+    const startedMs = performance.now();
+    while (performance.now() - startedMs < startMsMax) {
+      const response = await fetch(`http://127.0.0.1:${port}/health`).catch(() => undefined);
+      if (response?.status === 200) return;
       await pause(healthMs);
     }
     throw new Error(`${this.name} does not serve on port ${port}`);

@@ -12,7 +12,7 @@ import { heading, inTurns, line, oneCell, oneColumn, verdict } from './table.ts'
 const putsCount = 5000;
 const firstCount = 10;
 
-interface Young {
+interface ColdStartResults {
   readonly startMs: number;
   readonly slowestMs: number;
   readonly startCpuMs: number;
@@ -22,45 +22,53 @@ interface Young {
 
 /** Node 24 and later optimize code sooner, so their target is lower. */
 const nodeMajor = Number(process.versions.node.split('.')[0]);
-const allCpuMsAim = nodeMajor < 24 ? 1200 : 900;
+const allCpuMsTarget = nodeMajor < 24 ? 1200 : 900;
 
-const lines: readonly (readonly [keyof Young, string, { readonly [members: number]: number }])[] = [
+const lines: readonly (readonly [
+  keyof ColdStartResults,
+  string,
+  { readonly [members: number]: number },
+])[] = [
   ['startMs', 'start to healthy, ms', {}],
   ['slowestMs', 'slowest of the first 10 puts, ms', { 1: 40, 3: 40 }],
   ['startCpuMs', 'start, CPU ms', {}],
   ['putsCpuMs', 'first 5,000 puts, CPU ms', {}],
-  ['allCpuMs', 'start and first 5,000, CPU ms', { 1: allCpuMsAim }],
+  ['allCpuMs', 'start and first 5,000, CPU ms', { 1: allCpuMsTarget }],
 ];
 
 export async function measureYoung(
   contenders: readonly Contender[],
   { members, rounds, folder }: { members: number; rounds: number; folder: string },
 ): Promise<void> {
-  const middles = await inTurns(contenders, rounds, (each) => measure(each, members, folder));
+  const medians = await inTurns(contenders, rounds, (each) => measure(each, members, folder));
   const title = members === 1 ? 'Just started, one member' : `Just started, ${members} members`;
   const names = contenders.map(({ name }) => name);
   console.log(heading(title, names, oneColumn));
-  for (const [figure, what, aims] of lines) {
-    const cells = middles.map((each) => oneCell(each[figure]));
-    const text = verdict({ ours: middles[0]![figure], most: aims[members], unit: 'ms' });
-    console.log(line(what, cells, text));
+  for (const [metric, label, targets] of lines) {
+    const cells = medians.map((each) => oneCell(each[metric]));
+    const text = verdict({ ours: medians[0]![metric], most: targets[members], unit: 'ms' });
+    console.log(line(label, cells, text));
   }
 }
 
-async function measure(contender: Contender, members: number, folder: string): Promise<Young> {
-  const begunMs = performance.now();
+async function measure(
+  contender: Contender,
+  members: number,
+  folder: string,
+): Promise<ColdStartResults> {
+  const launchedAtMs = performance.now();
   const cluster = await Cluster.start(contender, members);
   try {
-    const startMs = performance.now() - begunMs;
+    const startMs = performance.now() - launchedAtMs;
     const startCpuMs = cluster.cpuMicros() / 1000;
     const port = members === 1 ? cluster.ports[0]! : await cluster.leaderPort();
-    const asked = { port, path: put.path, body: put.body, folder };
+    const request = { port, path: put.path, body: put.body, folder };
     const beforeMs = cluster.cpuMicros() / 1000;
     const one = { connections: 1, streams: 1, until: { count: firstCount } };
     const many = { connections: 16, streams: 4, until: { count: putsCount - firstCount } };
     // With ten samples, p99 is the maximum.
-    const { p99Ms: slowestMs } = await h2load({ ...asked, ...one });
-    await h2load({ ...asked, ...many });
+    const { p99Ms: slowestMs } = await h2load({ ...request, ...one });
+    await h2load({ ...request, ...many });
     const putsCpuMs = cluster.cpuMicros() / 1000 - beforeMs;
     return { startMs, slowestMs, startCpuMs, putsCpuMs, allCpuMs: startCpuMs + putsCpuMs };
   } finally {

@@ -6,9 +6,9 @@ import { Connection } from './unary.ts';
 /** How many transactions are in flight while filling. */
 const fillersCount = 8;
 
-export async function fill(cluster: Cluster, space: string, count: number): Promise<void> {
+export async function fill(cluster: Cluster, prefix: string, count: number): Promise<void> {
   const connection = new Connection(await cluster.leaderPort());
-  const bodies = filling(space, count)[Symbol.iterator]();
+  const bodies = filling(prefix, count)[Symbol.iterator]();
   const filler = async (): Promise<void> => {
     for (let next = bodies.next(); next.done !== true; next = bodies.next()) {
       await connection.call(paths.txn, next.value);

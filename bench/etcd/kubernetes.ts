@@ -29,18 +29,18 @@ export async function measureKubernetes(
   if (error !== undefined) {
     return console.log(`\nKubernetes is left out: there is no ${apiServerProgram} on the PATH.`);
   }
-  const middles = await inTurns(contenders, rounds, (each) => measure(each, folder));
+  const medians = await inTurns(contenders, rounds, (each) => measure(each, folder));
   const names = contenders.map(({ name }) => name);
   console.log(heading(`${stdout.trim()}, one member`, names, oneColumn));
-  for (const figure of Object.keys(lines) as (keyof Results)[]) {
-    const cells = middles.map((each) => oneCell(each[figure]));
-    console.log(line(lines[figure], cells, ''));
+  for (const metric of Object.keys(lines) as (keyof Results)[]) {
+    const cells = medians.map((each) => oneCell(each[metric]));
+    console.log(line(lines[metric], cells, ''));
   }
 }
 
 async function measure(contender: Contender, folder: string): Promise<Results> {
   const cluster = await Cluster.start(contender, 1);
-  const begunMs = performance.now();
+  const startedMs = performance.now();
   const server = await ApiServer.start(cluster.ports[0]!, folder);
   try {
     await server.ready();
@@ -48,7 +48,7 @@ async function measure(contender: Contender, folder: string): Promise<Results> {
     const beforeMicros = cluster.cpuMicros();
     await createObjects(server);
     return {
-      readyMs: readyAtMs - begunMs,
+      readyMs: readyAtMs - startedMs,
       createMs: performance.now() - readyAtMs,
       createCpuMs: (cluster.cpuMicros() - beforeMicros) / 1000,
     };

@@ -21,11 +21,11 @@ export async function measureLarge(
   const all: Filled[] = [];
   for (const contender of contenders) {
     const cluster = await Cluster.start(contender, members);
-    const begunMs = performance.now();
+    const startedMs = performance.now();
     await fill(cluster, 'x', count);
-    all.push({ cluster, fillMs: performance.now() - begunMs, restartsMs: [] });
+    all.push({ cluster, fillMs: performance.now() - startedMs, restartsMs: [] });
   }
-  const filledMiB = all.map(({ cluster }) => mostMemory(cluster));
+  const filledMiB = all.map(({ cluster }) => highestMemory(cluster));
   for (let round = 0; round < rounds; round++) {
     for (const { cluster, restartsMs } of round % 2 === 0 ? all : [...all].reverse()) {
       const follower = ((await cluster.leader()) + 1) % members;
@@ -35,25 +35,25 @@ export async function measureLarge(
   const names = contenders.map(({ name }) => name);
   console.log(heading(`${count.toLocaleString('en')} keys, ${members} members`, names, oneColumn));
   const lines = [
-    { what: 'filling them, ms', unit: 'ms', figures: all.map(({ fillMs }) => fillMs) },
-    { what: 'memory, MiB', unit: 'MiB', figures: filledMiB.map((each) => each.all) },
-    { what: 'without files, MiB', unit: 'MiB', figures: filledMiB.map(({ own }) => own) },
+    { what: 'filling them, ms', unit: 'ms', values: all.map(({ fillMs }) => fillMs) },
+    { what: 'memory, MiB', unit: 'MiB', values: filledMiB.map((each) => each.all) },
+    { what: 'without files, MiB', unit: 'MiB', values: filledMiB.map(({ own }) => own) },
     {
       what: 'restart to the first read, ms',
       unit: 'ms',
-      figures: all.map(({ restartsMs }) => median(restartsMs)),
+      values: all.map(({ restartsMs }) => median(restartsMs)),
     },
   ];
   const etcd = contenders.findIndex(({ eventLoop }) => !eventLoop);
-  for (const { what, unit, figures } of lines) {
-    const text = verdict({ ours: figures[0]!, most: figures[etcd], unit });
-    console.log(line(what, figures.map(oneCell), text));
+  for (const { what, unit, values } of lines) {
+    const text = verdict({ ours: values[0]!, most: values[etcd], unit });
+    console.log(line(what, values.map(oneCell), text));
   }
   await Promise.all(all.map(({ cluster }) => cluster.stop()));
 }
 
 /** The memory use of the member that uses the most. */
-function mostMemory(cluster: Cluster): { readonly all: number; readonly own: number } {
+function highestMemory(cluster: Cluster): { readonly all: number; readonly own: number } {
   return cluster.memoryMiB().reduce((most, each) => (each.all > most.all ? each : most));
 }
 
@@ -61,8 +61,8 @@ function mostMemory(cluster: Cluster): { readonly all: number; readonly own: num
 async function readsLast(port: number, count: number): Promise<boolean> {
   const connection = new Connection(port);
   try {
-    const answer = await connection.call(paths.range, rangeOf(keyOf('x', count - 1)));
-    return answer.length > 256;
+    const response = await connection.call(paths.range, rangeOf(keyOf('x', count - 1)));
+    return response.length > 256;
   } finally {
     connection.close();
   }

@@ -32,7 +32,7 @@ export interface LoadFound {
 }
 
 /** How long a client may overrun its duration before it is killed and the benchmark fails. */
-const patienceMs = 60_000;
+const overrunMsMax = 60_000;
 
 /** Running clients, tracked so that none outlives the benchmark. */
 const clients = new Set<ChildProcess>();
@@ -57,14 +57,18 @@ async function run(
   line: (text: string) => void = () => {},
 ): Promise<string> {
   const child = startClient(command, ['ignore', 'pipe', 'inherit']);
-  const timer = setTimeout(() => child.kill('SIGKILL'), seconds * 1000 + patienceMs);
+  const timer = setTimeout(() => child.kill('SIGKILL'), seconds * 1000 + overrunMsMax);
   let output = '';
-  let told = 0;
+  let lineStart = 0;
   child.stdout!.setEncoding('utf8').on('data', (text: string) => {
     output += text;
-    for (let end = output.indexOf('\n', told); end !== -1; end = output.indexOf('\n', told)) {
-      line(output.slice(told, end));
-      told = end + 1;
+    for (
+      let end = output.indexOf('\n', lineStart);
+      end !== -1;
+      end = output.indexOf('\n', lineStart)
+    ) {
+      line(output.slice(lineStart, end));
+      lineStart = end + 1;
     }
   });
   const code = await new Promise((resolve) => child.once('close', resolve));
@@ -79,24 +83,24 @@ export const worker = fileURLToPath(new URL('./worker.js', import.meta.url));
 /** Runs a client. Calls `begun` after its warm-up and `done` after its measurement. */
 export async function clientLoad(
   client: 'many-keys' | 'watchers' | 'go',
-  asked: LoadRequest | WatchRequest,
+  request: LoadRequest | WatchRequest,
   { begun, done }: { readonly begun: () => void; readonly done: () => void },
 ): Promise<LoadFound> {
-  let found: LoadFound | undefined;
+  let result: LoadFound | undefined;
   const command: [string, ...string[]] =
     client === 'go' ? [goProgram('client')] : [process.execPath, worker, client];
-  await run([...command, JSON.stringify(asked)], asked.seconds, (text) => {
+  await run([...command, JSON.stringify(request)], request.seconds, (text) => {
     if (text === 'begin') return begun();
     done();
-    found = JSON.parse(text) as LoadFound;
+    result = JSON.parse(text) as LoadFound;
   });
-  if (found === undefined) throw new Error(`${client} found nothing`);
-  if (found.failed > 0) throw new Error(`${found.failed} requests of ${client} failed`);
-  return found;
+  if (result === undefined) throw new Error(`${client} found nothing`);
+  if (result.failed > 0) throw new Error(`${result.failed} requests of ${client} failed`);
+  return result;
 }
 
 /** The request that h2load repeats, with a duration or a count. */
-export interface Repeated {
+export interface H2loadOptions {
   readonly port: number;
   readonly path: string;
   readonly body: Uint8Array;
@@ -108,23 +112,23 @@ export interface Repeated {
 }
 
 /** Repeats one request with h2load. It ignores gRPC status, so check the request beforehand. */
-export async function h2load(asked: Repeated): Promise<LoadFound> {
-  const [file, log] = [join(asked.folder, 'body'), join(asked.folder, 'requests.log')];
-  writeFileSync(file, asked.body);
+export async function h2load(request: H2loadOptions): Promise<LoadFound> {
+  const [file, log] = [join(request.folder, 'body'), join(request.folder, 'requests.log')];
+  writeFileSync(file, request.body);
   writeFileSync(log, '');
-  const { connections, streams, until } = asked;
-  const begunMs = performance.now();
+  const { connections, streams, until } = request;
+  const startedMs = performance.now();
   await run(
     [
       'h2load',
       ...('seconds' in until ? ['-D', String(until.seconds)] : ['-n', String(until.count)]),
       ...['-c', String(connections), '-m', String(streams), '-t', '1'],
       ...['-H', 'content-type: application/grpc', '-H', 'te: trailers', '-d', file],
-      ...[`--log-file=${log}`, `http://127.0.0.1:${asked.port}${asked.path}`],
+      ...[`--log-file=${log}`, `http://127.0.0.1:${request.port}${request.path}`],
     ],
     'seconds' in until ? until.seconds : 0,
   );
-  const seconds = 'seconds' in until ? until.seconds : (performance.now() - begunMs) / 1000;
+  const seconds = 'seconds' in until ? until.seconds : (performance.now() - startedMs) / 1000;
   const lines = readFileSync(log, 'latin1').split('\n').slice(0, -1);
   const micros = Float64Array.from(lines, (line) => Number(line.split('\t')[2])).sort();
   const failed = lines.filter((line) => line.split('\t')[1] !== '200').length;

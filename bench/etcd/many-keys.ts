@@ -7,65 +7,71 @@ import type { LoadFound, LoadRequest } from './load.ts';
 import { keyOf, manyKeys, paths, putOf, rangeOf, txnOf } from './requests.ts';
 import { Connection, percentile } from './unary.ts';
 
-export async function manyKeysLoad(asked: LoadRequest, begun: () => void): Promise<LoadFound> {
-  const path = paths[asked.kind === 'serializable' ? 'range' : asked.kind];
+export async function manyKeysLoad(
+  request: LoadRequest,
+  onWarmedUp: () => void,
+): Promise<LoadFound> {
+  const path = paths[request.kind === 'serializable' ? 'range' : request.kind];
   const bodyOf: Record<LoadRequest['kind'], (key: string) => Buffer> = {
     put: putOf,
     txn: txnOf,
     range: (key) => rangeOf(key),
     serializable: (key) => rangeOf(key, true),
   };
-  const bodies = Array.from({ length: manyKeys }, (_, at) => bodyOf[asked.kind](keyOf('k', at)));
+  const bodies = Array.from({ length: manyKeys }, (_, at) => bodyOf[request.kind](keyOf('k', at)));
 
   const tookMs: number[] = [];
   let failed = 0;
   let counting = false;
-  let over = false;
+  let stopped = false;
   // A stride that is coprime with the key count visits every key, in scattered order.
-  let turn = 0;
+  let keyIndex = 0;
 
   function caller(connection: Connection): Promise<void> {
     return new Promise((resolve) => {
       const next = (): void => {
-        if (over) return resolve();
-        turn = (turn + 7919) % manyKeys;
-        const begunMs = performance.now();
+        if (stopped) return resolve();
+        keyIndex = (keyIndex + 7919) % manyKeys;
+        const startedMs = performance.now();
         const stream = connection.open(path, {
           ended: (status) => {
             if (status !== 0) failed++;
-            else if (counting) tookMs.push(performance.now() - begunMs);
-            if (failed > 1000) over = true;
+            else if (counting) tookMs.push(performance.now() - startedMs);
+            if (failed > 1000) stopped = true;
             next();
           },
         });
-        stream.end(bodies[turn]);
+        stream.end(bodies[keyIndex]);
       };
       next();
     });
   }
 
-  const connections = Array.from({ length: asked.connections }, () => new Connection(asked.port));
+  const connections = Array.from(
+    { length: request.connections },
+    () => new Connection(request.port),
+  );
   const callers = connections.flatMap((connection) =>
-    Array.from({ length: asked.streams }, () => caller(connection)),
+    Array.from({ length: request.streams }, () => caller(connection)),
   );
   const pause = (ms: number): Promise<void> => new Promise((resolve) => setTimeout(resolve, ms));
-  await pause(asked.warmUpMs);
+  await pause(request.warmUpMs);
   counting = true;
-  begun();
-  const begunMs = performance.now();
-  await pause(asked.seconds * 1000);
+  onWarmedUp();
+  const startedMs = performance.now();
+  await pause(request.seconds * 1000);
   counting = false;
-  const seconds = (performance.now() - begunMs) / 1000;
+  const seconds = (performance.now() - startedMs) / 1000;
   const sorted = Float64Array.from(tookMs).sort();
-  const found: LoadFound = {
+  const result: LoadFound = {
     count: sorted.length,
     seconds,
     medianMs: percentile(sorted, 0.5),
     p99Ms: percentile(sorted, 0.99),
     failed,
   };
-  over = true;
+  stopped = true;
   await Promise.all(callers);
   for (const connection of connections) connection.close();
-  return found;
+  return result;
 }

@@ -8,11 +8,11 @@ const value = new Uint8Array(256).fill(0x76);
 /** How many keys the many-keys client reads and writes. */
 export const manyKeys = 10_000;
 /** Puts per transaction while filling a server. */
-const filledAtOnce = 100;
+const putsPerTransaction = 100;
 
-/** The 8-byte key number `at` under the one-letter prefix `space`. */
-export function keyOf(space: string, at: number): string {
-  return space + String(at).padStart(7, '0');
+/** The 8-byte key number `at` under a one-letter `prefix`. */
+export function keyOf(prefix: string, at: number): string {
+  return prefix + String(at).padStart(7, '0');
 }
 
 export const paths = {
@@ -40,13 +40,13 @@ export const txnOf = (key: string): Buffer =>
     success: [{ request: { case: 'requestPut', value: { key: bytes(key), value } } }],
   });
 
-/** Transactions that put `count` keys under the prefix `space`. */
-export function* filling(space: string, count: number): Iterable<Buffer> {
-  for (let from = 0; from < count; from += filledAtOnce) {
-    const success = Array.from({ length: Math.min(filledAtOnce, count - from) }, (_, at) => ({
+/** Transactions that put `count` keys under `prefix`. */
+export function* filling(prefix: string, count: number): Iterable<Buffer> {
+  for (let from = 0; from < count; from += putsPerTransaction) {
+    const success = Array.from({ length: Math.min(putsPerTransaction, count - from) }, (_, at) => ({
       request: {
         case: 'requestPut' as const,
-        value: { key: bytes(keyOf(space, from + at)), value },
+        value: { key: bytes(keyOf(prefix, from + at)), value },
       },
     }));
     yield body(pb.TxnRequestSchema, { success });

@@ -37,26 +37,26 @@ const many = (kind: LoadRequest['kind']) => ({ by: 'many-keys', kind }) as const
 const go = (kind: 'put' | 'txn' | 'range') => ({ by: 'go', kind }) as const;
 const watchers = { by: 'watchers', watchers: 1000 } as const;
 
-const of64 = { connections: 16, streams: 4 };
-const of256 = { connections: 16, streams: 16 };
+const inFlight64 = { connections: 16, streams: 4 };
+const inFlight256 = { connections: 16, streams: 16 };
 const reads256 = { connections: 4, streams: 64 };
-const of1 = { connections: 1, streams: 1 };
-const of4 = { connections: 4, streams: 1 };
-const of16 = { connections: 16, streams: 1 };
+const inFlight1 = { connections: 1, streams: 1 };
+const inFlight4 = { connections: 4, streams: 1 };
+const inFlight16 = { connections: 16, streams: 1 };
 
 /** High-concurrency rows come first, because they warm up the server. */
-const ofThree: readonly Table[] = [
+const threeMemberTables: readonly Table[] = [
   {
     title: 'Writes of many clients',
     reads: false,
     rows: [
-      { what: 'put 256', aim: 60, eventLoopAim: 20, ...of256, load: put },
-      { what: 'put 64', aim: 80, ...of64, load: put },
-      { what: 'put 256 many keys', aim: 90, ...of256, load: many('put') },
-      { what: 'put 64 many keys', ...of64, load: many('put') },
-      { what: 'txn 64 many keys', aim: 150, ...of64, load: many('txn') },
-      { what: 'put 256 Go client', ...of256, load: go('put') },
-      { what: 'txn 64 Go client', ...of64, load: go('txn') },
+      { what: 'put 256', aim: 60, eventLoopAim: 20, ...inFlight256, load: put },
+      { what: 'put 64', aim: 80, ...inFlight64, load: put },
+      { what: 'put 256 many keys', aim: 90, ...inFlight256, load: many('put') },
+      { what: 'put 64 many keys', ...inFlight64, load: many('put') },
+      { what: 'txn 64 many keys', aim: 150, ...inFlight64, load: many('txn') },
+      { what: 'put 256 Go client', ...inFlight256, load: go('put') },
+      { what: 'txn 64 Go client', ...inFlight64, load: go('txn') },
       { what: 'event to 1000 watchers', connections: 10, streams: 10, load: watchers },
     ],
   },
@@ -64,10 +64,10 @@ const ofThree: readonly Table[] = [
     title: 'Writes of few clients',
     reads: false,
     rows: [
-      { what: 'put 16', ...of16, load: put },
-      { what: 'put 4', ...of4, load: put },
-      { what: 'put 1', aim: 700, ...of1, load: put },
-      { what: 'put 1 many keys', ...of1, load: many('put') },
+      { what: 'put 16', ...inFlight16, load: put },
+      { what: 'put 4', ...inFlight4, load: put },
+      { what: 'put 1', aim: 700, ...inFlight1, load: put },
+      { what: 'put 1 many keys', ...inFlight1, load: many('put') },
     ],
   },
   {
@@ -77,8 +77,8 @@ const ofThree: readonly Table[] = [
       { what: 'range 256', aim: 15, ...reads256, load: range },
       { what: 'serializable range 256', aim: 12, eventLoopAim: 8, ...reads256, load: local },
       { what: 'range 256 Go client', ...reads256, load: go('range') },
-      { what: 'range 64 many keys', ...of64, load: many('range') },
-      { what: 'serializable range 64 many keys', ...of64, load: many('serializable') },
+      { what: 'range 64 many keys', ...inFlight64, load: many('range') },
+      { what: 'serializable range 64 many keys', ...inFlight64, load: many('serializable') },
     ],
   },
   {
@@ -86,20 +86,20 @@ const ofThree: readonly Table[] = [
     reads: true,
     rows: [
       { what: 'range 16 of 1000 keys', connections: 4, streams: 4, load: thousand },
-      { what: 'range 1', ...of1, load: range },
-      { what: 'serializable range 1', ...of1, load: local },
+      { what: 'range 1', ...inFlight1, load: range },
+      { what: 'serializable range 1', ...inFlight1, load: local },
     ],
   },
 ];
 
-const ofOne: readonly Table[] = [
+const oneMemberTables: readonly Table[] = [
   {
     title: 'Writes to one member',
     reads: false,
     rows: [
-      { what: 'one member: put 256', ...of256, load: put },
-      { what: 'one member: txn 64 many keys', ...of64, load: many('txn') },
-      { what: 'one member: put 1', ...of1, load: put },
+      { what: 'one member: put 256', ...inFlight256, load: put },
+      { what: 'one member: txn 64 many keys', ...inFlight64, load: many('txn') },
+      { what: 'one member: put 1', ...inFlight1, load: put },
     ],
   },
   {
@@ -107,12 +107,12 @@ const ofOne: readonly Table[] = [
     reads: true,
     rows: [
       { what: 'one member: range 256', ...reads256, load: range },
-      { what: 'one member: range 1', ...of1, load: range },
+      { what: 'one member: range 1', ...inFlight1, load: range },
     ],
   },
 ];
 
 export const sizes = [
-  { members: 3, tables: ofThree },
-  { members: 1, tables: ofOne },
+  { members: 3, tables: threeMemberTables },
+  { members: 1, tables: oneMemberTables },
 ] as const;

@@ -26,12 +26,12 @@ const warmUpSeconds = 3;
 /** Warm-up before each row, with that row's requests. */
 const settleSeconds = 1;
 const profiledFunctions = 20;
-const timesMax = 3;
+const attemptsMax = 3;
 
 /** One row's median results, for each contender. */
-interface Found {
+interface RowResult {
   readonly row: Row;
-  readonly middles: readonly table.Measured[];
+  readonly medians: readonly table.Measured[];
 }
 
 export async function measureTables(
@@ -49,7 +49,7 @@ export async function measureTables(
     );
   }
   const names = contenders.map(({ name }) => name);
-  const all: Found[] = [];
+  const all: RowResult[] = [];
   for (const reads of [false, true]) {
     const chosen = tables.filter((each) => each.reads === reads);
     if (chosen.length === 0) continue;
@@ -68,13 +68,13 @@ export async function measureTables(
 }
 
 /** Prints the leader's event loop time from the same rounds, which bounds maximum throughput. */
-function printEventLoops(names: readonly string[], all: readonly Found[]): void {
+function printEventLoops(names: readonly string[], all: readonly RowResult[]): void {
   const title = 'Event loop of the leader, CPU µs';
   console.log(table.heading(title, names, table.oneColumn));
-  for (const { row, middles } of all) {
-    const cells = middles.map(({ busiestMicros }) => table.oneCell(busiestMicros));
-    const aim = { ours: middles[0]!.busiestMicros, most: row.eventLoopAim, unit: 'µs' };
-    console.log(table.line(row.what, cells, table.verdict(aim)));
+  for (const { row, medians } of all) {
+    const cells = medians.map(({ busiestMicros }) => table.oneCell(busiestMicros));
+    const target = { ours: medians[0]!.busiestMicros, most: row.eventLoopAim, unit: 'µs' };
+    console.log(table.line(row.what, cells, table.verdict(target)));
   }
 }
 
@@ -102,25 +102,26 @@ async function measureRow(
   clusters: readonly Cluster[],
   row: Row,
   settings: Settings,
-): Promise<Found> {
-  const middles = await table.inTurns(clusters, settings.rounds, (each) =>
+): Promise<RowResult> {
+  const medians = await table.inTurns(clusters, settings.rounds, (each) =>
     measure(each, row, settings),
   );
   const etcd = clusters.findIndex(({ contender }) => !contender.eventLoop);
-  const most = row.aim ?? middles[etcd]?.cpuMicros;
-  const text = table.verdict({ ours: middles[0]!.cpuMicros, most, unit: 'µs' });
-  console.log(table.line(row.what, middles.map(table.loadCells), text));
+  const most = row.aim ?? medians[etcd]?.cpuMicros;
+  const text = table.verdict({ ours: medians[0]!.cpuMicros, most, unit: 'µs' });
+  console.log(table.line(row.what, medians.map(table.loadCells), text));
   if (settings.profile) await showProfile(clusters[0]!, row, settings);
-  return { row, middles };
+  return { row, medians };
 }
 
 /** Measures a row. Retries if the leader changed, because requests then fail or are forwarded. */
 async function measure(cluster: Cluster, row: Row, settings: Settings): Promise<table.Measured> {
-  for (let time = 1; ; time++) {
+  for (let attempt = 1; ; attempt++) {
     const leader = await cluster.leader();
     const measured = await measureAt(cluster, leader, row, settings);
     if ((await cluster.leader()) === leader) return measured;
-    if (time === timesMax) throw new Error(`${cluster.name}: no leader lasts for "${row.what}"`);
+    if (attempt === attemptsMax)
+      throw new Error(`${cluster.name}: no leader lasts for "${row.what}"`);
   }
 }
 
@@ -142,12 +143,12 @@ async function measureAt(
   const done = (): void => {
     after = used();
   };
-  const found = await load(row, cluster.ports[leader]!, settings, { begun, done });
-  return table.measuredOf(found, after[0] - before[0], after[1] - before[1]);
+  const result = await load(row, cluster.ports[leader]!, settings, { begun, done });
+  return table.measuredOf(result, after[0] - before[0], after[1] - before[1]);
 }
 
 /** Callbacks at the start and end of the measured interval. */
-interface Marks {
+interface IntervalCallbacks {
   readonly begun: () => void;
   readonly done: () => void;
 }
@@ -156,24 +157,24 @@ async function load(
   { load, connections, streams }: Row,
   port: number,
   { seconds, folder }: Settings,
-  marks: Marks,
+  callbacks: IntervalCallbacks,
 ): Promise<LoadFound> {
-  const asked = { port, connections, streams, warmUpMs: settleSeconds * 1000, seconds };
+  const request = { port, connections, streams, warmUpMs: settleSeconds * 1000, seconds };
   switch (load.by) {
     case 'h2load': {
       const { path, body } = load;
       const repeated = { port, path, body, connections, streams, folder };
       await h2load({ ...repeated, until: { seconds: settleSeconds } });
-      marks.begun();
-      const found = await h2load({ ...repeated, until: { seconds } });
-      marks.done();
-      return found;
+      callbacks.begun();
+      const result = await h2load({ ...repeated, until: { seconds } });
+      callbacks.done();
+      return result;
     }
     case 'many-keys':
     case 'go':
-      return clientLoad(load.by, { ...asked, kind: load.kind }, marks);
+      return clientLoad(load.by, { ...request, kind: load.kind }, callbacks);
     case 'watchers':
-      return clientLoad('watchers', { ...asked, watchers: load.watchers }, marks);
+      return clientLoad('watchers', { ...request, watchers: load.watchers }, callbacks);
   }
 }
 

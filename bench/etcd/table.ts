@@ -31,12 +31,12 @@ export function median(values: readonly number[]): number {
 }
 
 /** The median of each metric over several rounds. */
-function middle<Results extends object>(
+function medianOfRounds<Results extends object>(
   rounds: readonly Results[],
 ): { [Name in keyof Results]: number } {
   const names = Object.keys(rounds[0]!) as (keyof Results)[];
-  const middles = names.map((name) => [name, median(rounds.map((each) => Number(each[name])))]);
-  return Object.fromEntries(middles) as { [Name in keyof Results]: number };
+  const medians = names.map((name) => [name, median(rounds.map((each) => Number(each[name])))]);
+  return Object.fromEntries(medians) as { [Name in keyof Results]: number };
 }
 
 /**
@@ -47,12 +47,12 @@ export async function inTurns<Each, Results extends object>(
   rounds: number,
   measure: (each: Each) => Promise<Results>,
 ): Promise<{ [Name in keyof Results]: number }[]> {
-  const found = all.map((): Results[] => []);
+  const results = all.map((): Results[] => []);
   const order = [...all.keys()];
   for (let round = 0; round < rounds; round++, order.reverse()) {
-    for (const at of order) found[at]!.push(await measure(all[at]!));
+    for (const at of order) results[at]!.push(await measure(all[at]!));
   }
-  return found.map((each) => middle(each));
+  return results.map((each) => medianOfRounds(each));
 }
 
 const firstWidth = 34;
@@ -90,10 +90,10 @@ export interface Aim {
   readonly unit: string;
 }
 
-export function verdict(aim: Aim | undefined): string {
-  if (aim?.most === undefined) return '';
-  const met = aim.ours <= aim.most;
-  return `≤ ${Number(digits(aim.most))} ${aim.unit}: ${met ? 'met' : 'missed'}`;
+export function verdict(target: Aim | undefined): string {
+  if (target?.most === undefined) return '';
+  const met = target.ours <= target.most;
+  return `≤ ${Number(digits(target.most))} ${target.unit}: ${met ? 'met' : 'missed'}`;
 }
 
 export function line(what: string, cells: readonly (readonly string[])[], end: string): string {

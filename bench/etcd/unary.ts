@@ -42,10 +42,10 @@ export class Connection {
   open(path: string, events: StreamEvents): http2.ClientHttp2Stream {
     const stream = this.#session.request({ ...headers, ':path': path });
     let status = -1;
-    const take = (fields: http2.IncomingHttpHeaders): void => {
+    const readStatus = (fields: http2.IncomingHttpHeaders): void => {
       if (fields['grpc-status'] !== undefined) status = Number(fields['grpc-status']);
     };
-    stream.on('response', take).on('trailers', take);
+    stream.on('response', readStatus).on('trailers', readStatus);
     let rest: Buffer = Buffer.alloc(0);
     stream.on('data', (chunk: Buffer) => {
       if (events.message === undefined) return;
@@ -64,13 +64,13 @@ export class Connection {
   /** A unary call. */
   call(path: string, request: Buffer): Promise<Buffer> {
     return new Promise((resolve, reject) => {
-      let answer: Buffer | undefined;
+      let response: Buffer | undefined;
       const stream = this.open(path, {
         message: (bytes) => {
-          answer = bytes;
+          response = bytes;
         },
         ended: (status) => {
-          if (status === 0 && answer !== undefined) resolve(answer);
+          if (status === 0 && response !== undefined) resolve(response);
           else reject(new Error(`${path} ended with status ${status}`));
         },
       });
@@ -83,7 +83,7 @@ export class Connection {
   }
 }
 
-/** The quantile `part` (0 to 1) of sorted numbers. */
-export function percentile(sorted: ArrayLike<number>, part: number): number {
-  return sorted[Math.min(sorted.length - 1, Math.floor(sorted.length * part))] ?? Number.NaN;
+/** The quantile `fraction` (0 to 1) of sorted numbers. */
+export function percentile(sorted: ArrayLike<number>, fraction: number): number {
+  return sorted[Math.min(sorted.length - 1, Math.floor(sorted.length * fraction))] ?? Number.NaN;
 }

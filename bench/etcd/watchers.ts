@@ -7,31 +7,37 @@ import type { LoadFound, WatchRequest } from './load.ts';
 import { keyOf, paths, putOf, watchOf } from './requests.ts';
 import { Connection, percentile } from './unary.ts';
 
-export async function watchersLoad(asked: WatchRequest, begun: () => void): Promise<LoadFound> {
+export async function watchersLoad(
+  request: WatchRequest,
+  onWarmedUp: () => void,
+): Promise<LoadFound> {
   const key = keyOf('w', 0);
   const create = watchOf(key);
   const put = putOf(key);
-  const perStream = asked.watchers / (asked.connections * asked.streams);
+  const perStream = request.watchers / (request.connections * request.streams);
 
   let arrived = 0;
   let allArrived = (): void => {};
   let sentMs = 0;
   let counting = false;
-  let over = false;
+  let stopped = false;
   let failed = 0;
   const delaysMs: number[] = [];
 
-  const connections = Array.from({ length: asked.connections }, () => new Connection(asked.port));
+  const connections = Array.from(
+    { length: request.connections },
+    () => new Connection(request.port),
+  );
   for (const connection of connections) {
-    for (let at = 0; at < asked.streams; at++) {
+    for (let at = 0; at < request.streams; at++) {
       const stream = connection.open(paths.watch, {
         message: () => {
           if (counting) delaysMs.push(performance.now() - sentMs);
           arrived++;
-          if (arrived === asked.watchers) allArrived();
+          if (arrived === request.watchers) allArrived();
         },
         ended: () => {
-          if (!over) throw new Error('a stream of watches ended');
+          if (!stopped) throw new Error('a stream of watches ended');
         },
       });
       for (let watch = 0; watch < perStream; watch++) stream.write(create);
@@ -39,7 +45,7 @@ export async function watchersLoad(asked: WatchRequest, begun: () => void): Prom
   }
 
   /** Calls `send` and waits until every watcher has received one message. */
-  function everybody(send: () => void): Promise<void> {
+  function sendAndAwaitAll(send: () => void): Promise<void> {
     arrived = 0;
     return new Promise((resolve) => {
       allArrived = resolve;
@@ -48,30 +54,30 @@ export async function watchersLoad(asked: WatchRequest, begun: () => void): Prom
   }
 
   // First wait for every watch's creation response.
-  if (arrived < asked.watchers) {
+  if (arrived < request.watchers) {
     await new Promise<void>((resolve) => {
       allArrived = resolve;
     });
   }
-  const writer = new Connection(asked.port);
-  const untilMs = { begin: performance.now() + asked.warmUpMs, end: Number.POSITIVE_INFINITY };
-  let begunMs = 0;
+  const writer = new Connection(request.port);
+  const untilMs = { begin: performance.now() + request.warmUpMs, end: Number.POSITIVE_INFINITY };
+  let startedMs = 0;
   while (performance.now() < untilMs.end) {
     if (!counting && performance.now() >= untilMs.begin) {
       counting = true;
-      begun();
-      begunMs = performance.now();
-      untilMs.end = begunMs + asked.seconds * 1000;
+      onWarmedUp();
+      startedMs = performance.now();
+      untilMs.end = startedMs + request.seconds * 1000;
     }
-    await everybody(() => {
+    await sendAndAwaitAll(() => {
       sentMs = performance.now();
       writer.call(paths.put, put).catch(() => failed++);
     });
   }
-  const found = { ...summary(delaysMs), seconds: (performance.now() - begunMs) / 1000, failed };
-  over = true;
+  const result = { ...summary(delaysMs), seconds: (performance.now() - startedMs) / 1000, failed };
+  stopped = true;
   for (const connection of [...connections, writer]) connection.close();
-  return found;
+  return result;
 }
 
 function summary(delaysMs: readonly number[]): Pick<LoadFound, 'count' | 'medianMs' | 'p99Ms'> {

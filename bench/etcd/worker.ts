@@ -8,11 +8,15 @@ import { manyKeysLoad } from './many-keys.ts';
 import { profileOnSignal } from './profile-hook.ts';
 import { watchersLoad } from './watchers.ts';
 
-const [, , what, asked = ''] = process.argv;
-const begun = (): void => console.log('begin');
+const [, , client, requestJson = ''] = process.argv;
+const onWarmedUp = (): void => console.log('begin');
 const profiles = process.env.QUORATE_BENCH_PROFILE;
-if (what === 'many-keys') {
-  console.log(JSON.stringify(await manyKeysLoad(JSON.parse(asked) as LoadRequest, begun)));
-} else if (what === 'watchers') {
-  console.log(JSON.stringify(await watchersLoad(JSON.parse(asked) as WatchRequest, begun)));
+if (client === 'many-keys') {
+  console.log(
+    JSON.stringify(await manyKeysLoad(JSON.parse(requestJson) as LoadRequest, onWarmedUp)),
+  );
+} else if (client === 'watchers') {
+  console.log(
+    JSON.stringify(await watchersLoad(JSON.parse(requestJson) as WatchRequest, onWarmedUp)),
+  );
 } else if (profiles !== undefined) profileOnSignal(profiles);

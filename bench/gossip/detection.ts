@@ -14,8 +14,8 @@ const settleMs = 20_000;
 const crashes = 3;
 const crashWatchMs = 30_000;
 /** Ranges that are sampled log-uniformly. */
-const cloggedMs = [128, 32_768] as const;
-const flowingMs = [1, 16_384] as const;
+const blockedMs = [128, 32_768] as const;
+const unblockedMs = [1, 16_384] as const;
 
 const off: LifeguardSettings = {
   localHealth: false,
@@ -87,18 +87,19 @@ export function measureDetection(options: {
       if (!slow.has(member)) falsePositivesAtWell++;
     }
   };
-  const between = ([min, max]: readonly [number, number]) =>
+  const sampleLogUniform = ([min, max]: readonly [number, number]) =>
     min * (max / min) ** world.random.fraction();
   const cycle = (member: WorldMember) => {
     world.clog(member);
-    world.at(world.nowMs + between(cloggedMs), () => {
+    world.at(world.nowMs + sampleLogUniform(blockedMs), () => {
       world.unclog(member);
-      world.at(world.nowMs + between(flowingMs), () => cycle(member));
+      world.at(world.nowMs + sampleLogUniform(unblockedMs), () => cycle(member));
     });
   };
   const startMs = world.nowMs;
   world.packets = 0;
-  for (const member of slow) world.at(world.nowMs + between(flowingMs), () => cycle(member));
+  for (const member of slow)
+    world.at(world.nowMs + sampleLogUniform(unblockedMs), () => cycle(member));
   world.run(options.durationMs);
   const packetsPerMemberSecond = world.packets / membersCount / ((world.nowMs - startMs) / 1_000);
   for (let index = 0; index < crashes; index++) {

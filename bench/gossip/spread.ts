@@ -17,7 +17,7 @@ import { PacketCodec } from '../../src/swim/wire/packet.ts';
 import { encodeUserEvent } from '../../src/swim/wire/serf-messages.ts';
 
 /** The fraction of members that counts as full coverage, as in Serf's model. */
-const shareOfAll = 0.9999;
+const fullCoverage = 0.9999;
 const delayMs = [0.2, 1] as const;
 
 export interface SpreadCase {
@@ -27,7 +27,7 @@ export interface SpreadCase {
 }
 
 export interface SpreadResult {
-  /** Sorted times to reach `shareOfAll`, for the runs that reached it by gossip alone. */
+  /** Sorted times to reach `fullCoverage`, for the runs that reached it by gossip alone. */
   readonly timesMs: number[];
   /** Runs in which gossip missed some members, which only a push/pull would reach. */
   readonly runsWithStragglers: number;
@@ -40,7 +40,7 @@ export function serfModelMs({ members, loss }: { members: number; loss: number }
   const { gossipNodes, gossipIntervalMs } = lanSettings;
   const contacts = gossipNodes * (1 - loss) * 0.5;
   let round = 0;
-  while (1 / (1 + (members + 1) * Math.exp(-contacts * round)) < shareOfAll) round++;
+  while (1 / (1 + (members + 1) * Math.exp(-contacts * round)) < fullCoverage) round++;
   return round * gossipIntervalMs;
 }
 
@@ -92,7 +92,7 @@ interface RunResult {
 function summarize(results: readonly RunResult[], members: number): SpreadResult {
   const timesMs: number[] = [];
   let [runsWithStragglers, stragglers, packets] = [0, 0, 0];
-  const needed = Math.ceil(members * shareOfAll);
+  const needed = Math.ceil(members * fullCoverage);
   for (const { reachedMs, packets: sent } of results) {
     packets += sent;
     const missing = members - reachedMs.length;
@@ -151,8 +151,8 @@ function spreadOnce(members: number, loss: number, random: SeededRandom): RunRes
   const codec = new PacketCodec(format, new Keyring([], undefined));
   const { indexes, nodes } = knownMembers(members, context, codec);
   const result: RunResult = { reachedMs: [], packets: 0 };
-  const heard = new Uint8Array(members);
-  const piece = encodeUser(
+  const received = new Uint8Array(members);
+  const eventBytes = encodeUser(
     encodeUserEvent({
       lamportTime: 1,
       name: 'deploy',
@@ -160,11 +160,11 @@ function spreadOnce(members: number, loss: number, random: SeededRandom): RunRes
       coalesce: false,
     }),
   );
-  const hear = (index: number) => {
-    if (heard[index] === 1) return;
-    heard[index] = 1;
+  const receive = (index: number) => {
+    if (received[index] === 1) return;
+    received[index] = 1;
     result.reachedMs.push(context.nowMs);
-    nodes[index]!.queue.add({ bytes: piece });
+    nodes[index]!.queue.add({ bytes: eventBytes });
     nodes[index]!.disseminator.schedule();
     deliver();
   };
@@ -178,14 +178,14 @@ function spreadOnce(members: number, loss: number, random: SeededRandom): RunRes
       context.timers.at(atMs, () => {
         codec.open(effect.bytes, {
           message: (message) => {
-            if (message.type === 'user' && decodeSerfMessage(message.payload)) hear(index);
+            if (message.type === 'user' && decodeSerfMessage(message.payload)) receive(index);
           },
           dropped: () => {},
         });
       });
     }
   };
-  hear(0);
+  receive(0);
   for (let nextMs = context.timers.nextAtMs; nextMs < 60_000; nextMs = context.timers.nextAtMs) {
     context.nowMs = Math.max(context.nowMs, nextMs);
     context.timers.run(context.nowMs);
@@ -194,8 +194,8 @@ function spreadOnce(members: number, loss: number, random: SeededRandom): RunRes
   return result;
 }
 
-/** The quantile `share` (0 to 1) of sorted values, or `NaN` if there are none. */
-export function percentile(sorted: readonly number[], share: number): number {
+/** The quantile `fraction` (0 to 1) of sorted values, or `NaN` if there are none. */
+export function percentile(sorted: readonly number[], fraction: number): number {
   if (sorted.length === 0) return Number.NaN;
-  return sorted[Math.min(sorted.length - 1, Math.floor(sorted.length * share))]!;
+  return sorted[Math.min(sorted.length - 1, Math.floor(sorted.length * fraction))]!;
 }

@@ -10,9 +10,9 @@ const WRITE_BYTES = 512;
 export async function medianDurableWriteMs(directory: string): Promise<number> {
   const disk = new NodeDisk(directory);
   const file = await new Promise<DiskFile>((resolve, reject) => {
-    disk.open('durable-writes', 'create', (answer) => {
-      if (answer instanceof QuorateError) reject(answer);
-      else resolve(answer);
+    disk.open('durable-writes', 'create', (result) => {
+      if (result instanceof QuorateError) reject(result);
+      else resolve(result);
     });
   });
   const settled = (start: (done: (error: QuorateError | null) => void) => void) =>

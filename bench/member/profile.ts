@@ -49,12 +49,12 @@ export function profileOf(
   const frames = new Map(nodes.map(({ id, callFrame }) => [id, inSource(callFrame)]));
   const times = new Map<Frame, number>();
   let busyUs = 0;
-  let passedUs = 0;
+  let elapsedUs = 0;
   for (const [at, id] of samples.entries()) {
     const frame = frames.get(id)!;
     const tookUs = timeDeltas[at]!;
-    passedUs += tookUs;
-    if (isNoWork(frame) || passedUs < skippedMs * 1000) continue;
+    elapsedUs += tookUs;
+    if (isIdleOrProfiler(frame) || elapsedUs < skippedMs * 1000) continue;
     busyUs += tookUs;
     times.set(frame, (times.get(frame) ?? 0) + tookUs);
   }
@@ -88,14 +88,14 @@ function inSource(frame: Frame): Frame {
 }
 
 /** `dispatch` and `node:inspector` are the profiler itself. */
-function isNoWork({ functionName, url }: Frame): boolean {
+function isIdleOrProfiler({ functionName, url }: Frame): boolean {
   if (url === 'node:inspector') return true;
   return url === '' && (functionName === '(idle)' || functionName === 'dispatch');
 }
 
 function functionOf({ functionName, url, lineNumber }: Frame): string {
-  const place = url === '' ? '' : `  ${url.replace(/^.*\/dist\//, '')}:${lineNumber + 1}`;
-  return `${functionName || '(anonymous)'}${place}`;
+  const location = url === '' ? '' : `  ${url.replace(/^.*\/dist\//, '')}:${lineNumber + 1}`;
+  return `${functionName || '(anonymous)'}${location}`;
 }
 
 function folderOf({ functionName, url }: Frame): string {

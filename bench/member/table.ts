@@ -23,8 +23,8 @@ export function table(rows: readonly Row[]): readonly string[] {
     ...rows.map(({ what, ours, theirs, aim = '', met, ratio: times }) =>
       line([
         what,
-        figure(ours),
-        theirs === undefined ? '–' : figure(theirs),
+        formatNumber(ours),
+        theirs === undefined ? '–' : formatNumber(theirs),
         times === undefined ? '' : `${times.toFixed(1)} ×`,
         met === undefined ? aim : `${aim}  ${met ? 'met' : 'missed'}`,
       ]),
@@ -42,7 +42,7 @@ function line(cells: readonly string[]): string {
   return padded.join('').trimEnd();
 }
 
-function figure(value: number): string {
+function formatNumber(value: number): string {
   if (value >= 1000) return Math.round(value).toLocaleString('en');
   return value.toFixed(value >= 100 ? 0 : value >= 10 ? 1 : 2);
 }

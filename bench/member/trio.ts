@@ -14,40 +14,40 @@ export interface Contender {
   readonly command: readonly string[];
 }
 
-type Answered<Type> = Extract<Answer, { type: Type }>;
+type ResponseOf<Type> = Extract<Answer, { type: Type }>;
 
 /** One member's process. */
 class MemberProcess {
   readonly #child: ChildProcess;
-  #answers: ((answer: Answer) => void)[] = [];
+  #responseCallbacks: ((response: Answer) => void)[] = [];
   readonly ready: Promise<void>;
-  readonly ended: Promise<void>;
+  readonly exited: Promise<void>;
 
   constructor(command: readonly string[]) {
     const [program, ...rest] = command as [string, ...string[]];
     this.#child = spawn(program, rest, { stdio: ['pipe', 'pipe', 'inherit'] });
-    this.ended = new Promise((resolve) => this.#child.once('exit', () => resolve()));
-    this.ready = new Promise((resolve) => this.#answers.push(() => resolve()));
+    this.exited = new Promise((resolve) => this.#child.once('exit', () => resolve()));
+    this.ready = new Promise((resolve) => this.#responseCallbacks.push(() => resolve()));
     const lines = createInterface({ input: this.#child.stdout! });
-    lines.on('line', (line) => this.#answers.shift()?.(JSON.parse(line) as Answer));
+    lines.on('line', (line) => this.#responseCallbacks.shift()?.(JSON.parse(line) as Answer));
     // Writing to a killed process fails, which is expected.
     this.#child.stdin!.on('error', () => {});
   }
 
-  async ask<Type extends Answer['type']>(ask: Ask): Promise<Answered<Type>> {
-    const answer = new Promise<Answer>((resolve) => this.#answers.push(resolve));
-    this.#child.stdin!.write(`${JSON.stringify(ask)}\n`);
-    return (await answer) as Answered<Type>;
+  async request<Type extends Answer['type']>(request: Ask): Promise<ResponseOf<Type>> {
+    const response = new Promise<Answer>((resolve) => this.#responseCallbacks.push(resolve));
+    this.#child.stdin!.write(`${JSON.stringify(request)}\n`);
+    return (await response) as ResponseOf<Type>;
   }
 
   async kill(): Promise<void> {
     this.#child.kill('SIGKILL');
-    await this.ended;
+    await this.exited;
   }
 
   async close(): Promise<void> {
     this.#child.stdin!.write(`${JSON.stringify({ type: 'close' })}\n`);
-    await this.ended;
+    await this.exited;
   }
 }
 
@@ -95,8 +95,8 @@ export class Trio {
   /** Waits for a leader and returns its index. */
   async leader(): Promise<number> {
     for (;;) {
-      const asked = this.#members.map((member) => member.ask<'leader'>({ type: 'leader' }));
-      const at = (await Promise.all(asked)).findIndex(({ isLeader }) => isLeader);
+      const pending = this.#members.map((member) => member.request<'leader'>({ type: 'leader' }));
+      const at = (await Promise.all(pending)).findIndex(({ isLeader }) => isLeader);
       if (at !== -1) return at;
     }
   }
@@ -106,16 +106,16 @@ export class Trio {
   }
 
   async usage(): Promise<Usage> {
-    const asked = this.#members.map((member) => member.ask<'usage'>({ type: 'usage' }));
-    const all = await Promise.all(asked);
+    const pending = this.#members.map((member) => member.request<'usage'>({ type: 'usage' }));
+    const all = await Promise.all(pending);
     const sum = (of: 'cpuUs' | 'rssBytes') => all.reduce((total, one) => total + one[of], 0);
     return { cpuUs: sum('cpuUs'), rssBytes: sum('rssBytes') };
   }
 
   /** Runs a load on one member, and measures the CPU time of all three. */
-  async load(at: number, ask: Extract<Ask, { type: 'write' | 'read' }>): Promise<Measured> {
+  async load(at: number, request: Extract<Ask, { type: 'write' | 'read' }>): Promise<Measured> {
     const before = await this.usage();
-    const { operations, seconds, medianMs } = await this.#members[at]!.ask<'done'>(ask);
+    const { operations, seconds, medianMs } = await this.#members[at]!.request<'done'>(request);
     const { cpuUs } = await this.usage();
     const cpuUsEach = (cpuUs - before.cpuUs) / operations;
     return { operations, perSecond: operations / seconds, cpuUsEach, medianMs };
@@ -127,10 +127,10 @@ export class Trio {
     const startMs = performance.now();
     await this.#members[at]!.kill();
     const survivors = this.#members.filter((_, other) => other !== at);
-    const asked = survivors.map((member) => member.ask({ type: 'first-write' }));
-    await Promise.race(asked);
+    const pending = survivors.map((member) => member.request({ type: 'first-write' }));
+    await Promise.race(pending);
     const tookMs = performance.now() - startMs;
-    await Promise.all(asked);
+    await Promise.all(pending);
     await this.#restart(at);
     return tookMs;
   }

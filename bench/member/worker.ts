@@ -51,12 +51,12 @@ async function drive(operation: () => Promise<unknown>, load: Load): Promise<Ans
   const { inFlight, seconds, countMax } = load;
   const latenciesMs: number[] = [];
   let operations = 0;
-  let begun = 0;
+  let started = 0;
   const startMs = performance.now();
   const endMs = startMs + seconds * 1000;
   const lane = async (): Promise<void> => {
-    for (let beginMs = performance.now(); beginMs < endMs && begun < countMax; ) {
-      begun++;
+    for (let beginMs = performance.now(); beginMs < endMs && started < countMax; ) {
+      started++;
       await operation();
       const nowMs = performance.now();
       operations++;
@@ -86,14 +86,17 @@ async function firstWrite(group: Group): Promise<Answer> {
   return { type: 'done', operations: 1, seconds: medianMs / 1000, medianMs };
 }
 
-async function take(ask: Ask, group: Group, close: () => Promise<void>): Promise<Answer> {
-  switch (ask.type) {
+async function handle(request: Ask, group: Group, close: () => Promise<void>): Promise<Answer> {
+  switch (request.type) {
     case 'write': {
-      const command = new Uint8Array(ask.bytes).fill(7);
-      return await drive(() => group.propose(command), ask);
+      const command = new Uint8Array(request.bytes).fill(7);
+      return await drive(() => group.propose(command), request);
     }
     case 'read':
-      return await drive(() => group.readIndex(), { ...ask, countMax: Number.POSITIVE_INFINITY });
+      return await drive(() => group.readIndex(), {
+        ...request,
+        countMax: Number.POSITIVE_INFINITY,
+      });
     case 'first-write':
       return await firstWrite(group);
     case 'usage': {
@@ -108,8 +111,8 @@ async function take(ask: Ask, group: Group, close: () => Promise<void>): Promise
   }
 }
 
-function say(answer: Answer): void {
-  process.stdout.write(`${JSON.stringify(answer)}\n`);
+function send(response: Answer): void {
+  process.stdout.write(`${JSON.stringify(response)}\n`);
 }
 
 const quiet = (): void => {};
@@ -134,8 +137,8 @@ const member = await openMember({
 });
 const group = await member.group('bench', new Counter(), { timeoutMs: 60_000 });
 await group.readIndex({ timeoutMs: 60_000 });
-say({ type: 'ready' });
+send({ type: 'ready' });
 const lines = createInterface({ input: process.stdin });
 for await (const line of lines)
-  say(await take(JSON.parse(line) as Ask, group, () => member.close()));
+  send(await handle(JSON.parse(line) as Ask, group, () => member.close()));
 process.exit(0);

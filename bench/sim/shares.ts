@@ -2,7 +2,7 @@
 import { type Profiler, Session } from 'node:inspector';
 
 /** Components by source path. The first match wins. */
-const parts: readonly (readonly [part: string, at: RegExp])[] = [
+const components: readonly (readonly [part: string, at: RegExp])[] = [
   ['engine and Raft', /^src\/(engine|raft)\//],
   ['member layer', /^src\/member\//],
   ['simulated disk', /^src\/sim\/(sim-(disk|file|inode|volume|stores)|disk-faults|paged-bytes)/],
@@ -43,18 +43,18 @@ export async function sharesOf(work: () => Promise<unknown>): Promise<readonly S
 }
 
 function sharesIn({ nodes, samples = [], timeDeltas = [] }: Profiler.Profile): Share[] {
-  const partOf = new Map<number, string>();
+  const componentOf = new Map<number, string>();
   // The profile lists callers before their callees.
   const callers = new Map<number, number>();
   for (const { id, children = [] } of nodes) for (const child of children) callers.set(child, id);
   for (const { id, callFrame } of nodes) {
-    const caller = partOf.get(callers.get(id) ?? -1) ?? 'other';
-    partOf.set(id, ownPart(callFrame) ?? caller);
+    const caller = componentOf.get(callers.get(id) ?? -1) ?? 'other';
+    componentOf.set(id, ownComponent(callFrame) ?? caller);
   }
   const times = new Map<string, number>();
   let total = 0;
   for (const [at, id] of samples.entries()) {
-    const part = partOf.get(id) ?? 'other';
+    const part = componentOf.get(id) ?? 'other';
     if (part === 'idle') continue;
     const tookUs = timeDeltas[at] ?? 0;
     total += tookUs;
@@ -66,11 +66,17 @@ function sharesIn({ nodes, samples = [], timeDeltas = [] }: Profiler.Profile): S
 }
 
 /** A function's component by its source path, or undefined if it is attributed to its caller. */
-function ownPart({ functionName, url }: { functionName: string; url: string }): string | undefined {
+function ownComponent({
+  functionName,
+  url,
+}: {
+  functionName: string;
+  url: string;
+}): string | undefined {
   if (functionName === '(garbage collector)') return 'garbage collection';
   if (functionName === '(idle)') return 'idle';
   if (functionName === '(program)') return 'turns of the real event loop';
   const at = url.replace(/^.*\/dist\//, '');
   if (url === '' || url.startsWith('node:') || shared.test(at)) return undefined;
-  return parts.find(([, place]) => place.test(at))?.[0] ?? 'other';
+  return components.find(([, pattern]) => pattern.test(at))?.[0] ?? 'other';
 }

@@ -8,7 +8,7 @@ import { type RunResult, run } from '../../src/sim/run/run.ts';
 import { type Share, sharesOf } from './shares.ts';
 
 /** The target, in virtual seconds per CPU second. */
-const AIM = 200;
+const TARGET_SPEED = 200;
 
 /** Ten clients per member. Think time plus response time is about 100 ms. */
 const load = { members: 5, clientsPerMember: 10, thinkMs: 95, faultyMs: 15_000 } as const;
@@ -43,7 +43,7 @@ export async function wholeMembers(options: { seeds: number; from: number }): Pr
   }
   print('all', drawn);
   print('all, quick', quick);
-  console.log(`  aim          ${AIM} virtual seconds a second`);
+  console.log(`  aim          ${TARGET_SPEED} virtual seconds a second`);
   console.log('  quick: on machines without any delay to speak of, where hardly two events meet');
   const shares = await sharesOf(() => run(drawPlan(from, load), registerRun(from).subject));
   console.log(`\nWhere the time of seed ${from} goes:`);
@@ -51,16 +51,18 @@ export async function wholeMembers(options: { seeds: number; from: number }): Pr
 }
 
 function print(what: string, all: readonly Measured[]): void {
-  const found = all.flatMap(({ result: { finding } }) => (finding === undefined ? [] : [finding]));
-  const failed = found.map(({ rule }) => `   FAILED: ${rule}`).join('');
-  console.log(`  ${what.padEnd(13)}${figures(all)}${failed}`);
+  const findings = all.flatMap(({ result: { finding } }) =>
+    finding === undefined ? [] : [finding],
+  );
+  const failed = findings.map(({ rule }) => `   FAILED: ${rule}`).join('');
+  console.log(`  ${what.padEnd(13)}${formatMetrics(all)}${failed}`);
 }
 
 function percent(share: Share['share']): string {
   return `${(share * 100).toFixed(1).padStart(5)} %`;
 }
 
-function figures(all: readonly Measured[]): string {
+function formatMetrics(all: readonly Measured[]): string {
   const sum = (of: (each: Measured) => number): number =>
     all.reduce((total, each) => total + of(each), 0);
   const cpuUs = sum(({ cpuUs }) => cpuUs);

@@ -13,7 +13,7 @@ const packages = Object.entries({
 });
 const manifestOf = (name: string): string => join(libraries, 'node_modules', name, 'package.json');
 
-/** Also prints their versions. */
+/** Installs the libraries if any is missing, and prints their versions. */
 export function installLibraries(): void {
   if (!packages.every(([name]) => existsSync(manifestOf(name)))) {
     const wanted = packages.map((each) => each.join('@'));

@@ -39,7 +39,7 @@ function withContenders<Result>(
 }
 
 /** Each contender's result in each round. */
-async function inTurns(
+async function measureInterleaved(
   runs: readonly Run<Order>[],
   measure: (run: Run<Order>, round: number) => Promise<number>,
 ): Promise<number[][]> {
@@ -57,7 +57,7 @@ async function throughput(runs: readonly Run<Order>[], row: Row): Promise<string
     // The warm-up.
     await run(() => ({ row, lanes, durationMs }));
   }
-  const rates = await inTurns(runs, async (run, round) =>
+  const rates = await measureInterleaved(runs, async (run, round) =>
     rateOf(await run(() => ({ row, lanes, durationMs: roundMs }), round === 0 ? row : undefined)),
   );
   const [synced, single] = rates
@@ -74,7 +74,7 @@ async function throughput(runs: readonly Run<Order>[], row: Row): Promise<string
 
 async function latency(runs: readonly Run<Order>[]): Promise<string[]> {
   const medians = async (blocks: boolean): Promise<string[]> => {
-    const results = await inTurns(runs, async (run) => {
+    const results = await measureInterleaved(runs, async (run) => {
       const [first] = await run((at) => ({
         row: 'rate limit, one key',
         lanes: at === 0 ? 1 : 0,

@@ -10,8 +10,8 @@ import { profiling } from './flags.ts';
 import type { Reply, Setup } from './protocol.ts';
 import { serversReady, startServers } from './servers.ts';
 
-/** Sends each process its command. `row` names a measurement, which may be profiled. */
-export type Run<Order> = (orderOf: (at: number) => Order, row?: string) => Promise<Reply[]>;
+/** Sends each process its command. With `--profile`, a call that gives a `row` name is profiled. */
+export type Run<Order> = (commandOf: (at: number) => Order, row?: string) => Promise<Reply[]>;
 export type Subject = Pick<Setup, 'contender' | 'build'>;
 
 export interface Processes {
@@ -67,9 +67,9 @@ export async function withProcesses<Order, Result>(
     for (const at of [0, 1, 2]) apps.push(fork(worker, [JSON.stringify({ ...setup, at })]));
     exits.push(...apps.map((app) => once(app, 'exit')));
     await Promise.all(apps.map(replyOf));
-    return await use(async (orderOf, row) => {
+    return await use(async (commandOf, row) => {
       const profiled = profiling && isOurs && row !== undefined;
-      for (const [at, app] of apps.entries()) app.send({ order: orderOf(at), profiled });
+      for (const [at, app] of apps.entries()) app.send({ order: commandOf(at), profiled });
       const replies = await Promise.all(apps.map(replyOf));
       const { profile } = replies.reduce((a, b) => (a.cpuMs > b.cpuMs ? a : b));
       if (profile !== undefined) profiles.push(`${row}: ${profileLines(profile, 15).join('\n')}`);

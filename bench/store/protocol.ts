@@ -19,7 +19,7 @@ export interface Measured {
   readonly elapsedMs: number;
   readonly medianMs?: number;
   readonly latenciesMs?: readonly number[];
-  /** The longest block of the event loop. */
+  /** The longest time for which the event loop was blocked. */
   readonly blockMs?: number;
 }
 

@@ -12,8 +12,8 @@ const backlogTargets: Record<string, string> = {
   'CPU µs per item': '≤ 1.5',
   'heap MiB per member': '< 256 MiB',
 };
-const formatted = (figure: number): string =>
-  figure.toLocaleString('en', { maximumFractionDigits: figure < 100 ? 1 : 0 });
+const formatted = (value: number): string =>
+  value.toLocaleString('en', { maximumFractionDigits: value < 100 ? 1 : 0 });
 const scaled = (count: number): number => Math.ceil(count * scale);
 const fill = (run: Run<Order>, count: number, grouped = false) =>
   run((at) => ['fill', Math.floor((count + at) / 3), grouped]);
@@ -23,20 +23,20 @@ function on<Result>(subject: Subject, use: (run: Run<Order>) => Promise<Result>)
 }
 
 /** Warms up, then measures. */
-async function measure(run: Run<Order>, row: string, orderFor: (durationMs: number) => Order) {
-  await run(() => orderFor(durationMs));
-  return run(() => orderFor(durationMs), row);
+async function measure(run: Run<Order>, row: string, commandFor: (durationMs: number) => Order) {
+  await run(() => commandFor(durationMs));
+  return run(() => commandFor(durationMs), row);
 }
 
-/** Replaces the items that the warm-up used. */
+/** Warms up, replaces the items that the warm-up consumed, then measures items per second. */
 async function drainRate(run: Run<Order>, row: string, grouped = false): Promise<number> {
   await fill(run, total(await run(() => ['drain', durationMs / 2, false]), 'count'), grouped);
   return rateOf(await run(() => ['drain', durationMs, false], row));
 }
 
-function print(row: string, figure: number, baseline: string, base: number, target: string): void {
+function print(row: string, value: number, baseline: string, base: number, target: string): void {
   console.log(
-    `| ${[row, formatted(figure), baseline, formatted(base), (figure / base).toFixed(2), target].join(' | ')} |`,
+    `| ${[row, formatted(value), baseline, formatted(base), (value / base).toFixed(2), target].join(' | ')} |`,
   );
 }
 
@@ -129,10 +129,10 @@ function backlog(): Promise<void> {
     await fill(run, few);
     const base = await costs(few);
     await fill(run, many - few);
-    for (const [at, [name, figure]] of (await costs(many)).entries())
+    for (const [at, [name, value]] of (await costs(many)).entries())
       print(
         `${formatted(many)} waiting, ${name}`,
-        figure,
+        value,
         `${formatted(few)} waiting`,
         base[at]![1],
         backlogTargets[name] ?? '',

@@ -5,24 +5,24 @@ import { join } from 'node:path';
 import { until } from '../../test/processes/waiting.ts';
 import type { Setup } from './protocol.ts';
 
-type Place = Pick<Setup, 'contender' | 'ports' | 'directory'>;
+type ServerSetup = Pick<Setup, 'contender' | 'ports' | 'directory'>;
 
-export function startServers(place: Place): ChildProcess[] {
-  const { contender } = place;
-  if (contender === 'synced' || contender === 'single') return startRedis(place);
-  if (contender === 'dbos') return [startPostgres(place)];
-  return contender === 'etcd' ? [startEtcd(place)] : [];
+export function startServers(setup: ServerSetup): ChildProcess[] {
+  const { contender } = setup;
+  if (contender === 'synced' || contender === 'single') return startRedis(setup);
+  if (contender === 'dbos') return [startPostgres(setup)];
+  return contender === 'etcd' ? [startEtcd(setup)] : [];
 }
 
-/** The clients of Redis and etcd retry by themselves. */
-export async function serversReady({ contender, ports }: Place): Promise<void> {
+/** Waits only for Postgres: the Redis and etcd clients retry until their server is up. */
+export async function serversReady({ contender, ports }: ServerSetup): Promise<void> {
   if (contender !== 'dbos') return;
   const flags = ['-h', '127.0.0.1', '-p', `${ports[0]}`];
   await until('Postgres', () => spawnSync(postgresTool('pg_isready'), flags).status === 0);
 }
 
 /** `synced` is a primary with two replicas and `appendfsync always`; `single` has Redis's defaults. */
-function startRedis({ contender, ports, directory }: Place): ChildProcess[] {
+function startRedis({ contender, ports, directory }: ServerSetup): ChildProcess[] {
   const count = contender === 'synced' ? 3 : 1;
   return ports.slice(0, count).map((port, at) => {
     const own = join(directory, `redis-${at}`);
@@ -43,7 +43,7 @@ function startRedis({ contender, ports, directory }: Place): ChildProcess[] {
   });
 }
 
-function startEtcd({ ports, directory }: Place): ChildProcess {
+function startEtcd({ ports, directory }: ServerSetup): ChildProcess {
   const [client, peer] = ports.map((port) => `http://127.0.0.1:${port}`);
   const flags = [
     `--data-dir=${join(directory, 'etcd')}`,
@@ -57,7 +57,7 @@ function startEtcd({ ports, directory }: Place): ChildProcess {
 }
 
 /** One server with Postgres's defaults, which sync every commit. It refuses to run as root. */
-function startPostgres({ ports, directory }: Place): ChildProcess {
+function startPostgres({ ports, directory }: ServerSetup): ChildProcess {
   const nobody = process.getuid?.() === 0 ? { uid: 65_534, gid: 65_534 } : undefined;
   if (nobody !== undefined) chownSync(directory, nobody.uid, nobody.gid);
   const options = { ...nobody, cwd: directory };

@@ -44,7 +44,7 @@ function barrier(count: number): () => Promise<void> {
   };
 }
 
-/** Ends when the store closes. */
+/** Calls `onEach` for every item of `source`, until it ends or the store closes. */
 async function follow(source: AsyncIterable<unknown>, onEach: () => void): Promise<void> {
   try {
     for await (const _ of source) onEach();

@@ -72,7 +72,7 @@ function loadBalancer(platform) {
     // EventSource reconnects after a dropped connection, but not after an error status.
     const drop = () => void response.destroy();
     const { method, url: path, headers } = request;
-    // Pin the console to the oldest instance: on a client it shows less than on a member.
+    // Route the console to the oldest instance. A newer one may be a client, which shows less.
     const port = live()[path?.startsWith('/console') ? 0 : turn++ % live().length]?.port;
     if (port === undefined || request.socket.destroyed) return drop();
     const upstream = httpRequest({ host: '127.0.0.1', port, method, path, headers }, (reply) => {

@@ -68,7 +68,7 @@ export class Instance {
     }, stopMsMax);
     // Unlike SIGTERM, this also shuts down gracefully on Windows.
     if (this.#child.connected) this.#child.disconnect();
-    // It has no handlers before its store is open.
+    // Until its store is open, the process does not handle `disconnect`.
     if (this.port === 0) this.#child.kill('SIGTERM');
     await this.exited;
     clearTimeout(timer);

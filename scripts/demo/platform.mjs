@@ -9,7 +9,7 @@ import { Instance } from './instance.mjs';
 const instancesMax = 6;
 /** Longer than a failover, so that another instance takes over the orders. */
 const replaceAfterMs = 10_000;
-/** Long enough to see that nothing runs. */
+/** How long all instances stay down during a restart, so that the outage is visible. */
 const downtimeMs = 2_000;
 
 /** @typedef {'deploy' | 'scale-up' | 'scale-down' | 'restart'} Operation */

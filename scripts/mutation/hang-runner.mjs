@@ -1,5 +1,5 @@
 /**
- * A vitest runner that fails a test which hangs. It goes by idle time and CPU time: on a busy machine a
+ * A vitest runner that fails a test which hangs. It uses idle time and CPU time: on a busy machine a
  * wall-clock timeout would count a slow test as a killed mutant.
  */
 import { TestRunner } from 'vitest';

@@ -17,7 +17,7 @@ export async function loadStryker() {
   if (!existsSync(marker)) {
     mkdirSync(strykerFolder, { recursive: true });
     writeFileSync(join(strykerFolder, 'package.json'), '{ "private": true }');
-    // Without its peers, the runner uses the project's own vitest.
+    // `--legacy-peer-deps` skips peer dependencies, so the runner uses the project's own vitest.
     execSync(
       `npm install --ignore-scripts --legacy-peer-deps --no-audit --no-fund @stryker-mutator/core@${version} @stryker-mutator/vitest-runner@${version}`,
       { cwd: strykerFolder, stdio: 'inherit' },

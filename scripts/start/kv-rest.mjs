@@ -10,7 +10,7 @@ import { shell } from './shell.mjs';
 
 const pollEveryMs = 250;
 /** How long the other members wait for the first one to bootstrap the cluster. */
-const firstAloneMs = 5000;
+const bootstrapWaitMs = 5000;
 
 /**
  * Runs until Ctrl-C. Data persists across runs in the same folder.
@@ -42,12 +42,12 @@ export async function runKvRest({ folder = join(root, '.cache', 'kv-rest') }) {
       stopped.abort();
     });
   }
-  const [founder, ...others] = members;
-  founder?.start();
+  const [initialMember, ...others] = members;
+  initialMember?.start();
   // An existing cluster needs a quorum to start. A new one needs its initial member first.
-  const alone = existsSync(join(data, '2')) ? 0 : firstAloneMs;
-  const untilMs = performance.now() + alone;
-  while (!founder?.serves && performance.now() < untilMs && !stopped.signal.aborted)
+  const waitMs = existsSync(join(data, '2')) ? 0 : bootstrapWaitMs;
+  const untilMs = performance.now() + waitMs;
+  while (!initialMember?.serves && performance.now() < untilMs && !stopped.signal.aborted)
     await pause(50);
   for (const member of stopped.signal.aborted ? [] : others) member.start();
   await watch({ members, urls, data, say, stopped: stopped.signal });
@@ -62,17 +62,17 @@ export async function runKvRest({ folder = join(root, '.cache', 'kv-rest') }) {
  */
 async function watch({ members, urls, data, stopped, say }) {
   let ready = false;
-  let led = '';
+  let lastLeader = '';
   while (!stopped.aborted && members.some(({ removed }) => !removed)) {
-    const nodes = (await Promise.all(urls.map(nodesOf))).find((answer) => answer !== undefined);
+    const nodes = (await Promise.all(urls.map(nodesOf))).find((response) => response !== undefined);
     const voters = nodes?.filter(({ Role }) => Role === 'voter').length ?? 0;
     if (!ready && voters >= members.length && members.every(({ serves }) => serves)) {
       ready = true;
-      explain({ members, urls, data, say });
+      printUsage({ members, urls, data, say });
     }
     const leader = nodes?.find(({ Leader }) => Leader)?.ID ?? '';
-    if (ready && leader !== '' && leader !== led) {
-      led = leader;
+    if (ready && leader !== '' && leader !== lastLeader) {
+      lastLeader = leader;
       say(`member ${leader} is the leader`);
     }
     await pause(pollEveryMs, undefined, { signal: stopped }).catch(() => {});
@@ -86,8 +86,8 @@ async function watch({ members, urls, data, stopped, say }) {
  */
 async function nodesOf(url) {
   try {
-    const answer = await fetch(`${url}/mgmt/nodes`, { signal: AbortSignal.timeout(1000) });
-    return JSON.parse(await answer.text());
+    const response = await fetch(`${url}/mgmt/nodes`, { signal: AbortSignal.timeout(1000) });
+    return JSON.parse(await response.text());
   } catch {
     return undefined;
   }
@@ -97,7 +97,7 @@ async function nodesOf(url) {
  * @param {{ members: LocalMember[], urls: string[], data: string,
  *   say: (line: string) => void }} cluster
  */
-function explain({ members, urls, data, say }) {
+function printUsage({ members, urls, data, say }) {
   say(`\nThree members of kv-rest are ready. Data directory: ${data}`);
   for (const [i, { name, pid }] of members.entries())
     say(`  ${name}  ${urls[i]}  (process ${pid})`);

@@ -7,7 +7,7 @@ const restartMsMin = 500;
 const restartMsMax = 10_000;
 /** Running for this long resets the backoff. */
 const healthyMs = 10_000;
-const outputKept = 2000;
+const outputCharactersMax = 2000;
 
 export class LocalMember {
   /** @type {import('node:child_process').ChildProcess | undefined} */
@@ -50,21 +50,21 @@ export class LocalMember {
   }
 
   start() {
-    const bornMs = performance.now();
+    const startedMs = performance.now();
     this.#output = '';
     const child = spawn(process.execPath, this.args, { stdio: ['ignore', 'pipe', 'pipe'] });
     this.#process = child;
-    const note = (/** @type {Buffer} */ bytes) => {
+    const recordOutput = (/** @type {Buffer} */ bytes) => {
       appendFileSync(this.logPath, bytes);
-      this.#output = (this.#output + bytes.toString()).slice(-outputKept);
+      this.#output = (this.#output + bytes.toString()).slice(-outputCharactersMax);
     };
-    child.stdout.on('data', note);
-    child.stderr.on('data', note);
+    child.stdout.on('data', recordOutput);
+    child.stderr.on('data', recordOutput);
     // Unlike 'exit', 'close' fires only after all output has been read.
     child.once('close', (code, signal) => {
       this.#process = undefined;
-      if (performance.now() - bornMs > healthyMs) this.#restartMs = restartMsMin;
-      this.#died(signal ?? `exit code ${code}`);
+      if (performance.now() - startedMs > healthyMs) this.#restartMs = restartMsMin;
+      this.#onExit(signal ?? `exit code ${code}`);
     });
   }
 
@@ -79,12 +79,12 @@ export class LocalMember {
     clearTimeout(limit);
   }
 
-  /** @param {string} how */
-  #died(how) {
+  /** @param {string} reason */
+  #onExit(reason) {
     this.removed = this.#output.includes('was removed from the cluster');
     if (this.removed) this.say(`${this.name} was removed from the cluster and exited`);
     if (this.removed || this.#stopping) return this.#settleEnded();
-    this.say(`${this.name} exited (${how}); restarting (log: ${this.logPath})`);
+    this.say(`${this.name} exited (${reason}); restarting (log: ${this.logPath})`);
     this.#timer = setTimeout(() => this.start(), this.#restartMs);
     this.#restartMs = Math.min(2 * this.#restartMs, restartMsMax);
   }

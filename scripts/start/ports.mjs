@@ -11,7 +11,7 @@ import { join } from 'node:path';
  * The default ports of each program.
  * @type {Record<string, MemberPorts[]>}
  */
-const usualPorts = {
+const defaultPorts = {
   'kv-rest': [1, 2, 3].map((n) => ({ raft: 8080 + n, api: 9090 + n })),
   counters: [1, 2, 3].map((n) => ({ raft: 8180 + n, api: 9190 + n })),
   'raft-kv': [1, 2, 3].map((n) => ({ raft: 3330 + n, api: 4330 + n })),
@@ -27,19 +27,20 @@ const usualPorts = {
  * @returns {Promise<MemberPorts[]>}
  */
 export async function choosePorts(folder, program) {
-  const usual = usualPorts[program] ?? [];
+  const defaults = defaultPorts[program] ?? [];
   const path = join(folder, 'ports.json');
   if (existsSync(path)) {
     /** @type {MemberPorts[]} */
-    const known = JSON.parse(readFileSync(path, 'utf8'));
-    const busy = await firstBusy(known);
-    if (busy === undefined) return known;
+    const saved = JSON.parse(readFileSync(path, 'utf8'));
+    const busy = await firstBusy(saved);
+    if (busy === undefined) return saved;
     throw new Error(
       `The cluster in ${folder} uses port ${busy}, which is already in use. It may still ` +
         `be running. To start a second cluster: npm start -- ${program} --data DIR`,
     );
   }
-  const chosen = (await firstBusy(usual)) === undefined ? usual : await freeOnes(usual);
+  const chosen =
+    (await firstBusy(defaults)) === undefined ? defaults : await freePortsNear(defaults);
   writeFileSync(path, `${JSON.stringify(chosen)}\n`);
   return chosen;
 }
@@ -55,18 +56,18 @@ async function firstBusy(ports) {
 /**
  * Finds free ports at a random offset from the defaults, so concurrent starts rarely collide. They
  * stay below the ephemeral range, which the OS could hand out while the cluster is stopped.
- * @param {MemberPorts[]} usual
+ * @param {MemberPorts[]} defaults
  * @returns {Promise<MemberPorts[]>}
  */
-async function freeOnes(usual) {
+async function freePortsNear(defaults) {
   const stepCount = 37;
   const first = Math.floor(Math.random() * stepCount);
   for (let n = 0; n < stepCount; n++) {
     const step = 10 * (1 + ((first + n) % stepCount));
-    const ports = usual.map(({ raft, api }) => ({ raft: raft + step, api: api + step }));
+    const ports = defaults.map(({ raft, api }) => ({ raft: raft + step, api: api + step }));
     if ((await firstBusy(ports)) === undefined) return ports;
   }
-  throw new Error(`All ports near ${usual.map(({ api }) => api).join(', ')} are in use`);
+  throw new Error(`All ports near ${defaults.map(({ api }) => api).join(', ')} are in use`);
 }
 
 /**

@@ -63,17 +63,17 @@ export async function runServers({ folder = join(root, '.cache', 'server') }) {
  */
 async function watch({ members, urls, data, stopped, say }) {
   let ready = false;
-  let led = '';
+  let lastLeader = '';
   while (!stopped.aborted && members.some(({ removed }) => !removed)) {
-    const answers = await Promise.all(urls.map(statusOf));
-    if (!ready && answers.every((answer) => answer !== undefined)) {
+    const statuses = await Promise.all(urls.map(statusOf));
+    if (!ready && statuses.every((response) => response !== undefined)) {
       ready = true;
-      explain({ members, urls, data, say });
+      printUsage({ members, urls, data, say });
     }
-    const leader = answers.findIndex((answer) => answer?.leads);
+    const leader = statuses.findIndex((response) => response?.leads);
     const name = members[leader]?.name ?? '';
-    if (ready && name !== '' && name !== led) {
-      led = name;
+    if (ready && name !== '' && name !== lastLeader) {
+      lastLeader = name;
       say(`${name} is the leader`);
     }
     await pause(pollEveryMs, undefined, { signal: stopped }).catch(() => {});
@@ -88,8 +88,8 @@ async function watch({ members, urls, data, stopped, say }) {
 async function statusOf(url) {
   try {
     const signal = AbortSignal.timeout(1000);
-    const answer = await fetch(`${url}/v3/maintenance/status`, { method: 'POST', signal });
-    const { leader, header } = JSON.parse(await answer.text());
+    const response = await fetch(`${url}/v3/maintenance/status`, { method: 'POST', signal });
+    const { leader, header } = JSON.parse(await response.text());
     return leader === undefined ? undefined : { leads: leader === header.member_id };
   } catch {
     return undefined;
@@ -100,7 +100,7 @@ async function statusOf(url) {
  * @param {{ members: LocalMember[], urls: string[], data: string,
  *   say: (line: string) => void }} cluster
  */
-function explain({ members, urls, data, say }) {
+function printUsage({ members, urls, data, say }) {
   const endpoints = urls.map((url) => url.replace('http://', '')).join();
   say(`\nA three-member etcd v3-compatible cluster is ready. Data directory: ${data}`);
   for (const [i, { name, pid }] of members.entries())

@@ -8,27 +8,27 @@ import { type counters, largest, smallest } from './counters.ts';
 type Group = TypedGroup<typeof counters>;
 
 /** @param opened resolves to the group once it is open, or rejects after a timeout */
-export function apiOf(opened: () => Promise<Group>): (asked: Asked) => Promise<Reply> {
-  return async (asked) => {
-    const { method, path, headers } = asked;
+export function apiOf(opened: () => Promise<Group>): (request: Asked) => Promise<Reply> {
+  return async (request) => {
+    const { method, path, headers } = request;
     if (!['put', 'get', 'inc', 'delete'].includes(path)) {
       throw new Refused(404, 'POST to /put, /get, /inc or /delete');
     }
     if (method !== 'POST') throw new Refused(405, `/${path} takes a POST`);
-    const body = await asked.json();
+    const body = await request.json();
     const key = integer(body, 'key');
     const value = path === 'put' || path === 'inc' ? integer(body, 'value') : 0n;
     const options = optionsOf(headers);
     const { commands, queries } = await opened();
-    if (path === 'put') return answer(await commands.put({ key, value }, options));
-    if (path === 'inc') return answer(await commands.inc({ key, value }, options));
-    if (path === 'get') return answer(await queries.get(key));
+    if (path === 'put') return valueReply(await commands.put({ key, value }, options));
+    if (path === 'inc') return valueReply(await commands.inc({ key, value }, options));
+    if (path === 'get') return valueReply(await queries.get(key));
     await commands.delete(key, options);
     return { status: 200, body: {} };
   };
 }
 
-function answer(value: bigint | undefined): Reply {
+function valueReply(value: bigint | undefined): Reply {
   if (value === undefined) throw new Refused(404, 'key not found');
   return { status: 200, body: { value } };
 }
@@ -44,8 +44,8 @@ function optionsOf(headers: IncomingHttpHeaders): { readonly idempotencyKey?: st
 
 /** Reads a 64-bit integer field, given as a JSON number or a string. */
 function integer(body: Readonly<Record<string, unknown>>, name: 'key' | 'value'): bigint {
-  const given = body[name];
-  const text = isLosslessNumber(given) ? given.value : given;
+  const field = body[name];
+  const text = isLosslessNumber(field) ? field.value : field;
   if (typeof text === 'string' && /^-?\d{1,19}$/.test(text)) {
     const value = BigInt(text);
     if (value >= smallest && value <= largest) return value;

@@ -41,16 +41,19 @@ opening.then(
   },
 );
 
-const ended = await member.closed;
+const closeError = await member.closed;
 service.close();
-console.log(ended === null ? 'stopped' : `${ended.code}: ${ended.message}`);
-if (ended !== null) process.exitCode = 1;
+console.log(closeError === null ? 'stopped' : `${closeError.code}: ${closeError.message}`);
+if (closeError !== null) process.exitCode = 1;
 
 /** Waits for the group to open. A member that just started may still be finding its peers. */
 function opened(): Promise<TypedGroup<typeof counters>> {
   return new Promise((resolve, reject) => {
-    const late = new QuorateError('no-leader', 'no majority of the members has been found yet');
-    const timer = setTimeout(() => reject(late), requestTimeoutMs);
+    const timeoutError = new QuorateError(
+      'no-leader',
+      'no majority of the members has been found yet',
+    );
+    const timer = setTimeout(() => reject(timeoutError), requestTimeoutMs);
     opening.then(resolve, reject).finally(() => clearTimeout(timer));
   });
 }

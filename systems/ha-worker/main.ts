@@ -21,7 +21,7 @@ const stopListening = kv.onLeadership(({ isLeader, leaderId, term }) => {
 });
 
 const service = http.createServer((request, response) => {
-  answer(request).then(
+  handle(request).then(
     ([status, text]) => response.writeHead(status).end(`${text}\n`),
     (error: Error) => response.writeHead(503).end(`${error.message}\n`),
   );
@@ -32,13 +32,13 @@ service.listen(address.port, address.host, () =>
 for (const signal of ['SIGINT', 'SIGTERM'] as const)
   process.once(signal, () => void server.close());
 
-const ended = await server.closed;
+const closeError = await server.closed;
 leading?.abort();
 stopListening();
 service.close();
 service.closeAllConnections();
-console.log(ended === null ? 'stopped' : ended.message);
-process.exit(ended === null || ended.code === 'removed-member' ? 0 : 1);
+console.log(closeError === null ? 'stopped' : closeError.message);
+process.exit(closeError === null || closeError.code === 'removed-member' ? 0 : 1);
 
 /** The job: runs one step per interval, continuing from the last stored position. */
 async function work(signal: AbortSignal): Promise<void> {
@@ -63,7 +63,7 @@ async function work(signal: AbortSignal): Promise<void> {
 }
 
 /** The service's ordinary request handler, which every copy runs. */
-async function answer(request: http.IncomingMessage): Promise<[status: number, text: string]> {
+async function handle(request: http.IncomingMessage): Promise<[status: number, text: string]> {
   const { pathname } = new URL(request.url ?? '/', 'http://service');
   if (pathname === '/status') {
     const { step } = await readPosition(kv, true);
@@ -82,8 +82,8 @@ async function answer(request: http.IncomingMessage): Promise<[status: number, t
 async function bodyOf(request: http.IncomingMessage): Promise<string> {
   let text = '';
   request.setEncoding('utf8');
-  for await (const part of request) {
-    text += part as string;
+  for await (const chunk of request) {
+    text += chunk as string;
     if (text.length > 65_536) throw new Error('a note has at most 64 KiB');
   }
   return text;

@@ -29,8 +29,10 @@ export async function advance(kv: Kv, from: Position, worker: string): Promise<b
   const { modRevision } = from;
   const unchanged = compareOf(jobKey, 'equal', { target: 'mod', modRevision });
   const moved = putRequest(jobKey, `${prefix}${step}`);
-  const answer = await kv.txn(txnRequest([unchanged], [moved, putRequest(`done/${step}`, worker)]));
-  return answer.succeeded;
+  const response = await kv.txn(
+    txnRequest([unchanged], [moved, putRequest(`done/${step}`, worker)]),
+  );
+  return response.succeeded;
 }
 
 export async function put(kv: Kv, key: string, value: string): Promise<void> {

@@ -33,7 +33,7 @@ export interface HttpServiceInit {
   readonly bodyBytesMax: number;
   /** A replacement JSON codec, for services that must preserve 64-bit integers. */
   readonly json?: { parse(text: string): unknown; stringify(value: unknown): string | undefined };
-  answer(asked: Asked): Promise<Reply>;
+  answer(request: Asked): Promise<Reply>;
   /** Builds the body of an error response. */
   refusal(message: string): unknown;
 }
@@ -63,17 +63,17 @@ export class Asked {
   /** Parses the body as a JSON object. Ignores the content type: curl defaults to form data. */
   async json(): Promise<Readonly<Record<string, unknown>>> {
     const { bodyBytesMax, json = JSON } = this.#init;
-    const parts: Buffer[] = [];
+    const chunks: Buffer[] = [];
     let bytes = 0;
     // Consume an oversized body too, or the client may never read the error response.
-    for await (const part of this.#request as AsyncIterable<Buffer>) {
-      bytes += part.length;
-      if (bytes <= bodyBytesMax) parts.push(part);
-      else parts.length = 0;
+    for await (const chunk of this.#request as AsyncIterable<Buffer>) {
+      bytes += chunk.length;
+      if (bytes <= bodyBytesMax) chunks.push(chunk);
+      else chunks.length = 0;
     }
     if (bytes > bodyBytesMax) throw new Refused(413, `a body has at most ${bodyBytesMax} bytes`);
     try {
-      const body: unknown = json.parse(Buffer.concat(parts).toString());
+      const body: unknown = json.parse(Buffer.concat(chunks).toString());
       if (typeof body === 'object' && body !== null) return { ...body };
     } catch {}
     throw new Refused(400, 'the body is not a JSON object');
@@ -100,8 +100,8 @@ export class HttpService {
   async drain(): Promise<void> {
     const drained = new Promise<void>((resolve) => this.#server.close(() => resolve()));
     this.#server.closeIdleConnections();
-    const late = new Promise((resolve) => setTimeout(resolve, drainMsMax).unref());
-    await Promise.race([drained, late]);
+    const timeout = new Promise((resolve) => setTimeout(resolve, drainMsMax).unref());
+    await Promise.race([drained, timeout]);
   }
 
   close(): void {
@@ -110,7 +110,7 @@ export class HttpService {
   }
 
   async #serve(request: http.IncomingMessage, response: http.ServerResponse): Promise<void> {
-    const { status, body } = await this.#answer(request).catch((error: Error) => ({
+    const { status, body } = await this.#handle(request).catch((error: Error) => ({
       status: statusOf(error),
       body: this.#init.refusal(error.message),
     }));
@@ -124,23 +124,24 @@ export class HttpService {
     response.writeHead(status).end(text);
   }
 
-  async #answer(request: http.IncomingMessage): Promise<Reply> {
-    if (isForeign(request.headers, this.#init.host)) {
+  async #handle(request: http.IncomingMessage): Promise<Reply> {
+    if (isCrossSite(request.headers, this.#init.host)) {
       throw new Refused(403, 'this host or origin is not allowed');
     }
     return this.#init.answer(new Asked(request, this.#init));
   }
 }
 
-function isForeign(headers: http.IncomingHttpHeaders, own: string): boolean {
+function isCrossSite(headers: http.IncomingHttpHeaders, listenHost: string): boolean {
   const { host = '', origin, 'sec-fetch-site': site } = headers;
   const name = host.replace(/:\d*$/, '').replace(/^\[|\]$/g, '');
   // A server bound to all interfaces cannot know which host names clients use for it.
-  const known = ['localhost', '127.0.0.1', '::1', own].includes(name) || isAny(own);
+  const known =
+    ['localhost', '127.0.0.1', '::1', listenHost].includes(name) || isWildcardHost(listenHost);
   return !known || (origin !== undefined && origin !== `http://${host}`) || site === 'cross-site';
 }
 
-function isAny(host: string): boolean {
+function isWildcardHost(host: string): boolean {
   return host === '0.0.0.0' || host === '::';
 }
 

@@ -6,15 +6,15 @@ import type { kv } from './kv.ts';
 type Group = TypedGroup<typeof kv>;
 
 /** @returns the member's request handler */
-export function apiOf(member: Member, group: Group): (asked: Asked) => Promise<Reply> {
-  return async (asked) => {
-    const { method, path } = asked;
+export function apiOf(member: Member, group: Group): (request: Asked) => Promise<Reply> {
+  return async (request) => {
+    const { method, path } = request;
     const writes = method === 'PUT' || method === 'POST';
-    if (path === '' && writes) return put(group, await asked.json());
+    if (path === '' && writes) return put(group, await request.json());
     if (path === 'mgmt/nodes' && method === 'GET')
       return { status: 200, body: nodes(member, group) };
     const id = /^mgmt\/nodes\/(\d{1,15})$/.exec(path)?.[1];
-    if (id !== undefined && method === 'PUT') return move(member, Number(id), await asked.json());
+    if (id !== undefined && method === 'PUT') return move(member, Number(id), await request.json());
     if (id !== undefined && method === 'DELETE') {
       await member.removeMember(Number(id));
       return { status: 204 };
@@ -25,8 +25,8 @@ export function apiOf(member: Member, group: Group): (asked: Asked) => Promise<R
       return { status: 200, body: value };
     }
     if (method === 'DELETE') {
-      const meant = /^\d+$/.test(path) ? path : '{id}';
-      throw new Refused(405, `a member is removed by DELETE /mgmt/nodes/${meant}`);
+      const suggestedId = /^\d+$/.test(path) ? path : '{id}';
+      throw new Refused(405, `a member is removed by DELETE /mgmt/nodes/${suggestedId}`);
     }
     throw new Refused(405, 'PUT / with {"Key":"…","Value":"…"}, GET /{key}, or GET /mgmt/nodes');
   };

@@ -38,8 +38,8 @@ try {
   });
   await service.listen();
   console.log(`kv-rest ${member.id} serves http://${flags.api}`);
-  const ended = await member.closed;
-  if (ended !== null) throw ended;
+  const closeError = await member.closed;
+  if (closeError !== null) throw closeError;
   console.log('stopped');
 } catch (error) {
   const { code, message } = error as Error & { code?: string };

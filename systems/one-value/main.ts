@@ -63,36 +63,39 @@ async function joinAndPull(): Promise<void> {
   }
   const filter = { tags: new Map([['http', '^[0-9]+$']]) };
   for (let attempt = 0; attempt < pullAttemptsMax; attempt++) {
-    const asked = others(gossip).filter((member) => member.tags.has('http'));
-    if (asked.length === 0) return;
-    const missing = new Set(asked.map((member) => member.name));
-    for await (const answer of gossip.query('one-value', '', { filter, signal: stopped.signal })) {
-      if (answer.type !== 'response') continue;
-      const [value = '', generation = ''] = new TextDecoder().decode(answer.payload).split(' ');
-      take({ value: parseInteger(value), generation: parseInteger(generation) }, answer.from);
-      missing.delete(answer.from);
+    const peers = others(gossip).filter((member) => member.tags.has('http'));
+    if (peers.length === 0) return;
+    const missing = new Set(peers.map((member) => member.name));
+    for await (const reply of gossip.query('one-value', '', { filter, signal: stopped.signal })) {
+      if (reply.type !== 'response') continue;
+      const [value = '', generation = ''] = new TextDecoder().decode(reply.payload).split(' ');
+      adoptIfNewer(
+        { value: parseInteger(value), generation: parseInteger(generation) },
+        reply.from,
+      );
+      missing.delete(reply.from);
       if (missing.size === 0) return;
     }
     // Some responses were lost, but one is enough: newer state arrives by notification.
-    if (missing.size < asked.length) return;
+    if (missing.size < peers.length) return;
   }
 }
 
-function take(offered: State, from: string): void {
+function adoptIfNewer(offered: State, from: string): void {
   if (!isGreater(offered, state)) return;
   state = offered;
   console.log(`NewVal: ${state.value} Gen: ${state.generation} Notifier: ${from}`);
 }
 
 async function handle(request: http.IncomingMessage, response: http.ServerResponse): Promise<void> {
-  const [status, text] = await answer(request).catch(
+  const [status, text] = await respond(request).catch(
     (error: Error) => [400, error.message] as const,
   );
   response.writeHead(status, { 'content-type': 'text/plain; charset=utf-8' }).end(`${text}`);
 }
 
-async function answer(request: http.IncomingMessage): Promise<readonly [number, string]> {
-  if (isForeign(request)) return [403, 'this host or origin is not allowed'];
+async function respond(request: http.IncomingMessage): Promise<readonly [number, string]> {
+  if (isCrossSite(request)) return [403, 'this host or origin is not allowed'];
   const url = new URL(request.url ?? '/', 'http://localhost');
   const [, command, first = '', second = '', ...more] = url.pathname.split('/');
   if (url.pathname === '/get') return [200, String(state.value)];
@@ -105,14 +108,14 @@ async function answer(request: http.IncomingMessage): Promise<readonly [number, 
   }
   if (command === 'notify' && second !== '' && more.length === 0 && request.method === 'POST') {
     const offered = { value: parseInteger(first), generation: parseInteger(second) };
-    take(offered, url.searchParams.get('notifier') ?? '');
+    adoptIfNewer(offered, url.searchParams.get('notifier') ?? '');
     return [200, 'OK'];
   }
   return [404, 'not found'];
 }
 
 /** Detects cross-site and DNS-rebinding requests, which a local browser could be made to send. */
-function isForeign({ headers }: http.IncomingMessage): boolean {
+function isCrossSite({ headers }: http.IncomingMessage): boolean {
   const host = new URL(`http://${headers.host ?? 'localhost'}`).hostname;
   const known = ['localhost', '127.0.0.1', '[::1]', address, gossip.address.host].includes(host);
   const origin = headers.origin === undefined || headers.origin === `http://${headers.host}`;
@@ -126,10 +129,10 @@ function others(of: Gossip): Member[] {
 /** Pushes the state to two random live members. One failure does not affect the other. */
 async function notifySome(): Promise<void> {
   if (stopped.signal.aborted) return;
-  const left = others(gossip);
+  const candidates = others(gossip);
   const chosen: Member[] = [];
-  while (chosen.length < 2 && left.length > 0) {
-    chosen.push(...left.splice(Math.floor(Math.random() * left.length), 1));
+  while (chosen.length < 2 && candidates.length > 0) {
+    chosen.push(...candidates.splice(Math.floor(Math.random() * candidates.length), 1));
   }
   await Promise.all(chosen.map((member) => notify(member)));
 }
@@ -164,8 +167,8 @@ async function stop(): Promise<void> {
   await gossip.leave();
 }
 
-function port(variable: string, otherwise: number): number {
-  const text = process.env[variable] ?? String(otherwise);
+function port(variable: string, fallback: number): number {
+  const text = process.env[variable] ?? String(fallback);
   if (/^\d{1,5}$/.test(text) && Number(text) >= 1 && Number(text) <= 65_535) return Number(text);
   throw new Error(`${variable} must be a port, 1 … 65535, but is "${text}"`);
 }

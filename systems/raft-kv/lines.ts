@@ -22,11 +22,11 @@ export function serve(stream: Stream, handle: Handler): void {
   const decoder = new TextDecoder();
   const encoder = new TextEncoder();
   let rest = '';
-  const send = (answer: object): void => {
-    stream.write([encoder.encode(`${stringify(answer)}\n`)]);
+  const send = (message: object): void => {
+    stream.write([encoder.encode(`${stringify(message)}\n`)]);
     if (stream.bufferedBytes > unsentBytesMax) stream.destroy();
   };
-  const answer = async (line: string): Promise<void> => {
+  const respond = async (line: string): Promise<void> => {
     let id: unknown = null;
     try {
       const {
@@ -50,7 +50,7 @@ export function serve(stream: Stream, handle: Handler): void {
       const lines = (rest + decoder.decode(bytes, { stream: true })).split('\n');
       rest = lines.pop()!;
       if (rest.length > lineBytesMax) return stream.destroy();
-      for (const line of lines) if (line.trim() !== '') void answer(line);
+      for (const line of lines) if (line.trim() !== '') void respond(line);
     },
     ended: () => stream.end(),
     closed() {

@@ -13,7 +13,7 @@ import { serve } from './lines.ts';
 import { type Group, methods, nameOf } from './methods.ts';
 
 const usage = 'usage: raft-kv --config FILE --data DIR [--trace]';
-const askEveryMs = 500;
+const pollEveryMs = 500;
 
 interface Node {
   readonly ID: string;
@@ -49,9 +49,9 @@ try {
     console.log(`${role} in term ${term}, led by ${nameOf(member, leader) || 'nobody'}`);
   });
   console.log(`service ready on ${own.Endpoint}`);
-  const ended = await member.closed;
-  console.log(ended === null ? 'stopped' : ended.message);
-  if (ended !== null && ended.code !== 'removed-member') process.exitCode = 1;
+  const closeError = await member.closed;
+  console.log(closeError === null ? 'stopped' : closeError.message);
+  if (closeError !== null && closeError.code !== 'removed-member') process.exitCode = 1;
 } catch (error) {
   const { code, message } = error as Error & { code?: string };
   if (!stopped.signal.aborted) {
@@ -90,8 +90,8 @@ function settingsOrExit() {
 /** Reads a UTF-8 or UTF-16LE file, with or without a byte order mark. */
 function readText(path: string): string {
   const bytes = readFileSync(path);
-  const isWide = bytes[1] === 0 || (bytes[0] === 0xff && bytes[1] === 0xfe);
-  return new TextDecoder(isWide ? 'utf-16le' : 'utf-8').decode(bytes);
+  const isUtf16 = bytes[1] === 0 || (bytes[0] === 0xff && bytes[1] === 0xfe);
+  return new TextDecoder(isUtf16 ? 'utf-16le' : 'utf-8').decode(bytes);
 }
 
 /** Logs every Raft message that this member sends or receives. */
@@ -99,12 +99,12 @@ function traceMessages(member: Member): void {
   member.onRaft(
     (event) => {
       if (event.type !== 'sent' && event.type !== 'received') return;
-      const { from, to, type, ...facts } = event.message;
+      const { from, to, type, ...fields } = event.message;
       const short = (_: string, value: unknown) =>
         value instanceof Uint8Array ? `${value.length} bytes` : value;
-      const way = `${nameOf(member, from)} → ${nameOf(member, to)}`;
+      const direction = `${nameOf(member, from)} → ${nameOf(member, to)}`;
       console.log(
-        `${event.type} ${way} ${type} ${JSON.stringify({ ...facts, group: event.group }, short)}`,
+        `${event.type} ${direction} ${type} ${JSON.stringify({ ...fields, group: event.group }, short)}`,
       );
     },
     { messages: true },
@@ -116,13 +116,15 @@ async function untilAdded(endpoints: readonly string[]): Promise<void> {
   console.log('waiting to be added');
   for (let attempt = 0; ; attempt++) {
     stopped.signal.throwIfAborted();
-    const added = await ask(endpoints[attempt % endpoints.length]!, 'Raft.Added').catch(() => []);
+    const added = await callMethod(endpoints[attempt % endpoints.length]!, 'Raft.Added').catch(
+      () => [],
+    );
     if (Array.isArray(added) && added.includes(own.ID)) return;
-    await pause(askEveryMs, undefined, { signal: stopped.signal });
+    await pause(pollEveryMs, undefined, { signal: stopped.signal });
   }
 }
 
-function ask(endpoint: string, method: string): Promise<unknown> {
+function callMethod(endpoint: string, method: string): Promise<unknown> {
   const [host, port] = [endpoint.replace(/:\d+$/, ''), Number(endpoint.replace(/^.*:/, ''))];
   return new Promise((resolve, reject) => {
     let text = '';

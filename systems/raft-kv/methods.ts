@@ -85,13 +85,13 @@ function status(member: Member, group: Group) {
 
 /** Replaces the member ids in an event with names. */
 export function named(member: Member, event: RaftEvent): object {
-  const { group: _group, ...facts } = event;
+  const { group: _group, ...fields } = event;
   const names = (key: string, value: unknown): unknown => {
     if (['leader', 'candidate', 'from', 'to'].includes(key)) return nameOf(member, value as number);
     const ids = key === 'voters' || key === 'learners';
     return ids ? (value as readonly number[]).map((id) => nameOf(member, id)) : value;
   };
-  return Object.fromEntries(Object.entries(facts).map(([key, value]) => [key, names(key, value)]));
+  return Object.fromEntries(Object.entries(fields).map(([key, value]) => [key, names(key, value)]));
 }
 
 export function nameOf(member: Member, id: number): string {

@@ -21,21 +21,21 @@ import { words } from './words/words.ts';
 
 export function App() {
   const text = words.value;
-  const [isOver, setOver] = useState(false);
+  const [isDraggingOver, setDraggingOver] = useState(false);
   const isField = moment.value.members.size > ringMax;
   return (
     // biome-ignore lint/a11y/noStaticElementInteractions: a button offers the same action to keyboard users.
     <div
-      class={isOver ? 'laboratory dropping' : 'laboratory'}
+      class={isDraggingOver ? 'laboratory dropping' : 'laboratory'}
       data-drop={text.dropHere}
       onDragOver={(event) => {
         event.preventDefault();
-        setOver(true);
+        setDraggingOver(true);
       }}
-      onDragLeave={() => setOver(false)}
+      onDragLeave={() => setDraggingOver(false)}
       onDrop={(event) => {
         event.preventDefault();
-        setOver(false);
+        setDraggingOver(false);
         const file = event.dataTransfer?.files[0];
         if (file !== undefined) void openFile(file);
       }}

@@ -29,16 +29,16 @@ const margin = 8;
 /** Places members on a ring, clockwise from the top. */
 export function positionsOf(names: readonly string[], frame: Frame): ReadonlyMap<string, Point> {
   const { width, height, radius } = frame;
-  const across = width / 2 - 1.6 * radius - margin;
-  const upright = (height - labelHeight) / 2 - radius - margin;
+  const radiusX = width / 2 - 1.6 * radius - margin;
+  const radiusY = (height - labelHeight) / 2 - radius - margin;
   // With an odd count, no member is at the very bottom, so the ring is re-centred.
   const lowest = names.length % 2 === 1 ? Math.cos(Math.PI / Math.max(3, names.length)) : 1;
-  const middle = (height - labelHeight) / 2 + (upright * (1 - lowest)) / 2;
+  const middle = (height - labelHeight) / 2 + (radiusY * (1 - lowest)) / 2;
   return new Map(
     names.map((name, at) => {
       const angle = (2 * Math.PI * at) / names.length - Math.PI / 2;
-      const x = width / 2 + (names.length === 1 ? 0 : across * Math.cos(angle));
-      const y = middle + (names.length === 1 ? 0 : upright * Math.sin(angle));
+      const x = width / 2 + (names.length === 1 ? 0 : radiusX * Math.cos(angle));
+      const y = middle + (names.length === 1 ? 0 : radiusY * Math.sin(angle));
       return [name, { x, y }];
     }),
   );
@@ -82,15 +82,15 @@ export function fieldOf(
   isSplit = false,
 ): ReadonlyMap<string, Point> {
   const { width, height, radius } = frame;
-  const across = width / 2 - radius - margin - splitGap / 2;
-  const upright = height / 2 - radius - margin;
+  const radiusX = width / 2 - radius - margin - splitGap / 2;
+  const radiusY = height / 2 - radius - margin;
   return new Map(
     names.map((name, at) => {
-      const away = Math.sqrt((at + 0.5) / names.length);
-      const x = across * away * Math.cos(at * goldenAngle);
-      const y = upright * away * Math.sin(at * goldenAngle);
-      const apart = isSplit ? (Math.sign(x) * splitGap) / 2 : 0;
-      return [name, { x: width / 2 + x + apart, y: height / 2 + y }];
+      const distance = Math.sqrt((at + 0.5) / names.length);
+      const x = radiusX * distance * Math.cos(at * goldenAngle);
+      const y = radiusY * distance * Math.sin(at * goldenAngle);
+      const splitOffset = isSplit ? (Math.sign(x) * splitGap) / 2 : 0;
+      return [name, { x: width / 2 + x + splitOffset, y: height / 2 + y }];
     }),
   );
 }

@@ -10,7 +10,7 @@ export default defineConfig({
   root: fileURLToPath(new URL('.', import.meta.url)),
   base: './',
   logLevel: 'warn',
-  plugins: [metricsAlone(), oneFile()],
+  plugins: [metricClassesOnly(), inlineAssets()],
   build: {
     outDir: fileURLToPath(new URL('../../dist/console', import.meta.url)),
     // The console's build output is in the same folder.
@@ -30,17 +30,17 @@ export default defineConfig({
  * Reduces prom-client to the metric classes that members use. The rest of it measures a Node
  * process, which a browser does not have.
  */
-function metricsAlone(): Plugin {
+function metricClassesOnly(): Plugin {
   const parts = ['Counter', 'Gauge', 'Histogram', 'Registry'];
   const name = 'prom-client';
   // Those classes need Node's `util` only to format error messages.
-  const words = "export const format = (...parts) => parts.join(' ');";
+  const utilStub = "export const format = (...parts) => parts.join(' ');";
   return {
     name: 'metrics-alone',
     enforce: 'pre',
     resolveId: (id) => (id === name || id === 'util' ? `\0${id}` : undefined),
     load: (id) => {
-      if (id === '\0util') return words;
+      if (id === '\0util') return utilStub;
       if (id !== `\0${name}`) return undefined;
       const from = (part: string): string => `'${name}/lib/${part.toLowerCase()}.js'`;
       return parts.map((part) => `export { default as ${part} } from ${from(part)};`).join('\n');
@@ -49,7 +49,7 @@ function metricsAlone(): Plugin {
 }
 
 /** Inlines the script and the styles into the HTML page. */
-function oneFile(): Plugin {
+function inlineAssets(): Plugin {
   return {
     name: 'one-file',
     enforce: 'post',

@@ -18,22 +18,22 @@ const secondsMin = 15;
 const secondsMax = 300;
 
 export function Chart({ title, unit, lines }: { title: string; unit: string; lines: Line[] }) {
-  const place = useRef<HTMLDivElement>(null);
+  const container = useRef<HTMLDivElement>(null);
   const plot = useRef<UPlot>(null);
   const shape = `${theme.value} ${lines.map(({ name, isMain }) => `${name}${isMain}`).join()}`;
 
   useEffect(() => {
-    const parent = place.current;
+    const parent = container.current;
     if (parent === null) return;
-    const made = new UPlot(optionsFor(parent, lines), tableOf(lines), parent);
-    plot.current = made;
+    const chart = new UPlot(optionsFor(parent, lines), tableOf(lines), parent);
+    plot.current = chart;
     const observer = new ResizeObserver(() => {
-      made.setSize({ width: parent.clientWidth, height: heightPx });
+      chart.setSize({ width: parent.clientWidth, height: heightPx });
     });
     observer.observe(parent);
     return () => {
       observer.disconnect();
-      made.destroy();
+      chart.destroy();
       plot.current = null;
     };
   }, [shape]);
@@ -55,7 +55,7 @@ export function Chart({ title, unit, lines }: { title: string; unit: string; lin
           ))}
         </span>
       </figcaption>
-      <div ref={place} aria-hidden="true" />
+      <div ref={container} aria-hidden="true" />
     </figure>
   );
 }
@@ -86,7 +86,7 @@ function optionsFor(parent: HTMLElement, lines: readonly Line[]): UPlot.Options 
       y: { range: (_plot, _least, most) => [0, Math.max(1, most * 1.15)] },
     },
     axes: [
-      { ...axis, grid: { show: false }, size: 24, splits: placesOf, values: timesAgo },
+      { ...axis, grid: { show: false }, size: 24, splits: tickPositions, values: timesAgo },
       { ...axis, size: 40, space: 32 },
     ],
     series: [
@@ -102,15 +102,15 @@ function optionsFor(parent: HTMLElement, lines: readonly Line[]): UPlot.Options 
 }
 
 /** Tick positions for the time axis: a few round intervals before the latest sample. */
-function placesOf(_plot: UPlot, _axis: number, first: number, last: number): number[] {
+function tickPositions(_plot: UPlot, _axis: number, first: number, last: number): number[] {
   const seconds = last - first;
   const step = [5, 15, 60].find((each) => seconds / each <= 5) ?? 60;
   const count = Math.floor(seconds / step);
   return Array.from({ length: count }, (_, i) => last - step * (count - i));
 }
 
-function timesAgo({ scales }: UPlot, places: readonly number[]): string[] {
-  return places.map((at) => {
+function timesAgo({ scales }: UPlot, ticks: readonly number[]): string[] {
+  return ticks.map((at) => {
     const seconds = Math.round((scales.x?.max ?? 0) - at);
     return seconds % 60 === 0 ? `−${seconds / 60} min` : `−${seconds} s`;
   });
@@ -118,12 +118,12 @@ function timesAgo({ scales }: UPlot, places: readonly number[]): string[] {
 
 /** Aligns all series on the same timestamps, as uPlot requires. */
 function tableOf(lines: readonly Line[]): UPlot.AlignedData {
-  const moments = [...new Set(lines.flatMap(({ points }) => points.map(({ at }) => at)))].sort(
+  const timestamps = [...new Set(lines.flatMap(({ points }) => points.map(({ at }) => at)))].sort(
     (a, b) => a - b,
   );
   const columns = lines.map(({ points }) => {
     const values = new Map(points.map(({ at, value }) => [at, value]));
-    return moments.map((at) => values.get(at) ?? null);
+    return timestamps.map((at) => values.get(at) ?? null);
   });
-  return [moments, ...columns];
+  return [timestamps, ...columns];
 }

@@ -3,12 +3,12 @@ import { signal } from '@preact/signals';
 
 const shownMs = 6_000;
 const toast = signal('');
-let going: ReturnType<typeof setTimeout> | undefined;
+let hideTimer: ReturnType<typeof setTimeout> | undefined;
 
 export function showToast(text: string): void {
   toast.value = text;
-  clearTimeout(going);
-  going = setTimeout(() => {
+  clearTimeout(hideTimer);
+  hideTimer = setTimeout(() => {
     toast.value = '';
   }, shownMs);
 }

@@ -4,8 +4,8 @@ import { useEffect, useMemo, useState } from 'preact/hooks';
 import { update } from './live.ts';
 import { CallError, call } from './server.ts';
 
-export interface KnownAnswer<Answer> {
-  readonly value: Answer | undefined;
+export interface KnownAnswer<Result> {
+  readonly value: Result | undefined;
   readonly problem: CallError | undefined;
 }
 
@@ -16,13 +16,13 @@ export function refresh(): void {
   refreshes.value++;
 }
 
-export function useAnswer<Answer>(
+export function useAnswer<Result>(
   name: string,
   fields: Readonly<Record<string, unknown>> = {},
-): KnownAnswer<Answer> {
+): KnownAnswer<Result> {
   // Each request has its own state, so a late response cannot show up under other arguments.
   const query = useMemo(() => {
-    const known: KnownAnswer<Answer> = { value: undefined, problem: undefined };
+    const known: KnownAnswer<Result> = { value: undefined, problem: undefined };
     return { known, isInFlight: false };
   }, [name, JSON.stringify(fields)]);
   const [, rerender] = useState({});
@@ -30,7 +30,7 @@ export function useAnswer<Answer>(
     // Requests must not pile up behind a slow response.
     if (query.isInFlight) return;
     query.isInFlight = true;
-    call<Answer>(name, fields)
+    call<Result>(name, fields)
       .then(
         (value) => {
           query.known = { value, problem: undefined };

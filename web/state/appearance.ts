@@ -4,24 +4,24 @@ import { language } from '../words/language.ts';
 
 export type Theme = 'light' | 'dark';
 
-const place = 'quorate-theme';
+const storageKey = 'quorate-theme';
 const system = window.matchMedia('(prefers-color-scheme: dark)');
 
-function chosen(): Theme | undefined {
-  const theme = localStorage.getItem(place);
+function storedTheme(): Theme | undefined {
+  const theme = localStorage.getItem(storageKey);
   return theme === 'light' || theme === 'dark' ? theme : undefined;
 }
 
-const ofSystem = (): Theme => (system.matches ? 'dark' : 'light');
+const systemTheme = (): Theme => (system.matches ? 'dark' : 'light');
 
-export const theme = signal<Theme>(chosen() ?? ofSystem());
+export const theme = signal<Theme>(storedTheme() ?? systemTheme());
 
 system.addEventListener('change', () => {
-  theme.value = chosen() ?? ofSystem();
+  theme.value = storedTheme() ?? systemTheme();
 });
 
 export function choose(wanted: Theme): void {
-  localStorage.setItem(place, wanted);
+  localStorage.setItem(storageKey, wanted);
   theme.value = wanted;
 }
 

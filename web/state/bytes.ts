@@ -22,7 +22,7 @@ export function base64OfText(text: string): Base64 {
 }
 
 /** Whether the byte is a control character other than tab, LF and CR. */
-function isUnseen(byte: number): boolean {
+function isControl(byte: number): boolean {
   return (byte < 0x20 && byte !== 9 && byte !== 10 && byte !== 13) || byte === 0x7f;
 }
 
@@ -30,7 +30,7 @@ function isUnseen(byte: number): boolean {
 export function textOf(bytes: Uint8Array): string | undefined {
   try {
     const text = decoder.decode(bytes);
-    return bytes.some(isUnseen) ? undefined : text;
+    return bytes.some(isControl) ? undefined : text;
   } catch {
     return undefined;
   }

@@ -15,7 +15,7 @@ export interface OpenLevel {
 }
 
 /** A level with more pages loaded than this is not reloaded automatically. */
-const pagesRenewedMax = 5;
+const pagesReloadedMax = 5;
 
 /** @param range the part of the prefix that the user may read */
 export function useLevel(prefix: Uint8Array, range: EtcdRange): OpenLevel {
@@ -23,45 +23,46 @@ export function useLevel(prefix: Uint8Array, range: EtcdRange): OpenLevel {
     {},
   );
   const pages = useRef(1);
-  const asked = useRef(0);
+  const latestRequest = useRef(0);
   const separator = separatorBytes.value;
-  const place = base64Of(prefix);
+  const encodedPrefix = base64Of(prefix);
 
-  /** Loads `count` pages starting at `from`, and appends them to `kept`. */
-  const load = async (count: number, from: string, kept: readonly TreeNode[]): Promise<void> => {
-    const turn = ++asked.current;
+  /** Loads `count` pages starting at `from`, and appends them to `loaded`. */
+  const load = async (count: number, from: string, loaded: readonly TreeNode[]): Promise<void> => {
+    const requestId = ++latestRequest.current;
     try {
-      const nodes = [...kept];
+      const nodes = [...loaded];
       let next: string | undefined = from;
       for (let page = 0; page < count && next !== undefined; page++) {
-        const fields = { prefix: place, separator, from: next, until: range.end };
+        const fields = { prefix: encodedPrefix, separator, from: next, until: range.end };
         const level: TreeLevel = await call<TreeLevel>('tree', fields);
         nodes.push(...level.nodes);
         next = level.next;
       }
       // Ignore this response if a newer request has been sent.
-      if (turn === asked.current) setState({ nodes, ...(next === undefined ? {} : { next }) });
+      if (requestId === latestRequest.current)
+        setState({ nodes, ...(next === undefined ? {} : { next }) });
     } catch (error) {
       if (!(error instanceof CallError)) throw error;
-      if (turn === asked.current) setState((old) => ({ ...old, problem: error }));
+      if (requestId === latestRequest.current) setState((old) => ({ ...old, problem: error }));
     }
   };
 
   useEffect(() => {
     pages.current = 1;
     void load(1, range.key, []);
-  }, [place, separator, range.key, range.end]);
+  }, [encodedPrefix, separator, range.key, range.end]);
 
   const changes = update.value?.changes;
   useEffect(() => {
-    const isConcerned =
+    const isAffected =
       changes !== undefined &&
       (changes.skipped > 0 ||
         changes.changes.some(
           ({ key, deleted, version }) =>
             (deleted || version === 1) && startsWith(bytesOf(key), prefix),
         ));
-    if (isConcerned && pages.current <= pagesRenewedMax) void load(pages.current, range.key, []);
+    if (isAffected && pages.current <= pagesReloadedMax) void load(pages.current, range.key, []);
   }, [changes]);
 
   const { nodes, next, problem } = state;

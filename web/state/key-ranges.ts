@@ -4,13 +4,13 @@ import type { Base64 } from '../../src/console/protocol.ts';
 import { base64Of, base64OfText, bytesOf } from './bytes.ts';
 import { session } from './session.ts';
 
-const place = 'quorate-separator';
+const storageKey = 'quorate-separator';
 
 /** The folder separator in key names. Empty for a flat list. */
-export const separator = signal(localStorage.getItem(place) ?? '/');
+export const separator = signal(localStorage.getItem(storageKey) ?? '/');
 
 export function separateBy(text: string): void {
-  localStorage.setItem(place, text);
+  localStorage.setItem(storageKey, text);
   separator.value = text;
 }
 

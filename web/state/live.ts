@@ -21,7 +21,7 @@ export const wanted = signal<LiveRequest>({});
 
 /** Whether any update has come from a self-managing cluster. */
 export const isManaged = signal(false);
-/** The roles, while a leader reports them. */
+/** The status of a self-managing cluster, or undefined unless a leader reports it. */
 export const managed = computed<ManagedStatus | undefined>(() => {
   const status = update.value?.managed;
   return status === 'unknown' ? undefined : status;
@@ -46,7 +46,7 @@ export function mainGroup(report: MemberReport | undefined): GroupState | undefi
   return report?.groups.find(({ name }) => name === 'kv') ?? report?.groups[0];
 }
 
-const againMs = 1_000;
+const reconnectDelayMs = 1_000;
 
 /** Starts the update stream. Call it once. */
 export function keepUpdated(): void {
@@ -72,7 +72,7 @@ async function follow(fields: LiveRequest, signal: AbortSignal): Promise<void> {
           ? error
           : new CallError({ code: 'unreachable', message: String(error) });
     }
-    await new Promise((resolve) => setTimeout(resolve, againMs));
+    await new Promise((resolve) => setTimeout(resolve, reconnectDelayMs));
   }
 }
 

@@ -2,7 +2,7 @@
 import { signal } from '@preact/signals';
 import { type Counts, latencyBoundsMs, type Update } from '../../src/console/protocol.ts';
 
-const secondsKept = 300;
+const retentionSeconds = 300;
 
 /** A member's per-second rates and latencies between two updates. */
 export interface Moment {
@@ -26,13 +26,16 @@ export function recordMetrics({ atMs, reports }: Update): void {
     last.set(number, { atMs, counts });
     // A restarted member's counters start again from 0.
     if (before === undefined || counts.syncs < before.counts.syncs || atMs <= before.atMs) continue;
-    const kept = (next.get(number) ?? []).slice(1 - secondsKept);
-    next.set(number, [...kept, momentOf(before.counts, counts, { from: before.atMs, to: atMs })]);
+    const retained = (next.get(number) ?? []).slice(1 - retentionSeconds);
+    next.set(number, [
+      ...retained,
+      sampleOf(before.counts, counts, { from: before.atMs, to: atMs }),
+    ]);
   }
   moments.value = next;
 }
 
-function momentOf(
+function sampleOf(
   before: Counts,
   now: Counts,
   { from, to }: { readonly from: number; readonly to: number },

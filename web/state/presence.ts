@@ -12,6 +12,6 @@ export const present = computed<ReadonlySet<number>>(() => {
 export const quorum = computed(() => {
   const voters = members.value.filter(({ role }) => role === 'voter');
   const needed = Math.floor(voters.length / 2) + 1;
-  const there = voters.filter(({ number }) => present.value.has(number)).length;
-  return { voters, needed, present: there, isThere: there >= needed };
+  const reachable = voters.filter(({ number }) => present.value.has(number)).length;
+  return { voters, needed, present: reachable, isThere: reachable >= needed };
 });

@@ -1,7 +1,7 @@
 /** The client of the console's API. The auth token is stored per tab. */
 import type { Failure } from '../../src/console/protocol.ts';
 
-const tokenPlace = 'quorate-token';
+const tokenStorageKey = 'quorate-token';
 
 /** An error response from the server, or a network failure (code `unreachable`). */
 export class CallError extends Error {
@@ -18,12 +18,12 @@ export class CallError extends Error {
   }
 }
 
-let token = sessionStorage.getItem(tokenPlace) ?? '';
+let token = sessionStorage.getItem(tokenStorageKey) ?? '';
 
-export function setToken(given: string): void {
-  token = given;
-  if (given === '') sessionStorage.removeItem(tokenPlace);
-  else sessionStorage.setItem(tokenPlace, given);
+export function setToken(newToken: string): void {
+  token = newToken;
+  if (newToken === '') sessionStorage.removeItem(tokenStorageKey);
+  else sessionStorage.setItem(tokenStorageKey, newToken);
 }
 
 /** Sends a request, and throws a {@link CallError} unless it succeeds. */
@@ -55,13 +55,13 @@ async function failureOf(response: Response): Promise<Failure> {
 }
 
 /** Sends a non-streaming request and parses its JSON response. */
-export async function call<Answer>(
+export async function call<Result>(
   name: string,
   fields?: Readonly<Record<string, unknown>>,
-): Promise<Answer> {
+): Promise<Result> {
   const response = await request(name, fields);
   try {
-    return (await response.json()) as Answer;
+    return (await response.json()) as Result;
   } catch (error) {
     throw new CallError({ code: 'unreachable', message: String(error) });
   }

@@ -3,7 +3,7 @@ import { computed, signal } from '@preact/signals';
 import type { Session } from '../../src/console/protocol.ts';
 import { CallError, call, setToken } from './server.ts';
 
-const againMs = 1_000;
+const retryDelayMs = 1_000;
 
 /** Undefined until the server responds, and while a login is required. */
 export const session = signal<Session | undefined>(undefined);
@@ -35,7 +35,7 @@ export async function loadSession(): Promise<void> {
     if (error.wantsLogin) return logout();
     refused.value = error;
     // Retry, because the member may still be starting.
-    if (error.code === 'unreachable') setTimeout(() => void loadSession(), againMs);
+    if (error.code === 'unreachable') setTimeout(() => void loadSession(), retryDelayMs);
   }
 }
 

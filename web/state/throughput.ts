@@ -10,7 +10,7 @@ export interface Rate {
 }
 
 const windowSeconds = 10;
-const ratesKept = 300;
+const ratesMax = 300;
 
 /** Moving averages since the component was mounted, oldest first. */
 export function useRates({ name, totals, native }: QueueSummary): readonly Rate[] {
@@ -29,6 +29,6 @@ export function useRates({ name, totals, native }: QueueSummary): readonly Rate[
   const rateOf = (state: keyof typeof totals) =>
     Math.max(0, totals[state] - first.totals[state]) / seconds;
   rates.push({ atSeconds, completed: rateOf('completed'), failed: rateOf('failed') });
-  if (rates.length > ratesKept) rates.shift();
+  if (rates.length > ratesMax) rates.shift();
   return rates;
 }

@@ -43,9 +43,9 @@ export function AccessDialog({ change, rules, close }: Props) {
     case 'add-role':
       return <NewRole close={close} />;
     case 'grant-role':
-      return <GiveRole name={change.name} rules={rules} close={close} />;
+      return <GrantRole name={change.name} rules={rules} close={close} />;
     case 'grant-permission':
-      return <Allow name={change.name} close={close} />;
+      return <GrantPermission name={change.name} close={close} />;
     default:
       return <Confirm change={change} close={close} />;
   }
@@ -54,7 +54,7 @@ export function AccessDialog({ change, rules, close }: Props) {
 /** The dialog for changes that need only a confirmation. */
 function Confirm({ change, close }: Pick<Props, 'change' | 'close'>) {
   const text = words.value;
-  const [title, means, fields] = ((): readonly [string, string, Record<string, string>] => {
+  const [title, explanation, fields] = ((): readonly [string, string, Record<string, string>] => {
     switch (change.kind) {
       case 'enable':
         return [text.turnOnAsk, text.turnOnMeans, {}];
@@ -82,28 +82,28 @@ function Confirm({ change, close }: Pick<Props, 'change' | 'close'>) {
   const action = isSwitch ? (change.kind === 'enable' ? text.turnOn : text.turnOff) : text.remove;
   return (
     <Dialog title={title} action={action} isDangerous={!isSwitch} run={run} close={close}>
-      <p>{means}</p>
+      <p>{explanation}</p>
     </Dialog>
   );
 }
 
 function Password({ change, close }: Pick<Props, 'change' | 'close'>) {
   const text = words.value;
-  const known = 'name' in change ? change.name : undefined;
-  const [name, setName] = useState(known ?? '');
+  const existingName = 'name' in change ? change.name : undefined;
+  const [name, setName] = useState(existingName ?? '');
   const [password, setPassword] = useState('');
   const run = async (): Promise<void> => {
     await call(change.kind, { name, password });
   };
-  const title = known === undefined ? text.addUser : text.newPasswordOf(known);
+  const title = existingName === undefined ? text.addUser : text.newPasswordOf(existingName);
   return (
     <Dialog
       title={title}
-      action={known === undefined ? text.create : text.save}
+      action={existingName === undefined ? text.create : text.save}
       run={run}
       close={close}
     >
-      {known === undefined && (
+      {existingName === undefined && (
         <TextField label={text.name} value={name} change={setName} required />
       )}
       <PasswordField label={text.password} value={password} change={setPassword} />
@@ -124,7 +124,7 @@ function NewRole({ close }: Pick<Props, 'close'>) {
   );
 }
 
-function GiveRole({ name, rules, close }: Omit<Props, 'change'> & { readonly name: string }) {
+function GrantRole({ name, rules, close }: Omit<Props, 'change'> & { readonly name: string }) {
   const text = words.value;
   const own = rules.users.find((user) => user.name === name)?.roles ?? [];
   const options = rules.roles.map((role) => role.name).filter((role) => !own.includes(role));
@@ -146,7 +146,7 @@ function GiveRole({ name, rules, close }: Omit<Props, 'change'> & { readonly nam
   );
 }
 
-function Allow({ name, close }: Pick<Props, 'close'> & { readonly name: string }) {
+function GrantPermission({ name, close }: Pick<Props, 'close'> & { readonly name: string }) {
   const text = words.value;
   const [type, chooseType] = useState<KeyPermission['type']>('read-write');
   const [key, setKey] = useState('');

@@ -12,12 +12,16 @@ import { rangeText } from './range-text.ts';
 export function Access() {
   const text = words.value;
   const { value: rules, problem } = useAnswer<AccessRules>('access');
-  const [change, begin] = useState<AccessChange>();
+  const [change, setChange] = useState<AccessChange>();
   if (problem !== undefined) return <Notice kind="bad">{problem.message}</Notice>;
   if (rules === undefined) return <p class="empty">{text.loading}</p>;
-  const tool = (what: AccessChange, label: string, look = 'plain'): ComponentChildren =>
+  const changeButton = (
+    requested: AccessChange,
+    label: string,
+    styleClass = 'plain',
+  ): ComponentChildren =>
     mayAdminister.value && (
-      <button type="button" class={`button ${look}`} onClick={() => begin(what)}>
+      <button type="button" class={`button ${styleClass}`} onClick={() => setChange(requested)}>
         {label}
       </button>
     );
@@ -25,13 +29,13 @@ export function Access() {
     <div class="stack">
       <Notice kind={rules.enabled ? 'plain' : 'warn'}>
         <span>{rules.enabled ? text.accessOn : text.accessOff}</span>
-        {tool(
+        {changeButton(
           { kind: rules.enabled ? 'disable' : 'enable' },
           rules.enabled ? text.turnOff : text.turnOn,
           '',
         )}
       </Notice>
-      <Section title={text.users} tools={tool({ kind: 'add-user' }, text.addUser, '')}>
+      <Section title={text.users} tools={changeButton({ kind: 'add-user' }, text.addUser, '')}>
         {rules.users.length === 0 && <p class="empty">{text.noUsers}</p>}
         <ul class="rows">
           {rules.users.map(({ name, roles }) => (
@@ -42,20 +46,20 @@ export function Access() {
                   <Chip
                     key={role}
                     label={role}
-                    remove={() => begin({ kind: 'revoke-role', name, role })}
+                    remove={() => setChange({ kind: 'revoke-role', name, role })}
                   />
                 ))}
-                {tool({ kind: 'grant-role', name }, text.giveRole)}
+                {changeButton({ kind: 'grant-role', name }, text.giveRole)}
               </span>
               <span class="tools">
-                {tool({ kind: 'change-password', name }, text.newPassword)}
-                {tool({ kind: 'delete-user', name }, text.delete)}
+                {changeButton({ kind: 'change-password', name }, text.newPassword)}
+                {changeButton({ kind: 'delete-user', name }, text.delete)}
               </span>
             </li>
           ))}
         </ul>
       </Section>
-      <Section title={text.roles} tools={tool({ kind: 'add-role' }, text.addRole, '')}>
+      <Section title={text.roles} tools={changeButton({ kind: 'add-role' }, text.addRole, '')}>
         {rules.roles.length === 0 && <p class="empty">{text.noRoles}</p>}
         <ul class="rows">
           {rules.roles.map(({ name, permissions }) => (
@@ -67,18 +71,18 @@ export function Access() {
                   <Chip
                     key={`${permission.key} ${permission.end}`}
                     label={`${text.permissions[permission.type]} ${rangeText(permission)}`}
-                    remove={() => begin({ kind: 'revoke-permission', name, permission })}
+                    remove={() => setChange({ kind: 'revoke-permission', name, permission })}
                   />
                 ))}
-                {name !== 'root' && tool({ kind: 'grant-permission', name }, text.allow)}
+                {name !== 'root' && changeButton({ kind: 'grant-permission', name }, text.allow)}
               </span>
-              <span class="tools">{tool({ kind: 'delete-role', name }, text.delete)}</span>
+              <span class="tools">{changeButton({ kind: 'delete-role', name }, text.delete)}</span>
             </li>
           ))}
         </ul>
       </Section>
       {change !== undefined && (
-        <AccessDialog change={change} rules={rules} close={() => begin(undefined)} />
+        <AccessDialog change={change} rules={rules} close={() => setChange(undefined)} />
       )}
     </div>
   );

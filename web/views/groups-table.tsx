@@ -6,23 +6,23 @@ import { numberText, words } from '../words/words.ts';
 
 export function Groups() {
   const text = words.value;
-  const found = new Map<string, ReturnType<typeof places>>();
+  const found = new Map<string, ReturnType<typeof memberStates>>();
   for (const { groups } of reports.value.values()) {
-    for (const { name } of groups) if (!found.has(name)) found.set(name, places(name));
+    for (const { name } of groups) if (!found.has(name)) found.set(name, memberStates(name));
   }
   if (found.size === 0 || (found.size === 1 && found.has('kv'))) return null;
   const rows = [...found]
     .sort(([a], [b]) => a.localeCompare(b))
     .map(([name, states]) => {
       const newest = states.reduce((a, b) => (b.group.term > a.group.term ? b : a)).group;
-      const leads = members.value.find(({ number }) => number === newest.leader)?.name;
+      const leaderName = members.value.find(({ number }) => number === newest.leader)?.name;
       return {
         key: name,
         cells: [
           <span key="name" class="code">
             {name}
           </span>,
-          leads ?? <span class="bad">{text.nobodyLeads}</span>,
+          leaderName ?? <span class="bad">{text.nobodyLeads}</span>,
           numberText(newest.term),
           numberText(Math.max(...states.map(({ group }) => group.commitIndex))),
           states.map(({ member, group }) => (
@@ -50,7 +50,7 @@ export function Groups() {
 }
 
 /** Each member's state in the group. */
-function places(name: string) {
+function memberStates(name: string) {
   return members.value
     .flatMap(({ number, name: member }) => {
       const group = reports.value.get(number)?.groups.find((each) => each.name === name);

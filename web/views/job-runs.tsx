@@ -11,7 +11,7 @@ export function JobRuns({ name }: { readonly name: string }) {
   const text = words.value;
   const { value, problem } = useAnswer<JobHistory>('job-history', { name });
   const closeLink = useRef<HTMLAnchorElement>(null);
-  // Scrolls here from a long list of jobs.
+  // Focusing the link scrolls this section into view, below a possibly long list of jobs.
   useEffect(() => closeLink.current?.focus(), []);
   const titles = [
     text.time,

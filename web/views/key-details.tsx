@@ -18,8 +18,8 @@ export function KeyDetails({ name }: { readonly name: Uint8Array }) {
   const [shown, show] = useState<'value' | 'history'>('value');
   const load = async (fields: { whole?: boolean } = {}): Promise<void> => {
     try {
-      const answer = await call<{ state: KeyState | null }>('key', { key, ...fields });
-      setState(answer.state);
+      const response = await call<{ state: KeyState | null }>('key', { key, ...fields });
+      setState(response.state);
       setProblem(undefined);
     } catch (error) {
       if (!(error instanceof CallError)) throw error;
@@ -38,7 +38,7 @@ export function KeyDetails({ name }: { readonly name: Uint8Array }) {
       <h1 class="code">{lineOf(name)}</h1>
       {problem !== undefined && <Notice kind="bad">{problem.message}</Notice>}
       {state === null && <Notice>{text.keyGone}</Notice>}
-      {state !== undefined && state !== null && <Facts state={state} />}
+      {state !== undefined && state !== null && <Metadata state={state} />}
       {state !== undefined && (
         <Choice
           label={text.show}
@@ -58,9 +58,9 @@ export function KeyDetails({ name }: { readonly name: Uint8Array }) {
   );
 }
 
-function Facts({ state }: { readonly state: KeyState }) {
+function Metadata({ state }: { readonly state: KeyState }) {
   const text = words.value;
-  const facts = [
+  const metadata = [
     [text.revision, numberText(state.modRevision)],
     [text.createdAt, numberText(state.createRevision)],
     [text.edits, numberText(state.version)],
@@ -69,7 +69,7 @@ function Facts({ state }: { readonly state: KeyState }) {
   ];
   return (
     <dl class="facts">
-      {facts.map(([name, value]) => (
+      {metadata.map(([name, value]) => (
         <div key={name}>
           <dt>{name}</dt>
           <dd>{value}</dd>

@@ -3,9 +3,9 @@ import { useEffect, useState } from 'preact/hooks';
 import type {
   Base64,
   EditResult,
+  KeyHistory as HistoryPage,
   KeyChange,
   KeyState,
-  KeyHistory as Part,
 } from '../../src/console/protocol.ts';
 import { Notice } from '../parts/basics.tsx';
 import { Dialog, problemOf } from '../parts/dialog.tsx';
@@ -24,19 +24,19 @@ export function KeyHistory({
   readonly state: KeyState | null;
 }) {
   const text = words.value;
-  const [parts, setParts] = useState<readonly Part[]>([]);
+  const [pages, setPages] = useState<readonly HistoryPage[]>([]);
   const [problem, setProblem] = useState('');
   const [chosen, choose] = useState<number>();
-  const load = async (before: number, kept: readonly Part[]): Promise<void> => {
+  const load = async (before: number, loaded: readonly HistoryPage[]): Promise<void> => {
     try {
-      setParts([...kept, await call<Part>('history', { key: keyName, before })]);
+      setPages([...loaded, await call<HistoryPage>('history', { key: keyName, before })]);
     } catch (error) {
       setProblem(problemOf(error));
     }
   };
   useEffect(() => void load(0, []), [keyName, state?.modRevision]);
-  const changes = parts.flatMap((part) => part.changes);
-  const last = parts.at(-1);
+  const changes = pages.flatMap((page) => page.changes);
+  const last = pages.at(-1);
   const next = last?.next;
   const at = Math.max(
     0,
@@ -64,7 +64,7 @@ export function KeyHistory({
         ))}
         {next !== undefined && (
           <li>
-            <button type="button" class="button plain" onClick={() => void load(next, parts)}>
+            <button type="button" class="button plain" onClick={() => void load(next, pages)}>
               {text.more}
             </button>
           </li>
@@ -94,13 +94,13 @@ function Change({
     const bytes = bytesOf(value);
     return shownAs(bytes, formsOf(bytes)[0]!);
   };
-  const isNow = change.modRevision === now?.modRevision;
+  const isCurrent = change.modRevision === now?.modRevision;
   return (
     <div class="change">
       <div class="tools">
         <h3>{text.atRevision(numberText(change.modRevision))}</h3>
-        {isNow && <span class="soft">{text.isNow}</span>}
-        {mayWrite.value && !isNow && !change.deleted && (
+        {isCurrent && <span class="soft">{text.isNow}</span>}
+        {mayWrite.value && !isCurrent && !change.deleted && (
           <button type="button" class="button" onClick={() => setRestoring(true)}>
             {text.restore}
           </button>

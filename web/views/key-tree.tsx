@@ -16,11 +16,11 @@ import { numberText, words } from '../words/words.ts';
 export function KeyTree() {
   const text = words.value;
   const ranges = readable.value;
-  const isWhole = ranges.length === 1 && ranges[0]?.key === '';
+  const canReadAll = ranges.length === 1 && ranges[0]?.key === '';
   if (ranges.length === 0) return <p class="empty">{text.nothingReadable}</p>;
   return (
-    <div class="tree" role="tree" aria-label={text.keys} onKeyDown={walk}>
-      {isWhole ? (
+    <div class="tree" role="tree" aria-label={text.keys} onKeyDown={navigateByKey}>
+      {canReadAll ? (
         <Level prefix={new Uint8Array()} range={ranges[0]!} depth={0} />
       ) : (
         ranges.map((range) => <Granted key={`${range.key} ${range.end}`} range={range} />)
@@ -88,7 +88,7 @@ function Folder({
   depth,
   keys,
 }: LevelProps & { readonly name: string; readonly keys?: number }) {
-  const [isOpen, setOpen] = useState(() => holdsChosen(prefix));
+  const [isOpen, setOpen] = useState(() => containsSelectedKey(prefix));
   return (
     <>
       <button
@@ -113,7 +113,7 @@ function Folder({
 }
 
 /** Whether the folder contains the key in the URL, so that a link reveals that key in the tree. */
-function holdsChosen(prefix: Uint8Array): boolean {
+function containsSelectedKey(prefix: Uint8Array): boolean {
   const chosen = route.value.details.get('key');
   return chosen !== null && prefix.length > 0 && startsWith(bytesOfLine(chosen), prefix);
 }
@@ -144,7 +144,7 @@ function Leaf({
   );
 }
 
-function walk(event: KeyboardEvent & { readonly currentTarget: HTMLElement }): void {
+function navigateByKey(event: KeyboardEvent & { readonly currentTarget: HTMLElement }): void {
   const items = [...event.currentTarget.querySelectorAll<HTMLElement>('[role=treeitem]')];
   const at = items.indexOf(document.activeElement as HTMLElement);
   const here = items[at];

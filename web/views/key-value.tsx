@@ -24,7 +24,7 @@ export function KeyValue({
   const form = chosen !== undefined && forms.includes(chosen) ? chosen : forms[0]!;
   const [isEditing, setEditing] = useState(false);
   const [isDeleting, setDeleting] = useState(false);
-  const isWhole = value.length === state.valueBytes;
+  const isComplete = value.length === state.valueBytes;
   if (isEditing) return <Editor state={state} form={form} close={() => setEditing(false)} />;
   return (
     <div class="value">
@@ -40,7 +40,7 @@ export function KeyValue({
             <button
               type="button"
               class="button"
-              disabled={!isWhole}
+              disabled={!isComplete}
               onClick={() => setEditing(true)}
             >
               {text.edit}
@@ -51,7 +51,7 @@ export function KeyValue({
           </>
         )}
       </div>
-      {!isWhole && (
+      {!isComplete && (
         <Notice>
           <span>{text.cutValue}</span>
           <button type="button" class="button" onClick={() => void loadWhole()}>
@@ -93,7 +93,7 @@ function Editor({
       setProblem(text.failed(problemOf(error)));
     }
   };
-  const goOn = (): void => {
+  const keepMine = (): void => {
     // Adopt the other writer's revision, so that the next save overwrites it.
     setBase(theirs ?? { ...base, modRevision: 0 });
     setTheirs(undefined);
@@ -111,7 +111,7 @@ function Editor({
       {problem !== '' && <Notice kind="bad">{problem}</Notice>}
       {theirs !== undefined && (
         <>
-          <Conflict isDeleted={theirs === null} keepMine={goOn} takeTheirs={close} />
+          <Conflict isDeleted={theirs === null} keepMine={keepMine} takeTheirs={close} />
           {theirs !== null && (
             <Difference before={shownAs(bytesOf(theirs.value), form)} after={typed} />
           )}

@@ -55,7 +55,7 @@ export function Keys() {
 /** A form that jumps to a key by name, and selects the folder separator. */
 function GoTo() {
   const text = words.value;
-  const [typed, setType] = useState('');
+  const [typed, setTyped] = useState('');
   const submit = (event: Event): void => {
     event.preventDefault();
     if (typed !== '') goTo('keys', { key: lineOf(bytesOfLine(typed)) });
@@ -71,7 +71,7 @@ function GoTo() {
           spellcheck={false}
           autocomplete="off"
           value={typed}
-          onInput={(event) => setType(event.currentTarget.value)}
+          onInput={(event) => setTyped(event.currentTarget.value)}
         />
       </label>
       <Select

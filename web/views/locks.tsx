@@ -21,29 +21,31 @@ export function Locks() {
   const leases = useAnswer<Leases>('leases');
   const jobs = useAnswer<Listed<ScheduledJob>>('jobs');
   const hasMember = session.value?.hasMember !== false;
-  const [ending, end] = useState<LeaseState>();
+  const [revoking, setRevoking] = useState<LeaseState>();
   const { locks = [] } = leases.value ?? {};
   const selected = jobs.value?.items.find(({ name }) => name === route.value.details.get('job'));
-  const isOfJob = ({ name }: Lock): boolean => lineOf(bytesOf(name)).startsWith(jobLock);
+  const isJobLock = ({ name }: Lock): boolean => lineOf(bytesOf(name)).startsWith(jobLock);
   return (
     <div class="stack">
       {hasMember && leases.value !== undefined && (
         <Section title={text.locksAndElections}>
-          <LocksTable locks={locks.filter((lock) => !isOfJob(lock))} />
+          <LocksTable locks={locks.filter((lock) => !isJobLock(lock))} />
         </Section>
       )}
       {(!hasMember || (jobs.value?.items.length ?? 0) > 0) && (
-        <List title={text.jobs} none={text.noJobs} answer={jobs}>
-          {(items) => <JobsTable jobs={items} locks={locks.filter(isOfJob)} />}
+        <List title={text.jobs} none={text.noJobs} query={jobs}>
+          {(items) => <JobsTable jobs={items} locks={locks.filter(isJobLock)} />}
         </List>
       )}
       {selected !== undefined && <JobRuns key={selected.name} name={selected.name} />}
       {hasMember && (
-        <List title={text.leases} none={text.noLeases} answer={leases}>
-          {(items) => <LeasesTable leases={items} end={end} />}
+        <List title={text.leases} none={text.noLeases} query={leases}>
+          {(items) => <LeasesTable leases={items} end={setRevoking} />}
         </List>
       )}
-      {ending !== undefined && <EndLease lease={ending} close={() => end(undefined)} />}
+      {revoking !== undefined && (
+        <RevokeLease lease={revoking} close={() => setRevoking(undefined)} />
+      )}
     </div>
   );
 }
@@ -51,12 +53,12 @@ export function Locks() {
 function List<Item>({
   title,
   none,
-  answer: { value, problem },
+  query: { value, problem },
   children,
 }: {
   readonly title: string;
   readonly none: string;
-  readonly answer: KnownAnswer<Listed<Item>>;
+  readonly query: KnownAnswer<Listed<Item>>;
   readonly children: (items: readonly Item[]) => ComponentChildren;
 }) {
   const text = words.value;
@@ -73,7 +75,7 @@ function List<Item>({
   );
 }
 
-function EndLease({ lease, close }: { readonly lease: LeaseState; readonly close: () => void }) {
+function RevokeLease({ lease, close }: { readonly lease: LeaseState; readonly close: () => void }) {
   const text = words.value;
   const run = async (): Promise<void> => {
     await call('revoke', { id: lease.id });

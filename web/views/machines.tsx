@@ -60,13 +60,13 @@ function State({ machine }: { readonly machine: MachineState }) {
           </li>
         ))}
       </ul>
-      <Part key={chosen} group={group} part={chosen} latest={latest} />
+      <StateField key={chosen} group={group} part={chosen} latest={latest} />
     </Section>
   );
 }
 
 /** One state field. Reloads after each change, unless the user has loaded more entries. */
-function Part({
+function StateField({
   group,
   part,
   latest,
@@ -76,24 +76,24 @@ function Part({
   readonly latest: number | undefined;
 }) {
   const text = words.value;
-  const [known, setKnown] = useState<MachinePart>();
-  const [isLong, setLong] = useState(false);
+  const [loaded, setLoaded] = useState<MachinePart>();
+  const [hasLoadedMore, setLoadedMore] = useState(false);
   const [problem, setProblem] = useState('');
   const load = async (from: string | undefined, before: readonly MachineEntry[]): Promise<void> => {
     try {
       const fields = { group, part, ...(from === undefined ? {} : { from }) };
       const { entries, ...rest } = await call<MachinePart>('machine-part', fields);
-      setKnown({ entries: [...before, ...entries], ...rest });
+      setLoaded({ entries: [...before, ...entries], ...rest });
     } catch (error) {
       setProblem(problemOf(error));
     }
   };
   useEffect(() => {
-    if (!isLong) void load(undefined, []);
+    if (!hasLoadedMore) void load(undefined, []);
   }, [latest]);
   if (problem !== '') return <Notice kind="bad">{problem}</Notice>;
-  if (known === undefined) return <p class="soft">{text.loading}</p>;
-  const { entries, next } = known;
+  if (loaded === undefined) return <p class="soft">{text.loading}</p>;
+  const { entries, next } = loaded;
   if (entries.length === 0) return <p class="empty">{text.emptyPart}</p>;
   return (
     <>
@@ -109,7 +109,7 @@ function Part({
           type="button"
           class="button"
           onClick={() => {
-            setLong(true);
+            setLoadedMore(true);
             void load(next, entries);
           }}
         >

@@ -60,7 +60,7 @@ function download(content: Blob, name: string): void {
   URL.revokeObjectURL(url);
 }
 
-/** Such as 2026-12-18-0607, in UTC. */
+/** The current UTC time for a file name, such as 2026-12-18-0607. */
 function fileDate(): string {
   return new Date().toISOString().slice(0, 16).replace('T', '-').replace(':', '');
 }

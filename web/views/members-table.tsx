@@ -7,9 +7,9 @@ import { mayChangeMembers } from '../state/session.ts';
 import { numberText, sizeText, spanText, words } from '../words/words.ts';
 import type { MemberChange } from './member-dialogs.tsx';
 
-type Begin = (change: MemberChange) => void;
+type BeginChange = (change: MemberChange) => void;
 
-export function MembersTable({ begin }: { readonly begin: Begin }) {
+export function MembersTable({ begin }: { readonly begin: BeginChange }) {
   const text = words.value;
   const sorted = [...members.value].sort((a, b) => a.name.localeCompare(b.name));
   const linked = sorted.filter(({ number }) => number !== 0);
@@ -27,27 +27,31 @@ export function MembersTable({ begin }: { readonly begin: Begin }) {
   return <Table columns={columns} rows={rows} />;
 }
 
-function rowOf(member: MemberState, linked: readonly MemberState[], begin: Begin): Row {
+function rowOf(member: MemberState, linked: readonly MemberState[], begin: BeginChange): Row {
   const report = reports.value.get(member.number);
   const group = mainGroup(report);
-  const furthest = Math.max(
+  const highestCommit = Math.max(
     0,
     ...Array.from(reports.value.values(), (each) => mainGroup(each)?.commitIndex ?? 0),
   );
-  const known = <Value,>(value: Value | undefined, show: (value: Value) => string): string =>
-    value === undefined ? '–' : show(value);
+  const formatOrDash = <Value,>(
+    value: Value | undefined,
+    show: (value: Value) => string,
+  ): string => (value === undefined ? '–' : show(value));
   return {
     key: member.id || String(member.number),
     cells: [
       <Name key="name" member={member} />,
       <Role key="role" member={member} report={report} />,
-      known(group?.term, numberText),
-      known(group?.appliedIndex, numberText),
-      known(group?.appliedIndex, (applied) => numberText(Math.max(0, furthest - applied))),
+      formatOrDash(group?.term, numberText),
+      formatOrDash(group?.appliedIndex, numberText),
+      formatOrDash(group?.appliedIndex, (applied) =>
+        numberText(Math.max(0, highestCommit - applied)),
+      ),
       ...linked.map(({ number }) => <Link key={number} from={report} to={number} />),
-      known(report?.store?.diskBytes, sizeText),
-      known(report?.upMs, spanText),
-      known(report?.version, String),
+      formatOrDash(report?.store?.diskBytes, sizeText),
+      formatOrDash(report?.upMs, spanText),
+      formatOrDash(report?.version, String),
       <Tools key="tools" member={member} begin={begin} />,
     ],
   };
@@ -67,7 +71,7 @@ function Name({ member: { number, name, peerUrls } }: { readonly member: MemberS
   );
 }
 
-function Tools({ member, begin }: { readonly member: MemberState; readonly begin: Begin }) {
+function Tools({ member, begin }: { readonly member: MemberState; readonly begin: BeginChange }) {
   const text = words.value;
   return (
     <>

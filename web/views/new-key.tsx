@@ -10,8 +10,8 @@ import { words } from '../words/words.ts';
 
 export function NewKey({ close }: { readonly close: () => void }) {
   const text = words.value;
-  const beside = route.value.details.get('key') ?? '';
-  const [name, setName] = useState(beside.slice(0, beside.lastIndexOf('/') + 1));
+  const selectedKey = route.value.details.get('key') ?? '';
+  const [name, setName] = useState(selectedKey.slice(0, selectedKey.lastIndexOf('/') + 1));
   const [value, setValue] = useState('');
   const run = async (): Promise<void> => {
     const key = bytesOfLine(name);

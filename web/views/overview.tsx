@@ -20,7 +20,7 @@ import { Timeline } from './timeline.tsx';
 
 export function Overview() {
   const text = words.value;
-  const [change, begin] = useState<MemberChange>();
+  const [change, setChange] = useState<MemberChange>();
   if (update.value === undefined) return <p class="empty">{text.loading}</p>;
   if (!hasMember.value) return <Roles />;
   return (
@@ -33,13 +33,13 @@ export function Overview() {
         tools={
           mayChangeMembers.value &&
           managed.value === undefined && (
-            <button type="button" class="button" onClick={() => begin({ kind: 'add' })}>
+            <button type="button" class="button" onClick={() => setChange({ kind: 'add' })}>
               {text.addMember}
             </button>
           )
         }
       >
-        <MembersTable begin={begin} />
+        <MembersTable begin={setChange} />
       </Section>
       <Groups />
       <div class="charts">
@@ -62,7 +62,7 @@ export function Overview() {
           </Section>
         )}
       </div>
-      {change !== undefined && <MemberDialog change={change} close={() => begin(undefined)} />}
+      {change !== undefined && <MemberDialog change={change} close={() => setChange(undefined)} />}
     </div>
   );
 }

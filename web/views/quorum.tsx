@@ -6,7 +6,7 @@ import { words } from '../words/words.ts';
 export function Quorum() {
   const text = words.value;
   const { voters, needed, isThere, present: count } = quorum.value;
-  const leads = leader.value;
+  const currentLeader = leader.value;
   // Reachable voters come first, so that the underline shows whether they form a majority.
   const positions = [...voters].sort(
     (a, b) => Number(present.value.has(b.number)) - Number(present.value.has(a.number)),
@@ -19,7 +19,11 @@ export function Quorum() {
             <i
               key={number}
               class={
-                !present.value.has(number) ? 'away' : number === leads?.number ? 'leads' : 'there'
+                !present.value.has(number)
+                  ? 'away'
+                  : number === currentLeader?.number
+                    ? 'leads'
+                    : 'there'
               }
             />
           ))}
@@ -27,11 +31,15 @@ export function Quorum() {
         <div class="needed" style={{ width: `${(100 * needed) / Math.max(1, voters.length)}%` }} />
       </div>
       <div>
-        <h1>{leads === undefined || !isThere ? text.nobodyLeads : text.leads(leads.name)}</h1>
+        <h1>
+          {currentLeader === undefined || !isThere
+            ? text.nobodyLeads
+            : text.leads(currentLeader.name)}
+        </h1>
         <p class={isThere ? 'soft' : 'bad'}>
           {text.present(count, voters.length, needed)}
           {!isThere && `. ${text.noQuorum}`}
-          {isThere && leads === undefined && `. ${text.electing}`}
+          {isThere && currentLeader === undefined && `. ${text.electing}`}
         </p>
       </div>
     </div>

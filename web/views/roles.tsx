@@ -6,7 +6,7 @@ import { Table } from '../parts/table.tsx';
 import { hasMember, managed, update } from '../state/live.ts';
 import { durationText, numberText, words } from '../words/words.ts';
 
-/** Three times the longest delay of a working backup. */
+/** The backup lag that triggers a warning: three times the longest lag of a healthy backup. */
 const backupLateMs = 30_000;
 
 export function Roles() {

@@ -10,7 +10,7 @@ export function StoreMetrics() {
     store.quotaBytes === 0
       ? sizeText(store.usedBytes)
       : text.ofTotal(sizeText(store.usedBytes), sizeText(store.quotaBytes));
-  const figures = [
+  const metrics = [
     [text.keyCount, numberText(store.keys)],
     [text.revision, numberText(store.revision)],
     [text.compactedTo, numberText(store.compactRevision)],
@@ -20,7 +20,7 @@ export function StoreMetrics() {
   ];
   return (
     <dl class="figures">
-      {figures.map(([name, value]) => (
+      {metrics.map(([name, value]) => (
         <div key={name}>
           <dt>{name}</dt>
           <dd>{value}</dd>

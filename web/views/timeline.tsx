@@ -10,7 +10,7 @@ export function Timeline() {
   const events = [...reports.value.values()]
     .flatMap(({ number, events: own }) => own.map((event) => ({ number, event })))
     .sort((a, b) => a.event.atMs - b.event.atMs)
-    .filter(isFirstToTell())
+    .filter(isFirstReport())
     .reverse()
     .slice(0, shownMax);
   if (events.length === 0) return <p class="empty">{text.nothingLately}</p>;
@@ -20,7 +20,7 @@ export function Timeline() {
         <li key={`${number} ${event.atMs} ${event.text}`} class={event.kind}>
           <time dateTime={new Date(event.atMs).toISOString()}>{timeText(event.atMs)}</time>
           <span class="soft">{members.value.find((each) => each.number === number)?.name}</span>
-          <Sentence event={event} />
+          <EventText event={event} />
         </li>
       ))}
     </ol>
@@ -28,7 +28,7 @@ export function Timeline() {
 }
 
 /** A filter that drops duplicates: every member reports each leader or membership change. */
-function isFirstToTell(): (told: { readonly event: TimelineEvent }) => boolean {
+function isFirstReport(): (entry: { readonly event: TimelineEvent }) => boolean {
   const known = new Set<string>();
   return ({ event: { kind, text, facts } }) => {
     if (kind !== 'leader' && kind !== 'members') return true;
@@ -41,7 +41,7 @@ function isFirstToTell(): (told: { readonly event: TimelineEvent }) => boolean {
   };
 }
 
-function Sentence({
+function EventText({
   event: { kind, text: what, facts, times },
 }: {
   readonly event: TimelineEvent;

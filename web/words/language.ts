@@ -5,10 +5,10 @@ import { signal } from '@preact/signals';
 export const languages = { en: 'English', zh: '中文' } as const;
 export type Language = keyof typeof languages;
 
-const place = 'quorate-language';
+const storageKey = 'quorate-language';
 
 function initial(): Language {
-  const chosen = localStorage.getItem(place) ?? navigator.language;
+  const chosen = localStorage.getItem(storageKey) ?? navigator.language;
   return chosen.startsWith('zh') ? 'zh' : 'en';
 }
 
@@ -16,5 +16,5 @@ export const language = signal<Language>(initial());
 
 export function speak(chosen: Language): void {
   language.value = chosen;
-  localStorage.setItem(place, chosen);
+  localStorage.setItem(storageKey, chosen);
 }

@@ -9,16 +9,16 @@ import { isStill } from './screen.ts';
 const firstRun = { kind: 'raft', seed: 5, members: 5, deeds: [] } as const;
 
 export async function begin(): Promise<void> {
-  window.addEventListener('hashchange', () => void followAddress());
+  window.addEventListener('hashchange', () => void restoreFromUrl());
   const recording = embeddedRecording();
   if (recording !== undefined && openRecording(recording)) return;
-  if (await followAddress()) return;
+  if (await restoreFromUrl()) return;
   await enter(firstRun);
   if (!isStill.value) play();
 }
 
 /** Seeks to the moment encoded in the URL fragment. Returns whether there was a valid one. */
-async function followAddress(): Promise<boolean> {
+async function restoreFromUrl(): Promise<boolean> {
   const text = location.hash.slice(1);
   if (text === '') return false;
   try {

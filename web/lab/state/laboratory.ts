@@ -29,17 +29,20 @@ let isAdvancing = false;
  * Starts a simulation and shows it after `events` events, or by default once all members are up.
  */
 export async function enter(wanted: Session, events?: number): Promise<void> {
-  const made = begin(wanted);
-  const isThere = (): boolean =>
-    events === undefined ? takingPart(made) === wanted.members : made.events.length >= events;
-  while (!isThere() && made.nowMs < startMsMax && running === made) await made.advance(idleMsMax);
-  if (running === made) show(made, events ?? made.events.length);
+  const simulation = begin(wanted);
+  const isReached = (): boolean =>
+    events === undefined
+      ? reportingMembers(simulation) === wanted.members
+      : simulation.events.length >= events;
+  while (!isReached() && simulation.nowMs < startMsMax && running === simulation)
+    await simulation.advance(idleMsMax);
+  if (running === simulation) show(simulation, events ?? simulation.events.length);
 }
 
 /** How many members have reported their state. */
-function takingPart({ events, session: { kind } }: Laboratory): number {
-  const told = kind === 'raft' ? 'replica' : 'process';
-  return new Set(events.flatMap((event) => (event.type === told ? [event.member] : []))).size;
+function reportingMembers({ events, session: { kind } }: Laboratory): number {
+  const eventType = kind === 'raft' ? 'replica' : 'process';
+  return new Set(events.flatMap((event) => (event.type === eventType ? [event.member] : []))).size;
 }
 
 /** Performs an action at the displayed moment, and discards everything after that moment. */
@@ -50,11 +53,12 @@ export async function act(wanted: Act): Promise<void> {
   // Actions are scheduled at whole milliseconds.
   const atMs = Math.ceil(timeMs.value);
   const deeds = before.deeds.filter((deed) => deed.atMs <= timeMs.value);
-  const made = begin({ ...before, deeds });
-  while (made.nowMs < atMs && running === made) await made.advance(atMs - made.nowMs);
-  if (running !== made) return;
-  made.act(wanted);
-  show(made, made.events.length);
+  const simulation = begin({ ...before, deeds });
+  while (simulation.nowMs < atMs && running === simulation)
+    await simulation.advance(atMs - simulation.nowMs);
+  if (running !== simulation) return;
+  simulation.act(wanted);
+  show(simulation, simulation.events.length);
   play();
 }
 
@@ -71,22 +75,22 @@ export function linkHere(): string {
 }
 
 function begin(wanted: Session): Laboratory {
-  const Kind = wanted.kind === 'raft' ? RaftLaboratory : GossipLaboratory;
-  running = new Kind(wanted);
+  const LaboratoryClass = wanted.kind === 'raft' ? RaftLaboratory : GossipLaboratory;
+  running = new LaboratoryClass(wanted);
   isBusy.value = true;
   return running;
 }
 
-function show(made: Laboratory, events: number): void {
+function show(simulation: Laboratory, events: number): void {
   batch(() => {
-    load(made.events, {
+    load(simulation.events, {
       get knownMs() {
-        return made.nowMs;
+        return simulation.nowMs;
       },
-      ask: (untilMs) => runUntil(made, untilMs + aheadMs),
+      ask: (untilMs) => runUntil(simulation, untilMs + aheadMs),
     });
     goTo(events);
-    session.value = made.session;
+    session.value = simulation.session;
     isBusy.value = false;
   });
 }
@@ -95,11 +99,11 @@ async function runUntil(laboratory: Laboratory, untilMs: number): Promise<void> 
   if (isAdvancing) return;
   isAdvancing = true;
   const endMs = laboratory.nowMs + idleMsMax;
-  const isShort = (): boolean =>
+  const needsMoreEvents = (): boolean =>
     laboratory.nowMs < untilMs ||
     (laboratory.events.length <= count.value && laboratory.nowMs < endMs);
   try {
-    while (laboratory === running && isShort()) await laboratory.advance(aheadMs);
+    while (laboratory === running && needsMoreEvents()) await laboratory.advance(aheadMs);
   } finally {
     isAdvancing = false;
   }

@@ -15,13 +15,13 @@ const idlePace = 0.5;
 /**
  * The playback rate, in recorded milliseconds per real millisecond.
  *
- * @param waysMs the latency of each in-flight message
+ * @param latenciesMs the latency of each in-flight message
  * @param gapMs the time between the previous event and the next
  */
-export function paceOf(waysMs: readonly number[], gapMs: number): number {
-  const ways = waysMs.filter((wayMs) => wayMs > 0);
-  if (ways.length > 0) {
-    return (Math.min(...ways) / flightShownMs) * Math.max(1, ways.length / followedMax);
+export function paceOf(latenciesMs: readonly number[], gapMs: number): number {
+  const nonZeroMs = latenciesMs.filter((latencyMs) => latencyMs > 0);
+  if (nonZeroMs.length > 0) {
+    return (Math.min(...nonZeroMs) / flightShownMs) * Math.max(1, nonZeroMs.length / followedMax);
   }
   return Math.max(idlePace, gapMs / idleShownMs);
 }

@@ -87,9 +87,9 @@ export function play(): void {
   let lastMs = performance.now();
   const frame = (nowMs: number): void => {
     if (!isPlaying.value) return;
-    const passedMs = Math.max(0, Math.min(frameMsMax, nowMs - lastMs));
+    const elapsedMs = Math.max(0, Math.min(frameMsMax, nowMs - lastMs));
     lastMs = nowMs;
-    advance(passedMs * speed.value);
+    advance(elapsedMs * speed.value);
     requestAnimationFrame(frame);
   };
   requestAnimationFrame(frame);
@@ -99,15 +99,16 @@ export function pause(): void {
   isPlaying.value = false;
 }
 
-function advance(passedMs: number): void {
+function advance(elapsedMs: number): void {
   const next = events[count.value];
   if (next === undefined && source === undefined) return pause();
-  const waysMs = playback.value.messages(moment.value, timeMs.value).map(({ wayMs }) => wayMs);
+  const latenciesMs = playback.value.messages(moment.value, timeMs.value).map(({ wayMs }) => wayMs);
   const gapMs = (next?.atMs ?? 0) - (events[count.value - 1]?.atMs ?? 0);
-  const wantedMs = timeMs.value + passedMs * paceOf(waysMs, gapMs);
+  const wantedMs = timeMs.value + elapsedMs * paceOf(latenciesMs, gapMs);
   void source?.ask(wantedMs);
   // With no message in flight, playback is fast and must not skip past the next event.
-  const limitMs = waysMs.length === 0 && next !== undefined ? next.atMs : Number.POSITIVE_INFINITY;
+  const limitMs =
+    latenciesMs.length === 0 && next !== undefined ? next.atMs : Number.POSITIVE_INFINITY;
   const knownMs = source?.knownMs ?? playback.value.endMs;
   batch(() => {
     timeMs.value = Math.max(timeMs.value, Math.min(wantedMs, limitMs, knownMs));

@@ -15,9 +15,9 @@ export function openRecording(text: string): boolean {
     load(events, head);
     problem.value = '';
     // Start at the first message or, for a failed run, shortly before the violation.
-    const spoken = events.findIndex(({ type }) => type === 'sent' || type === 'heard');
+    const firstMessage = events.findIndex(({ type }) => type === 'sent' || type === 'heard');
     const violation = story.value.find(({ kind }) => kind === 'violation');
-    goTo(Math.max(spoken, (violation?.event ?? 0) - leadingEvents));
+    goTo(Math.max(firstMessage, (violation?.event ?? 0) - eventsBeforeViolation));
     return true;
   } catch (error) {
     problem.value = error instanceof Error ? error.message : String(error);
@@ -26,7 +26,7 @@ export function openRecording(text: string): boolean {
 }
 
 /** How many events before a violation are played first. */
-const leadingEvents = 400;
+const eventsBeforeViolation = 400;
 
 export async function openFile(file: File): Promise<void> {
   // A character takes at most four bytes, so a larger file is rejected without being read.

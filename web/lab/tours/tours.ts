@@ -26,10 +26,10 @@ const followers = (now: Moment): readonly MemberMoment[] =>
 
 const commandsOf = (member: MemberMoment | undefined): number => member?.commands.length ?? 0;
 
-const somebodyLeads: Step = { isDone: (now) => leaderOf(now) !== undefined };
+const leaderElected: Step = { isDone: (now) => leaderOf(now) !== undefined };
 const end: Step = { isDone: () => false };
 
-const mend = (now: Moment): Act | undefined =>
+const healPartition = (now: Moment): Act | undefined =>
   isParted(now) ? { do: 'split', sides: [] } : undefined;
 
 function allAgree(now: Moment): boolean {
@@ -38,14 +38,14 @@ function allAgree(now: Moment): boolean {
 }
 
 /** Whether the member's log has a user command that it does not know to be committed. */
-function hasUnderway({ log, commit }: MemberMoment): boolean {
+function hasUncommitted({ log, commit }: MemberMoment): boolean {
   return log.entries.some(({ text }, at) => text !== '' && log.first + at > commit);
 }
 
 /** Writes x through the leader, unless a command is still uncommitted. */
 function write(now: Moment, value: string): Act | undefined {
   const leader = leaderOf(now);
-  if (leader === undefined || hasUnderway(leader)) return undefined;
+  if (leader === undefined || hasUncommitted(leader)) return undefined;
   return { do: 'write', member: leader.name, key: 'x', value };
 }
 
@@ -55,7 +55,7 @@ const election: Tour = {
     {
       isDone: (now) => runningIn(now).some(({ role }) => role === 'candidate' || role === 'leader'),
     },
-    somebodyLeads,
+    leaderElected,
     {
       isDone: (now) => all(now).some(({ process }) => process === 'down'),
       deed: (now) => {
@@ -63,7 +63,7 @@ const election: Tour = {
         return leader && { do: 'kill', member: leader.name };
       },
     },
-    somebodyLeads,
+    leaderElected,
     {
       isDone: (now) => {
         const term = leaderOf(now)?.term;
@@ -84,7 +84,7 @@ const election: Tour = {
 const replication: Tour = {
   session: { kind: 'raft', seed: 2, members: 3, deeds: [] },
   steps: [
-    somebodyLeads,
+    leaderElected,
     {
       isDone: (now) => leaderOf(now)?.log.entries.some(({ text }) => text !== '') ?? false,
       deed: (now) => write(now, '1'),
@@ -94,8 +94,8 @@ const replication: Tour = {
       isDone: (now) => runningIn(now).length < 3 && commandsOf(leaderOf(now)) > 2,
       deed: (now) => {
         const [follower] = followers(now);
-        const isWhole = runningIn(now).length === 3 && follower !== undefined;
-        if (isWhole) return { do: 'kill', member: follower.name };
+        const allRunning = runningIn(now).length === 3 && follower !== undefined;
+        if (allRunning) return { do: 'kill', member: follower.name };
         return write(now, String(commandsOf(leaderOf(now)) + 1));
       },
     },
@@ -113,19 +113,19 @@ const replication: Tour = {
 const safety: Tour = {
   session: { kind: 'raft', seed: 4, members: 5, deeds: [] },
   steps: [
-    somebodyLeads,
+    leaderElected,
     {
       isDone: isParted,
       deed: (now) => {
         const [leader, [follower]] = [leaderOf(now), followers(now)];
         if (leader === undefined || follower === undefined) return undefined;
-        const few = [leader.name, follower.name];
-        const many = all(now).flatMap(({ name }) => (few.includes(name) ? [] : [name]));
-        return { do: 'split', sides: [few, many] };
+        const minority = [leader.name, follower.name];
+        const majority = all(now).flatMap(({ name }) => (minority.includes(name) ? [] : [name]));
+        return { do: 'split', sides: [minority, majority] };
       },
     },
     {
-      isDone: (now) => all(now).some((each) => hasUnderway(each) && each.role === 'leader'),
+      isDone: (now) => all(now).some((each) => hasUncommitted(each) && each.role === 'leader'),
       deed: (now) => write(now, 'first'),
     },
     {
@@ -133,14 +133,14 @@ const safety: Tour = {
       isDone: (now) => {
         const term = leaderOf(now)?.term ?? 0;
         return all(now).some((each) => {
-          return hasUnderway(each) && (each.log.entries.at(-1)?.term ?? term) < term;
+          return hasUncommitted(each) && (each.log.entries.at(-1)?.term ?? term) < term;
         });
       },
     },
     { isDone: (now) => commandsOf(leaderOf(now)) > 0, deed: (now) => write(now, 'second') },
     {
       isDone: (now) => !isParted(now) && allAgree(now),
-      deed: mend,
+      deed: healPartition,
     },
     end,
   ],
@@ -149,7 +149,7 @@ const safety: Tour = {
 const membership: Tour = {
   session: { kind: 'raft', seed: 3, members: 3, deeds: [] },
   steps: [
-    somebodyLeads,
+    leaderElected,
     { isDone: (now) => now.members.size > 3, deed: () => ({ do: 'add' }) },
     {
       isDone: (now) => {
@@ -170,16 +170,16 @@ const membership: Tour = {
 
 /** The most recently gossiped value, and how many members know it. */
 function latestRumour(now: Moment): { readonly value: string; readonly known: number } {
-  const knowing = new Map<string, number>();
+  const countByValue = new Map<string, number>();
   for (const { heard } of now.members.values()) {
-    for (const value of heard.keys()) knowing.set(value, (knowing.get(value) ?? 0) + 1);
+    for (const value of heard.keys()) countByValue.set(value, (countByValue.get(value) ?? 0) + 1);
   }
-  const value = [...knowing.keys()].sort().at(-1) ?? '';
-  return { value, known: knowing.get(value) ?? 0 };
+  const value = [...countByValue.keys()].sort().at(-1) ?? '';
+  return { value, known: countByValue.get(value) ?? 0 };
 }
 
 /** Gives the first member a value to gossip, unless it is already the latest one. */
-function tell(now: Moment, value: string): Act | undefined {
+function broadcast(now: Moment, value: string): Act | undefined {
   const [member = ''] = now.members.keys();
   if (latestRumour(now).value === value) return undefined;
   return { do: 'write', member, key: 'news', value };
@@ -190,7 +190,7 @@ const gossip: Tour = {
   steps: [
     {
       isDone: (now) => latestRumour(now).known >= 8,
-      deed: (now) => tell(now, '1'),
+      deed: (now) => broadcast(now, '1'),
     },
     { isDone: (now) => latestRumour(now).known === now.members.size },
     {
@@ -202,11 +202,11 @@ const gossip: Tour = {
         const { value, known } = latestRumour(now);
         return value !== '1' && known > 0.4 * now.members.size;
       },
-      deed: (now) => tell(now, '2'),
+      deed: (now) => broadcast(now, '2'),
     },
     {
       isDone: (now) => now.sides.length === 0 && latestRumour(now).known === now.members.size,
-      deed: mend,
+      deed: healPartition,
     },
     end,
   ],

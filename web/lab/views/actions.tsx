@@ -19,27 +19,29 @@ export function Actions() {
   return (
     <section class="actions" aria-label={text.actions}>
       <div class="tools">
-        {chosen === undefined && (isGossip ? <OnField /> : <OnCluster />)}
-        {chosen !== undefined && 'member' in chosen && <OnMember name={chosen.member} />}
-        {chosen !== undefined && 'between' in chosen && <OnWay between={chosen.between} />}
+        {chosen === undefined && (isGossip ? <GossipActions /> : <ClusterActions />)}
+        {chosen !== undefined && 'member' in chosen && <MemberActions name={chosen.member} />}
+        {chosen !== undefined && 'between' in chosen && <LinkActions between={chosen.between} />}
       </div>
-      {isGossip ? <Tell /> : <Write />}
+      {isGossip ? <BroadcastForm /> : <WriteForm />}
     </section>
   );
 }
 
-function OnCluster() {
+function ClusterActions() {
   const text = words.value;
   return (
     <>
       <p class="soft small">{text.chooseSomething}</p>
-      <Do label={text.addMember} deed={{ do: 'add' }} />
-      {isParted(moment.value) && <Do label={text.mendAll} deed={{ do: 'split', sides: [] }} />}
+      <SimulationButton label={text.addMember} action={{ do: 'add' }} />
+      {isParted(moment.value) && (
+        <SimulationButton label={text.mendAll} action={{ do: 'split', sides: [] }} />
+      )}
     </>
   );
 }
 
-function OnField() {
+function GossipActions() {
   const text = words.value;
   const { members, sides } = moment.value;
   const isSplit = sides.length > 1;
@@ -48,7 +50,10 @@ function OnField() {
     <>
       <p class="soft small">{text.chooseDot}</p>
       {members.size > 0 && (
-        <Do label={isSplit ? text.mendAll : text.split} deed={{ do: 'split', sides: halves }} />
+        <SimulationButton
+          label={isSplit ? text.mendAll : text.split}
+          action={{ do: 'split', sides: halves }}
+        />
       )}
     </>
   );
@@ -57,7 +62,7 @@ function OnField() {
 type MemberAction = 'kill' | 'start' | 'pause' | 'resume' | 'wipe' | 'remove' | 'transfer';
 
 /** The actions available for a member in this state. */
-function deedsFor({ process, role }: MemberMoment): readonly MemberAction[] {
+function actionsFor({ process, role }: MemberMoment): readonly MemberAction[] {
   // Gossip members have no disk to wipe, and leave without a membership change.
   if (moment.value.members.size > ringMax) return process === 'running' ? ['kill'] : ['start'];
   switch (process) {
@@ -80,59 +85,67 @@ function deedsFor({ process, role }: MemberMoment): readonly MemberAction[] {
   }
 }
 
-function OnMember({ name }: { readonly name: string }) {
+function MemberActions({ name }: { readonly name: string }) {
   const text = words.value;
   const member = moment.value.members.get(name);
   if (member === undefined) return null;
   return (
     <>
       <strong>{name}</strong>
-      {deedsFor(member).map((deed) => (
-        <Do key={deed} label={text.deed[deed]} deed={{ do: deed, member: name }} />
+      {actionsFor(member).map((action) => (
+        <SimulationButton
+          key={action}
+          label={text.deed[action]}
+          action={{ do: action, member: name }}
+        />
       ))}
     </>
   );
 }
 
-function OnWay({ between: [from, to] }: { readonly between: readonly [string, string] }) {
+function LinkActions({ between: [from, to] }: { readonly between: readonly [string, string] }) {
   const text = words.value;
   const state = moment.value.links.get(linkKey(from, to))?.state ?? 'whole';
-  const deeds = (['cut', 'slow', 'mend'] as const).filter((deed) => {
-    return { cut: 'cut', slow: 'slow', mend: 'whole' }[deed] !== state;
+  const actions = (['cut', 'slow', 'mend'] as const).filter((action) => {
+    return { cut: 'cut', slow: 'slow', mend: 'whole' }[action] !== state;
   });
   return (
     <>
       <strong>{text.link(from, to)}</strong>
-      {deeds.map((deed) => (
-        <Do key={deed} label={text.deed[deed]} deed={{ do: deed, from, to }} />
+      {actions.map((action) => (
+        <SimulationButton
+          key={action}
+          label={text.deed[action]}
+          action={{ do: action, from, to }}
+        />
       ))}
     </>
   );
 }
 
-function Do({ label, deed }: { readonly label: string; readonly deed: Act }) {
+function SimulationButton({ label, action }: { readonly label: string; readonly action: Act }) {
   return (
-    <button type="button" class="button" onClick={() => void act(deed)}>
+    <button type="button" class="button" onClick={() => void act(action)}>
       {label}
     </button>
   );
 }
 
 /** A form that writes a key through the selected member, or by default the leader. */
-function Write() {
+function WriteForm() {
   const text = words.value;
   const [key, setKey] = useState('x');
   const [value, setValue] = useState('1');
   const chosen = selected.value;
   const member = chosen !== undefined && 'member' in chosen ? chosen.member : undefined;
-  const taker = member ?? (leaderOf(moment.value) ?? runningIn(moment.value)[0])?.name;
+  const target = member ?? (leaderOf(moment.value) ?? runningIn(moment.value)[0])?.name;
   return (
     <form
       class="write"
       onSubmit={(event) => {
         event.preventDefault();
-        if (taker !== undefined) void act({ do: 'write', member: taker, key, value });
-        setValue(following(value));
+        if (target !== undefined) void act({ do: 'write', member: target, key, value });
+        setValue(nextValue(value));
       }}
     >
       <input
@@ -160,7 +173,7 @@ function Write() {
 }
 
 /** A form that gossips a value from the selected member, or by default the first one. */
-function Tell() {
+function BroadcastForm() {
   const text = words.value;
   const [value, setValue] = useState('1');
   const chosen = selected.value;
@@ -172,7 +185,7 @@ function Tell() {
       onSubmit={(event) => {
         event.preventDefault();
         void act({ do: 'write', member, key: 'news', value });
-        setValue(following(value));
+        setValue(nextValue(value));
       }}
     >
       <input
@@ -191,6 +204,6 @@ function Tell() {
 }
 
 /** Increments a numeric value, so that consecutive writes are distinguishable. */
-function following(value: string): string {
+function nextValue(value: string): string {
   return /^\d{1,9}$/.test(value) ? String(Number(value) + 1) : value;
 }

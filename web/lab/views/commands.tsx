@@ -43,9 +43,9 @@ function memberShown(): MemberMoment | undefined {
   const members = [...moment.value.members.values()].filter(({ commands }) => commands.length > 0);
   const chosen = selected.value;
   const own = members.find(({ name }) => chosen && 'member' in chosen && chosen.member === name);
-  return own ?? members.reduce<MemberMoment | undefined>(further, undefined);
+  return own ?? members.reduce<MemberMoment | undefined>(mostApplied, undefined);
 }
 
-function further(a: MemberMoment | undefined, b: MemberMoment): MemberMoment {
+function mostApplied(a: MemberMoment | undefined, b: MemberMoment): MemberMoment {
   return a !== undefined && a.applied >= b.applied ? a : b;
 }

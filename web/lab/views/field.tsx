@@ -18,9 +18,9 @@ export function Field() {
   const names = members.map(({ name }) => name);
   const positions = fieldOf(names, frame, now.sides.length > 1);
   const value = latestValue(members);
-  const knowing = members.filter((member) => knows(member, value));
+  const informed = members.filter((member) => knows(member, value));
   const box = useRef<SVGSVGElement>(null);
-  /** The field is a single tab stop. Arrow keys move the focus between members. */
+  /** The diagram is a single tab stop. Arrow keys move the focus between members. */
   const move = (event: KeyboardEvent, from: number): void => {
     const by = { ArrowRight: 1, ArrowDown: 1, ArrowLeft: -1, ArrowUp: -1 }[event.key];
     if (by === undefined) return;
@@ -39,8 +39,8 @@ export function Field() {
       >
         {/* biome-ignore lint/a11y/noAriaHiddenOnFocusable: nothing in it can be focused. */}
         <g class="told" aria-hidden="true">
-          {knowing.map((member) => (
-            <Told key={member.name} member={member} value={value} positions={positions} />
+          {informed.map((member) => (
+            <GossipEdge key={member.name} member={member} value={value} positions={positions} />
           ))}
         </g>
         <Messages positions={positions} radius={0} />
@@ -51,7 +51,7 @@ export function Field() {
             at={positions.get(member.name)!}
             radius={frame.radius}
             value={value}
-            isStop={at === 0}
+            isTabStop={at === 0}
             move={(event) => move(event, at)}
           />
         ))}
@@ -60,14 +60,14 @@ export function Field() {
         <output>
           {value === undefined
             ? text.nothingTold
-            : text.haveHeard(knowing.length, members.length, value)}
+            : text.haveHeard(informed.length, members.length, value)}
         </output>
       </figcaption>
     </figure>
   );
 }
 
-function Told({
+function GossipEdge({
   member,
   value,
   positions,
@@ -76,10 +76,10 @@ function Told({
   readonly value: string | undefined;
   readonly positions: ReadonlyMap<string, Point>;
 }) {
-  const teller = positions.get(member.heard.get(value ?? '') ?? '');
-  const listener = positions.get(member.name);
-  if (teller === undefined || listener === undefined) return null;
-  return <path d={`M${teller.x} ${teller.y}L${listener.x} ${listener.y}`} />;
+  const sender = positions.get(member.heard.get(value ?? '') ?? '');
+  const receiver = positions.get(member.name);
+  if (sender === undefined || receiver === undefined) return null;
+  return <path d={`M${sender.x} ${sender.y}L${receiver.x} ${receiver.y}`} />;
 }
 
 function Dot({
@@ -87,30 +87,30 @@ function Dot({
   at,
   radius,
   value,
-  isStop,
+  isTabStop,
   move,
 }: {
   readonly member: MemberMoment;
   readonly at: Point;
   readonly radius: number;
   readonly value: string | undefined;
-  readonly isStop: boolean;
+  readonly isTabStop: boolean;
   readonly move: (event: KeyboardEvent) => void;
 }) {
   const text = words.value;
   const { name, process } = member;
-  const hasHeard = knows(member, value);
+  const hasReceived = knows(member, value);
   const isRunning = process === 'running';
   const press = onPress(() => select({ member: name }));
-  const label = [name, isRunning ? '' : text.process[process], hasHeard ? text.hasHeard : ''];
-  const size = hasHeard ? radius : radius * 0.7;
+  const label = [name, isRunning ? '' : text.process[process], hasReceived ? text.hasHeard : ''];
+  const size = hasReceived ? radius : radius * 0.7;
   return (
     // biome-ignore lint/a11y/useSemanticElements: SVG cannot contain HTML buttons.
     <g
-      class={`dot ${isRunning ? '' : 'off'} ${hasHeard ? 'heard' : ''}`}
+      class={`dot ${isRunning ? '' : 'off'} ${hasReceived ? 'heard' : ''}`}
       style={{ transform: `translate(${at.x}px, ${at.y}px)` }}
       role="button"
-      tabindex={isStop || isSelected({ member: name }) ? 0 : -1}
+      tabindex={isTabStop || isSelected({ member: name }) ? 0 : -1}
       aria-label={label.filter((part) => part !== '').join(', ')}
       aria-pressed={isSelected({ member: name })}
       onClick={press.onClick}

@@ -54,25 +54,27 @@ function Entry({ member, index }: { readonly member: MemberMoment; readonly inde
       title={words.value.entry(index, entry.term, entry.text, isCommitted)}
     >
       <small>{entry.term}</small>
-      <span>{brief(entry.text)}</span>
+      <span>{abbreviate(entry.text)}</span>
       {isCommitted && <span class="unseen">{words.value.committed}</span>}
     </td>
   );
 }
 
-/** A window of `places` consecutive log indexes that includes the highest index of any log. */
-function lastIndexes(members: readonly MemberMoment[], places: number): readonly number[] {
+/** A window of `size` consecutive log indexes that includes the highest index of any log. */
+function lastIndexes(members: readonly MemberMoment[], size: number): readonly number[] {
   const filled = members.filter(({ log }) => log.entries.length > 0);
   if (filled.length === 0) return [];
   const last = Math.max(...filled.map(({ log }) => log.first + log.entries.length - 1));
-  const first = Math.max(last - places + 1, Math.min(...filled.map(({ log }) => log.first)));
-  return Array.from({ length: places }, (_, at) => first + at);
+  const first = Math.max(last - size + 1, Math.min(...filled.map(({ log }) => log.first)));
+  return Array.from({ length: size }, (_, at) => first + at);
 }
 
 /** Shortens a command to fit a cell: a long one is reduced to its argument values. */
-function brief(command: string): string {
+function abbreviate(command: string): string {
   if (command.length <= 9) return command;
-  const given = [...command.matchAll(/\w+: ("[^"]*"|[^\s,{}]+)/g)].map(([, value = '']) => value);
-  if (given.length === 0) return command;
-  return given.map((value) => value.replace(/^"(.*)"$/, '$1')).join(given.length === 2 ? '=' : ' ');
+  const values = [...command.matchAll(/\w+: ("[^"]*"|[^\s,{}]+)/g)].map(([, value = '']) => value);
+  if (values.length === 0) return command;
+  return values
+    .map((value) => value.replace(/^"(.*)"$/, '$1'))
+    .join(values.length === 2 ? '=' : ' ');
 }

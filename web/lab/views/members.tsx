@@ -58,14 +58,14 @@ function Member({
   const text = words.value;
   const { name, process, role, term } = member;
   const isRunning = process === 'running';
-  const standing = isRunning && role !== undefined ? text.role[role] : text.process[process];
+  const status = isRunning && role !== undefined ? text.role[role] : text.process[process];
   const vote = voteText(member, votes);
-  const label = [name, standing, text.term(term), vote].filter((part) => part !== '').join(', ');
-  const look = isRunning ? (role ?? 'unknown') : process;
+  const label = [name, status, text.term(term), vote].filter((part) => part !== '').join(', ');
+  const styleClass = isRunning ? (role ?? 'unknown') : process;
   return (
     // biome-ignore lint/a11y/useSemanticElements: SVG cannot contain HTML buttons.
     <g
-      class={`member ${look}`}
+      class={`member ${styleClass}`}
       transform={`translate(${at.x} ${at.y})`}
       role="button"
       tabindex={0}
@@ -86,7 +86,7 @@ function Member({
         <path class="mark-paused" d={`M-4 ${-radius + 6}v8M4 ${-radius + 6}v8`} />
       )}
       <text class="member-standing" y={radius + 18}>
-        {standing}
+        {status}
       </text>
       <text class="member-vote" y={radius + 32}>
         {vote}

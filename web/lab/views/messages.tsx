@@ -34,8 +34,8 @@ export function Messages({
       {messages.map(({ message, from, to, kind, text, fraction, lost }) => {
         const [begin, end] = [positions.get(from), positions.get(to)];
         if (begin === undefined || end === undefined) return null;
-        const way = wayBetween(begin, end, { radius, aside: 6 });
-        const { x, y } = pointOn(way, isStill.value ? 0.4 : fraction * (lost ? lostAt : 1));
+        const segment = wayBetween(begin, end, { radius, aside: 6 });
+        const { x, y } = pointOn(segment, isStill.value ? 0.4 : fraction * (lost ? lostAt : 1));
         const isGone = lost && fraction > 0.8;
         return (
           <g key={message} transform={`translate(${x} ${y})`}>
@@ -51,7 +51,7 @@ export function Messages({
   );
 }
 
-const explained = [
+const legendKinds = [
   'vote',
   'vote-answer',
   'append',
@@ -65,7 +65,7 @@ export function Legend() {
   return (
     <figcaption>
       <ul class="legend" aria-label={text.legend}>
-        {explained.map((kind) => (
+        {legendKinds.map((kind) => (
           <li key={kind}>
             <svg class="messages" viewBox="-10 -8 20 16" aria-hidden="true">
               <path class={kind} d={marks[kind]} />

@@ -16,19 +16,19 @@ export function SessionBar() {
   const [link, setLink] = useState('');
   const now = session.value;
   if (now === undefined) return null;
-  const begin = (members: number): void => {
+  const startRun = (members: number): void => {
     endTour();
     const kind = members > ringMax ? 'gossip' : 'raft';
     void enter({ kind, members, seed: Math.floor(Math.random() * seedMax), deeds: [] });
   };
   const copy = async (): Promise<void> => {
-    const made = linkHere();
+    const url = linkHere();
     try {
-      await navigator.clipboard.writeText(made);
+      await navigator.clipboard.writeText(url);
       showToast(text.copied);
     } catch {
       // Clipboard access can be denied, as on `file:` pages, so show the link instead.
-      setLink(made);
+      setLink(url);
     }
   };
   return (
@@ -38,9 +38,9 @@ export function SessionBar() {
         label={text.members}
         options={sizes.map((size) => [size, size] as const)}
         chosen={String(now.members) as (typeof sizes)[number]}
-        choose={(size) => begin(Number(size))}
+        choose={(size) => startRun(Number(size))}
       />
-      <button type="button" class="button" onClick={() => begin(now.members)}>
+      <button type="button" class="button" onClick={() => startRun(now.members)}>
         {text.beginAgain}
       </button>
       <button type="button" class="button" disabled={isBusy.value} onClick={() => void copy()}>

@@ -31,7 +31,7 @@ function CurrentStep({ going: { name, step } }: { readonly going: Going }) {
   const { title, steps } = tourWords.value[name];
   const { deed } = tours[name].steps[step]!;
   const isLast = step === steps.length - 1;
-  const help = deed?.(moment.value);
+  const suggestedAction = deed?.(moment.value);
   return (
     <section class="tour-step" aria-label={title}>
       <header>
@@ -40,17 +40,17 @@ function CurrentStep({ going: { name, step } }: { readonly going: Going }) {
       </header>
       <p aria-live="polite">{steps[step]}</p>
       <div class="tools">
-        {help !== undefined && (
+        {suggestedAction !== undefined && (
           <button
             type="button"
             class="button"
             disabled={isBusy.value}
-            onClick={() => void act(help)}
+            onClick={() => void act(suggestedAction)}
           >
             {text.doIt}
           </button>
         )}
-        {help === undefined && !isLast && (
+        {suggestedAction === undefined && !isLast && (
           <button type="button" class="button main" disabled={isPlaying.value} onClick={play}>
             {text.playOn}
           </button>

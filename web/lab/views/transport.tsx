@@ -55,16 +55,16 @@ export function Transport() {
               <IconButton
                 label={text.previousLeader}
                 icon="M10 3L5 8l5 5"
-                isOpen
-                isOff={before === undefined}
+                isOutline
+                isDisabled={before === undefined}
                 press={() => jump(before)}
               />
               <span aria-hidden="true">{text.leaderChange}</span>
               <IconButton
                 label={text.nextLeader}
                 icon="M6 3l5 5-5 5"
-                isOpen
-                isOff={after === undefined}
+                isOutline
+                isDisabled={after === undefined}
                 press={() => jump(after)}
               />
             </>
@@ -121,34 +121,40 @@ export function secondsText(ms: number): string {
 function IconButton({
   label,
   icon,
-  isOpen = false,
-  isOff = false,
+  isOutline = false,
+  isDisabled = false,
   press,
 }: {
   readonly label: string;
   readonly icon: string;
   /** Draws the icon as an outline instead of a filled shape. */
-  readonly isOpen?: boolean;
-  readonly isOff?: boolean;
+  readonly isOutline?: boolean;
+  readonly isDisabled?: boolean;
   readonly press: () => void;
 }) {
   return (
     <button
       type="button"
-      class={isOpen ? 'button plain' : 'button'}
+      class={isOutline ? 'button plain' : 'button'}
       aria-label={label}
       title={label}
-      disabled={isOff}
+      disabled={isDisabled}
       onClick={press}
     >
-      <Icon path={icon} isOpen={isOpen} />
+      <Icon path={icon} isOutline={isOutline} />
     </button>
   );
 }
 
-function Icon({ path, isOpen = false }: { readonly path: string; readonly isOpen?: boolean }) {
+function Icon({
+  path,
+  isOutline = false,
+}: {
+  readonly path: string;
+  readonly isOutline?: boolean;
+}) {
   return (
-    <svg class={isOpen ? 'icon open' : 'icon'} viewBox="0 0 16 16" aria-hidden="true">
+    <svg class={isOutline ? 'icon open' : 'icon'} viewBox="0 0 16 16" aria-hidden="true">
       <path d={path} />
     </svg>
   );

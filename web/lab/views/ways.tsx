@@ -6,14 +6,14 @@ import { isSelected, select } from '../state/selected.ts';
 import { words } from '../words/words.ts';
 import { onPress } from './press.ts';
 
-type Way = LinkFact['state'];
+type LinkState = LinkFact['state'];
 
 /** The state of the directed link between two members, taking partitions into account. */
-export function wayState({ links, sides }: Moment, from: string, to: string): Way {
-  const isParted =
+export function linkState({ links, sides }: Moment, from: string, to: string): LinkState {
+  const isPartitioned =
     sides.length > 1 &&
     sides.findIndex((side) => side.includes(from)) !== sides.findIndex((side) => side.includes(to));
-  return isParted ? 'cut' : (links.get(linkKey(from, to))?.state ?? 'whole');
+  return isPartitioned ? 'cut' : (links.get(linkKey(from, to))?.state ?? 'whole');
 }
 
 export function Ways({
@@ -30,13 +30,13 @@ export function Ways({
   return (
     <g>
       {pairs.map((pair) => (
-        <Way key={pair.join(' ')} pair={pair} positions={positions} radius={radius} now={now} />
+        <Link key={pair.join(' ')} pair={pair} positions={positions} radius={radius} now={now} />
       ))}
     </g>
   );
 }
 
-function Way({
+function Link({
   pair,
   positions,
   radius,
@@ -49,12 +49,12 @@ function Way({
 }) {
   const text = words.value;
   const [a, b] = pair;
-  const way = wayBetween(positions.get(a)!, positions.get(b)!, { radius });
-  const there = wayState(now, a, b);
-  const back = wayState(now, b, a);
-  const middle = pointOn(way, 0.5);
-  const states = there === back ? text.way[there] : `${text.way[there]}, ${text.way[back]}`;
-  const wholeLine = line(way[0], way[1]);
+  const segment = wayBetween(positions.get(a)!, positions.get(b)!, { radius });
+  const forward = linkState(now, a, b);
+  const back = linkState(now, b, a);
+  const middle = pointOn(segment, 0.5);
+  const states = forward === back ? text.way[forward] : `${text.way[forward]}, ${text.way[back]}`;
+  const wholeLine = line(segment[0], segment[1]);
   return (
     // biome-ignore lint/a11y/useSemanticElements: SVG cannot contain HTML buttons.
     <g
@@ -66,19 +66,19 @@ function Way({
       {...onPress(() => select({ between: pair }))}
     >
       <path class="reach" d={wholeLine} />
-      {/* Each half shows the direction that starts at its end. */}
-      <path class={there} d={line(way[0], middle)} />
-      <path class={back} d={line(way[1], middle)} />
-      {(there === 'cut' || back === 'cut') && <Break way={way} />}
+      {/* Each half shows the state of the outgoing link of the member that it touches. */}
+      <path class={forward} d={line(segment[0], middle)} />
+      <path class={back} d={line(segment[1], middle)} />
+      {(forward === 'cut' || back === 'cut') && <CutMark segment={segment} />}
     </g>
   );
 }
 
 /** Two slashes that mark a cut link. */
-function Break({ way }: { readonly way: readonly [Point, Point] }) {
-  const [begin, end] = way;
+function CutMark({ segment }: { readonly segment: readonly [Point, Point] }) {
+  const [begin, end] = segment;
   const angle = (Math.atan2(end.y - begin.y, end.x - begin.x) * 180) / Math.PI;
-  const { x, y } = pointOn(way, 0.5);
+  const { x, y } = pointOn(segment, 0.5);
   return (
     <g class="break" transform={`translate(${x} ${y}) rotate(${angle})`}>
       <rect x={-5} y={-4} width={10} height={8} />
