@@ -44,36 +44,40 @@ export async function backupCommand(args: readonly string[]): Promise<number> {
     );
     return 2;
   }
-  if (check !== undefined) return say(check, json, []);
+  if (check !== undefined) return printSummary(check, json, []);
   const file = backupFile(out!);
   const groups = group.length === 0 ? {} : { groups: group };
   if (data !== undefined) {
     await file.write(backupDirectory({ dataDir: data, ...groups })).catch((error: unknown) => {
-      throw lockedOr(error, data);
+      throw withLockHint(error, data);
     });
-    return say(file.path, json, []);
+    return printSummary(file.path, json, []);
   }
   const client = await clientOf(member!, flags);
   try {
     const consistency = local ? 'local' : 'linearizable';
     const backup = await client.backup({ consistency, ...groups });
     await file.write(backup);
-    return await say(file.path, json, backup.missing);
+    return await printSummary(file.path, json, backup.missing);
   } finally {
     await client.close();
   }
 }
 
 /** If the directory is in use, explains how to back up a running member. */
-function lockedOr(error: unknown, data: string): unknown {
+function withLockHint(error: unknown, data: string): unknown {
   if (!(error instanceof QuorateError) || error.code !== 'directory-locked') return error;
   const text = `${data} is in use by a running member: back it up with --member HOST:PORT`;
   return new QuorateError('directory-locked', text, { cause: error });
 }
 
-async function say(path: string, json: boolean, missing: readonly string[]): Promise<number> {
+async function printSummary(
+  path: string,
+  json: boolean,
+  missing: readonly string[],
+): Promise<number> {
   const info = await backupFile(path).inspect();
-  console.log(json ? JSON.stringify({ file: path, ...info, missing }) : described(path, info));
+  console.log(json ? JSON.stringify({ file: path, ...info, missing }) : describe(path, info));
   if (missing.length > 0) {
     console.error(
       `Groups not backed up, because they are not open on that member: ${missing.join(', ')}.`,
@@ -82,7 +86,7 @@ async function say(path: string, json: boolean, missing: readonly string[]): Pro
   return 0;
 }
 
-function described(path: string, info: BackupInfo): string {
+function describe(path: string, info: BackupInfo): string {
   const { member, clusterId, timeMs, groups, sizeBytes, sha256 } = info;
   const lines = groups.map(({ name, index, term, machine, source }) => {
     const kind = machine === undefined ? source : `${machine.kind}, version ${machine.version}`;

@@ -11,7 +11,7 @@ export function useCodeCache(): void {
   if (enableCompileCache === undefined || chosen !== undefined || disabled !== undefined) return;
   const { join } = process.getBuiltinModule('node:path');
   const folder = join(process.getBuiltinModule('node:os').tmpdir(), 'node-compile-cache');
-  if (isOurs(folder)) enableCompileCache(folder);
+  if (isPrivateFolder(folder)) enableCompileCache(folder);
 }
 
 /** Flushes the cache now, because a long-running process may be killed before a clean exit. */
@@ -35,7 +35,7 @@ interface NewerModule {
  * Whether the folder exists or can be created, and only this user can write to it. Anyone else with
  * write access could inject code.
  */
-function isOurs(folder: string): boolean {
+function isPrivateFolder(folder: string): boolean {
   const { lstatSync, mkdirSync } = process.getBuiltinModule('node:fs');
   try {
     mkdirSync(folder, { recursive: true, mode: 0o700 });

@@ -33,10 +33,10 @@ export interface Completed {
 
 /** Extracts completions from a usage text. */
 export function completedOf(name: string, usage: string): Completed {
-  const [head = ''] = usage.split('\n');
-  const about = /\s{2,}(\S.*)$/.exec(head)?.[1] ?? '';
-  const [described = ''] = usage.split(/^\s*Examples?:/m);
-  const flags = described.match(/(?<![\w-])--?[a-z](?:[\w-]*\w)?(?![\w-])/g) ?? [];
+  const [firstLine = ''] = usage.split('\n');
+  const about = /\s{2,}(\S.*)$/.exec(firstLine)?.[1] ?? '';
+  const [beforeExamples = ''] = usage.split(/^\s*Examples?:/m);
+  const flags = beforeExamples.match(/(?<![\w-])--?[a-z](?:[\w-]*\w)?(?![\w-])/g) ?? [];
   const verbs = [...usage.matchAll(new RegExp(`^quorate ${name} \\[?([a-z|]+)\\b`, 'gm'))];
   const known = verbs.flatMap(([, each]) => each!.split('|')).filter((verb) => verb !== 'flags');
   const words = new Set([...known, ...flags]);

@@ -6,10 +6,10 @@
 const stopSignals = ['SIGINT', 'SIGTERM'] as const;
 
 /**
- * Loads a long-running command. Until it installs its own handlers, a signal exits immediately, as
- * nothing has been opened yet. A closing terminal counts as SIGTERM, except under `nohup`. Node
- * does not preserve the ignored signal, so `nohup` is detected by none of the three standard
- * streams being a terminal.
+ * Loads a long-running command. Until the command installs its own handlers, a signal exits
+ * immediately, as nothing has been opened yet. SIGHUP (a closed terminal) is treated as SIGTERM,
+ * except under `nohup`. Node does not inherit `nohup`'s ignored SIGHUP, so `nohup` is assumed when
+ * none of the three standard streams is a terminal.
  */
 export async function loadDaemon<Program>(load: () => Promise<Program>): Promise<Program> {
   const end = (): void => process.exit(0);

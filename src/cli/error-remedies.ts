@@ -5,15 +5,15 @@
 import { type ErrorCode, errorCodes, refusalCodes } from '../base/errors.ts';
 import { etcdErrorCodes } from '../base/etcd-error-codes.ts';
 
-const correct = 'Fix the request; retrying it unchanged will fail again.';
-const again =
+const fixRequest = 'Fix the request; retrying it unchanged will fail again.';
+const retryLater =
   'Retry after a short delay. If `maybeApplied` is true, use a session or an idempotency key.';
-const noMajority = 'If it persists, check that a majority of the members is up.';
-const slower = 'Retry with backoff, and reduce the number of concurrent requests.';
-const byAdmin = 'Use a user that has the permission.';
+const checkMajority = 'If it persists, check that a majority of the members is up.';
+const backOff = 'Retry with backoff, and reduce the number of concurrent requests.';
+const usePermittedUser = 'Use a user that has the permission.';
 const fixDisk = 'Check the disk and the system log, then restart the member.';
 const replaceMember = 'Remove the member, and add it again with an empty directory.';
-const looseConfiguration = 'Fix the configuration of the rejected member.';
+const fixRejectedMember = 'Fix the configuration of the rejected member.';
 
 export const errorRemedies: Readonly<
   Partial<Record<ErrorCode | keyof typeof refusalCodes, string>>
@@ -24,23 +24,23 @@ export const errorRemedies: Readonly<
   'bucket-rejected':
     "Check the bucket's name, region and credentials. It needs get, put, list and delete permissions, and conditional writes.",
   'cluster-restored': 'Restart the process.',
-  'key-not-provided': correct,
+  'key-not-provided': fixRequest,
   'key-not-found': 'Read again: the key was deleted, or never written.',
-  'value-provided': correct,
-  'lease-provided': correct,
+  'value-provided': fixRequest,
+  'lease-provided': fixRequest,
   'too-many-operations':
     'Split the transaction or batch. For the etcd API, a server can raise `--max-txn-ops`.',
   'duplicate-key': 'Write each key at most once in a transaction.',
-  'invalid-sort-option': correct,
+  'invalid-sort-option': fixRequest,
   'invalid-client-api-version': 'Use an etcd v3 client.',
   'invalid-peer-urls': 'Use URLs such as http://10.0.0.1:2380.',
   'request-too-large':
     'Send smaller requests. An embedded store takes 6 MiB; on a server, raise `--max-request-bytes`.',
-  'user-name-empty': correct,
-  'role-name-empty': correct,
+  'user-name-empty': fixRequest,
+  'role-name-empty': fixRequest,
   'authentication-failed': 'Check the name and the password.',
-  'permission-not-given': correct,
-  'invalid-auth-management': correct,
+  'permission-not-given': fixRequest,
+  'invalid-auth-management': fixRequest,
   'auth-revision-old': 'Log in again: permissions have changed.',
   'wrong-downgrade-version-format': 'Give the version as MAJOR.MINOR.',
   'invalid-downgrade-version': 'Specify a supported target version.',
@@ -49,7 +49,7 @@ export const errorRemedies: Readonly<
   'lease-ttl-too-large': 'Request a TTL of at most 9,000,000,000 seconds.',
   'no-space':
     'Delete data or free disk space. An embedded store then recovers by itself, or with a higher `quotaBytes`. On a server, compact or raise `--quota-backend-bytes`, and run `alarm disarm`.',
-  'too-many-requests': slower,
+  'too-many-requests': backOff,
   'lease-not-found': 'The lease expired or was revoked: grant a new one, and write its keys again.',
   'lease-exists': 'Let the server choose the id.',
   'member-not-found': 'List the members: it may have been removed.',
@@ -70,36 +70,36 @@ export const errorRemedies: Readonly<
   'role-not-granted': 'No action is needed: the user does not have the role.',
   'permission-not-granted': 'No action is needed: the role does not have the permission.',
   'auth-not-enabled': 'Enable authentication first, or connect without credentials.',
-  'not-leader': again,
+  'not-leader': retryLater,
   'not-capable': 'Upgrade all members: an older one does not support the request.',
   'learner-unsupported': 'Send the request to a voting member.',
   'bad-leader-transferee': 'Specify a voting member that is up.',
-  'access-denied': byAdmin,
+  'access-denied': usePermittedUser,
   'invalid-auth-token': 'Log in again: the token is invalid or has expired.',
   'corrupt-cluster': 'Replace the member that raised the CORRUPT alarm, then run `alarm disarm`.',
   'watch-canceled': 'Watch again from the revision after the last one seen.',
   'request-canceled': 'No action is needed: the client cancelled the request.',
-  'leader-changed': again,
+  'leader-changed': retryLater,
   'server-stopped': 'Send the request to another member.',
-  'request-timed-out': noMajority,
-  'request-timed-out-leader-failure': again,
-  'request-timed-out-connection-lost': again,
-  'request-timed-out-apply-slow': slower,
-  'unhealthy-cluster': noMajority,
+  'request-timed-out': checkMajority,
+  'request-timed-out-leader-failure': retryLater,
+  'request-timed-out-connection-lost': retryLater,
+  'request-timed-out-apply-slow': backOff,
+  'unhealthy-cluster': checkMajority,
   'election-no-leader': 'Campaign, or wait until a leader is elected.',
   'election-not-leader': 'Campaign again: leadership was lost.',
-  'election-leader-missing': correct,
+  'election-leader-missing': fixRequest,
   'lock-session-expired': 'Take the lock again with a new lease.',
-  'negative-watch-revision': correct,
-  'empty-watch-range': correct,
+  'negative-watch-revision': fixRequest,
+  'empty-watch-range': fixRequest,
   'duplicate-watch-id': 'Let the server choose the id.',
   'too-many-watches': 'Open another stream, or watch a range instead of single keys.',
   'too-many-attempts': 'Wait a moment, and check the password.',
   'invalid-config': 'Correct the setting that the message names.',
   'malformed-message': 'Make sure that only cluster members connect to the peer port.',
   'unknown-sender': 'Check the peer addresses: two of them may be swapped.',
-  'out-of-range': correct,
-  'invalid-input': correct,
+  'out-of-range': fixRequest,
+  'invalid-input': fixRequest,
   'unknown-command': 'Check the name, and that all members run a version that has it.',
   'unsupported-value': 'Pass plain data: objects, arrays, Map, Set, bigint, Date, bytes.',
   'value-too-large': 'Split the value, or store it elsewhere and replicate a reference to it.',
@@ -112,7 +112,7 @@ export const errorRemedies: Readonly<
     'First upgrade to a release of your program that still lists the earlier version in `from`.',
   'entry-too-large': 'Split the command.',
   'rpc-failed': 'Read `details.status` and the message of the server.',
-  'rpc-unavailable': again,
+  'rpc-unavailable': retryLater,
   'gossip-values-full': 'Delete shared values that are no longer needed.',
   'gossip-value-too-large': 'Share a smaller value, or a reference to the data.',
   'gossip-snapshot-damaged': 'Delete the snapshot file, and join with an address.',
@@ -121,25 +121,25 @@ export const errorRemedies: Readonly<
   'insecure-listener': 'Set TLS or a secret, or listen on 127.0.0.1.',
   'gossip-slow-consumer':
     'Read the current state, subscribe again from there, and consume changes faster.',
-  'no-leader': noMajority,
-  transferring: again,
-  'over-quota': slower,
+  'no-leader': checkMajority,
+  transferring: retryLater,
+  'over-quota': backOff,
   'unsafe-change':
     'Wait for the previous membership change, and restart or remove unreachable members first.',
   'forwarding-disabled': 'Send the request to the leader, or enable request forwarding.',
-  'leadership-lost': again,
-  timeout: noMajority,
+  'leadership-lost': retryLater,
+  timeout: checkMajority,
   'name-taken': 'Choose another name, or remove the old member of that name first.',
   'ambiguous-member': 'Use a unique name, or the id that the message shows.',
   'unknown-member': 'List the members, and check the id or name.',
-  'connection-lost': again,
+  'connection-lost': retryLater,
   unreachable: 'Check that the other member runs, and that its address can be reached from here.',
-  'too-many-calls': slower,
+  'too-many-calls': backOff,
   'message-too-large': 'Send smaller messages.',
   'peer-failed':
     "Read the message and that member's log. If the message names an unknown code, upgrade this process.",
-  'wrong-cluster': `${looseConfiguration} Its directory, or an address, belongs to another cluster.`,
-  'wrong-member': `${looseConfiguration} An address or a certificate belongs to another member.`,
+  'wrong-cluster': `${fixRejectedMember} Its directory, or an address, belongs to another cluster.`,
+  'wrong-member': `${fixRejectedMember} An address or a certificate belongs to another member.`,
   'removed-member':
     'Add it again with an empty directory. A server also needs `--initial-cluster-state existing`.',
   'wrong-secret': 'Give all members the same secret.',
@@ -169,7 +169,7 @@ export const errorRemedies: Readonly<
   'not-a-voter': 'Specify a voting member.',
   'session-expired': 'Read the state, then start a new session.',
   'answer-not-kept': 'Read the state instead.',
-  'invalid-name': correct,
+  'invalid-name': fixRequest,
   'group-deleted': 'Open the group again to create a new, empty group with that name.',
   'stale-term': 'Stop the leader-only work.',
   removed: 'Stop the member, or add it again with an empty directory.',
@@ -209,7 +209,7 @@ export const errorRemedies: Readonly<
     'Check the host name and the DNS server. The name is resolved again on every attempt.',
   'host-unreachable': 'Check the address, routes and firewalls.',
   'connection-refused': 'Start the server, or correct the port.',
-  'connection-reset': again,
+  'connection-reset': retryLater,
   'connection-timeout': 'Check that the other side runs, and that no firewall drops the packets.',
   'handshake-timeout': 'Check that the peer uses TLS on that port.',
   'tls-failed':
@@ -225,7 +225,7 @@ export const errorRemedies: Readonly<
   'quarantine-damaged': replaceMember,
   'wrong-directory': 'Check `dataDir`.',
   'format-too-new': 'Run the newer release that wrote the file.',
-  'socket-failed': again,
+  'socket-failed': retryLater,
   'gossip-too-large': 'Send a smaller payload.',
   'gossip-overloaded': 'Retry with backoff.',
   'gossip-stopped': 'If the agent should still be running, open it again.',
@@ -237,5 +237,5 @@ export const documentedErrors = {
   codes: { ...errorCodes, ...refusalCodes },
   etcdCodes: Object.keys(etcdErrorCodes),
   remedies: errorRemedies,
-  genericRemedies: [correct, again, slower],
+  genericRemedies: [fixRequest, retryLater, backOff],
 };

@@ -27,13 +27,13 @@ export async function explainCommand(args: readonly string[]): Promise<number> {
     );
     return 2;
   }
-  const asked = words.length > 0 ? (words as Code[]) : codes;
-  if (flags.json) console.log(JSON.stringify(asked.map(factsOf)));
-  else console.log(asked.map(explanation).join('\n\n'));
+  const requested = words.length > 0 ? (words as Code[]) : codes;
+  if (flags.json) console.log(JSON.stringify(requested.map(infoOf)));
+  else console.log(requested.map(explanation).join('\n\n'));
   return 0;
 }
 
-function factsOf(code: Code) {
+function infoOf(code: Code) {
   return { code, ...known[code], remedy: errorRemedies[code] };
 }
 

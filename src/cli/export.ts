@@ -29,28 +29,28 @@ const kinds = {
 export async function exportCommand(args: readonly string[]): Promise<number> {
   const { flags, words } = parseFlags(args, kinds);
   const { member, in: file, group, at, local, out } = flags;
-  const isWhole = (member === undefined) !== (file === undefined) && words.length === 0;
-  if (!isWhole || (member !== undefined && group === undefined)) {
+  const isValid = (member === undefined) !== (file === undefined) && words.length === 0;
+  if (!isValid || (member !== undefined && group === undefined)) {
     console.error(`Specify either --member with --group, or --in.\n\n${exportUsage}`);
     return 2;
   }
-  const only = group === undefined ? {} : { group };
+  const groupFilter = group === undefined ? {} : { group };
   if (file !== undefined) {
-    await put(exportBackup(backupFile(file), only), out);
+    await writeLines(exportBackup(backupFile(file), groupFilter), out);
     return 0;
   }
   const client = await clientOf(member!, flags);
   try {
     const consistency = local ? 'local' : 'linearizable';
-    const asked = { groups: [group!], consistency, ...(at === undefined ? {} : { at }) } as const;
-    await put(exportBackup(await client.backup(asked), only), out);
+    const request = { groups: [group!], consistency, ...(at === undefined ? {} : { at }) } as const;
+    await writeLines(exportBackup(await client.backup(request), groupFilter), out);
     return 0;
   } finally {
     await client.close();
   }
 }
 
-async function put(lines: AsyncIterable<string>, out: string | undefined): Promise<void> {
+async function writeLines(lines: AsyncIterable<string>, out: string | undefined): Promise<void> {
   if (out !== undefined) {
     await backupFile(out).write(encoded(lines));
     return;

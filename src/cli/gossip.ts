@@ -75,32 +75,32 @@ export async function gossipCommand(args: readonly string[]): Promise<number> {
     throw new QuorateError('invalid-config', `unexpected argument "${words[0]}"`);
   const makeLogger = flags.json ? jsonLineLogger : textLogger;
   const logger = makeLogger(logLevel(flags['log-level']), (line) => console.log(line));
-  const ending = new AbortController();
-  let leaves = false;
+  const stopping = new AbortController();
+  let shouldLeave = false;
   const interrupted = (): void => {
-    leaves = !flags['skip-leave-on-interrupt'];
-    ending.abort();
+    shouldLeave = !flags['skip-leave-on-interrupt'];
+    stopping.abort();
   };
   const terminated = (): void => {
-    leaves = flags['leave-on-terminate'];
-    ending.abort();
+    shouldLeave = flags['leave-on-terminate'];
+    stopping.abort();
   };
   // A repeated signal has no handler, so it terminates the process immediately.
   process.once('SIGINT', interrupted);
   process.once('SIGTERM', terminated);
   try {
-    const gossip = await openGossip({ ...configOf(flags), logger, signal: ending.signal });
+    const gossip = await openGossip({ ...configOf(flags), logger, signal: stopping.signal });
     const end = (): void => {
-      logger.info({}, leaves ? 'leaving the cluster' : 'stopping without leaving the cluster');
-      void (leaves ? gossip.leave() : gossip.close());
+      logger.info({}, shouldLeave ? 'leaving the cluster' : 'stopping without leaving the cluster');
+      void (shouldLeave ? gossip.leave() : gossip.close());
     };
-    if (ending.signal.aborted) end();
-    else ending.signal.addEventListener('abort', end, { once: true });
+    if (stopping.signal.aborted) end();
+    else stopping.signal.addEventListener('abort', end, { once: true });
     const { reason, error } = await gossip.closed;
     if (error !== undefined) logger.error({ err: error }, 'the agent has failed');
     return reason === 'failed' ? 1 : 0;
   } catch (error) {
-    if (ending.signal.aborted) return 0;
+    if (stopping.signal.aborted) return 0;
     throw error;
   } finally {
     process.off('SIGINT', interrupted);

@@ -196,7 +196,7 @@ export function systemdUnit({ name = 'default', urls, program, hiddenPaths }: De
       ? ''
       : `# For clients on other machines, add: ${protocol}//${hostname}:${clientPort}\n`;
   const lines = Object.entries(settings).map(
-    ([key, value]) => `Environment=${word(`${key}=${value}`)}`,
+    ([key, value]) => `Environment=${systemdQuote(`${key}=${value}`)}`,
   );
   return `# Save as /etc/systemd/system/quorate.service, then run: systemctl enable --now quorate
 [Unit]
@@ -207,7 +207,7 @@ After=network-online.target
 [Service]
 Type=notify
 ${clients}${lines.join('\n')}
-ExecStart=${[...program, 'serve'].map(word).join(' ').replaceAll('$', '$$$$')}
+ExecStart=${[...program, 'serve'].map(systemdQuote).join(' ').replaceAll('$', '$$$$')}
 Restart=on-failure
 RestartSec=5
 TimeoutStopSec=30
@@ -223,7 +223,7 @@ function mounts(paths: readonly string[]): string {
   if (paths.length === 0) return '';
   // A colon separates source and destination, unless it is quoted.
   const lines = paths.map(
-    (path) => `BindReadOnlyPaths=${word(path).replace(/^[^"].*:.*$/, '"$&"')}\n`,
+    (path) => `BindReadOnlyPaths=${systemdQuote(path).replace(/^[^"].*:.*$/, '"$&"')}\n`,
   );
   return `# A dynamic user cannot enter home or temporary directories, so the installation is mounted for it.
 # These files must be readable by all users.
@@ -231,8 +231,8 @@ ProtectHome=tmpfs
 ${lines.join('')}`;
 }
 
-/** Escapes a word for systemd, where `%` is special everywhere and `$` in commands. */
-function word(text: string): string {
+/** Escapes an argument for systemd, where `%` is special everywhere and `$` in commands. */
+function systemdQuote(text: string): string {
   const escaped = text.replaceAll('%', '%%');
   return /[\s"'\\]/.test(escaped) ? `"${escaped.replace(/["\\]/g, '\\$&')}"` : escaped;
 }

@@ -98,8 +98,8 @@ function installation(): Installation {
 }
 
 function checkCombination(flags: Readonly<Record<string, unknown>>): void {
-  const foreign = flags.app ? ['members', 'initial-cluster'] : Object.keys(appFlagKinds);
-  const given = foreign.find((flag) => flags[flag] !== undefined);
+  const inapplicable = flags.app ? ['members', 'initial-cluster'] : Object.keys(appFlagKinds);
+  const given = inapplicable.find((flag) => flags[flag] !== undefined);
   if (given === undefined) return;
   const text = flags.app ? 'is for servers; with --app, use --replicas' : 'needs --app';
   throw new QuorateError('invalid-config', `--${given} ${text}`);

@@ -3,7 +3,7 @@
 export interface Installation {
   /** The command that starts this program, without a shell and its search path. */
   readonly program: readonly string[];
-  /** What the program needs from home or temporary directories. */
+  /** The paths that the program needs in home or temporary directories, which systemd hides. */
   readonly hiddenPaths: readonly string[];
 }
 

@@ -46,12 +46,14 @@ export function getCommand(args: readonly string[]): Promise<number> {
     if (key === undefined) return 2;
     const keys = store.keyspace('', bytes);
     let found = 0;
-    for await (const entry of flags.prefix ? inOrder(keys, key, flags.limit) : one(keys, key)) {
+    for await (const entry of flags.prefix
+      ? entriesWithPrefix(keys, key, flags.limit)
+      : singleEntry(keys, key)) {
       found++;
-      if (flags.json) await say(JSON.stringify(shown(entry, flags['keys-only'])));
-      else if (flags['keys-only']) await say(entry.key);
-      else if (flags.prefix) await say(`${entry.key}\t`, entry.value);
-      else await say('', entry.value);
+      if (flags.json) await printLine(JSON.stringify(entryJson(entry, flags['keys-only'])));
+      else if (flags['keys-only']) await printLine(entry.key);
+      else if (flags.prefix) await printLine(`${entry.key}\t`, entry.value);
+      else await printLine('', entry.value);
     }
     return found > 0 || flags.prefix ? 0 : 1;
   });
@@ -61,7 +63,7 @@ export function getCommand(args: readonly string[]): Promise<number> {
 export function putCommand(args: readonly string[]): Promise<number> {
   return asOperator(args, { ttl: 'text' }, async ({ store }, { flags, words }) => {
     const [key, value, ...rest] = words;
-    if (key === undefined || rest.length > 0) return wrong(putUsage);
+    if (key === undefined || rest.length > 0) return missingKey(putUsage);
     const ttl = flags.ttl === undefined ? {} : { ttlMs: durationMs(flags.ttl, '-ttl') };
     const revision = await store.put(key, value ?? (await standardInput()), ttl);
     if (flags.json) console.log(JSON.stringify({ key, revision }));
@@ -105,19 +107,20 @@ export function watchCommand(args: readonly string[]): Promise<number> {
 
 async function printChange(change: Change<Uint8Array>, json: boolean): Promise<void> {
   const { type, key } = change;
-  if (json) return say(JSON.stringify(type === 'put' ? { type, ...shown(change) } : change));
-  return type === 'put' ? say(`put\t${key}\t`, change.value) : say(`delete\t${key}`);
+  if (json)
+    return printLine(JSON.stringify(type === 'put' ? { type, ...entryJson(change) } : change));
+  return type === 'put' ? printLine(`put\t${key}\t`, change.value) : printLine(`delete\t${key}`);
 }
 
 /** Returns the single key argument. Otherwise prints the usage and returns undefined. */
-function onlyKey(words: readonly string[], usage: string, orNone = false): string | undefined {
-  const [key = orNone ? '' : undefined, ...rest] = words;
+function onlyKey(words: readonly string[], usage: string, isOptional = false): string | undefined {
+  const [key = isOptional ? '' : undefined, ...rest] = words;
   if (key !== undefined && rest.length === 0) return key;
-  wrong(usage);
+  missingKey(usage);
   return undefined;
 }
 
-function wrong(usage: string): number {
+function missingKey(usage: string): number {
   console.error(`Missing KEY argument.\n\n${usage}`);
   return 2;
 }
@@ -129,12 +132,15 @@ async function standardInput(): Promise<string> {
   return read + decoder.decode();
 }
 
-async function* one(keys: Keyspace<Uint8Array>, key: string): AsyncGenerator<Entry<Uint8Array>> {
+async function* singleEntry(
+  keys: Keyspace<Uint8Array>,
+  key: string,
+): AsyncGenerator<Entry<Uint8Array>> {
   const entry = await keys.entry(key);
   if (entry !== undefined) yield entry;
 }
 
-function inOrder(
+function entriesWithPrefix(
   keys: Keyspace<Uint8Array>,
   prefix: string,
   limit: number | undefined,
@@ -146,9 +152,9 @@ function inOrder(
 }
 
 /** Converts an entry for JSON output. A value that is not text is encoded as base64. */
-function shown({ key, value, revision, createRevision }: Entry<Uint8Array>, isBare = false) {
+function entryJson({ key, value, revision, createRevision }: Entry<Uint8Array>, keysOnly = false) {
   const fields = { key, revision, createRevision };
-  if (isBare) return fields;
+  if (keysOnly) return fields;
   try {
     return {
       ...fields,
@@ -160,7 +166,7 @@ function shown({ key, value, revision, createRevision }: Entry<Uint8Array>, isBa
 }
 
 /** Prints a line, with backpressure. */
-async function say(head: string, value: Uint8Array = new Uint8Array()): Promise<void> {
-  const line = Buffer.concat([Buffer.from(head), value, Buffer.from('\n')]);
+async function printLine(text: string, value: Uint8Array = new Uint8Array()): Promise<void> {
+  const line = Buffer.concat([Buffer.from(text), value, Buffer.from('\n')]);
   await new Promise<void>((resolve) => process.stdout.write(line, () => resolve()));
 }

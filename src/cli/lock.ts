@@ -26,11 +26,11 @@ ${commandUsage}
 export function lockCommand(args: readonly string[]): Promise<number> {
   return asOperator(args, { wait: 'text' }, async ({ store }, { flags, words }) => {
     const [name, ...command] = words;
-    if (name === undefined) return whichName(lockUsage);
-    const signal = untilEnded();
+    if (name === undefined) return missingName(lockUsage);
+    const signal = terminationSignal();
     const waitMs = flags.wait === undefined ? undefined : durationMs(flags.wait, '-wait');
     const work = (held: Held) => hold(held, { name, command, json: flags.json });
-    return unlessEnded(signal, store.lock(name, work, { signal, waitMs }));
+    return unlessTerminated(signal, store.lock(name, work, { signal, waitMs }));
   });
 }
 
@@ -38,22 +38,22 @@ export function lockCommand(args: readonly string[]): Promise<number> {
 export function electCommand(args: readonly string[]): Promise<number> {
   return asOperator(args, {}, async ({ store }, { flags, words }) => {
     const [name, ...command] = words;
-    if (name === undefined) return whichName(electUsage);
-    const signal = untilEnded();
+    if (name === undefined) return missingName(electUsage);
+    const signal = terminationSignal();
     const work = (held: Held) => hold(held, { name, command, json: flags.json });
-    return unlessEnded(signal, store.lead(name, work, { signal }));
+    return unlessTerminated(signal, store.lead(name, work, { signal }));
   });
 }
 
 /** Fires when the process receives a termination signal. */
-function untilEnded(): AbortSignal {
-  const ending = new AbortController();
-  for (const signal of ['SIGINT', 'SIGTERM'] as const) process.on(signal, () => ending.abort());
-  return ending.signal;
+function terminationSignal(): AbortSignal {
+  const controller = new AbortController();
+  for (const signal of ['SIGINT', 'SIGTERM'] as const) process.on(signal, () => controller.abort());
+  return controller.signal;
 }
 
 /** Being terminated while waiting or holding is not a failure. */
-async function unlessEnded(signal: AbortSignal, held: Promise<number>): Promise<number> {
+async function unlessTerminated(signal: AbortSignal, held: Promise<number>): Promise<number> {
   try {
     return await held;
   } catch (error) {
@@ -64,9 +64,9 @@ async function unlessEnded(signal: AbortSignal, held: Promise<number>): Promise<
 
 async function hold(
   held: Held,
-  told: { readonly name: string; readonly command: readonly string[]; readonly json: boolean },
+  options: { readonly name: string; readonly command: readonly string[]; readonly json: boolean },
 ): Promise<number> {
-  const { name, command, json } = told;
+  const { name, command, json } = options;
   const { signal, fencingToken } = held;
   const [program, ...args] = command;
   if (program === undefined) {
@@ -80,7 +80,7 @@ async function hold(
   return runHolding(held, program, args);
 }
 
-function whichName(usage: string): number {
+function missingName(usage: string): number {
   console.error(`Missing NAME argument.\n\n${usage}`);
   return 2;
 }

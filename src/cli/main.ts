@@ -10,7 +10,7 @@ import { commands } from './commands.ts';
 import { loadDaemon } from './daemon.ts';
 
 const helpWords = ['help', '-help', '--help', '-h'];
-const staying: ReadonlySet<string> = new Set(['serve', 'gossip', 'lock', 'elect']);
+const longRunning: ReadonlySet<string> = new Set(['serve', 'gossip', 'lock', 'elect']);
 const versionWords = ['version', '-version', '--version', '-v'];
 
 async function main(args: readonly string[]): Promise<number> {
@@ -21,15 +21,15 @@ async function main(args: readonly string[]): Promise<number> {
   }
   const load = Object.hasOwn(commands, name) ? commands[name] : undefined;
   if (load === undefined) {
-    const asked = helpWords.includes(name);
+    const wantsHelp = helpWords.includes(name);
     const topic = Object.hasOwn(commands, rest[0] ?? '') ? commands[rest[0]!] : undefined;
     const help = topic === undefined ? await overview() : (await topic()).usage;
-    if (asked) console.log(help);
-    else console.error(`Unknown command "${name}".${meant(name)}\n\n${help}`);
-    return asked ? 0 : 2;
+    if (wantsHelp) console.log(help);
+    else console.error(`Unknown command "${name}".${suggestion(name)}\n\n${help}`);
+    return wantsHelp ? 0 : 2;
   }
-  const command = await (staying.has(name) ? loadDaemon(load) : load());
-  if (staying.has(name)) writeCodeCache();
+  const command = await (longRunning.has(name) ? loadDaemon(load) : load());
+  if (longRunning.has(name)) writeCodeCache();
   if (rest.some((word) => helpWords.slice(1).includes(word)) || rest[0] === 'help') {
     console.log(command.usage);
     return 0;
@@ -43,7 +43,7 @@ async function main(args: readonly string[]): Promise<number> {
   }
 }
 
-function meant(name: string): string {
+function suggestion(name: string): string {
   const word = nearest(name, Object.keys(commands));
   return word === undefined ? '' : ` Did you mean ${word}?`;
 }
@@ -53,7 +53,7 @@ function meant(name: string): string {
  * Long-running commands keep running, because printing is not their main job.
  */
 function outputFailed(error: Error & { readonly code?: string }): void {
-  if (staying.has(process.argv[2] ?? '')) return;
+  if (longRunning.has(process.argv[2] ?? '')) return;
   if (error.code === 'EPIPE') process.exit(0);
   console.error(`Cannot write output: ${error.message}`);
   process.exit(1);
@@ -63,8 +63,8 @@ function outputFailed(error: Error & { readonly code?: string }): void {
 async function overview(): Promise<string> {
   const loaded = await Promise.all(Object.values(commands).map((load) => load()));
   const lines = loaded.flatMap(({ usage }) => usage.split('\n'));
-  const heads = lines.filter((line) => line.startsWith('quorate '));
-  return `${heads.join('\n')}\n\nRun quorate help COMMAND for details, or quorate version for the version.`;
+  const summaries = lines.filter((line) => line.startsWith('quorate '));
+  return `${summaries.join('\n')}\n\nRun quorate help COMMAND for details, or quorate version for the version.`;
 }
 
 process.stdout.on('error', outputFailed);

@@ -23,22 +23,22 @@ export function membersCommand(args: readonly string[]): Promise<number> {
     args,
     { learner: 'switch', force: 'switch' },
     async (operator, { flags, words }) => {
-      const [verb = 'list', whom, ...rest] = words;
-      const isComplete = rest.length === 0 && (verb === 'list') === (whom === undefined);
+      const [verb = 'list', target, ...rest] = words;
+      const isComplete = rest.length === 0 && (verb === 'list') === (target === undefined);
       if (!isComplete || !['list', 'add', 'remove', 'promote'].includes(verb)) {
         console.error(
           `Specify list, or add, remove or promote followed by one member.\n\n${membersUsage}`,
         );
         return 2;
       }
-      if (verb === 'add') await operator.add(whom!, { learner: flags.learner });
-      if (verb === 'remove') await operator.remove(whom!, { force: flags.force }).catch(rethrow);
-      if (verb === 'promote') await operator.promote(whom!).catch(rethrow);
+      if (verb === 'add') await operator.add(target!, { learner: flags.learner });
+      if (verb === 'remove') await operator.remove(target!, { force: flags.force }).catch(rethrow);
+      if (verb === 'promote') await operator.promote(target!).catch(rethrow);
       const members = await operator.members();
       if (flags.json) console.log(JSON.stringify(members));
       else console.log(memberTable(members));
-      if (verb === 'add' && !flags.json && whom!.includes('://'))
-        console.log(howToStart(members, whom!));
+      if (verb === 'add' && !flags.json && target!.includes('://'))
+        console.log(howToStart(members, target!));
       return 0;
     },
   );

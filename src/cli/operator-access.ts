@@ -61,9 +61,9 @@ export async function asOperator<Own extends FlagKinds>(
 async function connectWith(flags: Flags<Record<never, never>>): Promise<Operator> {
   const { 'ca-file': caFile, 'cert-file': certFile, 'key-file': keyFile } = flags;
   const files = {
-    ...given('caFile', caFile ?? variable('CACERT')),
-    ...given('certFile', certFile ?? variable('CERT')),
-    ...given('keyFile', keyFile ?? variable('KEY')),
+    ...optionalField('caFile', caFile ?? environmentValue('CACERT')),
+    ...optionalField('certFile', certFile ?? environmentValue('CERT')),
+    ...optionalField('keyFile', keyFile ?? environmentValue('KEY')),
   };
   const access = { ...(await secretsIn(flags['secret-file'])), ...(await readAccess(files)) };
   const timeoutMs = durationMs(flags.timeout ?? timeoutDefault, '-timeout');
@@ -92,31 +92,33 @@ async function connectWith(flags: Flags<Record<never, never>>): Promise<Operator
     if (flags.endpoints !== undefined) {
       throw new QuorateError('invalid-config', '--endpoints and --member cannot be used together');
     }
-    const client = connect({ endpoints: listed(members), ...access, logger: shared.logger });
+    const client = connect({ endpoints: splitList(members), ...access, logger: shared.logger });
     return connectOperator({ client, ...shared });
   }
   const tls = access.tls?.credentials;
   const scheme = tls === undefined ? 'http' : 'https';
-  const endpoints = listed(flags.endpoints ?? variable('ENDPOINTS') ?? endpointsDefault);
-  const user = flags.user ?? variable('USER');
+  const endpoints = splitList(flags.endpoints ?? environmentValue('ENDPOINTS') ?? endpointsDefault);
+  const user = flags.user ?? environmentValue('USER');
   return connectOperator({
     endpoints: endpoints.map((each) => (each.includes('://') ? each : `${scheme}://${each}`)),
     ...(tls === undefined ? {} : { tls }),
-    ...(user === undefined ? {} : { user: userOf(user, flags.password ?? variable('PASSWORD')) }),
+    ...(user === undefined
+      ? {}
+      : { user: userOf(user, flags.password ?? environmentValue('PASSWORD')) }),
     ...shared,
   });
 }
 
 /** Also reads etcdctl's environment variables, which users may have set already. */
-function variable(name: string): string | undefined {
+function environmentValue(name: string): string | undefined {
   return process.env[`QUORATE_${name}`] ?? process.env[`ETCDCTL_${name}`];
 }
 
-function given<Name extends string>(name: Name, value: string | undefined) {
+function optionalField<Name extends string>(name: Name, value: string | undefined) {
   return (value === undefined ? {} : { [name]: value }) as { readonly [Key in Name]?: string };
 }
 
-function listed(text: string): string[] {
+function splitList(text: string): string[] {
   return text
     .split(',')
     .map((each) => each.trim())
@@ -140,15 +142,15 @@ export function userOf(
 /** Adds a hint if the default address fails: the user may have an embedded cluster instead. */
 function withHint(error: unknown, flags: Flags<Record<never, never>>): unknown {
   const { endpoints, member, bucket } = flags;
-  const isNamed = [
+  const hasExplicitTarget = [
     endpoints,
     member,
     bucket,
     process.env.QUORATE_MEMBER,
-    variable('ENDPOINTS'),
+    environmentValue('ENDPOINTS'),
   ].some((each) => each !== undefined);
-  const isAbsent = error instanceof QuorateError && error.code === 'connection-refused';
-  if (isNamed || !isAbsent) return error;
+  const isRefused = error instanceof QuorateError && error.code === 'connection-refused';
+  if (hasExplicitTarget || !isRefused) return error;
   const text =
     `no server is listening on ${endpointsDefault}: specify one with --endpoints URL, or ` +
     'an embedded member with --member HOST:PORT';

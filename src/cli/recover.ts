@@ -1,6 +1,7 @@
 /**
- * `quorate recover`: lets the only survivor of a cluster that lost its majority continue alone. It is
- * the last resort and never happens automatically: the command says what it costs, and needs `--yes`.
+ * `quorate recover`: lets the only survivor of a cluster that lost its majority continue alone.
+ * This is a last resort that can lose writes, so it never happens automatically and requires
+ * `--yes`.
  */
 import { type LostMajorityReport, recoverLostMajority } from '../index.ts';
 import { parseFlags } from './flags.ts';
@@ -40,14 +41,11 @@ export async function recoverCommand(args: readonly string[]): Promise<number> {
     return 2;
   }
   const report = await recoverLostMajority({ dataDir: flags.data, repair: flags.repair });
-  console.log(flags.json ? JSON.stringify(report) : described(report, flags.data));
+  console.log(flags.json ? JSON.stringify(report) : describe(report, flags.data));
   return 0;
 }
 
-function described(
-  { name, memberId, clusterId, groups }: LostMajorityReport,
-  data: string,
-): string {
+function describe({ name, memberId, clusterId, groups }: LostMajorityReport, data: string): string {
   const lines = groups.map(({ group, lastIndex, term }) => {
     return `  group ${group}: kept entries up to index ${lastIndex}, continuing in term ${term}`;
   });

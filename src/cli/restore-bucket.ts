@@ -56,11 +56,11 @@ export async function restoreBucketCommand(args: readonly string[]): Promise<num
   });
   const isNeeded = outcome.source !== 'sealed';
   const restored = isNeeded && flags.yes;
-  console.log(flags.json ? JSON.stringify({ ...outcome, restored }) : described(outcome, restored));
+  console.log(flags.json ? JSON.stringify({ ...outcome, restored }) : describe(outcome, restored));
   return isNeeded && !restored ? 2 : 0;
 }
 
-/** A time without a zone would mean something else on every machine. */
+/** Parses `--at`. A zone is required, or the result would depend on the machine's time zone. */
 function timeOf(text: string): Date {
   const time = new Date(text.trim());
   const hasZone = /^\d{4}-\d\d-\d\d[T ]\d\d:\d\d.*(Z|[+-]\d\d:?\d\d)$/i.test(text.trim());
@@ -69,7 +69,7 @@ function timeOf(text: string): Date {
   throw new QuorateError('invalid-config', message);
 }
 
-function described({ source, from, unreachable, loss }: ClusterRestore, restored: boolean): string {
+function describe({ source, from, unreachable, loss }: ClusterRestore, restored: boolean): string {
   if (source === 'sealed') return loss;
   const origin = {
     backup: 'the backup',

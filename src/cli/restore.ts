@@ -46,7 +46,7 @@ export async function restoreCommand(args: readonly string[]): Promise<number> {
     return 2;
   }
   const peers = flags.peer.map((peer) => {
-    const [peerName = '', address = ''] = cut(peer);
+    const [peerName = '', address = ''] = splitAtEquals(peer);
     return { name: peerName, address };
   });
   if (peers.some((peer) => peer.name === '' || peer.address === '')) {
@@ -54,8 +54,8 @@ export async function restoreCommand(args: readonly string[]): Promise<number> {
     return 2;
   }
   const groups = flags.group.map((each) => {
-    const [from = '', called] = cut(each);
-    return called === undefined ? from : { from, name: called };
+    const [from = '', newName] = splitAtEquals(each);
+    return newName === undefined ? from : { from, name: newName };
   });
   const report = await restoreMember({
     from: backupFile(file),
@@ -68,7 +68,7 @@ export async function restoreCommand(args: readonly string[]): Promise<number> {
     ...(groups.length === 0 ? {} : { groups }),
     ...(token === undefined ? {} : { clusterToken: token }),
   });
-  console.log(flags.json ? JSON.stringify(report) : described(report, data, name));
+  console.log(flags.json ? JSON.stringify(report) : describe(report, data, name));
   if (!flags.json && flags['bump-revision'] === undefined && flags['bump-term'] === undefined) {
     console.log(
       'Fencing tokens issued since the backup will be issued again: see --bump-revision and --bump-term.',
@@ -78,15 +78,15 @@ export async function restoreCommand(args: readonly string[]): Promise<number> {
 }
 
 /** Splits at the first `=`. */
-function cut(text: string): readonly string[] {
+function splitAtEquals(text: string): readonly string[] {
   const at = text.indexOf('=');
   return at === -1 ? [text] : [text.slice(0, at), text.slice(at + 1)];
 }
 
-function described({ clusterId, memberId, groups }: RestoredMember, data: string, name: string) {
-  const lines = groups.map(({ name: called, from, index, term }) => {
-    const was = called === from ? '' : `, renamed from ${from}`;
-    return `  group ${called}${was}, at index ${index}, term ${term}`;
+function describe({ clusterId, memberId, groups }: RestoredMember, data: string, name: string) {
+  const lines = groups.map(({ name: newName, from, index, term }) => {
+    const renamed = newName === from ? '' : `, renamed from ${from}`;
+    return `  group ${newName}${renamed}, at index ${index}, term ${term}`;
   });
   return [
     `Restored ${data} for ${name}, member ${memberId} of the new cluster ${clusterId}:`,

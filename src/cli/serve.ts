@@ -40,35 +40,35 @@ export async function serveCommand(args: readonly string[]): Promise<number> {
   const opening = new AbortController();
   let stop = (): void => opening.abort();
   onStopSignal(() => {
-    void tell('STOPPING=1');
+    void notify('STOPPING=1');
     stop();
   });
   const settings = await readServerSettings(args, process.env);
   let server: Server;
   try {
-    const listening = (): void => void tell('READY=1');
+    const listening = (): void => void notify('READY=1');
     server = await openServer(settings, { signal: opening.signal, listening });
   } catch (error) {
     if (opening.signal.aborted) return 0;
-    if (error instanceof QuorateError && error.code === 'removed-member') return ended(error);
+    if (error instanceof QuorateError && error.code === 'removed-member') return reportExit(error);
     throw error;
   }
   stop = () => void server.close();
   if (opening.signal.aborted) stop();
   const error = await server.closed;
   await server.close();
-  return error === null ? 0 : ended(error);
+  return error === null ? 0 : reportExit(error);
 }
 
 /** Prints the error and returns the exit code. */
-function ended(error: QuorateError): number {
+function reportExit(error: QuorateError): number {
   console.error(`${error.message} (${error.code})`);
   // A removed member exits with 0, because restarting it would be pointless.
   return error.code === 'removed-member' ? 0 : 1;
 }
 
 /** Notifies the service manager. A failure is reported, but does not stop the server. */
-async function tell(text: string): Promise<void> {
+async function notify(text: string): Promise<void> {
   try {
     await tellServiceManager(text);
   } catch (error) {

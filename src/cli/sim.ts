@@ -64,19 +64,20 @@ const replayOf =
 /** Runs the command. Resolves with the exit code, which is 1 if any run failed. */
 export async function simCommand(args: readonly string[]): Promise<number> {
   const { flags } = parseFlags(args, kinds);
-  if (flags.worker !== undefined) return work(flags.worker);
+  if (flags.worker !== undefined) return workerMain(flags.worker);
   if (flags.replay !== undefined) {
     const plan = JSON.parse(await readText(flags.replay)) as Plan;
-    return one(plan, flags, 0);
+    return runOne(plan, flags, 0);
   }
   const { seed = 1, seeds, minutes } = flags;
   if (!Number.isSafeInteger(seed) || seed < 0) {
     throw new QuorateError('invalid-config', '--seed must be an integer in 0 … 2^53 − 1');
   }
-  if (seeds === undefined && minutes === undefined) return one(planOf(seed), flags, shrinkRunsMax);
+  if (seeds === undefined && minutes === undefined)
+    return runOne(planOf(seed), flags, shrinkRunsMax);
   // Without a seed, a timed run starts from the clock so that it explores new seeds.
   const from = flags.seed ?? (minutes === undefined ? 1 : Math.floor(Date.now() / 1000) * 1000);
-  return many({
+  return runMany({
     from,
     seeds,
     minutes,
@@ -85,7 +86,7 @@ export async function simCommand(args: readonly string[]): Promise<number> {
   });
 }
 
-interface OneFlags {
+interface RunOneFlags {
   readonly log: boolean;
   readonly json: boolean;
   readonly history: string | undefined;
@@ -93,24 +94,24 @@ interface OneFlags {
 }
 
 /** Runs one plan and prints a full report. */
-async function one(
+async function runOne(
   plan: Plan,
-  { log, json, history, page }: OneFlags,
+  { log, json, history, page }: RunOneFlags,
   runsMax: number,
 ): Promise<number> {
   const startMs = Date.now();
-  let seen = registerRunFor(plan);
-  const first = seen;
+  let current = registerRunFor(plan);
+  const first = current;
   let fresh = true;
   const subject = () => {
-    if (!fresh) seen = registerRunFor(plan);
+    if (!fresh) current = registerRunFor(plan);
     fresh = false;
-    return seen.subject;
+    return current.subject;
   };
   const onEvent = log ? (line: string) => console.log(line) : undefined;
   const enough = (): boolean => Date.now() - startMs > shrinkMsMax.one;
-  const how = { shrinkRunsMax: runsMax, enough, replay: replayOf(page), onEvent, readPlayer };
-  const { result, failure } = await attempt(plan, subject, how);
+  const options = { shrinkRunsMax: runsMax, enough, replay: replayOf(page), onEvent, readPlayer };
+  const { result, failure } = await attempt(plan, subject, options);
   if (history !== undefined) {
     const observed = first.history.observed(({ type }) => type !== 'read');
     await writeText(history, toJsonLines(observed));
@@ -119,7 +120,7 @@ async function one(
   tally.add(numbersOf(result, Date.now() - startMs));
   if (failure !== undefined) {
     tally.failures++;
-    await tell(failure, { page, json });
+    await reportFailure(failure, { page, json });
   }
   const { digest } = result;
   if (json) console.log(JSON.stringify({ digest, ...tally.facts() }));
@@ -128,20 +129,20 @@ async function one(
 }
 
 /** Prints a failure in human-readable form, even if the statistics are printed as JSON. */
-async function tell(
+async function reportFailure(
   failure: FailureReport,
   { page: pagePath, json }: { readonly page?: string | undefined; readonly json: boolean },
 ): Promise<void> {
-  const say = json ? console.error : console.log;
+  const print = json ? console.error : console.log;
   const path = pagePath ?? `quorate-sim-${failure.seed}.html`;
   await writeText(path, failure.html);
   const schedule = schedulePath(failure.seed, pagePath);
   await writeText(schedule, `${JSON.stringify(failure.plan, null, 1)}\n`);
-  say(`${failure.text}\n`);
-  say(`HTML report: ${path}\n`);
+  print(`${failure.text}\n`);
+  print(`HTML report: ${path}\n`);
 }
 
-interface ManyOptions {
+interface RunManyOptions {
   readonly from: number;
   readonly seeds: number | undefined;
   readonly minutes: number | undefined;
@@ -150,14 +151,14 @@ interface ManyOptions {
 }
 
 /** The seeds that one worker process runs. */
-interface Work {
+interface SeedRange {
   readonly from: number;
   readonly step: number;
   readonly to: number;
   readonly untilMs: number;
 }
 
-type Told =
+type WorkerMessage =
   | { readonly type: 'begin'; readonly seed: number }
   | {
       readonly type: 'run';
@@ -166,76 +167,78 @@ type Told =
     };
 
 /** Distributes seeds across worker processes, and aggregates their results. */
-async function many({ from, seeds, minutes, processes, json }: ManyOptions): Promise<number> {
+async function runMany({ from, seeds, minutes, processes, json }: RunManyOptions): Promise<number> {
   const tally = new Tally();
   const startMs = Date.now();
   const untilMs = minutes === undefined ? Number.MAX_SAFE_INTEGER : startMs + minutes * 60_000;
   const to = seeds === undefined ? Number.MAX_SAFE_INTEGER : from + seeds;
-  const telling: Promise<void>[] = [];
+  const reports: Promise<void>[] = [];
   const isTerminal = !json && process.stdout.isTTY === true;
   const progress = setInterval(() => {
     if (isTerminal) process.stdout.write(`\r${tally.line()}   `);
   }, progressEveryMs);
 
   /** If a worker dies, a new one continues with its remaining seeds. */
-  const share = async (job: Work): Promise<void> => {
+  const runWorker = async (job: SeedRange): Promise<void> => {
     let seed: number | undefined;
     let limit: ReturnType<typeof setTimeout> | undefined;
-    let late = false;
-    const heard = (message: unknown): void => {
-      const told = message as Told;
-      if (told.type === 'begin') {
-        ({ seed } = told);
+    let timedOut = false;
+    const onMessage = (message: unknown): void => {
+      const update = message as WorkerMessage;
+      if (update.type === 'begin') {
+        ({ seed } = update);
         clearTimeout(limit);
         limit = setTimeout(() => {
-          late = true;
+          timedOut = true;
           worker.end();
         }, seedMsMax);
         return;
       }
       seed = undefined;
-      tally.add(told.numbers);
-      if (told.failure === undefined) return;
+      tally.add(update.numbers);
+      if (update.failure === undefined) return;
       tally.failures++;
-      telling.push(tell(told.failure, { json }));
+      reports.push(reportFailure(update.failure, { json }));
     };
-    const worker = runSelf(['sim', '--worker', JSON.stringify(job)], heard);
+    const worker = runSelf(['sim', '--worker', JSON.stringify(job)], onMessage);
     const code = await worker.ended;
     clearTimeout(limit);
     if (code === 0) return;
     // The worker died before starting any seed, so a replacement would fail too.
     if (seed === undefined) throw new Error(`a simulator process exited with ${code}`);
-    const why = late
+    const reason = timedOut
       ? `did not finish within ${seedMsMax / 1000} s`
       : `crashed its process (${code})`;
-    (json ? console.error : console.log)(`Seed ${seed} ${why}: npx quorate sim --seed ${seed}\n`);
+    (json ? console.error : console.log)(
+      `Seed ${seed} ${reason}: npx quorate sim --seed ${seed}\n`,
+    );
     tally.lost();
-    await share({ ...job, from: seed + job.step });
+    await runWorker({ ...job, from: seed + job.step });
   };
   await Promise.all(
     Array.from({ length: processes }, (_, at) =>
-      share({ from: from + at, step: processes, to, untilMs }),
+      runWorker({ from: from + at, step: processes, to, untilMs }),
     ),
   );
   clearInterval(progress);
   if (isTerminal) process.stdout.write('\r');
-  await Promise.all(telling);
+  await Promise.all(reports);
   console.log(json ? JSON.stringify(tally.facts()) : tally.summary());
   return tally.failures > 0 ? 1 : 0;
 }
 
 /** A worker: runs every `step`-th seed until time is up or the parent is gone. */
-async function work(text: string): Promise<number> {
-  const { from, step, to, untilMs } = JSON.parse(text) as Work;
+async function workerMain(text: string): Promise<number> {
+  const { from, step, to, untilMs } = JSON.parse(text) as SeedRange;
   for (let seed = from; seed < to && Date.now() < untilMs; seed += step) {
-    if (!(await tellParent({ type: 'begin', seed } satisfies Told))) return 1;
+    if (!(await tellParent({ type: 'begin', seed } satisfies WorkerMessage))) return 1;
     const startMs = Date.now();
     const plan = planOf(seed);
     const enough = (): boolean => Date.now() - startMs > shrinkMsMax.many;
-    const how = { shrinkRunsMax, enough, replay: replayOf(), readPlayer };
-    const { result, failure } = await attempt(plan, () => registerRunFor(plan).subject, how);
+    const options = { shrinkRunsMax, enough, replay: replayOf(), readPlayer };
+    const { result, failure } = await attempt(plan, () => registerRunFor(plan).subject, options);
     const numbers = numbersOf(result, Date.now() - startMs);
-    await tellParent({ type: 'run', numbers, failure } satisfies Told);
+    await tellParent({ type: 'run', numbers, failure } satisfies WorkerMessage);
   }
   return 0;
 }

@@ -1,7 +1,7 @@
 /**
- * `quorate snapshot`: exports and imports etcd snapshots. It saves the state of a running server, and
- * turns a snapshot, whether its own or one of etcdctl's, into the directory of a new member. The flags
- * are those of etcdctl.
+ * `quorate snapshot`: exports and imports etcd snapshots. It saves the state of a running server,
+ * and creates a new member's data directory from a snapshot taken by Quorate or etcdctl. The flags
+ * match etcdctl's.
  */
 import {
   QuorateError,
@@ -95,7 +95,7 @@ export async function snapshotCommand(args: readonly string[]): Promise<number> 
 async function save(args: readonly string[]): Promise<number> {
   const { flags, words } = parseFlags(args, saveKinds);
   const [file] = words;
-  if (file === undefined || words.length > 1) return whichFile();
+  if (file === undefined || words.length > 1) return missingFile();
   const endpoint = flags.endpoints ?? '127.0.0.1:2379';
   if (endpoint.includes(',')) {
     throw new QuorateError(
@@ -120,7 +120,7 @@ async function save(args: readonly string[]): Promise<number> {
 async function restore(args: readonly string[]): Promise<number> {
   const { flags, words } = parseFlags(args, restoreKinds);
   const [file] = words;
-  if (file === undefined || words.length > 1) return whichFile();
+  if (file === undefined || words.length > 1) return missingFile();
   const bumpRevision = flags['bump-revision'] ?? 0;
   if (!Number.isSafeInteger(bumpRevision) || bumpRevision < 0) {
     console.error('--bump-revision must be a non-negative integer.');
@@ -155,7 +155,7 @@ async function restore(args: readonly string[]): Promise<number> {
 function status(args: readonly string[]): number {
   const { flags, words } = parseFlags(args, shared);
   const [file] = words;
-  if (file === undefined || words.length > 1) return whichFile();
+  if (file === undefined || words.length > 1) return missingFile();
   const { hash, revision, totalKeys, totalSizeBytes } = readSnapshotStatus(file, {
     skipHashCheck: flags['skip-hash-check'],
   });
@@ -169,7 +169,7 @@ function status(args: readonly string[]): number {
   return 0;
 }
 
-function whichFile(): number {
+function missingFile(): number {
   console.error(`Missing FILE argument.\n\n${snapshotUsage}`);
   return 2;
 }

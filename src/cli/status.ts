@@ -69,7 +69,10 @@ function jobTable(jobs: readonly Job[]): string {
   return table([['JOB', 'SCHEDULE', 'RUNNING', 'LAST', 'NEXT'], ...rows]);
 }
 
-/** The other members still accept writes. Members report their problems only as text. */
+/**
+ * Whether a problem affects only one member, so that the others still accept writes. It matches on
+ * text because members report no codes for their problems.
+ */
 function isMemberFault(problem: string): boolean {
   return /is quarantined$|^configured peers belong to a different cluster/.test(problem);
 }

@@ -1,6 +1,7 @@
 /**
- * A short demonstration with three cores: an election, a replicated command, a leader that stops
- * responding, and its successor. It shows the core from a host's side; using Quorate needs none of it.
+ * A short demonstration with three Raft cores: an election, a replicated command, a leader that
+ * stops responding, and its successor. It shows how a host drives the core, which applications that
+ * use Quorate never need to do.
  */
 import { SeededRandom } from '../base/seeded-random.ts';
 import { emptyConfiguration } from '../raft/configuration.ts';
@@ -13,15 +14,15 @@ const members = [1, 2, 3];
 /** Longer than any election takes; guarantees that the demonstration ends. */
 const TICKS_MAX = 200;
 
-interface Actor {
+interface DemoMember {
   readonly raft: Raft;
   readonly storage: MemoryStorage;
 }
 
-class Play {
+class Demo {
   readonly #print: (line: string) => void;
-  readonly #actors = new Map<number, Actor>();
-  readonly #silent = new Set<number>();
+  readonly #members = new Map<number, DemoMember>();
+  readonly #disconnected = new Set<number>();
   #tick = 0;
 
   constructor(print: (line: string) => void, seed: number) {
@@ -30,73 +31,73 @@ class Play {
     for (const id of members) {
       const storage = new MemoryStorage();
       storage.setConfiguration({ ...emptyConfiguration, voters: members });
-      this.#actors.set(id, { storage, raft: new Raft({ id, storage, random: random.fork() }) });
+      this.#members.set(id, { storage, raft: new Raft({ id, storage, random: random.fork() }) });
     }
   }
 
   /** Ticks until a leader is elected, and returns it. */
-  untilLed(): number {
+  electLeader(): number {
     while (this.#tick < TICKS_MAX) {
       this.#tick++;
-      for (const [id, { raft }] of this.#actors) {
-        if (!this.#silent.has(id)) raft.step({ type: 'tick' });
+      for (const [id, { raft }] of this.#members) {
+        if (!this.#disconnected.has(id)) raft.step({ type: 'tick' });
       }
       this.#exchange();
-      for (const [id, { raft }] of this.#actors) {
-        if (!this.#silent.has(id) && raft.status().role === 'leader') return id;
+      for (const [id, { raft }] of this.#members) {
+        if (!this.#disconnected.has(id) && raft.status().role === 'leader') return id;
       }
     }
     throw new Error('no leader was elected');
   }
 
   propose(id: number, command: string): void {
-    this.#say(id, `is asked to append "${command}"`);
+    this.#log(id, `is asked to append "${command}"`);
     const data = new TextEncoder().encode(command);
-    this.#actors.get(id)!.raft.step({ type: 'propose', entries: [{ type: 'normal', data }] });
+    this.#members.get(id)!.raft.step({ type: 'propose', entries: [{ type: 'normal', data }] });
     this.#exchange();
   }
 
-  silence(id: number): void {
-    this.#say(id, 'is disconnected from the other members');
-    this.#silent.add(id);
+  disconnect(id: number): void {
+    this.#log(id, 'is disconnected from the other members');
+    this.#disconnected.add(id);
   }
 
   /** Processes each Ready and delivers messages until all cores are idle. */
   #exchange(): void {
     for (let busy = true; busy; ) {
       busy = false;
-      const mail: Message[] = [];
-      for (const [id, actor] of this.#actors) {
-        while (!this.#silent.has(id) && actor.raft.hasReady()) {
+      const outgoing: Message[] = [];
+      for (const [id, member] of this.#members) {
+        while (!this.#disconnected.has(id) && member.raft.hasReady()) {
           busy = true;
-          mail.push(...this.#work(id, actor));
+          outgoing.push(...this.#processReady(id, member));
         }
       }
-      for (const message of mail) {
-        if (!this.#silent.has(message.to)) this.#actors.get(message.to)!.raft.step(message);
+      for (const message of outgoing) {
+        if (!this.#disconnected.has(message.to)) this.#members.get(message.to)!.raft.step(message);
       }
     }
   }
 
-  #work(id: number, { raft, storage }: Actor): readonly Message[] {
+  #processReady(id: number, { raft, storage }: DemoMember): readonly Message[] {
     const { softState, hardState, entries, committed, messages } = raft.ready();
     if (softState !== undefined && softState.role !== 'follower') {
-      this.#say(id, `is ${softState.role} in term ${raft.status().term}`);
+      this.#log(id, `is ${softState.role} in term ${raft.status().term}`);
     }
     if (hardState !== undefined) storage.setHardState(hardState);
     storage.append(entries);
-    if (entries.length > 0) this.#say(id, `writes ${entries.map(shown).join(', ')}`);
-    if (committed.length > 0) this.#say(id, `applies ${committed.map(shown).join(', ')}`);
+    if (entries.length > 0) this.#log(id, `writes ${entries.map(formatEntry).join(', ')}`);
+    if (committed.length > 0) this.#log(id, `applies ${committed.map(formatEntry).join(', ')}`);
     raft.advance();
     return messages;
   }
 
-  #say(id: number, what: string): void {
+  #log(id: number, what: string): void {
     this.#print(`${`tick ${this.#tick}`.padEnd(9)} member ${id}  ${what}`);
   }
 }
 
-function shown({ term, index, data }: Entry): string {
+function formatEntry({ term, index, data }: Entry): string {
   const command = new TextDecoder().decode(data);
   return `${term}/${index} ${command === '' ? '(new term)' : `"${command}"`}`;
 }
@@ -104,14 +105,14 @@ function shown({ term, index, data }: Entry): string {
 /** Prints the demonstration line by line. The same seed gives the same output. */
 export function playTimeline(print: (line: string) => void, seed = 1): void {
   print('Three members, one log. An entry is written as term/index.');
-  const play = new Play(print, seed);
-  const first = play.untilLed();
-  play.propose(first, 'x = 1');
+  const demo = new Demo(print, seed);
+  const first = demo.electLeader();
+  demo.propose(first, 'x = 1');
   const follower = members.find((id) => id !== first)!;
-  play.propose(follower, 'y = 2');
-  play.silence(first);
-  const second = play.untilLed();
-  play.propose(second, 'x = 3');
+  demo.propose(follower, 'y = 2');
+  demo.disconnect(first);
+  const second = demo.electLeader();
+  demo.propose(second, 'x = 3');
   print(
     'Two of three members form a quorum: the group stays available, and no applied entry is lost.',
   );

@@ -1,7 +1,7 @@
 /**
  * Runs store operations for one console request. They take the same path as an application's calls,
- * under the viewer's identity, so they obey the same permissions and work before the store's switch
- * to native commands.
+ * as the logged-in user. So they obey the same permissions, and also work on a store that has not
+ * yet switched to native commands (see `quorate finalize`).
  */
 import { AssertionError } from '../base/assert.ts';
 import {

@@ -59,10 +59,10 @@ export class Console extends ConsoleServer {
     this.#options = options;
     const source = { member, kv, timeline, startedMs: clock.monotonicMs() };
     this.#stop = timeline.follow(member, kv);
-    const neighbours = new PeerReports({ member, clock, report: () => reportOf(source) });
+    const peerReports = new PeerReports({ member, clock, report: () => reportOf(source) });
     this.#viewers = new Viewers(
       clock,
-      memberUpdates({ member, kv, clock, reports: () => neighbours.reports() }),
+      memberUpdates({ member, kv, clock, reports: () => peerReports.reports() }),
     );
   }
 
@@ -108,11 +108,11 @@ export class Console extends ConsoleServer {
     }
     if (call.needs === 'write') checkWrite(rights);
     const context = { kv, member, clock, options: await identify() };
-    const answer = await call.run(fields, {
+    const result = await call.run(fields, {
       ...context,
       withCore: (run) => asCaller(context, run),
     });
-    respondJson(exchange, 200, answer);
+    respondJson(exchange, 200, result);
   }
 
   /**

@@ -6,7 +6,7 @@ import type { HttpExchange, HttpHeaders } from '../ports/http.ts';
 const encoder = new TextEncoder();
 
 /** Security headers for every response. They block sniffing, framing and cross-origin use. */
-const guardHeaders = {
+const securityHeaders = {
   'x-content-type-options': 'nosniff',
   'referrer-policy': 'no-referrer',
   'cross-origin-resource-policy': 'same-origin',
@@ -18,14 +18,14 @@ const guardHeaders = {
 export function respondText(
   exchange: HttpExchange,
   status: number,
-  answer: { readonly text: string; readonly type: string; readonly headers?: HttpHeaders },
+  response: { readonly text: string; readonly type: string; readonly headers?: HttpHeaders },
 ): void {
-  const body = encoder.encode(answer.text);
+  const body = encoder.encode(response.text);
   exchange.respond(status, {
-    ...guardHeaders,
-    'content-type': answer.type,
+    ...securityHeaders,
+    'content-type': response.type,
     'content-length': String(body.length),
-    ...answer.headers,
+    ...response.headers,
   });
   if (body.length > 0 && exchange.request.method !== 'HEAD') exchange.write(body);
   exchange.end();
@@ -38,21 +38,21 @@ export function respondJson(exchange: HttpExchange, status: number, value: unkno
 /** The limit for one body. It fits the default maximum value size in base64. */
 const bodyBytesMax = 4 * 2 ** 20;
 /** The combined limit for all bodies that are still being received. */
-const openBytesMax = 32 * 2 ** 20;
-let openBytes = 0;
+const receivingBytesMax = 32 * 2 ** 20;
+let receivingBytes = 0;
 
 /** A console request, with backpressure and detection of client disconnects. */
 export class PageRequest {
   /** Fires when the exchange closes. */
   readonly signal = new CancelController();
   /**
-   * The body as text; rejects with `request-too-large`, `malformed-message`, `request-canceled`.
+   * The body as text. Rejects with `request-too-large`, `malformed-message` or `request-canceled`.
    */
   readonly body: Promise<string>;
   readonly exchange: HttpExchange;
   /** Whether the whole body has arrived. */
   hasBody = false;
-  #parts: Uint8Array[] = [];
+  #chunks: Uint8Array[] = [];
   #bytes = 0;
   #drained: () => void = () => {};
   #streaming = false;
@@ -61,26 +61,26 @@ export class PageRequest {
   constructor(exchange: HttpExchange) {
     this.exchange = exchange;
     this.body = new Promise((resolve, reject) => {
-      let refused = false;
+      let rejected = false;
       exchange.subscribe({
-        received: (part) => {
-          if (refused || this.#take(part)) return;
-          refused = true;
+        received: (chunk) => {
+          if (rejected || this.#appendChunk(chunk)) return;
+          rejected = true;
           reject(
             new QuorateError('request-too-large', `the request body exceeds ${bodyBytesMax} bytes`),
           );
         },
         ended: () => {
           this.hasBody = true;
-          const text = textOf(this.#parts);
-          this.#forget();
+          const text = textOf(this.#chunks);
+          this.#releaseChunks();
           if (text === undefined)
             reject(new QuorateError('malformed-message', 'the request body is not valid UTF-8'));
           else resolve(text);
         },
         drained: () => this.#drained(),
         closed: () => {
-          this.#forget();
+          this.#releaseChunks();
           reject(new QuorateError('request-canceled', 'the client disconnected'));
           this.signal.fire('the client disconnected');
           this.#drained();
@@ -100,7 +100,7 @@ export class PageRequest {
   beginStream(type: string, headers: HttpHeaders = {}): void {
     this.#streaming = true;
     const fields = { 'content-type': type, 'x-accel-buffering': 'no', ...headers };
-    this.exchange.respond(200, { ...guardHeaders, ...fields });
+    this.exchange.respond(200, { ...securityHeaders, ...fields });
   }
 
   /** Writes a chunk. Resolves when the stream can take more, or has closed. */
@@ -111,26 +111,27 @@ export class PageRequest {
     });
   }
 
-  #take(part: Uint8Array): boolean {
-    this.#parts.push(part);
-    this.#bytes += part.length;
-    openBytes += part.length;
-    if (this.#bytes <= bodyBytesMax && openBytes <= openBytesMax) return true;
-    this.#forget();
+  /** Buffers a chunk of the body. If that exceeds a limit, drops the body and returns false. */
+  #appendChunk(chunk: Uint8Array): boolean {
+    this.#chunks.push(chunk);
+    this.#bytes += chunk.length;
+    receivingBytes += chunk.length;
+    if (this.#bytes <= bodyBytesMax && receivingBytes <= receivingBytesMax) return true;
+    this.#releaseChunks();
     return false;
   }
 
-  #forget(): void {
-    openBytes -= this.#bytes;
+  #releaseChunks(): void {
+    receivingBytes -= this.#bytes;
     this.#bytes = 0;
-    this.#parts = [];
+    this.#chunks = [];
   }
 }
 
-function textOf(parts: readonly Uint8Array[]): string | undefined {
+function textOf(chunks: readonly Uint8Array[]): string | undefined {
   const decoder = new TextDecoder('utf-8', { fatal: true });
   try {
-    const text = parts.map((part) => decoder.decode(part, { stream: true })).join('');
+    const text = chunks.map((chunk) => decoder.decode(chunk, { stream: true })).join('');
     return text + decoder.decode();
   } catch {
     return undefined;

@@ -40,9 +40,9 @@ export class Fields {
     return bytesOfBase64(this.text(name)) ?? fail(name, 'base64');
   }
 
-  /** A non-negative integer; `standard` is the default. */
-  integer(name: string, standard?: number): number {
-    const value = this.#get(name) ?? standard;
+  /** A non-negative integer, or `fallback` if the field is absent. */
+  integer(name: string, fallback?: number): number {
+    const value = this.#get(name) ?? fallback;
     if (typeof value === 'number' && Number.isSafeInteger(value) && value >= 0) return value;
     throw invalid(name, 'a non-negative integer');
   }
@@ -82,12 +82,12 @@ export class Fields {
   }
 }
 
-function fail(name: string, what: string): never {
-  throw invalid(name, what);
+function fail(name: string, expected: string): never {
+  throw invalid(name, expected);
 }
 
-function invalid(name: string, what: string): QuorateError {
-  return new QuorateError('invalid-input', `"${name}" must be ${what}`);
+function invalid(name: string, expected: string): QuorateError {
+  return new QuorateError('invalid-input', `"${name}" must be ${expected}`);
 }
 
 function bytesOfBase64(text: string): Uint8Array | undefined {

@@ -43,9 +43,9 @@ export const jobCalls: DataCalls = {
 };
 
 /** Parses a schedule record. Undefined if the key holds anything else. */
-function jobOf(part: string, text: string): ScheduledJob | undefined {
+function jobOf(encodedName: string, text: string): ScheduledJob | undefined {
   try {
-    const name = decodeURIComponent(part);
+    const name = decodeURIComponent(encodedName);
     const { after, cron, timeZone, running, last } = JSON.parse(text);
     if ([after, cron, timeZone].some((field) => typeof field !== 'string')) return undefined;
     const job = { name, cron, timeZone, running, last };

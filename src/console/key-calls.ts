@@ -93,11 +93,11 @@ async function edit(
   const key = fields.bytes('key');
   const modRevision = fields.integer('modRevision');
   const unchanged = compareOf(key, 'equal', { target: 'mod', modRevision });
-  const answer = await kv.txn(txnRequest([unchanged], [change], [rangeRequest(key)]), options);
-  if (answer.succeeded) return { done: true, revision: answer.revision };
-  const [found] = answer.responses;
-  const now = found?.type === 'range' ? found.kvs[0] : undefined;
-  return { done: false, ...(now === undefined ? {} : { now: keyState(now) }) };
+  const response = await kv.txn(txnRequest([unchanged], [change], [rangeRequest(key)]), options);
+  if (response.succeeded) return { done: true, revision: response.revision };
+  const [found] = response.responses;
+  const current = found?.type === 'range' ? found.kvs[0] : undefined;
+  return { done: false, ...(current === undefined ? {} : { now: keyState(current) }) };
 }
 
 /** Converts a key to its JSON form, truncating the value to `bytesMax`. */

@@ -20,53 +20,56 @@ export interface LevelRequest {
   readonly until?: Uint8Array;
 }
 
-/** The initial batch size. It is small because folders are skipped, and grows over plain keys. */
-const fewKeys = 4;
+/**
+ * The first batch size. It is small because a batch is discarded from its first folder on. Batches
+ * grow while they contain no folder.
+ */
+const initialLimit = 4;
 /** The range end that means "unbounded". */
 const noEnd = Uint8Array.of(0);
 
-/** Lists up to {@link itemsMax} rows of one level. @throws as `Kv.range` */
+/** Lists up to {@link itemsMax} rows of one level. Throws the errors of `Kv.range`. */
 export async function treeLevel(
   kv: Pick<Kv, 'range'>,
   { prefix, separator, from, until }: LevelRequest,
   options: ReadOptions,
 ): Promise<TreeLevel> {
   const end = until ?? prefixEnd(prefix) ?? noEnd;
-  let at = from.length === 0 ? noEnd : from;
-  const { count: keys } = await kv.range(rangeRequest(at, { end, countOnly: true }), options);
+  let cursor = from.length === 0 ? noEnd : from;
+  const { count: keys } = await kv.range(rangeRequest(cursor, { end, countOnly: true }), options);
   const nodes: TreeNode[] = [];
-  const here = { ...options, serializable: true };
-  let limit = fewKeys;
+  const localRead = { ...options, serializable: true };
+  let limit = initialLimit;
   while (nodes.length < itemsMax) {
-    const request = rangeRequest(at, { end, limit, keysOnly: true });
-    const { kvs, more } = await kv.range(request, here);
-    const row = kvs.slice(0, itemsMax - nodes.length);
-    const folder = row.findIndex((kv) => folderOf(kv, prefix, separator) !== undefined);
-    nodes.push(...(folder < 0 ? row : row.slice(0, folder)).map(keyNode));
-    const last = row.at(-1);
+    const request = rangeRequest(cursor, { end, limit, keysOnly: true });
+    const { kvs, more } = await kv.range(request, localRead);
+    const batch = kvs.slice(0, itemsMax - nodes.length);
+    const folder = batch.findIndex((kv) => folderOf(kv, prefix, separator) !== undefined);
+    nodes.push(...(folder < 0 ? batch : batch.slice(0, folder)).map(keyNode));
+    const last = batch.at(-1);
     if (folder >= 0) {
-      const path = folderOf(row[folder]!, prefix, separator)!;
-      const next = earlier(prefixEnd(path) ?? noEnd, end);
-      const inside = rangeRequest(row[folder]!.key, { end: next, countOnly: true });
-      const { count } = await kv.range(inside, here);
+      const path = folderOf(batch[folder]!, prefix, separator)!;
+      const next = minRangeEnd(prefixEnd(path) ?? noEnd, end);
+      const inside = rangeRequest(batch[folder]!.key, { end: next, countOnly: true });
+      const { count } = await kv.range(inside, localRead);
       nodes.push({ kind: 'folder', key: base64Of(path), keys: count });
       if (next === end) return { nodes, keys };
-      at = next;
-      limit = fewKeys;
-    } else if (last !== undefined && (more || row.length < kvs.length)) {
-      at = after(last.key);
+      cursor = next;
+      limit = initialLimit;
+    } else if (last !== undefined && (more || batch.length < kvs.length)) {
+      cursor = successorOf(last.key);
       limit = Math.min(limit * 4, itemsMax);
     } else return { nodes, keys };
   }
-  const rest = await kv.range(rangeRequest(at, { end, countOnly: true }), here);
-  return rest.count === 0 ? { nodes, keys } : { nodes, keys, next: base64Of(at) };
+  const rest = await kv.range(rangeRequest(cursor, { end, countOnly: true }), localRead);
+  return rest.count === 0 ? { nodes, keys } : { nodes, keys, next: base64Of(cursor) };
 }
 
 /** The smaller of two range ends. */
-function earlier(a: Uint8Array, b: Uint8Array): Uint8Array {
-  const isOpen = (end: Uint8Array): boolean => end.length === 1 && end[0] === 0;
-  if (isOpen(b)) return isOpen(a) ? b : a;
-  return isOpen(a) || compareBytes(b, a) <= 0 ? b : a;
+function minRangeEnd(a: Uint8Array, b: Uint8Array): Uint8Array {
+  const isUnbounded = (end: Uint8Array): boolean => end.length === 1 && end[0] === 0;
+  if (isUnbounded(b)) return isUnbounded(a) ? b : a;
+  return isUnbounded(a) || compareBytes(b, a) <= 0 ? b : a;
 }
 
 /**
@@ -91,7 +94,7 @@ function keyNode({ key, modRevision, lease }: KeyValue): TreeNode {
 }
 
 /** The smallest key greater than `key`. */
-function after(key: Uint8Array): Uint8Array {
+function successorOf(key: Uint8Array): Uint8Array {
   const next = new Uint8Array(key.length + 1);
   next.set(key);
   return next;

@@ -57,10 +57,10 @@ async function locksOf(
       return name === undefined ? [] : [{ key, name, lease }];
     }),
   );
-  const here = { ...options, serializable: true };
+  const localRead = { ...options, serializable: true };
   const byName = new Map<string, { readonly name: Uint8Array; readonly holders: Holder[] }>();
   for (const { key, name, lease } of candidates.slice(0, itemsMax)) {
-    const { kvs } = await kv.range(rangeRequest(key), here);
+    const { kvs } = await kv.range(rangeRequest(key), localRead);
     const [held] = kvs;
     if (held === undefined || !equalBytes(held.key, key)) continue;
     const id = base64Of(name);
@@ -83,7 +83,7 @@ async function locksOf(
 /** The part of a key before `/LEASE`, or `/LEASE-N`; undefined for a key of another form. */
 function lockNameOf(key: Uint8Array, lease: bigint): Uint8Array | undefined {
   const at = key.lastIndexOf(0x2f);
-  const ending = String.fromCharCode(...key.subarray(at + 1, at + 40));
-  const [id] = /^[0-9a-f]+(?=(?:-\d+)?$)/.exec(ending) ?? [];
+  const suffix = String.fromCharCode(...key.subarray(at + 1, at + 40));
+  const [id] = /^[0-9a-f]+(?=(?:-\d+)?$)/.exec(suffix) ?? [];
   return at > 0 && id === BigInt.asUintN(64, lease).toString(16) ? key.subarray(0, at) : undefined;
 }

@@ -42,19 +42,19 @@ export const machineCalls: Readonly<Record<string, (fields: Fields, member: Memb
     if (state === undefined || !Object.hasOwn(state.definition.state, name)) {
       throw new QuorateError('invalid-input', `the state machine has no field "${name}"`);
     }
-    const known = state.part(name);
-    if (known === undefined) return { entries: [{ value: shown(state.forQueries[name]) }] };
-    const { part, table, collection } = known;
+    const field = state.part(name);
+    if (field === undefined) return { entries: [{ value: jsonPreview(state.forQueries[name]) }] };
+    const { part, table, collection } = field;
     if (part.kind === 'cell') {
-      return { entries: [{ value: shown((collection as StateCell<unknown>).value) }] };
+      return { entries: [{ value: jsonPreview((collection as StateCell<unknown>).value) }] };
     }
     const from = fields.has('from') ? (decodeValue(fields.bytes('from')) as Key) : undefined;
     const entries: MachineEntry[] = [];
     for (const [key, value] of table.entries({ from })) {
       if (entries.length === itemsMax) return { entries, next: base64Of(encodeValue(key)) };
       entries.push({
-        ...(part.kind === 'list' ? {} : { key: shown(key) }),
-        ...(part.kind === 'set' ? {} : { value: shown(value) }),
+        ...(part.kind === 'list' ? {} : { key: jsonPreview(key) }),
+        ...(part.kind === 'set' ? {} : { value: jsonPreview(value) }),
       });
     }
     return { entries };
@@ -64,10 +64,10 @@ export const machineCalls: Readonly<Record<string, (fields: Fields, member: Memb
 function machineState([group, machine]: readonly [string, TypedMachine]): MachineState {
   const { state } = machine;
   const parts = Object.keys(state.definition.state).map((name): MachineState['parts'][number] => {
-    const known = state.part(name);
-    if (known === undefined) return { name, kind: 'plain', size: 1 };
-    const { kind } = known.part;
-    return { name, kind, size: kind === 'cell' ? 1 : known.table.size };
+    const field = state.part(name);
+    if (field === undefined) return { name, kind: 'plain', size: 1 };
+    const { kind } = field.part;
+    return { name, kind, size: kind === 'cell' ? 1 : field.table.size };
   });
   const commands = machine.history.latest(commandsMax).map(commandOf);
   return { group, version: machine.activeVersion, parts, commands };
@@ -77,14 +77,14 @@ function commandOf({ index, timeMs, command, changes }: Changes): MachineCommand
   const described = changes.slice(0, changesMax).map(({ part, key, value, removed }) => ({
     part,
     removed,
-    ...(key === undefined ? {} : { key: shown(key) }),
+    ...(key === undefined ? {} : { key: jsonPreview(key) }),
     // Set entries have no value.
-    ...(removed || value === undefined ? {} : { value: shown(value) }),
+    ...(removed || value === undefined ? {} : { value: jsonPreview(value) }),
   }));
   return { index, timeMs, command, changes: described };
 }
 
-function shown(value: unknown): string {
+function jsonPreview(value: unknown): string {
   const text = jsonText(value);
   return text.length > textMax ? `${text.slice(0, textMax)} …` : text;
 }

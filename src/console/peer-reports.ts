@@ -11,12 +11,12 @@ const peerTimeoutMs = 700;
 /** The minimum interval between round-trip measurements. */
 const measureEveryMs = 900;
 /** Older round-trip measurements are ignored. */
-const freshMs = 10_000;
+const roundTripAgeMsMax = 10_000;
 
 const encoder = new TextEncoder();
 const decoder = new TextDecoder();
 /** The peer requests: a ping, which gets an empty response, and a request for a report. */
-const [ping, wantsReport] = [Uint8Array.of(0), Uint8Array.of(1)];
+const [ping, reportRequest] = [Uint8Array.of(0), Uint8Array.of(1)];
 
 export interface PeerReportsInit {
   readonly member: Member;
@@ -27,14 +27,14 @@ export interface PeerReportsInit {
 
 export class PeerReports {
   readonly #init: PeerReportsInit;
-  readonly #ways = new Map<number, { readonly tookMs: number; readonly atMs: number }>();
+  readonly #roundTrips = new Map<number, { readonly tookMs: number; readonly atMs: number }>();
   #measuredMs = Number.NEGATIVE_INFINITY;
 
   constructor(init: PeerReportsInit) {
     this.#init = init;
     init.member.onAsked(async ([request]) => {
-      if (request !== wantsReport[0]) return new Uint8Array();
-      return encoder.encode(JSON.stringify(this.#own()));
+      if (request !== reportRequest[0]) return new Uint8Array();
+      return encoder.encode(JSON.stringify(this.#ownReport()));
     });
   }
 
@@ -42,18 +42,19 @@ export class PeerReports {
   async reports(): Promise<readonly MemberReport[]> {
     const { member } = this.#init;
     const others = member.engine.peers.connected().map((peer) => this.#fetchReport(peer));
-    const answers = await Promise.all(others);
-    return [this.#own(), ...answers.filter((report) => report !== undefined)];
+    const peerReports = await Promise.all(others);
+    return [this.#ownReport(), ...peerReports.filter((report) => report !== undefined)];
   }
 
-  #own(): MemberReport {
+  #ownReport(): MemberReport {
     this.#measure();
     const report = this.#init.report();
     const nowMs = this.#init.clock.monotonicMs();
     const links = report.links.map((link): LinkState => {
-      const way = this.#ways.get(link.to);
-      const isKnown = link.connected && way !== undefined && nowMs - way.atMs < freshMs;
-      return isKnown ? { ...link, roundTripMs: way.tookMs } : link;
+      const roundTrip = this.#roundTrips.get(link.to);
+      const isKnown =
+        link.connected && roundTrip !== undefined && nowMs - roundTrip.atMs < roundTripAgeMsMax;
+      return isKnown ? { ...link, roundTripMs: roundTrip.tookMs } : link;
     });
     return { ...report, links };
   }
@@ -67,9 +68,9 @@ export class PeerReports {
     for (const peer of member.engine.peers.connected()) {
       const arrived = (): void => {
         const atMs = clock.monotonicMs();
-        this.#ways.set(peer, { tookMs: atMs - sentMs, atMs });
+        this.#roundTrips.set(peer, { tookMs: atMs - sentMs, atMs });
       };
-      member.ask(peer, ping).then(arrived, () => this.#ways.delete(peer));
+      member.ask(peer, ping).then(arrived, () => this.#roundTrips.delete(peer));
     }
   }
 
@@ -78,11 +79,11 @@ export class PeerReports {
     const { member, clock } = this.#init;
     return new Promise((resolve) => {
       const cancel = clock.after(peerTimeoutMs, () => resolve(undefined));
-      const done = (answer: Uint8Array | undefined): void => {
+      const done = (response: Uint8Array | undefined): void => {
         cancel();
-        resolve(answer && (JSON.parse(decoder.decode(answer)) as MemberReport));
+        resolve(response && (JSON.parse(decoder.decode(response)) as MemberReport));
       };
-      member.ask(peer, wantsReport).then(done, () => done(undefined));
+      member.ask(peer, reportRequest).then(done, () => done(undefined));
     });
   }
 }

@@ -109,7 +109,7 @@ export type EditResult =
   /** A conflict. `now` is the key's current state, absent if it does not exist. */
   | { readonly done: false; readonly now?: KeyState };
 
-/** A lease, with the time that it has left. */
+/** A lease and its remaining TTL. */
 export interface LeaseState {
   readonly id: string;
   readonly secondsLeft: number;
@@ -135,7 +135,7 @@ export interface Lock {
   readonly waiting: readonly Holder[];
 }
 
-/** The first {@link itemsMax} of `total`. */
+/** A truncated list: at most {@link itemsMax} items, out of `total`. */
 export interface Listed<Item> {
   readonly items: readonly Item[];
   readonly total: number;

@@ -82,7 +82,7 @@ function storeState({ figures }: Kv): StoreState {
   };
 }
 
-/** Lists the members known to this one. @throws as `Kv.memberList` */
+/** Lists the members known to this one. Throws the errors of `Kv.memberList`. */
 export async function memberStates(
   { member, kv }: Pick<ReportSource, 'member' | 'kv'>,
   options: CallOptions,

@@ -1,4 +1,7 @@
-/** Fetches the roles of a self-managing cluster for updates, which must not wait for a leader. */
+/**
+ * Polls the member roles of a cluster that manages its own membership. The leader reports them, so
+ * the wait is bounded: console updates must keep flowing when there is no leader.
+ */
 import type { ManagedStatus } from '../member/cluster/manager.ts';
 import type { Clock } from '../ports/clock.ts';
 import { type Update, updateEveryMs } from './protocol.ts';
@@ -8,7 +11,7 @@ const waitMs = 500;
 /**
  * Older roles are not shown, because showing a wrong fault tolerance is worse than showing none.
  */
-const freshMs = 3_000;
+const rolesAgeMsMax = 3_000;
 
 export class RolesPoller {
   readonly #clock: Clock;
@@ -17,7 +20,7 @@ export class RolesPoller {
   #latest: { readonly status: ManagedStatus; readonly atMs: number } | undefined;
   #polledMs = Number.NEGATIVE_INFINITY;
   #isInFlight = false;
-  #waited: Promise<void> = Promise.resolve();
+  #refreshOrTimeout: Promise<void> = Promise.resolve();
 
   /** @param isManaged whether the cluster is already known to manage its own membership */
   constructor(clock: Clock, fetch: () => Promise<ManagedStatus | undefined>, isManaged: boolean) {
@@ -26,18 +29,18 @@ export class RolesPoller {
     this.#isManaged = isManaged;
   }
 
-  /** Viewers share one request. Never rejects. */
+  /** Returns the latest roles. Concurrent viewers share one request. Never rejects. */
   async current(): Promise<Pick<Update, 'managed'>> {
     const clock = this.#clock;
     if (!this.#isInFlight && clock.monotonicMs() - this.#polledMs >= updateEveryMs / 2) {
-      this.#waited = new Promise((resolve) => {
+      this.#refreshOrTimeout = new Promise((resolve) => {
         const cancel = clock.after(waitMs, resolve);
         void this.#refresh().then(cancel).then(resolve);
       });
     }
-    await this.#waited;
+    await this.#refreshOrTimeout;
     const latest = this.#latest;
-    if (latest !== undefined && clock.monotonicMs() - latest.atMs < freshMs)
+    if (latest !== undefined && clock.monotonicMs() - latest.atMs < rolesAgeMsMax)
       return { managed: latest.status };
     return this.#isManaged ? { managed: 'unknown' } : {};
   }

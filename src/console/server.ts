@@ -58,22 +58,22 @@ export abstract class ConsoleServer {
   /** Handles one HTTP request. Never throws. */
   handle(exchange: HttpExchange): void {
     const request = new PageRequest(exchange);
-    this.#respond(request).catch((error: unknown) => refuse(request, error));
+    this.#respond(request).catch((error: unknown) => respondError(request, error));
   }
 
   async #respond(request: PageRequest): Promise<void> {
     const { exchange } = request;
-    const refusal = rejectionOf(exchange.request, this.#options.hostNames);
-    if (refusal !== undefined) return answerPlain(exchange, 403, refusal);
+    const rejection = rejectionOf(exchange.request, this.#options.hostNames);
+    if (rejection !== undefined) return respondPlain(exchange, 403, rejection);
     const rights = await this.#options.authorize(exchange);
     if (rights !== 'read' && rights !== 'write') {
-      return answerPlain(exchange, 403, 'you do not have access to this console');
+      return respondPlain(exchange, 403, 'you do not have access to this console');
     }
     const { method, path: target } = exchange.request;
     const path = target.replace(/\?.*$/s, '');
     const call = /\/api\/([a-z-]+)$/.exec(path)?.[1];
     if (call !== undefined && method === 'POST') return this.#readCall(request, call, rights);
-    if (method !== 'GET' && method !== 'HEAD') return answerPlain(exchange, 405, 'use GET');
+    if (method !== 'GET' && method !== 'HEAD') return respondPlain(exchange, 405, 'use GET');
     return this.#page(exchange, path);
   }
 
@@ -87,7 +87,7 @@ export abstract class ConsoleServer {
       const headers = { location: `${name}/` };
       return respondText(exchange, 307, { text: '', type: 'text/plain', headers });
     }
-    if (file === undefined) return answerPlain(exchange, 404, '404 page not found');
+    if (file === undefined) return respondPlain(exchange, 404, '404 page not found');
     const headers = name.endsWith('.html')
       ? { 'content-security-policy': policyOf(file), 'cross-origin-opener-policy': 'same-origin' }
       : // Asset names contain a content hash.
@@ -97,7 +97,7 @@ export abstract class ConsoleServer {
 
   async #readCall(request: PageRequest, name: string, granted: Rights): Promise<void> {
     const { exchange } = request;
-    // The client decides how long its body takes, and may lose its rights meanwhile.
+    // A client can send its body slowly and lose its rights meanwhile, so authorize it again.
     const isComplete = request.hasBody;
     const fields = Fields.read(await request.body);
     const rights = isComplete ? granted : await this.reauthorize(exchange);
@@ -124,7 +124,7 @@ function policyOf({ text }: PageFile): string {
   return own === undefined ? pagePolicy : `${own}; frame-ancestors 'none'`;
 }
 
-function answerPlain(exchange: HttpExchange, status: number, text: string): void {
+function respondPlain(exchange: HttpExchange, status: number, text: string): void {
   respondText(exchange, status, { text: `${text}\n`, type: 'text/plain; charset=utf-8' });
 }
 
@@ -144,7 +144,7 @@ const statuses: Partial<Readonly<Record<ErrorCode, number>>> = {
   closing: 503,
 };
 
-function refuse({ exchange, signal, streaming }: PageRequest, error: unknown): void {
+function respondError({ exchange, signal, streaming }: PageRequest, error: unknown): void {
   if (signal.aborted) return;
   // The status has been sent. Reset the stream so that a partial response does not look complete.
   if (streaming) return exchange.reset('internal');

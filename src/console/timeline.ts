@@ -9,7 +9,7 @@ import type { TimelineEvent } from './protocol.ts';
 
 const eventsMax = 60;
 /** Repeats of a log message within this time are merged into one event with a count. */
-const togetherMs = 10_000;
+const mergeWindowMs = 10_000;
 /** The server's slow-request message. It is skipped because the member logs its own. */
 const slowRequestMessage = 'request stats';
 /** Limits per event: the number of log fields, and the length of each value. */
@@ -42,12 +42,12 @@ export class Timeline {
       }),
     ];
     let leader = 0n;
-    const led = kv?.onLeadership(({ leaderId, term }) => {
+    const stopLeadership = kv?.onLeadership(({ leaderId, term }) => {
       if (leaderId === leader) return;
       leader = leaderId;
       this.#add('leader', leaderId === 0n ? 'lost' : 'elected', { leader: String(leaderId), term });
     });
-    if (led !== undefined) stops.push(led);
+    if (stopLeadership !== undefined) stops.push(stopLeadership);
     return () => {
       for (const stop of stops) stop();
     };
@@ -58,7 +58,7 @@ export class Timeline {
     // `zap-logger.ts` skips stack frames with this function name when it looks for the caller.
     const recorded = (level: 'warn' | 'error', kind: 'warning' | 'error') =>
       function recordedLine(fields: LogFacts, message: string): void {
-        if (message !== slowRequestMessage) add(kind, message, plain(fields));
+        if (message !== slowRequestMessage) add(kind, message, toPrimitives(fields));
         logger[level](fields, message);
       };
     const add = this.#add.bind(this);
@@ -74,17 +74,18 @@ export class Timeline {
   #add(kind: TimelineEvent['kind'], text: string, facts: TimelineEvent['facts']): void {
     const atMs = Math.floor(this.#clock.wallMs());
     const isRepeat = (event: TimelineEvent): boolean =>
-      event.kind === kind && event.text === text && atMs - event.atMs < togetherMs;
-    const before = kind === 'leader' || kind === 'members' ? -1 : this.#events.findIndex(isRepeat);
-    const times = 1 + (this.#events[before]?.times ?? 0);
-    if (before >= 0) this.#events.splice(before, 1);
+      event.kind === kind && event.text === text && atMs - event.atMs < mergeWindowMs;
+    const repeatIndex =
+      kind === 'leader' || kind === 'members' ? -1 : this.#events.findIndex(isRepeat);
+    const times = 1 + (this.#events[repeatIndex]?.times ?? 0);
+    if (repeatIndex >= 0) this.#events.splice(repeatIndex, 1);
     else if (this.#events.length >= eventsMax) this.#events.shift();
     this.#events.push({ atMs, kind, text, facts, times });
   }
 }
 
 /** Converts the first few log fields to JSON primitives. */
-function plain(fields: LogFacts): TimelineEvent['facts'] {
+function toPrimitives(fields: LogFacts): TimelineEvent['facts'] {
   const entries = Object.entries(fields).slice(0, fieldsMax);
   return Object.fromEntries(
     entries.map(([name, value]) => {

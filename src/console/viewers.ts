@@ -65,7 +65,8 @@ export class Viewers {
         await pause(this.#clock, request);
         if (request.signal.aborted) return;
         if (request.exchange.bufferedBytes > unsentBytesMax) continue;
-        // Taken before the check, so that nothing written after a revocation is sent.
+        // Take the changes before authorizing again, so that nothing written after access was
+        // revoked is sent.
         const changes = watching?.take();
         const update = await this.#source.update(await identify());
         send(request, changes === undefined ? update : { ...update, changes });

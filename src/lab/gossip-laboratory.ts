@@ -21,18 +21,18 @@ const settings: GossipSettings = {
 const delayMs = [8, 25] as const;
 
 /** The time limit for initial convergence, before recording starts. */
-const gatheringMsMax = 60_000;
+const convergenceMsMax = 60_000;
 /** The virtual time between yields to the browser's event loop. */
-const breathMs = 20;
+const yieldEveryMs = 20;
 
-const beliefs: Readonly<Partial<Record<MemberChange, 'alive' | 'failed' | 'left'>>> = {
+const stateAfterChange: Readonly<Partial<Record<MemberChange, 'alive' | 'failed' | 'left'>>> = {
   join: 'alive',
   failed: 'failed',
   leave: 'left',
 };
 
 /** A user event, and the bytes that identify packets that carry it. */
-interface News {
+interface UserEvent {
   readonly value: string;
   readonly mark: Uint8Array;
 }
@@ -41,11 +41,11 @@ export class GossipLaboratory implements Laboratory {
   readonly events: Recorded[] = [];
   readonly #world: GossipWorld;
   readonly #timetable: Timetable;
-  readonly #news: News[] = [];
+  readonly #userEvents: UserEvent[] = [];
   #startMs: number | undefined;
   #nextMessage = 1;
   /** The sender and receiver of the packet being delivered. */
-  #taking: { readonly from: string; readonly to: string } | undefined;
+  #delivering: { readonly from: string; readonly to: string } | undefined;
 
   constructor(session: Session) {
     this.#timetable = new Timetable(session);
@@ -65,99 +65,105 @@ export class GossipLaboratory implements Laboratory {
   }
 
   async advance(limitMs: number): Promise<void> {
-    await this.#gather();
+    await this.#converge();
     const count = this.events.length;
     const endMs = this.nowMs + Math.ceil(limitMs);
     while (this.events.length === count && this.nowMs < endMs) {
-      for (const deed of this.#timetable.due(this.nowMs)) this.#do(deed);
+      for (const action of this.#timetable.due(this.nowMs)) this.#perform(action);
       this.#world.run(1);
-      if (this.nowMs % breathMs === 0) await breath();
+      if (this.nowMs % yieldEveryMs === 0) await yieldToBrowser();
     }
   }
 
   act(act: Act): TimedAction {
-    for (const deed of this.#timetable.due(this.nowMs)) this.#do(deed);
-    const deed = this.#timetable.add(act, this.nowMs);
-    this.#do(deed);
-    return deed;
+    for (const action of this.#timetable.due(this.nowMs)) this.#perform(action);
+    const action = this.#timetable.add(act, this.nowMs);
+    this.#perform(action);
+    return action;
   }
 
   recording(): Recording {
     const { seed, members } = this.session;
     const title = `${members} members that gossip, seed ${seed}`;
-    const head = { format: 'quorate-recording', version: 1, source: 'laboratory', title } as const;
-    return { ...head, events: this.events };
+    const header = {
+      format: 'quorate-recording',
+      version: 1,
+      source: 'laboratory',
+      title,
+    } as const;
+    return { ...header, events: this.events };
   }
 
   /** Waits for membership to converge, then starts recording. */
-  async #gather(): Promise<void> {
+  async #converge(): Promise<void> {
     const world = this.#world;
     if (this.#startMs !== undefined) return;
-    while (!world.agree() && world.nowMs < gatheringMsMax) {
-      world.run(breathMs);
-      await breath();
+    while (!world.agree() && world.nowMs < convergenceMsMax) {
+      world.run(yieldEveryMs);
+      await yieldToBrowser();
     }
     this.#startMs = world.nowMs;
     world.observe = (member, effect) => this.#observe(member, effect);
-    world.onPacket = (from, to, bytes) => this.#follow(from, to, bytes);
+    world.onPacket = (from, to, bytes) => this.#trackPacket(from, to, bytes);
     for (const { name } of world.members) {
-      this.#add({ type: 'process', member: name, state: 'running' });
+      this.#record({ type: 'process', member: name, state: 'running' });
     }
   }
 
   #observe({ name: member }: WorldMember, effect: GossipEffect): void {
     if (effect.type === 'user-event') {
       const value = new TextDecoder().decode(effect.payload);
-      const from = this.#taking?.to === member ? this.#taking.from : undefined;
-      this.#add({ type: 'heard', member, value, ...(from === undefined ? {} : { from }) });
+      const from = this.#delivering?.to === member ? this.#delivering.from : undefined;
+      this.#record({ type: 'heard', member, value, ...(from === undefined ? {} : { from }) });
     } else if (effect.type === 'member') {
-      const state = beliefs[effect.change];
+      const state = stateAfterChange[effect.change];
       const { name: of } = effect.member;
-      if (state !== undefined && of !== member) this.#add({ type: 'believes', member, of, state });
+      if (state !== undefined && of !== member)
+        this.#record({ type: 'believes', member, of, state });
     }
   }
 
-  /** Records a packet if it carries a user event. Returns a callback that records its fate. */
-  #follow({ name: from }: WorldMember, { name: to }: WorldMember, bytes: Uint8Array) {
-    const carried = this.#news.filter(({ mark }) => includes(bytes, mark));
+  /** Records a packet that carries a user event. Returns a callback for its arrival or loss. */
+  #trackPacket({ name: from }: WorldMember, { name: to }: WorldMember, bytes: Uint8Array) {
+    const carried = this.#userEvents.filter(({ mark }) => includes(bytes, mark));
     const message = this.#nextMessage;
     if (carried.length > 0) {
       this.#nextMessage++;
       const text = carried.map(({ value }) => value).join(', ');
-      this.#add({ type: 'sent', message, from, to, kind: 'other', text });
+      this.#record({ type: 'sent', message, from, to, kind: 'other', text });
     }
     return (arrived: boolean): void => {
-      this.#taking = arrived ? { from, to } : undefined;
-      if (carried.length > 0) this.#add({ type: arrived ? 'arrived' : 'lost', message });
+      this.#delivering = arrived ? { from, to } : undefined;
+      if (carried.length > 0) this.#record({ type: arrived ? 'arrived' : 'lost', message });
     };
   }
 
-  #do(act: Act): void {
+  #perform(act: Act): void {
     const world = this.#world;
-    this.#taking = undefined;
+    this.#delivering = undefined;
     if (act.do === 'split') {
       const { sides } = act;
       world.partition(...sides.map((side) => side.flatMap((name) => world.find(name) ?? [])));
-      this.#add({ type: 'split', sides });
+      this.#record({ type: 'split', sides });
       const text = sides.length === 0 ? 'the network is whole again' : 'the network is split';
-      this.#add({ type: 'said', kind: sides.length === 0 ? 'heal' : 'fault', text });
+      this.#record({ type: 'said', kind: sides.length === 0 ? 'heal' : 'fault', text });
       return;
     }
     const member = 'member' in act ? world.find(act.member) : undefined;
-    if (member !== undefined) this.#doTo(member, act);
+    if (member !== undefined) this.#performOn(member, act);
   }
 
-  #doTo(member: WorldMember, act: Act): void {
+  #performOn(member: WorldMember, act: Act): void {
     const world = this.#world;
     const { name } = member;
     const isUp = member.core !== undefined;
-    const tell = (kind: 'fault' | 'heal' | 'start' | 'client', text: string): void =>
-      this.#add({ type: 'said', kind, member: name, text });
-    const becomes = (state: 'running' | 'paused' | 'down'): void =>
-      this.#add({ type: 'process', member: name, state });
+    const narrate = (kind: 'fault' | 'heal' | 'start' | 'client', text: string): void =>
+      this.#record({ type: 'said', kind, member: name, text });
+    const recordState = (state: 'running' | 'paused' | 'down'): void =>
+      this.#record({ type: 'process', member: name, state });
     if (act.do === 'start' && !isUp) {
-      tell('start', `${name} starts again`);
-      becomes('running');
+      narrate('start', `${name} starts again`);
+      recordState('running');
       // Derive the incarnation from the clock, so that it exceeds any that peers remember.
       world.start(member, { incarnation: 1 + Math.ceil(world.nowMs) });
       const others = world.members.filter((each) => each !== member && each.core !== undefined);
@@ -165,44 +171,44 @@ export class GossipLaboratory implements Laboratory {
     }
     if (!isUp) return;
     if (act.do === 'kill') {
-      tell('fault', `${name} is killed`);
+      narrate('fault', `${name} is killed`);
       world.crash(member);
-      becomes('down');
+      recordState('down');
     } else if (act.do === 'pause' && !member.paused) {
-      tell('fault', `${name} stands still`);
+      narrate('fault', `${name} stands still`);
       world.pause(member);
-      becomes('paused');
+      recordState('paused');
     } else if (act.do === 'resume' && member.paused) {
-      tell('heal', `${name} goes on`);
-      becomes('running');
+      narrate('heal', `${name} goes on`);
+      recordState('running');
       world.resume(member);
     } else if (act.do === 'write' && !member.paused) {
-      tell('client', `${name} is told: ${act.value}`);
-      this.#tellNews(member, act.value);
+      narrate('client', `${name} is told: ${act.value}`);
+      this.#broadcast(member, act.value);
     }
   }
 
-  #tellNews(member: WorldMember, value: string): void {
-    const name = `news ${this.#news.length + 1}.`;
+  #broadcast(member: WorldMember, value: string): void {
+    const name = `news ${this.#userEvents.length + 1}.`;
     const payload = new TextEncoder().encode(value);
-    this.#news.push({ value, mark: new TextEncoder().encode(name) });
+    this.#userEvents.push({ value, mark: new TextEncoder().encode(name) });
     this.#world.command(member, { type: 'user-event', name, payload });
   }
 
-  #add(fact: Fact): void {
+  #record(event: Fact): void {
     const atMs = Math.round((this.#world.nowMs - this.#startMs!) * 1_000) / 1_000;
-    this.events.push({ ...fact, atMs });
+    this.events.push({ ...event, atMs });
   }
 }
 
 /** Yields to the browser's event loop. */
-function breath(): Promise<void> {
+function yieldToBrowser(): Promise<void> {
   return new Promise((resolve) => setTimeout(resolve));
 }
 
-function includes(bytes: Uint8Array, part: Uint8Array): boolean {
-  for (let at = bytes.indexOf(part[0]!); at >= 0; at = bytes.indexOf(part[0]!, at + 1)) {
-    if (part.every((byte, index) => bytes[at + index] === byte)) return true;
+function includes(bytes: Uint8Array, needle: Uint8Array): boolean {
+  for (let at = bytes.indexOf(needle[0]!); at >= 0; at = bytes.indexOf(needle[0]!, at + 1)) {
+    if (needle.every((byte, index) => bytes[at + index] === byte)) return true;
   }
   return false;
 }

@@ -1,7 +1,7 @@
 /**
- * A network of gossip members in memory: virtual time, seeded delays and losses, partitions, pauses,
- * crashes and restarts. It drives the shipping core exactly as a real driver must, a thousand times
- * as fast, and the same seed gives the same run.
+ * An in-memory network of gossip members, with virtual time, seeded delays and losses, partitions,
+ * pauses, crashes and restarts. It drives the production gossip core exactly as a real driver must,
+ * about a thousand times faster. The same seed gives the same run.
  */
 import { SeededRandom } from '../base/seeded-random.ts';
 import type { Patterns } from '../ports/patterns.ts';
@@ -20,7 +20,7 @@ import type { GossipSettings } from '../swim/settings.ts';
 import { type Timer, Timers } from '../swim/timers.ts';
 
 /** The polling interval for conditions, in virtual time. */
-const lookIntervalMs = 20;
+const pollIntervalMs = 20;
 /** A paused process's socket buffer size. Further input is dropped, as an OS would do. */
 const backlogMax = 1_000;
 
@@ -28,7 +28,7 @@ export interface WorldOptions {
   readonly seed: number;
   /** The minimum and maximum packet latency. */
   readonly delayMs?: readonly [number, number];
-  /** Share of packets lost; streams lose nothing. */
+  /** The fraction of packets that are lost. Streams are lossless. */
   readonly loss?: number;
   readonly settings?: GossipSettings;
   /** Compiles query filters. */
@@ -44,12 +44,12 @@ export type PacketWatch = (
 
 type MemberOptions = Omit<GossipOptions, 'nowMs' | 'random' | 'patterns'>;
 
-/** A process in the world. */
+/** A simulated gossip process. */
 export class WorldMember {
   readonly name: string;
   readonly address: Address;
   readonly options: MemberOptions;
-  /** Absent while it is down. */
+  /** Undefined while the process is down. */
   core: GossipCore | undefined;
   paused = false;
   /** The process runs, but its network traffic is held back in both directions. */
@@ -59,7 +59,7 @@ export class WorldMember {
   /** Every effect for the application, in order. */
   readonly seen: GossipEffect[] = [];
   wakeTimer: Timer | undefined;
-  /** What arrived while it was paused. */
+  /** Input that arrived while the process was paused or clogged. */
   backlog: GossipInput[] = [];
   /** Effects queued while it was clogged. */
   outbox: GossipEffect[] = [];
@@ -139,12 +139,12 @@ export class GossipWorld {
   /** Restarts a stopped member with no state other than `options`. */
   start(member: WorldMember, options: Partial<GossipOptions> = {}): void {
     const random = this.random.fork();
-    const about = { random, patterns: this.#patterns, nowMs: this.nowMs };
-    member.core = new GossipCore({ ...member.options, ...options, ...about });
+    const environment = { random, patterns: this.#patterns, nowMs: this.nowMs };
+    member.core = new GossipCore({ ...member.options, ...options, ...environment });
     member.paused = false;
     member.backlog = [];
     this.#byAddress.set(addressKey(member.address), member);
-    this.#carryOut(member, member.core.handle({ type: 'wake' }, this.nowMs));
+    this.#applyEffects(member, member.core.handle({ type: 'wake' }, this.nowMs));
   }
 
   /** Stops a member without notifying its peers. */
@@ -153,7 +153,7 @@ export class GossipWorld {
     member.wakeTimer?.cancel();
     member.wakeTimer = undefined;
     for (const [key, end] of this.#streams) {
-      if (key.startsWith(`${member.name} `)) this.#closeOther(end);
+      if (key.startsWith(`${member.name} `)) this.#closeRemoteEnd(end);
     }
   }
 
@@ -221,14 +221,14 @@ export class GossipWorld {
     for (const member of this.members.slice(1)) this.join(member, this.members[0]!);
   }
 
-  /** Hands an input to a member, now. */
+  /** Delivers an input to a member, or buffers it if the member is paused or clogged. */
   input(member: WorldMember, input: GossipInput): void {
     if (member.core === undefined) return;
-    if (member.paused || (member.clogged && isFromOthers(input))) {
+    if (member.paused || (member.clogged && isFromNetwork(input))) {
       if (member.backlog.length < backlogMax) member.backlog.push(input);
       return;
     }
-    this.#carryOut(member, member.core.handle(input, this.nowMs));
+    this.#applyEffects(member, member.core.handle(input, this.nowMs));
   }
 
   /** Schedules an action at a virtual time. */
@@ -240,15 +240,15 @@ export class GossipWorld {
     this.runUntil(() => false, durationMs);
   }
 
-  /** Runs until `condition` holds, at most for `limitMs`; true if it does. */
+  /** Runs until `condition` holds, for at most `limitMs`. Returns whether it holds. */
   runUntil(condition: () => boolean, limitMs: number): boolean {
     const endMs = this.nowMs + limitMs;
-    let lookAtMs = this.nowMs;
+    let nextPollMs = this.nowMs;
     for (;;) {
       // Checking the condition after every step would cost more than the steps.
-      if (this.nowMs >= lookAtMs) {
+      if (this.nowMs >= nextPollMs) {
         if (condition()) return true;
-        lookAtMs = this.nowMs + lookIntervalMs;
+        nextPollMs = this.nowMs + pollIntervalMs;
       }
       const nextMs = this.#timers.nextAtMs;
       if (nextMs > endMs) break;
@@ -271,7 +271,7 @@ export class GossipWorld {
     });
   }
 
-  #carryOut(member: WorldMember, effects: readonly GossipEffect[]): void {
+  #applyEffects(member: WorldMember, effects: readonly GossipEffect[]): void {
     for (const effect of effects) {
       this.observe?.(member, effect);
       if (!isForNetwork(effect)) {
@@ -363,10 +363,10 @@ export class GossipWorld {
     if (other === undefined) return;
     this.#streams.delete(key);
     // Wait twice the maximum latency, so that all written data arrives first.
-    this.#timers.at(this.nowMs + this.delayMs[1] * 2, () => this.#closeOther(other));
+    this.#timers.at(this.nowMs + this.delayMs[1] * 2, () => this.#closeRemoteEnd(other));
   }
 
-  #closeOther(other: StreamEnd): void {
+  #closeRemoteEnd(other: StreamEnd): void {
     this.#streams.delete(`${other.member.name} ${other.stream}`);
     this.input(other.member, { type: 'stream-closed', stream: other.stream });
   }
@@ -376,6 +376,6 @@ function isForNetwork(effect: GossipEffect): boolean {
   return effect.type === 'send-packet' || effect.type.endsWith('-stream');
 }
 
-function isFromOthers(input: GossipInput): boolean {
+function isFromNetwork(input: GossipInput): boolean {
   return input.type === 'packet' || input.type.startsWith('stream-');
 }

@@ -1,11 +1,14 @@
-/** The interface between the web UI and any kind of laboratory. */
+/**
+ * The interface between the web UI and a laboratory: a simulated Raft or gossip cluster that the
+ * user controls interactively.
+ */
 import type { Recorded, Recording } from '../recording/recording.ts';
 import type { Act, Session, TimedAction } from './session.ts';
 
 export interface Laboratory {
   /** The events recorded so far. The array grows. */
   readonly events: readonly Recorded[];
-  /** Virtual milliseconds since the beginning: a whole number. */
+  /** Virtual milliseconds since the start, as an integer. */
   readonly nowMs: number;
   /** The seed and all actions. Replaying them reproduces this laboratory's state. */
   readonly session: Session;
@@ -21,33 +24,37 @@ export interface Laboratory {
 
 /** Schedules a session's actions, at whole milliseconds. */
 export class Timetable {
-  readonly #deeds: TimedAction[];
+  readonly #actions: TimedAction[];
   readonly #session: Session;
   #next = 0;
 
   constructor(session: Session) {
     this.#session = session;
-    this.#deeds = [...session.deeds];
+    this.#actions = [...session.deeds];
   }
 
   get session(): Session {
-    return { ...this.#session, deeds: [...this.#deeds] };
+    return { ...this.#session, deeds: [...this.#actions] };
   }
 
   /** Yields each due action once. */
   *due(nowMs: number): Generator<TimedAction> {
-    for (let deed = this.#deeds[this.#next]; deed !== undefined; deed = this.#deeds[this.#next]) {
-      if (deed.atMs > nowMs) return;
+    for (
+      let action = this.#actions[this.#next];
+      action !== undefined;
+      action = this.#actions[this.#next]
+    ) {
+      if (action.atMs > nowMs) return;
       this.#next++;
-      yield deed;
+      yield action;
     }
   }
 
   /** Adds an action at the current time and discards all pending ones. */
   add(act: Act, nowMs: number): TimedAction {
-    const deed = { ...act, atMs: nowMs };
-    this.#deeds.splice(this.#next, Number.POSITIVE_INFINITY, deed);
+    const action = { ...act, atMs: nowMs };
+    this.#actions.splice(this.#next, Number.POSITIVE_INFINITY, action);
     this.#next++;
-    return deed;
+    return action;
   }
 }

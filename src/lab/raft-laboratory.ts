@@ -31,16 +31,16 @@ const groupName = 'notes';
 
 type Notes = TypedGroup<typeof notes>;
 
-/** 3 to 18 ms from member to member: 60 times as long as in one rack. */
+/** 3 to 18 ms between members: 60 times the latency within one rack. */
 const hardware = { ...quickHardware, networkSlowness: 60 };
-/** A slow link's latency before the multiplier; up to 250 ms after it. */
+/** A slow link's latency. `networkSlowness` multiplies it, to at most 250 ms. */
 const slowLinkMs = [1, 4] as const;
 /** Heartbeats are sparse enough to watch. Quiescence is off, so a lost leader is noticed soon. */
 const engineSettings = { heartbeatTicks: 6, quiesceAfterTicks: 0 };
 
 const writeTimeoutMs = 10_000;
 
-const linkWords = { cut: 'cut', slow: 'slow', mend: 'whole again' } as const;
+const linkDescriptions = { cut: 'cut', slow: 'slow', mend: 'whole again' } as const;
 
 /** Error codes with which a member may stop after its disk was wiped. */
 const wipedCodes = ['wrong-incarnation', 'removed-member', 'name-taken', 'member-failed'];
@@ -74,7 +74,7 @@ export class RaftLaboratory implements Laboratory {
         step: () => Promise.resolve(),
       },
       recorder: this.#recorder,
-      // The web page shares this runtime and needs real time.
+      // Leave real time and randomness usable: the web page runs in the same JavaScript realm.
       trap: false,
       memberOptions: { replaceLostDisk: true, secret: 'laboratory' },
     });
@@ -98,17 +98,17 @@ export class RaftLaboratory implements Laboratory {
     const count = this.events.length;
     const endMs = world.nowMs + Math.ceil(limitMs);
     while (this.events.length === count && world.nowMs < endMs) {
-      for (const deed of this.#timetable.due(world.nowMs)) this.#do(deed);
+      for (const action of this.#timetable.due(world.nowMs)) this.#perform(action);
       await world.settleTo(world.nowMs + 1);
     }
   }
 
   act(act: Act): TimedAction {
     // Run due actions first, as a replay would.
-    for (const deed of this.#timetable.due(this.nowMs)) this.#do(deed);
-    const deed = this.#timetable.add(act, this.nowMs);
-    this.#do(deed);
-    return deed;
+    for (const action of this.#timetable.due(this.nowMs)) this.#perform(action);
+    const action = this.#timetable.add(act, this.nowMs);
+    this.#perform(action);
+    return action;
   }
 
   recording(): Recording {
@@ -117,7 +117,7 @@ export class RaftLaboratory implements Laboratory {
     return this.#recorder.recording({ source: 'laboratory', title });
   }
 
-  #do(act: Act): void {
+  #perform(act: Act): void {
     const { names } = this.#cluster;
     const named = [
       ...('member' in act ? [act.member] : []),
@@ -126,13 +126,13 @@ export class RaftLaboratory implements Laboratory {
     ];
     // A shared link may name members that never existed.
     if (named.some((name) => !names.includes(name))) return;
-    if ('from' in act) this.#link(act);
-    else if ('member' in act) this.#member(act);
-    else if (act.do === 'add') this.#add();
+    if ('from' in act) this.#changeLink(act);
+    else if ('member' in act) this.#performOnMember(act);
+    else if (act.do === 'add') this.#addMember();
     else this.#split(act.sides);
   }
 
-  #member(act: Act & { readonly member: string }): void {
+  #performOnMember(act: Act & { readonly member: string }): void {
     const { member: name } = act;
     const cluster = this.#cluster;
     const node = cluster.node(name);
@@ -140,7 +140,7 @@ export class RaftLaboratory implements Laboratory {
     switch (act.do) {
       case 'kill':
         if (!node.running) return;
-        this.#tell('fault', `${name} is killed`, name);
+        this.#narrate('fault', `${name} is killed`, name);
         cluster.crash(name);
         return;
       case 'start':
@@ -148,12 +148,12 @@ export class RaftLaboratory implements Laboratory {
         return;
       case 'pause':
         if (!node.running || node.process?.paused === true) return;
-        this.#tell('fault', `${name} stands still`, name);
+        this.#narrate('fault', `${name} stands still`, name);
         node.pause();
         return;
       case 'resume':
         if (node.process?.paused !== true) return;
-        this.#tell('heal', `${name} goes on`, name);
+        this.#narrate('heal', `${name} goes on`, name);
         node.resume();
         return;
       case 'wipe':
@@ -161,7 +161,7 @@ export class RaftLaboratory implements Laboratory {
         return;
       case 'remove':
         if (cluster.present.length < 2) return;
-        this.#tell('membership', `${name} is to leave the cluster`, name);
+        this.#narrate('membership', `${name} is to leave the cluster`, name);
         this.#repairs.remove(name);
         return;
       case 'transfer':
@@ -174,7 +174,7 @@ export class RaftLaboratory implements Laboratory {
 
   #wipe(name: string): void {
     const cluster = this.#cluster;
-    this.#tell('fault', `${name} is killed, and its disk is wiped`, name);
+    this.#narrate('fault', `${name} is killed, and its disk is wiped`, name);
     cluster.excuse(name, wipedCodes);
     // The member loses its durable state, which the checkers must not report.
     cluster.checkers.consensus.forgiven.add(name);
@@ -183,7 +183,7 @@ export class RaftLaboratory implements Laboratory {
     this.#recorder.add({ type: 'process', member: name, state: 'wiped' });
   }
 
-  #add(): void {
+  #addMember(): void {
     if (this.#cluster.present.length >= membersMax) return;
     this.#repairs.join();
   }
@@ -191,42 +191,45 @@ export class RaftLaboratory implements Laboratory {
   #transfer(name: string): void {
     const cluster = this.#cluster;
     const id = cluster.ids.get(name);
-    const asked = cluster.present.find((each) => cluster.running(each) !== undefined);
-    if (id === undefined || asked === undefined) return;
-    this.#tell('phase', `${name} is asked to lead`, name);
-    cluster.running(asked)!.service.transferLeadership(id).catch(this.#failed(name, 'not done'));
+    const requester = cluster.present.find((each) => cluster.running(each) !== undefined);
+    if (id === undefined || requester === undefined) return;
+    this.#narrate('phase', `${name} is asked to lead`, name);
+    cluster
+      .running(requester)!
+      .service.transferLeadership(id)
+      .catch(this.#failureReporter(name, 'not done'));
   }
 
   #write({ member: name, key, value }: Extract<Act, { readonly do: 'write' }>): void {
-    const life = this.#cluster.running(name);
+    const incarnation = this.#cluster.running(name);
     const what = `${key} = ${value}`;
-    if (life === undefined) {
-      this.#tell('client', `${name} cannot take it: ${what}`, name);
+    if (incarnation === undefined) {
+      this.#narrate('client', `${name} cannot take it: ${what}`, name);
       return;
     }
-    this.#tell('client', `${name} is asked to write ${what}`, name);
-    life.service.commands
+    this.#narrate('client', `${name} is asked to write ${what}`, name);
+    incarnation.service.commands
       .write({ key, value }, { timeoutMs: writeTimeoutMs })
       .then(
-        () => this.#tell('client', `${name} has written ${what}`, name),
-        this.#failed(name, `${what} is not written`),
+        () => this.#narrate('client', `${name} has written ${what}`, name),
+        this.#failureReporter(name, `${what} is not written`),
       );
   }
 
-  #failed(name: string, what: string): (error: QuorateError) => void {
+  #failureReporter(name: string, what: string): (error: QuorateError) => void {
     return ({ message, code, maybeApplied }) => {
       const perhaps = maybeApplied ? ', or perhaps it is' : '';
-      this.#tell('client', `${name}: ${what}${perhaps}: ${message} (${code})`, name);
+      this.#narrate('client', `${name}: ${what}${perhaps}: ${message} (${code})`, name);
     };
   }
 
-  #link({ do: change, from, to }: Extract<Act, { readonly from: string }>): void {
+  #changeLink({ do: change, from, to }: Extract<Act, { readonly from: string }>): void {
     const { network } = this.#cluster.world;
     if (from === to) return;
-    const isMended = change === 'mend';
-    this.#tell(
-      isMended ? 'heal' : 'fault',
-      `the link of ${from} and ${to} is ${linkWords[change]}`,
+    const isRestored = change === 'mend';
+    this.#narrate(
+      isRestored ? 'heal' : 'fault',
+      `the link of ${from} and ${to} is ${linkDescriptions[change]}`,
     );
     for (const [a, b] of [
       [from, to],
@@ -241,14 +244,14 @@ export class RaftLaboratory implements Laboratory {
   #split(sides: readonly (readonly string[])[]): void {
     const { network } = this.#cluster.world;
     network.heal();
-    if (sides.length === 0) return this.#tell('heal', 'the network is whole again');
-    this.#tell('fault', 'the network is split');
+    if (sides.length === 0) return this.#narrate('heal', 'the network is whole again');
+    this.#narrate('fault', 'the network is split');
     const others = this.#cluster.names.filter((name) => !sides.flat().includes(name));
     const all = [...sides, others];
     for (const [at, side] of all.entries()) network.partition(side, all.slice(at + 1).flat());
   }
 
-  #tell(kind: SaidFact['kind'], text: string, member?: string): void {
+  #narrate(kind: SaidFact['kind'], text: string, member?: string): void {
     this.#recorder.add({ type: 'said', kind, text, ...(member === undefined ? {} : { member }) });
   }
 }

@@ -31,7 +31,7 @@ export interface Session {
   readonly deeds: readonly TimedAction[];
 }
 
-/** The target of a shared link. */
+/** The content of a shared link: a session and a position in it. */
 export interface Place extends Session {
   /** The active tour. */
   readonly tour?: string;
@@ -84,13 +84,13 @@ export function encodeLink({ kind, seed, members, tour, event, deeds }: Place): 
   return parts.join('&');
 }
 
-function encodeAction(deed: TimedAction): string {
-  const values = fields[deed.do].map((field) => {
-    const value = (deed as unknown as Record<string, string | readonly string[][]>)[field]!;
+function encodeAction(action: TimedAction): string {
+  const values = fields[action.do].map((field) => {
+    const value = (action as unknown as Record<string, string | readonly string[][]>)[field]!;
     if (typeof value === 'string') return encodeURIComponent(value);
     return value.map((side) => side.join(',')).join('/');
   });
-  return [deed.atMs, deed.do, ...values].join(':');
+  return [action.atMs, action.do, ...values].join(':');
 }
 
 /**
@@ -100,26 +100,26 @@ function encodeAction(deed: TimedAction): string {
  */
 export function decodeLink(fragment: string): Place {
   const text = fragment.replace(/^#/, '');
-  if (text.length > linkCharactersMax) throw damaged('it is too long');
-  const parts = new Map<string, string>();
+  if (text.length > linkCharactersMax) throw invalidLink('it is too long');
+  const parameters = new Map<string, string>();
   for (const part of text.split('&')) {
     const [, name = '', value = ''] = /^([a-z]+)=(.*)$/s.exec(part) ?? [];
-    if (!['lab', 'seed', 'members', 'tour', 'event', 'do'].includes(name) || parts.has(name)) {
-      throw damaged(`unknown parameter: ${part.slice(0, 40)}`);
+    if (!['lab', 'seed', 'members', 'tour', 'event', 'do'].includes(name) || parameters.has(name)) {
+      throw invalidLink(`unknown parameter: ${part.slice(0, 40)}`);
     }
-    parts.set(name, value);
+    parameters.set(name, value);
   }
-  const kind = parts.get('lab');
+  const kind = parameters.get('lab');
   if (kind !== 'raft' && kind !== 'gossip')
-    throw damaged('the laboratory type is missing or unknown');
-  const tour = parts.get('tour');
-  if (tour !== undefined && !/^[a-z-]{1,30}$/.test(tour)) throw damaged('invalid tour name');
-  const event = parts.get('event');
-  const deeds = parts.get('do');
+    throw invalidLink('the laboratory type is missing or unknown');
+  const tour = parameters.get('tour');
+  if (tour !== undefined && !/^[a-z-]{1,30}$/.test(tour)) throw invalidLink('invalid tour name');
+  const event = parameters.get('event');
+  const deeds = parameters.get('do');
   return {
     kind,
-    seed: numberIn(parts.get('seed'), 'seed', [0, Number.MAX_SAFE_INTEGER]),
-    members: numberIn(parts.get('members'), 'members', [1, membersMax[kind]]),
+    seed: numberIn(parameters.get('seed'), 'seed', [0, Number.MAX_SAFE_INTEGER]),
+    members: numberIn(parameters.get('members'), 'members', [1, membersMax[kind]]),
     deeds: deeds === undefined ? [] : decodeActions(deeds),
     ...(tour === undefined ? {} : { tour }),
     ...(event === undefined ? {} : { event: numberIn(event, 'event', [0, eventMax]) }),
@@ -128,17 +128,17 @@ export function decodeLink(fragment: string): Place {
 
 function decodeActions(text: string): TimedAction[] {
   const parts = text.split(';');
-  if (parts.length > deedsMax) throw damaged(`it has more than ${deedsMax} actions`);
+  if (parts.length > deedsMax) throw invalidLink(`it has more than ${deedsMax} actions`);
   let lastMs = 0;
   return parts.map((part) => {
     const [at, name = '', ...values] = part.split(':');
     const atMs = numberIn(at, 'time', [lastMs, timeMsMax]);
     lastMs = atMs;
-    if (!Object.hasOwn(fields, name)) throw damaged(`unknown action ${name.slice(0, 20)}`);
+    if (!Object.hasOwn(fields, name)) throw invalidLink(`unknown action ${name.slice(0, 20)}`);
     const names: readonly string[] = fields[name as Act['do']];
-    if (values.length !== names.length) throw damaged(`wrong number of arguments for ${name}`);
-    const said = names.map((field, index) => [field, decodeValue(field, values[index]!)]);
-    return { atMs, do: name, ...Object.fromEntries(said) } as TimedAction;
+    if (values.length !== names.length) throw invalidLink(`wrong number of arguments for ${name}`);
+    const decoded = names.map((field, index) => [field, decodeValue(field, values[index]!)]);
+    return { atMs, do: name, ...Object.fromEntries(decoded) } as TimedAction;
   });
 }
 
@@ -146,16 +146,16 @@ function decodeValue(field: string, text: string): string | string[][] {
   if (field === 'sides') {
     const sides = text === '' ? [] : text.split('/').map((side) => side.split(','));
     if (sides.length <= sidesMax && sides.flat().every(isName)) return sides;
-    throw damaged('a partition has invalid member names');
+    throw invalidLink('a partition has invalid member names');
   }
   const isText = field === 'key' || field === 'value';
   let value: string;
   try {
     value = decodeURIComponent(text);
   } catch {
-    throw damaged(`its ${field} is not correctly URL-encoded`);
+    throw invalidLink(`its ${field} is not correctly URL-encoded`);
   }
-  if (!(isText ? isShort : isName)(value)) throw damaged(`its ${field} is invalid`);
+  if (!(isText ? isShort : isName)(value)) throw invalidLink(`its ${field} is invalid`);
   return value;
 }
 
@@ -166,9 +166,9 @@ function numberIn(
 ): number {
   const value = /^(0|[1-9]\d{0,15})$/.test(text ?? '') ? Number(text) : Number.NaN;
   if (value >= min && value <= max) return value;
-  throw damaged(`its ${what} is not an integer in ${min} … ${max}`);
+  throw invalidLink(`its ${what} is not an integer in ${min} … ${max}`);
 }
 
-function damaged(why: string): QuorateError {
+function invalidLink(why: string): QuorateError {
   return new QuorateError('link-damaged', `invalid laboratory link: ${why}`);
 }

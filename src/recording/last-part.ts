@@ -9,29 +9,31 @@ import type { Fact, Recorded, Recording } from './recording.ts';
 /** Keeps the last `eventsMax` events of a recording, and counts the omitted ones. */
 export function lastPart(recording: Recording, eventsMax: number): Recording {
   const { events } = recording;
-  const left = events.length - eventsMax;
-  if (left <= 0) return recording;
-  const moment = new Playback(events).after(left);
-  const standing = factsOf(moment).map((fact): Recorded => ({ ...fact, atMs: moment.atMs }));
-  const omitted = (recording.omitted ?? 0) + left;
-  return { ...recording, events: [...standing, ...events.slice(left)], omitted };
+  const dropped = events.length - eventsMax;
+  if (dropped <= 0) return recording;
+  const moment = new Playback(events).after(dropped);
+  const initialEvents = eventsOf(moment).map(
+    (event): Recorded => ({ ...event, atMs: moment.atMs }),
+  );
+  const omitted = (recording.omitted ?? 0) + dropped;
+  return { ...recording, events: [...initialEvents, ...events.slice(dropped)], omitted };
 }
 
 /** The events that recreate a state from scratch. */
-function factsOf({ members, links, sides, underway }: Moment): Fact[] {
-  const parted: Fact[] = sides.length === 0 ? [] : [{ type: 'split', sides }];
-  const standing = [...members.values()].flatMap(factsOfMember);
-  return [...standing, ...links.values(), ...parted, ...underway.values()];
+function eventsOf({ members, links, sides, underway }: Moment): Fact[] {
+  const partition: Fact[] = sides.length === 0 ? [] : [{ type: 'split', sides }];
+  const memberEvents = [...members.values()].flatMap(eventsOfMember);
+  return [...memberEvents, ...links.values(), ...partition, ...underway.values()];
 }
 
-function factsOfMember(member: MemberMoment): Fact[] {
+function eventsOfMember(member: MemberMoment): Fact[] {
   const { name, process, log, commands, state, heard, believes } = member;
   const { role, term, vote, leader, commit, applied, voters, learners } = member;
-  const standing = { term, vote, leader, commit, applied, voters, learners };
+  const replicaState = { term, vote, leader, commit, applied, voters, learners };
   const about = { member: name } as const;
   return [
     { type: 'process', ...about, state: process },
-    { type: 'replica', ...about, ...(role === undefined ? {} : { role }), ...standing },
+    { type: 'replica', ...about, ...(role === undefined ? {} : { role }), ...replicaState },
     { type: 'entries', ...about, from: log.first, entries: log.entries },
     ...commands.map((each, at): Fact => {
       const isLast = at === commands.length - 1 && state !== undefined;

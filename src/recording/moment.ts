@@ -86,7 +86,7 @@ export class GrowingMoment implements Moment {
   readonly underway: Map<number, Underway>;
 
   /** Starts from a copy of `before`. */
-  constructor(before: Moment = beginning) {
+  constructor(before: Moment = initialMoment) {
     this.count = before.count;
     this.atMs = before.atMs;
     this.members = new Map(before.members);
@@ -117,14 +117,14 @@ export class GrowingMoment implements Moment {
         return;
       default: {
         const { member } = event;
-        const before = this.members.get(member) ?? newcomer(member);
+        const before = this.members.get(member) ?? newMember(member);
         this.members.set(member, { ...before, ...changeBy(event, before) });
       }
     }
   }
 }
 
-const beginning: Moment = {
+const initialMoment: Moment = {
   count: 0,
   atMs: 0,
   members: new Map(),
@@ -133,7 +133,7 @@ const beginning: Moment = {
   underway: new Map(),
 };
 
-const nothingHeld = {
+const emptyState = {
   term: 0,
   vote: null,
   leader: null,
@@ -148,8 +148,8 @@ const nothingHeld = {
   believes: new Map(),
 } satisfies Partial<MemberMoment>;
 
-function newcomer(name: string): MemberMoment {
-  return { name, process: 'running', role: undefined, ...nothingHeld };
+function newMember(name: string): MemberMoment {
+  return { name, process: 'running', role: undefined, ...emptyState };
 }
 
 type MemberEvent = Extract<Recorded, { member: string }> & { type: keyof typeof changes };
@@ -173,8 +173,8 @@ type Changes = {
 const changes: Changes = {
   process({ state }) {
     const process = { process: state };
-    if (state === 'wiped') return { ...process, role: undefined, ...nothingHeld };
-    // Term, vote and log are on its disk; the rest was in memory.
+    if (state === 'wiped') return { ...process, role: undefined, ...emptyState };
+    // Term, vote and log survive on disk. The role and the known leader were only in memory.
     if (state === 'down' || state === 'removed')
       return { ...process, role: undefined, leader: null };
     return process;
@@ -183,11 +183,11 @@ const changes: Changes = {
     return changed;
   },
   entries({ from, entries }, { log }) {
-    const kept = from >= log.first && from <= log.first + log.entries.length;
-    const before = kept ? log.entries.slice(0, from - log.first) : [];
+    const isContiguous = from >= log.first && from <= log.first + log.entries.length;
+    const before = isContiguous ? log.entries.slice(0, from - log.first) : [];
     const all = [...before, ...entries];
-    const left = Math.max(0, all.length - logTailMax);
-    return { log: { first: from - before.length + left, entries: all.slice(left) } };
+    const dropped = Math.max(0, all.length - logTailMax);
+    return { log: { first: from - before.length + dropped, entries: all.slice(dropped) } };
   },
   applied({ index, command, answer, state }, { applied, commands }) {
     return {

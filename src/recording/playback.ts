@@ -6,10 +6,10 @@ import { GrowingMoment, type Moment, type Underway } from './moment.ts';
 import type { Recorded, SaidFact } from './recording.ts';
 
 /** The number of events between checkpoints. */
-const keptEvery = 256;
+const checkpointEvery = 256;
 
-/** The assumed latency of a message whose fate is not recorded yet. */
-const usualWayMs = 40;
+/** The assumed latency of a message whose arrival or loss is not recorded yet. */
+const assumedLatencyMs = 40;
 
 /** A timeline entry and its 1-based event number. */
 export interface StoryLine extends SaidFact {
@@ -29,10 +29,10 @@ export interface MessageOnWay extends Underway {
 
 export class Playback {
   readonly #events: readonly Recorded[];
-  readonly #kept: Moment[] = [new GrowingMoment()];
-  readonly #ends = new Map<number, { readonly atMs: number; readonly lost: boolean }>();
+  readonly #checkpoints: Moment[] = [new GrowingMoment()];
+  readonly #outcomes = new Map<number, { readonly atMs: number; readonly lost: boolean }>();
   readonly #story: StoryLine[] = [];
-  #read = 0;
+  #indexedCount = 0;
 
   /** Plays `events`, including any that are appended later. */
   constructor(events: readonly Recorded[]) {
@@ -44,25 +44,27 @@ export class Playback {
     return this.#events.length;
   }
 
-  /** When the last event was. */
+  /** The time of the last event. */
   get endMs(): number {
     return this.#events.at(-1)?.atMs ?? 0;
   }
 
   /** All timeline entries, in order. */
   get story(): readonly StoryLine[] {
-    this.#readOn();
+    this.#indexNewEvents();
     return this.#story;
   }
 
   /** The cluster's state after the first `count` events: 0 … {@link length}. */
   after(count: number): Moment {
     const end = Math.max(0, Math.min(this.length, Math.floor(count)));
-    const wanted = Math.floor(end / keptEvery);
-    while (this.#kept.length <= wanted) {
-      this.#kept.push(this.#onFrom(this.#kept.at(-1)!, this.#kept.length * keptEvery));
+    const checkpoint = Math.floor(end / checkpointEvery);
+    while (this.#checkpoints.length <= checkpoint) {
+      this.#checkpoints.push(
+        this.#replayFrom(this.#checkpoints.at(-1)!, this.#checkpoints.length * checkpointEvery),
+      );
     }
-    return this.#onFrom(this.#kept[wanted]!, end);
+    return this.#replayFrom(this.#checkpoints[checkpoint]!, end);
   }
 
   /** How many events have happened by a time. */
@@ -79,16 +81,17 @@ export class Playback {
 
   /** The messages in flight at `timeMs`, given a state at or shortly before that time. */
   messages(moment: Moment, timeMs = moment.atMs): readonly MessageOnWay[] {
-    this.#readOn();
+    this.#indexNewEvents();
     return [...moment.underway.values()].map((message) => {
-      const end = this.#ends.get(message.message);
-      const wayMs = (end?.atMs ?? Math.max(this.endMs, message.atMs + usualWayMs)) - message.atMs;
+      const end = this.#outcomes.get(message.message);
+      const wayMs =
+        (end?.atMs ?? Math.max(this.endMs, message.atMs + assumedLatencyMs)) - message.atMs;
       const fraction = wayMs <= 0 ? 1 : Math.max(0, Math.min(1, (timeMs - message.atMs) / wayMs));
       return { ...message, fraction, wayMs, lost: end?.lost ?? false };
     });
   }
 
-  #onFrom(before: Moment, count: number): Moment {
+  #replayFrom(before: Moment, count: number): Moment {
     if (before.count === count) return before;
     const moment = new GrowingMoment(before);
     while (moment.count < count) moment.add(this.#events[moment.count]!);
@@ -96,13 +99,13 @@ export class Playback {
   }
 
   /** Indexes the message outcomes and timeline entries among new events. */
-  #readOn(): void {
-    for (; this.#read < this.#events.length; this.#read++) {
-      const event = this.#events[this.#read]!;
+  #indexNewEvents(): void {
+    for (; this.#indexedCount < this.#events.length; this.#indexedCount++) {
+      const event = this.#events[this.#indexedCount]!;
       if (event.type === 'arrived' || event.type === 'lost') {
-        this.#ends.set(event.message, { atMs: event.atMs, lost: event.type === 'lost' });
+        this.#outcomes.set(event.message, { atMs: event.atMs, lost: event.type === 'lost' });
       } else if (event.type === 'said') {
-        this.#story.push({ ...event, event: this.#read + 1 });
+        this.#story.push({ ...event, event: this.#indexedCount + 1 });
       }
     }
   }

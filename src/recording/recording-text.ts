@@ -23,56 +23,57 @@ export function decodeRecording(text: string): Recording {
     const message = `the recording has ${text.length} characters, and the limit is ${recordingCharactersMax}`;
     throw new QuorateError('file-too-large', message);
   }
-  let found: unknown;
+  let parsed: unknown;
   try {
-    found = JSON.parse(text.startsWith('\ufeff') ? text.slice(1) : text);
+    parsed = JSON.parse(text.startsWith('\ufeff') ? text.slice(1) : text);
   } catch {
-    throw damaged('not a cluster recording: it is not JSON');
+    throw corrupt('not a cluster recording: it is not JSON');
   }
-  if (!isObject(found) || found.format !== 'quorate-recording') {
-    throw damaged('not a cluster recording: the `quorate-recording` marker is missing');
+  if (!isObject(parsed) || parsed.format !== 'quorate-recording') {
+    throw corrupt('not a cluster recording: the `quorate-recording` marker is missing');
   }
-  const { version, events } = found;
-  if (!isCount(version) || version === 0) throw damaged('the recording has no version');
+  const { version, events } = parsed;
+  if (!isCount(version) || version === 0) throw corrupt('the recording has no version');
   if (version > recordingVersion) {
     const message = `the recording has version ${version}, but this release supports only up to ${recordingVersion}`;
     throw new QuorateError('format-too-new', message);
   }
-  for (const [name, isRight] of Object.entries(headShape)) {
-    if (!isRight(found[name])) throw damaged(`the recording is corrupt: its ${name} is invalid`);
+  for (const [name, isValid] of Object.entries(headerShape)) {
+    if (!isValid(parsed[name])) throw corrupt(`the recording is corrupt: its ${name} is invalid`);
   }
-  if (!Array.isArray(events)) throw damaged('the recording is corrupt: it has no events');
+  if (!Array.isArray(events)) throw corrupt('the recording is corrupt: it has no events');
   if (events.length > recordingEventsMax) {
     const message = `the recording has ${events.length} events, and the limit is ${recordingEventsMax}`;
     throw new QuorateError('file-too-large', message);
   }
   checkEvents(events);
-  return found as unknown as Recording;
+  return parsed as unknown as Recording;
 }
 
 function checkEvents(events: readonly unknown[]): void {
   let lastMs = 0;
   for (const [at, event] of events.entries()) {
-    const wrong = wrongIn(event);
-    if (wrong !== undefined) throw damaged(`the recording is corrupt: event ${at + 1} ${wrong}`);
+    const problem = problemOf(event);
+    if (problem !== undefined)
+      throw corrupt(`the recording is corrupt: event ${at + 1} ${problem}`);
     const { atMs } = event as Recorded;
     if (atMs < lastMs) {
-      throw damaged(`the recording is corrupt: event ${at + 1} is earlier than the one before`);
+      throw corrupt(`the recording is corrupt: event ${at + 1} is earlier than the one before`);
     }
     lastMs = atMs;
   }
 }
 
 /** Returns why an event is invalid, or undefined if it is valid. */
-function wrongIn(event: unknown): string | undefined {
+function problemOf(event: unknown): string | undefined {
   if (!isObject(event)) return 'is not an object';
   const { type, atMs } = event;
   if (!isTime(atMs)) return 'has no timestamp';
   const shape =
     typeof type === 'string' && Object.hasOwn(shapes, type) ? shapes[type as Type] : null;
   if (shape === null) return 'is of an unknown type';
-  for (const [name, isRight] of Object.entries(shape)) {
-    if (!isRight(event[name])) return `(${type}) has an invalid ${name}`;
+  for (const [name, isValid] of Object.entries(shape)) {
+    if (!isValid(event[name])) return `(${type}) has an invalid ${name}`;
   }
   return undefined;
 }
@@ -93,7 +94,7 @@ const isCount = (value: unknown): value is number =>
 const isTime = (value: unknown): value is number => Number.isFinite(value) && Number(value) >= 0;
 const isText: Check = (value) => typeof value === 'string';
 const isName: Check = (value) => typeof value === 'string' && value !== '';
-const isNameOrNobody: Check = (value) => value === null || isName(value);
+const isNameOrNull: Check = (value) => value === null || isName(value);
 const isNames: Check = (value) => Array.isArray(value) && value.every(isName);
 const isEntries: Check = (value) =>
   Array.isArray(value) &&
@@ -102,16 +103,16 @@ const oneOf =
   (...names: readonly string[]): Check =>
   (value) =>
     names.includes(value as string);
-const maybe =
+const optional =
   (check: Check): Check =>
   (value) =>
     value === undefined || check(value);
 
-const headShape: Readonly<Record<string, Check>> = {
+const headerShape: Readonly<Record<string, Check>> = {
   source: oneOf('simulator', 'laboratory', 'members'),
   title: isText,
-  repeat: maybe(isText),
-  omitted: maybe(isCount),
+  repeat: optional(isText),
+  omitted: optional(isCount),
 };
 
 const messageEnd = { message: isCount };
@@ -120,14 +121,14 @@ const shapes: Shapes = {
   process: { member: isName, state: oneOf('running', 'paused', 'down', 'wiped', 'removed') },
   replica: {
     member: isName,
-    role: maybe(oneOf('follower', 'pre-candidate', 'candidate', 'leader', 'learner')),
-    term: maybe(isCount),
-    vote: maybe(isNameOrNobody),
-    leader: maybe(isNameOrNobody),
-    commit: maybe(isCount),
-    applied: maybe(isCount),
-    voters: maybe(isNames),
-    learners: maybe(isNames),
+    role: optional(oneOf('follower', 'pre-candidate', 'candidate', 'leader', 'learner')),
+    term: optional(isCount),
+    vote: optional(isNameOrNull),
+    leader: optional(isNameOrNull),
+    commit: optional(isCount),
+    applied: optional(isCount),
+    voters: optional(isNames),
+    learners: optional(isNames),
   },
   entries: { member: isName, from: isCount, entries: isEntries },
   sent: {
@@ -146,7 +147,7 @@ const shapes: Shapes = {
     index: isCount,
     command: isText,
     answer: isText,
-    state: maybe(isText),
+    state: optional(isText),
   },
   link: { from: isName, to: isName, state: oneOf('whole', 'slow', 'cut') },
   split: { sides: (value) => Array.isArray(value) && value.every(isNames) },
@@ -154,13 +155,13 @@ const shapes: Shapes = {
     kind: oneOf(
       ...['fault', 'heal', 'start', 'end', 'leader', 'membership', 'phase', 'client', 'violation'],
     ),
-    member: maybe(isName),
+    member: optional(isName),
     text: isText,
   },
-  heard: { member: isName, from: maybe(isName), value: isText },
+  heard: { member: isName, from: optional(isName), value: isText },
   believes: { member: isName, of: isName, state: oneOf('alive', 'suspect', 'failed', 'left') },
 };
 
-function damaged(message: string): QuorateError {
+function corrupt(message: string): QuorateError {
   return new QuorateError('recording-damaged', message);
 }

@@ -1,4 +1,4 @@
-/** What can go wrong with a simulated disk, and how fast it is. */
+/** The latency and fault settings of a simulated disk. */
 import type { ErrorCode } from '../base/errors.ts';
 
 /** A range that is sampled uniformly. */

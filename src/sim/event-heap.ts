@@ -23,7 +23,7 @@ export class EventHeap<Owner> {
   #times = new Float64Array(1024);
   #sequences = new Float64Array(1024);
   #slots = new Int32Array(1024);
-  // What the slots hold, and which of them are free.
+  // The contents of the slots, and the list of free slots.
   readonly #actions: ((() => void) | undefined)[] = [];
   readonly #owners: (Owner | null)[] = [];
   readonly #labels: string[] = [];
@@ -54,7 +54,7 @@ export class EventHeap<Owner> {
     this.#labels[slot] = label;
     this.#sequenceOfSlot[slot] = sequence;
     if (this.#size === this.#slots.length) this.#grow();
-    this.#rise(this.#size++, time, sequence, slot);
+    this.#siftUp(this.#size++, time, sequence, slot);
     return (sequence * eventsMax + slot) as EventTicket;
   }
 
@@ -66,7 +66,7 @@ export class EventHeap<Owner> {
     this.#actions[slot] = undefined;
     this.#owners[slot] = null;
     this.#cancelled++;
-    if (this.#cancelled > 1024 && this.#cancelled * 2 > this.#size) this.#sweep();
+    if (this.#cancelled > 1024 && this.#cancelled * 2 > this.#size) this.#purgeCancelled();
   }
 
   /** When the next event happens; infinite if there is none. */
@@ -99,7 +99,7 @@ export class EventHeap<Owner> {
   #removeFirst(): void {
     this.#release(this.#slots[0]!);
     const last = --this.#size;
-    if (last > 0) this.#sink(0, this.#times[last]!, this.#sequences[last]!, this.#slots[last]!);
+    if (last > 0) this.#siftDown(0, this.#times[last]!, this.#sequences[last]!, this.#slots[last]!);
   }
 
   #release(slot: number): void {
@@ -110,11 +110,11 @@ export class EventHeap<Owner> {
   }
 
   /** Sifts an event up from a vacant position until its parent is earlier. */
-  #rise(place: number, time: number, sequence: number, slot: number): void {
+  #siftUp(position: number, time: number, sequence: number, slot: number): void {
     const times = this.#times;
     const sequences = this.#sequences;
     const slots = this.#slots;
-    let at = place;
+    let at = position;
     while (at > 0) {
       const parent = (at - 1) >> 2;
       const parentTime = times[parent]!;
@@ -130,12 +130,12 @@ export class EventHeap<Owner> {
   }
 
   /** Sifts an event down from a vacant position until no child is earlier. */
-  #sink(place: number, time: number, sequence: number, slot: number): void {
+  #siftDown(position: number, time: number, sequence: number, slot: number): void {
     const times = this.#times;
     const sequences = this.#sequences;
     const slots = this.#slots;
     const size = this.#size;
-    let at = place;
+    let at = position;
     for (;;) {
       const first = 4 * at + 1;
       if (first >= size) break;
@@ -164,7 +164,7 @@ export class EventHeap<Owner> {
   }
 
   /** Purges cancelled events and rebuilds the heap. */
-  #sweep(): void {
+  #purgeCancelled(): void {
     let kept = 0;
     for (let at = 0; at < this.#size; at++) {
       const slot = this.#slots[at]!;
@@ -179,7 +179,7 @@ export class EventHeap<Owner> {
     this.#size = kept;
     this.#cancelled = 0;
     for (let at = (kept - 2) >> 2; at >= 0; at--) {
-      this.#sink(at, this.#times[at]!, this.#sequences[at]!, this.#slots[at]!);
+      this.#siftDown(at, this.#times[at]!, this.#sequences[at]!, this.#slots[at]!);
     }
   }
 

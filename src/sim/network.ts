@@ -43,7 +43,7 @@ export const retransmitMs: RangeMs = [200, 3_000];
 /** How long a stream may go without a response before it times out. */
 export const streamTimeoutMs = 20_000;
 
-/** The buffer that small copies share. */
+/** The size of the shared buffer from which small copies are allocated. */
 const slabBytes = 64 * 1024;
 
 /** How many packets a clogged link buffers in one direction. Further ones are dropped. */
@@ -69,7 +69,7 @@ interface Link {
   waiting: (() => void)[];
 }
 
-/** A stream that the network can break. */
+/** A stream that the network can reset. */
 export interface Breakable {
   readonly hosts: readonly [Host, Host];
   reset(): void;
@@ -156,7 +156,7 @@ export class SimNetwork {
         });
         const { waiting } = link;
         link.waiting = [];
-        for (const go of waiting) go();
+        for (const deliver of waiting) deliver();
       }
     }
   }
@@ -238,8 +238,8 @@ export class SimNetwork {
   /** Samples the latency of one transmission. */
   delayMs(faults: LinkFaults): number {
     const { delayMs, slowChance, slowMs } = faults;
-    const usual = within(delayMs, this.random) * this.slowness;
-    return this.happens(slowChance) ? usual + within(slowMs, this.random) : usual;
+    const baseMs = sample(delayMs, this.random) * this.slowness;
+    return this.happens(slowChance) ? baseMs + sample(slowMs, this.random) : baseMs;
   }
 
   happens(chance: number): boolean {
@@ -322,6 +322,6 @@ export function isAny(ip: string): boolean {
   return ip === '0.0.0.0' || ip === '::';
 }
 
-function within([from, to]: RangeMs, random: Random): number {
+function sample([from, to]: RangeMs, random: Random): number {
   return from + (to - from) * random.fraction();
 }

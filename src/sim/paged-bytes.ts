@@ -1,7 +1,7 @@
 /**
- * Bytes in pages, most of which are shared: between what a file holds in memory and what it holds
- * on disk, and among all pages of zeros. A page is copied when one of its owners writes to it, so
- * that a preallocated log of many megabytes costs what was written to it.
+ * A copy-on-write byte array in pages. Pages are shared between a file's cached and durable
+ * contents, and all zero pages are one page. So a preallocated log of many megabytes uses memory
+ * only for what was written to it.
  */
 export const pageBytes = 4096;
 

@@ -8,24 +8,27 @@ import { AssertionError } from '../base/assert.ts';
 /** The errors that the JavaScript engine throws for programming mistakes. */
 export const runtimeErrorNames = ['TypeError', 'RangeError', 'ReferenceError'] as const;
 
-const kinds: readonly unknown[] = runtimeErrorNames.map((name) => globalThis[name].prototype);
-const madeOnPurpose = new WeakSet<object>();
+const runtimeErrorPrototypes: readonly unknown[] = runtimeErrorNames.map(
+  (name) => globalThis[name].prototype,
+);
+const constructedByCode = new WeakSet<object>();
 
-/** Wraps an error constructor while the trap is set, to track the errors that code creates. */
+/** Wraps an error constructor to track the errors that code creates. `trap.ts` installs it. */
 export function remembering(name: (typeof runtimeErrorNames)[number]): ErrorConstructor {
   const remember = (error: object): object => {
-    madeOnPurpose.add(error);
+    constructedByCode.add(error);
     return error;
   };
   return new Proxy<ErrorConstructor>(globalThis[name], {
-    construct: (target, input, made) => remember(Reflect.construct(target, input, made) as object),
+    construct: (target, input, newTarget) =>
+      remember(Reflect.construct(target, input, newTarget) as object),
     apply: (target, _, input) => remember(Reflect.apply(target, undefined, input) as object),
   });
 }
 
-/** Whether an error indicates a programming mistake. The trap's own errors count. */
+/** Whether an error indicates a programming mistake. That includes errors from `trap.ts`. */
 export function isRuntimeError(error: unknown): error is Error {
   if (error instanceof AssertionError) return true;
-  if (!(error instanceof Error) || madeOnPurpose.has(error)) return false;
-  return kinds.includes(Object.getPrototypeOf(error));
+  if (!(error instanceof Error) || constructedByCode.has(error)) return false;
+  return runtimeErrorPrototypes.includes(Object.getPrototypeOf(error));
 }

@@ -107,7 +107,7 @@ export class Scheduler {
     this.#timeBits[0] = heap.time;
     this.#mix(this.#timeWords[0]! ^ this.#timeWords[1]!);
     this.#mix(heap.sequence | 0);
-    if (this.#onEvent !== undefined) this.#tell(owner, label);
+    if (this.#onEvent !== undefined) this.#trace(owner, label);
     try {
       action();
     } catch (error) {
@@ -140,7 +140,7 @@ export class Scheduler {
     });
   }
 
-  #tell(owner: Owner | null, label: string): void {
+  #trace(owner: Owner | null, label: string): void {
     const { sequence } = this.#heap;
     this.#onEvent?.(`${this.nowMs.toFixed(6)} #${sequence} ${owner?.name ?? 'world'} ${label}`);
   }

@@ -8,7 +8,7 @@ const blockBytes = 64;
 
 /** The first 32 bits of the fractional parts of the cube roots of the first 64 primes. */
 const roundConstants = fractions((prime) => Math.cbrt(prime), 64);
-/** Likewise of the square roots of the first 8. */
+/** The same for the square roots of the first 8 primes. */
 const initialState = fractions((prime) => Math.sqrt(prime), 8);
 
 /** Creates an incremental hasher. */
@@ -47,19 +47,19 @@ export function createSha256(): Sha256 {
 }
 
 /** Hashes the concatenation of the chunks. */
-export function sha256(...pieces: readonly Uint8Array[]): Uint8Array {
+export function sha256(...chunks: readonly Uint8Array[]): Uint8Array {
   const hash = createSha256();
-  for (const piece of pieces) hash.update(piece);
+  for (const chunk of chunks) hash.update(chunk);
   return hash.finish();
 }
 
 /** HMAC (RFC 2104) with SHA-256. */
-export function hmacSha256(key: Uint8Array, ...pieces: readonly Uint8Array[]): Uint8Array {
+export function hmacSha256(key: Uint8Array, ...chunks: readonly Uint8Array[]): Uint8Array {
   const padded = new Uint8Array(blockBytes);
   padded.set(key.length > blockBytes ? sha256(key) : key);
   const inner = padded.map((byte) => byte ^ 0x36);
   const outer = padded.map((byte) => byte ^ 0x5c);
-  return sha256(outer, sha256(inner, ...pieces));
+  return sha256(outer, sha256(inner, ...chunks));
 }
 
 const schedule = new Int32Array(64);

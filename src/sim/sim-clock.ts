@@ -11,7 +11,7 @@ import type { Scheduler } from './scheduler.ts';
 import type { SimProcess } from './sim-process.ts';
 
 /** The wall-clock time at which every world starts. */
-const worldBeginMs = Date.UTC(2026, 0, 1);
+const worldStartMs = Date.UTC(2026, 0, 1);
 
 /** The maximum timer lateness. Timers always fire slightly late, never early. */
 const timerLateMsMax = 0.05;
@@ -19,7 +19,7 @@ const timerLateMsMax = 0.05;
 /** The default maximum duration of an event loop turn, as on a fast machine. */
 export const turnMsMaxDefault = 0.02;
 
-/** The hardware clocks of a node: they outlive its processes. Faults are set here. */
+/** A node's hardware clocks, which outlive its processes. Clock faults are injected here. */
 export class NodeClocks {
   readonly #scheduler: Scheduler;
   #rate = 1;
@@ -36,7 +36,7 @@ export class NodeClocks {
     this.turnMsMax = turnMsMax;
   }
 
-  /** Milliseconds of this clock for each of virtual time: 0.5 … 2. */
+  /** The clock's speed relative to virtual time: 0.5 … 2. */
   get rate(): number {
     return this.#rate;
   }
@@ -48,13 +48,13 @@ export class NodeClocks {
     this.#rate = rate;
   }
 
-  /** What the monotonic clock has counted since the world began. */
+  /** The monotonic time since the world started. */
   elapsedMs(): number {
     return this.#elapsedMs + (this.#scheduler.nowMs - this.#anchorMs) * this.#rate;
   }
 
   wallMs(): number {
-    return worldBeginMs + this.elapsedMs() + this.wallOffsetMs;
+    return worldStartMs + this.elapsedMs() + this.wallOffsetMs;
   }
 
   /** Sets the wall clock forward, or back when negative. */
@@ -93,15 +93,15 @@ export class SimClock implements Clock {
     if (!this.#process.calls()) return () => {};
     const dueMs = this.monotonicMs() + delayMs;
     let ticket: EventTicket;
-    const wait = (leftMs: number): void => {
+    const wait = (remainingMs: number): void => {
       // Never zero: floating-point sums are inexact, and a timer must not fire early.
       const lateMs = timerLateMsMax * (0.1 + 0.9 * this.#random.fraction());
-      ticket = this.#process.plan(leftMs / this.#clocks.rate + lateMs, 'timer', ring);
+      ticket = this.#process.plan(remainingMs / this.#clocks.rate + lateMs, 'timer', fire);
     };
-    const ring = (): void => {
-      const leftMs = dueMs - this.monotonicMs();
+    const fire = (): void => {
+      const remainingMs = dueMs - this.monotonicMs();
       // The clock may have been slowed down meanwhile.
-      if (leftMs > 0) wait(leftMs);
+      if (remainingMs > 0) wait(remainingMs);
       else callback();
     };
     wait(delayMs);

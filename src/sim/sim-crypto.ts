@@ -1,7 +1,7 @@
 /**
- * The crypto port of a simulated process. Secrets come from the seed. Hashes are the real ones; the
- * cipher is a stand-in that behaves like AES-GCM (lengths, refusals) and protects nothing, and
- * password hashing takes virtual time instead of real work.
+ * The crypto port of a simulated process. Random bytes come from the seed, and hashes are real. The
+ * cipher is an insecure stand-in that matches AES-GCM in its lengths and in rejecting tampered
+ * input. Password hashing takes virtual time instead of CPU time.
  */
 import { assert } from '../base/assert.ts';
 import type { Answer } from '../ports/callbacks.ts';
@@ -19,10 +19,10 @@ import type { Random } from '../ports/random.ts';
 import { createSha256, hmacSha256, sha256 } from './sha256.ts';
 import type { SimProcess } from './sim-process.ts';
 
-/** How long hashing a password takes, whatever its cost. */
+/** The virtual duration of a password hash, regardless of its cost parameters. */
 const scryptMs = 60;
 
-const nothing = new Uint8Array(0);
+const emptyBytes = new Uint8Array(0);
 
 /** See {@link Crypto}. */
 export class SimCrypto implements Crypto {
@@ -57,21 +57,21 @@ export class SimCrypto implements Crypto {
   }
 
   seal(input: AesGcmInput, plaintext: Uint8Array): Uint8Array {
-    check(input);
+    assertValidInput(input);
     const sealed = new Uint8Array(plaintext.length + aesGcmTagBytes);
-    cover(input, plaintext, sealed);
+    applyKeystream(input, plaintext, sealed);
     sealed.set(tagOf(input, sealed.subarray(0, plaintext.length)), plaintext.length);
     return sealed;
   }
 
   open(input: AesGcmInput, sealed: Uint8Array): Uint8Array | null {
-    check(input);
+    assertValidInput(input);
     const length = sealed.length - aesGcmTagBytes;
     if (length < 0) return null;
-    const covered = sealed.subarray(0, length);
-    if (!this.equal(tagOf(input, covered), sealed.subarray(length))) return null;
+    const ciphertext = sealed.subarray(0, length);
+    if (!this.equal(tagOf(input, ciphertext), sealed.subarray(length))) return null;
     const plaintext = new Uint8Array(length);
-    cover(input, covered, plaintext);
+    applyKeystream(input, ciphertext, plaintext);
     return plaintext;
   }
 
@@ -79,7 +79,7 @@ export class SimCrypto implements Crypto {
     return a.length === b.length && a.every((byte, at) => byte === b[at]);
   }
 
-  scrypt(input: ScryptInput, answer: Answer<Uint8Array>): void {
+  scrypt(input: ScryptInput, callback: Answer<Uint8Array>): void {
     checkScrypt(input);
     if (!this.#process.calls()) return;
     const { cost, blockSize, parallelization, hashBytes } = input;
@@ -88,11 +88,11 @@ export class SimCrypto implements Crypto {
     const hash = new Uint8Array(64);
     hash.set(first);
     hash.set(sha256(first), 32);
-    this.#process.plan(scryptMs, 'crypto: scrypt', () => answer(hash.slice(0, hashBytes)));
+    this.#process.plan(scryptMs, 'crypto: scrypt', () => callback(hash.slice(0, hashBytes)));
   }
 }
 
-function check({ key, nonce }: AesGcmInput): void {
+function assertValidInput({ key, nonce }: AesGcmInput): void {
   assert(
     [16, 24, 32].includes(key.length),
     () => `an AES key must have 16, 24 or 32 bytes, not ${key.length}`,
@@ -104,16 +104,16 @@ function check({ key, nonce }: AesGcmInput): void {
 }
 
 /** XORs bytes with a keystream derived from the key and nonce. Applying it again decrypts. */
-function cover(input: AesGcmInput, from: Uint8Array, into: Uint8Array): void {
-  let stream = nothing;
+function applyKeystream(input: AesGcmInput, from: Uint8Array, into: Uint8Array): void {
+  let stream = emptyBytes;
   for (let at = 0; at < from.length; at++) {
     if (at % 32 === 0) stream = new Uint8Array(hmacSha256(input.key, input.nonce, stream));
     into[at] = from[at]! ^ stream[at % 32]!;
   }
 }
 
-function tagOf(input: AesGcmInput, covered: Uint8Array): Uint8Array {
-  const data = input.associatedData ?? nothing;
+function tagOf(input: AesGcmInput, ciphertext: Uint8Array): Uint8Array {
+  const data = input.associatedData ?? emptyBytes;
   const length = Uint8Array.of(data.length, data.length >> 8, data.length >> 16);
-  return hmacSha256(input.key, input.nonce, length, data, covered).subarray(0, aesGcmTagBytes);
+  return hmacSha256(input.key, input.nonce, length, data, ciphertext).subarray(0, aesGcmTagBytes);
 }

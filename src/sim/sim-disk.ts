@@ -10,15 +10,15 @@ import { SimDirectoryNode, SimFileNode, type SimNodeOnDisk } from './sim-inode.t
 
 /** See {@link Disk}. */
 export class SimDisk implements Disk {
-  readonly #ground: FileGround;
+  readonly #context: FileGround;
 
-  constructor(ground: FileGround) {
-    this.#ground = ground;
+  constructor(context: FileGround) {
+    this.#context = context;
   }
 
   makeDirectory(path: string, done: Done): void {
-    this.#act('make directory', path, done, (parts) => {
-      const { volume } = this.#ground;
+    this.#scheduleVoid('make directory', path, done, (parts) => {
+      const { volume } = this.#context;
       let node: SimNodeOnDisk = this.#directory([], path);
       for (const name of parts) {
         if (node.kind === 'file') throw error('file-exists', 'making', path);
@@ -34,14 +34,14 @@ export class SimDisk implements Disk {
     });
   }
 
-  list(path: string, answer: Answer<readonly string[]>): void {
-    this.#ask('list', path, answer, (parts) =>
+  list(path: string, callback: Answer<readonly string[]>): void {
+    this.#schedule('list', path, callback, (parts) =>
       [...this.#directory(parts, path).seen.keys()].sort(),
     );
   }
 
-  stat(path: string, answer: Answer<FileInfo>): void {
-    this.#ask<FileInfo>('stat', path, answer, (parts) => {
+  stat(path: string, callback: Answer<FileInfo>): void {
+    this.#schedule<FileInfo>('stat', path, callback, (parts) => {
       const node = this.#find(parts, path);
       return node.kind === 'file'
         ? { kind: 'file', sizeBytes: node.seen.sizeBytes }
@@ -49,23 +49,24 @@ export class SimDisk implements Disk {
     });
   }
 
-  open(path: string, mode: OpenMode, answer: Answer<DiskFile>): void {
-    this.#ask<DiskFile>('open', path, answer, (parts) => {
+  open(path: string, mode: OpenMode, callback: Answer<DiskFile>): void {
+    this.#schedule<DiskFile>('open', path, callback, (parts) => {
       if (mode === 'create') return this.#create(parts, path);
       const node = this.#find(parts, path);
       if (node.kind === 'directory') throw error('file-not-found', 'opening', path);
-      return new SimFile(path, node, mode, this.#ground);
+      return new SimFile(path, node, mode, this.#context);
     });
   }
 
-  readWhole(path: string, bytesMax: number, answer: Answer<Uint8Array>): void {
+  readWhole(path: string, bytesMax: number, callback: Answer<Uint8Array>): void {
     this.open(path, 'read', (file) => {
       if (file instanceof QuorateError) {
-        answer(file);
+        callback(file);
         return;
       }
       file.size((size) => {
-        const close = (result: Uint8Array | QuorateError): void => file.close(() => answer(result));
+        const close = (result: Uint8Array | QuorateError): void =>
+          file.close(() => callback(result));
         if (size instanceof QuorateError) close(size);
         else if (size > bytesMax) close(error('file-too-large', 'reading', path));
         else {
@@ -85,21 +86,21 @@ export class SimDisk implements Disk {
       if (parent.seen.get(parts.at(-1)!)?.kind === 'directory')
         throw error('file-exists', 'writing', path);
       // Truncate the existing file, as opening with O_TRUNC does.
-      const left = parent.seen.get(names.at(-1)!);
-      if (left?.kind !== 'file') return this.#create(names, temporary);
-      left.apply({ kind: 'size', sizeBytes: 0 });
-      this.#ground.volume.recount();
-      return new SimFile(temporary, left, 'write', this.#ground);
+      const leftover = parent.seen.get(names.at(-1)!);
+      if (leftover?.kind !== 'file') return this.#create(names, temporary);
+      leftover.apply({ kind: 'size', sizeBytes: 0 });
+      this.#context.volume.recount();
+      return new SimFile(temporary, leftover, 'write', this.#context);
     };
-    const giveUp = (failed: QuorateError): void => {
-      this.#act(
+    const abort = (failed: QuorateError): void => {
+      this.#scheduleVoid(
         'remove',
         temporary,
         () => done(failed),
         (parts) => this.#remove(parts, temporary),
       );
     };
-    this.#ask<SimFile>(
+    this.#schedule<SimFile>(
       'open',
       path,
       (file) => {
@@ -107,15 +108,15 @@ export class SimDisk implements Disk {
           done(file);
           return;
         }
-        file.write([content], 0, (unwritten) => {
-          const ends = (failed: QuorateError | null): void => {
+        file.write([content], 0, (writeError) => {
+          const closeFile = (failed: QuorateError | null): void => {
             file.close(() => {
-              if (failed !== null) giveUp(failed);
+              if (failed !== null) abort(failed);
               else replace();
             });
           };
-          if (unwritten === null) file.sync(ends);
-          else ends(unwritten);
+          if (writeError === null) file.sync(closeFile);
+          else closeFile(writeError);
         });
       },
       create,
@@ -123,15 +124,15 @@ export class SimDisk implements Disk {
     const replace = (): void => {
       this.rename(temporary, path, (failed) => {
         if (failed === null) this.syncDirectory(directory, done);
-        else giveUp(failed);
+        else abort(failed);
       });
     };
   }
 
   rename(from: string, to: string, done: Done): void {
-    const wrong = checkRename(from, to);
-    this.#act('rename', from, done, (parts) => {
-      if (wrong !== null) throw wrong;
+    const invalid = checkRename(from, to);
+    this.#scheduleVoid('rename', from, done, (parts) => {
+      if (invalid !== null) throw invalid;
       const source = this.#find(parts, from);
       const directory = this.#directory(parts.slice(0, -1), from);
       const name = to.slice(to.lastIndexOf('/') + 1);
@@ -143,28 +144,28 @@ export class SimDisk implements Disk {
       ) {
         throw error('file-exists', 'renaming', from);
       }
-      this.#checkUse(source, from);
-      if (replaced !== undefined) this.#checkUse(replaced, to);
-      this.#ground.volume.changeNames(directory, [
+      this.#checkNotInUse(source, from);
+      if (replaced !== undefined) this.#checkNotInUse(replaced, to);
+      this.#context.volume.changeNames(directory, [
         [parts.at(-1)!, null],
         [name, source],
       ]);
-      if (replaced !== undefined) this.#ground.volume.recount();
+      if (replaced !== undefined) this.#context.volume.recount();
     });
   }
 
   remove(path: string, done: Done): void {
-    this.#act('remove', path, done, (parts) => this.#remove(parts, path));
+    this.#scheduleVoid('remove', path, done, (parts) => this.#remove(parts, path));
   }
 
   syncDirectory(path: string, done: Done): void {
-    this.#act(
+    this.#scheduleVoid(
       'sync directory',
       path,
       done,
       (parts) => {
         const directory = this.#directory(parts, path);
-        const { volume } = this.#ground;
+        const { volume } = this.#context;
         if (volume.profile === 'posix' && volume.failureOf('sync', path) !== null) {
           throw error('disk-sync-failed', 'syncing', path);
         }
@@ -174,21 +175,21 @@ export class SimDisk implements Disk {
     );
   }
 
-  space(answer: Answer<Space>): void {
-    this.#ask('space', '', answer, () => ({
-      freeBytes: this.#ground.volume.freePages * pageBytes,
-      totalBytes: this.#ground.volume.capacityBytes,
+  space(callback: Answer<Space>): void {
+    this.#schedule('space', '', callback, () => ({
+      freeBytes: this.#context.volume.freePages * pageBytes,
+      totalBytes: this.#context.volume.capacityBytes,
     }));
   }
 
-  lock(path: string, answer: Answer<DirectoryLock>): void {
-    this.#ask<DirectoryLock>('lock', path, answer, (parts) => {
+  lock(path: string, callback: Answer<DirectoryLock>): void {
+    this.#schedule<DirectoryLock>('lock', path, callback, (parts) => {
       const directory = this.#directory(parts, path);
       if (directory.lockedBy?.alive) throw error('directory-locked', 'locking', path);
-      directory.lockedBy = this.#ground.process;
+      directory.lockedBy = this.#context.process;
       return {
         release: (done) => {
-          this.#act('unlock', path, done, () => {
+          this.#scheduleVoid('unlock', path, done, () => {
             directory.lockedBy = null;
           });
         },
@@ -199,34 +200,34 @@ export class SimDisk implements Disk {
   /**
    * Schedules an operation with a result. A `QuorateError` that `work` throws becomes the result.
    */
-  #ask<T>(
+  #schedule<T>(
     label: string,
     path: string,
-    answer: Answer<T>,
+    callback: Answer<T>,
     work: (parts: readonly string[]) => T,
-    speed: DiskOperation = 'names',
+    latencyKind: DiskOperation = 'names',
   ): void {
-    const { process, volume } = this.#ground;
+    const { process, volume } = this.#context;
     if (!process.calls()) return;
     const parts = pathParts(path);
-    process.plan(volume.latencyMs(speed), `disk: ${label}`, () => {
-      answer(this.#try(parts, path, label, work));
+    process.plan(volume.latencyMs(latencyKind), `disk: ${label}`, () => {
+      callback(this.#try(parts, path, label, work));
     });
   }
 
-  #act(
+  #scheduleVoid(
     label: string,
     path: string,
     done: Done,
     work: (parts: readonly string[]) => void,
-    speed: DiskOperation = 'names',
+    latencyKind: DiskOperation = 'names',
   ): void {
     const end = (result: null | QuorateError): void => done(result);
     const act = (parts: readonly string[]): null => {
       work(parts);
       return null;
     };
-    this.#ask<null>(label, path, end, act, speed);
+    this.#schedule<null>(label, path, end, act, latencyKind);
   }
 
   #try<T>(
@@ -236,7 +237,7 @@ export class SimDisk implements Disk {
     work: (parts: readonly string[]) => T,
   ): T | QuorateError {
     if (parts instanceof QuorateError) return parts;
-    const failed = this.#ground.volume.failureOf('names', path);
+    const failed = this.#context.volume.failureOf('names', path);
     if (failed !== null) return error(failed, label, path);
     try {
       return work(parts);
@@ -247,7 +248,7 @@ export class SimDisk implements Disk {
   }
 
   #find(parts: readonly string[], path: string): SimNodeOnDisk {
-    const node = this.#ground.volume.find(parts);
+    const node = this.#context.volume.find(parts);
     if (node === undefined) throw error('file-not-found', 'looking for', path);
     return node;
   }
@@ -259,14 +260,14 @@ export class SimDisk implements Disk {
   }
 
   #create(parts: readonly string[], path: string): SimFile {
-    const { volume } = this.#ground;
+    const { volume } = this.#context;
     const directory = this.#directory(parts.slice(0, -1), path);
     const name = parts.at(-1);
     if (name === undefined || directory.seen.has(name)) throw error('file-exists', 'making', path);
     if (volume.freePages === 0) throw error('disk-full', 'making', path);
     const node = new SimFileNode();
     volume.changeNames(directory, [[name, node]]);
-    return new SimFile(path, node, 'create', this.#ground);
+    return new SimFile(path, node, 'create', this.#context);
   }
 
   #remove(parts: readonly string[], path: string): void {
@@ -276,14 +277,14 @@ export class SimDisk implements Disk {
     if (node.kind === 'directory' && node.seen.size > 0) {
       throw error('directory-not-empty', 'removing', path);
     }
-    this.#checkUse(node, path);
-    this.#ground.volume.changeNames(this.#directory(parts.slice(0, -1), path), [[name, null]]);
-    this.#ground.volume.recount();
+    this.#checkNotInUse(node, path);
+    this.#context.volume.changeNames(this.#directory(parts.slice(0, -1), path), [[name, null]]);
+    this.#context.volume.recount();
   }
 
   /** On Windows, open files and directories that contain them cannot be moved or removed. */
-  #checkUse(node: SimNodeOnDisk, path: string): void {
-    if (this.#ground.volume.profile === 'windows' && isOpen(node)) {
+  #checkNotInUse(node: SimNodeOnDisk, path: string): void {
+    if (this.#context.volume.profile === 'windows' && isOpen(node)) {
       throw error('file-in-use', 'changing', path);
     }
   }
@@ -295,8 +296,8 @@ function isOpen(node: SimNodeOnDisk): boolean {
   return false;
 }
 
-function error(code: ErrorCode, doing: string, path: string): QuorateError {
-  return new QuorateError(code, `${doing} ${path || 'the directory'}: simulated`, {
+function error(code: ErrorCode, operation: string, path: string): QuorateError {
+  return new QuorateError(code, `${operation} ${path || 'the directory'}: simulated`, {
     details: { path },
   });
 }

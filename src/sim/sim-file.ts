@@ -1,4 +1,4 @@
-/** An open file of a simulated disk: the port's operations, each an event with the disk's faults. */
+/** An open file on a simulated disk. Each operation is a scheduled event that may fail. */
 import { assert } from '../base/assert.ts';
 import { QuorateError } from '../base/errors.ts';
 import type { Answer, Done } from '../ports/callbacks.ts';
@@ -23,51 +23,51 @@ export class SimFile implements DiskFile {
   readonly path: string;
   readonly #node: SimFileNode;
   readonly #mode: OpenMode;
-  readonly #ground: FileGround;
+  readonly #context: FileGround;
   #pending = 0;
   #closed = false;
 
-  constructor(path: string, node: SimFileNode, mode: OpenMode, ground: FileGround) {
+  constructor(path: string, node: SimFileNode, mode: OpenMode, context: FileGround) {
     this.path = path;
     this.#node = node;
     this.#mode = mode;
-    this.#ground = ground;
+    this.#context = context;
     node.handles++;
   }
 
   write(buffers: readonly Uint8Array[], position: number, done: Done): void {
-    this.#begin(position);
+    this.#assertUsable(position);
     this.#write(buffers, position, 'write', done);
   }
 
   writeAndSync(buffers: readonly Uint8Array[], position: number, done: Done): void {
-    this.#begin(position);
+    this.#assertUsable(position);
     this.#write(buffers, position, 'sync', done);
   }
 
   sync(done: Done): void {
-    this.#begin(0);
-    if (!this.#ground.process.calls()) return;
+    this.#assertUsable(0);
+    if (!this.#context.process.calls()) return;
     const { mark } = this.#node;
-    this.#plan('sync', 'disk: sync', () => {
-      const failed = this.#ground.volume.failureOf('sync', this.path);
+    this.#schedule('sync', 'disk: sync', () => {
+      const failed = this.#context.volume.failureOf('sync', this.path);
       if (failed !== null) {
-        this.#node.failSync(mark, this.#ground.random);
+        this.#node.failSync(mark, this.#context.random);
         done(this.#error('disk-sync-failed', 'syncing'));
         return;
       }
       this.#node.syncUpTo(mark);
-      this.#ground.volume.fileSynced();
+      this.#context.volume.fileSynced();
       done(null);
     });
   }
 
   preallocate(sizeBytes: number, done: Done): void {
-    this.#begin(sizeBytes);
-    if (!this.#ground.process.calls()) return;
-    const { volume } = this.#ground;
-    this.#plan('write', 'disk: preallocate', () => {
-      const failed = this.#writable() ?? volume.failureOf('write', this.path);
+    this.#assertUsable(sizeBytes);
+    if (!this.#context.process.calls()) return;
+    const { volume } = this.#context;
+    this.#schedule('write', 'disk: preallocate', () => {
+      const failed = this.#readOnlyError() ?? volume.failureOf('write', this.path);
       if (failed !== null) {
         done(this.#error(failed, 'preallocating'));
         return;
@@ -87,48 +87,49 @@ export class SimFile implements DiskFile {
     });
   }
 
-  read(into: Uint8Array, position: number, answer: Answer<number>): void {
-    this.#begin(position);
+  read(into: Uint8Array, position: number, callback: Answer<number>): void {
+    this.#assertUsable(position);
     assert(into.length <= transferBytesMax, () => `a read of ${into.length} bytes is too long`);
-    if (!this.#ground.process.calls()) return;
-    this.#plan('read', 'disk: read', () => {
-      const { volume, random } = this.#ground;
+    if (!this.#context.process.calls()) return;
+    this.#schedule('read', 'disk: read', () => {
+      const { volume, random } = this.#context;
       const failed = volume.failureOf('read', this.path);
       if (failed !== null) {
-        answer(this.#error(failed, 'reading'));
+        callback(this.#error(failed, 'reading'));
         return;
       }
       const { rotChance } = volume.faults;
-      if (rotChance > 0 && random.fraction() < rotChance) this.#rot(position, into.length);
-      answer(this.#node.seen.read(into, position));
+      if (rotChance > 0 && random.fraction() < rotChance)
+        this.#flipRandomBit(position, into.length);
+      callback(this.#node.seen.read(into, position));
     });
   }
 
   truncate(sizeBytes: number, done: Done): void {
-    this.#begin(sizeBytes);
-    if (!this.#ground.process.calls()) return;
-    this.#plan('write', 'disk: truncate', () => {
-      const failed = this.#writable() ?? this.#ground.volume.failureOf('names', this.path);
+    this.#assertUsable(sizeBytes);
+    if (!this.#context.process.calls()) return;
+    this.#schedule('write', 'disk: truncate', () => {
+      const failed = this.#readOnlyError() ?? this.#context.volume.failureOf('names', this.path);
       if (failed === null) {
         this.#node.apply({ kind: 'size', sizeBytes });
-        this.#ground.volume.recount();
+        this.#context.volume.recount();
       }
       done(failed === null ? null : this.#error(failed, 'truncating'));
     });
   }
 
-  size(answer: Answer<number>): void {
-    this.#begin(0);
-    if (!this.#ground.process.calls()) return;
-    this.#plan('read', 'disk: size', () => answer(this.#node.seen.sizeBytes));
+  size(callback: Answer<number>): void {
+    this.#assertUsable(0);
+    if (!this.#context.process.calls()) return;
+    this.#schedule('read', 'disk: size', () => callback(this.#node.seen.sizeBytes));
   }
 
   close(done: Done): void {
     assert(!this.#closed, () => `${this.path} is closed`);
     assert(this.#pending === 0, () => `${this.path} was closed with operations in flight`);
     this.#closed = true;
-    if (!this.#ground.process.calls()) return;
-    this.#ground.process.plan(this.#ground.volume.latencyMs('names'), 'disk: close', () => {
+    if (!this.#context.process.calls()) return;
+    this.#context.process.plan(this.#context.volume.latencyMs('names'), 'disk: close', () => {
       this.#node.handles--;
       done(null);
     });
@@ -143,23 +144,23 @@ export class SimFile implements DiskFile {
     let wanted = 0;
     for (const buffer of buffers) wanted += buffer.length;
     assert(wanted <= transferBytesMax, () => `a write of ${wanted} bytes is too long`);
-    if (!this.#ground.process.calls()) return;
-    const begun = new BegunWrite(buffers, position, wanted);
-    this.#node.inFlight.add(begun);
-    this.#plan(operation, operation === 'sync' ? 'disk: durable write' : 'disk: write', () => {
-      this.#node.inFlight.delete(begun);
+    if (!this.#context.process.calls()) return;
+    const pending = new PendingWrite(buffers, position, wanted);
+    this.#node.inFlight.add(pending);
+    this.#schedule(operation, operation === 'sync' ? 'disk: durable write' : 'disk: write', () => {
+      this.#node.inFlight.delete(pending);
       const durably = operation === 'sync';
-      done(this.#finish(begun.change(durably ? scratch : undefined), durably));
+      done(this.#finish(pending.change(durably ? scratch : undefined), durably));
     });
   }
 
   #finish(write: Write, durably: boolean): QuorateError | null {
-    const { volume, random, wrote } = this.#ground;
-    const failed = this.#writable() ?? volume.failureOf('write', this.path);
+    const { volume, random, wrote } = this.#context;
+    const failed = this.#readOnlyError() ?? volume.failureOf('write', this.path);
     if (failed !== null && failed !== 'short-write') return this.#error(failed, 'writing');
     const wanted = write.bytes.length;
     let count = failed === 'short-write' ? random.below(Math.max(1, wanted)) : wanted;
-    const fits = this.#fitting(write.position, count);
+    const fits = this.#allocateUpTo(write.position, count);
     if (fits === 0 && count > 0) return this.#error('disk-full', 'writing');
     count = Math.min(count, fits);
     if (count < wanted) {
@@ -168,9 +169,9 @@ export class SimFile implements DiskFile {
       return this.#error('short-write', `writing ${count} of ${wanted} bytes of`);
     }
     const { misdirectedWriteChance } = volume.faults;
-    const lost = misdirectedWriteChance > 0 && random.fraction() < misdirectedWriteChance;
-    const landed: Write = lost
-      ? { kind: 'write', position: this.#elsewhere(wanted), bytes: write.bytes }
+    const isMisdirected = misdirectedWriteChance > 0 && random.fraction() < misdirectedWriteChance;
+    const landed: Write = isMisdirected
+      ? { kind: 'write', position: this.#misdirectedPosition(wanted), bytes: write.bytes }
       : write;
     wrote(this.path, landed.position, landed.bytes);
     if (!durably) {
@@ -187,8 +188,8 @@ export class SimFile implements DiskFile {
   }
 
   /** Allocates space for up to `count` bytes, and returns how many fit. */
-  #fitting(position: number, count: number): number {
-    const { volume } = this.#ground;
+  #allocateUpTo(position: number, count: number): number {
+    const { volume } = this.#context;
     const { seen } = this.#node;
     const pages = Math.ceil((position + count) / pageBytes) - Math.floor(position / pageBytes);
     const needed = count === 0 ? 0 : pages - seen.allocatedWithin(position, position + count);
@@ -206,34 +207,34 @@ export class SimFile implements DiskFile {
   }
 
   /** Where a misdirected write lands: on another sector of the file. */
-  #elsewhere(length: number): number {
+  #misdirectedPosition(length: number): number {
     const sectors = Math.max(1, Math.ceil((this.#node.seen.sizeBytes - length) / sectorBytes));
-    return this.#ground.random.below(sectors) * sectorBytes;
+    return this.#context.random.below(sectors) * sectorBytes;
   }
 
-  #rot(position: number, length: number): void {
+  #flipRandomBit(position: number, length: number): void {
     const end = Math.min(this.#node.seen.sizeBytes, position + length);
     if (end <= position) return;
-    const at = position + this.#ground.random.below(end - position);
+    const at = position + this.#context.random.below(end - position);
     const byte = new Uint8Array(1);
     this.#node.seen.read(byte, at);
-    byte[0]! ^= 1 << this.#ground.random.below(8);
+    byte[0]! ^= 1 << this.#context.random.below(8);
     this.#node.damage(at, byte);
   }
 
-  #writable(): 'permission-denied' | null {
+  #readOnlyError(): 'permission-denied' | null {
     return this.#mode === 'read' ? 'permission-denied' : null;
   }
 
-  #plan(operation: 'read' | 'write' | 'sync', label: string, action: () => void): void {
+  #schedule(operation: 'read' | 'write' | 'sync', label: string, action: () => void): void {
     this.#pending++;
-    this.#ground.process.plan(this.#ground.volume.latencyMs(operation), label, () => {
+    this.#context.process.plan(this.#context.volume.latencyMs(operation), label, () => {
       this.#pending--;
       action();
     });
   }
 
-  #begin(position: number): void {
+  #assertUsable(position: number): void {
     assert(!this.#closed, () => `${this.path} is closed`);
     assert(
       Number.isSafeInteger(position) && position >= 0 && position <= fileBytesMax,
@@ -241,8 +242,8 @@ export class SimFile implements DiskFile {
     );
   }
 
-  #error(code: QuorateError['code'], doing: string): QuorateError {
-    return new QuorateError(code, `${doing} ${this.path}: simulated`, {
+  #error(code: QuorateError['code'], operation: string): QuorateError {
+    return new QuorateError(code, `${operation} ${this.path}: simulated`, {
       details: { path: this.path },
     });
   }
@@ -252,7 +253,7 @@ export class SimFile implements DiskFile {
  * A pending write. Its buffers are read only when it executes, which exposes callers that break the
  * port's contract by modifying them in the meantime.
  */
-class BegunWrite implements BegunChange {
+class PendingWrite implements BegunChange {
   readonly #buffers: readonly Uint8Array[];
   readonly #position: number;
   readonly #length: number;
@@ -263,11 +264,11 @@ class BegunWrite implements BegunChange {
     this.#length = length;
   }
 
-  /** Uses `room` for the bytes if they fit. They are then valid only until its next use. */
-  change(room?: Uint8Array): Write {
+  /** Copies the bytes into `reusable` if they fit. They are then valid until its next use. */
+  change(reusable?: Uint8Array): Write {
     const length = this.#length;
-    const fits = room !== undefined && length <= room.length;
-    const into = fits ? room.subarray(0, length) : new Uint8Array(length);
+    const fits = reusable !== undefined && length <= reusable.length;
+    const into = fits ? reusable.subarray(0, length) : new Uint8Array(length);
     return { kind: 'write', position: this.#position, bytes: joined(this.#buffers, into) };
   }
 }

@@ -9,7 +9,7 @@ import { PagedBytes, pageBytes } from './paged-bytes.ts';
 /** The unit of atomic writes. */
 export const sectorBytes = 512;
 
-/** How many changes of one file may wait for a sync. */
+/** The maximum number of unsynced changes per file. */
 export const unsyncedMax = 1_000_000;
 
 /** A change of a file's content: bytes at a position, or a new size. */
@@ -18,7 +18,6 @@ export type FileChange =
   | { readonly kind: 'size'; readonly sizeBytes: number }
   | { readonly kind: 'allocate'; readonly sizeBytes: number };
 
-/** A change that writes. */
 export type Write = Extract<FileChange, { readonly kind: 'write' }>;
 
 /** A change in flight. `change()` returns what it would write now. */
@@ -35,7 +34,7 @@ interface Unsynced {
 /** A file's content. */
 export class SimFileNode {
   readonly kind = 'file';
-  /** What processes read. */
+  /** The visible content, which processes read. */
   seen = new PagedBytes();
   /** What survives a power loss, along with any part of the unsynced changes. */
   durable = new PagedBytes();
@@ -56,18 +55,18 @@ export class SimFileNode {
   handles = 0;
 
   /** The number of completed changes since the file was created, excluding durable writes. */
-  #done = 0;
+  #completedCount = 0;
 
   /** Identifies the changes completed so far, for a sync that starts now. */
   get mark(): number {
-    return this.#done;
+    return this.#completedCount;
   }
 
   /** Makes a change visible, not durable. */
   apply(change: FileChange): void {
     assert(this.#unsynced.length < unsyncedMax, 'a simulated file is never synced');
     applyTo(this.seen, change);
-    this.#unsynced.push({ number: this.#done++, change });
+    this.#unsynced.push({ number: this.#completedCount++, change });
     this.#markUnsynced(change);
   }
 
@@ -77,7 +76,7 @@ export class SimFileNode {
     if (bytes.length === 0) return;
     if (position < this.#unsyncedEnd && position + bytes.length > this.#unsyncedFrom) {
       this.#supersede(change);
-    } else if (this.#resizes > 0) this.#settleSizes();
+    } else if (this.#resizes > 0) this.#syncSizeChanges();
     const page = Math.floor(position / pageBytes);
     const from = position - page * pageBytes;
     const paired = this.#paired.get(page);
@@ -112,16 +111,16 @@ export class SimFileNode {
     return copy;
   }
 
-  /** Makes the changes durable that were done when the sync began. */
+  /** Makes durable the changes that had completed when the sync started. */
   syncUpTo(mark: number): void {
-    const synced = this.#settle(mark);
+    const synced = this.#takeUnsynced(mark);
     if (this.#unsynced.length === 0) {
       for (const page of this.#dirty) this.durable.sharePage(this.seen, page);
       this.durable.sizeBytes = this.seen.sizeBytes;
     } else {
       for (const change of synced) applyTo(this.durable, change);
     }
-    this.#markAllDirty();
+    this.#recomputeDirty();
   }
 
   /**
@@ -129,31 +128,31 @@ export class SimFileNode {
    * a later sync does not retry, although processes can still read it (Rebello et al., ATC 2020).
    */
   failSync(mark: number, random: Random): void {
-    for (const change of this.#settle(mark)) decide(this.durable, change, random);
-    this.#markAllDirty();
+    for (const change of this.#takeUnsynced(mark)) applyPartially(this.durable, change, random);
+    this.#recomputeDirty();
   }
 
   /** A durable write whose sync failed. */
   failDurably(change: Write, random: Random): void {
     applyTo(this.seen, change);
-    decide(this.durable, change, random);
+    applyPartially(this.durable, change, random);
   }
 
   /** A power failure: each unsynced change is kept, lost or torn. */
   losePower(random: Random): void {
-    for (const { change } of this.#unsynced) decide(this.durable, change, random);
-    for (const begun of this.inFlight) decide(this.durable, begun.change(), random);
+    for (const { change } of this.#unsynced) applyPartially(this.durable, change, random);
+    for (const pending of this.inFlight) applyPartially(this.durable, pending.change(), random);
     this.#unsynced = [];
     this.inFlight.clear();
-    this.#markAllDirty();
+    this.#recomputeDirty();
     this.seen = this.durable.clone();
     this.handles = 0;
   }
 
   /** A process crash without an OS crash: each change in flight either completes or is lost. */
   loseProcess(random: Random): void {
-    for (const begun of this.inFlight) {
-      if (random.fraction() < 0.5) this.apply(begun.change());
+    for (const pending of this.inFlight) {
+      if (random.fraction() < 0.5) this.apply(pending.change());
     }
     this.inFlight.clear();
     this.handles = 0;
@@ -169,7 +168,7 @@ export class SimFileNode {
    * new bytes, as the page that holds both does. A fully covered write is dropped.
    */
   #supersede({ position, bytes }: Write): void {
-    if (this.#resizes > 0) this.#settleSizes();
+    if (this.#resizes > 0) this.#syncSizeChanges();
     const end = position + bytes.length;
     let covered = false;
     for (const each of this.#unsynced) {
@@ -189,22 +188,22 @@ export class SimFileNode {
       if (change.kind !== 'write') return true;
       return change.position < position || change.position + change.bytes.length > end;
     });
-    this.#markAllDirty();
+    this.#recomputeDirty();
   }
 
   /** Syncs pending size changes, because a durable write also makes the size durable. */
-  #settleSizes(): void {
+  #syncSizeChanges(): void {
     const last = this.#unsynced.findLast(({ change }) => change.kind === 'size');
     if (last !== undefined) this.syncUpTo(last.number + 1);
   }
 
-  #settle(mark: number): FileChange[] {
+  #takeUnsynced(mark: number): FileChange[] {
     let count = 0;
     while (count < this.#unsynced.length && this.#unsynced[count]!.number < mark) count++;
     return this.#unsynced.splice(0, count).map(({ change }) => change);
   }
 
-  #markAllDirty(): void {
+  #recomputeDirty(): void {
     this.#dirty.clear();
     this.#resizes = 0;
     this.#unsyncedFrom = Number.POSITIVE_INFINITY;
@@ -227,7 +226,7 @@ export class SimFileNode {
   }
 }
 
-/** A directory: its names as processes see them, and as they are on disk. */
+/** A directory, with its visible (`seen`) and durable entries. */
 export class SimDirectoryNode {
   readonly kind = 'directory';
   seen = new Map<string, SimNodeOnDisk>();
@@ -254,11 +253,11 @@ function applyTo(content: PagedBytes, change: FileChange): void {
   else content.allocate(change.sizeBytes);
 }
 
-/** Keeps a change, loses it, or keeps any of its sectors. */
-function decide(content: PagedBytes, change: FileChange, random: Random): void {
-  const fate = random.below(3);
-  if (fate === 0) return;
-  if (fate === 1 || change.kind !== 'write') {
+/** Applies a change completely, not at all, or for a random subset of its sectors. */
+function applyPartially(content: PagedBytes, change: FileChange, random: Random): void {
+  const outcome = random.below(3);
+  if (outcome === 0) return;
+  if (outcome === 1 || change.kind !== 'write') {
     applyTo(content, change);
     return;
   }

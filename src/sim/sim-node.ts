@@ -1,6 +1,6 @@
 /**
- * A simulated machine: what outlives a process (its volume, its clocks, its address), and the one
- * process that runs on it, or none.
+ * A simulated machine. It has a volume, clocks and an address, which outlive its processes, and
+ * runs at most one process at a time.
  */
 import { assert } from '../base/assert.ts';
 import { type Logger, silentLogger } from '../ports/logger.ts';
@@ -19,7 +19,7 @@ import type { SimStream } from './sim-stream.ts';
 import { type SimListener, SimStreams, type StreamEndpoint } from './sim-streams.ts';
 import { SimVolume, type VolumeProfile } from './sim-volume.ts';
 
-/** What a process runs, from its start; it has nothing but its ports. */
+/** A process's entry point. It reaches time, disk and network only through `ports`. */
 export type Program = (ports: Ports) => void;
 
 /** Options of a simulated node. */
@@ -119,7 +119,7 @@ export class SimNode implements PacketHost, StreamEndpoint {
   /** Runs a program now and after each {@link restart}. */
   run(program: Program): void {
     this.#program = program;
-    if (this.#process !== null) this.#begin(this.#process);
+    if (this.#process !== null) this.#scheduleProgram(this.#process);
   }
 
   /** Kills the process immediately. */
@@ -156,7 +156,7 @@ export class SimNode implements PacketHost, StreamEndpoint {
   restart(): void {
     assert(this.#process === null, () => `${this.name} runs`);
     this.#ports = this.#startProcess();
-    this.#begin(this.#process!);
+    this.#scheduleProgram(this.#process!);
   }
 
   /** Pauses the process, like SIGSTOP or a long garbage collection. */
@@ -186,7 +186,7 @@ export class SimNode implements PacketHost, StreamEndpoint {
     const process = new SimProcess(this.name, this.#scheduler);
     this.#process = process;
     this.#onProcess?.('running');
-    const ground = {
+    const fileContext = {
       volume: this.volume,
       process,
       random: random.fork(),
@@ -199,7 +199,7 @@ export class SimNode implements PacketHost, StreamEndpoint {
     return {
       clock: new SimClock(this.#scheduler, this.clocks, process, random.fork()),
       random: random.fork(),
-      disk: new SimDisk(ground),
+      disk: new SimDisk(fileContext),
       stores: new SimStores(this.volume, process),
       streams: new SimStreams(this.#network, this, process),
       packets: new SimPackets(this.#network, this, process),
@@ -208,7 +208,7 @@ export class SimNode implements PacketHost, StreamEndpoint {
     };
   }
 
-  #begin(process: SimProcess): void {
+  #scheduleProgram(process: SimProcess): void {
     const ports = this.#ports;
     process.plan(0, 'start', () => this.#program(ports));
   }

@@ -33,7 +33,7 @@ export class SimPackets implements Packets {
     this.#process = process;
   }
 
-  bind(address: Address, events: PacketEvents, answer: Answer<PacketSocket>): void {
+  bind(address: Address, events: PacketEvents, callback: Answer<PacketSocket>): void {
     assert(
       isIp(address.host),
       () => `a UDP socket must be bound to an IP address, not ${address.host}`,
@@ -43,11 +43,11 @@ export class SimPackets implements Packets {
       const socket = new SimPacketSocket(this.#network, this.#host, this.#process, events);
       const bound = this.#host.packetSockets.bind(address, socket);
       if (bound instanceof QuorateError) {
-        answer(bound);
+        callback(bound);
         return;
       }
       socket.address = bound;
-      answer(socket);
+      callback(socket);
     });
   }
 }
@@ -72,13 +72,15 @@ export class SimPacketSocket implements PacketSocket {
   send(bytes: Uint8Array, to: Address, done?: Done): void {
     assert(isIp(to.host), () => `UDP packets must be sent to an IP address, not ${to.host}`);
     if (!this.#process.calls()) return;
-    const large = bytes.length > packetBytesMax;
+    const isTooLarge = bytes.length > packetBytesMax;
     if (done !== undefined) {
-      this.#process.plan(0, 'packets: sent', () => done(large ? tooLarge(bytes.length) : null));
+      this.#process.plan(0, 'packets: sent', () =>
+        done(isTooLarge ? tooLarge(bytes.length) : null),
+      );
     }
-    if (large || this.#closed) return;
-    const home = isLoopback(to.host);
-    const from = { host: home ? '127.0.0.1' : this.#host.ip, port: this.address.port };
+    if (isTooLarge || this.#closed) return;
+    const isLocal = isLoopback(to.host);
+    const from = { host: isLocal ? '127.0.0.1' : this.#host.ip, port: this.address.port };
     const target = this.#network.hostAt(this.#host, to.host) as PacketHost | undefined;
     if (target !== undefined && (target === this.#host || !isLoopback(this.address.host))) {
       this.#transmit(bytes, from, to, target);
@@ -113,11 +115,11 @@ export class SimPacketSocket implements PacketSocket {
       }
       // Copy on send: the sender may reuse its buffer once the OS has accepted the packet.
       const content = network.deliver(bytes, faults);
-      this.#carry(content, from, to, target, faults);
+      this.#scheduleArrival(content, from, to, target, faults);
     }
   }
 
-  #carry(
+  #scheduleArrival(
     bytes: Uint8Array,
     from: Address,
     to: Address,

@@ -9,7 +9,7 @@ import type { Owner, Scheduler } from './scheduler.ts';
 /** How many events may come due while a process is paused. */
 const deferredMax = 1_000_000;
 
-/** What can be seen of a process from outside. */
+/** A process's externally visible state. */
 export type ProcessState = 'running' | 'paused' | 'down';
 
 export class SimProcess implements Owner {
@@ -51,7 +51,7 @@ export class SimProcess implements Owner {
     return false;
   }
 
-  /** Calls `crash` instead of the `count`-th call of a port from now, 1 … 2^53 − 1. */
+  /** Calls `crash` in place of the `count`-th port call from now. `count` is 1 … 2^53 − 1. */
   crashAtCall(count: number, crash: () => void): void {
     assert(Number.isSafeInteger(count) && count >= 1, () => `invalid call count ${count}`);
     this.#callsLeft = count;

@@ -22,7 +22,7 @@ import { SortedTable, type SortedView } from '../storage/sorted-table.ts';
 import type { SimProcess } from './sim-process.ts';
 import type { SimVolume } from './sim-volume.ts';
 
-/** What a store holds on a volume. */
+/** A store's persisted content. */
 export type StoreContent = SortedTable<Uint8Array>;
 
 /** See {@link Stores}. */
@@ -35,19 +35,19 @@ export class SimStores implements Stores {
     this.#process = process;
   }
 
-  open(path: string, answer: Answer<OrderedStore>): void {
+  open(path: string, callback: Answer<OrderedStore>): void {
     if (!this.#process.calls()) return;
     const parts = pathParts(path);
     this.#process.plan(this.#volume.latencyMs('names'), `store: open ${path}`, () => {
-      if (parts instanceof QuorateError) return answer(parts);
+      if (parts instanceof QuorateError) return callback(parts);
       const failed = this.#volume.failureOf('read', path);
-      if (failed !== null) return answer(failure('opening', path));
+      if (failed !== null) return callback(failure('opening', path));
       let content = this.#volume.stores.get(path);
       if (content === undefined) {
         content = new SortedTable();
         this.#volume.stores.set(path, content);
       }
-      answer(new SimStore(path, content, this.#volume, this.#process));
+      callback(new SimStore(path, content, this.#volume, this.#process));
     });
   }
 
@@ -74,7 +74,7 @@ class SimStore implements OrderedStore {
   readonly #process: SimProcess;
   /** Batches not yet durable. They are written one at a time, oldest first. */
   readonly #queue: { readonly change: Change; readonly done: Done }[] = [];
-  #unanswered = 0;
+  #pendingCount = 0;
   #closing: Done | undefined;
 
   constructor(path: string, content: StoreContent, volume: SimVolume, process: SimProcess) {
@@ -89,7 +89,7 @@ class SimStore implements OrderedStore {
   }
 
   range(range: StoreRange): IterableIterator<StorePair> {
-    return walk(this.#content, range);
+    return iterate(this.#content, range);
   }
 
   write(batch: readonly StoreWrite[], done: Done): void {
@@ -99,21 +99,21 @@ class SimStore implements OrderedStore {
         () => `a key of ${key.length} bytes`,
       );
     }
-    this.#give(
+    this.#enqueue(
       batch.map(({ key, value }) => ({ key: key.slice(), value: value?.slice() })),
       done,
     );
   }
 
   clear(done: Done): void {
-    this.#give('clear', done);
+    this.#enqueue('clear', done);
   }
 
   snapshot(): StoreSnapshot {
     const view = this.#content.snapshot();
     return {
       get: (key) => view.get(key)?.slice(),
-      range: (range) => walk(view, range),
+      range: (range) => iterate(view, range),
       close: () => {},
     };
   }
@@ -129,30 +129,30 @@ class SimStore implements OrderedStore {
   close(done: Done): void {
     assert(this.#closing === undefined, 'the store is closed');
     this.#closing = done;
-    if (this.#unanswered === 0) this.#end();
+    if (this.#pendingCount === 0) this.#finishClose();
   }
 
-  #give(change: Change, done: Done): void {
+  #enqueue(change: Change, done: Done): void {
     assert(this.#closing === undefined, 'the store is closed');
     if (!this.#process.calls()) return;
-    this.#unanswered++;
+    this.#pendingCount++;
     this.#queue.push({ change, done });
-    if (this.#queue.length === 1) this.#begin();
+    if (this.#queue.length === 1) this.#writeNext();
   }
 
-  #begin(): void {
+  #writeNext(): void {
     this.#process.plan(this.#volume.latencyMs('sync'), `store: write ${this.#path}`, () => {
       const { change, done } = this.#queue[0]!;
-      const wrong =
+      const errorCode =
         this.#volume.failureOf('write', this.#path) ?? this.#volume.failureOf('sync', this.#path);
-      if (wrong === null) this.#apply(change);
+      if (errorCode === null) this.#apply(change);
       this.#process.plan(this.#volume.latencyMs('names'), `store: written ${this.#path}`, () => {
         this.#queue.shift();
-        if (this.#queue.length > 0) this.#begin();
-        const full = wrong === 'disk-full' || wrong === 'short-write';
-        this.#unanswered--;
-        done(wrong === null ? null : failure('writing to', this.#path, full));
-        if (this.#unanswered === 0 && this.#closing !== undefined) this.#end();
+        if (this.#queue.length > 0) this.#writeNext();
+        const full = errorCode === 'disk-full' || errorCode === 'short-write';
+        this.#pendingCount--;
+        done(errorCode === null ? null : failure('writing to', this.#path, full));
+        if (this.#pendingCount === 0 && this.#closing !== undefined) this.#finishClose();
       });
     });
   }
@@ -171,7 +171,7 @@ class SimStore implements OrderedStore {
     }
   }
 
-  #end(): void {
+  #finishClose(): void {
     const done = this.#closing!;
     this.#process.plan(this.#volume.latencyMs('names'), `store: close ${this.#path}`, () =>
       done(null),
@@ -179,13 +179,13 @@ class SimStore implements OrderedStore {
   }
 }
 
-function* walk(view: SortedView<Uint8Array>, range: StoreRange): IterableIterator<StorePair> {
+function* iterate(view: SortedView<Uint8Array>, range: StoreRange): IterableIterator<StorePair> {
   for (const cursor = view.cursor(range); cursor.valid; cursor.advance()) {
     yield { key: cursor.key.slice(), value: cursor.value.slice() };
   }
 }
 
-function failure(doing: string, path: string, full = false): QuorateError {
-  const message = `${doing} the store ${path}: simulated`;
+function failure(operation: string, path: string, full = false): QuorateError {
+  const message = `${operation} the store ${path}: simulated`;
   return new QuorateError(full ? 'disk-full' : 'disk-failed', message, { details: { path } });
 }

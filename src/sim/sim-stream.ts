@@ -61,9 +61,9 @@ export class SimStream implements Stream {
   #ending = false;
   #endSent = false;
   #endReceived = false;
-  #over = false;
-  #unconfirmedBytes = 0;
-  #confirming = false;
+  #closed = false;
+  #unacknowledgedBytes = 0;
+  #ackInFlight = false;
 
   constructor(end: StreamEnd, other: { readonly host: Host; readonly address: Address }) {
     this.#end = end;
@@ -99,7 +99,7 @@ export class SimStream implements Stream {
   }
 
   get over(): boolean {
-    return this.#over;
+    return this.#closed;
   }
 
   get bufferedBytes(): number {
@@ -112,7 +112,7 @@ export class SimStream implements Stream {
   }
 
   write(buffers: readonly Uint8Array[]): boolean {
-    if (this.#over || this.#ending || !this.#end.process.calls()) return false;
+    if (this.#closed || this.#ending || !this.#end.process.calls()) return false;
     for (const buffer of buffers) {
       if (buffer.length === 0) continue;
       this.#queue.push(buffer);
@@ -132,14 +132,14 @@ export class SimStream implements Stream {
   }
 
   end(): void {
-    if (this.#over || this.#ending || !this.#end.process.calls()) return;
+    if (this.#closed || this.#ending || !this.#end.process.calls()) return;
     this.#ending = true;
     this.#pump();
   }
 
   destroy(): void {
-    if (this.#over || !this.#end.process.calls()) return;
-    this.#leave();
+    if (this.#closed || !this.#end.process.calls()) return;
+    this.#closeGracefully();
     this.#notifyClosed(null);
   }
 
@@ -149,13 +149,13 @@ export class SimStream implements Stream {
 
   resume(): void {
     this.#paused = false;
-    if (this.#arrived.length === 0 || this.#over || !this.#end.process.calls()) return;
-    this.#end.process.plan(0, 'stream: resumed', () => this.#take());
+    if (this.#arrived.length === 0 || this.#closed || !this.#end.process.calls()) return;
+    this.#end.process.plan(0, 'stream: resumed', () => this.#deliverArrived());
   }
 
   /** Closes the stream with an error. */
   fail(code: ErrorCode, message: string): void {
-    if (this.#over) return;
+    if (this.#closed) return;
     this.#stop();
     this.#pipe.close();
     this.#notifyClosed(new QuorateError(code, message));
@@ -163,15 +163,15 @@ export class SimStream implements Stream {
 
   /** Closes a connection that the OS accepted but the listener rejects. */
   turnAway(): void {
-    if (!this.#over) this.#leave();
+    if (!this.#closed) this.#closeGracefully();
   }
 
   /** This end's process was killed, so its OS closes or resets the connection. */
   orphan(): void {
-    if (this.#over) return;
+    if (this.#closed) return;
     const { network, host } = this.#end;
     if (network.random.fraction() < 0.5) {
-      this.#leave();
+      this.#closeGracefully();
       return;
     }
     this.#stop();
@@ -181,20 +181,20 @@ export class SimStream implements Stream {
 
   /** This end's machine lost power, so the peer is not notified. */
   vanish(): void {
-    if (this.#over) return;
+    if (this.#closed) return;
     this.#stop();
     this.#pipe.close();
   }
 
   /** Closes this end. Data in flight arrives first, then the end of the stream. */
-  #leave(): void {
+  #closeGracefully(): void {
     this.#stop();
     if (!this.#endSent) this.#pipe.send(null);
     this.#endSent = true;
   }
 
   #stop(): void {
-    this.#over = true;
+    this.#closed = true;
     this.#queue = [];
     this.#queuedBytes = 0;
     this.#arrived = [];
@@ -258,7 +258,7 @@ export class SimStream implements Stream {
   /** Receives a chunk from the peer's pipe. */
   #arrive(chunk: Piece): void {
     const { network, host, process } = this.#end;
-    if (this.#over || !process.alive) {
+    if (this.#closed || !process.alive) {
       // The socket is gone, so the OS responds with a reset.
       if (chunk !== null) this.#peer!.#resetSoon(host);
       return;
@@ -270,54 +270,57 @@ export class SimStream implements Stream {
       return `stream ${from.name} → ${host.name}, ${chunk === null ? 'end' : `${chunk.length} bytes`}`;
     });
     this.#arrived.push(content);
-    process.receive('stream: received', () => this.#take());
+    process.receive('stream: received', () => this.#deliverArrived());
   }
 
   /** Delivers received data to the program, unless the stream is paused. */
-  #take(): void {
-    while (this.#open && !this.#paused && !this.#over && this.#arrived.length > 0) {
+  #deliverArrived(): void {
+    while (this.#open && !this.#paused && !this.#closed && this.#arrived.length > 0) {
       const chunk = this.#arrived.shift()!;
       if (chunk === null) {
         this.#endReceived = true;
         this.#events?.ended?.();
         this.#closeIfBothEnded();
       } else {
-        this.#peer!.#confirm(chunk.length, this.#end.host);
+        this.#peer!.#acknowledge(chunk.length, this.#end.host);
         this.#events?.received(chunk);
       }
     }
   }
 
   #closeIfBothEnded(): void {
-    if (this.#over || !this.#endSent || !this.#endReceived) return;
+    if (this.#closed || !this.#endSent || !this.#endReceived) return;
     this.#stop();
     this.#notifyClosed(null);
   }
 
-  /** The peer consumed bytes, which opens the window: after a delay if the writer is blocked. */
-  #confirm(bytes: number, from: Host): void {
+  /**
+   * Opens the window by the bytes that the peer has consumed. If the writer is blocked, the
+   * acknowledgement takes a network delay.
+   */
+  #acknowledge(bytes: number, from: Host): void {
     if (this.#queue.length === 0 && !this.#full) {
       this.#inFlightBytes -= bytes;
       return;
     }
-    this.#unconfirmedBytes += bytes;
-    if (this.#confirming) return;
-    this.#confirming = true;
+    this.#unacknowledgedBytes += bytes;
+    if (this.#ackInFlight) return;
+    this.#ackInFlight = true;
     const { network, host } = this.#end;
     const arrive = (): void => {
       if (!network.reaches(from.name, host.name)) {
         network.scheduler.plan(retransmitMs[0], null, 'stream: confirm', arrive);
         return;
       }
-      this.#confirming = false;
-      this.#inFlightBytes -= this.#unconfirmedBytes;
-      this.#unconfirmedBytes = 0;
-      if (this.#over || !this.#end.process.alive) return;
+      this.#ackInFlight = false;
+      this.#inFlightBytes -= this.#unacknowledgedBytes;
+      this.#unacknowledgedBytes = 0;
+      if (this.#closed || !this.#end.process.alive) return;
       this.#pump();
       if (!this.#full || this.#queue.length > 0) return;
       this.#full = false;
       this.#end.process.receive('stream: drained', () => {
-        if (!this.#over) this.#events?.drained?.();
+        if (!this.#closed) this.#events?.drained?.();
       });
     };
     const delayMs = network.delayMs(network.faultsBetween(from, host));

@@ -31,7 +31,7 @@ const localPorts = 20_000;
 export interface StreamEndpoint extends Host {
   readonly hasPower: boolean;
   readonly streamListeners: HostSockets<SimListener>;
-  /** The ends of streams that its process has. */
+  /** The open stream ends of the node's process. */
   readonly streams: Set<SimStream>;
 }
 
@@ -48,27 +48,27 @@ export class SimStreams implements Streams {
     this.#process = process;
   }
 
-  listen(options: ListenOptions, events: ListenerEvents, answer: Answer<Listener>): void {
+  listen(options: ListenOptions, events: ListenerEvents, callback: Answer<Listener>): void {
     if (!this.#process.calls()) return;
     this.#process.plan(0, 'streams: listen', () => {
       if (options.tls !== undefined) {
-        answer(noTls());
+        callback(noTls());
         return;
       }
       const [ip] = this.#network.resolve(options.address.host);
       if (ip === undefined) {
-        answer(failure('name-not-resolved', `unknown host ${options.address.host}`));
+        callback(failure('name-not-resolved', `unknown host ${options.address.host}`));
         return;
       }
       const listener = new SimListener(this.#host, this.#process, options, events);
       const address = { host: ip, port: options.address.port };
       const bound = this.#host.streamListeners.bind(address, listener);
       if (!(bound instanceof QuorateError)) listener.address = bound;
-      answer(bound instanceof QuorateError ? bound : listener);
+      callback(bound instanceof QuorateError ? bound : listener);
     });
   }
 
-  connect(options: ConnectOptions, answer: Answer<Stream>): Cancel {
+  connect(options: ConnectOptions, callback: Answer<Stream>): Cancel {
     const { timeoutMs } = options;
     assert(
       timeoutMs >= 1 && timeoutMs <= timerDelayMsMax,
@@ -76,13 +76,13 @@ export class SimStreams implements Streams {
     );
     if (!this.#process.calls()) return () => {};
     const localPort = localPortMin + (this.#connections++ % localPorts);
-    const attempt = new Attempt(
+    const attempt = new ConnectAttempt(
       this.#network,
       this.#host,
       this.#process,
       options,
       localPort,
-      answer,
+      callback,
     );
     attempt.begin();
     return () => attempt.cancel();
@@ -92,11 +92,11 @@ export class SimStreams implements Streams {
     return [{ network: 'eth0', host: this.#host.ip }];
   }
 
-  resolve(host: string, answer: Answer<readonly string[]>): void {
+  resolve(host: string, callback: Answer<readonly string[]>): void {
     if (!this.#process.calls()) return;
     this.#process.plan(0.1, 'streams: resolve', () => {
       const found = this.#network.resolve(host);
-      answer(found.length > 0 ? found : failure('name-not-resolved', `unknown host ${host}`));
+      callback(found.length > 0 ? found : failure('name-not-resolved', `unknown host ${host}`));
     });
   }
 }
@@ -140,7 +140,7 @@ export class SimListener implements Listener {
     network: SimNetwork,
     client: { host: StreamEndpoint; address: Address },
     at: Address,
-    forgotten: () => void,
+    onEndClosed: () => void,
   ): SimStream {
     const end = {
       network,
@@ -151,7 +151,7 @@ export class SimListener implements Listener {
       forget: (stream: SimStream) => {
         this.#connections--;
         this.#host.streams.delete(stream);
-        forgotten();
+        onEndClosed();
       },
     };
     const stream = new SimStream(end, client);
@@ -179,13 +179,13 @@ export class SimListener implements Listener {
 }
 
 /** One attempt to connect. */
-class Attempt {
+class ConnectAttempt {
   readonly #network: SimNetwork;
   readonly #host: StreamEndpoint;
   readonly #process: SimProcess;
   readonly #options: ConnectOptions;
   readonly #localPort: number;
-  readonly #answer: Answer<Stream>;
+  readonly #callback: Answer<Stream>;
   #settled = false;
   #timeout: EventTicket | null = null;
 
@@ -195,14 +195,14 @@ class Attempt {
     process: SimProcess,
     options: ConnectOptions,
     localPort: number,
-    answer: Answer<Stream>,
+    callback: Answer<Stream>,
   ) {
     this.#network = network;
     this.#host = host;
     this.#process = process;
     this.#options = options;
     this.#localPort = localPort;
-    this.#answer = answer;
+    this.#callback = callback;
   }
 
   begin(): void {
@@ -217,7 +217,7 @@ class Attempt {
       this.#process.plan(0.1, 'streams: cannot connect', () => this.#settle(reason));
       return;
     }
-    this.#ask(ip, 0);
+    this.#sendRequest(ip, 0);
   }
 
   cancel(): void {
@@ -225,22 +225,22 @@ class Attempt {
     if (this.#timeout !== null) this.#network.scheduler.cancel(this.#timeout);
   }
 
-  #settle(answer: SimStream | QuorateError): void {
+  #settle(result: SimStream | QuorateError): void {
     if (this.#settled) return;
     this.cancel();
-    this.#answer(answer);
-    if (answer instanceof SimStream) answer.opened();
+    this.#callback(result);
+    if (result instanceof SimStream) result.opened();
   }
 
   /** Sends the connection request, and retries while the target is unreachable. */
-  #ask(ip: string, delayMs: number): void {
+  #sendRequest(ip: string, delayMs: number): void {
     const target = this.#network.hostAt(this.#host, ip) as StreamEndpoint | undefined;
     if (target === undefined) return;
-    const there = this.#network.delayMs(this.#network.faultsBetween(this.#host, target));
-    this.#network.scheduler.plan(delayMs + there, null, 'stream: ask', () => {
+    const latencyMs = this.#network.delayMs(this.#network.faultsBetween(this.#host, target));
+    this.#network.scheduler.plan(delayMs + latencyMs, null, 'stream: ask', () => {
       if (this.#settled || !this.#process.alive) return;
       const reached = target.hasPower && this.#network.reaches(this.#host.name, target.name);
-      if (!reached) this.#ask(ip, retryMs);
+      if (!reached) this.#sendRequest(ip, retryMs);
       else this.#arrive(target, { host: ip, port: this.#options.address.port });
     });
   }
@@ -249,18 +249,18 @@ class Attempt {
     const listener = target.streamListeners.at(at.host, at.port);
     if (listener === undefined) {
       const refused = failure('connection-refused', `nothing listens at ${at.host}:${at.port}`);
-      this.#return(target, () => this.#settle(refused));
+      this.#sendResponse(target, () => this.#settle(refused));
       return;
     }
-    const home = isLoopback(at.host);
-    const local = { host: home ? '127.0.0.1' : this.#host.ip, port: this.#localPort };
+    const isLocal = isLoopback(at.host);
+    const local = { host: isLocal ? '127.0.0.1' : this.#host.ip, port: this.#localPort };
     let ends = 2;
-    const forgotten = (): void => {
+    const onEndClosed = (): void => {
       if (--ends === 0) this.#network.streamClosed(breakable);
     };
     const client = { host: this.#host, address: local };
-    const theirs = listener.accept(this.#network, client, at, forgotten);
-    const ours = this.#ourEnd(local, { host: target, address: at }, forgotten);
+    const theirs = listener.accept(this.#network, client, at, onEndClosed);
+    const ours = this.#ourEnd(local, { host: target, address: at }, onEndClosed);
     SimStream.join(ours, theirs);
     const breakable: Breakable = {
       hosts: [this.#host, target],
@@ -271,7 +271,7 @@ class Attempt {
     };
     this.#network.streamOpened(breakable);
     listener.deliver(theirs);
-    this.#return(target, () => {
+    this.#sendResponse(target, () => {
       if (this.#settled) ours.orphan();
       else if (!ours.over) this.#settle(ours);
       else
@@ -284,7 +284,7 @@ class Attempt {
   #ourEnd(
     local: Address,
     other: { host: StreamEndpoint; address: Address },
-    forgotten: () => void,
+    onEndClosed: () => void,
   ): SimStream {
     const end = {
       network: this.#network,
@@ -294,7 +294,7 @@ class Attempt {
       limits: this.#options,
       forget: (stream: SimStream) => {
         this.#host.streams.delete(stream);
-        forgotten();
+        onEndClosed();
       },
     };
     const stream = new SimStream(end, other);
@@ -303,16 +303,16 @@ class Attempt {
   }
 
   /** Delivers the response to the client, retrying while the link is blocked. */
-  #return(target: StreamEndpoint, arrive: () => void): void {
+  #sendResponse(target: StreamEndpoint, arrive: () => void): void {
     const delayMs = this.#network.delayMs(this.#network.faultsBetween(target, this.#host));
-    const go = (): void => {
+    const deliver = (): void => {
       if (this.#network.reaches(target.name, this.#host.name)) {
         this.#process.receive('streams: connected', arrive);
       } else if (!this.#settled && this.#process.alive) {
-        this.#network.scheduler.plan(retryMs, null, 'stream: answer', go);
+        this.#network.scheduler.plan(retryMs, null, 'stream: answer', deliver);
       }
     };
-    this.#network.scheduler.plan(delayMs, null, 'stream: answer', go);
+    this.#network.scheduler.plan(delayMs, null, 'stream: answer', deliver);
   }
 }
 

@@ -74,7 +74,7 @@ export class SimVolume {
 
   recount(): void {
     this.#usedPages = 0;
-    for (const [, file] of this.#walk(this.#root, '')) this.#usedPages += file.seen.pageCount;
+    for (const [, file] of this.#filesIn(this.#root, '')) this.#usedPages += file.seen.pageCount;
   }
 
   // Fault injection, for tests and fault schedules.
@@ -91,7 +91,7 @@ export class SimVolume {
 
   /** The paths of all files. */
   files(): string[] {
-    return [...this.#walk(this.#root, '')].map(([path]) => path).sort();
+    return [...this.#filesIn(this.#root, '')].map(([path]) => path).sort();
   }
 
   /** A file's content as processes read it. */
@@ -126,7 +126,7 @@ export class SimVolume {
 
   /** Simulates a power failure: unsynced changes are randomly kept, lost or torn. */
   losePower(): void {
-    const keep = new Map<SimDirectoryNode, number>();
+    const survivingCounts = new Map<SimDirectoryNode, number>();
     if (this.profile === 'windows') {
       this.#makeDurable(this.#journal.slice(0, this.#random.below(this.#journal.length + 1)));
     } else {
@@ -134,11 +134,12 @@ export class SimVolume {
       for (const { directory } of this.#journal) {
         waiting.set(directory, (waiting.get(directory) ?? 0) + 1);
       }
-      for (const [directory, count] of waiting) keep.set(directory, this.#random.below(count + 1));
+      for (const [directory, count] of waiting)
+        survivingCounts.set(directory, this.#random.below(count + 1));
       for (const change of this.#journal) {
-        const left = keep.get(change.directory)!;
+        const left = survivingCounts.get(change.directory)!;
         if (left === 0) continue;
-        keep.set(change.directory, left - 1);
+        survivingCounts.set(change.directory, left - 1);
         this.#makeDurable([change]);
       }
     }
@@ -149,7 +150,7 @@ export class SimVolume {
 
   /** Simulates a killed process: the OS still persists the writes that it accepted. */
   loseProcess(): void {
-    for (const [, file] of this.#walk(this.#root, '')) file.loseProcess(this.#random);
+    for (const [, file] of this.#filesIn(this.#root, '')) file.loseProcess(this.#random);
     this.recount();
   }
 
@@ -233,9 +234,9 @@ export class SimVolume {
   latencyMs(operation: DiskOperation): number {
     const { operationMs, syncMs, stallChance, stallMs } = this.faults;
     const [from, to] = operation === 'sync' ? syncMs : operationMs;
-    const usual = (from + (to - from) * this.#random.fraction()) * this.slowness;
-    if (stallChance === 0 || this.#random.fraction() >= stallChance) return usual;
-    return usual + stallMs[0] + (stallMs[1] - stallMs[0]) * this.#random.fraction();
+    const baseMs = (from + (to - from) * this.#random.fraction()) * this.slowness;
+    if (stallChance === 0 || this.#random.fraction() >= stallChance) return baseMs;
+    return baseMs + stallMs[0] + (stallMs[1] - stallMs[0]) * this.#random.fraction();
   }
 
   #chance<T>(chance: number, outcome: T): T | null {
@@ -261,11 +262,11 @@ export class SimVolume {
     }
   }
 
-  *#walk(directory: SimDirectoryNode, path: string): Generator<[string, SimFileNode]> {
+  *#filesIn(directory: SimDirectoryNode, path: string): Generator<[string, SimFileNode]> {
     for (const [name, node] of directory.seen) {
       const at = path === '' ? name : `${path}/${name}`;
       if (node.kind === 'file') yield [at, node];
-      else yield* this.#walk(node, at);
+      else yield* this.#filesIn(node, at);
     }
   }
 }

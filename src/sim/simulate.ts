@@ -143,7 +143,7 @@ export class SimulationFailure extends Error {
   }
 }
 
-/** How a machine is opened on a member: what differs between kinds of machines. */
+/** Adapts one kind of state machine, typed or custom, to the simulator. */
 export interface MachineKind<Service> {
   readonly open: Subject<Service>['application']['open'];
   readonly fresh: (() => Machine) | undefined;
@@ -193,7 +193,7 @@ export function ownQueries<Definition extends AnyDefinition>({
 export async function simulateKind<Service>(
   kind: MachineKind<Service>,
   options: SimulateOptions<Service>,
-  telling: Pick<TrialOptions, 'replay' | 'readPlayer'> & {
+  reporting: Pick<TrialOptions, 'replay' | 'readPlayer'> & {
     /** Saves a failure's HTML page if requested. Returns a note for the error message. */
     readonly keepPage: (failure: FailureReport) => Promise<string>;
   },
@@ -221,9 +221,9 @@ export async function simulateKind<Service>(
   };
   for (let at = 0; at < seeds; at++) {
     const plan = planOf(seed + at, { members, faults, faultyMs });
-    const { result, failure } = await attempt(plan, begin, { shrinkRunsMax, ...telling });
+    const { result, failure } = await attempt(plan, begin, { shrinkRunsMax, ...reporting });
     if (failure !== undefined) {
-      const page = await telling.keepPage(failure);
+      const page = await reporting.keepPage(failure);
       throw new SimulationFailure({ ...failure, text: `${failure.text}\n\n${page}` });
     }
     const { events, virtualMs, operations } = result;

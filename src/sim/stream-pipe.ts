@@ -9,10 +9,10 @@ import { type Host, retransmitMs, type SimNetwork, streamTimeoutMs } from './net
 export type Piece = Uint8Array | null;
 
 /** The maximum number of chunks in flight. A stream's window keeps it far below this. */
-const piecesMax = 100_000;
+const chunksMax = 100_000;
 
-interface Travelling {
-  readonly piece: Piece;
+interface InFlightChunk {
+  readonly chunk: Piece;
   readonly arrivesMs: number;
 }
 
@@ -21,8 +21,8 @@ export class StreamPipe {
   readonly #from: Host;
   readonly #to: Host;
   readonly #deliver: (chunk: Piece) => void;
-  readonly #abort: () => void;
-  #chunks: Travelling[] = [];
+  readonly #onTimeout: () => void;
+  #chunks: InFlightChunk[] = [];
   #lastArrivalMs = 0;
   #stalledSinceMs: number | null = null;
   #retryMs = retransmitMs[0];
@@ -33,25 +33,25 @@ export class StreamPipe {
     network: SimNetwork,
     ends: { from: Host; to: Host },
     deliver: (chunk: Piece) => void,
-    giveUp: () => void,
+    onTimeout: () => void,
   ) {
     this.#network = network;
     this.#from = ends.from;
     this.#to = ends.to;
     this.#deliver = deliver;
-    this.#abort = giveUp;
+    this.#onTimeout = onTimeout;
   }
 
-  send(piece: Piece): void {
-    if (this.#closed || this.#chunks.length >= piecesMax) return;
+  send(chunk: Piece): void {
+    if (this.#closed || this.#chunks.length >= chunksMax) return;
     const { scheduler } = this.#network;
     const faults = this.#network.faultsBetween(this.#from, this.#to);
     let delayMs = this.#network.delayMs(faults);
     if (this.#network.happens(faults.lossChance)) delayMs += retransmitMs[0];
     const arrivesMs = Math.max(this.#lastArrivalMs, scheduler.nowMs + delayMs);
     this.#lastArrivalMs = arrivesMs;
-    this.#chunks.push({ piece, arrivesMs });
-    if (this.#chunks.length === 1) this.#await(arrivesMs - scheduler.nowMs);
+    this.#chunks.push({ chunk, arrivesMs });
+    if (this.#chunks.length === 1) this.#scheduleArrival(arrivesMs - scheduler.nowMs);
   }
 
   /** Drops the chunks in flight. */
@@ -61,7 +61,7 @@ export class StreamPipe {
     if (this.#ticket !== null) this.#network.scheduler.cancel(this.#ticket);
   }
 
-  #await(delayMs: number): void {
+  #scheduleArrival(delayMs: number): void {
     this.#ticket = this.#network.scheduler.plan(delayMs, null, 'stream', this.#arrive);
   }
 
@@ -72,18 +72,18 @@ export class StreamPipe {
       this.#stalledSinceMs ??= nowMs;
       if (nowMs - this.#stalledSinceMs >= streamTimeoutMs) {
         this.close();
-        this.#abort();
+        this.#onTimeout();
         return;
       }
-      this.#await(this.#retryMs);
+      this.#scheduleArrival(this.#retryMs);
       this.#retryMs = Math.min(retransmitMs[1], this.#retryMs * 2);
       return;
     }
     this.#stalledSinceMs = null;
     this.#retryMs = retransmitMs[0];
-    const { piece } = this.#chunks.shift()!;
+    const { chunk } = this.#chunks.shift()!;
     const next = this.#chunks[0];
-    if (next !== undefined) this.#await(Math.max(0, next.arrivesMs - nowMs));
-    this.#deliver(piece);
+    if (next !== undefined) this.#scheduleArrival(Math.max(0, next.arrivesMs - nowMs));
+    this.#deliver(chunk);
   };
 }

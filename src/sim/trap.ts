@@ -1,6 +1,6 @@
 /**
- * A trap for everything that would make a run differ when it is repeated: real time, randomness,
- * timers and I/O. While it is set, any use of them throws, which points to the line that bypassed the
+ * Traps the sources of nondeterminism: real time, randomness, timers and I/O. While the trap is
+ * set, using any of them throws, and the stack trace shows the line that bypassed the simulated
  * ports.
  */
 import { AssertionError } from '../base/assert.ts';
@@ -42,23 +42,23 @@ let restore: () => void = () => {};
  */
 export function trapNondeterminism(): () => void {
   if (depth++ === 0) restore = setTrap();
-  let lifted = false;
+  let released = false;
   return () => {
-    if (lifted) return;
-    lifted = true;
+    if (released) return;
+    released = true;
     if (--depth === 0) restore();
   };
 }
 
 function setTrap(): () => void {
   const undo: (() => void)[] = [];
-  for (const { of, object, names } of everything()) {
+  for (const { of, object, names } of trappedProperties()) {
     for (const name of names) {
       const before = Object.getOwnPropertyDescriptor(object, name);
       // An inherited method is shadowed by an own property, which is deleted afterwards.
       if (!(name in object) || before?.configurable === false) continue;
       const original: unknown = Reflect.get(object, name);
-      const value = standsIn[name]?.() ?? thrower(`${of}.${name}`, original);
+      const value = replacements[name]?.() ?? thrower(`${of}.${name}`, original);
       Object.defineProperty(object, name, {
         value,
         configurable: true,
@@ -78,7 +78,7 @@ function setTrap(): () => void {
   };
 }
 
-function everything(): Trapped[] {
+function trappedProperties(): Trapped[] {
   const trapped: Trapped[] = [
     {
       of: 'globalThis',
@@ -113,10 +113,10 @@ function syncBuiltins(): void {
 function trappedDate(): DateConstructor {
   return new Proxy(Date, {
     construct(target, input: [], newTarget) {
-      if (input.length === 0) caught('new Date()');
+      if (input.length === 0) throwTrapped('new Date()');
       return Reflect.construct(target, input, newTarget);
     },
-    apply: () => caught('Date()'),
+    apply: () => throwTrapped('Date()'),
     get(target, name) {
       if (name === 'now') return thrower('Date.now');
       return Reflect.get(target, name);
@@ -125,14 +125,14 @@ function trappedDate(): DateConstructor {
 }
 
 /** Replacements for globals that remain partly usable. */
-const standsIn: Readonly<Record<string, () => unknown>> = {
+const replacements: Readonly<Record<string, () => unknown>> = {
   Date: trappedDate,
   ...Object.fromEntries(runtimeErrorNames.map((name) => [name, () => remembering(name)])),
 };
 
-/** A function that throws, as do the original's function properties (hrtime.bigint). */
+/** A function that throws. So do its copies of the original's methods (`hrtime.bigint`). */
 function thrower(what: string, original?: unknown): () => never {
-  const trapped = (): never => caught(what);
+  const trapped = (): never => throwTrapped(what);
   if (typeof original !== 'function') return trapped;
   for (const [name, value] of Object.entries(original)) {
     if (typeof value === 'function') Reflect.set(trapped, name, thrower(`${what}.${name}`));
@@ -140,7 +140,7 @@ function thrower(what: string, original?: unknown): () => never {
   return trapped;
 }
 
-function caught(what: string): never {
+function throwTrapped(what: string): never {
   const instead = /random|uuid/i.test(what)
     ? 'random'
     : /date|now|hrtime/i.test(what)

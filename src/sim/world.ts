@@ -1,7 +1,7 @@
 /**
- * A simulated world: nodes, a network between them, and time that passes only from event to event.
- * Programs run on its ports as they do on real ones, through whatever faults a test brings, and a
- * run can be repeated from its seed, event by event.
+ * A simulated world: nodes, a network between them, and virtual time that jumps from event to
+ * event. Programs run on its ports as they do on real ones, under any faults that a test injects.
+ * The same seed reproduces a run exactly.
  *
  * @example
  * ```ts
@@ -50,22 +50,22 @@ export interface Limits {
 }
 
 /** The virtual time that may pass between promise drains when events are batched. */
-const settlingMs = 0.2;
+const drainIntervalMs = 0.2;
 
 /** Schedules a callback on the real event loop, after pending promise callbacks have run. */
 type EndOfRealTurn = (callback: () => void) => unknown;
 const endOfRealTurn: EndOfRealTurn = globalThis.setImmediate ?? turnByMessage();
 
 /** In Node, schedules a callback after pending promise callbacks, within the same turn. */
-const onceSettled: EndOfRealTurn = globalThis.process?.nextTick ?? endOfRealTurn;
+const afterPromises: EndOfRealTurn = globalThis.process?.nextTick ?? endOfRealTurn;
 
 /** How many promise drains run before yielding a real turn, so that timers and signals can fire. */
-const settlingsPerTurn = 64;
-let settlings = 0;
+const drainsPerTurn = 64;
+let drainCount = 0;
 
 /** Drains pending promise callbacks. */
-function settle(): Promise<void> {
-  const wait = ++settlings % settlingsPerTurn === 0 ? endOfRealTurn : onceSettled;
+function drainPromises(): Promise<void> {
+  const wait = ++drainCount % drainsPerTurn === 0 ? endOfRealTurn : afterPromises;
   return new Promise((resolve) => wait(resolve));
 }
 
@@ -91,7 +91,7 @@ export class World {
   readonly #nodes = new Map<string, SimNode>();
   readonly #nodeOptions: NodeOptions;
   readonly #trap: boolean;
-  #settleNow = false;
+  #drainRequested = false;
 
   constructor(options: WorldOptions) {
     this.seed = options.seed;
@@ -180,16 +180,16 @@ export class World {
     const endMs = this.nowMs + limitMs;
     const release = this.#trap ? trapNondeterminism() : () => {};
     try {
-      await settle();
+      await drainPromises();
       while (!condition()) {
-        const momentMs = this.nowMs + settlingMs;
+        const batchEndMs = this.nowMs + drainIntervalMs;
         for (let event = 0; event < eventsPerSettling; event++) {
-          const isDue = this.#settleNow || this.#scheduler.nextTimeMs() > momentMs;
+          const isDue = this.#drainRequested || this.#scheduler.nextTimeMs() > batchEndMs;
           if (event > 0 && isDue) break;
           this.#advance(condition, endMs);
         }
-        this.#settleNow = false;
-        await settle();
+        this.#drainRequested = false;
+        await drainPromises();
       }
     } finally {
       release();
@@ -204,10 +204,10 @@ export class World {
     const release = this.#trap ? trapNondeterminism() : () => {};
     try {
       while (this.#scheduler.nextTimeMs() <= timeMs) {
-        await settle();
+        await drainPromises();
         this.#scheduler.step();
       }
-      await settle();
+      await drainPromises();
     } finally {
       release();
     }
@@ -216,7 +216,7 @@ export class World {
 
   /** Tells {@link settleUntil} to drain callbacks soon, because an awaited promise has settled. */
   settleSoon(): void {
-    this.#settleNow = true;
+    this.#drainRequested = true;
   }
 
   #advance(condition: () => boolean, endMs: number): void {

@@ -1,8 +1,11 @@
 /**
- * Checks every change of membership (thesis, chapter 4): quorums of consecutive configurations
- * intersect, because at most one voter changes, or both sets decide together in between; only one
- * change is in progress at a time; learners do not vote; and no member campaigns before it has
- * applied the changes that it knows to be committed.
+ * Checks every membership change (Raft thesis, chapter 4):
+ *
+ * - Quorums of consecutive configurations intersect: at most one voter changes, or a joint
+ *   configuration comes between them.
+ * - Only one change is in progress at a time.
+ * - Learners do not vote.
+ * - No member campaigns before it has applied the changes that it knows to be committed.
  */
 import type { Replica } from '../../engine/group/replica.ts';
 import type { ConfigurationState } from '../../raft/configuration.ts';
@@ -14,24 +17,24 @@ import type { Findings } from './findings.ts';
 const readBytesMax = 2 ** 20;
 
 /** A replica's state after the previous event. */
-interface Before {
+interface PreviousState {
   role: string;
   term: number;
   lastIndex: number;
   commit: number;
-  /** While it leads: the indexes of unapplied configuration changes. */
+  /** While the replica is leader: the indexes of unapplied configuration changes. */
   changes: number[];
 }
 
 /** Checks one replica of one process. */
 export class ConfigurationChecker {
   readonly #findings: Findings;
-  readonly #where: string;
-  readonly #before: Before;
+  readonly #label: string;
+  readonly #before: PreviousState;
 
   constructor(findings: Findings, name: string, replica: Replica) {
     this.#findings = findings;
-    this.#where = `${name}, group ${replica.id}`;
+    this.#label = `${name}, group ${replica.id}`;
     const { role, term, log } = replica.raft.core;
     const { committed: commit } = log;
     this.#before = { role, term, lastIndex: log.lastIndex(), commit, changes: [] };
@@ -41,7 +44,7 @@ export class ConfigurationChecker {
       const from = raft.core.configuration;
       const result = applyChange(change);
       // A forced change, which recovers from quorum loss, need not overlap the previous quorum.
-      if (change.transition !== 'forced') this.#follows(from, raft.core.configuration);
+      if (change.transition !== 'forced') this.#checkTransition(from, raft.core.configuration);
       return result;
     };
   }
@@ -52,14 +55,14 @@ export class ConfigurationChecker {
     const { role, term, log } = raft.core;
     const lastIndex = log.lastIndex();
     if (role === 'leader') {
-      const leads = before.role === 'leader' && before.term === term;
-      if (!leads) before.changes = changesOf(log, log.applied, lastIndex);
+      const wasLeader = before.role === 'leader' && before.term === term;
+      if (!wasLeader) before.changes = changesOf(log, log.applied, lastIndex);
       else if (lastIndex > before.lastIndex) {
         before.changes.push(...changesOf(log, before.lastIndex, lastIndex));
       }
       before.changes = before.changes.filter((index) => index > log.applied);
       if (before.changes.length > 1) {
-        const message = `${this.#where}: configuration changes ${before.changes.join(' and ')} are in flight together in term ${term}`;
+        const message = `${this.#label}: configuration changes ${before.changes.join(' and ')} are in flight together in term ${term}`;
         this.#findings.report('one-change', message);
       }
     } else if (
@@ -67,9 +70,9 @@ export class ConfigurationChecker {
       before.role === 'follower' &&
       log.committed === before.commit
     ) {
-      const [open] = changesOf(log, log.applied, log.committed);
-      if (open !== undefined) {
-        const message = `${this.#where}: started an election before applying configuration change ${open}`;
+      const [unapplied] = changesOf(log, log.applied, log.committed);
+      if (unapplied !== undefined) {
+        const message = `${this.#label}: started an election before applying configuration change ${unapplied}`;
         this.#findings.report('unapplied-change', message);
       }
     }
@@ -79,12 +82,12 @@ export class ConfigurationChecker {
     before.commit = log.committed;
   }
 
-  #follows(from: ConfigurationState, to: ConfigurationState): void {
-    const wrong = breaks(from, to);
-    if (wrong === undefined) return;
-    const shown = (each: ConfigurationState): string =>
+  #checkTransition(from: ConfigurationState, to: ConfigurationState): void {
+    const violation = breaks(from, to);
+    if (violation === undefined) return;
+    const describe = (each: ConfigurationState): string =>
       `${each.voters} (${each.votersOutgoing}), learners ${each.learners}`;
-    const message = `${this.#where}: ${shown(from)} is followed by ${shown(to)}: ${wrong}`;
+    const message = `${this.#label}: ${describe(from)} is followed by ${describe(to)}: ${violation}`;
     this.#findings.report('quorums-apart', message);
   }
 }
@@ -107,7 +110,7 @@ export function breaks(from: ConfigurationState, to: ConfigurationState): string
       ? undefined
       : 'the voters differ from the incoming voters of the joint configuration';
   // A new group has no previous quorum to intersect with.
-  const moved = from.voters.length === 0 ? 0 : apart(from.voters, to.voters);
+  const moved = from.voters.length === 0 ? 0 : differenceCount(from.voters, to.voters);
   return moved <= 1 ? undefined : `${moved} voters changed at once`;
 }
 
@@ -117,7 +120,7 @@ export function majorities(
   has: (voter: MemberId) => boolean,
 ): boolean {
   return [voters, votersOutgoing].every(
-    (half) => half.length === 0 || 2 * half.filter(has).length > half.length,
+    (voterSet) => voterSet.length === 0 || 2 * voterSet.filter(has).length > voterSet.length,
   );
 }
 
@@ -127,12 +130,12 @@ function changesOf(log: Log, from: number, to: number): number[] {
   return entries.filter(({ type }) => type === 'configuration').map(({ index }) => index);
 }
 
-function apart(a: readonly number[], b: readonly number[]): number {
+function differenceCount(a: readonly number[], b: readonly number[]): number {
   return a.filter((id) => !b.includes(id)).length + b.filter((id) => !a.includes(id)).length;
 }
 
 function same(a: readonly number[], b: readonly number[]): boolean {
-  return apart(a, b) === 0;
+  return differenceCount(a, b) === 0;
 }
 
 function sameState(a: ConfigurationState, b: ConfigurationState): boolean {

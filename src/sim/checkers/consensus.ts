@@ -3,10 +3,10 @@
  * crashes:
  *
  * - There is at most one leader per term.
- * - Terms and votes that others were told of are never forgotten.
+ * - A member never forgets a term or vote that it has sent to a peer.
  * - A leader never truncates its log.
  * - A leader commits only entries of its own term that a quorum of voters has acknowledged (§5.4.2).
- * - What a follower acknowledges is what the leader has there (§5.3).
+ * - An entry that a follower acknowledges matches the leader's entry at that index (§5.3).
  * - An acknowledged entry stays in the log for the rest of the term, and survives a crash.
  * - A committed entry never changes, and every later leader has it.
  * - The commit and applied indexes never decrease.
@@ -37,7 +37,7 @@ interface GroupInfo {
   /** The leader of each term. */
   readonly leaders: Map<number, string>;
   /** The Raft state of the most recently elected leader. If that has crashed, its last state. */
-  leading: Core | undefined;
+  latestLeader: Core | undefined;
   /** Committed entries by index, except those that were compacted before the checker saw them. */
   readonly committed: Map<number, Committed>;
   /** The highest commit index of each term with commits, in ascending order. */
@@ -53,8 +53,8 @@ interface GroupInfo {
   readonly granted: { term: number; voter: MemberId; candidate: MemberId }[];
 }
 
-/** What a member has promised its peers, and must honor after a crash. */
-interface Invariants {
+/** The terms, votes and acknowledgements that a member has sent, and must honor after a crash. */
+interface Commitments {
   /** The highest term in which it sent a vote or an acknowledgement. */
   term: number;
   votes: Map<number, MemberId>;
@@ -63,7 +63,7 @@ interface Invariants {
 }
 
 /** A replica's state after the previous event. */
-interface Before {
+interface PreviousState {
   term: number;
   role: string;
   lastIndex: number;
@@ -77,7 +77,7 @@ interface Before {
 export interface WatchedIncarnation {
   readonly name: string;
   readonly number: number;
-  readonly before: Map<number, Before>;
+  readonly before: Map<number, PreviousState>;
   readonly configurations: Map<number, ConfigurationChecker>;
   /** What the process has made durable. */
   readonly ledger: DurableLedger;
@@ -90,11 +90,11 @@ export class ConsensusChecker {
   readonly #findings: Findings;
   readonly #onLeader: LeaderListener;
   readonly #groups = new Map<number, GroupInfo>();
-  /** What each member has promised its peers, by member name and group. */
-  readonly #promises = new Map<string, Map<number, Invariants>>();
+  /** By member name and group. */
+  readonly #commitments = new Map<string, Map<number, Commitments>>();
   /** Members whose disk was corrupted on purpose, and may have lost durable state. */
   readonly forgiven = new Set<string>();
-  /** How many entries were compared with what others have committed. */
+  /** How many committed entries were compared with another member's copy. */
   entriesChecked = 0;
 
   constructor(findings: Findings, onLeader: LeaderListener) {
@@ -109,8 +109,8 @@ export class ConsensusChecker {
 
   /** Records that a member applied a membership change. */
   changed(group: number, index: number): void {
-    const facts = this.#facts(group);
-    facts.lastChange = Math.max(facts.lastChange, index);
+    const info = this.#groupInfo(group);
+    info.lastChange = Math.max(info.lastChange, index);
   }
 
   /** The index of the latest membership change applied on any member, or 0. */
@@ -123,30 +123,31 @@ export class ConsensusChecker {
   }
 
   /** Checks all replicas of a member after it has handled an event. */
-  look(life: WatchedIncarnation, replicas: Iterable<Replica>): void {
+  look(incarnation: WatchedIncarnation, replicas: Iterable<Replica>): void {
     for (const replica of replicas) {
-      if (this.#lookAt(life, replica)) life.configurations.get(replica.id)?.look(replica);
+      if (this.#checkReplica(incarnation, replica))
+        incarnation.configurations.get(replica.id)?.look(replica);
     }
   }
 
   /** Returns whether the event changed the replica. Most events do not. */
-  #lookAt(life: WatchedIncarnation, replica: Replica): boolean {
+  #checkReplica(incarnation: WatchedIncarnation, replica: Replica): boolean {
     const { core } = replica.raft;
     const { term, role, log, configuration } = core;
     const lastIndex = log.lastIndex();
     const { committed: commit, applied } = log;
-    let before = life.before.get(replica.id);
+    let before = incarnation.before.get(replica.id);
     if (before === undefined) {
       before = { term: 0, role: 'follower', lastIndex: 0, commit: 0, applied: 0, configuration };
-      life.before.set(replica.id, before);
-      life.ledger.begin(replica.id, { lastIndex, term, vote: core.vote });
-      const { configurations, name } = life;
+      incarnation.before.set(replica.id, before);
+      incarnation.ledger.begin(replica.id, { lastIndex, term, vote: core.vote });
+      const { configurations, name } = incarnation;
       configurations.set(replica.id, new ConfigurationChecker(this.#findings, name, replica));
-      const { confirmations } = this.#facts(replica.id);
+      const { confirmations } = this.#groupInfo(replica.id);
       const committed = (): number => this.committedIndex(replica.id);
       watchReads(this.#findings, replica, { name, committed, confirmations });
       watchVotes(this.#findings, replica, name);
-      this.#returned(life, replica, lastIndex);
+      this.#checkRestart(incarnation, replica, lastIndex);
     } else if (
       before.term === term &&
       before.role === role &&
@@ -156,29 +157,30 @@ export class ConsensusChecker {
     ) {
       return false;
     }
-    const where = (): string => `${life.name}, group ${replica.id}`;
-    if (term < before.term) this.#wrong('term', `${where()}: term ${before.term} became ${term}`);
+    const where = (): string => `${incarnation.name}, group ${replica.id}`;
+    if (term < before.term) this.#report('term', `${where()}: term ${before.term} became ${term}`);
     if (commit < before.commit) {
-      this.#wrong('commit', `${where()}: commit index ${before.commit} became ${commit}`);
+      this.#report('commit', `${where()}: commit index ${before.commit} became ${commit}`);
     }
     if (applied > commit)
-      this.#wrong('commit', `${where()}: applied index ${applied} exceeds commit index ${commit}`);
+      this.#report('commit', `${where()}: applied index ${applied} exceeds commit index ${commit}`);
     if (role === 'leader') {
-      const leads = before.role === 'leader' && before.term === term;
-      if (!leads) this.#elected(life, replica, lastIndex);
+      const wasLeader = before.role === 'leader' && before.term === term;
+      if (!wasLeader) this.#checkElection(incarnation, replica, lastIndex);
       else if (lastIndex < before.lastIndex) {
         const message = `${where()}: as leader of term ${term} it truncated its log to ${lastIndex}`;
-        this.#wrong('leader-append-only', message);
+        this.#report('leader-append-only', message);
       }
-      if (leads && commit > before.commit) this.#commits(life, replica, before.configuration);
+      if (wasLeader && commit > before.commit)
+        this.#checkLeaderCommit(incarnation, replica, before.configuration);
     } else if (term === before.term && lastIndex < before.lastIndex) {
-      const promises = this.#promises.get(life.name)?.get(replica.id);
-      if (promises?.ackedTerm === term && lastIndex < promises.ackedIndex) {
-        const message = `${where()}: acknowledged entry ${promises.ackedIndex} in term ${term}, then truncated its log to ${lastIndex}`;
-        this.#wrong('acknowledged-cut', message);
+      const commitments = this.#commitments.get(incarnation.name)?.get(replica.id);
+      if (commitments?.ackedTerm === term && lastIndex < commitments.ackedIndex) {
+        const message = `${where()}: acknowledged entry ${commitments.ackedIndex} in term ${term}, then truncated its log to ${lastIndex}`;
+        this.#report('acknowledged-cut', message);
       }
     }
-    if (commit > before.commit) this.#committed(life, replica, before.commit);
+    if (commit > before.commit) this.#checkCommittedEntries(incarnation, replica, before.commit);
     before.term = term;
     before.role = role;
     before.lastIndex = lastIndex;
@@ -189,70 +191,75 @@ export class ConsensusChecker {
   }
 
   /** Checks that a restarted replica still has the term, vote and entries that it promised. */
-  #returned(life: WatchedIncarnation, replica: Replica, lastIndex: number): void {
-    const promises = this.#promises.get(life.name)?.get(replica.id);
-    if (promises === undefined || this.forgiven.has(life.name)) return;
+  #checkRestart(incarnation: WatchedIncarnation, replica: Replica, lastIndex: number): void {
+    const commitments = this.#commitments.get(incarnation.name)?.get(replica.id);
+    if (commitments === undefined || this.forgiven.has(incarnation.name)) return;
     const { term, vote } = replica.raft.core;
-    const where = `${life.name}, group ${replica.id}, process ${life.number}`;
-    if (term < promises.term) {
-      this.#wrong(
+    const where = `${incarnation.name}, group ${replica.id}, process ${incarnation.number}`;
+    if (term < commitments.term) {
+      this.#report(
         'durable-term',
-        `${where}: restarted in term ${term} after sending messages in term ${promises.term}`,
+        `${where}: restarted in term ${term} after sending messages in term ${commitments.term}`,
       );
     }
-    const voted = promises.votes.get(term);
+    const voted = commitments.votes.get(term);
     if (voted !== undefined && voted !== vote) {
       const message = `${where}: voted for ${voted} in term ${term}, but restarted with vote ${vote}`;
-      this.#wrong('durable-vote', message);
+      this.#report('durable-vote', message);
     }
-    if (term === promises.ackedTerm && lastIndex < promises.ackedIndex) {
-      const message = `${where}: acknowledged entry ${promises.ackedIndex} in term ${term}, but restarted with last index ${lastIndex}`;
-      this.#wrong('durable-log', message);
+    if (term === commitments.ackedTerm && lastIndex < commitments.ackedIndex) {
+      const message = `${where}: acknowledged entry ${commitments.ackedIndex} in term ${term}, but restarted with last index ${lastIndex}`;
+      this.#report('durable-log', message);
     }
   }
 
-  #elected({ name, number }: WatchedIncarnation, replica: Replica, lastIndex: number): void {
-    const facts = this.#facts(replica.id);
+  #checkElection({ name, number }: WatchedIncarnation, replica: Replica, lastIndex: number): void {
+    const info = this.#groupInfo(replica.id);
     const { term, log } = replica.raft.core;
-    const who = `${name} (process ${number})`;
-    const known = facts.leaders.get(term);
-    if (known !== undefined && known !== who) {
-      const message = `group ${replica.id}, term ${term}: ${known} and ${who} are both leader, which violates election safety`;
-      this.#wrong('one-leader', message);
+    const leaderLabel = `${name} (process ${number})`;
+    const known = info.leaders.get(term);
+    if (known !== undefined && known !== leaderLabel) {
+      const message = `group ${replica.id}, term ${term}: ${known} and ${leaderLabel} are both leader, which violates election safety`;
+      this.#report('one-leader', message);
     }
-    if (known !== who) this.#voted(who, replica, facts);
-    facts.leaders.set(term, who);
-    facts.leading = replica.raft.core;
+    if (known !== leaderLabel) this.#checkElectionQuorum(leaderLabel, replica, info);
+    info.leaders.set(term, leaderLabel);
+    info.latestLeader = replica.raft.core;
     this.#onLeader(name, replica.id, term);
-    const before = facts.commitsByTerm.findLast((each) => each.term < term);
+    const before = info.commitsByTerm.findLast((each) => each.term < term);
     if (before === undefined) return;
-    const entry = facts.committed.get(before.index);
-    const held = log.term(before.index);
+    const entry = info.committed.get(before.index);
+    const localTerm = log.term(before.index);
     // The terms of compacted entries are no longer available.
-    const missing = lastIndex < before.index || (held !== undefined && entry?.term !== held);
+    const missing =
+      lastIndex < before.index || (localTerm !== undefined && entry?.term !== localTerm);
     if (missing && entry !== undefined) {
       const message =
-        `${who} leads group ${replica.id} in term ${term} without entry ${before.index} of term ` +
+        `${leaderLabel} leads group ${replica.id} in term ${term} without entry ${before.index} of term ` +
         `${entry.term}, which ${entry.by} had committed in term ${before.term}; its log ends at ` +
-        `${lastIndex}, and has term ${held} there`;
-      this.#wrong('leader-completeness', message);
+        `${lastIndex}, and has term ${localTerm} there`;
+      this.#report('leader-completeness', message);
     }
   }
 
   /** Checks that a leader has votes from a majority of each voter set. Learners do not count. */
-  #voted(who: string, { id: group, raft }: Replica, { granted }: GroupInfo): void {
+  #checkElectionQuorum(
+    leaderLabel: string,
+    { id: group, raft }: Replica,
+    { granted }: GroupInfo,
+  ): void {
     const { id, term, configuration } = raft.core;
     const { voters, votersOutgoing } = configuration;
     const votes = granted.filter((each) => each.term === term && each.candidate === id);
     const has = (voter: MemberId): boolean =>
       voter === id || votes.some((each) => each.voter === voter);
     if (majorities({ voters, votersOutgoing }, has)) return;
-    const message = `${who} leads group ${group} in term ${term}, without the votes of a majority`;
-    this.#wrong('election-quorum', message);
+    const message = `${leaderLabel} leads group ${group} in term ${term}, without the votes of a majority`;
+    this.#report('election-quorum', message);
   }
 
   /** Checks a leader's commit against the commit rule and the old or new configuration's quorum. */
-  #commits(
+  #checkLeaderCommit(
     { name, ledger }: WatchedIncarnation,
     replica: Replica,
     before: ConfigurationState,
@@ -261,22 +268,22 @@ export class ConsensusChecker {
     const index = log.committed;
     const where = (): string =>
       `${name} leads group ${replica.id} in term ${term} and commits entry ${index}`;
-    const held = log.term(index);
-    if (held !== undefined && held !== term) {
-      this.#wrong('commit-rule', `${where()} of term ${held}`);
+    const localTerm = log.term(index);
+    if (localTerm !== undefined && localTerm !== term) {
+      this.#report('commit-rule', `${where()} of term ${localTerm}`);
     }
-    const { acknowledged } = this.#facts(replica.id);
+    const { acknowledged } = this.#groupInfo(replica.id);
     const has = (voter: MemberId): boolean => {
       if (voter === id) return ledger.lastIndex(replica.id) >= index;
       // Use what it acknowledged in this term, even if it has since moved to a later one.
       return (acknowledged.get(voter)?.get(term) ?? 0) >= index;
     };
     const decided = [before, configuration].some((each) => majorities(each, has));
-    if (!decided) this.#wrong('commit-quorum', `${where()}, which no majority has acknowledged`);
+    if (!decided) this.#report('commit-quorum', `${where()}, which no majority has acknowledged`);
   }
 
-  #committed({ name }: WatchedIncarnation, replica: Replica, from: number): void {
-    const facts = this.#facts(replica.id);
+  #checkCommittedEntries({ name }: WatchedIncarnation, replica: Replica, from: number): void {
+    const info = this.#groupInfo(replica.id);
     const { core } = replica.raft;
     const { log } = core;
     const first = Math.max(from + 1, log.firstIndex());
@@ -286,24 +293,24 @@ export class ConsensusChecker {
       // After a restart most entries are only on disk, but all their terms are known.
       const term = entry?.term ?? log.term(index);
       const hash = entry && crc32c(entry.data) ^ (entry.type === 'configuration' ? 1 : 0);
-      const known = facts.committed.get(index);
+      const known = info.committed.get(index);
       if (hash !== undefined && known !== undefined) this.entriesChecked++;
       if (known === undefined) {
         if (entry && hash !== undefined)
-          facts.committed.set(index, { term: entry.term, hash, by: name });
+          info.committed.set(index, { term: entry.term, hash, by: name });
       } else if ((term ?? known.term) !== known.term || (hash ?? known.hash) !== known.hash) {
         const message =
           `group ${replica.id}, entry ${index}: ${known.by} committed one of term ${known.term} ` +
           `(${hex(known.hash)}), ${name} one of term ${term} (${hex(hash ?? 0)})`;
-        return this.#wrong('committed-changed', message);
+        return this.#report('committed-changed', message);
       }
     }
-    if (log.committed <= facts.highestCommit) return;
-    facts.highestCommit = log.committed;
-    const last = facts.commitsByTerm.at(-1);
+    if (log.committed <= info.highestCommit) return;
+    info.highestCommit = log.committed;
+    const last = info.commitsByTerm.at(-1);
     // A commit is always observed first on the leader that made it.
     if (last !== undefined && last.term >= core.term) last.index = log.committed;
-    else facts.commitsByTerm.push({ term: core.term, index: log.committed });
+    else info.commitsByTerm.push({ term: core.term, index: log.committed });
   }
 
   /** Checks an outgoing message: one vote per term, and none for a past term. */
@@ -314,69 +321,74 @@ export class ConsensusChecker {
   ): void {
     if (!this.forgiven.has(name)) checkDurable(this.#findings, ledger, { name, group, message });
     if (message.type === 'heartbeat-reply') {
-      this.#facts(group).confirmations.add(message);
+      this.#groupInfo(group).confirmations.add(message);
       return;
     }
-    const promises = this.#promisesOf(name, group);
+    const commitments = this.#commitmentsOf(name, group);
     if (message.type === 'vote-reply' && message.granted) {
       const { term, to } = message;
-      const known = promises.votes.get(term) ?? to;
-      promises.votes.set(term, known);
-      this.#facts(group).granted.push({ term, voter: message.from, candidate: to });
+      const known = commitments.votes.get(term) ?? to;
+      commitments.votes.set(term, known);
+      this.#groupInfo(group).granted.push({ term, voter: message.from, candidate: to });
       const where = `${name}, group ${group}, term ${term}`;
-      if (known !== to) this.#wrong('one-vote', `${where}: voted for ${known} and for ${to}`);
-      if (term < promises.term) {
-        this.#wrong('one-vote', `${where}: voted after responding in term ${promises.term}`);
+      if (known !== to) this.#report('one-vote', `${where}: voted for ${known} and for ${to}`);
+      if (term < commitments.term) {
+        this.#report('one-vote', `${where}: voted after responding in term ${commitments.term}`);
       }
-      promises.term = Math.max(promises.term, term);
+      commitments.term = Math.max(commitments.term, term);
     } else if (message.type === 'append-reply' && !message.rejected) {
-      this.#acknowledges(name, { group, core: raft.core, promises }, message);
+      this.#checkAcknowledgement(name, { group, core: raft.core, commitments }, message);
     }
   }
 
-  #acknowledges(
+  #checkAcknowledgement(
     name: string,
-    { group, core, promises }: { group: number; core: Core; promises: Invariants },
+    { group, core, commitments }: { group: number; core: Core; commitments: Commitments },
     message: AppendReply,
   ): void {
     const { term, index, from } = message;
-    const { acknowledged, leading } = this.#facts(group);
-    if (leading !== undefined && !this.forgiven.has(name) && partAt(core, leading, message)) {
+    const { acknowledged, latestLeader } = this.#groupInfo(group);
+    if (
+      latestLeader !== undefined &&
+      !this.forgiven.has(name) &&
+      entriesDiffer(core, latestLeader, message)
+    ) {
       const where = `${name}, group ${group}, term ${term}`;
-      this.#wrong('log-matching', `${where}: entry ${index} differs from the leader's`);
+      this.#report('log-matching', `${where}: entry ${index} differs from the leader's`);
     }
-    let told = acknowledged.get(from);
-    if (told === undefined) {
-      told = new Map();
-      acknowledged.set(from, told);
+    let ackedByTerm = acknowledged.get(from);
+    if (ackedByTerm === undefined) {
+      ackedByTerm = new Map();
+      acknowledged.set(from, ackedByTerm);
     }
-    told.set(term, Math.max(told.get(term) ?? 0, index));
-    promises.term = Math.max(promises.term, term);
-    if (term < promises.ackedTerm) return;
-    promises.ackedIndex = term > promises.ackedTerm ? index : Math.max(promises.ackedIndex, index);
-    promises.ackedTerm = term;
+    ackedByTerm.set(term, Math.max(ackedByTerm.get(term) ?? 0, index));
+    commitments.term = Math.max(commitments.term, term);
+    if (term < commitments.ackedTerm) return;
+    commitments.ackedIndex =
+      term > commitments.ackedTerm ? index : Math.max(commitments.ackedIndex, index);
+    commitments.ackedTerm = term;
   }
 
-  #promisesOf(name: string, group: number): Invariants {
-    let groups = this.#promises.get(name);
+  #commitmentsOf(name: string, group: number): Commitments {
+    let groups = this.#commitments.get(name);
     if (groups === undefined) {
       groups = new Map();
-      this.#promises.set(name, groups);
+      this.#commitments.set(name, groups);
     }
-    let promises = groups.get(group);
-    if (promises === undefined) {
-      promises = { term: 0, votes: new Map(), ackedTerm: 0, ackedIndex: 0 };
-      groups.set(group, promises);
+    let commitments = groups.get(group);
+    if (commitments === undefined) {
+      commitments = { term: 0, votes: new Map(), ackedTerm: 0, ackedIndex: 0 };
+      groups.set(group, commitments);
     }
-    return promises;
+    return commitments;
   }
 
-  #facts(group: number): GroupInfo {
-    let facts = this.#groups.get(group);
-    if (facts === undefined) {
-      facts = {
+  #groupInfo(group: number): GroupInfo {
+    let info = this.#groups.get(group);
+    if (info === undefined) {
+      info = {
         leaders: new Map(),
-        leading: undefined,
+        latestLeader: undefined,
         committed: new Map(),
         commitsByTerm: [],
         highestCommit: 0,
@@ -385,18 +397,18 @@ export class ConsensusChecker {
         confirmations: new Confirmations(),
         granted: [],
       };
-      this.#groups.set(group, facts);
+      this.#groups.set(group, info);
     }
-    return facts;
+    return info;
   }
 
-  #wrong(rule: string, message: string): void {
+  #report(rule: string, message: string): void {
     this.#findings.report(rule, message);
   }
 }
 
 /** Whether a follower's entry at the acknowledged index differs from the leader's. */
-function partAt(follower: Core, leader: Core, { term, index }: AppendReply): boolean {
+function entriesDiffer(follower: Core, leader: Core, { term, index }: AppendReply): boolean {
   // Either may have moved to a later term since, and truncated its log.
   if (follower.term !== term || leader.term !== term || leader.role !== 'leader') return false;
   const [own, expected] = [follower.log.term(index), leader.log.term(index)];

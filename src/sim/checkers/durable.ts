@@ -1,8 +1,8 @@
 /**
- * Checks that no acknowledgement and no vote leaves a member before its fsync is done. This is checked
- * on every message, not only when a crash happens to reveal it: a ledger beside each process reads
- * what its member writes to the log and to the votes, and counts it as durable once a sync that began
- * later is done. It never relies on what the member itself believes.
+ * Checks that a member sends no acknowledgement or vote before the fsync that makes it durable.
+ * Every message is checked, so the bug is found even if no crash exposes it. A ledger per process
+ * parses the writes to the log and the vote file, and counts a write as durable once a sync that
+ * started after it has completed. It never relies on the member's own bookkeeping.
  */
 
 import { readUint32, readWide } from '../../base/fixed-numbers.ts';
@@ -32,7 +32,7 @@ interface Durable {
 export class DurableLedger {
   readonly #groups = new Map<number, Durable>();
   /** The group whose entries are being read. */
-  #read: Durable = { lastIndex: 0, lastTerm: 0, term: 0, vote: 0 };
+  #currentGroup: Durable = { lastIndex: 0, lastTerm: 0, term: 0, vote: 0 };
 
   /** Sets a group's state when it opens. Recovery has synced everything that it found. */
   begin(group: number, found: Omit<Durable, 'lastTerm'>): void {
@@ -56,8 +56,8 @@ export class DurableLedger {
     }
     if (message.type !== 'vote-reply' || !message.granted) return undefined;
     // A vote for a later term may have been persisted since.
-    const kept = term > message.term || (term === message.term && vote === message.to);
-    if (kept) return undefined;
+    const isDurable = term > message.term || (term === message.term && vote === message.to);
+    if (isDurable) return undefined;
     return `voted for ${message.to} in term ${message.term}, but the durable vote is for ${vote} in term ${term}`;
   }
 
@@ -65,67 +65,68 @@ export class DurableLedger {
   watch(disk: Disk): Disk {
     return {
       makeDirectory: (path, done) => disk.makeDirectory(path, done),
-      list: (path, answer) => disk.list(path, answer),
-      stat: (path, answer) => disk.stat(path, answer),
-      open: (path, mode, answer) => {
+      list: (path, callback) => disk.list(path, callback),
+      stat: (path, callback) => disk.stat(path, callback),
+      open: (path, mode, callback) => {
         const isLog = /(^|\/)log\/[^/]*\.log$/.test(path);
         const isVotes = /(^|\/)vote$/.test(path);
-        if (!isLog && !isVotes) return disk.open(path, mode, answer);
+        if (!isLog && !isVotes) return disk.open(path, mode, callback);
         disk.open(path, mode, (file) => {
-          answer(file instanceof Error ? file : this.#watchFile(file, isVotes));
+          callback(file instanceof Error ? file : this.#watchFile(file, isVotes));
         });
       },
-      readWhole: (path, bytesMax, answer) => disk.readWhole(path, bytesMax, answer),
+      readWhole: (path, bytesMax, callback) => disk.readWhole(path, bytesMax, callback),
       writeAtomically: (path, content, done) =>
         disk.writeAtomically(path, content, (error) => {
-          if (error === null && /(^|\/)vote$/.test(path)) this.#votes(content);
+          if (error === null && /(^|\/)vote$/.test(path)) this.#readVotes(content);
           done(error);
         }),
       rename: (from, to, done) => disk.rename(from, to, done),
       remove: (path, done) => disk.remove(path, done),
       syncDirectory: (path, done) => disk.syncDirectory(path, done),
-      space: (answer) => disk.space(answer),
-      lock: (path, answer) => disk.lock(path, answer),
+      space: (callback) => disk.space(callback),
+      lock: (path, callback) => disk.lock(path, callback),
     };
   }
 
   #watchFile(file: DiskFile, isVotes: boolean): DiskFile {
     /** Written, not yet synced. */
     let written: Uint8Array[] = [];
-    const note = (bytes: Uint8Array): void => (isVotes ? this.#votes(bytes) : this.#batch(bytes));
+    const markDurable = (bytes: Uint8Array): void =>
+      isVotes ? this.#readVotes(bytes) : this.#readBatch(bytes);
     return {
       path: file.path,
       write: (buffers, position, done) => {
-        const head = headOf(buffers).slice();
+        const header = headerOf(buffers).slice();
         file.write(buffers, position, (error) => {
-          if (error === null) written.push(head);
+          if (error === null) written.push(header);
           done(error);
         });
       },
       writeAndSync: (buffers, position, done) => {
         // The buffers do not change until completion, so they can be read then.
         file.writeAndSync(buffers, position, (error) => {
-          if (error === null) note(headOf(buffers));
+          if (error === null) markDurable(headerOf(buffers));
           done(error);
         });
       },
       sync: (done: Done) => {
-        const before = written;
+        const covered = written;
         written = [];
         file.sync((error) => {
-          if (error === null) before.forEach(note);
+          if (error === null) covered.forEach(markDurable);
           done(error);
         });
       },
       preallocate: (sizeBytes, done) => file.preallocate(sizeBytes, done),
-      read: (into, position, answer) => file.read(into, position, answer),
+      read: (into, position, callback) => file.read(into, position, callback),
       truncate: (sizeBytes, done) => file.truncate(sizeBytes, done),
-      size: (answer) => file.size(answer),
+      size: (callback) => file.size(callback),
       close: (done) => file.close(done),
     };
   }
 
-  #batch(bytes: Uint8Array): void {
+  #readBatch(bytes: Uint8Array): void {
     if (bytes.length < batch.tableAt || readUint32(bytes, 0) !== batch.magic) return;
     if (kindNumbers[readUint32(bytes, batch.kindAt)] !== batchKind) return;
     const tableEnd = batch.tableAt + readUint32(bytes, batch.tableBytesAt);
@@ -134,11 +135,11 @@ export class DurableLedger {
 
   readonly #visitor: TableVisitor = {
     entries: (group, firstIndex, count) => {
-      this.#read = this.#group(group);
-      this.#read.lastIndex = firstIndex + count - 1;
+      this.#currentGroup = this.#group(group);
+      this.#currentGroup.lastIndex = firstIndex + count - 1;
     },
     entry: ({ term }) => {
-      this.#read.lastTerm = term;
+      this.#currentGroup.lastTerm = term;
     },
     state: () => {},
     base: () => {},
@@ -151,7 +152,7 @@ export class DurableLedger {
     },
   };
 
-  #votes(bytes: Uint8Array): void {
+  #readVotes(bytes: Uint8Array): void {
     if (bytes.length < votes.rowsAt || readUint32(bytes, 0) !== votes.magic) return;
     const count = readUint32(bytes, votes.countAt);
     for (let row = 0; row < count; row++) {
@@ -176,28 +177,28 @@ export class DurableLedger {
 export function checkDurable(
   findings: Findings,
   ledger: DurableLedger,
-  leaving: { readonly name: string; readonly group: number; readonly message: Message },
+  outgoing: { readonly name: string; readonly group: number; readonly message: Message },
 ): void {
-  const { name, group, message } = leaving;
-  const wrong = ledger.tooEarly(group, message);
-  if (wrong === undefined) return;
-  findings.report('not-durable', `${name}, group ${group}, term ${message.term}: ${wrong}`);
+  const { name, group, message } = outgoing;
+  const violation = ledger.tooEarly(group, message);
+  if (violation === undefined) return;
+  findings.report('not-durable', `${name}, group ${group}, term ${message.term}: ${violation}`);
 }
 
 /** Returns the votes, or a batch's header and table without the entry data. */
-function headOf(buffers: readonly Uint8Array[]): Uint8Array {
+function headerOf(buffers: readonly Uint8Array[]): Uint8Array {
   const [first] = buffers;
   if (first === undefined) return new Uint8Array(0);
   const isBatch = first.length >= batch.tableAt && readUint32(first, 0) === batch.magic;
   const total = buffers.reduce((sum, { length }) => sum + length, 0);
   const wanted = isBatch ? batch.tableAt + readUint32(first, batch.tableBytesAt) : total;
   if (wanted <= first.length) return first.subarray(0, wanted);
-  const head = new Uint8Array(Math.min(wanted, total));
+  const header = new Uint8Array(Math.min(wanted, total));
   let at = 0;
   for (const buffer of buffers) {
-    if (at >= head.length) break;
-    head.set(buffer.subarray(0, head.length - at), at);
+    if (at >= header.length) break;
+    header.set(buffer.subarray(0, header.length - at), at);
     at += buffer.length;
   }
-  return head;
+  return header;
 }

@@ -13,11 +13,11 @@ const findingsMax = 20;
 /** Collects the findings of all checkers. */
 export class Findings {
   readonly all: Finding[] = [];
-  readonly #told: (headline: string) => void;
+  readonly #onHeadline: (headline: string) => void;
 
-  /** @param told receives the first line of each message, without the details */
-  constructor(told: (headline: string) => void = () => {}) {
-    this.#told = told;
+  /** @param onHeadline receives the first line of each message, without the details */
+  constructor(onHeadline: (headline: string) => void = () => {}) {
+    this.#onHeadline = onHeadline;
   }
 
   get any(): boolean {
@@ -27,6 +27,6 @@ export class Findings {
   report(rule: string, message: string): void {
     if (this.all.length >= findingsMax) return;
     this.all.push({ rule, message });
-    this.#told(message.replace(/\n.*/s, ''));
+    this.#onHeadline(message.replace(/\n.*/s, ''));
   }
 }

@@ -13,7 +13,7 @@ export interface Operation<Input, Output> {
   return: number;
   readonly input: Input;
   output: Output | undefined;
-  /** `void`: it is certain that it had no effect. */
+  /** `void` means that the operation definitely had no effect. */
   outcome: 'under way' | 'done' | 'void' | 'unknown';
 }
 
@@ -65,7 +65,7 @@ export function toJsonLines(history: readonly Observed<unknown, unknown>[]): str
     .join('');
 }
 
-/** Reads what {@link toJsonLines} has written. Throws `SyntaxError` for other text. */
+/** Parses the output of {@link toJsonLines}. Throws `SyntaxError` for other text. */
 export function fromJsonLines(text: string): Observed<unknown, unknown>[] {
   return text
     .split('\n')

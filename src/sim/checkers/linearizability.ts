@@ -37,29 +37,30 @@ export type Verdict<Input, Output> =
     };
 
 /** How many upcoming operations are checked to see whether a state makes one of them impossible. */
-const aheadMax = 64;
-/** How many operations of the longest order are shown. */
-const shownMax = 12;
+const lookaheadMax = 64;
+/** How many operations of the longest valid linearization are reported. */
+const reportedMax = 12;
 
 /** Checks that a history is linearizable, one partition at a time. */
 export function checkLinearizable<State, Input, Output>(
   model: Model<State, Input, Output>,
   history: readonly Observed<Input, Output>[],
 ): Verdict<Input, Output> {
-  const parts = new Map<string, Observed<Input, Output>[]>();
+  const partitions = new Map<string, Observed<Input, Output>[]>();
   for (const operation of history) {
     const part = model.partOf?.(operation.input) ?? '';
-    const known = parts.get(part);
-    if (known === undefined) parts.set(part, [operation]);
+    const known = partitions.get(part);
+    if (known === undefined) partitions.set(part, [operation]);
     else known.push(operation);
   }
-  for (const [part, operations] of parts) {
+  for (const [part, operations] of partitions) {
     const found = new Search(model, operations).run();
     if (found !== undefined) return { linearizable: false, part, ...found };
   }
   return { linearizable: true };
 }
 
+/** A backtracking stack frame: an operation that was linearized, and how to undo that. */
 interface Taken<State> {
   readonly operation: number;
   /** The previous state, and the unknown outcomes that it depends on. */
@@ -68,7 +69,7 @@ interface Taken<State> {
   /** The operation is read-only, so taking it early is always safe and needs no backtracking. */
   readonly forced: boolean;
   /** The remaining alternatives, if the operation needed unknown outcomes before it. */
-  readonly others: Iterator<Borrower<State>> | undefined;
+  readonly alternatives: Iterator<Borrower<State>> | undefined;
 }
 
 /** Searches one partition. Node 2i is the call of operation i, and 2i + 1 is its return. */
@@ -82,13 +83,13 @@ class Search<State, Input, Output> {
   readonly #head: number;
   /** One bit per linearized operation. */
   readonly #done: Uint32Array;
-  /** Where {@link #doneText} begins to look for words of {@link #done} that are not full. */
+  /** Where {@link #doneKey} starts scanning {@link #done} for a word that is not all ones. */
   #fullWords = 0;
-  /** The highest operation that was ever taken. */
+  /** The highest index of any operation that has been linearized, even if it was undone. */
   #highest = 0;
-  readonly #seen = new Map<string, Borrowed[]>();
+  readonly #visited = new Map<string, Borrowed[]>();
   /** The number of operations not yet linearized. */
-  #left: number;
+  #remaining: number;
 
   constructor(model: Model<State, Input, Output>, all: readonly Observed<Input, Output>[]) {
     this.#model = model;
@@ -100,7 +101,7 @@ class Search<State, Input, Output> {
       byCall.filter((each) => each.return === Number.POSITIVE_INFINITY),
     );
     const count = operations.length;
-    this.#left = count;
+    this.#remaining = count;
     this.#head = 2 * count;
     this.#next = new Int32Array(2 * count + 1);
     this.#previous = new Int32Array(2 * count + 1);
@@ -130,21 +131,21 @@ class Search<State, Input, Output> {
     let best: number[] = [];
     let stuck = -1;
     let node = this.#next[this.#head]!;
-    let others: Iterator<Borrower<State>> | undefined;
-    const take = ({ operation, state: after, borrowed: with_ }: Borrower<State>): void => {
-      if (after !== state && this.#passes(after, operation)) return;
-      if (!this.#remember(operation, after, with_)) return;
-      const forced = others === undefined && this.#reads(operation);
-      taken.push({ operation, state, borrowed, forced, others });
-      this.#lift(operation);
+    let alternatives: Iterator<Borrower<State>> | undefined;
+    const take = ({ operation, state: after, borrowed: nextBorrowed }: Borrower<State>): void => {
+      if (after !== state && this.#blocksUpcoming(after, operation)) return;
+      if (!this.#remember(operation, after, nextBorrowed)) return;
+      const forced = alternatives === undefined && this.#isReadOnly(operation);
+      taken.push({ operation, state, borrowed, forced, alternatives });
+      this.#unlink(operation);
       state = after;
-      borrowed = with_;
+      borrowed = nextBorrowed;
       node = this.#next[this.#head]!;
-      others = undefined;
+      alternatives = undefined;
     };
-    while (this.#left > 0) {
+    while (this.#remaining > 0) {
       const operation = node >> 1;
-      if (others === undefined && node % 2 === 0) {
+      if (alternatives === undefined && node % 2 === 0) {
         const { input, output } = operations[operation]!;
         const after = this.#model.step(state, input, output);
         // If the operation is taken, the search restarts at the head of the list.
@@ -152,37 +153,37 @@ class Search<State, Input, Output> {
         if (after !== undefined) take({ operation, state: after, borrowed });
         continue;
       }
-      if (others === undefined) {
-        // A return whose call could not be taken.
+      if (alternatives === undefined) {
+        // The search reached the return of an operation that it could not linearize.
         if (stuck === -1 || taken.length > best.length) {
           best = taken.map((each) => each.operation);
           stuck = operation;
         }
-        others = this.#unknown.before(this.#ahead(operation), state, borrowed);
+        alternatives = this.#unknown.before(this.#ahead(operation), state, borrowed);
       }
-      const next = others.next();
+      const next = alternatives.next();
       if (next.done !== true) {
         take(next.value);
         continue;
       }
       let last = taken.pop();
       while (last?.forced) {
-        this.#putBack(last.operation);
+        this.#relink(last.operation);
         last = taken.pop();
       }
       if (last === undefined) {
-        const before = best.slice(-shownMax).map((each) => operations[each]!);
+        const before = best.slice(-reportedMax).map((each) => operations[each]!);
         return { stuck: operations[stuck]!, before };
       }
-      this.#putBack(last.operation);
-      ({ state, borrowed, others } = last);
+      this.#relink(last.operation);
+      ({ state, borrowed, alternatives } = last);
       node = this.#next[2 * last.operation]!;
     }
     // Every return is linearized. Operations with unknown outcomes need not have taken effect.
     return undefined;
   }
 
-  #reads(operation: number): boolean {
+  #isReadOnly(operation: number): boolean {
     return this.#model.reads?.(this.#operations[operation]!.input) === true;
   }
 
@@ -192,7 +193,7 @@ class Search<State, Input, Output> {
     const later = [];
     const { return: end } = this.#operations[first]!;
     let node = this.#next[this.#head]!;
-    for (let seen = 0; node !== -1 && seen < aheadMax; node = this.#next[node]!) {
+    for (let seen = 0; node !== -1 && seen < lookaheadMax; node = this.#next[node]!) {
       if (node % 2 === 1) continue;
       const each = { ...this.#operations[node >> 1]!, operation: node >> 1 };
       if (each.call <= end) pending.push(each);
@@ -205,11 +206,11 @@ class Search<State, Input, Output> {
   }
 
   /** Whether a state makes any upcoming operation other than `except` impossible. */
-  #passes(state: State, except: number): boolean {
+  #blocksUpcoming(state: State, except: number): boolean {
     const model = this.#model;
     if (model.distance === undefined) return false;
     let node = this.#next[this.#head]!;
-    for (let seen = 0; node !== -1 && seen < aheadMax; node = this.#next[node]!) {
+    for (let seen = 0; node !== -1 && seen < lookaheadMax; node = this.#next[node]!) {
       if (node % 2 === 1 || node >> 1 === except) continue;
       seen++;
       const { input, output } = this.#operations[node >> 1]!;
@@ -227,9 +228,9 @@ class Search<State, Input, Output> {
     const bit = 1 << (operation & 31);
     this.#done[word]! |= bit;
     this.#highest = Math.max(this.#highest, operation);
-    const key = `${this.#model.key(state)} ${this.#doneText()}`;
-    const known = this.#seen.get(key);
-    if (known === undefined) this.#seen.set(key, [borrowed]);
+    const key = `${this.#model.key(state)} ${this.#doneKey()}`;
+    const known = this.#visited.get(key);
+    if (known === undefined) this.#visited.set(key, [borrowed]);
     else if (known.some((each) => hinders(borrowed, each))) {
       this.#done[word]! &= ~bit;
       return false;
@@ -237,12 +238,12 @@ class Search<State, Input, Output> {
     return true;
   }
 
-  /** A canonical key for the linearized set. It is short because the leading words are full. */
-  #doneText(): string {
+  /** A canonical key for the linearized set. Leading all-ones words are only counted. */
+  #doneKey(): string {
     const done = this.#done;
     let from = this.#fullWords;
-    while (from > 0 && done[from - 1] !== full) from--;
-    while (done[from] === full) from++;
+    while (from > 0 && done[from - 1] !== fullWord) from--;
+    while (done[from] === fullWord) from++;
     this.#fullWords = from;
     let text = `${from}`;
     let to = Math.min(done.length - 1, this.#highest >> 5);
@@ -251,8 +252,8 @@ class Search<State, Input, Output> {
     return text;
   }
 
-  #lift(operation: number): void {
-    this.#left--;
+  #unlink(operation: number): void {
+    this.#remaining--;
     for (const node of [2 * operation, 2 * operation + 1]) {
       const next = this.#next[node]!;
       this.#next[this.#previous[node]!] = next;
@@ -261,8 +262,8 @@ class Search<State, Input, Output> {
   }
 
   /** Relinks in reverse order, so that each node's saved neighbours are still valid. */
-  #putBack(operation: number): void {
-    this.#left++;
+  #relink(operation: number): void {
+    this.#remaining++;
     this.#done[operation >> 5]! &= ~(1 << (operation & 31));
     for (const node of [2 * operation + 1, 2 * operation]) {
       const next = this.#next[node]!;
@@ -272,7 +273,7 @@ class Search<State, Input, Output> {
   }
 }
 
-const full = 0xffffffff;
+const fullWord = 0xffffffff;
 
 function compare(a: number, b: number): number {
   return a < b ? -1 : a > b ? 1 : 0;

@@ -1,6 +1,7 @@
 /**
- * What a history is checked against: a sequential object, and its operations as clients saw them.
- * The hints of a model (`distance`, `reads`, `partOf`) make the search short; none is needed.
+ * The inputs of the linearizability checker: a sequential specification, and the operations that
+ * clients observed. A model's `distance`, `reads` and `partOf` are optional and only speed up the
+ * search.
  */
 
 /** The sequential specification that a history is checked against. States must be immutable. */

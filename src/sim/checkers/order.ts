@@ -26,7 +26,10 @@ export interface OrderCounts {
 export class OrderChecker {
   readonly #findings: Findings;
   /** The highest acknowledged index of each group, and its request. */
-  readonly #answered = new Map<number, { index: number; asked: Asked; atMs: number }>();
+  readonly #highestAcknowledged = new Map<
+    number,
+    { index: number; request: Asked; atMs: number }
+  >();
   readonly counts: OrderCounts = { done: 0, failed: 0, unknown: 0 };
   /** How many responses could be mapped to a log index. */
   placed = 0;
@@ -36,30 +39,32 @@ export class OrderChecker {
   }
 
   ask(who: string, kind: Asked['kind'], group: number, atMs: number): Asked {
-    return { who, kind, group, atMs, floor: this.#answered.get(group)?.index ?? 0 };
+    return { who, kind, group, atMs, floor: this.#highestAcknowledged.get(group)?.index ?? 0 };
   }
 
   /** Records a response: a command applied at `index`, or a read of the state at `index`. */
-  answered(asked: Asked, index: number, nowMs: number): void {
-    const { kind, group, floor } = asked;
+  answered(request: Asked, index: number, nowMs: number): void {
+    const { kind, group, floor } = request;
     this.placed++;
-    const before = this.#answered.get(group);
-    const sound = kind === 'propose' ? index > floor : index >= floor;
-    if (!sound) {
-      const text = told(asked, nowMs);
-      const earlier = before === undefined ? 'an unknown client' : told(before.asked, before.atMs);
+    const before = this.#highestAcknowledged.get(group);
+    const isOrdered = kind === 'propose' ? index > floor : index >= floor;
+    if (!isOrdered) {
+      const text = describeRequest(request, nowMs);
+      const earlier =
+        before === undefined ? 'an unknown client' : describeRequest(before.request, before.atMs);
       const message = `stale: ${text} saw entry ${index}, but entry ${floor} was acknowledged before it started (${earlier})`;
       this.#findings.report('not-linearizable', message);
     }
-    if (index > (before?.index ?? 0)) this.#answered.set(group, { index, asked, atMs: nowMs });
+    if (index > (before?.index ?? 0))
+      this.#highestAcknowledged.set(group, { index, request, atMs: nowMs });
   }
 
   /** The highest index of a group that was acknowledged to any client. */
   furthest(group: number): number {
-    return this.#answered.get(group)?.index ?? 0;
+    return this.#highestAcknowledged.get(group)?.index ?? 0;
   }
 }
 
-function told({ kind, who, atMs }: Asked, answeredMs: number): string {
-  return `${kind} by ${who}, started at ${atMs.toFixed(1)} ms, completed at ${answeredMs.toFixed(1)} ms`;
+function describeRequest({ kind, who, atMs }: Asked, completedMs: number): string {
+  return `${kind} by ${who}, started at ${atMs.toFixed(1)} ms, completed at ${completedMs.toFixed(1)} ms`;
 }

@@ -18,40 +18,41 @@ export class Confirmations {
    * Each member's latest confirmation per term. A paused leader may receive its confirmations long
    * after its successor was confirmed.
    */
-  readonly #last = new Map<MemberId, Map<number, { leader: MemberId; moment: number }>>();
-  #moment = 0;
+  readonly #last = new Map<MemberId, Map<number, { leader: MemberId; logicalTime: number }>>();
+  #logicalTime = 0;
 
   /** Returns a logical time that all later confirmations are at or after. */
   begin(): number {
-    return ++this.#moment;
+    return ++this.#logicalTime;
   }
 
   add({ from, to, term }: HeartbeatReply): void {
-    const terms = this.#last.get(from) ?? new Map<number, { leader: MemberId; moment: number }>();
-    terms.set(term, { leader: to, moment: this.#moment });
+    const terms =
+      this.#last.get(from) ?? new Map<number, { leader: MemberId; logicalTime: number }>();
+    terms.set(term, { leader: to, logicalTime: this.#logicalTime });
     this.#last.set(from, terms);
   }
 
-  /** Whether a majority has confirmed a leader since a moment. */
+  /** Whether a majority has confirmed the leader at or after the logical time `since`. */
   suffice({ id, term, configuration }: Core, since: number): boolean {
     return majorities(configuration, (voter) => {
       const last = this.#last.get(voter)?.get(term);
-      return voter === id || (last?.leader === id && last.moment >= since);
+      return voter === id || (last?.leader === id && last.logicalTime >= since);
     });
   }
 }
 
 /** What is known about a group across all members. */
 export interface ReadInfo {
-  /** The last entry that is committed. */
+  /** The highest index committed on any member. */
   readonly committed: () => number;
   readonly confirmations: Confirmations;
 }
 
 /** A batch of reads. */
-interface Asked {
+interface ReadBatch {
   readonly committed: number;
-  readonly moment: number;
+  readonly logicalTime: number;
   /** This member's term, if it was the leader when the reads started. */
   readonly ledTerm: number | undefined;
 }
@@ -62,12 +63,12 @@ export function watchReads(
   { id, raft: { core }, reads }: Replica,
   { name, committed, confirmations }: ReadInfo & { readonly name: string },
 ): void {
-  const batches = new Map<number, Asked>();
-  const ask = reads.startBatch.bind(reads);
+  const batches = new Map<number, ReadBatch>();
+  const startBatch = reads.startBatch.bind(reads);
   reads.startBatch = () => {
     const ledTerm = core.role === 'leader' ? core.term : undefined;
-    const batch = ask();
-    batches.set(batch, { committed: committed(), moment: confirmations.begin(), ledTerm });
+    const batch = startBatch();
+    batches.set(batch, { committed: committed(), logicalTime: confirmations.begin(), ledTerm });
     return batch;
   };
   const again = reads.again.bind(reads);
@@ -77,20 +78,21 @@ export function watchReads(
   };
   const confirmed = reads.confirmed.bind(reads);
   reads.confirmed = (batch, index, applied) => {
-    const asked = batches.get(batch);
+    const started = batches.get(batch);
     batches.delete(batch);
-    const wrong = asked && whyWrong(asked, index);
-    if (wrong !== undefined) {
-      findings.report('stale-read', `${name} reads group ${id} at entry ${index}, ${wrong}`);
+    const violation = started && violationOf(started, index);
+    if (violation !== undefined) {
+      findings.report('stale-read', `${name} reads group ${id} at entry ${index}, ${violation}`);
     }
     confirmed(batch, index, applied);
   };
-  const whyWrong = (asked: Asked, index: number): string | undefined => {
-    if (index < asked.committed)
-      return `but ${asked.committed} was already committed when the read started`;
-    const leads = core.role === 'leader' && core.term === asked.ledTerm;
-    // A lease replaces the heartbeat round.
-    if (!leads || core.lease.inUse || confirmations.suffice(core, asked.moment)) return undefined;
+  const violationOf = (started: ReadBatch, index: number): string | undefined => {
+    if (index < started.committed)
+      return `but ${started.committed} was already committed when the read started`;
+    const leads = core.role === 'leader' && core.term === started.ledTerm;
+    // With a leader lease, reads need no heartbeat round.
+    if (!leads || core.lease.inUse || confirmations.suffice(core, started.logicalTime))
+      return undefined;
     return `but no majority has since confirmed its leadership in term ${core.term}`;
   };
 }

@@ -11,21 +11,21 @@ export function compareSessions(
   findings: Findings,
   members: readonly { readonly name: string; readonly replicas: Iterable<Replica> }[],
 ): void {
-  const known = new Map<string, { readonly name: string; readonly stands: string }>();
+  const known = new Map<string, { readonly name: string; readonly summary: string }>();
   for (const { name, replicas } of members) {
     for (const { id, appliedIndex, state, isInstalling } of replicas) {
       if (isInstalling) continue;
-      const place = `group ${id} at entry ${appliedIndex}`;
+      const position = `group ${id} at entry ${appliedIndex}`;
       const { sessions, timeMs } = state;
       const hash = [...{ [Symbol.iterator]: () => state.encode() }].reduce(
         (sum, bytes) => (Math.imul(sum, 31) + crc32c(bytes)) | 0,
         0,
       );
-      const stands = `${sessions.size} sessions of ${sessions.bytes} bytes, hash ${hash}, time ${timeMs}`;
-      const other = known.get(place);
-      if (other === undefined) known.set(place, { name, stands });
-      else if (other.stands !== stands) {
-        const message = `${place}: ${other.name} has ${other.stands}, and ${name} ${stands}`;
+      const summary = `${sessions.size} sessions of ${sessions.bytes} bytes, hash ${hash}, time ${timeMs}`;
+      const other = known.get(position);
+      if (other === undefined) known.set(position, { name, summary });
+      else if (other.summary !== summary) {
+        const message = `${position}: ${other.name} has ${other.summary}, and ${name} ${summary}`;
         findings.report('sessions-differ', message);
       }
     }

@@ -1,9 +1,8 @@
 /**
- * Same commands, same answers, same state: every replica's machine is wrapped, and its result for
- * each entry is compared with that of the first replica that applied it. A state that came from a
- * snapshot must match one that came from replaying the log, and at the end the whole run is replayed
- * on a fresh machine. This catches machines that are not deterministic, and shows the first command
- * on which two replicas differ.
+ * Checks that state machines are deterministic. Every replica's machine is wrapped, and its result
+ * and state hash for each entry are compared with those of the first replica that applied it. A
+ * state restored from a snapshot must match one built from the log, and at the end the whole run is
+ * replayed on a fresh machine. A failure names the first command on which two replicas differ.
  */
 import { crc32c } from '../../base/crc32c.ts';
 import type {
@@ -18,7 +17,7 @@ import { cut, shownBytes, shownError } from '../report/shown.ts';
 import { isRuntimeError } from '../runtime-errors.ts';
 import type { Findings } from './findings.ts';
 
-/** What the first replica to apply an entry did. */
+/** The result of an entry on the first replica that applied it. */
 interface Applied extends AppliedCommand {
   /** The state hash afterwards. Without `hash()`, a periodic hash of the snapshot. */
   readonly hash: number | undefined;
@@ -27,11 +26,11 @@ interface Applied extends AppliedCommand {
 
 /** Tags an outcome with its entry's index, which travels with it to the caller. */
 const appliedAt = Symbol('applied at');
-type Watched = Outcome & { [appliedAt]?: number };
+type TaggedOutcome = Outcome & { [appliedAt]?: number };
 
 /** Returns a tagged copy, because a machine may return the same object each time. */
-function marked(outcome: Outcome, index: number): Watched {
-  const copy: Watched = outcome.ok
+function tagged(outcome: Outcome, index: number): TaggedOutcome {
+  const copy: TaggedOutcome = outcome.ok
     ? { ok: true, value: outcome.value }
     : { ok: false, error: outcome.error };
   // Assigned separately: a literal with a computed key is much slower to create.
@@ -61,7 +60,7 @@ export class StateChecker {
   /** Formats a command as a call, for machines that support it. */
   words: ((command: Uint8Array) => string | undefined) | undefined;
   readonly #findings: Findings;
-  /** By group's name and index. */
+  /** By group name and log index. */
   readonly #applied = new Map<string, Map<number, Applied>>();
   /** How many results were compared. */
   compared = 0;
@@ -72,7 +71,7 @@ export class StateChecker {
 
   /** The index of the entry that produced an outcome. */
   indexOf(outcome: Outcome): number | undefined {
-    return (outcome as Watched)[appliedAt];
+    return (outcome as TaggedOutcome)[appliedAt];
   }
 
   /** Wraps a machine to check it as `name`'s replica of a group. */
@@ -90,16 +89,16 @@ export class StateChecker {
           last = index;
           const known = applied.get(index);
           // Keep the first copy for the final replay.
-          const kept = known === undefined ? command.slice() : command;
-          const outcome = marked(machine.apply(command, context), index);
-          if (!outcome.ok) this.#failed(name, context, command, outcome.error);
+          const stored = known === undefined ? command.slice() : command;
+          const outcome = tagged(machine.apply(command, context), index);
+          if (!outcome.ok) this.#reportRuntimeError(name, context, command, outcome.error);
           const answer = textOf(outcome);
           const hash = hashOf(machine, index);
           this.onApplied?.({ member: name, group, index, command, outcome, machine });
           if (known === undefined) {
-            applied.set(index, { command: kept, context, answer, hash, by: name });
+            applied.set(index, { command: stored, context, answer, hash, by: name });
           } else if (known.answer === answer && known.hash === hash) this.compared++;
-          else this.#differ({ name, group, known, answer, hash, context });
+          else this.#reportDivergence({ name, group, known, answer, hash, context });
           return outcome;
         },
       },
@@ -112,7 +111,7 @@ export class StateChecker {
       snapshot: { value: () => machine.snapshot() },
       ...(machine.kept === undefined ? {} : { kept: { get: () => machine.kept } }),
       outdatedUpTo: { get: () => machine.outdatedUpTo },
-      ...bound(machine),
+      ...forwardedMethods(machine),
     });
     return watched;
   }
@@ -120,17 +119,22 @@ export class StateChecker {
   /**
    * Reports runtime errors, which would also occur in production. Deliberate rejections are fine.
    */
-  #failed(name: string, { index }: CommandContext, command: Uint8Array, error: Error): void {
+  #reportRuntimeError(
+    name: string,
+    { index }: CommandContext,
+    command: Uint8Array,
+    error: Error,
+  ): void {
     // A typed machine wraps an error in a refusal with the same message and the error as its cause.
     const cause = error instanceof Refusal && isRuntimeError(error.cause) ? error.cause : undefined;
     const thrown = cause?.message === error.message ? cause : error;
     if (!isRuntimeError(thrown)) return;
-    const told = cut(this.words?.(command) ?? shownBytes(command), commandCharactersMax);
-    const message = `${told} failed on ${name}, at entry ${index}: ${shownError(thrown)}`;
+    const description = cut(this.words?.(command) ?? shownBytes(command), commandCharactersMax);
+    const message = `${description} failed on ${name}, at entry ${index}: ${shownError(thrown)}`;
     this.#findings.report('command-failed', message);
   }
 
-  #differ(found: {
+  #reportDivergence(found: {
     readonly name: string;
     readonly group: string;
     readonly known: Applied;
@@ -140,13 +144,13 @@ export class StateChecker {
   }): void {
     const { name, group, known, answer, hash, context } = found;
     this.compared++;
-    const what =
+    const difference =
       known.answer === answer
         ? `afterwards the state of ${known.by} has hash ${known.hash}, of ${name} ${hash}`
         : `${known.by} answered ${cut(known.answer)}, ${name} ${cut(answer)}`;
     const message =
       `replicas of group ${group} diverge at entry ${context.index} ` +
-      `(${shownBytes(known.command)}): ${what}. If both applied the same entries before, the ` +
+      `(${shownBytes(known.command)}): ${difference}. If both applied the same entries before, the ` +
       'machine is not deterministic';
     this.#findings.report('states-differ', message);
   }
@@ -156,22 +160,22 @@ export class StateChecker {
     const applied = this.#group(group);
     for (const index of [...applied.keys()].sort((a, b) => a - b)) {
       const { command, context, answer, hash, by } = applied.get(index)!;
-      const again = textOf(fresh.apply(command, context));
-      const hashAgain = hashOf(fresh, index);
-      if (again === answer && hashAgain === hash) continue;
-      const what =
-        again === answer
-          ? `the state had hash ${hash} then, and ${hashAgain} now`
-          : `${by} returned ${cut(answer)} then, and ${cut(again)} now`;
+      const replayed = textOf(fresh.apply(command, context));
+      const replayedHash = hashOf(fresh, index);
+      if (replayed === answer && replayedHash === hash) continue;
+      const difference =
+        replayed === answer
+          ? `the state had hash ${hash} then, and ${replayedHash} now`
+          : `${by} returned ${cut(answer)} then, and ${cut(replayed)} now`;
       const message =
-        `on replay, entry ${index} (${shownBytes(command)}) differs: ${what}. The machine ` +
+        `on replay, entry ${index} (${shownBytes(command)}) differs: ${difference}. The machine ` +
         'depends on something other than its state and the command';
       this.#findings.report('replay-differs', message);
       return;
     }
   }
 
-  /** All that a group has applied, in order. */
+  /** The commands that a group has applied, in log order. */
   applied(group: string): readonly AppliedCommand[] {
     return [...this.#group(group).values()].sort((a, b) => a.context.index - b.context.index);
   }
@@ -192,7 +196,7 @@ export class StateChecker {
 }
 
 /** Optional methods of a machine, which are forwarded to it unchanged. */
-const optional = [
+const optionalMethods = [
   'hash',
   'facts',
   'query',
@@ -202,9 +206,9 @@ const optional = [
   'decodeOutcome',
 ] as const;
 
-function bound(machine: Machine): PropertyDescriptorMap {
+function forwardedMethods(machine: Machine): PropertyDescriptorMap {
   return Object.fromEntries(
-    optional.flatMap((name) => {
+    optionalMethods.flatMap((name) => {
       const method = machine[name] as ((...args: never[]) => unknown) | undefined;
       return method === undefined ? [] : [[name, { value: method.bind(machine) }]];
     }),

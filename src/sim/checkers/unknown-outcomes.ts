@@ -49,10 +49,10 @@ interface Reached<State> {
   borrowed: Borrowed;
 }
 
-/** The options at one point of the search. */
-interface Ground<Input, Output> {
+/** The inputs that stay fixed during one call of `before`. */
+interface SearchContext<Input, Output> {
   readonly ahead: Ahead<Input, Output>;
-  /** How many operations of unknown outcome were called early enough. */
+  /** How many operations with unknown outcomes were called by `ahead.end`, and so may be used. */
   readonly count: number;
   /** The number of slots filled earlier, which all compared paths share. */
   readonly from: number;
@@ -82,66 +82,74 @@ export class UnknownOutcomes<State, Input, Output> {
     let count = 0;
     while (count < this.#operations.length && this.#operations[count]!.call <= end) count++;
     const from = borrowed.places.length;
-    const ground = { ahead, count, from };
+    const context = { ahead, count, from };
     const known = new Map([[model.key(state), [borrowed]]]);
-    let level: Reached<State>[] = this.#mayHelp(state, borrowed, ground)
+    let level: Reached<State>[] = this.#isPromising(state, borrowed, context)
       ? [{ state, borrowed }]
       : [];
     while (level.length > 0) {
-      level = this.#furtherOn(level, known, ground);
+      level = this.#nextLevel(level, known, context);
       for (const each of pending) {
         const { operation, input, output } = each;
-        const ways = new Map<string, Reached<State>[]>();
+        const paths = new Map<string, Reached<State>[]>();
         for (const reached of level) {
           const after = model.step(reached.state, input, output);
           if (after === undefined) continue;
-          join(ways, model.key(after), { state: after, borrowed: reached.borrowed }, from);
+          mergePath(paths, model.key(after), { state: after, borrowed: reached.borrowed }, from);
         }
-        for (const way of [...ways.values()].flat()) yield { operation, ...way };
+        for (const path of [...paths.values()].flat()) yield { operation, ...path };
       }
     }
     return undefined;
   }
 
-  /** The states reached by one more operation of unknown outcome, unless fewer reach them too. */
-  #furtherOn(
+  /**
+   * The states reached by applying one more operation of unknown outcome. A state is skipped if a
+   * shorter path already reaches it under constraints that are no stricter.
+   */
+  #nextLevel(
     level: readonly Reached<State>[],
     known: Map<string, Borrowed[]>,
-    ground: Ground<Input, Output>,
+    context: SearchContext<Input, Output>,
   ): Reached<State>[] {
     const model = this.#model;
-    const { count, from } = ground;
+    const { count, from } = context;
     const found = new Map<string, Reached<State>[]>();
     for (const { state, borrowed } of level) {
-      const fitting = new Map<string, { readonly state: State; bits: bigint }>();
+      const candidatesByState = new Map<string, { readonly state: State; bits: bigint }>();
       for (let at = 0; at < count; at++) {
         const after = model.step(state, this.#operations[at]!.input, undefined);
         if (after === undefined || after === state) continue;
         const key = model.key(after);
-        const others = fitting.get(key);
-        if (others === undefined) fitting.set(key, { state: after, bits: 1n << BigInt(at) });
+        const others = candidatesByState.get(key);
+        if (others === undefined)
+          candidatesByState.set(key, { state: after, bits: 1n << BigInt(at) });
         else others.bits |= 1n << BigInt(at);
       }
-      for (const [key, { state: after, bits }] of fitting) {
-        const more = borrow(borrowed, bits, count);
-        if (more === undefined || !this.#mayHelp(after, more, ground)) continue;
+      for (const [key, { state: after, bits }] of candidatesByState) {
+        const more = addSlot(borrowed, bits, count);
+        if (more === undefined || !this.#isPromising(after, more, context)) continue;
         if (known.get(key)?.some((each) => hinders(more, each, from))) continue;
-        join(found, key, { state: after, borrowed: more }, from);
+        mergePath(found, key, { state: after, borrowed: more }, from);
       }
     }
-    for (const [key, ways] of found) {
+    for (const [key, paths] of found) {
       const before = known.get(key) ?? [];
-      known.set(key, [...before, ...ways.map(({ borrowed }) => borrowed)]);
+      known.set(key, [...before, ...paths.map(({ borrowed }) => borrowed)]);
     }
     return [...found.values()].flat();
   }
 
   /** Whether the remaining unknowns can enable a pending operation, with none made impossible. */
-  #mayHelp(state: State, { places }: Borrowed, { ahead, count }: Ground<Input, Output>): boolean {
-    const left = count - places.length;
+  #isPromising(
+    state: State,
+    { places }: Borrowed,
+    { ahead, count }: SearchContext<Input, Output>,
+  ): boolean {
+    const remaining = count - places.length;
     const { pending, later } = ahead;
     const nearest = Math.min(...pending.map((each) => this.#distance(state, each)));
-    if (nearest > left) return false;
+    if (nearest > remaining) return false;
     return ![...pending, ...later].some((each) => this.#distance(state, each) === Infinity);
   }
 
@@ -151,29 +159,29 @@ export class UnknownOutcomes<State, Input, Output> {
 }
 
 /** Adds a path to a state, merging it with one that differs in a single slot, if any. */
-function join<State>(
+function mergePath<State>(
   all: Map<string, Reached<State>[]>,
   key: string,
   added: Reached<State>,
   from: number,
 ): void {
-  const ways = all.get(key);
-  if (ways === undefined) {
+  const paths = all.get(key);
+  if (paths === undefined) {
     all.set(key, [{ ...added }]);
     return;
   }
   const { places } = added.borrowed;
-  for (const way of ways) {
-    const known = way.borrowed.places;
+  for (const path of paths) {
+    const known = path.borrowed.places;
     if (known.length !== places.length) continue;
     const differing = differences(known, places, from);
     if (differing.length === 0) return;
     if (differing.length > 1) continue;
     const [at] = differing as [number];
-    way.borrowed = { ...way.borrowed, places: known.with(at, known[at]! | places[at]!) };
+    path.borrowed = { ...path.borrowed, places: known.with(at, known[at]! | places[at]!) };
     return;
   }
-  ways.push({ ...added });
+  paths.push({ ...added });
 }
 
 /** The first two indexes at or after `from` where the lists differ. */
@@ -184,7 +192,7 @@ function differences(a: readonly bigint[], b: readonly bigint[], from: number): 
 }
 
 /** Adds a slot. Returns undefined if no matching then fills all slots. */
-function borrow(
+function addSlot(
   { places, chosen, used }: Borrowed,
   bits: bigint,
   count: number,
@@ -198,16 +206,16 @@ function borrow(
   }
   const matching = [...chosen];
   // An augmenting path (Berge, 1957): a slot that loses its operation must find another.
-  const holder = new Map(matching.map((operation, place) => [operation, place]));
+  const holder = new Map(matching.map((operation, slot) => [operation, slot]));
   const tried = new Set<number>();
-  const fill = (place: number): boolean => {
+  const fill = (slot: number): boolean => {
     for (let at = 0; at < count; at++) {
-      if (((all[place]! >> BigInt(at)) & 1n) === 0n || tried.has(at)) continue;
+      if (((all[slot]! >> BigInt(at)) & 1n) === 0n || tried.has(at)) continue;
       tried.add(at);
       const held = holder.get(at);
       if (held !== undefined && !fill(held)) continue;
-      holder.set(at, place);
-      matching[place] = at;
+      holder.set(at, slot);
+      matching[slot] = at;
       return true;
     }
     return false;
@@ -227,12 +235,12 @@ export function hinders(more: Borrowed, less: Borrowed, from = 0): boolean {
   let same = from;
   while (same < less.places.length && less.places[same] === more.places[same]) same++;
   if (same === less.places.length) return true;
-  const left = more.places.slice(same);
+  const remaining = more.places.slice(same);
   for (let i = same; i < less.places.length; i++) {
-    const place = less.places[i]!;
-    const at = left.findIndex((other) => (place | other) === place);
+    const slot = less.places[i]!;
+    const at = remaining.findIndex((other) => (slot | other) === slot);
     if (at === -1) return false;
-    left.splice(at, 1);
+    remaining.splice(at, 1);
   }
   return true;
 }

@@ -8,17 +8,17 @@ import { cut, shownBytes } from '../report/shown.ts';
 const entryCharactersMax = 60;
 
 export class EntryDescriptions {
-  readonly #words: MachineDescriber;
+  readonly #describer: MachineDescriber;
 
-  constructor(words: MachineDescriber) {
-    this.#words = words;
+  constructor(describer: MachineDescriber) {
+    this.#describer = describer;
   }
 
   of({ type, data }: Entry): string {
     if (type !== 'normal' || data.length === 0) return '';
     const { kind, body } = unwrap(data);
     if (kind !== 'command') return '';
-    const { command = shownBytes } = this.#words;
+    const { command = shownBytes } = this.#describer;
     return cut(command(body) ?? '', entryCharactersMax);
   }
 }

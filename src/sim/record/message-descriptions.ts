@@ -32,13 +32,13 @@ export function kindOf({ type }: Message): Kind {
 /** Describes a message. The text is the same for the sender and the receiver. */
 export function textOf(
   message: Message,
-  words: EntryDescriptions,
+  descriptions: EntryDescriptions,
   nameOf: (id: MemberId) => string,
 ): string {
   const { term } = message;
   switch (message.type) {
     case 'append':
-      return appendText(message, words);
+      return appendText(message, descriptions);
     case 'append-reply': {
       const { rejected, index, hintIndex } = message;
       return rejected
@@ -51,7 +51,7 @@ export function textOf(
       const log = `my log ends at #${lastIndex} of term ${lastTerm}`;
       return message.type === 'vote'
         ? `Vote for me in term ${term}: ${log}`
-        : `Would you vote for me in term ${term}? ${capital(log)}`;
+        : `Would you vote for me in term ${term}? ${capitalize(log)}`;
     }
     case 'vote-reply':
       return message.granted ? `You have my vote in term ${term}` : `No vote in term ${term}`;
@@ -82,17 +82,17 @@ export function textOf(
 
 function appendText(
   { previousIndex, entries, commit, term }: Message & { type: 'append' },
-  words: EntryDescriptions,
+  descriptions: EntryDescriptions,
 ): string {
   const committed = `committed up to #${commit}`;
-  if (entries.length === 0) return `${capital(committed)} in term ${term}`;
+  if (entries.length === 0) return `${capitalize(committed)} in term ${term}`;
   const from = previousIndex + 1;
   const range =
     entries.length === 1 ? `#${from}` : `#${from} to #${previousIndex + entries.length}`;
-  const first = words.of(entries[0]!);
+  const first = descriptions.of(entries[0]!);
   return `Append ${range}${first === '' ? '' : `: ${first}${entries.length > 1 ? ' …' : ''}`}; ${committed}`;
 }
 
-function capital(text: string): string {
+function capitalize(text: string): string {
   return text.charAt(0).toUpperCase() + text.slice(1);
 }

@@ -12,9 +12,9 @@ import type { EntryDescriptions } from './entry-descriptions.ts';
 import { kindOf, textOf } from './message-descriptions.ts';
 
 /** A message counts as lost after this multiple of the usual latency. */
-const patience = 10;
+const lostAfterLatencies = 10;
 
-interface Flight {
+interface InFlightMessage {
   readonly message: number;
   readonly from: string;
   readonly to: string;
@@ -27,7 +27,7 @@ export interface WatchedMessages {
   readonly world: World;
   readonly nameOf: (id: MemberId) => string;
   readonly words: EntryDescriptions;
-  readonly add: (fact: Fact, atMs?: number) => void;
+  readonly add: (event: Fact, atMs?: number) => void;
 }
 
 /** The part of the peer transport that is intercepted. */
@@ -35,7 +35,7 @@ type Links = Parameters<Engine['messages']['notes']['sendDue']>[0];
 
 export class MessageWatch {
   readonly #init: WatchedMessages;
-  readonly #flights = new Set<Flight>();
+  readonly #inFlight = new Set<InFlightMessage>();
   #next = 1;
 
   constructor(init: WatchedMessages) {
@@ -52,8 +52,8 @@ export class MessageWatch {
     const send = messages.send.bind(messages);
     messages.send = (replica, message) => {
       // An append without entries is deferred and may never be sent.
-      const isNote = message.type === 'append' && message.entries.length === 0;
-      if (!isNote && isWatched(replica.id)) this.#sent(message);
+      const isEmptyAppend = message.type === 'append' && message.entries.length === 0;
+      if (!isEmptyAppend && isWatched(replica.id)) this.#sent(message);
       send(replica, message);
     };
     const tapped = (links: Links): Links => ({
@@ -77,12 +77,12 @@ export class MessageWatch {
   /** Records overdue messages as lost. */
   expire(): void {
     const { world, add } = this.#init;
-    for (const flight of this.#flights) {
-      if (flight.dueMs > world.nowMs) continue;
+    for (const pending of this.#inFlight) {
+      if (pending.dueMs > world.nowMs) continue;
       // The message is buffered for a paused process.
-      if (world.node(flight.to).process?.paused === true) continue;
-      this.#flights.delete(flight);
-      add({ type: 'lost', message: flight.message }, flight.dueMs);
+      if (world.node(pending.to).process?.paused === true) continue;
+      this.#inFlight.delete(pending);
+      add({ type: 'lost', message: pending.message }, pending.dueMs);
     }
   }
 
@@ -91,12 +91,18 @@ export class MessageWatch {
     this.expire();
     const from = nameOf(message.from);
     const to = nameOf(message.to);
-    const wayMs = world.network.usualWayMs;
-    const comes = world.network.reaches(from, to) && world.node(to).running;
-    const dueMs = world.nowMs + (comes ? patience * wayMs : wayMs);
-    const flight = { message: this.#next++, from, to, text: textOf(message, words, nameOf), dueMs };
-    this.#flights.add(flight);
-    const { message: number, text } = flight;
+    const latencyMs = world.network.usualWayMs;
+    const isDeliverable = world.network.reaches(from, to) && world.node(to).running;
+    const dueMs = world.nowMs + (isDeliverable ? lostAfterLatencies * latencyMs : latencyMs);
+    const pending = {
+      message: this.#next++,
+      from,
+      to,
+      text: textOf(message, words, nameOf),
+      dueMs,
+    };
+    this.#inFlight.add(pending);
+    const { message: number, text } = pending;
     add({ type: 'sent', message: number, from, to, kind: kindOf(message), text });
   }
 
@@ -106,15 +112,15 @@ export class MessageWatch {
     const from = nameOf(message.from);
     const to = nameOf(message.to);
     const text = textOf(message, words, nameOf);
-    for (const flight of this.#flights) {
-      if (flight.from !== from || flight.to !== to || flight.text !== text) continue;
-      this.#flights.delete(flight);
-      add({ type: 'arrived', message: flight.message });
+    for (const pending of this.#inFlight) {
+      if (pending.from !== from || pending.to !== to || pending.text !== text) continue;
+      this.#inFlight.delete(pending);
+      add({ type: 'arrived', message: pending.message });
       return;
     }
     // It was recorded as lost, but the network retransmitted it.
-    const again = this.#next++;
-    add({ type: 'sent', message: again, from, to, kind: kindOf(message), text });
-    add({ type: 'arrived', message: again });
+    const resent = this.#next++;
+    add({ type: 'sent', message: resent, from, to, kind: kindOf(message), text });
+    add({ type: 'arrived', message: resent });
   }
 }

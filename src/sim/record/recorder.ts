@@ -37,17 +37,17 @@ export interface RecordedCluster {
 
 export class Recorder {
   readonly events: Recorded[] = [];
-  /** Events that were dropped at the beginning. */
+  /** The number of events dropped from the start of the recording. */
   omitted = 0;
   readonly #options: RecorderOptions;
-  readonly #words: EntryDescriptions;
+  readonly #descriptions: EntryDescriptions;
   #cluster: RecordedCluster | undefined;
   #messages: MessageWatch | undefined;
-  #over = false;
+  #stopped = false;
 
   constructor(options: RecorderOptions) {
     this.#options = options;
-    this.#words = new EntryDescriptions(options.words);
+    this.#descriptions = new EntryDescriptions(options.words);
   }
 
   /** Starts recording. Call it before the cluster's first member is created. */
@@ -55,7 +55,7 @@ export class Recorder {
     this.#cluster = cluster;
     const { network } = cluster.world;
     const add = (fact: Fact, atMs?: number): void => this.#push(fact, atMs);
-    this.#messages = new MessageWatch({ add, ...cluster, words: this.#words });
+    this.#messages = new MessageWatch({ add, ...cluster, words: this.#descriptions });
     network.onLink = (from, to, state) => this.add({ type: 'link', from, to, state });
   }
 
@@ -69,7 +69,7 @@ export class Recorder {
     // Omit the system group's elections: only the application's group is shown.
     if (kind === 'leader' && text.includes('group 0')) return;
     this.add({ type: 'said', kind, text, ...(who === undefined ? {} : { member: who }) });
-    if (kind === 'violation' && this.#options.untilViolation) this.#over = true;
+    if (kind === 'violation' && this.#options.untilViolation) this.#stopped = true;
   }
 
   /** Observes a member's engine after each of its events. */
@@ -77,7 +77,7 @@ export class Recorder {
     const { group } = this.#options;
     const { nameOf } = this.#cluster!;
     const add = (fact: Fact): void => this.add(fact);
-    const watch = new ReplicaWatch({ member, add, nameOf, words: this.#words });
+    const watch = new ReplicaWatch({ member, add, nameOf, words: this.#descriptions });
     const idOf = (): number | undefined =>
       engine.system.state.groups.find(({ name }) => name === group)?.id;
     const handle = engine.handle.bind(engine);
@@ -92,7 +92,7 @@ export class Recorder {
   }
 
   applied({ member, group, index, command, outcome, machine }: AppliedHere): void {
-    if (group !== this.#options.group || this.#over) return;
+    if (group !== this.#options.group || this.#stopped) return;
     const { words } = this.#options;
     const text = words.command === undefined ? shownBytes(command) : words.command(command);
     if (text === undefined) return;
@@ -110,12 +110,12 @@ export class Recorder {
   }
 
   /** Returns the retained events as a recording. */
-  recording(head: Pick<Recording, 'source' | 'title' | 'repeat'>): Recording {
+  recording(header: Pick<Recording, 'source' | 'title' | 'repeat'>): Recording {
     this.#messages?.expire();
     const all: Recording = {
       format: 'quorate-recording',
       version: 1,
-      ...head,
+      ...header,
       events: this.events,
       ...(this.omitted === 0 ? {} : { omitted: this.omitted }),
     };
@@ -123,14 +123,14 @@ export class Recorder {
   }
 
   #push(fact: Fact, atMs = this.#cluster!.world.nowMs): void {
-    if (this.#over) return;
+    if (this.#stopped) return;
     // Round to microseconds; finer differences are not visible.
     const roundedMs = Math.round(atMs * 1_000) / 1_000;
     this.events.push({ ...fact, atMs: Math.max(roundedMs, this.events.at(-1)?.atMs ?? 0) });
-    if (this.events.length >= 2 * this.#options.eventsMax) this.#shorten();
+    if (this.events.length >= 2 * this.#options.eventsMax) this.#trim();
   }
 
-  #shorten(): void {
+  #trim(): void {
     const { events, omitted = 0 } = this.recording({ source: 'simulator', title: '' });
     this.events.splice(0, this.events.length, ...events);
     this.omitted = omitted;

@@ -11,7 +11,7 @@ type ReplicaState = Required<Omit<ReplicaFact, 'type' | 'member'>>;
 
 export interface WatchedReplica {
   readonly member: string;
-  readonly add: (fact: Fact) => void;
+  readonly add: (changes: Fact) => void;
   readonly nameOf: (id: MemberId) => string;
   readonly words: EntryDescriptions;
 }
@@ -29,13 +29,13 @@ export class ReplicaWatch {
   }
 
   look(replica: Replica): void {
-    this.#lookAtLog(replica);
+    this.#reportLogChanges(replica);
     const { core } = replica.raft;
     const { configuration } = core;
     const { nameOf, member, add } = this.#init;
     const named = (id: MemberId): string | null => (id === 0 ? null : nameOf(id));
     const isLearner = core.role === 'follower' && configuration.learners.includes(core.id);
-    const standing: Partial<ReplicaState> = {
+    const current: Partial<ReplicaState> = {
       role: isLearner ? 'learner' : core.role,
       term: core.term,
       vote: named(core.vote),
@@ -44,7 +44,7 @@ export class ReplicaWatch {
       applied: replica.appliedIndex,
     };
     const changed: Partial<ReplicaState> = Object.fromEntries(
-      Object.entries(standing).filter(([name, value]) => {
+      Object.entries(current).filter(([name, value]) => {
         return this.#before[name as keyof ReplicaState] !== value;
       }),
     );
@@ -56,22 +56,26 @@ export class ReplicaWatch {
             learners: configuration.learners.map(nameOf),
           };
     this.#configuration = configuration;
-    this.#before = standing;
-    const fact = { ...changed, ...members };
-    if (Object.keys(fact).length > 0) add({ type: 'replica', member, ...fact });
+    this.#before = current;
+    const changes = { ...changed, ...members };
+    if (Object.keys(changes).length > 0) add({ type: 'replica', member, ...changes });
   }
 
-  /** Entries with the same index and term are identical, as are all before them (§5.3). */
-  #lookAtLog({ raft }: Replica): void {
+  /**
+   * Reports the entries after the last one that is unchanged. Comparing terms is enough: entries
+   * with the same index and term are identical, as are all before them (§5.3).
+   */
+  #reportLogChanges({ raft }: Replica): void {
     const { log } = raft.core;
     const last = log.last();
     if (last.index === this.#last.index && last.term === this.#last.term) return;
     const firstIndex = log.firstIndex();
-    let same = Math.min(last.index, this.#last.index);
-    while (same >= firstIndex && this.#terms.get(same) !== log.term(same)) same--;
-    const from = Math.max(same + 1, firstIndex);
+    let matchIndex = Math.min(last.index, this.#last.index);
+    while (matchIndex >= firstIndex && this.#terms.get(matchIndex) !== log.term(matchIndex))
+      matchIndex--;
+    const from = Math.max(matchIndex + 1, firstIndex);
     const found = log.slice(from, last.index + 1, readBytesMax) ?? [];
-    this.#note(from, found);
+    this.#rememberTerms(from, found);
     this.#last = last;
     const entries = found.map((entry) => ({
       term: entry.term,
@@ -80,7 +84,7 @@ export class ReplicaWatch {
     this.#init.add({ type: 'entries', member: this.#init.member, from, entries });
   }
 
-  #note(from: number, entries: readonly Entry[]): void {
+  #rememberTerms(from: number, entries: readonly Entry[]): void {
     for (let index = from; index <= this.#last.index; index++) this.#terms.delete(index);
     for (const { index, term } of entries) this.#terms.set(index, term);
   }

@@ -65,7 +65,7 @@ export async function openRegisters(
   if (!isOnDisk) return serviceOf(await member.group(groupName, new Registers(), options));
   const { commands, queries, machine: stored } = await member.group(groupName, onDisk, options);
   return {
-    change: (change, more) => commands.change(change, more),
+    change: (change, proposeOptions) => commands.change(change, proposeOptions),
     read: (key) => queries.read(key),
     effects: () => stored.ask('effects', undefined) as (readonly [string, number])[],
   };
@@ -73,7 +73,8 @@ export async function openRegisters(
 
 function serviceOf(group: Group<Registers>): RegisterService {
   return {
-    change: async (change, more) => (await group.propose(encode(change), more)) as Register,
+    change: async (change, proposeOptions) =>
+      (await group.propose(encode(change), proposeOptions)) as Register,
     read: (key) => group.read((registers) => registers.read(key)),
     effects: () => group.machine.effects,
   };

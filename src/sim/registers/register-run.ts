@@ -21,7 +21,7 @@ const keyCount = 5;
 /** How many consecutive attempts a client makes before it moves on. */
 const attemptsMax = 4;
 /** One step in this many retries a pending change of any client. */
-const stepsPerRepeat = 6;
+const stepsPerRetry = 6;
 /** Short enough that some outcomes are unknown. */
 const sessionTimeoutMs = 500;
 
@@ -54,12 +54,12 @@ export function registerRun(seed?: number, kind: RegisterKind = kindOf(seed)): R
         open: (member, options) => openRegisters(kind, member, options),
         step: (service, context) =>
           kind.hasSessions
-            ? clients.askInSession(service, context)
-            : clients.ask(service, context, clients.draw(context)),
+            ? clients.requestInSession(service, context)
+            : clients.request(service, context, clients.randomInput(context)),
       },
-      fresh: freshOf(kind),
+      fresh: machineFactoryOf(kind),
       check: (service) => sessions.check(service.effects()) ?? service.check?.(),
-      awaits: (services) => (kind.isVersioned ? upgraded(services) : true),
+      awaits: (services) => (kind.isVersioned ? isUpgradeComplete(services) : true),
       judge: () => clients.judge(),
     },
   };
@@ -73,7 +73,7 @@ class RegisterClients {
   readonly #versions = new Map<string, number>();
   #nextValue = 1;
 
-  draw({ random, client }: ClientContext): RegisterInput {
+  randomInput({ random, client }: ClientContext): RegisterInput {
     const key = `k${random.below(keyCount)}`;
     const value = this.#nextValue++;
     const kind = random.below(8);
@@ -83,7 +83,7 @@ class RegisterClients {
     return { type: 'swap', key, version: this.#versions.get(`${client} ${key}`) ?? 0, value };
   }
 
-  async ask(
+  async request(
     service: RegisterService,
     { client }: ClientContext,
     input: RegisterInput,
@@ -96,31 +96,32 @@ class RegisterClients {
       this.#versions.set(`${client} ${input.key}`, output.version);
     } catch (error) {
       // A failed read never has an effect.
-      const maybe = input.type !== 'read' && error instanceof QuorateError && error.maybeApplied;
-      this.history.failed(operation, maybe);
+      const maybeApplied =
+        input.type !== 'read' && error instanceof QuorateError && error.maybeApplied;
+      this.history.failed(operation, maybeApplied);
       throw error;
     }
   }
 
-  async askInSession(service: RegisterService, context: ClientContext): Promise<void> {
+  async requestInSession(service: RegisterService, context: ClientContext): Promise<void> {
     const { history, sessions } = this;
     const { random, client } = context;
-    const isRepeat = random.below(stepsPerRepeat) === 0;
-    const anyone = isRepeat ? sessions.anyOpen((limit) => random.below(limit)) : undefined;
-    const known = anyone ?? sessions.openOf(client);
-    if (known !== undefined) {
-      await this.#repeat(service, known);
+    const isRetry = random.below(stepsPerRetry) === 0;
+    const randomPending = isRetry ? sessions.anyOpen((limit) => random.below(limit)) : undefined;
+    const pending = randomPending ?? sessions.openOf(client);
+    if (pending !== undefined) {
+      await this.#submitWithRetries(service, pending);
       return;
     }
-    const input = this.draw(context);
-    if (input.type === 'read') return this.ask(service, context, input);
+    const input = this.randomInput(context);
+    if (input.type === 'read') return this.request(service, context, input);
     const change = sessions.begin(client, history.call(client, input));
-    const { version } = await this.#repeat(service, change);
+    const { version } = await this.#submitWithRetries(service, change);
     this.#versions.set(`${client} ${input.key}`, version);
   }
 
   /** Retries a session change until it succeeds, definitely fails, or runs out of attempts. */
-  async #repeat(service: RegisterService, change: SessionChange): Promise<Register> {
+  async #submitWithRetries(service: RegisterService, change: SessionChange): Promise<Register> {
     const { history, sessions } = this;
     const { id, session, input, operation } = change;
     for (let attempt = 1; ; attempt++) {
@@ -159,13 +160,13 @@ class RegisterClients {
 }
 
 /** A factory for fresh machines, unless they need a store. */
-function freshOf({ isOnDisk, isVersioned }: RegisterKind): (() => Machine) | undefined {
+function machineFactoryOf({ isOnDisk, isVersioned }: RegisterKind): (() => Machine) | undefined {
   if (isVersioned) return () => registersTwo.create({ name: groupName });
   return isOnDisk ? undefined : () => new Registers();
 }
 
 /** Whether the active version is the highest that all members support. */
-function upgraded(services: readonly RegisterService[]): boolean {
+function isUpgradeComplete(services: readonly RegisterService[]): boolean {
   const versions = services.map((service) => service.versions?.() ?? { own: 1, active: 1 });
   // A group has no active version before its first command.
   if (versions.every(({ active }) => active === 0)) return true;

@@ -1,7 +1,7 @@
 /**
- * The machine that `quorate sim` runs: registers with versions. It is small, yet any fault in
- * replication shows: each answer carries the version, which counts the register's changes, so a lost,
- * repeated or reordered command contradicts some answer.
+ * The state machine that `quorate sim` runs: versioned registers. It is small, but exposes any
+ * replication bug. Each response carries the register's version, which counts its changes, so a
+ * lost, repeated or reordered command contradicts some response.
  */
 import type {
   CommandContext,
@@ -14,7 +14,7 @@ import type { Model } from '../checkers/linearizability.ts';
 /** A client request. */
 export type RegisterInput =
   | { readonly type: 'write'; readonly key: string; readonly value: number }
-  /** Writes only if the version is this. */
+  /** Writes only if the register is at `version`. */
   | {
       readonly type: 'swap';
       readonly key: string;
@@ -38,7 +38,7 @@ export interface RegisterChange {
   readonly id?: string | undefined;
 }
 
-/** What a register is before it is first changed. */
+/** A register's initial value. */
 export const noRegister: Register = { version: 0, value: 0 };
 
 /** Returns the register after a command. */

@@ -1,17 +1,17 @@
 /**
- * Exactly once (thesis §6.3): changes made in a session that have no answer yet, because the process
- * that asked has crashed or does not know the outcome. Clients on any member retry them from time to
- * time, however late, and possibly at the same time. All must get the same answer, and in the end
- * every member's state says how often each change took effect.
+ * Tests exactly-once semantics (Raft thesis §6.3). It tracks session changes that have no response
+ * yet, because the client's process crashed or the outcome is unknown. Clients on any member retry
+ * them at random, however late and possibly concurrently. Every retry must get the same response,
+ * and at the end each member's state must show that the change took effect only once.
  */
 import type { SessionMark } from '../../engine/group/envelope.ts';
 import type { Operation } from '../checkers/history.ts';
 import type { Register, RegisterInput } from './registers.ts';
 
 /** The maximum number of changes to retry. The oldest are dropped first. */
-const openMax = 30;
+const pendingMax = 30;
 
-/** A change of a session. */
+/** A register change made within a client session. */
 export interface SessionChange {
   readonly id: string;
   readonly session: SessionMark;
@@ -24,8 +24,8 @@ export interface SessionChange {
 /** All changes of a run's sessions. */
 export class SessionChanges {
   readonly #sequences = new Map<number, number>();
-  readonly #open = new Set<SessionChange>();
-  readonly #answered = new Map<string, Register>();
+  readonly #pending = new Set<SessionChange>();
+  readonly #responses = new Map<string, Register>();
   /** The violations found so far. */
   readonly wrong: string[] = [];
   /** The number of retries, and of repeated responses. */
@@ -34,7 +34,7 @@ export class SessionChanges {
 
   /** The number of acknowledged changes. */
   get answered(): number {
-    return this.#answered.size;
+    return this.#responses.size;
   }
 
   /** Starts the next change of a client's session. */
@@ -44,33 +44,33 @@ export class SessionChanges {
     const session = { client: `client ${client}`, sequence };
     const id = `${client}/${sequence}`;
     const change = { id, session, input: operation.input, operation, attempts: 0 };
-    this.#open.add(change);
-    for (const oldest of this.#open) {
-      if (this.#open.size <= openMax) break;
-      this.#open.delete(oldest);
+    this.#pending.add(change);
+    for (const oldest of this.#pending) {
+      if (this.#pending.size <= pendingMax) break;
+      this.#pending.delete(oldest);
     }
     return change;
   }
 
   /** The client's pending change, which it retries before starting another. */
   openOf(client: number): SessionChange | undefined {
-    for (const change of this.#open) if (change.operation.client === client) return change;
+    for (const change of this.#pending) if (change.operation.client === client) return change;
     return undefined;
   }
 
   /** A random pending change of any client. */
   anyOpen(below: (limit: number) => number): SessionChange | undefined {
-    if (this.#open.size === 0) return undefined;
-    return [...this.#open][below(this.#open.size)];
+    if (this.#pending.size === 0) return undefined;
+    return [...this.#pending][below(this.#pending.size)];
   }
 
   /** Records a response. Returns whether it is the first. */
   answer(change: SessionChange, register: Register): boolean {
     const { id } = change;
-    const before = this.#answered.get(id);
-    this.#open.delete(change);
+    const before = this.#responses.get(id);
+    this.#pending.delete(change);
     if (before === undefined) {
-      this.#answered.set(id, register);
+      this.#responses.set(id, register);
       return true;
     }
     this.answeredAgain++;
@@ -85,9 +85,9 @@ export class SessionChanges {
   failed(change: SessionChange, maybeApplied: boolean): boolean {
     if (maybeApplied) return false;
     change.attempts--;
-    const isVoid = change.attempts === 0 && !this.#answered.has(change.id);
-    if (!isVoid) return false;
-    this.#open.delete(change);
+    const hadNoEffect = change.attempts === 0 && !this.#responses.has(change.id);
+    if (!hadNoEffect) return false;
+    this.#pending.delete(change);
     // Sequences have no gaps, so the next change reuses the number of one that had no effect.
     const { client } = change.operation;
     if (this.#sequences.get(client) === change.session.sequence) {
@@ -102,7 +102,7 @@ export class SessionChanges {
     for (const [id, count] of counts) {
       if (count !== 1) return `change ${id} took effect ${count} times`;
     }
-    for (const id of this.#answered.keys()) {
+    for (const id of this.#responses.keys()) {
       if (!counts.has(id)) return `change ${id} was acknowledged but never applied`;
     }
     return undefined;

@@ -11,11 +11,11 @@ import type { OpenOptions } from '../run/cluster.ts';
 import { applyTo, noRegister, type Register, type RegisterChange } from './registers.ts';
 import type { RegisterService } from './service.ts';
 
-const parts = { registers: map<string, Register>(), effects: map<string, number>() };
+const sharedState = { registers: map<string, Register>(), effects: map<string, number>() };
 
-/** What a process runs before it is upgraded. */
+/** The machine that a process runs before it is upgraded. */
 export const registersOne = machine({
-  state: parts,
+  state: sharedState,
   commands: {
     change({ registers, effects }, { input, id }: RegisterChange): Register {
       const after = applyTo(registers.get(input.key) ?? noRegister, input);
@@ -30,11 +30,11 @@ export const registersOne = machine({
   },
 });
 
-/** What a process runs after it is upgraded. */
+/** The machine that a process runs after it is upgraded. */
 export const registersTwo = machine({
   version: 2,
   from: registersOne,
-  state: { ...parts, changes: cell(0) },
+  state: { ...sharedState, changes: cell(0) },
   migrate({ registers }, { changes }) {
     for (const { version } of registers.values()) changes.value += version;
   },
@@ -81,33 +81,33 @@ export async function openVersioned(
     const {
       commands,
       queries,
-      machine: own,
+      machine: local,
     } = await member.group(name, registersOne, { timeoutMs });
     return {
       change: (change, options) => commands.change(change, options),
       read: (key) => queries.read(key),
-      effects: () => own.ask('effects', undefined) as (readonly [string, number])[],
-      versions: () => ({ own: 1, active: own.activeVersion }),
+      effects: () => local.ask('effects', undefined) as (readonly [string, number])[],
+      versions: () => ({ own: 1, active: local.activeVersion }),
     };
   }
   return serviceOfTwo(await member.group(name, registersTwo, { timeoutMs }));
 }
 
 function serviceOfTwo(group: TypedGroup<typeof registersTwo>): RegisterService {
-  const { commands, queries, machine: own } = group;
+  const { commands, queries, machine: local } = group;
   return {
     change(change, options) {
       const { input, id } = change;
       // Until version 2 is active, `put` is rejected without effect. It must not be the group's
       // first command, which would activate version 2 at once, even if some members cannot run it.
-      const isPut = input.type === 'write' && input.value % 2 === 0 && own.activeVersion > 0;
+      const isPut = input.type === 'write' && input.value % 2 === 0 && local.activeVersion > 0;
       if (!isPut) return commands.change(change, options);
       return commands.put({ key: input.key, value: input.value, id }, options);
     },
     read: (key) => queries.read(key),
-    effects: () => own.ask('effects', undefined) as (readonly [string, number])[],
+    effects: () => local.ask('effects', undefined) as (readonly [string, number])[],
     check: () =>
-      own.activeVersion === 2 ? (own.ask('apart', undefined) as string | undefined) : undefined,
-    versions: () => ({ own: 2, active: own.activeVersion }),
+      local.activeVersion === 2 ? (local.ask('apart', undefined) as string | undefined) : undefined,
+    versions: () => ({ own: 2, active: local.activeVersion }),
   };
 }

@@ -5,7 +5,7 @@
 import type { CommandContext, Machine } from '../../engine/group/machine.ts';
 import { cut, cutAroundChange, shownBytes } from './shown.ts';
 
-/** What the first replica that applied an entry did. */
+/** A command and its result on the first replica that applied it. */
 export interface AppliedCommand {
   readonly command: Uint8Array;
   readonly context: CommandContext;
@@ -14,7 +14,7 @@ export interface AppliedCommand {
 
 /** How to replay and format a machine's commands. */
 export interface MachineDescriber {
-  /** Undefined where a machine cannot be made without a member. */
+  /** Creates a fresh machine. Undefined if the machine cannot run without a member. */
   readonly fresh?: (() => Machine) | undefined;
   /** Formats a command as a call. Returns undefined for internal commands. */
   readonly command?: (bytes: Uint8Array) => string | undefined;
@@ -24,27 +24,27 @@ export interface MachineDescriber {
 }
 
 /** How many commands are shown. */
-const toldMax = 8;
+const reportedMax = 8;
 const stateCharactersMax = 400;
 
 /** Formats the last commands before a failure. `breaking` comes from {@link firstBreaking}. */
 export function lastCommands(
   applied: readonly AppliedCommand[],
-  words: MachineDescriber,
+  describer: MachineDescriber,
   breaking: number | undefined,
 ): string[] {
   const until = breaking === undefined ? applied.length : breaking + 1;
-  const machine = words.fresh?.();
+  const machine = describer.fresh?.();
   const lines: string[] = [];
-  const told = toldOnes(applied.slice(0, until), words);
+  const reported = reportedPositions(applied.slice(0, until), describer);
   for (const [at, each] of applied.slice(0, until).entries()) {
-    const isTold = told.has(at);
+    const isReported = reported.has(at);
     const state = (): string | undefined =>
-      isTold ? machine && words.state?.(machine) : undefined;
+      isReported ? machine && describer.state?.(machine) : undefined;
     const before = state();
     machine?.apply(each.command, each.context);
-    if (!isTold) continue;
-    const command = words.command?.(each.command) ?? shownBytes(each.command);
+    if (!isReported) continue;
+    const command = describer.command?.(each.command) ?? shownBytes(each.command);
     lines.push(`#${each.context.index}  ${cut(command)}  answers ${cut(each.answer)}`);
     const after = state();
     if (after === undefined || before === undefined) continue;
@@ -55,14 +55,17 @@ export function lastCommands(
 }
 
 /** The positions of the last client commands. */
-function toldOnes(applied: readonly AppliedCommand[], words: MachineDescriber): Set<number> {
-  const places: number[] = [];
-  for (let at = applied.length - 1; at >= 0 && places.length < toldMax; at--) {
-    const ofCaller =
-      words.command === undefined || words.command(applied[at]!.command) !== undefined;
-    if (ofCaller) places.push(at);
+function reportedPositions(
+  applied: readonly AppliedCommand[],
+  describer: MachineDescriber,
+): Set<number> {
+  const positions: number[] = [];
+  for (let at = applied.length - 1; at >= 0 && positions.length < reportedMax; at--) {
+    const isFromClient =
+      describer.command === undefined || describer.command(applied[at]!.command) !== undefined;
+    if (isFromClient) positions.push(at);
   }
-  return new Set(places);
+  return new Set(positions);
 }
 
 /** The position of the command from which the user's check keeps failing, if it ever passed. */
@@ -72,19 +75,19 @@ export function firstBreaking(
 ): number | undefined {
   if (fresh === undefined || check === undefined) return undefined;
   const machine = fresh();
-  let lastGood = holds(() => check(machine)) ? -1 : undefined;
+  let lastGood = passes(() => check(machine)) ? -1 : undefined;
   for (const [at, { command, context }] of applied.entries()) {
     machine.apply(command, context);
-    if (holds(() => check(machine))) lastGood = at;
+    if (passes(() => check(machine))) lastGood = at;
   }
   if (lastGood === undefined || lastGood === applied.length - 1) return undefined;
   return lastGood + 1;
 }
 
-function holds(check: () => unknown): boolean {
+function passes(check: () => unknown): boolean {
   try {
-    const said = check();
-    return said !== false && typeof said !== 'string';
+    const result = check();
+    return result !== false && typeof result !== 'string';
   } catch {
     return false;
   }

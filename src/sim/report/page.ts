@@ -25,11 +25,11 @@ export interface PageInfo {
   readonly title: string;
   /** The command that repeats the run. */
   readonly replay: string;
-  /** The last commands, a line each. */
+  /** The last commands, one per line. */
   readonly commands: readonly string[];
 }
 
-/** The page, as text. */
+/** Renders the HTML report. */
 export function page(result: RunResult, { title, replay, commands }: PageInfo): string {
   const { story, standing, findings, plan } = result;
   const endMs = Math.max(1, result.virtualMs);
@@ -53,7 +53,7 @@ export function page(result: RunResult, { title, replay, commands }: PageInfo): 
       `<title>${escaped(`${(atMs / 1000).toFixed(3)} s: ${text}`)}</title></circle>`
     );
   });
-  const leads = leadership(story, endMs).map(({ who, fromMs, toMs, text }) => {
+  const spans = leadership(story, endMs).map(({ who, fromMs, toMs, text }) => {
     const x = xOf(fromMs);
     const y = yOf(who) + 7;
     return (
@@ -89,7 +89,7 @@ ${result.events} events in ${(result.virtualMs / 1000).toFixed(1)} virtual secon
 ${result.operations.done} operations completed. Repeat it with:</p>
 <pre>${escaped(replay)}</pre>
 <svg width="${width}" height="${height}" role="img" aria-label="What happened when, member by member">
-${grid.join('')}${leads.join('')}${dots.join('')}${ticks.join('')}</svg>
+${grid.join('')}${spans.join('')}${dots.join('')}${ticks.join('')}</svg>
 <h2>The last commands</h2>
 <pre>${escaped(commands.join('\n'))}</pre>
 <h2>Final state</h2>
@@ -100,24 +100,24 @@ ${grid.join('')}${leads.join('')}${dots.join('')}${ticks.join('')}</svg>
 `;
 }
 
-interface Lead {
+interface LeadershipSpan {
   readonly who: string;
   readonly fromMs: number;
   readonly toMs: number;
   readonly text: string;
 }
 
-/** Who led, from each election to the next of the same group. */
-function leadership(story: readonly StoryEvent[], endMs: number): Lead[] {
-  const leads: Lead[] = [];
+/** The leadership spans of the application's group, each from one election to the next. */
+function leadership(story: readonly StoryEvent[], endMs: number): LeadershipSpan[] {
+  const spans: LeadershipSpan[] = [];
   const elections = story.filter(
     ({ kind, text }) => kind === 'leader' && !text.includes('group 0'),
   );
   for (const [at, { who, atMs, text }] of elections.entries()) {
     const toMs = elections[at + 1]?.atMs ?? endMs;
-    if (who !== undefined) leads.push({ who, fromMs: atMs, toMs, text });
+    if (who !== undefined) spans.push({ who, fromMs: atMs, toMs, text });
   }
-  return leads;
+  return spans;
 }
 
 function escaped(text: string): string {

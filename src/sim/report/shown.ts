@@ -1,24 +1,24 @@
-/** Commands, answers and states as text of bounded length. */
+/** Formats commands, results and states as text of bounded length. */
 import { isDate, isError, isMap, isSet } from '../../base/type-checks.ts';
 
 /** The default maximum length of a result or command. */
-const shownMax = 120;
+const defaultCharactersMax = 120;
 
-export function cut(text: string, charactersMax = shownMax): string {
+export function cut(text: string, charactersMax = defaultCharactersMax): string {
   return text.length <= charactersMax ? text : `${text.slice(0, charactersMax)}…`;
 }
 
 /** How much unchanged text is shown before the first change. */
-const lookedBackMax = 60;
+const contextCharactersMax = 60;
 
 /** Truncates a long state to the part that differs from `before`. */
 export function cutAroundChange(text: string, before: string, charactersMax: number): string {
   if (text.length <= charactersMax) return text;
   let same = 0;
   while (same < text.length && text[same] === before[same]) same++;
-  const from = same - lookedBackMax;
-  const isSeen = from <= 0 || same < charactersMax / 2;
-  if (isSeen || same === text.length) return cut(text, charactersMax);
+  const from = same - contextCharactersMax;
+  const isChangeVisible = from <= 0 || same < charactersMax / 2;
+  if (isChangeVisible || same === text.length) return cut(text, charactersMax);
   // Start at a value boundary, if there is one.
   const comma = text.indexOf(', ', from);
   return `…${cut(text.slice(comma < 0 || comma >= same ? from : comma), charactersMax)}`;
@@ -27,7 +27,7 @@ export function cutAroundChange(text: string, before: string, charactersMax: num
 /** How many of the innermost stack frames are shown. */
 const stackLinesMax = 6;
 
-/** What was thrown, and where. */
+/** Formats a thrown value with the top of its stack trace. */
 export function shownError(error: unknown): string {
   if (!isError(error)) return String(error);
   const lines = (error.stack ?? '').split('\n').filter((line) => /^\s+at /.test(line));
@@ -37,7 +37,7 @@ export function shownError(error: unknown): string {
 /** Formats bytes as text, or as their length if they are binary. */
 export function shownBytes(bytes: Uint8Array): string {
   const text = new TextDecoder().decode(bytes);
-  // biome-ignore lint/suspicious/noControlCharactersInRegex: that is what is looked for
+  // biome-ignore lint/suspicious/noControlCharactersInRegex: they identify binary data
   const isText = !/[\u0000-\u0008\ufffd]/.test(text);
   return isText ? cut(text) : `${bytes.length} bytes`;
 }

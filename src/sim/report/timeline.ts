@@ -8,9 +8,9 @@ const linesMax = 60;
 /** The timeline of a failed run. */
 export function timeline({ story, standing, findings }: RunResult): string {
   const events = story.slice(-linesMax);
-  const left = story.length - events.length;
+  const omitted = story.length - events.length;
   const lines = [
-    ...(left > 0 ? [`  (${left} earlier events)`] : []),
+    ...(omitted > 0 ? [`  (${omitted} earlier events)`] : []),
     ...events.map((event) => `  ${lineOf(event)}`),
     ...(standing.length > 0 ? ['', 'Final state:', ...standing.map((line) => `  ${line}`)] : []),
   ];

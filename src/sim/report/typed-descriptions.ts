@@ -16,24 +16,24 @@ export function typedCommand(bytes: Uint8Array): string | undefined {
 export function typedState(machine: Machine): string {
   const frames = new FrameReader();
   const kinds = new Map<string, string>();
-  const parts = new Map<string, unknown>();
+  const fields = new Map<string, unknown>();
   const chunks = machine.snapshot();
   for (let chunk = chunks.next(); chunk.done !== true; chunk = chunks.next()) {
     for (const frame of frames.chunk(chunk.value)) {
       if (frame.type === 'head') {
         for (const { name, kind } of frame.parts ?? []) kinds.set(name, kind);
-      } else if (frame.type === 'plain') parts.set(frame.name, decodeValue(frame.bytes));
+      } else if (frame.type === 'plain') fields.set(frame.name, decodeValue(frame.bytes));
       else if (frame.type === 'entries') {
-        const entries = (parts.get(frame.name) as [unknown, unknown][] | undefined) ?? [];
-        parts.set(frame.name, [...entries, ...frame.entries]);
+        const entries = (fields.get(frame.name) as [unknown, unknown][] | undefined) ?? [];
+        fields.set(frame.name, [...entries, ...frame.entries]);
       }
     }
   }
-  const texts = [...kinds].map(([name, kind]) => `${name}: ${partText(kind, parts.get(name))}`);
+  const texts = [...kinds].map(([name, kind]) => `${name}: ${fieldText(kind, fields.get(name))}`);
   return texts.join(', ');
 }
 
-function partText(kind: string, content: unknown): string {
+function fieldText(kind: string, content: unknown): string {
   const entries = (content ?? []) as [unknown, unknown][];
   switch (kind) {
     case 'map':

@@ -17,15 +17,15 @@ import type { FaultGround } from './repairs.ts';
 /** The time within which a copy must have stopped. */
 const rejectionMsMax = 5_000;
 
-export function startClone(ground: FaultGround, name: string, fault: PlannedFault): boolean {
-  const { cluster } = ground;
+export function startClone(context: FaultGround, name: string, fault: PlannedFault): boolean {
+  const { cluster } = context;
   if (!isConnectedToAll(cluster, name)) return false;
-  ground.tell(`a copy of ${name} is started on another machine`, name);
+  context.tell(`a copy of ${name} is started on another machine`, name);
   const node = cluster.world.node(`${name}-copy-${fault.id}`);
   node.volume.restore(cluster.node(name).volume.backup());
-  const fail = (what: string): void => {
-    if (node.running && ground.active() && ground.isOnlyKind('clone')) {
-      cluster.findings.report('clone', `the copy of ${name} ${what}`);
+  const fail = (problem: string): void => {
+    if (node.running && context.active() && context.isOnlyKind('clone')) {
+      cluster.findings.report('clone', `the copy of ${name} ${problem}`);
     }
     node.crash({ power: 'kept' });
   };
@@ -33,10 +33,10 @@ export function startClone(ground: FaultGround, name: string, fault: PlannedFaul
     if (!(error instanceof QuorateError) || error.code !== 'duplicate-member') {
       return fail(`stopped for another reason than being a copy: ${error}`);
     }
-    ground.tell(`the copy of ${name} is rejected`, name);
+    context.tell(`the copy of ${name} is rejected`, name);
     node.crash({ power: 'kept' });
   };
-  const live = async (ports: Ports): Promise<unknown> => {
+  const runCopy = async (ports: Ports): Promise<unknown> => {
     const advertise = `${fault.dice[0] < 0.5 ? name : node.name}:${port}`;
     const join = cluster.present.map((each) => `${each}:${port}`);
     const options = {
@@ -51,7 +51,7 @@ export function startClone(ground: FaultGround, name: string, fault: PlannedFaul
     onAdmission(cluster, copy, () => fail('was admitted while the original was connected'));
     return copy.closed;
   };
-  node.run((ports) => void live(ports).then(ended, ended));
+  node.run((ports) => void runCopy(ports).then(ended, ended));
   cluster.world.after(rejectionMsMax, `stop ${node.name}`, () => fail('was not rejected'));
   return true;
 }

@@ -1,6 +1,7 @@
 /**
- * A cluster of complete members in a simulated world: the production code on simulated ports. It starts
- * and stops their processes, runs clients in them, and gives the checkers access to everything.
+ * A cluster of complete members in a simulated world: the production code on simulated clocks,
+ * disks and networks. It starts and stops their processes, runs clients in them, and connects the
+ * checkers.
  */
 import { QuorateError } from '../../base/errors.ts';
 import type { Engine } from '../../engine/engine.ts';
@@ -37,7 +38,7 @@ export const tuning: Tuning = {
   log: { segmentBytes: 65_536, batchBytesMax: 16_384, reserveBytes: 65_536 },
 };
 
-/** How much a simulated disk holds. */
+/** The capacity of a simulated disk. */
 const capacityBytes = 2 ** 25;
 
 /** Options for opening the application. */
@@ -99,7 +100,7 @@ export interface ClusterOptions<Service> {
   readonly onEvent?: ((line: string) => void) | undefined;
   /** Records the run. Default: none. */
   readonly recorder?: Recorder | undefined;
-  /** Whether real time, randomness and I/O throw. Default true. */
+  /** Whether using real time, randomness or I/O throws. Default true. */
   readonly trap?: boolean;
   /** Member options other than names and addresses. */
   readonly memberOptions?: Partial<MemberOptions>;
@@ -150,10 +151,10 @@ export class SimCluster<Service> {
     recorder?.begin({ world: this.world, nameOf: (id) => this.nameOf(id) });
     this.story = new Story(() => this.world.nowMs, recorder && ((event) => recorder.tell(event)));
     this.findings = new Findings((headline) => this.story.tell('violation', undefined, headline));
-    const leads = (name: string, group: number, term: number): void =>
+    const onLeader = (name: string, group: number, term: number): void =>
       this.story.tell('leader', name, `${name} leads group ${group} in term ${term}`);
     this.checkers = {
-      consensus: new ConsensusChecker(this.findings, leads),
+      consensus: new ConsensusChecker(this.findings, onLeader),
       states: new StateChecker(this.findings),
       order: new OrderChecker(this.findings),
     };
@@ -192,9 +193,11 @@ export class SimCluster<Service> {
 
   /** A member's process, if it is running and has opened its application. */
   running(name: string): RunningIncarnation<Service> | undefined {
-    const life = this.#incarnations.get(name);
-    if (life?.service === undefined || life.ended !== undefined) return undefined;
-    return this.#isCurrent(name, life) ? (life as RunningIncarnation<Service>) : undefined;
+    const incarnation = this.#incarnations.get(name);
+    if (incarnation?.service === undefined || incarnation.ended !== undefined) return undefined;
+    return this.#isCurrent(name, incarnation)
+      ? (incarnation as RunningIncarnation<Service>)
+      : undefined;
   }
 
   /** Starts a new member, which joins through the others. Returns its name. */
@@ -254,8 +257,12 @@ export class SimCluster<Service> {
   /** Whether the named members are all running, with no client step in flight. */
   settled(names: readonly string[]): boolean {
     return names.every((name) => {
-      const life = this.running(name);
-      return life !== undefined && life.steps === 0 && life.taps?.waiting.length === 0;
+      const incarnation = this.running(name);
+      return (
+        incarnation !== undefined &&
+        incarnation.steps === 0 &&
+        incarnation.taps?.waiting.length === 0
+      );
     });
   }
 
@@ -263,28 +270,28 @@ export class SimCluster<Service> {
     this.names.push(name);
     const onProcess = (state: ProcessState): void => this.#record(name, state);
     const node = this.world.node(name, { capacityBytes, onProcess });
-    node.run((ports) => void this.#live(name, ports, options));
+    node.run((ports) => void this.#runMember(name, ports, options));
   }
 
   #record(name: string, state: ProcessState): void {
     const { recorder } = this.#options;
-    const isGone = state === 'down' && this.gone.has(name);
-    recorder?.add({ type: 'process', member: name, state: isGone ? 'removed' : state });
+    const isRemoved = state === 'down' && this.gone.has(name);
+    recorder?.add({ type: 'process', member: name, state: isRemoved ? 'removed' : state });
   }
 
-  #isCurrent(name: string, life: Incarnation<Service>): boolean {
+  #isCurrent(name: string, incarnation: Incarnation<Service>): boolean {
     const node = this.node(name);
-    return node.running && node.starts === life.number;
+    return node.running && node.starts === incarnation.number;
   }
 
-  async #live(
+  async #runMember(
     name: string,
     ports: Ports,
-    how: { peers?: { name: string; address: string }[]; join?: string[] },
+    discovery: { peers?: { name: string; address: string }[]; join?: string[] },
   ): Promise<void> {
     const node = this.node(name);
     const number = node.starts;
-    const life: Incarnation<Service> = {
+    const incarnation: Incarnation<Service> = {
       number,
       member: undefined,
       engine: undefined,
@@ -293,25 +300,31 @@ export class SimCluster<Service> {
       steps: 0,
       ended: undefined,
     };
-    this.#incarnations.set(name, life);
+    this.#incarnations.set(name, incarnation);
     const { application, clientsPerMember } = this.#options;
     const version = this.upgraded.has(name) ? 2 : 1;
     try {
       const listen = `${name}:${port}`;
       const repair = this.repairing.has(name);
-      const where = { name, dataDir: '', listen: `0.0.0.0:${port}`, advertise: listen, ...how };
+      const identity = {
+        name,
+        dataDir: '',
+        listen: `0.0.0.0:${port}`,
+        advertise: listen,
+        ...discovery,
+      };
       const { memberOptions, engineSettings, recorder } = this.#options;
-      const options = { ...memberOptions, ...where, clusterToken: 'world', repair };
+      const options = { ...memberOptions, ...identity, clusterToken: 'world', repair };
       const ledger = new DurableLedger();
       const watched: Ports = { ...ports, disk: ledger.watch(ports.disk) };
       const engine = { ...tuning.engine, ...engineSettings };
       const member = await openMemberOn(watched, options, { ...tuning, engine });
-      life.member = member;
+      incarnation.member = member;
       await member.joined;
-      life.engine = member.engine;
+      incarnation.engine = member.engine;
       this.ids.set(name, member.id);
       this.#nameOfId.set(member.id, name);
-      life.taps = new MemberTaps({
+      incarnation.taps = new MemberTaps({
         name,
         member,
         life: this.checkers.consensus.begin(name, number, ledger),
@@ -321,11 +334,11 @@ export class SimCluster<Service> {
         nowMs: () => this.world.nowMs,
         settled: () => this.world.settleSoon(),
       });
-      recorder?.watch(name, member.engine, () => this.#isCurrent(name, life));
-      void member.closed.then((error) => this.#ended(name, life, error));
-      life.service = await application.open(member, { timeoutMs: openTimeoutMs, version });
+      recorder?.watch(name, member.engine, () => this.#isCurrent(name, incarnation));
+      void member.closed.then((error) => this.#onStopped(name, incarnation, error));
+      incarnation.service = await application.open(member, { timeoutMs: openTimeoutMs, version });
     } catch (error) {
-      if (!this.#isCurrent(name, life)) return;
+      if (!this.#isCurrent(name, incarnation)) return;
       if (!(error instanceof QuorateError)) {
         this.findings.report(
           'unnamed-error',
@@ -333,25 +346,26 @@ export class SimCluster<Service> {
         );
         return;
       }
-      this.#ended(name, life, error);
-      // An application exits without its group. Otherwise the member would keep voting unobserved.
+      this.#onStopped(name, incarnation, error);
+      // A real application would exit if its group failed to open. Left running, the member would
+      // keep voting without being observed.
       this.crash(name, 'kept');
       return;
     }
-    for (let i = 0; i < clientsPerMember; i++) void this.#client(name, ports, life);
+    for (let i = 0; i < clientsPerMember; i++) void this.#runClient(name, ports, incarnation);
   }
 
-  #ended(name: string, life: Incarnation<Service>, error: QuorateError | null): void {
-    if (life.ended !== undefined || !this.#isCurrent(name, life)) return;
-    life.ended = error;
+  #onStopped(name: string, incarnation: Incarnation<Service>, error: QuorateError | null): void {
+    if (incarnation.ended !== undefined || !this.#isCurrent(name, incarnation)) return;
+    incarnation.ended = error;
     if (error === null) {
       this.story.tell('end', name, `${name} has closed`);
       return;
     }
     this.story.tell('end', name, `${name} has stopped: ${error.message} (${error.code})`);
     if (error.code === 'machine-too-old' && this.#upgradeLate(name)) return;
-    const excused = this.excuses.get(name)?.has(error.code) ?? false;
-    if (excused || error.code === 'closing') return;
+    const isExpected = this.excuses.get(name)?.has(error.code) ?? false;
+    if (isExpected || error.code === 'closing') return;
     this.findings.report(
       'member-ended',
       `${name} stopped, and no injected fault explains it: ${error.message} (${error.code})`,
@@ -367,13 +381,13 @@ export class SimCluster<Service> {
   }
 
   /** A client in a member's process: one step at a time, with pauses. */
-  async #client(name: string, ports: Ports, life: Incarnation<Service>): Promise<void> {
+  async #runClient(name: string, ports: Ports, incarnation: Incarnation<Service>): Promise<void> {
     const { application, thinkMs } = this.#options;
     const { clock } = ports;
     const client = this.#nextClient++;
     const random = this.world.randomFor(`client ${client}`);
     const context: ClientContext = { client, member: name, random };
-    while (life.ended === undefined) {
+    while (incarnation.ended === undefined) {
       const pauseMs = thinkMs * 2 * random.fraction();
       await new Promise<void>((resolve) =>
         clock.after(pauseMs, () => {
@@ -381,10 +395,10 @@ export class SimCluster<Service> {
           this.world.settleSoon();
         }),
       );
-      if (!this.clientsActive || life.ended !== undefined) continue;
-      life.steps++;
+      if (!this.clientsActive || incarnation.ended !== undefined) continue;
+      incarnation.steps++;
       try {
-        await application.step(life.service!, context);
+        await application.step(incarnation.service!, context);
       } catch (error) {
         if (!(error instanceof QuorateError || error instanceof Refusal)) {
           this.findings.report('client-failed', `a client of ${name} failed: ${shownError(error)}`);
@@ -392,7 +406,7 @@ export class SimCluster<Service> {
         }
         this.refusals.set(error.code, (this.refusals.get(error.code) ?? 0) + 1);
       } finally {
-        life.steps--;
+        incarnation.steps--;
       }
     }
   }

@@ -1,15 +1,17 @@
 /** Describes each member's state for failure messages. */
 import type { SimCluster } from './cluster.ts';
 
-/** A line for each member. */
+/** Returns one line per member. */
 export function describeMembers(cluster: SimCluster<unknown>): string[] {
   return cluster.present.map((name) => {
-    const life = cluster.running(name);
-    if (life === undefined) {
-      const why = cluster.node(name).running ? (cluster.life(name)?.ended ?? 'opening') : 'is down';
-      return `${name}: not participating: ${why}`;
+    const incarnation = cluster.running(name);
+    if (incarnation === undefined) {
+      const reason = cluster.node(name).running
+        ? (cluster.life(name)?.ended ?? 'opening')
+        : 'is down';
+      return `${name}: not participating: ${reason}`;
     }
-    const { engine } = life;
+    const { engine } = incarnation;
     const groups = [0, ...engine.system.state.groups.map(({ id }) => id)].map((id) => {
       const replica = engine.replica(id);
       if (replica === undefined) return `group ${id} is not open`;
@@ -20,7 +22,7 @@ export function describeMembers(cluster: SimCluster<unknown>): string[] {
         `commit ${commit} of ${lastIndex}, voters ${voters}, learners ${learners}`
       );
     });
-    const waiting = life.taps?.waiting.length ?? 0;
+    const waiting = incarnation.taps?.waiting.length ?? 0;
     return `${name} (id ${engine.self}): ${groups.join('; ')}; ${waiting} requests pending`;
   });
 }

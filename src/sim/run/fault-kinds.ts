@@ -1,6 +1,6 @@
 /**
- * What each kind of fault does. Each function returns whether it did anything: a fault is skipped if
- * too much is already damaged or in progress.
+ * Injects each kind of fault. Each function returns whether it injected anything: a fault is
+ * skipped if, for example, another member has lost data or a membership change is in progress.
  */
 
 import { healthyDisk } from '../disk-faults.ts';
@@ -10,121 +10,123 @@ import { loseTail } from './lost-tail.ts';
 import type { FaultKind, PlannedFault } from './plan.ts';
 import type { FaultGround } from './repairs.ts';
 
-type Begin = (ground: FaultGround, name: string, fault: PlannedFault) => boolean;
+type InjectFault = (context: FaultGround, name: string, fault: PlannedFault) => boolean;
 
-/** The maximum number of port calls before a scheduled crash. */
+/** The maximum number of port calls (clock, disk, network) before a scheduled crash. */
 const crashCallsMax = 400;
 /**
  * The size of the log's tail, which is never corrupted: there may be no later data yet to prove
  * that it was durable.
  */
-const unsealedBytes = 4096;
+const protectedTailBytes = 4096;
 /** The maximum cluster size. */
 const membersMax = 7;
 
-const damageCodes = ['log-damaged', 'vote-damaged', 'identity-damaged', 'snapshot-damaged'];
+const corruptionCodes = ['log-damaged', 'vote-damaged', 'identity-damaged', 'snapshot-damaged'];
 
-export const kinds: Readonly<Record<FaultKind, Begin>> = {
-  crash(ground, name, { dice, forMs }) {
+export const kinds: Readonly<Record<FaultKind, InjectFault>> = {
+  crash(context, name, { dice, forMs }) {
     const power = powerOf(dice[0]);
-    ground.tell(`${name} crashes, power ${power}`, name);
-    ground.cluster.crash(name, power);
-    startLater(ground, name, forMs);
+    context.tell(`${name} crashes, power ${power}`, name);
+    context.cluster.crash(name, power);
+    startLater(context, name, forMs);
     return true;
   },
-  'crash-at-step'(ground, name, { dice, forMs }) {
-    const { cluster } = ground;
+  'crash-at-step'(context, name, { dice, forMs }) {
+    const { cluster } = context;
     if (!cluster.node(name).running) return false;
     const count = 1 + below(dice[0], crashCallsMax);
     const power = powerOf(dice[1]);
-    ground.tell(`${name} will crash at call ${count}, power ${power}`, name);
+    context.tell(`${name} will crash at call ${count}, power ${power}`, name);
     cluster.node(name).crashAtCall(count, { power });
-    startLater(ground, name, forMs);
+    startLater(context, name, forMs);
     return true;
   },
-  'crash-again'(ground, name, { dice, forMs }) {
-    const { cluster } = ground;
+  'crash-again'(context, name, { dice, forMs }) {
+    const { cluster } = context;
     if (cluster.gone.has(name)) return false;
-    ground.tell(`${name} crashes, and again while it recovers`, name);
+    context.tell(`${name} crashes, and again while it recovers`, name);
     cluster.crash(name);
     cluster.restart(name);
     cluster.node(name).crashAtCall(1 + below(dice[0], 120));
-    startLater(ground, name, forMs);
+    startLater(context, name, forMs);
     return true;
   },
-  'power-cut'(ground, _, { dice, forMs }) {
-    const { cluster } = ground;
-    ground.tell('power is lost everywhere');
+  'power-cut'(context, _, { dice, forMs }) {
+    const { cluster } = context;
+    context.tell('power is lost everywhere');
     for (const [at, name] of cluster.present.entries()) {
       cluster.crash(name);
-      startLater(ground, name, 20 + (forMs * ((at + dice[0]) % 1)) / 2 + at * 50 * dice[1]);
+      startLater(context, name, 20 + (forMs * ((at + dice[0]) % 1)) / 2 + at * 50 * dice[1]);
     }
     return true;
   },
-  pause(ground, name, { forMs }) {
-    const node = ground.cluster.node(name);
+  pause(context, name, { forMs }) {
+    const node = context.cluster.node(name);
     if (!node.running) return false;
-    ground.tell(`${name} is paused for ${forMs} ms`, name);
+    context.tell(`${name} is paused for ${forMs} ms`, name);
     node.pause();
-    ground.later(forMs, 'resume', () => node.resume());
+    context.later(forMs, 'resume', () => node.resume());
     return true;
   },
-  partition(ground, name, { dice, forMs }) {
-    const { cluster } = ground;
+  partition(context, name, { dice, forMs }) {
+    const { cluster } = context;
     // The target's side has at least one member, and at most half of them.
     const others = cluster.present.filter((each) => each !== name);
     const extra = below(dice[0], Math.max(1, Math.floor(cluster.present.length / 2)));
     const side = [name, ...others.slice(0, extra)];
     const rest = others.slice(extra);
-    ground.tell(`the network is partitioned: ${side.join(' ')} | ${rest.join(' ')}`, name);
+    context.tell(`the network is partitioned: ${side.join(' ')} | ${rest.join(' ')}`, name);
     cluster.world.network.partition(side, rest);
-    healLater(ground, forMs);
+    healLater(context, forMs);
     return true;
   },
-  'one-way-partition'(ground, name, { dice, forMs }) {
-    const { network } = ground.cluster.world;
-    const others = ground.cluster.present.filter((each) => each !== name);
-    const deaf = dice[0] < 0.5;
-    ground.tell(
-      deaf ? `inbound traffic to ${name} is dropped` : `outbound traffic from ${name} is dropped`,
+  'one-way-partition'(context, name, { dice, forMs }) {
+    const { network } = context.cluster.world;
+    const others = context.cluster.present.filter((each) => each !== name);
+    const isInbound = dice[0] < 0.5;
+    context.tell(
+      isInbound
+        ? `inbound traffic to ${name} is dropped`
+        : `outbound traffic from ${name} is dropped`,
       name,
     );
-    if (deaf) network.partition(others, [name], { oneWay: true });
+    if (isInbound) network.partition(others, [name], { oneWay: true });
     else network.partition([name], others, { oneWay: true });
-    healLater(ground, forMs);
+    healLater(context, forMs);
     return true;
   },
-  'isolate-leader'(ground, _, { forMs }) {
-    const { cluster } = ground;
-    const leader = leaderOf(ground);
+  'isolate-leader'(context, _, { forMs }) {
+    const { cluster } = context;
+    const leader = leaderOf(context);
     if (leader === undefined) return false;
-    ground.tell(`${leader}, the leader, is cut off`, leader);
+    context.tell(`${leader}, the leader, is cut off`, leader);
     const others = cluster.present.filter((each) => each !== leader);
     cluster.world.network.partition([leader], others);
     // Long enough for a new leader to be elected and write while the old one believes it leads.
-    healLater(ground, 2_000 + forMs);
+    healLater(context, 2_000 + forMs);
     return true;
   },
-  clog(ground, name, { dice, forMs }) {
-    const other = otherThan(ground, name, dice[0]);
-    ground.tell(`traffic from ${name} to ${other} is delayed`, name);
-    ground.cluster.world.network.clog(name, other);
-    healLater(ground, forMs);
+  clog(context, name, { dice, forMs }) {
+    const other = otherThan(context, name, dice[0]);
+    context.tell(`traffic from ${name} to ${other} is delayed`, name);
+    context.cluster.world.network.clog(name, other);
+    healLater(context, forMs);
     return true;
   },
-  'half-open'(ground, name, { dice }) {
+  'half-open'(context, name, { dice }) {
     // One side still holds connections that the other has dropped.
-    const other = otherThan(ground, name, dice[0]);
-    const { network } = ground.cluster.world;
-    ground.tell(`connections between ${name} and ${other} break without ${other} noticing`, name);
+    const other = otherThan(context, name, dice[0]);
+    const { network } = context.cluster.world;
+    context.tell(`connections between ${name} and ${other} break without ${other} noticing`, name);
     network.cut(name, other);
     network.reset(name, other);
-    healLater(ground, 1 + 200 * dice[1]);
+    healLater(context, 1 + 200 * dice[1]);
     return true;
   },
-  'bad-network'(ground, _, { dice, forMs }) {
-    const { network } = ground.cluster.world;
-    ground.tell('the network delays, drops, duplicates and corrupts packets');
+  'bad-network'(context, _, { dice, forMs }) {
+    const { network } = context.cluster.world;
+    context.tell('the network delays, drops, duplicates and corrupts packets');
     network.setFaults({
       delayMs: [0.05, 1 + 30 * dice[0]],
       slowChance: 0.05,
@@ -134,33 +136,33 @@ export const kinds: Readonly<Record<FaultKind, Begin>> = {
       flipChance: 0.006 * dice[2],
       resetChance: 0.006 * dice[0],
     });
-    ground.later(forMs, 'a good network', () => network.setFaults(healthyLink));
+    context.later(forMs, 'a good network', () => network.setFaults(healthyLink));
     return true;
   },
-  clock(ground, name, { dice, forMs }) {
-    const { clocks } = ground.cluster.node(name);
+  clock(context, name, { dice, forMs }) {
+    const { clocks } = context.cluster.node(name);
     clocks.rate = 0.5 + 1.5 * dice[0];
     clocks.jumpWall((dice[1] - 0.5) * 1e7);
-    ground.tell(`the clock of ${name} runs at ${clocks.rate.toFixed(2)}, and jumps`, name);
-    ground.later(forMs, 'a good clock', () => {
+    context.tell(`the clock of ${name} runs at ${clocks.rate.toFixed(2)}, and jumps`, name);
+    context.later(forMs, 'a good clock', () => {
       clocks.rate = 1;
     });
     return true;
   },
-  'slow-disk'(ground, name, { dice, forMs }) {
-    const { volume } = ground.cluster.node(name);
-    ground.tell(`the disk of ${name} is slow`, name);
+  'slow-disk'(context, name, { dice, forMs }) {
+    const { volume } = context.cluster.node(name);
+    context.tell(`the disk of ${name} is slow`, name);
     const syncMs = [1, 1 + 100 * dice[0]] as const;
     volume.faults = { ...healthyDisk, syncMs, stallChance: 0.01, stallMs: [100, 3000] };
-    ground.later(forMs, 'a quick disk', () => {
+    context.later(forMs, 'a quick disk', () => {
       volume.faults = healthyDisk;
     });
     return true;
   },
-  'broken-disk'(ground, name, { dice, forMs }) {
-    const { cluster } = ground;
+  'broken-disk'(context, name, { dice, forMs }) {
+    const { cluster } = context;
     const { volume } = cluster.node(name);
-    ground.tell(`the disk of ${name} fails intermittently`, name);
+    context.tell(`the disk of ${name} fails intermittently`, name);
     cluster.excuseDisk(name);
     const chance = 0.03 * dice[0];
     volume.faults = {
@@ -170,54 +172,54 @@ export const kinds: Readonly<Record<FaultKind, Begin>> = {
       syncErrorChance: chance,
       shortWriteChance: chance,
     };
-    ground.later(forMs, 'a good disk', () => {
+    context.later(forMs, 'a good disk', () => {
       volume.faults = healthyDisk;
       cluster.restart(name);
     });
     return true;
   },
-  'full-disk'(ground, name, { forMs }) {
-    const { cluster } = ground;
+  'full-disk'(context, name, { forMs }) {
+    const { cluster } = context;
     const { volume } = cluster.node(name);
-    ground.tell(`the disk of ${name} is full`, name);
+    context.tell(`the disk of ${name} is full`, name);
     cluster.excuseDisk(name);
     const before = volume.capacityBytes;
     volume.capacityBytes = volume.usedBytes;
-    ground.later(forMs, 'space on disk', () => {
+    context.later(forMs, 'space on disk', () => {
       volume.capacityBytes = Math.max(before, volume.capacityBytes);
       cluster.restart(name);
     });
     return true;
   },
-  'bit-rot'(ground, name, { dice, forMs }) {
-    const { cluster, repairs } = ground;
-    if (!mayLose(ground)) return false;
+  'bit-rot'(context, name, { dice, forMs }) {
+    const { cluster, repairs } = context;
+    if (!mayDisrupt(context)) return false;
     const { volume } = cluster.node(name);
     const paths = volume.files().filter((path) => !path.endsWith('.tmp'));
     const path = paths[below(dice[0], paths.length)];
     if (path === undefined) return false;
     const size = endOf(volume.content(path));
-    const sound = path.endsWith('.log') ? size - unsealedBytes : size;
-    if (sound < 1) return false;
+    const corruptibleBytes = path.endsWith('.log') ? size - protectedTailBytes : size;
+    if (corruptibleBytes < 1) return false;
     repairs.damaged = name;
-    cluster.excuse(name, [...damageCodes, 'member-failed', 'machine-failed']);
+    cluster.excuse(name, [...corruptionCodes, 'member-failed', 'machine-failed']);
     cluster.checkers.consensus.forgiven.add(name);
     cluster.crash(name, 'kept');
-    const bit = below(dice[1], 8 * sound);
-    ground.tell(`a bit flips in ${path} on ${name}, at byte ${Math.floor(bit / 8)}`, name);
+    const bit = below(dice[1], 8 * corruptibleBytes);
+    context.tell(`a bit flips in ${path} on ${name}, at byte ${Math.floor(bit / 8)}`, name);
     volume.flipBit(path, bit);
-    ground.later(forMs / 4, `start ${name}`, () => cluster.restart(name));
+    context.later(forMs / 4, `start ${name}`, () => cluster.restart(name));
     // Replace it whether or not it recovers, because its data cannot be trusted.
     cluster.world.after(forMs / 4 + 1_000, `replace ${name}`, () => repairs.replace(name));
     return true;
   },
-  'misdirected-write'(ground, name, { dice, forMs }) {
-    const { cluster, repairs } = ground;
+  'misdirected-write'(context, name, { dice, forMs }) {
+    const { cluster, repairs } = context;
     const { volume } = cluster.node(name);
-    if (!mayLose(ground) || !cluster.node(name).running) return false;
-    ground.tell(`disk writes of ${name} are misdirected`, name);
+    if (!mayDisrupt(context) || !cluster.node(name).running) return false;
+    context.tell(`disk writes of ${name} are misdirected`, name);
     repairs.damaged = name;
-    cluster.excuse(name, [...damageCodes, 'member-failed', 'machine-failed']);
+    cluster.excuse(name, [...corruptionCodes, 'member-failed', 'machine-failed']);
     cluster.excuseDisk(name);
     cluster.checkers.consensus.forgiven.add(name);
     volume.faults = { ...healthyDisk, misdirectedWriteChance: 0.02 + 0.3 * dice[0] };
@@ -228,60 +230,60 @@ export const kinds: Readonly<Record<FaultKind, Begin>> = {
     });
     return true;
   },
-  'lost-tail'(ground, name, fault) {
-    return mayLose(ground) && loseTail(ground, name, fault);
+  'lost-tail'(context, name, fault) {
+    return mayDisrupt(context) && loseTail(context, name, fault);
   },
-  restart(ground, name, { forMs }) {
-    closeAndRestart(ground, name, forMs / 4);
+  restart(context, name, { forMs }) {
+    closeAndRestart(context, name, forMs / 4);
     return true;
   },
-  'rolling-restart'(ground) {
+  'rolling-restart'(context) {
     // Graceful restarts, one member at a time.
-    ground.tell('all members are restarted, one after the other');
-    for (const [at, name] of ground.cluster.present.entries()) {
-      ground.later(at * 1_500, `restart ${name}`, () => closeAndRestart(ground, name, 100));
+    context.tell('all members are restarted, one after the other');
+    for (const [at, name] of context.cluster.present.entries()) {
+      context.later(at * 1_500, `restart ${name}`, () => closeAndRestart(context, name, 100));
     }
     return true;
   },
-  'rolling-upgrade'(ground, _, { dice, forMs }) {
+  'rolling-upgrade'(context, _, { dice, forMs }) {
     // Members restart in turn, gracefully or by a crash, so both versions run for a while.
-    ground.tell('all members are upgraded, one after the other');
-    for (const [at, name] of ground.cluster.present.entries()) {
-      ground.later(at * (200 + forMs / 2), `upgrade ${name}`, () => {
-        if (ground.cluster.gone.has(name)) return;
-        ground.tell(`${name} is upgraded`, name);
-        ground.cluster.upgraded.add(name);
-        const isOpen = ground.cluster.running(name) !== undefined;
-        if (isOpen && dice[0] < 0.5) return closeAndRestart(ground, name, 100);
-        ground.cluster.crash(name, powerOf(dice[1]));
-        startLater(ground, name, 100);
+    context.tell('all members are upgraded, one after the other');
+    for (const [at, name] of context.cluster.present.entries()) {
+      context.later(at * (200 + forMs / 2), `upgrade ${name}`, () => {
+        if (context.cluster.gone.has(name)) return;
+        context.tell(`${name} is upgraded`, name);
+        context.cluster.upgraded.add(name);
+        const isOpen = context.cluster.running(name) !== undefined;
+        if (isOpen && dice[0] < 0.5) return closeAndRestart(context, name, 100);
+        context.cluster.crash(name, powerOf(dice[1]));
+        startLater(context, name, 100);
       });
     }
     return true;
   },
-  join(ground) {
-    const { cluster, repairs } = ground;
-    if (!mayLose(ground) || cluster.present.length >= membersMax) return false;
+  join(context) {
+    const { cluster, repairs } = context;
+    if (!mayDisrupt(context) || cluster.present.length >= membersMax) return false;
     repairs.join();
     return true;
   },
-  remove(ground, name) {
-    const { cluster, repairs } = ground;
-    if (!mayLose(ground) || cluster.present.length <= 3) return false;
-    ground.tell(`${name} will be removed`, name);
+  remove(context, name) {
+    const { cluster, repairs } = context;
+    if (!mayDisrupt(context) || cluster.present.length <= 3) return false;
+    context.tell(`${name} will be removed`, name);
     repairs.remove(name);
     return true;
   },
-  replace(ground, name) {
-    if (!mayLose(ground)) return false;
-    ground.tell(`${name} will be replaced`, name);
-    ground.repairs.replace(name);
+  replace(context, name) {
+    if (!mayDisrupt(context)) return false;
+    context.tell(`${name} will be replaced`, name);
+    context.repairs.replace(name);
     return true;
   },
-  wipe(ground, name, { forMs }) {
-    const { cluster, repairs } = ground;
-    if (!mayLose(ground) || !repairs.isKnownToAll(name)) return false;
-    ground.tell(`${name} is back with an empty disk`, name);
+  wipe(context, name, { forMs }) {
+    const { cluster, repairs } = context;
+    if (!mayDisrupt(context) || !repairs.isKnownToAll(name)) return false;
+    context.tell(`${name} is back with an empty disk`, name);
     repairs.damaged = name;
     cluster.excuse(name, ['wrong-incarnation', 'removed-member', 'name-taken', 'member-failed']);
     cluster.checkers.consensus.forgiven.add(name);
@@ -291,64 +293,64 @@ export const kinds: Readonly<Record<FaultKind, Begin>> = {
     cluster.world.after(forMs / 4 + 1_000, `replace ${name}`, () => repairs.replace(name));
     return true;
   },
-  'old-backup'(ground, name, { forMs }) {
-    const { cluster, repairs } = ground;
-    if (!mayLose(ground)) return false;
+  'old-backup'(context, name, { forMs }) {
+    const { cluster, repairs } = context;
+    if (!mayDisrupt(context)) return false;
     // A member's backup is started after the member was replaced, and must be rejected.
-    ground.tell(`${name} is replaced; a backup of it will be started later`, name);
+    context.tell(`${name} is replaced; a backup of it will be started later`, name);
     const { volume } = cluster.node(name);
     const backup = volume.backup();
     cluster.checkers.consensus.forgiven.add(name);
     cluster.crash(name, 'kept');
     repairs.replace(name);
-    const comeBack = (): void => {
-      if (!ground.active()) return;
-      if (!repairs.idle) return cluster.world.after(500, 'backup', comeBack);
+    const startBackup = (): void => {
+      if (!context.active()) return;
+      if (!repairs.idle) return cluster.world.after(500, 'backup', startBackup);
       const node = cluster.node(name);
       if (node.running) node.crash();
       volume.restore(backup);
-      ground.tell(`the old backup of ${name} is started`, name);
+      context.tell(`the old backup of ${name} is started`, name);
       node.restart();
     };
-    cluster.world.after(1_000 + forMs, 'backup', comeBack);
+    cluster.world.after(1_000 + forMs, 'backup', startBackup);
     return true;
   },
   clone: startClone,
-  transfer(ground, name) {
-    const { cluster } = ground;
-    const life = cluster.running(name);
-    if (life === undefined) return false;
-    ground.tell(`${name} requests a leadership transfer`, name);
-    const { member, engine } = life;
+  transfer(context, name) {
+    const { cluster } = context;
+    const incarnation = cluster.running(name);
+    if (incarnation === undefined) return false;
+    context.tell(`${name} requests a leadership transfer`, name);
+    const { member, engine } = incarnation;
     for (const { id } of engine.system.state.groups) {
       const group = engine.replica(id);
       if (group === undefined) continue;
       const deadlineMs = member.nowMs() + 1_000;
       const request = { type: 'transfer-leadership', group: id, target: 0, deadlineMs } as const;
       // The result is ignored.
-      const asked = member.requests.ask(
+      const transfer = member.requests.ask(
         {},
         (ticket) => member.dispatch({ ...request, ticket }),
         () => {},
       );
-      asked.catch(() => {});
+      transfer.catch(() => {});
     }
     return true;
   },
 };
 
 /** Whether it is safe now to destroy a member's data or change membership. */
-function mayLose({ cluster, repairs }: FaultGround): boolean {
+function mayDisrupt({ cluster, repairs }: FaultGround): boolean {
   return repairs.idle && cluster.present.length >= 3;
 }
 
-function closeAndRestart(ground: FaultGround, name: string, downMs: number): void {
-  const { cluster } = ground;
-  const life = cluster.running(name);
-  if (life === undefined || cluster.gone.has(name)) return;
-  ground.tell(`${name} shuts down gracefully`, name);
-  life.member.close().then(
-    () => startLater(ground, name, downMs),
+function closeAndRestart(context: FaultGround, name: string, downMs: number): void {
+  const { cluster } = context;
+  const incarnation = cluster.running(name);
+  if (incarnation === undefined || cluster.gone.has(name)) return;
+  context.tell(`${name} shuts down gracefully`, name);
+  incarnation.member.close().then(
+    () => startLater(context, name, downMs),
     () => {},
   );
 }

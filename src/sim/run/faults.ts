@@ -15,14 +15,14 @@ export class Faults {
   /** How many faults of each kind were injected. */
   readonly counts = new Map<FaultKind, number>();
   readonly #cluster: SimCluster<unknown>;
-  readonly #ground: FaultGround;
+  readonly #context: FaultGround;
   #active = true;
 
   constructor(cluster: SimCluster<unknown>, plan: Plan) {
     this.#cluster = cluster;
     this.planned = plan.faults.length > 0;
     this.repairs = new Repairs(cluster);
-    this.#ground = {
+    this.#context = {
       cluster,
       repairs: this.repairs,
       active: () => this.#active,
@@ -35,16 +35,16 @@ export class Faults {
       backups: new Map(),
     };
     for (const fault of plan.faults) {
-      cluster.world.after(fault.atMs, `fault: ${fault.kind}`, () => this.#begin(fault));
+      cluster.world.after(fault.atMs, `fault: ${fault.kind}`, () => this.#inject(fault));
     }
   }
 
-  #begin(fault: PlannedFault): void {
+  #inject(fault: PlannedFault): void {
     if (!this.#active) return;
     const { present } = this.#cluster;
-    const leader = fault.atLeader ? leaderOf(this.#ground) : undefined;
+    const leader = fault.atLeader ? leaderOf(this.#context) : undefined;
     const target = leader ?? present[fault.member % present.length]!;
-    if (!kinds[fault.kind](this.#ground, target, fault)) return;
+    if (!kinds[fault.kind](this.#context, target, fault)) return;
     this.counts.set(fault.kind, (this.counts.get(fault.kind) ?? 0) + 1);
   }
 

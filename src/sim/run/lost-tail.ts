@@ -13,14 +13,14 @@ import type { FaultGround } from './repairs.ts';
  * The size of the log's tail, which is never corrupted: there may be no later data yet to prove
  * that it was durable.
  */
-const unsealedBytes = 4096;
+const protectedTailBytes = 4096;
 const lostBytesMax = 2_000;
 /** A run of this many printable bytes counts as text. */
 const textBytes = 24;
 /** The polling interval for the member's recovery. */
 const pollEveryMs = 200;
 
-/** Returns whether there was anything to destroy. */
+/** Injects the fault. Returns false if the member is down or its log is too short. */
 export function loseTail(
   { cluster, repairs, later, tell }: FaultGround,
   name: string,
@@ -31,29 +31,30 @@ export function loseTail(
   const written = newestBatches(volume);
   if (written === undefined || cluster.running(name) === undefined) return false;
   const { segment, content } = written;
-  const end = written.end - unsealedBytes;
-  // Corrupt near the end, where the entries are that peers may not have yet.
-  const position = Math.floor(end - dice[0] * unsealedBytes);
+  const end = written.end - protectedTailBytes;
+  // Corrupt the log near its end, which holds the entries that peers may not have yet.
+  const position = Math.floor(end - dice[0] * protectedTailBytes);
   if (position < 0) return false;
-  // Half of the time, flip one bit in apparent text: the format stays valid, the content does not.
-  const middle = dice[2] < 0.5 ? textBefore(content, position) : undefined;
-  const at = middle ?? position;
-  const bytes = middle === undefined ? 1 + Math.floor(dice[1] * lostBytesMax) : 1;
+  // Half of the time, flip one bit in what looks like text, which changes an entry's content but
+  // leaves it parseable.
+  const textPosition = dice[2] < 0.5 ? textBefore(content, position) : undefined;
+  const at = textPosition ?? position;
+  const bytes = textPosition === undefined ? 1 + Math.floor(dice[1] * lostBytesMax) : 1;
   repairs.damaged = name;
   cluster.repairing.add(name);
   cluster.checkers.consensus.forgiven.add(name);
   cluster.crash(name, 'kept');
   tell(`${bytes} bytes of ${segment} of ${name} are gone, from byte ${at}`, name);
-  if (middle === undefined) volume.overwrite(segment, at, new Uint8Array(bytes).fill(0xa5));
-  else volume.flipBit(segment, 8 * middle);
+  if (textPosition === undefined) volume.overwrite(segment, at, new Uint8Array(bytes).fill(0xa5));
+  else volume.flipBit(segment, 8 * textPosition);
   later(forMs / 4, `start ${name}`, () => cluster.restart(name));
-  const look = (): void => {
+  const poll = (): void => {
     if (repairs.damaged !== name) return;
-    if (!isTrusted()) return cluster.world.after(pollEveryMs, `look at ${name}`, look);
+    if (!isRepaired()) return cluster.world.after(pollEveryMs, `look at ${name}`, poll);
     repairs.damaged = undefined;
     tell(`${name} has repaired its log`, name);
   };
-  const isTrusted = (): boolean => {
+  const isRepaired = (): boolean => {
     const engine = cluster.running(name)?.engine;
     // The repair must be on disk: otherwise the member would count as damaged again after a
     // restart.
@@ -62,7 +63,7 @@ export function loseTail(
       (id) => !engine.log.isSuspect(id),
     );
   };
-  cluster.world.after(forMs / 4 + pollEveryMs, `look at ${name}`, look);
+  cluster.world.after(forMs / 4 + pollEveryMs, `look at ${name}`, poll);
   return true;
 }
 
@@ -91,8 +92,10 @@ function newestBatches(volume: SimVolume) {
 
 /** The number and size of the batch at a position, if there is one. */
 function batchAt(content: Uint8Array, at: number): { number: number; bytes: number } | undefined {
-  const head = readHead(content, at);
-  return head?.kind === 'batch' ? { number: head.number, bytes: batchBytes(head) } : undefined;
+  const header = readHead(content, at);
+  return header?.kind === 'batch'
+    ? { number: header.number, bytes: batchBytes(header) }
+    : undefined;
 }
 
 /** The middle of the last run of printable bytes before a position. */

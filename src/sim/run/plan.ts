@@ -5,7 +5,7 @@
  */
 import { SeededRandom } from '../../base/seeded-random.ts';
 
-/** Everything that can be done to a cluster; see `fault-kinds.ts`. */
+/** All kinds of faults; see `fault-kinds.ts`. */
 export const faultKinds = [
   'crash',
   'crash-at-step',
@@ -101,52 +101,52 @@ export interface PlanWishes {
 }
 
 /** Kinds added later are chosen separately, so that most seeds keep their earlier plans. */
-function isLate(kind: FaultKind): boolean {
+function isAddedLater(kind: FaultKind): boolean {
   return kind === 'lost-tail' || kind === 'rolling-upgrade';
 }
 
-/** How long a fault lasts at most. */
-const lastsMsMax = 4_000;
+/** The maximum duration of a fault. */
+const durationMsMax = 4_000;
 
 /**
- * A seed's default plan: the parameters of {@link drawPlan} that find the most bugs per CPU time.
- * Requests take nearly all that time, and thousands of them before a fault do not make it more
- * effective. So most plans have just enough load for logs to differ when a fault hits, and a few
- * have enough to fill batches. Faults are biased toward the leader.
+ * Returns a seed's default plan, using the parameters of {@link drawPlan} that find the most bugs
+ * per CPU second. Requests take nearly all the CPU time, and running thousands before a fault does
+ * not find more bugs. So most plans have just enough load for logs to differ when a fault hits, and
+ * a few have enough to fill batches. Faults are biased toward the leader.
  */
-export function planOf(seed: number, wishes: PlanWishes = {}): Plan {
+export function planOf(seed: number, options: PlanWishes = {}): Plan {
   const random = new SeededRandom(seed).fork().fork();
   const pick = <T>(from: readonly T[]): T => from[random.below(from.length)]!;
   const isBusy = random.below(16) === 0;
-  const members = wishes.members ?? pick([3, 3, 3, 3, 3, 3, 3, 5]);
-  const clientsPerMember = wishes.clientsPerMember ?? pick([1, 2, 3]);
+  const members = options.members ?? pick([3, 3, 3, 3, 3, 3, 3, 5]);
+  const clientsPerMember = options.clientsPerMember ?? pick([1, 2, 3]);
   const perSecond = isBusy ? 1_000 : pick([50, 100, 100, 200, 200, 300]);
-  const thinkMs = wishes.thinkMs ?? Math.round((1_000 * members * clientsPerMember) / perSecond);
-  const faultyMs = wishes.faultyMs ?? (isBusy ? 5_000 : undefined);
-  const oneKindOf = wishes.oneKindOf ?? pick([1, 1, 3]);
+  const thinkMs = options.thinkMs ?? Math.round((1_000 * members * clientsPerMember) / perSecond);
+  const faultyMs = options.faultyMs ?? (isBusy ? 5_000 : undefined);
+  const oneKindOf = options.oneKindOf ?? pick([1, 1, 3]);
   // Even with few requests, most runs should take snapshots and restart from them.
   const snapshotAfterBytes = pick([2_048, 2_048, 8_192]);
-  const drawn = { ...wishes, members, clientsPerMember, thinkMs, faultyMs, oneKindOf };
+  const drawn = { ...options, members, clientsPerMember, thinkMs, faultyMs, oneKindOf };
   const plan = drawPlan(seed, drawn);
   const faults = plan.faults.map((fault) => ({ ...fault, atLeader: random.below(3) === 0 }));
   return { ...plan, faults, snapshotAfterBytes };
 }
 
 /** Generates a plan from the full parameter space. */
-export function drawPlan(seed: number, wishes: PlanWishes = {}): Plan {
+export function drawPlan(seed: number, options: PlanWishes = {}): Plan {
   const random = new SeededRandom(seed).fork();
   const pick = <T>(from: readonly T[]): T => from[random.below(from.length)]!;
-  const members = wishes.members ?? pick([3, 3, 3, 5]);
-  const clientsPerMember = wishes.clientsPerMember ?? pick([1, 2, 3]);
-  const thinkMs = wishes.thinkMs ?? pick([10, 40, 100]);
-  const faultyMs = wishes.faultyMs ?? pick([5_000, 10_000, 15_000]);
+  const members = options.members ?? pick([3, 3, 3, 5]);
+  const clientsPerMember = options.clientsPerMember ?? pick([1, 2, 3]);
+  const thinkMs = options.thinkMs ?? pick([10, 40, 100]);
+  const faultyMs = options.faultyMs ?? pick([5_000, 10_000, 15_000]);
   const meanMs = pick([300, 600, 1_200]);
-  const allowed = wishes.faults ?? faultKinds.filter((kind) => kind !== 'clone');
-  const { oneKindOf = 3 } = wishes;
+  const allowed = options.faults ?? faultKinds.filter((kind) => kind !== 'clone');
+  const { oneKindOf = 3 } = options;
   // A run with only some kinds of faults explores them more deeply than a run with all kinds.
-  const late = new SeededRandom(seed).fork();
+  const separateRandom = new SeededRandom(seed).fork();
   const chosen = allowed.filter((kind) =>
-    isLate(kind) ? late.below(3) === 0 : random.below(oneKindOf) === 0,
+    isAddedLater(kind) ? separateRandom.below(3) === 0 : random.below(oneKindOf) === 0,
   );
   const kinds = chosen.length > 0 ? chosen : allowed;
   const faults: PlannedFault[] = [];
@@ -154,7 +154,7 @@ export function drawPlan(seed: number, wishes: PlanWishes = {}): Plan {
     for (let atMs = meanMs * random.fraction(); atMs < faultyMs; ) {
       const fork = random.fork();
       const dice = [fork.fraction(), fork.fraction(), fork.fraction()] as const;
-      const forMs = Math.round(lastsMsMax * fork.fraction() ** 2) + 20;
+      const forMs = Math.round(durationMsMax * fork.fraction() ** 2) + 20;
       const kind = kinds[fork.below(kinds.length)]!;
       const member = fork.below(60);
       faults.push({ id: faults.length, kind, atMs: Math.round(atMs), forMs, member, dice });
@@ -162,8 +162,8 @@ export function drawPlan(seed: number, wishes: PlanWishes = {}): Plan {
     }
   }
   // Drawn last, so that it does not affect the rest of the plan.
-  const hardware = wishes.hardware ?? drawHardware(random.fork());
-  if (wishes.faults === undefined)
+  const hardware = options.hardware ?? drawHardware(random.fork());
+  if (options.faults === undefined)
     faults.push(...drawClone(random.fork(), faults.length, faultyMs));
   return { seed, members, clientsPerMember, thinkMs, faultyMs, faults, hardware };
 }

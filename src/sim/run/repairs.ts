@@ -39,7 +39,7 @@ export class Repairs {
 
   constructor(cluster: SimCluster<unknown>) {
     this.#cluster = cluster;
-    this.#watch();
+    this.#pollMembership();
   }
 
   /** Whether no membership change is in progress and no member has lost data. */
@@ -50,8 +50,8 @@ export class Repairs {
 
   /** Whether all membership changes are done, except those of `dead` members. */
   settledBut(dead: ReadonlySet<string>): boolean {
-    const waits = [...this.#leaving, ...this.#joining].filter((name) => !dead.has(name));
-    return waits.length === 0;
+    const pending = [...this.#leaving, ...this.#joining].filter((name) => !dead.has(name));
+    return pending.length === 0;
   }
 
   /** Requests a member's removal. It is not restarted. */
@@ -60,7 +60,7 @@ export class Repairs {
     this.#cluster.gone.add(name);
     this.#cluster.excuse(name, ['removed-member', 'removed', 'wrong-incarnation']);
     this.#leaving.add(name);
-    this.#ask(name);
+    this.#requestRemoval(name);
   }
 
   /**
@@ -81,7 +81,7 @@ export class Repairs {
     // all others may finish upgrading while a member with the old version is joining.
     this.#cluster.excuse(name, ['name-taken', 'wrong-incarnation', 'timeout', 'machine-too-old']);
     this.#joining.add(name);
-    this.#await();
+    this.#pollJoins();
   }
 
   /** Removes a member that has lost its data, and adds a new one. */
@@ -96,22 +96,25 @@ export class Repairs {
   }
 
   /** A running member to send requests through. */
-  #helper() {
+  #runningMember() {
     const cluster = this.#cluster;
     const name = cluster.present.find((each) => cluster.running(each) !== undefined);
     return name === undefined ? undefined : cluster.running(name);
   }
 
-  #watch(): void {
+  #pollMembership(): void {
     this.#cluster.world.after(100, 'look at who is known', () => {
-      this.#noteKnown();
-      this.#letGoAgain();
-      this.#watch();
+      this.#recordKnownIncarnations();
+      this.#removeReappeared();
+      this.#pollMembership();
     });
   }
 
-  /** Applied entries are committed, and an idle log has written them all to disk. */
-  #noteKnown(): void {
+  /**
+   * Records which peers have persisted each member's incarnation. It can rely on the applied state:
+   * applied entries are committed, and an idle log has written them all to disk.
+   */
+  #recordKnownIncarnations(): void {
     for (const other of this.#cluster.present) {
       const engine = this.#cluster.running(other)?.engine;
       if (engine?.log.idle !== true) continue;
@@ -128,8 +131,8 @@ export class Repairs {
    * and then legitimately becomes a new member, but it is switched off and would never vote. An old
    * request may also arrive late, or the member that was queried may have been lagging.
    */
-  #letGoAgain(): void {
-    for (const { name } of this.#helper()?.engine.system.state.members ?? []) {
+  #removeReappeared(): void {
+    for (const { name } of this.#runningMember()?.engine.system.state.members ?? []) {
       if (!this.#cluster.gone.has(name) || this.#leaving.has(name)) continue;
       this.#cluster.story.tell(
         'membership',
@@ -137,41 +140,41 @@ export class Repairs {
         `${name} reappeared in the member list and is removed again`,
       );
       this.#leaving.add(name);
-      this.#ask(name);
+      this.#requestRemoval(name);
     }
   }
 
-  #ask(name: string): void {
-    const life = this.#helper();
-    const record = life?.engine.system.state.members.find((each) => each.name === name);
-    const again = (): void => this.#later(`remove ${name}`, () => this.#ask(name));
-    if (life === undefined) return again();
+  #requestRemoval(name: string): void {
+    const current = this.#runningMember();
+    const record = current?.engine.system.state.members.find((each) => each.name === name);
+    const retry = (): void => this.#later(`remove ${name}`, () => this.#requestRemoval(name));
+    if (current === undefined) return retry();
     if (record === undefined) {
-      this.#gone(name);
+      this.#finishRemoval(name);
       return;
     }
     // The promise never settles if that member crashes, so check again regardless.
-    life.member.removeMember(record.id, { timeoutMs: 2_000, force: true }).catch(() => {});
-    again();
+    current.member.removeMember(record.id, { timeoutMs: 2_000, force: true }).catch(() => {});
+    retry();
   }
 
   /** Finishes a removal. The member stops by itself, or its machine is switched off. */
-  #gone(name: string): void {
+  #finishRemoval(name: string): void {
     if (!this.#leaving.delete(name)) return;
     this.#cluster.story.tell('membership', name, `${name} has been removed`);
     this.#later(`switch ${name} off`, () => this.#cluster.crash(name, 'kept'));
-    this.#settleDamage();
+    this.#clearDamagedIfReplaced();
   }
 
-  #await(): void {
+  #pollJoins(): void {
     const cluster = this.#cluster;
     for (const name of [...this.#joining]) {
-      const life = cluster.life(name);
+      const current = cluster.life(name);
       // It crashed while joining, so another member takes its place.
-      const taken = ['name-taken', 'wrong-incarnation', 'timeout'].includes(
-        life?.ended?.code ?? '',
+      const hasFailed = ['name-taken', 'wrong-incarnation', 'timeout'].includes(
+        current?.ended?.code ?? '',
       );
-      if (taken) {
+      if (hasFailed) {
         this.#joining.delete(name);
         this.remove(name);
         this.join();
@@ -180,12 +183,12 @@ export class Repairs {
         cluster.story.tell('membership', name, `${name} votes`);
       }
     }
-    this.#settleDamage();
-    if (this.#joining.size > 0) this.#later('look at newcomers', () => this.#await());
+    this.#clearDamagedIfReplaced();
+    if (this.#joining.size > 0) this.#later('look at newcomers', () => this.#pollJoins());
   }
 
   /** Clears `damaged` only once that member's own replacement has finished. */
-  #settleDamage(): void {
+  #clearDamagedIfReplaced(): void {
     const { damaged } = this;
     if (damaged === undefined || this.#joining.size > 0) return;
     const isReplaced = this.#cluster.gone.has(damaged) && !this.#leaving.has(damaged);
@@ -200,9 +203,9 @@ export class Repairs {
 export function atRest(cluster: SimCluster<unknown>): boolean {
   const { present } = cluster;
   const ids = present.map((name) => cluster.ids.get(name));
-  const taking = present.filter((name) => cluster.running(name) !== undefined);
-  if (2 * taking.length <= present.length) return false;
-  return taking.every((name) => {
+  const runningNames = present.filter((name) => cluster.running(name) !== undefined);
+  if (2 * runningNames.length <= present.length) return false;
+  return runningNames.every((name) => {
     const engine = cluster.running(name)!.engine;
     const { members, groups } = engine.system.state;
     if (members.length !== present.length) return false;

@@ -1,7 +1,8 @@
 /**
- * One run: a cluster, clients and faults from one plan. In the first phase faults happen, and no
- * guarantee may be broken (safety). In the second a majority is healed while the rest stays dead, and
- * everything that is pending must finish (liveness). At the end the whole history is checked.
+ * Runs a cluster, its clients and its faults from one plan. The first phase injects faults and
+ * checks that no guarantee is violated (safety). The second heals a majority while the other
+ * members stay down, and checks that all pending work finishes (liveness). Finally the whole
+ * history is checked.
  */
 import type { Machine } from '../../engine/group/machine.ts';
 import type { Finding } from '../checkers/findings.ts';
@@ -82,15 +83,15 @@ export async function run<Service>(
   });
   cluster.checkers.states.words = subject.words?.command;
   const faults = new Faults(cluster, plan);
-  let wrong: unknown;
+  let thrown: unknown;
   try {
     await cluster.pass(plan.faultyMs);
-    if (!cluster.findings.any) await finish(cluster, faults, subject.awaits);
-    if (!cluster.findings.any) judge(cluster, subject);
+    if (!cluster.findings.any) await checkLiveness(cluster, faults, subject.awaits);
+    if (!cluster.findings.any) runFinalChecks(cluster, subject);
   } catch (error) {
-    wrong = error;
+    thrown = error;
   }
-  if (wrong !== undefined) noteFailure(cluster, wrong);
+  if (thrown !== undefined) reportThrown(cluster, thrown);
   const { findings, story, world, checkers } = cluster;
   return {
     plan,
@@ -111,7 +112,7 @@ export async function run<Service>(
 }
 
 /** The liveness phase: ends the faults, after which all pending work must finish. */
-async function finish<Service>(
+async function checkLiveness<Service>(
   cluster: SimCluster<Service>,
   faults: Faults,
   awaits: Subject<Service>['awaits'],
@@ -123,28 +124,33 @@ async function finish<Service>(
   const ending = faults.planned ? `faults end${rest}: ` : '';
   cluster.story.tell('phase', undefined, `${ending}everything must finish`);
   if (faults.planned) faults.heal(dead);
-  await demand(cluster, 'a majority is healthy, but not all of its members are participating', () =>
-    alive().every((name) => cluster.running(name) !== undefined),
+  await requireEventually(
+    cluster,
+    'a majority is healthy, but not all of its members are participating',
+    () => alive().every((name) => cluster.running(name) !== undefined),
   );
   // Membership changes are retried until they finish, which nothing may prevent now.
-  await demand(cluster, 'a membership change did not finish', () =>
+  await requireEventually(cluster, 'a membership change did not finish', () =>
     faults.repairs.settledBut(dead),
   );
   await cluster.pass(healthyMs);
   cluster.clientsActive = false;
-  await demand(cluster, 'requests did not complete', () => cluster.settled(alive()));
-  await demand(cluster, 'replicas did not converge', () => together(cluster, alive()));
-  // The versions that dead members support are unknown.
+  await requireEventually(cluster, 'requests did not complete', () => cluster.settled(alive()));
+  await requireEventually(cluster, 'replicas did not converge', () =>
+    hasConverged(cluster, alive()),
+  );
+  // Skip this check if members stay down, because the application versions that they support are
+  // unknown.
   if (awaits === undefined || dead.size > 0) return;
-  await demand(cluster, 'members did not reach the expected state', () =>
+  await requireEventually(cluster, 'members did not reach the expected state', () =>
     awaits(alive().flatMap((name) => cluster.running(name)?.service ?? [])),
   );
 }
 
 /** Runs until a condition holds, and reports a liveness violation if it does not. */
-async function demand<Service>(
+async function requireEventually<Service>(
   cluster: SimCluster<Service>,
-  otherwise: string,
+  failureMessage: string,
   condition: () => boolean,
 ): Promise<void> {
   if (cluster.findings.any) return;
@@ -153,8 +159,8 @@ async function demand<Service>(
   } catch (error) {
     if (!(error instanceof SimulationError) || !error.message.startsWith('not in time'))
       throw error;
-    const late = `${otherwise}, even after ${finishMsMax / 1000} s without faults`;
-    cluster.findings.report('liveness', late);
+    const message = `${failureMessage}, even after ${finishMsMax / 1000} s without faults`;
+    cluster.findings.report('liveness', message);
   }
 }
 
@@ -170,12 +176,12 @@ function chooseDead(cluster: SimCluster<unknown>, faults: Faults): Set<string> {
   const shuffled = [...present].sort(() => random.fraction() - 0.5);
   const deadCount = Math.floor((present.length - 1) / 2);
   const dead = shuffled.slice(0, deadCount);
-  const remember = !faults.repairs.changed || changesAreKept(cluster, shuffled.slice(deadCount));
-  return new Set(remember ? dead : []);
+  const isSafe = !faults.repairs.changed || changesArePersisted(cluster, shuffled.slice(deadCount));
+  return new Set(isSafe ? dead : []);
 }
 
 /** Whether these members have persisted that each group's last membership change is committed. */
-function changesAreKept(cluster: SimCluster<unknown>, names: readonly string[]): boolean {
+function changesArePersisted(cluster: SimCluster<unknown>, names: readonly string[]): boolean {
   const engines = names.flatMap((name) => cluster.running(name)?.engine ?? []);
   const groups = engines[0]?.system.state.groups ?? [];
   return [0, ...groups.map(({ id }) => id)].every((id) => {
@@ -191,7 +197,7 @@ function changesAreKept(cluster: SimCluster<unknown>, names: readonly string[]):
 const unwritten = { hardState: { commit: 0 }, base: { index: 0 } };
 
 /** Whether all replicas have applied everything that was committed. */
-function together(cluster: SimCluster<unknown>, names: readonly string[]): boolean {
+function hasConverged(cluster: SimCluster<unknown>, names: readonly string[]): boolean {
   const { consensus } = cluster.checkers;
   return names.every((name) => {
     const engine = cluster.running(name)?.engine;
@@ -202,8 +208,7 @@ function together(cluster: SimCluster<unknown>, names: readonly string[]): boole
   });
 }
 
-/** The final checks. */
-function judge<Service>(cluster: SimCluster<Service>, subject: Subject<Service>): void {
+function runFinalChecks<Service>(cluster: SimCluster<Service>, subject: Subject<Service>): void {
   const { findings, checkers } = cluster;
   for (const { rule, message } of subject.judge?.() ?? []) findings.report(rule, message);
   if (subject.fresh !== undefined) {
@@ -215,12 +220,12 @@ function judge<Service>(cluster: SimCluster<Service>, subject: Subject<Service>)
   });
   compareSessions(findings, running);
   for (const name of cluster.present) {
-    const life = cluster.running(name);
-    if (life === undefined || subject.check === undefined) continue;
+    const incarnation = cluster.running(name);
+    if (incarnation === undefined || subject.check === undefined) continue;
     try {
-      const said = subject.check(life.service, name);
-      const isWrong = said === false || typeof said === 'string';
-      if (isWrong) findings.report('check', `the check fails on ${name}: ${said}`);
+      const result = subject.check(incarnation.service, name);
+      const hasFailed = result === false || typeof result === 'string';
+      if (hasFailed) findings.report('check', `the check fails on ${name}: ${result}`);
     } catch (error) {
       findings.report('check', `the check fails on ${name}: ${(error as Error).message}`);
     }
@@ -228,7 +233,7 @@ function judge<Service>(cluster: SimCluster<Service>, subject: Subject<Service>)
 }
 
 /** Reports an error thrown by simulated code, the nondeterminism trap or an assertion. */
-function noteFailure(cluster: SimCluster<unknown>, error: unknown): void {
+function reportThrown(cluster: SimCluster<unknown>, error: unknown): void {
   const cause = error instanceof SimulationError ? (error.cause ?? error) : error;
   const text = cause instanceof Error ? cause.message : String(cause);
   cluster.findings.report('thrown', text);

@@ -25,11 +25,11 @@ export async function shrink(
 ): Promise<Shrunk> {
   let { plan, finding } = failed;
   let runs = 0;
-  const tryWith = async (smaller: Plan, byAnyRule = false): Promise<boolean> => {
+  const tryWith = async (smaller: Plan, acceptsAnyRule = false): Promise<boolean> => {
     if (runs >= runsMax) return false;
     runs++;
     const found = await attempt(smaller);
-    if (found === undefined || (found.rule !== finding.rule && !byAnyRule)) return false;
+    if (found === undefined || (found.rule !== finding.rule && !acceptsAnyRule)) return false;
     plan = smaller;
     finding = found;
     return true;
@@ -37,8 +37,8 @@ export async function shrink(
   if (plan.faults.length === 0 || !(await tryWith({ ...plan, faults: [] }, true))) {
     // Drop the faults after the failure, which cannot have caused it.
     const endMs = Math.min(plan.faultyMs, Math.ceil(failed.atMs / 500) * 500);
-    const began = plan.faults.filter(({ atMs }) => atMs <= failed.atMs);
-    await tryWith({ ...plan, faults: began, faultyMs: endMs });
+    const earlierFaults = plan.faults.filter(({ atMs }) => atMs <= failed.atMs);
+    await tryWith({ ...plan, faults: earlierFaults, faultyMs: endMs });
   }
   for (let parts = 2; plan.faults.length > 0; ) {
     const size = Math.ceil(plan.faults.length / parts);

@@ -46,12 +46,12 @@ export class MemberTaps {
     this.#tapRequests(init);
   }
 
-  #tapEngine({ member, life, checkers, alive }: TapInit): void {
+  #tapEngine({ member, life: incarnation, checkers, alive }: TapInit): void {
     const engine: Engine = member.engine;
     const { messages, cluster } = engine;
     const send = messages.send.bind(messages);
     messages.send = (replica, message) => {
-      if (alive()) checkers.consensus.sends(life, replica, message);
+      if (alive()) checkers.consensus.sends(incarnation, replica, message);
       send(replica, message);
     };
     const configured = cluster.configured.bind(cluster);
@@ -63,10 +63,10 @@ export class MemberTaps {
     engine.handle = (event) => {
       const effects = handle(event);
       if (!alive()) return effects;
-      checkers.consensus.look(life, engine.replicas());
+      checkers.consensus.look(incarnation, engine.replicas());
       return effects;
     };
-    checkers.consensus.look(life, engine.replicas());
+    checkers.consensus.look(incarnation, engine.replicas());
   }
 
   #tapRequests({ name, member, checkers, alive, nowMs, settled }: TapInit): void {
@@ -89,18 +89,24 @@ export class MemberTaps {
     const { requests } = member;
     const settle = requests.settle.bind(requests);
     requests.settle = (ticket: Ticket, outcome: Outcome) => {
-      const asked = this.#waiting.get(ticket);
+      const request = this.#waiting.get(ticket);
       this.#waiting.delete(ticket);
-      if (asked !== undefined && alive()) this.#answered(checkers, asked, outcome, nowMs());
+      if (request !== undefined && alive())
+        this.#recordResponse(checkers, request, outcome, nowMs());
       settle(ticket, outcome);
       settled();
     };
   }
 
-  #answered({ order, states }: Checkers, asked: Asked, outcome: Outcome, nowMs: number): void {
-    const isRead = asked.kind === 'read' && outcome.ok;
+  #recordResponse(
+    { order, states }: Checkers,
+    request: Asked,
+    outcome: Outcome,
+    nowMs: number,
+  ): void {
+    const isRead = request.kind === 'read' && outcome.ok;
     const index = isRead ? (outcome.value as number) : states.indexOf(outcome);
-    if (index !== undefined) order.answered(asked, index, nowMs);
+    if (index !== undefined) order.answered(request, index, nowMs);
     // A rejection by the state machine also has an index, because the command was applied.
     if (outcome.ok || index !== undefined) order.counts.done++;
     else if (outcome.error instanceof QuorateError && !outcome.error.maybeApplied) {

@@ -39,7 +39,7 @@ export interface TrialOptions {
   readonly readPlayer?: (() => Promise<string | undefined>) | undefined;
 }
 
-/** How many of a failed run's last events its page plays. */
+/** How many of a failed run's last events are recorded for its HTML report. */
 const recordedEventsMax = 20_000;
 
 /** The result of running a plan. */
@@ -58,9 +58,9 @@ export async function attempt<Service>(
   const { finding } = result;
   if (finding === undefined) return { result, failure: undefined };
   const atMs = result.story.find(({ kind }) => kind === 'violation')?.atMs ?? result.virtualMs;
-  const again = async (smaller: Plan) =>
+  const rerun = async (smaller: Plan) =>
     options.enough?.() === true ? undefined : (await run(smaller, subject())).finding;
-  const shrunk = await shrink({ plan, finding, atMs }, again, options.shrinkRunsMax);
+  const shrunk = await shrink({ plan, finding, atMs }, rerun, options.shrinkRunsMax);
   const last = subject();
   const { words = {} } = last;
   const player = await options.readPlayer?.().catch(() => undefined);
@@ -69,15 +69,15 @@ export async function attempt<Service>(
   const recorder = player === undefined ? undefined : new Recorder(recorded);
   const shortest = await run(shrunk.plan, last, undefined, recorder);
   // Runs are deterministic, so the last one should fail as it did during shrinking.
-  const told = shortest.finding === undefined ? result : shortest;
-  const playable = (head: RecordingHead, breaking: number | undefined): string | undefined => {
-    if (recorder === undefined || told !== shortest) return undefined;
-    return playablePage(player!, markBreaking(recorder.recording(head), breaking));
+  const reported = shortest.finding === undefined ? result : shortest;
+  const playable = (header: RecordingHeader, breaking: number | undefined): string | undefined => {
+    if (recorder === undefined || reported !== shortest) return undefined;
+    return playablePage(player!, markBreaking(recorder.recording(header), breaking));
   };
-  return { result, failure: report(told, plan, { words, replay: options.replay, playable }) };
+  return { result, failure: report(reported, plan, { words, replay: options.replay, playable }) };
 }
 
-type RecordingHead = Pick<Recording, 'source' | 'title' | 'repeat'>;
+type RecordingHeader = Pick<Recording, 'source' | 'title' | 'repeat'>;
 
 /** Marks the command that broke the user's check, which the run itself detects only at the end. */
 function markBreaking(recording: Recording, index: number | undefined): Recording {
@@ -91,19 +91,22 @@ function markBreaking(recording: Recording, index: number | undefined): Recordin
 }
 
 function report(
-  told: RunResult,
-  first: Plan,
-  how: {
+  reported: RunResult,
+  original: Plan,
+  options: {
     readonly words: MachineDescriber;
     readonly replay: TrialOptions['replay'];
-    /** The page that plays the run, if there is one. */
-    readonly playable: (head: RecordingHead, breaking: number | undefined) => string | undefined;
+    /** Builds the HTML page that replays the run. Returns undefined if it cannot. */
+    readonly playable: (
+      header: RecordingHeader,
+      breaking: number | undefined,
+    ) => string | undefined;
   },
 ): FailureReport {
-  const { words, replay, playable } = how;
-  const { plan, applied } = told;
-  const { rule, message } = told.finding!;
-  const { seed } = first;
+  const { words, replay, playable } = options;
+  const { plan, applied } = reported;
+  const { rule, message } = reported.finding!;
+  const { seed } = original;
   const command = replay(seed);
   const title = `Seed ${seed} breaks "${rule}"`;
   const kinds = plan.faults.map(({ kind, atMs }) => `${kind} at ${atMs} ms`);
@@ -111,7 +114,7 @@ function report(
   const cause =
     kinds.length === 0
       ? `It fails without any fault (${size}): network, disks and crashes are not the cause.`
-      : `Shortest schedule found (${kinds.length} of ${first.faults.length} faults, ${size}): ${kinds.join(', ')}`;
+      : `Shortest schedule found (${kinds.length} of ${original.faults.length} faults, ${size}): ${kinds.join(', ')}`;
   const breaking = rule === 'check' ? firstBreaking(applied, words) : undefined;
   const commands = lastCommands(applied, words, breaking);
   const text = [
@@ -123,11 +126,11 @@ function report(
     ...(commands.length === 0 ? [] : ['', 'The last commands:', ...commands.map(indented)]),
     '',
     'What happened:',
-    timeline(told),
+    timeline(reported),
   ].join('\n');
-  const head = { source: 'simulator', title, repeat: command } as const;
-  const played = playable(
-    head,
+  const header = { source: 'simulator', title, repeat: command } as const;
+  const playerPage = playable(
+    header,
     breaking === undefined ? undefined : applied[breaking]?.context.index,
   );
   return {
@@ -136,7 +139,7 @@ function report(
     message,
     plan,
     text,
-    html: played ?? page(told, { title, replay: command, commands }),
+    html: playerPage ?? page(reported, { title, replay: command, commands }),
   };
 }
 
