@@ -22,7 +22,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { parseArgs } from 'node:util';
 import { killClusters } from './etcd/cluster.ts';
-import { measureYoung } from './etcd/cold-start.ts';
+import { measureColdStart } from './etcd/cold-start.ts';
 import { etcd, quorate } from './etcd/contenders.ts';
 import { measureKubernetes } from './etcd/kubernetes.ts';
 import { measureLarge } from './etcd/large.ts';
@@ -87,7 +87,7 @@ const contenders = [...builds.map((build) => quorate(build, false)), ...peers];
 const underLoad = [...builds.map((build) => quorate(build, profile)), ...peers];
 
 for (const [name, members] of Object.entries(coldStartRows)) {
-  if (wanted.has(name)) await measureYoung(contenders, { members, rounds, folder });
+  if (wanted.has(name)) await measureColdStart(contenders, { members, rounds, folder });
 }
 for (const { members, tables } of sizes) {
   const chosenTables = tables

@@ -182,7 +182,7 @@ function rowsOf(run: Run): readonly Row[] {
       what: `${inFlight} in flight: writes a second`,
       ours,
       theirs,
-      aim: '≥ 8 ×',
+      target: '≥ 8 ×',
       met: theirs === undefined ? undefined : ours >= 8 * theirs,
       ratio: ratio(ours, theirs),
     };
@@ -195,7 +195,7 @@ function rowsOf(run: Run): readonly Row[] {
       what,
       ours,
       theirs,
-      aim: `≤ ${target}`,
+      target: `≤ ${target}`,
       met: ours <= target,
       ratio: ratio(theirs, ours),
     };
@@ -210,7 +210,7 @@ function rowsOf(run: Run): readonly Row[] {
       what: '1 in flight: median, ms',
       ours: medianMs,
       theirs: peer?.median(1, 'medianMs'),
-      aim: `≤ ${(2 * durableWriteMs).toFixed(2)}`,
+      target: `≤ ${(2 * durableWriteMs).toFixed(2)}`,
       met: medianMs <= 2 * durableWriteMs,
       ratio: ratio(peer?.median(1, 'medianMs'), medianMs),
     },
@@ -218,13 +218,13 @@ function rowsOf(run: Run): readonly Row[] {
     {
       what: 'linearizable reads a second, follower, 256',
       ours: run.readsPerSecond,
-      aim: '≥ 100,000',
+      target: '≥ 100,000',
       met: run.readsPerSecond >= 100_000,
     },
     {
       what: 'SIGKILL of the leader to next write, ms',
       ours: run.failOverMs,
-      aim: `< ${1.5 * ELECTION_TIMEOUT_MS}`,
+      target: `< ${1.5 * ELECTION_TIMEOUT_MS}`,
       met: run.failOverMs < 1.5 * ELECTION_TIMEOUT_MS,
     },
     ...(run.restartMs === undefined
@@ -233,7 +233,7 @@ function rowsOf(run: Run): readonly Row[] {
           {
             what: `ready with ${entries.toLocaleString('en')} entries, ms`,
             ours: run.restartMs,
-            aim: '< 3,000',
+            target: '< 3,000',
             met: run.restartMs < 3000,
           },
         ]),
@@ -252,7 +252,7 @@ function memoryRows(samples: readonly Usage[]): readonly Row[] {
     {
       what: writes(1),
       ours: last.rssBytes / 2 ** 20,
-      aim: `≤ ${MEMORY_GROWTH_FACTOR_MAX} × that`,
+      target: `≤ ${MEMORY_GROWTH_FACTOR_MAX} × that`,
       met: last.rssBytes <= first.rssBytes * MEMORY_GROWTH_FACTOR_MAX,
     },
   ];

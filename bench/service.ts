@@ -7,7 +7,7 @@
  * `90` and `failover`. It needs Linux and `redis-server`.
  */
 import { setTimeout as sleep } from 'node:timers/promises';
-import type { Order } from './service/worker.ts';
+import type { WorkerCommand } from './service/worker.ts';
 import { flags, only } from './store/flags.ts';
 import { installLibraries } from './store/libraries.ts';
 import { type Processes, profiles, type Run, total, withProcesses } from './store/processes.ts';
@@ -17,7 +17,7 @@ const durationMs = Number(flags.ms ?? 15_000);
 const stored = Number(flags.stored);
 const worker = new URL('./service/worker.js', import.meta.url);
 
-const traffic = (perSecond: number, durationMs: number) => (): Order => ({
+const traffic = (perSecond: number, durationMs: number) => (): WorkerCommand => ({
   kind: 'traffic',
   perSecond: perSecond / 3,
   durationMs,
@@ -25,9 +25,9 @@ const traffic = (perSecond: number, durationMs: number) => (): Order => ({
 
 function warmedUp<Result>(
   contender: Contender,
-  use: (run: Run<Order>, processes: Processes) => Promise<Result>,
+  use: (run: Run<WorkerCommand>, processes: Processes) => Promise<Result>,
 ): Promise<Result> {
-  return withProcesses(worker, { contender }, async (run: Run<Order>, processes) => {
+  return withProcesses(worker, { contender }, async (run: Run<WorkerCommand>, processes) => {
     await run((at) => ({ kind: 'fill', count: Math.floor((stored + at) / 3) }));
     await run(traffic(1_800, 6_000));
     return use(run, processes);

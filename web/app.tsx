@@ -6,7 +6,7 @@ import { Mark } from './parts/mark.tsx';
 import { Toast } from './parts/toast.tsx';
 import { hasMember, isManaged, offline } from './state/live.ts';
 import { linkTo, route, type View, views } from './state/route.ts';
-import { loginNeeded, logout, refused, session } from './state/session.ts';
+import { loginNeeded, logout, session, sessionError } from './state/session.ts';
 import { Access } from './views/access.tsx';
 import { Keys } from './views/keys.tsx';
 import { Locks } from './views/locks.tsx';
@@ -28,7 +28,7 @@ export function App() {
         {session.value !== undefined && <Navigation />}
         <div class="settings">
           {session.value?.rights === 'read' && (
-            <span class="badge" title={text.readOnlyWhy}>
+            <span class="badge" title={text.readOnlyHint}>
               {text.readOnly}
             </span>
           )}
@@ -41,10 +41,10 @@ export function App() {
         </div>
       </header>
       <main>
-        {refused.value !== undefined && (
+        {sessionError.value !== undefined && (
           <Notice kind="bad">
-            <p>{refused.value.code === 'unreachable' ? text.offline : text.refused}</p>
-            <p class="soft">{refused.value.message}</p>
+            <p>{sessionError.value.code === 'unreachable' ? text.offline : text.accessDenied}</p>
+            <p class="soft">{sessionError.value.message}</p>
           </Notice>
         )}
         {loginNeeded.value && <Login />}

@@ -7,7 +7,7 @@ import { Cluster } from './cluster.ts';
 import type { Contender } from './contenders.ts';
 import { h2load } from './load.ts';
 import { put } from './rows.ts';
-import { heading, inTurns, line, oneCell, oneColumn, verdict } from './table.ts';
+import { heading, line, measureInterleaved, oneCell, oneColumn, verdict } from './table.ts';
 
 const putsCount = 5000;
 const firstCount = 10;
@@ -36,11 +36,13 @@ const lines: readonly (readonly [
   ['allCpuMs', 'start and first 5,000, CPU ms', { 1: allCpuMsTarget }],
 ];
 
-export async function measureYoung(
+export async function measureColdStart(
   contenders: readonly Contender[],
   { members, rounds, folder }: { members: number; rounds: number; folder: string },
 ): Promise<void> {
-  const medians = await inTurns(contenders, rounds, (each) => measure(each, members, folder));
+  const medians = await measureInterleaved(contenders, rounds, (each) =>
+    measure(each, members, folder),
+  );
   const title = members === 1 ? 'Just started, one member' : `Just started, ${members} members`;
   const names = contenders.map(({ name }) => name);
   console.log(heading(title, names, oneColumn));

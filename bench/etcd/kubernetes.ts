@@ -6,7 +6,7 @@ import { spawnSync } from 'node:child_process';
 import { ApiServer, apiServerProgram } from './api-server.ts';
 import { Cluster } from './cluster.ts';
 import type { Contender } from './contenders.ts';
-import { heading, inTurns, line, oneCell, oneColumn } from './table.ts';
+import { heading, line, measureInterleaved, oneCell, oneColumn } from './table.ts';
 
 const objectsCount = 5000;
 const clientsCount = 16;
@@ -29,7 +29,7 @@ export async function measureKubernetes(
   if (error !== undefined) {
     return console.log(`\nKubernetes is left out: there is no ${apiServerProgram} on the PATH.`);
   }
-  const medians = await inTurns(contenders, rounds, (each) => measure(each, folder));
+  const medians = await measureInterleaved(contenders, rounds, (each) => measure(each, folder));
   const names = contenders.map(({ name }) => name);
   console.log(heading(`${stdout.trim()}, one member`, names, oneColumn));
   for (const metric of Object.keys(lines) as (keyof Results)[]) {

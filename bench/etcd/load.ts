@@ -23,7 +23,7 @@ export interface WatchRequest extends Omit<LoadRequest, 'kind'> {
   readonly watchers: number;
 }
 
-export interface LoadFound {
+export interface LoadResult {
   readonly count: number;
   readonly seconds: number;
   readonly medianMs: number;
@@ -85,14 +85,14 @@ export async function clientLoad(
   client: 'many-keys' | 'watchers' | 'go',
   request: LoadRequest | WatchRequest,
   { begun, done }: { readonly begun: () => void; readonly done: () => void },
-): Promise<LoadFound> {
-  let result: LoadFound | undefined;
+): Promise<LoadResult> {
+  let result: LoadResult | undefined;
   const command: [string, ...string[]] =
     client === 'go' ? [goProgram('client')] : [process.execPath, worker, client];
   await run([...command, JSON.stringify(request)], request.seconds, (text) => {
     if (text === 'begin') return begun();
     done();
-    result = JSON.parse(text) as LoadFound;
+    result = JSON.parse(text) as LoadResult;
   });
   if (result === undefined) throw new Error(`${client} found nothing`);
   if (result.failed > 0) throw new Error(`${result.failed} requests of ${client} failed`);
@@ -112,7 +112,7 @@ export interface H2loadOptions {
 }
 
 /** Repeats one request with h2load. It ignores gRPC status, so check the request beforehand. */
-export async function h2load(request: H2loadOptions): Promise<LoadFound> {
+export async function h2load(request: H2loadOptions): Promise<LoadResult> {
   const [file, log] = [join(request.folder, 'body'), join(request.folder, 'requests.log')];
   writeFileSync(file, request.body);
   writeFileSync(log, '');

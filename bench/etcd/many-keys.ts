@@ -3,14 +3,14 @@
  * callers sends its next request as soon as it has a response. It checks every status and measures
  * latency itself. It signals the end of its warm-up, then reports its results.
  */
-import type { LoadFound, LoadRequest } from './load.ts';
+import type { LoadRequest, LoadResult } from './load.ts';
 import { keyOf, manyKeys, paths, putOf, rangeOf, txnOf } from './requests.ts';
 import { Connection, percentile } from './unary.ts';
 
 export async function manyKeysLoad(
   request: LoadRequest,
   onWarmedUp: () => void,
-): Promise<LoadFound> {
+): Promise<LoadResult> {
   const path = paths[request.kind === 'serializable' ? 'range' : request.kind];
   const bodyOf: Record<LoadRequest['kind'], (key: string) => Buffer> = {
     put: putOf,
@@ -63,7 +63,7 @@ export async function manyKeysLoad(
   counting = false;
   const seconds = (performance.now() - startedMs) / 1000;
   const sorted = Float64Array.from(tookMs).sort();
-  const result: LoadFound = {
+  const result: LoadResult = {
     count: sorted.length,
     seconds,
     medianMs: percentile(sorted, 0.5),

@@ -9,9 +9,9 @@ import { keyOf, paths, putOf, rangeOf, thousandKeys } from './requests.ts';
 export interface Row {
   readonly what: string;
   /** The target: maximum CPU µs per request, summed over all members. Defaults to etcd's result. */
-  readonly aim?: number;
+  readonly target?: number;
   /** The target for the leader's event loop: maximum CPU µs per request. */
-  readonly eventLoopAim?: number;
+  readonly eventLoopTarget?: number;
   readonly connections: number;
   readonly streams: number;
   readonly load:
@@ -50,11 +50,11 @@ const threeMemberTables: readonly Table[] = [
     title: 'Writes of many clients',
     reads: false,
     rows: [
-      { what: 'put 256', aim: 60, eventLoopAim: 20, ...inFlight256, load: put },
-      { what: 'put 64', aim: 80, ...inFlight64, load: put },
-      { what: 'put 256 many keys', aim: 90, ...inFlight256, load: many('put') },
+      { what: 'put 256', target: 60, eventLoopTarget: 20, ...inFlight256, load: put },
+      { what: 'put 64', target: 80, ...inFlight64, load: put },
+      { what: 'put 256 many keys', target: 90, ...inFlight256, load: many('put') },
       { what: 'put 64 many keys', ...inFlight64, load: many('put') },
-      { what: 'txn 64 many keys', aim: 150, ...inFlight64, load: many('txn') },
+      { what: 'txn 64 many keys', target: 150, ...inFlight64, load: many('txn') },
       { what: 'put 256 Go client', ...inFlight256, load: go('put') },
       { what: 'txn 64 Go client', ...inFlight64, load: go('txn') },
       { what: 'event to 1000 watchers', connections: 10, streams: 10, load: watchers },
@@ -66,7 +66,7 @@ const threeMemberTables: readonly Table[] = [
     rows: [
       { what: 'put 16', ...inFlight16, load: put },
       { what: 'put 4', ...inFlight4, load: put },
-      { what: 'put 1', aim: 700, ...inFlight1, load: put },
+      { what: 'put 1', target: 700, ...inFlight1, load: put },
       { what: 'put 1 many keys', ...inFlight1, load: many('put') },
     ],
   },
@@ -74,8 +74,8 @@ const threeMemberTables: readonly Table[] = [
     title: 'Reads of many clients',
     reads: true,
     rows: [
-      { what: 'range 256', aim: 15, ...reads256, load: range },
-      { what: 'serializable range 256', aim: 12, eventLoopAim: 8, ...reads256, load: local },
+      { what: 'range 256', target: 15, ...reads256, load: range },
+      { what: 'serializable range 256', target: 12, eventLoopTarget: 8, ...reads256, load: local },
       { what: 'range 256 Go client', ...reads256, load: go('range') },
       { what: 'range 64 many keys', ...inFlight64, load: many('range') },
       { what: 'serializable range 64 many keys', ...inFlight64, load: many('serializable') },

@@ -6,7 +6,7 @@ import { profileLines, profileOf } from '../member/profile.ts';
 import { Cluster } from './cluster.ts';
 import type { Contender } from './contenders.ts';
 import { fill } from './fill.ts';
-import { clientLoad, h2load, type LoadFound } from './load.ts';
+import { clientLoad, h2load, type LoadResult } from './load.ts';
 import { manyKeys, paths, txnOf } from './requests.ts';
 import { put, type Row, range, type Table } from './rows.ts';
 import * as table from './table.ts';
@@ -73,7 +73,7 @@ function printEventLoops(names: readonly string[], all: readonly RowResult[]): v
   console.log(table.heading(title, names, table.oneColumn));
   for (const { row, medians } of all) {
     const cells = medians.map(({ busiestMicros }) => table.oneCell(busiestMicros));
-    const target = { ours: medians[0]!.busiestMicros, most: row.eventLoopAim, unit: 'µs' };
+    const target = { ours: medians[0]!.busiestMicros, most: row.eventLoopTarget, unit: 'µs' };
     console.log(table.line(row.what, cells, table.verdict(target)));
   }
 }
@@ -103,11 +103,11 @@ async function measureRow(
   row: Row,
   settings: Settings,
 ): Promise<RowResult> {
-  const medians = await table.inTurns(clusters, settings.rounds, (each) =>
+  const medians = await table.measureInterleaved(clusters, settings.rounds, (each) =>
     measure(each, row, settings),
   );
   const etcd = clusters.findIndex(({ contender }) => !contender.eventLoop);
-  const most = row.aim ?? medians[etcd]?.cpuMicros;
+  const most = row.target ?? medians[etcd]?.cpuMicros;
   const text = table.verdict({ ours: medians[0]!.cpuMicros, most, unit: 'µs' });
   console.log(table.line(row.what, medians.map(table.loadCells), text));
   if (settings.profile) await showProfile(clusters[0]!, row, settings);
@@ -158,7 +158,7 @@ async function load(
   port: number,
   { seconds, folder }: Settings,
   callbacks: IntervalCallbacks,
-): Promise<LoadFound> {
+): Promise<LoadResult> {
   const request = { port, connections, streams, warmUpMs: settleSeconds * 1000, seconds };
   switch (load.by) {
     case 'h2load': {

@@ -1,5 +1,5 @@
 /** Formats results as text tables: a group of columns for each contender, then the target. */
-import type { LoadFound } from './load.ts';
+import type { LoadResult } from './load.ts';
 
 /** The results of one load, with the CPU time per request. */
 export interface Measured {
@@ -13,7 +13,7 @@ export interface Measured {
 }
 
 export function measuredOf(
-  { count, seconds, medianMs, p99Ms }: LoadFound,
+  { count, seconds, medianMs, p99Ms }: LoadResult,
   cpuMicros: number,
   busiestMicros: number,
 ): Measured {
@@ -42,7 +42,7 @@ function medianOfRounds<Results extends object>(
 /**
  * Measures each item once per round, reversing the order each time. Returns each item's medians.
  */
-export async function inTurns<Each, Results extends object>(
+export async function measureInterleaved<Each, Results extends object>(
   all: readonly Each[],
   rounds: number,
   measure: (each: Each) => Promise<Results>,
@@ -84,13 +84,13 @@ export const oneCell = (value: number): readonly string[] => [
 ];
 
 /** A result and its upper limit: an explicit target, or else etcd's result. */
-export interface Aim {
+export interface Target {
   readonly ours: number;
   readonly most: number | undefined;
   readonly unit: string;
 }
 
-export function verdict(target: Aim | undefined): string {
+export function verdict(target: Target | undefined): string {
   if (target?.most === undefined) return '';
   const met = target.ours <= target.most;
   return `≤ ${Number(digits(target.most))} ${target.unit}: ${met ? 'met' : 'missed'}`;

@@ -3,14 +3,14 @@
  * the previous event. Latency runs from sending a put to each event's arrival. It signals the end
  * of its warm-up, then reports its results.
  */
-import type { LoadFound, WatchRequest } from './load.ts';
+import type { LoadResult, WatchRequest } from './load.ts';
 import { keyOf, paths, putOf, watchOf } from './requests.ts';
 import { Connection, percentile } from './unary.ts';
 
 export async function watchersLoad(
   request: WatchRequest,
   onWarmedUp: () => void,
-): Promise<LoadFound> {
+): Promise<LoadResult> {
   const key = keyOf('w', 0);
   const create = watchOf(key);
   const put = putOf(key);
@@ -80,7 +80,7 @@ export async function watchersLoad(
   return result;
 }
 
-function summary(delaysMs: readonly number[]): Pick<LoadFound, 'count' | 'medianMs' | 'p99Ms'> {
+function summary(delaysMs: readonly number[]): Pick<LoadResult, 'count' | 'medianMs' | 'p99Ms'> {
   const sorted = Float64Array.from(delaysMs).sort();
   return {
     count: sorted.length,

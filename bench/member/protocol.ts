@@ -3,7 +3,7 @@
  * in order. Both contenders implement it, so that they are measured in the same way.
  */
 
-export type Ask =
+export type WorkerRequest =
   /** Keep writes in flight for `seconds`, or until `countMax` are acknowledged. */
   | {
       readonly type: 'write';
@@ -21,7 +21,7 @@ export type Ask =
   | { readonly type: 'leader' }
   | { readonly type: 'close' };
 
-export type Answer =
+export type WorkerResponse =
   /** Sent once, without a request, when the member is ready to serve. */
   | { readonly type: 'ready' }
   | {

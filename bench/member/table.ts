@@ -4,7 +4,7 @@ export interface Row {
   readonly what: string;
   readonly ours: number;
   readonly theirs?: number | undefined;
-  readonly aim?: string;
+  readonly target?: string;
   readonly met?: boolean | undefined;
   /** The factor by which ours is better. */
   readonly ratio?: number | undefined;
@@ -20,13 +20,13 @@ export function table(rows: readonly Row[]): readonly string[] {
   const columns = ['quorate', 'hashicorp/raft', 'ratio', 'aim'];
   return [
     line(['', ...columns]),
-    ...rows.map(({ what, ours, theirs, aim = '', met, ratio: times }) =>
+    ...rows.map(({ what, ours, theirs, target = '', met, ratio: times }) =>
       line([
         what,
         formatNumber(ours),
         theirs === undefined ? '–' : formatNumber(theirs),
         times === undefined ? '' : `${times.toFixed(1)} ×`,
-        met === undefined ? aim : `${aim}  ${met ? 'met' : 'missed'}`,
+        met === undefined ? target : `${target}  ${met ? 'met' : 'missed'}`,
       ]),
     ),
   ];

@@ -4,7 +4,7 @@ import { mkdirSync } from 'node:fs';
 import { createServer } from 'node:net';
 import { join } from 'node:path';
 import { createInterface } from 'node:readline';
-import type { Answer, Ask } from './protocol.ts';
+import type { WorkerRequest, WorkerResponse } from './protocol.ts';
 
 /**
  * A program that takes a member name, a directory and the peers, and implements protocol.ts.
@@ -14,12 +14,12 @@ export interface Contender {
   readonly command: readonly string[];
 }
 
-type ResponseOf<Type> = Extract<Answer, { type: Type }>;
+type ResponseOf<Type> = Extract<WorkerResponse, { type: Type }>;
 
 /** One member's process. */
 class MemberProcess {
   readonly #child: ChildProcess;
-  #responseCallbacks: ((response: Answer) => void)[] = [];
+  #responseCallbacks: ((response: WorkerResponse) => void)[] = [];
   readonly ready: Promise<void>;
   readonly exited: Promise<void>;
 
@@ -29,13 +29,19 @@ class MemberProcess {
     this.exited = new Promise((resolve) => this.#child.once('exit', () => resolve()));
     this.ready = new Promise((resolve) => this.#responseCallbacks.push(() => resolve()));
     const lines = createInterface({ input: this.#child.stdout! });
-    lines.on('line', (line) => this.#responseCallbacks.shift()?.(JSON.parse(line) as Answer));
+    lines.on('line', (line) =>
+      this.#responseCallbacks.shift()?.(JSON.parse(line) as WorkerResponse),
+    );
     // Writing to a killed process fails, which is expected.
     this.#child.stdin!.on('error', () => {});
   }
 
-  async request<Type extends Answer['type']>(request: Ask): Promise<ResponseOf<Type>> {
-    const response = new Promise<Answer>((resolve) => this.#responseCallbacks.push(resolve));
+  async request<Type extends WorkerResponse['type']>(
+    request: WorkerRequest,
+  ): Promise<ResponseOf<Type>> {
+    const response = new Promise<WorkerResponse>((resolve) =>
+      this.#responseCallbacks.push(resolve),
+    );
     this.#child.stdin!.write(`${JSON.stringify(request)}\n`);
     return (await response) as ResponseOf<Type>;
   }
@@ -113,7 +119,10 @@ export class Trio {
   }
 
   /** Runs a load on one member, and measures the CPU time of all three. */
-  async load(at: number, request: Extract<Ask, { type: 'write' | 'read' }>): Promise<Measured> {
+  async load(
+    at: number,
+    request: Extract<WorkerRequest, { type: 'write' | 'read' }>,
+  ): Promise<Measured> {
     const before = await this.usage();
     const { operations, seconds, medianMs } = await this.#members[at]!.request<'done'>(request);
     const { cpuUs } = await this.usage();

@@ -13,7 +13,7 @@ import {
   type Outcome,
   openMember,
 } from '../../src/index.ts';
-import type { Answer, Ask } from './protocol.ts';
+import type { WorkerRequest, WorkerResponse } from './protocol.ts';
 
 /** A state machine that only counts commands. */
 class Counter implements Machine {
@@ -47,7 +47,7 @@ interface Load {
 }
 
 /** Keeps `inFlight` operations running for `seconds`, or until `countMax` are done. */
-async function drive(operation: () => Promise<unknown>, load: Load): Promise<Answer> {
+async function drive(operation: () => Promise<unknown>, load: Load): Promise<WorkerResponse> {
   const { inFlight, seconds, countMax } = load;
   const latenciesMs: number[] = [];
   let operations = 0;
@@ -71,7 +71,7 @@ async function drive(operation: () => Promise<unknown>, load: Load): Promise<Ans
   return { type: 'done', operations, seconds: tookSeconds, medianMs };
 }
 
-async function firstWrite(group: Group): Promise<Answer> {
+async function firstWrite(group: Group): Promise<WorkerResponse> {
   const startMs = performance.now();
   for (;;) {
     try {
@@ -86,7 +86,11 @@ async function firstWrite(group: Group): Promise<Answer> {
   return { type: 'done', operations: 1, seconds: medianMs / 1000, medianMs };
 }
 
-async function handle(request: Ask, group: Group, close: () => Promise<void>): Promise<Answer> {
+async function handle(
+  request: WorkerRequest,
+  group: Group,
+  close: () => Promise<void>,
+): Promise<WorkerResponse> {
   switch (request.type) {
     case 'write': {
       const command = new Uint8Array(request.bytes).fill(7);
@@ -111,7 +115,7 @@ async function handle(request: Ask, group: Group, close: () => Promise<void>): P
   }
 }
 
-function send(response: Answer): void {
+function send(response: WorkerResponse): void {
   process.stdout.write(`${JSON.stringify(response)}\n`);
 }
 
@@ -140,5 +144,5 @@ await group.readIndex({ timeoutMs: 60_000 });
 send({ type: 'ready' });
 const lines = createInterface({ input: process.stdin });
 for await (const line of lines)
-  send(await handle(JSON.parse(line) as Ask, group, () => member.close()));
+  send(await handle(JSON.parse(line) as WorkerRequest, group, () => member.close()));
 process.exit(0);

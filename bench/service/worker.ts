@@ -13,7 +13,7 @@ import {
 } from '../store/application.ts';
 import { type Measured, serve } from '../store/protocol.ts';
 
-export type Order =
+export type WorkerCommand =
   | { readonly kind: 'traffic'; readonly perSecond: number; readonly durationMs: number }
   | { readonly kind: 'fill'; readonly count: number }
   | { readonly kind: 'leads' };
@@ -100,12 +100,12 @@ async function traffic(perSecond: number, durationMs: number): Promise<Measured>
   return { count: latenciesMs.length, elapsedMs, latenciesMs, blockMs };
 }
 
-serve(async (order: Order): Promise<Measured> => {
-  if (order.kind === 'traffic') return traffic(order.perSecond, order.durationMs);
-  if (order.kind === 'leads') return { count: Number(await calls.leads()), elapsedMs: 0 };
-  for (let done = 0; done < order.count; done += fillChunk) {
-    const length = Math.min(fillChunk, order.count - done);
+serve(async (command: WorkerCommand): Promise<Measured> => {
+  if (command.kind === 'traffic') return traffic(command.perSecond, command.durationMs);
+  if (command.kind === 'leads') return { count: Number(await calls.leads()), elapsedMs: 0 };
+  for (let done = 0; done < command.count; done += fillChunk) {
+    const length = Math.min(fillChunk, command.count - done);
     await calls.fill(Array.from({ length }, (_, index) => `stored/${at}/${done + index}`));
   }
-  return { count: order.count, elapsedMs: 0 };
+  return { count: command.count, elapsedMs: 0 };
 });

@@ -3,7 +3,7 @@
 import { durationMs, only } from './flags.ts';
 import { type Run, rateOf, withProcesses } from './processes.ts';
 import type { Contender } from './protocol.ts';
-import type { Order, Row } from './worker.ts';
+import type { Row, WorkerCommand } from './worker.ts';
 
 /** Each row's target, as a multiple of the throughput of Redis with `appendfsync always`. */
 const targets: Record<Row, number> = {
@@ -28,10 +28,10 @@ const median = (values: readonly number[]): number =>
 
 function withContenders<Result>(
   [contender, ...others]: readonly Contender[],
-  use: (runs: readonly Run<Order>[]) => Promise<Result>,
+  use: (runs: readonly Run<WorkerCommand>[]) => Promise<Result>,
 ): Promise<Result> {
   if (contender === undefined) return use([]);
-  return withProcesses<Order, Result>(
+  return withProcesses<WorkerCommand, Result>(
     new URL('./worker.js', import.meta.url),
     { contender },
     (run) => withContenders(others, (runs) => use([run, ...runs])),
@@ -40,8 +40,8 @@ function withContenders<Result>(
 
 /** Each contender's result in each round. */
 async function measureInterleaved(
-  runs: readonly Run<Order>[],
-  measure: (run: Run<Order>, round: number) => Promise<number>,
+  runs: readonly Run<WorkerCommand>[],
+  measure: (run: Run<WorkerCommand>, round: number) => Promise<number>,
 ): Promise<number[][]> {
   const results = runs.map((): number[] => []);
   for (let round = 0; round < rounds; round++)
@@ -49,7 +49,7 @@ async function measureInterleaved(
   return results;
 }
 
-async function throughput(runs: readonly Run<Order>[], row: Row): Promise<string[]> {
+async function throughput(runs: readonly Run<WorkerCommand>[], row: Row): Promise<string[]> {
   const lanes = row === 'lock, one name' ? 8 : 32;
   for (const run of runs) {
     if (row === 'drain')
@@ -72,7 +72,7 @@ async function throughput(runs: readonly Run<Order>[], row: Row): Promise<string
   ];
 }
 
-async function latency(runs: readonly Run<Order>[]): Promise<string[]> {
+async function latency(runs: readonly Run<WorkerCommand>[]): Promise<string[]> {
   const medians = async (blocks: boolean): Promise<string[]> => {
     const results = await measureInterleaved(runs, async (run) => {
       const [first] = await run((at) => ({

@@ -11,7 +11,10 @@ import type { Reply, Setup } from './protocol.ts';
 import { serversReady, startServers } from './servers.ts';
 
 /** Sends each process its command. With `--profile`, a call that gives a `row` name is profiled. */
-export type Run<Order> = (commandOf: (at: number) => Order, row?: string) => Promise<Reply[]>;
+export type Run<WorkerCommand> = (
+  commandOf: (at: number) => WorkerCommand,
+  row?: string,
+) => Promise<Reply[]>;
 export type Subject = Pick<Setup, 'contender' | 'build'>;
 
 export interface Processes {
@@ -34,10 +37,10 @@ export function rateOf(replies: readonly Reply[], field: 'count' | 'cpuMs' = 'co
   return (1000 * total(replies, field)) / Math.max(...replies.map(({ elapsedMs }) => elapsedMs));
 }
 
-export async function withProcesses<Order, Result>(
+export async function withProcesses<WorkerCommand, Result>(
   worker: URL,
   { contender, build }: Subject,
-  use: (run: Run<Order>, processes: Processes) => Promise<Result>,
+  use: (run: Run<WorkerCommand>, processes: Processes) => Promise<Result>,
 ): Promise<Result> {
   const directory = mkdtempSync(join(tmpdir(), 'quorate-bench-'));
   const setup = { contender, build, directory, libraries, ports: await freePorts(3) };

@@ -30,14 +30,14 @@ export interface Reply extends Measured {
 }
 
 /** Executes the parent's commands. A failure ends the process, and with it the run. */
-export function serve<Order>(execute: (order: Order) => Promise<Measured>): void {
-  const measure = async (order: Order): Promise<Reply> => {
+export function serve<WorkerCommand>(execute: (order: WorkerCommand) => Promise<Measured>): void {
+  const measure = async (order: WorkerCommand): Promise<Reply> => {
     const before = process.cpuUsage();
     const measured = await execute(order);
     const { user, system } = process.cpuUsage(before);
     return { ...measured, cpuMs: (user + system) / 1000 };
   };
-  process.on('message', async ({ order, profiled }: { order: Order; profiled: boolean }) =>
+  process.on('message', async ({ order, profiled }: { order: WorkerCommand; profiled: boolean }) =>
     process.send!(await (profiled ? withProfile(() => measure(order)) : measure(order))),
   );
   process.on('disconnect', () => process.exit());

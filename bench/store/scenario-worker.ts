@@ -21,7 +21,7 @@ import {
 import { type Measured, serve } from './protocol.ts';
 
 export type Actions = typeof actions;
-export type Order = {
+export type WorkerCommand = {
   [Name in keyof Actions]: [Name, ...Parameters<Actions[Name]>];
 }[keyof Actions];
 
@@ -155,7 +155,7 @@ async function dbosSteps(): Promise<() => Promise<unknown>> {
   return () => workflow({ value });
 }
 
-serve<Order>(
+serve<WorkerCommand>(
   async ([name, ...args]) =>
     (await Reflect.apply(actions[name], undefined, args)) ?? { count: 0, elapsedMs: 0 },
 );

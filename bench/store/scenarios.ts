@@ -5,7 +5,7 @@ import { pathToFileURL } from 'node:url';
 import { releasedCheckout } from '../../test/compat/released.ts';
 import { durationMs, only, scale } from './flags.ts';
 import { type Run, rateOf, type Subject, total, withProcesses } from './processes.ts';
-import type { Order } from './scenario-worker.ts';
+import type { WorkerCommand } from './scenario-worker.ts';
 
 const quorate: Subject = { contender: 'quorate' };
 const backlogTargets: Record<string, string> = {
@@ -15,21 +15,28 @@ const backlogTargets: Record<string, string> = {
 const formatted = (value: number): string =>
   value.toLocaleString('en', { maximumFractionDigits: value < 100 ? 1 : 0 });
 const scaled = (count: number): number => Math.ceil(count * scale);
-const fill = (run: Run<Order>, count: number, grouped = false) =>
+const fill = (run: Run<WorkerCommand>, count: number, grouped = false) =>
   run((at) => ['fill', Math.floor((count + at) / 3), grouped]);
 
-function on<Result>(subject: Subject, use: (run: Run<Order>) => Promise<Result>): Promise<Result> {
+function on<Result>(
+  subject: Subject,
+  use: (run: Run<WorkerCommand>) => Promise<Result>,
+): Promise<Result> {
   return withProcesses(new URL('./scenario-worker.js', import.meta.url), subject, use);
 }
 
 /** Warms up, then measures. */
-async function measure(run: Run<Order>, row: string, commandFor: (durationMs: number) => Order) {
+async function measure(
+  run: Run<WorkerCommand>,
+  row: string,
+  commandFor: (durationMs: number) => WorkerCommand,
+) {
   await run(() => commandFor(durationMs));
   return run(() => commandFor(durationMs), row);
 }
 
 /** Warms up, replaces the items that the warm-up consumed, then measures items per second. */
-async function drainRate(run: Run<Order>, row: string, grouped = false): Promise<number> {
+async function drainRate(run: Run<WorkerCommand>, row: string, grouped = false): Promise<number> {
   await fill(run, total(await run(() => ['drain', durationMs / 2, false]), 'count'), grouped);
   return rateOf(await run(() => ['drain', durationMs, false], row));
 }
@@ -63,7 +70,7 @@ async function groups(): Promise<void> {
 }
 
 async function steps(): Promise<void> {
-  const rate = async (run: Run<Order>): Promise<number> => {
+  const rate = async (run: Run<WorkerCommand>): Promise<number> => {
     // One at a time, because DBOS creates its schema at launch.
     for (const instance of [0, 1, 2]) await run(() => ['startSteps', instance]);
     return rateOf(await measure(run, 'steps', (ms) => ['steps', ms]));
@@ -78,7 +85,7 @@ async function steps(): Promise<void> {
 }
 
 async function broadcasts(): Promise<void> {
-  const rate = async (run: Run<Order>): Promise<number> => {
+  const rate = async (run: Run<WorkerCommand>): Promise<number> => {
     await run(() => ['startSocketIo']);
     return rateOf(await measure(run, 'broadcasts', (ms) => ['broadcasts', ms]));
   };
@@ -146,7 +153,7 @@ async function etcd(): Promise<void> {
     '350120c',
   );
   const build = pathToFileURL(join(checkout, 'dist/src/store.js')).href;
-  const rate = async (run: Run<Order>): Promise<number> => {
+  const rate = async (run: Run<WorkerCommand>): Promise<number> => {
     await fill(run, scaled(10_000));
     return drainRate(run, 'drain on etcd');
   };

@@ -15,7 +15,7 @@ import { type Measured, serve } from './protocol.ts';
 
 export type Row = keyof Awaited<ReturnType<typeof onQuorate>>;
 
-export interface Order {
+export interface WorkerCommand {
   readonly row: Row;
   readonly lanes: number;
   readonly durationMs: number;
@@ -90,7 +90,7 @@ const operations = await (contender === 'quorate' || contender === 'thread'
   ? onQuorate()
   : onRedis());
 
-async function measure({ row, lanes, durationMs, blocks }: Order): Promise<Measured> {
+async function measure({ row, lanes, durationMs, blocks }: WorkerCommand): Promise<Measured> {
   const startMs = performance.now();
   const endMs = startMs + durationMs;
   if (row === 'drain') {

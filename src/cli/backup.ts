@@ -35,10 +35,14 @@ const kinds = {
 
 /** Runs the command. Throws `invalid-config` for invalid flags, and any backup error. */
 export async function backupCommand(args: readonly string[]): Promise<number> {
-  const { flags, words } = parseFlags(args, kinds);
+  const { flags, positionals } = parseFlags(args, kinds);
   const { member, data, out, check, group, local, json } = flags;
   const sources = [member, data, check].filter((each) => each !== undefined);
-  if (sources.length !== 1 || (check === undefined) === (out === undefined) || words.length > 0) {
+  if (
+    sources.length !== 1 ||
+    (check === undefined) === (out === undefined) ||
+    positionals.length > 0
+  ) {
     console.error(
       `Specify exactly one of --member (with --out), --data (with --out) or --check.\n\n${backupUsage}`,
     );

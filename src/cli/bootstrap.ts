@@ -14,8 +14,8 @@ export const bootstrapUsage = `quorate bootstrap --data DIR   start a new cluste
 
 /** Runs the command. Throws `invalid-config` for invalid flags, and data directory errors. */
 export async function bootstrapCommand(args: readonly string[]): Promise<number> {
-  const { flags, words } = parseFlags(args, { data: 'text' });
-  if (flags.data === undefined || words.length > 0) {
+  const { flags, positionals } = parseFlags(args, { data: 'text' });
+  if (flags.data === undefined || positionals.length > 0) {
     console.error(`Missing --data DIR.\n\n${bootstrapUsage}`);
     return 2;
   }

@@ -14,12 +14,12 @@ type Code = keyof typeof known;
 const codes = Object.keys(known).sort() as Code[];
 
 export async function explainCommand(args: readonly string[]): Promise<number> {
-  const { flags, words } = parseFlags(args, { md: 'switch', json: 'switch' });
+  const { flags, positionals } = parseFlags(args, { md: 'switch', json: 'switch' });
   if (flags.md) {
     console.log(errorTable());
     return 0;
   }
-  const unknown = words.filter((word) => !Object.hasOwn(known, word));
+  const unknown = positionals.filter((word) => !Object.hasOwn(known, word));
   if (unknown.length > 0) {
     console.error(
       `Unknown error code "${unknown[0]}". Run quorate explain to list all codes. The code ` +
@@ -27,7 +27,7 @@ export async function explainCommand(args: readonly string[]): Promise<number> {
     );
     return 2;
   }
-  const requested = words.length > 0 ? (words as Code[]) : codes;
+  const requested = positionals.length > 0 ? (positionals as Code[]) : codes;
   if (flags.json) console.log(JSON.stringify(requested.map(infoOf)));
   else console.log(requested.map(explanation).join('\n\n'));
   return 0;

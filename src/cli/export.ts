@@ -27,9 +27,9 @@ const kinds = {
 
 /** Runs the command. Throws `invalid-config` for invalid flags, and any export error. */
 export async function exportCommand(args: readonly string[]): Promise<number> {
-  const { flags, words } = parseFlags(args, kinds);
+  const { flags, positionals } = parseFlags(args, kinds);
   const { member, in: file, group, at, local, out } = flags;
-  const isValid = (member === undefined) !== (file === undefined) && words.length === 0;
+  const isValid = (member === undefined) !== (file === undefined) && positionals.length === 0;
   if (!isValid || (member !== undefined && group === undefined)) {
     console.error(`Specify either --member with --group, or --in.\n\n${exportUsage}`);
     return 2;

@@ -15,12 +15,12 @@ ${operatorUsage}
 
 /** Runs the command. Throws `native-store-required` on plain etcd, or while a member runs an older release. */
 export function finalizeCommand(args: readonly string[]): Promise<number> {
-  return asOperator(args, {}, async (operator, { flags, words }) => {
+  return asOperator(args, {}, async (operator, { flags, positionals }) => {
     // An address without its flag would irreversibly finalize the default cluster instead.
-    if (words.length > 0) {
+    if (positionals.length > 0) {
       throw new QuorateError(
         'invalid-config',
-        `unexpected argument "${words[0]}": name the cluster with --endpoints or --member`,
+        `unexpected argument "${positionals[0]}": name the cluster with --endpoints or --member`,
       );
     }
     await operator.store.finalize();

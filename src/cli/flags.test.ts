@@ -18,7 +18,7 @@ test('parses one or two dashes, = or a space, repeated flags and positional argu
   ];
   expect(parseFlags(args, kinds)).toEqual({
     flags: { name: 'a', join: ['x:1', 'y'], port: 80, replay: true },
-    words: ['word', '-z'],
+    positionals: ['word', '-z'],
   });
   expect(parseFlags(['-replay=false', '-name='], kinds).flags).toEqual({
     name: '',
@@ -40,9 +40,9 @@ test.each([
   'the invalid arguments %j are reported as an error or left as positional arguments',
   (args, message) => {
     try {
-      const { words } = parseFlags(args, kinds);
+      const { positionals } = parseFlags(args, kinds);
       // Anything that is not a flag stays a positional argument.
-      expect(words).toEqual(args);
+      expect(positionals).toEqual(args);
     } catch (error) {
       expect(error).toMatchObject({ code: 'invalid-config' });
       expect((error as Error).message).toContain(message);

@@ -22,7 +22,7 @@ interface KindValues {
 export interface ParsedFlags<K extends FlagKinds> {
   readonly flags: { readonly [Name in keyof K]: KindValues[K[Name]] };
   /** The positional arguments. */
-  readonly words: readonly string[];
+  readonly positionals: readonly string[];
 }
 
 /**
@@ -31,16 +31,16 @@ export interface ParsedFlags<K extends FlagKinds> {
  */
 export function parseFlags<K extends FlagKinds>(args: readonly string[], kinds: K): ParsedFlags<K> {
   const texts = new Map<string, string[]>();
-  const words: string[] = [];
+  const positionals: string[] = [];
   for (let index = 0; index < args.length; index++) {
     const arg = args[index]!;
     if (arg === '--') {
-      words.push(...args.slice(index + 1));
+      positionals.push(...args.slice(index + 1));
       break;
     }
     const match = /^--?([a-zA-Z][\w-]*)(?:=(.*))?$/s.exec(arg);
     if (match === null) {
-      words.push(arg);
+      positionals.push(arg);
       continue;
     }
     const name = match[1]!;
@@ -60,7 +60,7 @@ export function parseFlags<K extends FlagKinds>(args: readonly string[], kinds: 
       readValue(name, kind, texts.get(name) ?? []),
     ]),
   );
-  return { flags: flags as ParsedFlags<K>['flags'], words };
+  return { flags: flags as ParsedFlags<K>['flags'], positionals };
 }
 
 function readValue(name: string, kind: FlagKind, given: readonly string[]): KindValues[FlagKind] {

@@ -66,13 +66,13 @@ const kinds = {
 
 /** Runs the command; resolves with the exit code once the agent has ended. */
 export async function gossipCommand(args: readonly string[]): Promise<number> {
-  const { flags, words } = parseFlags(args, kinds);
-  if (words[0] === 'keygen') {
+  const { flags, positionals } = parseFlags(args, kinds);
+  if (positionals[0] === 'keygen') {
     console.log(createGossipKey());
     return 0;
   }
-  if (words.length > 0)
-    throw new QuorateError('invalid-config', `unexpected argument "${words[0]}"`);
+  if (positionals.length > 0)
+    throw new QuorateError('invalid-config', `unexpected argument "${positionals[0]}"`);
   const makeLogger = flags.json ? jsonLineLogger : textLogger;
   const logger = makeLogger(logLevel(flags['log-level']), (line) => console.log(line));
   const stopping = new AbortController();

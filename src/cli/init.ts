@@ -61,8 +61,8 @@ const membersMax = 7;
 
 /** Runs the command. Throws `invalid-config` for invalid flags. */
 export async function initCommand(args: readonly string[]): Promise<number> {
-  const { flags, words } = parseFlags(args, kinds);
-  const [kind = '', ...rest] = words;
+  const { flags, positionals } = parseFlags(args, kinds);
+  const [kind = '', ...rest] = positionals;
   if (!Object.hasOwn(writers, kind) || rest.length > 0) {
     console.error(`Specify compose, kubernetes, systemd or dockerfile.\n\n${initUsage}`);
     return 2;

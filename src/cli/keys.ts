@@ -41,8 +41,8 @@ ${operatorUsage}
 /** Runs `quorate get`. */
 export function getCommand(args: readonly string[]): Promise<number> {
   const kinds = { prefix: 'switch', 'keys-only': 'switch', limit: 'number' } as const;
-  return asOperator(args, kinds, async ({ store }, { flags, words }) => {
-    const key = onlyKey(words, getUsage, flags.prefix);
+  return asOperator(args, kinds, async ({ store }, { flags, positionals }) => {
+    const key = onlyKey(positionals, getUsage, flags.prefix);
     if (key === undefined) return 2;
     const keys = store.keyspace('', bytes);
     let found = 0;
@@ -61,8 +61,8 @@ export function getCommand(args: readonly string[]): Promise<number> {
 
 /** Runs `quorate put`. */
 export function putCommand(args: readonly string[]): Promise<number> {
-  return asOperator(args, { ttl: 'text' }, async ({ store }, { flags, words }) => {
-    const [key, value, ...rest] = words;
+  return asOperator(args, { ttl: 'text' }, async ({ store }, { flags, positionals }) => {
+    const [key, value, ...rest] = positionals;
     if (key === undefined || rest.length > 0) return missingKey(putUsage);
     const ttl = flags.ttl === undefined ? {} : { ttlMs: durationMs(flags.ttl, '-ttl') };
     const revision = await store.put(key, value ?? (await standardInput()), ttl);
@@ -73,8 +73,8 @@ export function putCommand(args: readonly string[]): Promise<number> {
 
 /** Runs `quorate delete`. */
 export function deleteCommand(args: readonly string[]): Promise<number> {
-  return asOperator(args, {}, async ({ store }, { flags, words }) => {
-    const key = onlyKey(words, deleteUsage);
+  return asOperator(args, {}, async ({ store }, { flags, positionals }) => {
+    const key = onlyKey(positionals, deleteUsage);
     if (key === undefined) return 2;
     const deleted = await store.delete(key);
     if (flags.json) console.log(JSON.stringify({ key, deleted }));
@@ -85,8 +85,8 @@ export function deleteCommand(args: readonly string[]): Promise<number> {
 /** Runs `quorate watch`. */
 export function watchCommand(args: readonly string[]): Promise<number> {
   const kinds = { prefix: 'switch', after: 'number' } as const;
-  return asOperator(args, kinds, async ({ store }, { flags, words }) => {
-    const key = onlyKey(words, watchUsage, flags.prefix);
+  return asOperator(args, kinds, async ({ store }, { flags, positionals }) => {
+    const key = onlyKey(positionals, watchUsage, flags.prefix);
     if (key === undefined) return 2;
     const stopping = new AbortController();
     for (const signal of ['SIGINT', 'SIGTERM'] as const)
@@ -113,8 +113,12 @@ async function printChange(change: Change<Uint8Array>, json: boolean): Promise<v
 }
 
 /** Returns the single key argument. Otherwise prints the usage and returns undefined. */
-function onlyKey(words: readonly string[], usage: string, isOptional = false): string | undefined {
-  const [key = isOptional ? '' : undefined, ...rest] = words;
+function onlyKey(
+  positionals: readonly string[],
+  usage: string,
+  isOptional = false,
+): string | undefined {
+  const [key = isOptional ? '' : undefined, ...rest] = positionals;
   if (key !== undefined && rest.length === 0) return key;
   missingKey(usage);
   return undefined;

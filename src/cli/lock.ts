@@ -24,8 +24,8 @@ ${commandUsage}
 
 /** Runs `quorate lock`. */
 export function lockCommand(args: readonly string[]): Promise<number> {
-  return asOperator(args, { wait: 'text' }, async ({ store }, { flags, words }) => {
-    const [name, ...command] = words;
+  return asOperator(args, { wait: 'text' }, async ({ store }, { flags, positionals }) => {
+    const [name, ...command] = positionals;
     if (name === undefined) return missingName(lockUsage);
     const signal = terminationSignal();
     const waitMs = flags.wait === undefined ? undefined : durationMs(flags.wait, '-wait');
@@ -36,8 +36,8 @@ export function lockCommand(args: readonly string[]): Promise<number> {
 
 /** Runs `quorate elect`. */
 export function electCommand(args: readonly string[]): Promise<number> {
-  return asOperator(args, {}, async ({ store }, { flags, words }) => {
-    const [name, ...command] = words;
+  return asOperator(args, {}, async ({ store }, { flags, positionals }) => {
+    const [name, ...command] = positionals;
     if (name === undefined) return missingName(electUsage);
     const signal = terminationSignal();
     const work = (held: Held) => hold(held, { name, command, json: flags.json });

@@ -22,8 +22,8 @@ export function membersCommand(args: readonly string[]): Promise<number> {
   return asOperator(
     args,
     { learner: 'switch', force: 'switch' },
-    async (operator, { flags, words }) => {
-      const [verb = 'list', target, ...rest] = words;
+    async (operator, { flags, positionals }) => {
+      const [verb = 'list', target, ...rest] = positionals;
       const isComplete = rest.length === 0 && (verb === 'list') === (target === undefined);
       if (!isComplete || !['list', 'add', 'remove', 'promote'].includes(verb)) {
         console.error(

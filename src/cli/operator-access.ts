@@ -43,14 +43,14 @@ export async function asOperator<Own extends FlagKinds>(
   own: Own,
   work: (
     operator: Operator,
-    given: { readonly flags: Flags<Own>; readonly words: readonly string[] },
+    given: { readonly flags: Flags<Own>; readonly positionals: readonly string[] },
   ) => Promise<number>,
 ): Promise<number> {
   const given = parseFlags(args, { ...own, ...operatorKinds });
   const flags = given.flags as Flags<Own>;
   const operator = await connectWith(flags as Flags<Record<never, never>>);
   try {
-    return await work(operator, { flags, words: given.words });
+    return await work(operator, { flags, positionals: given.positionals });
   } catch (error) {
     throw withHint(withCause(error), flags);
   } finally {

@@ -29,7 +29,7 @@ const flagKinds = { sample: 'text', limit: 'number', reverse: 'switch', all: 'te
 
 /** Runs the command. Throws `invalid-config` for invalid arguments, and the store's errors. */
 export function queueCommand(args: readonly string[]): Promise<number> {
-  return asOperator(args, flagKinds, ({ store }, { flags, words }) => {
+  return asOperator(args, flagKinds, ({ store }, { flags, positionals }) => {
     const { all, sample, limit = 50, reverse } = flags;
     const open = (name: string) => store.queue(name, bytes);
     const change = (action: ItemAction): Subcommand => ({
@@ -59,7 +59,7 @@ export function queueCommand(args: readonly string[]): Promise<number> {
     });
     return runSubcommand(
       'queue',
-      { flags, words },
+      { flags, positionals },
       {
         list: { operands: [], flags: ['sample'], run: () => listQueues(store, sample) },
         items: {

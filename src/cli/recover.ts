@@ -29,8 +29,8 @@ const kinds = {
 
 /** Runs the command. Throws `invalid-config` for invalid flags, and data directory errors. */
 export async function recoverCommand(args: readonly string[]): Promise<number> {
-  const { flags, words } = parseFlags(args, kinds);
-  if (flags.data === undefined || words.length > 0) {
+  const { flags, positionals } = parseFlags(args, kinds);
+  if (flags.data === undefined || positionals.length > 0) {
     console.error(`Missing --data DIR.\n\n${recoverUsage}`);
     return 2;
   }

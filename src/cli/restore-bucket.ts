@@ -35,8 +35,8 @@ const kinds = {
 
 /** Runs the command. Exits with 2 if a restore is needed but was not confirmed. */
 export async function restoreBucketCommand(args: readonly string[]): Promise<number> {
-  const { flags, words } = parseFlags(args, kinds);
-  if (!flags.bucket || words.length > 0) {
+  const { flags, positionals } = parseFlags(args, kinds);
+  if (!flags.bucket || positionals.length > 0) {
     console.error(`Give either FILE or --bucket URL.\n\n${restoreBucketUsage}`);
     return 2;
   }

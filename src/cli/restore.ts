@@ -38,10 +38,10 @@ const kinds = {
 /** Runs the command. Throws `invalid-config` for invalid flags, and backup file errors. */
 export async function restoreCommand(args: readonly string[]): Promise<number> {
   if (args.some((arg) => /^--?bucket(=|$)/.test(arg))) return restoreBucketCommand(args);
-  const { flags, words } = parseFlags(args, kinds);
-  const [file] = words;
+  const { flags, positionals } = parseFlags(args, kinds);
+  const [file] = positionals;
   const { data, name, token } = flags;
-  if (file === undefined || words.length > 1 || data === undefined || name === undefined) {
+  if (file === undefined || positionals.length > 1 || data === undefined || name === undefined) {
     console.error(`FILE, --data DIR and --name NAME are required.\n\n${restoreUsage}`);
     return 2;
   }

@@ -93,9 +93,9 @@ export async function snapshotCommand(args: readonly string[]): Promise<number> 
 }
 
 async function save(args: readonly string[]): Promise<number> {
-  const { flags, words } = parseFlags(args, saveKinds);
-  const [file] = words;
-  if (file === undefined || words.length > 1) return missingFile();
+  const { flags, positionals } = parseFlags(args, saveKinds);
+  const [file] = positionals;
+  if (file === undefined || positionals.length > 1) return missingFile();
   const endpoint = flags.endpoints ?? '127.0.0.1:2379';
   if (endpoint.includes(',')) {
     throw new QuorateError(
@@ -118,9 +118,9 @@ async function save(args: readonly string[]): Promise<number> {
 }
 
 async function restore(args: readonly string[]): Promise<number> {
-  const { flags, words } = parseFlags(args, restoreKinds);
-  const [file] = words;
-  if (file === undefined || words.length > 1) return missingFile();
+  const { flags, positionals } = parseFlags(args, restoreKinds);
+  const [file] = positionals;
+  if (file === undefined || positionals.length > 1) return missingFile();
   const bumpRevision = flags['bump-revision'] ?? 0;
   if (!Number.isSafeInteger(bumpRevision) || bumpRevision < 0) {
     console.error('--bump-revision must be a non-negative integer.');
@@ -153,9 +153,9 @@ async function restore(args: readonly string[]): Promise<number> {
 }
 
 function status(args: readonly string[]): number {
-  const { flags, words } = parseFlags(args, shared);
-  const [file] = words;
-  if (file === undefined || words.length > 1) return missingFile();
+  const { flags, positionals } = parseFlags(args, shared);
+  const [file] = positionals;
+  if (file === undefined || positionals.length > 1) return missingFile();
   const { hash, revision, totalKeys, totalSizeBytes } = readSnapshotStatus(file, {
     skipHashCheck: flags['skip-hash-check'],
   });

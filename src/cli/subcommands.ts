@@ -16,13 +16,13 @@ export interface Subcommand {
 
 interface Arguments {
   readonly flags: Readonly<Record<string, unknown>>;
-  readonly words: readonly string[];
+  readonly positionals: readonly string[];
 }
 
 /** The default subcommand is `list`. @returns the exit code */
 export async function runSubcommand(
   command: string,
-  { flags, words: [name = 'list', ...operands] }: Arguments,
+  { flags, positionals: [name = 'list', ...operands] }: Arguments,
   subcommands: Readonly<Record<string, Subcommand>>,
 ): Promise<number> {
   if (!Object.hasOwn(subcommands, name)) {

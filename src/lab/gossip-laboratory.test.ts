@@ -6,7 +6,7 @@ import type { Session } from './session.ts';
 const names = (from: number, to: number): string[] =>
   Array.from({ length: to - from }, (_, at) => `m${from + at}`);
 
-const session: Session = { kind: 'gossip', seed: 3, members: 20, deeds: [] };
+const session: Session = { kind: 'gossip', seed: 3, members: 20, actions: [] };
 
 /** Advances the laboratory until `count` members have received a value. */
 async function heard(laboratory: GossipLaboratory, value: string, count: number): Promise<void> {

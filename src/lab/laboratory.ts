@@ -30,11 +30,11 @@ export class Timetable {
 
   constructor(session: Session) {
     this.#session = session;
-    this.#actions = [...session.deeds];
+    this.#actions = [...session.actions];
   }
 
   get session(): Session {
-    return { ...this.#session, deeds: [...this.#actions] };
+    return { ...this.#session, actions: [...this.#actions] };
   }
 
   /** Yields each due action once. */

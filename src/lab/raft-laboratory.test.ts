@@ -4,7 +4,7 @@ import { decodeRecording, encodeRecording } from '../recording/recording-text.ts
 import { RaftLaboratory } from './raft-laboratory.ts';
 import type { Act, Session } from './session.ts';
 
-const session: Session = { kind: 'raft', seed: 7, members: 3, deeds: [] };
+const session: Session = { kind: 'raft', seed: 7, members: 3, actions: [] };
 
 async function runTo(laboratory: RaftLaboratory, endMs: number, pieceMs: number): Promise<void> {
   while (laboratory.nowMs < endMs) {

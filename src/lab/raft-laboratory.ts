@@ -54,10 +54,10 @@ export class RaftLaboratory implements Laboratory {
   constructor(session: Session) {
     const { seed, members } = session;
     this.#timetable = new Timetable(session);
-    const words = { command: typedCommand, state: typedState };
+    const describer = { command: typedCommand, state: typedState };
     this.#recorder = new Recorder({
       group: groupName,
-      words,
+      describer,
       eventsMax: Number.POSITIVE_INFINITY,
       untilViolation: false,
     });
@@ -175,9 +175,9 @@ export class RaftLaboratory implements Laboratory {
   #wipe(name: string): void {
     const cluster = this.#cluster;
     this.#narrate('fault', `${name} is killed, and its disk is wiped`, name);
-    cluster.excuse(name, wipedCodes);
+    cluster.allowStopCodes(name, wipedCodes);
     // The member loses its durable state, which the checkers must not report.
-    cluster.checkers.consensus.forgiven.add(name);
+    cluster.checkers.consensus.exemptFromDurability.add(name);
     cluster.crash(name);
     cluster.node(name).volume.wipe();
     this.#recorder.add({ type: 'process', member: name, state: 'wiped' });

@@ -1,7 +1,7 @@
 import fc from 'fast-check';
 import { expect, it } from 'vitest';
 import { QuorateError } from '../base/errors.ts';
-import { type Act, decodeLink, encodeLink, type Place, type TimedAction } from './session.ts';
+import { type Act, decodeLink, encodeLink, type SessionLink, type TimedAction } from './session.ts';
 
 const name = fc.constantFrom('a', 'b', 'c', 'm7', 'm99');
 const text = fc
@@ -17,21 +17,21 @@ const act: fc.Arbitrary<Act> = fc.oneof(
   }),
   fc.record({ do: fc.constant('write'), member: name, key: text, value: text }),
 );
-const deeds = fc
+const actions = fc
   .array(fc.tuple(fc.nat(9_999), act), { maxLength: 9 })
   .map((all): TimedAction[] =>
     all.sort(([a], [b]) => a - b).map(([atMs, each]) => ({ atMs, ...each }) as TimedAction),
   );
-const place: fc.Arbitrary<Place> = fc.record(
+const place: fc.Arbitrary<SessionLink> = fc.record(
   {
     kind: fc.constant('raft'),
     seed: fc.maxSafeNat(),
     members: fc.constantFrom(3, 5),
-    deeds,
+    actions,
     tour: fc.constantFrom('election', 'membership-changes'),
     event: fc.nat(9_999),
   },
-  { requiredKeys: ['kind', 'seed', 'members', 'deeds'] },
+  { requiredKeys: ['kind', 'seed', 'members', 'actions'] },
 );
 
 it('round-trips the state of a session through a URL', () => {

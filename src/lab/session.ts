@@ -28,18 +28,18 @@ export interface Session {
   readonly seed: number;
   readonly members: number;
   /** In chronological order. */
-  readonly deeds: readonly TimedAction[];
+  readonly actions: readonly TimedAction[];
 }
 
 /** The content of a shared link: a session and a position in it. */
-export interface Place extends Session {
+export interface SessionLink extends Session {
   /** The active tour. */
   readonly tour?: string;
   /** The playback position, as an event count. */
   readonly event?: number;
 }
 
-export const deedsMax = 500;
+export const actionsMax = 500;
 const linkCharactersMax = 20_000;
 /** An hour. */
 const timeMsMax = 3_600_000;
@@ -72,14 +72,14 @@ const isShort = (text: string): boolean => /^[^\p{C}\p{Zl}\p{Zp}]{1,40}$/u.test(
  * Encodes a place as a short, readable URL fragment, without the `#`. Separator characters are
  * escaped within values.
  */
-export function encodeLink({ kind, seed, members, tour, event, deeds }: Place): string {
+export function encodeLink({ kind, seed, members, tour, event, actions }: SessionLink): string {
   const parts = [
     `lab=${kind}`,
     `seed=${seed}`,
     `members=${members}`,
     ...(tour === undefined ? [] : [`tour=${tour}`]),
     ...(event === undefined ? [] : [`event=${event}`]),
-    ...(deeds.length === 0 ? [] : [`do=${deeds.map(encodeAction).join(';')}`]),
+    ...(actions.length === 0 ? [] : [`do=${actions.map(encodeAction).join(';')}`]),
   ];
   return parts.join('&');
 }
@@ -98,7 +98,7 @@ function encodeAction(action: TimedAction): string {
  *
  * @throws QuorateError `link-damaged` for input that {@link encodeLink} could not have produced
  */
-export function decodeLink(fragment: string): Place {
+export function decodeLink(fragment: string): SessionLink {
   const text = fragment.replace(/^#/, '');
   if (text.length > linkCharactersMax) throw invalidLink('it is too long');
   const parameters = new Map<string, string>();
@@ -115,12 +115,12 @@ export function decodeLink(fragment: string): Place {
   const tour = parameters.get('tour');
   if (tour !== undefined && !/^[a-z-]{1,30}$/.test(tour)) throw invalidLink('invalid tour name');
   const event = parameters.get('event');
-  const deeds = parameters.get('do');
+  const actions = parameters.get('do');
   return {
     kind,
     seed: numberIn(parameters.get('seed'), 'seed', [0, Number.MAX_SAFE_INTEGER]),
     members: numberIn(parameters.get('members'), 'members', [1, membersMax[kind]]),
-    deeds: deeds === undefined ? [] : decodeActions(deeds),
+    actions: actions === undefined ? [] : decodeActions(actions),
     ...(tour === undefined ? {} : { tour }),
     ...(event === undefined ? {} : { event: numberIn(event, 'event', [0, eventMax]) }),
   };
@@ -128,7 +128,7 @@ export function decodeLink(fragment: string): Place {
 
 function decodeActions(text: string): TimedAction[] {
   const parts = text.split(';');
-  if (parts.length > deedsMax) throw invalidLink(`it has more than ${deedsMax} actions`);
+  if (parts.length > actionsMax) throw invalidLink(`it has more than ${actionsMax} actions`);
   let lastMs = 0;
   return parts.map((part) => {
     const [at, name = '', ...values] = part.split(':');

@@ -20,10 +20,10 @@ export function lastPart(recording: Recording, eventsMax: number): Recording {
 }
 
 /** The events that recreate a state from scratch. */
-function eventsOf({ members, links, sides, underway }: Moment): Fact[] {
+function eventsOf({ members, links, sides, inFlight }: Moment): Fact[] {
   const partition: Fact[] = sides.length === 0 ? [] : [{ type: 'split', sides }];
   const memberEvents = [...members.values()].flatMap(eventsOfMember);
-  return [...memberEvents, ...links.values(), ...partition, ...underway.values()];
+  return [...memberEvents, ...links.values(), ...partition, ...inFlight.values()];
 }
 
 function eventsOfMember(member: MemberMoment): Fact[] {

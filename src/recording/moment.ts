@@ -54,7 +54,7 @@ export interface MemberMoment {
 }
 
 /** A message in flight. */
-export type Underway = MessageFact & { type: 'sent' } & { readonly atMs: number };
+export type InFlightMessage = MessageFact & { type: 'sent' } & { readonly atMs: number };
 
 /** The cluster's state after `count` events. */
 export interface Moment {
@@ -68,7 +68,7 @@ export interface Moment {
   readonly links: ReadonlyMap<string, LinkFact>;
   /** The sides of a network partition, or empty if there is none. */
   readonly sides: SplitFact['sides'];
-  readonly underway: ReadonlyMap<number, Underway>;
+  readonly inFlight: ReadonlyMap<number, InFlightMessage>;
 }
 
 /** The key of a one-way link in {@link Moment.links}. */
@@ -83,7 +83,7 @@ export class GrowingMoment implements Moment {
   readonly members: Map<string, MemberMoment>;
   readonly links: Map<string, LinkFact>;
   sides: SplitFact['sides'];
-  readonly underway: Map<number, Underway>;
+  readonly inFlight: Map<number, InFlightMessage>;
 
   /** Starts from a copy of `before`. */
   constructor(before: Moment = initialMoment) {
@@ -92,7 +92,7 @@ export class GrowingMoment implements Moment {
     this.members = new Map(before.members);
     this.links = new Map(before.links);
     this.sides = before.sides;
-    this.underway = new Map(before.underway);
+    this.inFlight = new Map(before.inFlight);
   }
 
   add(event: Recorded): void {
@@ -100,11 +100,11 @@ export class GrowingMoment implements Moment {
     this.atMs = event.atMs;
     switch (event.type) {
       case 'sent':
-        this.underway.set(event.message, event);
+        this.inFlight.set(event.message, event);
         return;
       case 'arrived':
       case 'lost':
-        this.underway.delete(event.message);
+        this.inFlight.delete(event.message);
         return;
       case 'link':
         if (event.state === 'whole') this.links.delete(linkKey(event.from, event.to));
@@ -130,7 +130,7 @@ const initialMoment: Moment = {
   members: new Map(),
   links: new Map(),
   sides: [],
-  underway: new Map(),
+  inFlight: new Map(),
 };
 
 const emptyState = {

@@ -2,7 +2,7 @@
  * Seeks in a recording by event count or time. Periodic checkpoints keep each seek to a few steps.
  * The recording may still be growing.
  */
-import { GrowingMoment, type Moment, type Underway } from './moment.ts';
+import { GrowingMoment, type InFlightMessage, type Moment } from './moment.ts';
 import type { Recorded, SaidFact } from './recording.ts';
 
 /** The number of events between checkpoints. */
@@ -18,7 +18,7 @@ export interface StoryLine extends SaidFact {
 }
 
 /** A message in flight at a given time. */
-export interface MessageOnWay extends Underway {
+export interface MessageProgress extends InFlightMessage {
   /** Its progress, from 0 to 1. */
   readonly fraction: number;
   /** Its total transit time. */
@@ -80,9 +80,9 @@ export class Playback {
   }
 
   /** The messages in flight at `timeMs`, given a state at or shortly before that time. */
-  messages(moment: Moment, timeMs = moment.atMs): readonly MessageOnWay[] {
+  messages(moment: Moment, timeMs = moment.atMs): readonly MessageProgress[] {
     this.#indexNewEvents();
-    return [...moment.underway.values()].map((message) => {
+    return [...moment.inFlight.values()].map((message) => {
       const end = this.#outcomes.get(message.message);
       const wayMs =
         (end?.atMs ?? Math.max(this.endMs, message.atMs + assumedLatencyMs)) - message.atMs;

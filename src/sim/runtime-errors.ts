@@ -14,7 +14,9 @@ const runtimeErrorPrototypes: readonly unknown[] = runtimeErrorNames.map(
 const constructedByCode = new WeakSet<object>();
 
 /** Wraps an error constructor to track the errors that code creates. `trap.ts` installs it. */
-export function remembering(name: (typeof runtimeErrorNames)[number]): ErrorConstructor {
+export function trackedErrorConstructor(
+  name: (typeof runtimeErrorNames)[number],
+): ErrorConstructor {
   const remember = (error: object): object => {
     constructedByCode.add(error);
     return error;

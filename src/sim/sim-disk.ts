@@ -5,14 +5,14 @@ import type { DirectoryLock, Disk, DiskFile, FileInfo, OpenMode, Space } from '.
 import { checkRename, pathParts } from '../ports/disk-path.ts';
 import type { DiskOperation } from './disk-faults.ts';
 import { pageBytes } from './paged-bytes.ts';
-import { type FileGround, SimFile } from './sim-file.ts';
+import { type FileContext, SimFile } from './sim-file.ts';
 import { SimDirectoryNode, SimFileNode, type SimNodeOnDisk } from './sim-inode.ts';
 
 /** See {@link Disk}. */
 export class SimDisk implements Disk {
-  readonly #context: FileGround;
+  readonly #context: FileContext;
 
-  constructor(context: FileGround) {
+  constructor(context: FileContext) {
     this.#context = context;
   }
 

@@ -5,12 +5,12 @@ import type { Answer, Done } from '../ports/callbacks.ts';
 import { type DiskFile, fileBytesMax, type OpenMode, transferBytesMax } from '../ports/disk.ts';
 import type { Random } from '../ports/random.ts';
 import { pageBytes } from './paged-bytes.ts';
-import { type BegunChange, type SimFileNode, sectorBytes, type Write } from './sim-inode.ts';
+import { type InFlightChange, type SimFileNode, sectorBytes, type Write } from './sim-inode.ts';
 import type { SimProcess } from './sim-process.ts';
 import type { SimVolume } from './sim-volume.ts';
 
 /** The dependencies of a process's files. */
-export interface FileGround {
+export interface FileContext {
   readonly volume: SimVolume;
   readonly process: SimProcess;
   readonly random: Random;
@@ -23,11 +23,11 @@ export class SimFile implements DiskFile {
   readonly path: string;
   readonly #node: SimFileNode;
   readonly #mode: OpenMode;
-  readonly #context: FileGround;
+  readonly #context: FileContext;
   #pending = 0;
   #closed = false;
 
-  constructor(path: string, node: SimFileNode, mode: OpenMode, context: FileGround) {
+  constructor(path: string, node: SimFileNode, mode: OpenMode, context: FileContext) {
     this.path = path;
     this.#node = node;
     this.#mode = mode;
@@ -253,7 +253,7 @@ export class SimFile implements DiskFile {
  * A pending write. Its buffers are read only when it executes, which exposes callers that break the
  * port's contract by modifying them in the meantime.
  */
-class PendingWrite implements BegunChange {
+class PendingWrite implements InFlightChange {
   readonly #buffers: readonly Uint8Array[];
   readonly #position: number;
   readonly #length: number;

@@ -21,7 +21,7 @@ export type FileChange =
 export type Write = Extract<FileChange, { readonly kind: 'write' }>;
 
 /** A change in flight. `change()` returns what it would write now. */
-export interface BegunChange {
+export interface InFlightChange {
   change(): FileChange;
 }
 
@@ -46,7 +46,7 @@ export class SimFileNode {
   #unsyncedFrom = Number.POSITIVE_INFINITY;
   #unsyncedEnd = 0;
   /** Changes in flight. */
-  readonly inFlight = new Set<BegunChange>();
+  readonly inFlight = new Set<InFlightChange>();
   /** Pages that differ between `seen` and `durable` because of unsynced changes. */
   readonly #dirty = new Set<number>();
   /** Pages shared only between `seen` and `durable`. */

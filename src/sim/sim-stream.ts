@@ -15,7 +15,7 @@ import {
 } from '../ports/streams.ts';
 import { type Host, retransmitMs, type SimNetwork } from './network.ts';
 import type { SimProcess } from './sim-process.ts';
-import { type Piece, StreamPipe } from './stream-pipe.ts';
+import { type StreamChunk, StreamPipe } from './stream-pipe.ts';
 
 /** The flow-control window: how much the kernels on both sides buffer. */
 const windowBytes = 256 * 1024;
@@ -55,7 +55,7 @@ export class SimStream implements Stream {
   #inFlightBytes = 0;
   #full = false;
   /** Received but not yet delivered to the program. */
-  #arrived: Piece[] = [];
+  #arrived: StreamChunk[] = [];
   #open = false;
   #paused = false;
   #ending = false;
@@ -162,7 +162,7 @@ export class SimStream implements Stream {
   }
 
   /** Closes a connection that the OS accepted but the listener rejects. */
-  turnAway(): void {
+  reject(): void {
     if (!this.#closed) this.#closeGracefully();
   }
 
@@ -256,7 +256,7 @@ export class SimStream implements Stream {
   }
 
   /** Receives a chunk from the peer's pipe. */
-  #arrive(chunk: Piece): void {
+  #arrive(chunk: StreamChunk): void {
     const { network, host, process } = this.#end;
     if (this.#closed || !process.alive) {
       // The socket is gone, so the OS responds with a reset.

@@ -166,7 +166,7 @@ export class SimListener implements Listener {
       if (stream.over) return;
       const connectionsMax = this.#options.connectionsMax ?? connectionsMaxDefault;
       if (this.#closed || this.#connections > connectionsMax) {
-        stream.turnAway();
+        stream.reject();
         if (this.#closed) return;
         const message = `the limit of ${connectionsMax} connections is reached`;
         this.#events.refused?.(failure('too-many-connections', message), stream.remote);

@@ -147,7 +147,7 @@ export class SimulationFailure extends Error {
 export interface MachineKind<Service> {
   readonly open: Subject<Service>['application']['open'];
   readonly fresh: (() => Machine) | undefined;
-  readonly words?: Pick<MachineDescriber, 'command' | 'state'>;
+  readonly describer?: Pick<MachineDescriber, 'command' | 'state'>;
   /** Wraps a standalone machine, which has no member, so that the user's check can run on it. */
   readonly alone: (machine: Machine) => Service;
 }
@@ -173,7 +173,7 @@ export function typedMachine<Definition extends AnyDefinition>(
     open: (member, { timeoutMs }) => member.group(groupName, definition, { timeoutMs }),
     // On-disk state is compared across members but not replayed, which would need a store.
     fresh: definition.onDisk ? undefined : () => definition.create({ name: groupName }),
-    words: { command: typedCommand, state: typedState },
+    describer: { command: typedCommand, state: typedState },
     alone: (machine) => ({ machine }) as unknown as TypedGroup<Definition>,
   };
 }
@@ -209,8 +209,8 @@ export async function simulateKind<Service>(
     },
     fresh: kind.fresh,
     check: check === undefined ? undefined : (group) => check(group),
-    words: {
-      ...kind.words,
+    describer: {
+      ...kind.describer,
       fresh: kind.fresh,
       check: check === undefined ? undefined : (machine) => check(kind.alone(machine)),
     },

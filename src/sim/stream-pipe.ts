@@ -6,13 +6,13 @@ import type { EventTicket } from './event-heap.ts';
 import { type Host, retransmitMs, type SimNetwork, streamTimeoutMs } from './network.ts';
 
 /** Bytes, or `null` for the end of the stream. */
-export type Piece = Uint8Array | null;
+export type StreamChunk = Uint8Array | null;
 
 /** The maximum number of chunks in flight. A stream's window keeps it far below this. */
 const chunksMax = 100_000;
 
 interface InFlightChunk {
-  readonly chunk: Piece;
+  readonly chunk: StreamChunk;
   readonly arrivesMs: number;
 }
 
@@ -20,7 +20,7 @@ export class StreamPipe {
   readonly #network: SimNetwork;
   readonly #from: Host;
   readonly #to: Host;
-  readonly #deliver: (chunk: Piece) => void;
+  readonly #deliver: (chunk: StreamChunk) => void;
   readonly #onTimeout: () => void;
   #chunks: InFlightChunk[] = [];
   #lastArrivalMs = 0;
@@ -32,7 +32,7 @@ export class StreamPipe {
   constructor(
     network: SimNetwork,
     ends: { from: Host; to: Host },
-    deliver: (chunk: Piece) => void,
+    deliver: (chunk: StreamChunk) => void,
     onTimeout: () => void,
   ) {
     this.#network = network;
@@ -42,7 +42,7 @@ export class StreamPipe {
     this.#onTimeout = onTimeout;
   }
 
-  send(chunk: Piece): void {
+  send(chunk: StreamChunk): void {
     if (this.#closed || this.#chunks.length >= chunksMax) return;
     const { scheduler } = this.#network;
     const faults = this.#network.faultsBetween(this.#from, this.#to);

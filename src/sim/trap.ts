@@ -4,7 +4,7 @@
  * ports.
  */
 import { AssertionError } from '../base/assert.ts';
-import { remembering, runtimeErrorNames } from './runtime-errors.ts';
+import { runtimeErrorNames, trackedErrorConstructor } from './runtime-errors.ts';
 
 /** Properties of one object that are trapped. */
 interface Trapped {
@@ -127,7 +127,9 @@ function trappedDate(): DateConstructor {
 /** Replacements for globals that remain partly usable. */
 const replacements: Readonly<Record<string, () => unknown>> = {
   Date: trappedDate,
-  ...Object.fromEntries(runtimeErrorNames.map((name) => [name, () => remembering(name)])),
+  ...Object.fromEntries(
+    runtimeErrorNames.map((name) => [name, () => trackedErrorConstructor(name)]),
+  ),
 };
 
 /** A function that throws. So do its copies of the original's methods (`hrtime.bigint`). */

@@ -2,19 +2,19 @@
 import type { IncomingHttpHeaders } from 'node:http';
 import { isLosslessNumber } from 'lossless-json';
 import type { TypedGroup } from 'quorate';
-import { type Asked, Refused, type Reply } from '../http-service/http-service.ts';
+import { HttpError, type HttpRequest, type Reply } from '../http-service/http-service.ts';
 import { type counters, largest, smallest } from './counters.ts';
 
 type Group = TypedGroup<typeof counters>;
 
 /** @param opened resolves to the group once it is open, or rejects after a timeout */
-export function apiOf(opened: () => Promise<Group>): (request: Asked) => Promise<Reply> {
+export function apiOf(opened: () => Promise<Group>): (request: HttpRequest) => Promise<Reply> {
   return async (request) => {
     const { method, path, headers } = request;
     if (!['put', 'get', 'inc', 'delete'].includes(path)) {
-      throw new Refused(404, 'POST to /put, /get, /inc or /delete');
+      throw new HttpError(404, 'POST to /put, /get, /inc or /delete');
     }
-    if (method !== 'POST') throw new Refused(405, `/${path} takes a POST`);
+    if (method !== 'POST') throw new HttpError(405, `/${path} takes a POST`);
     const body = await request.json();
     const key = integer(body, 'key');
     const value = path === 'put' || path === 'inc' ? integer(body, 'value') : 0n;
@@ -29,7 +29,7 @@ export function apiOf(opened: () => Promise<Group>): (request: Asked) => Promise
 }
 
 function valueReply(value: bigint | undefined): Reply {
-  if (value === undefined) throw new Refused(404, 'key not found');
+  if (value === undefined) throw new HttpError(404, 'key not found');
   return { status: 200, body: { value } };
 }
 
@@ -39,7 +39,7 @@ function optionsOf(headers: IncomingHttpHeaders): { readonly idempotencyKey?: st
   if (idempotencyKey === undefined) return {};
   const [key] = [idempotencyKey].flat();
   if (key !== undefined && key !== '' && key.length <= 250) return { idempotencyKey: key };
-  throw new Refused(400, 'an Idempotency-Key has 1 to 250 characters');
+  throw new HttpError(400, 'an Idempotency-Key has 1 to 250 characters');
 }
 
 /** Reads a 64-bit integer field, given as a JSON number or a string. */
@@ -50,5 +50,5 @@ function integer(body: Readonly<Record<string, unknown>>, name: 'key' | 'value')
     const value = BigInt(text);
     if (value >= smallest && value <= largest) return value;
   }
-  throw new Refused(400, `"${name}" must be an integer of 64 bits`);
+  throw new HttpError(400, `"${name}" must be an integer of 64 bits`);
 }

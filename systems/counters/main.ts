@@ -25,8 +25,8 @@ const service = new HttpService({
   port: flags.port,
   bodyBytesMax: 65_536,
   json: { parse, stringify },
-  answer: apiOf(opened),
-  refusal: (error) => ({ error }),
+  handle: apiOf(opened),
+  errorBody: (error) => ({ error }),
 });
 await service.listen().catch((error: Error) => fail(`HTTP: ${error.message}`));
 opening.then(

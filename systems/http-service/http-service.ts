@@ -18,7 +18,7 @@ export interface Reply {
 }
 
 /** Rejects a request with the given HTTP status. */
-export class Refused extends Error {
+export class HttpError extends Error {
   readonly status: number;
 
   constructor(status: number, message: string) {
@@ -33,13 +33,13 @@ export interface HttpServiceInit {
   readonly bodyBytesMax: number;
   /** A replacement JSON codec, for services that must preserve 64-bit integers. */
   readonly json?: { parse(text: string): unknown; stringify(value: unknown): string | undefined };
-  answer(request: Asked): Promise<Reply>;
+  handle(request: HttpRequest): Promise<Reply>;
   /** Builds the body of an error response. */
-  refusal(message: string): unknown;
+  errorBody(message: string): unknown;
 }
 
 /** An incoming request. */
-export class Asked {
+export class HttpRequest {
   readonly method: string;
   /** URL-decoded, without the leading slash. */
   readonly path: string;
@@ -56,7 +56,7 @@ export class Asked {
     try {
       this.path = decodeURIComponent(url.replace(/[?#].*$/s, '').replace(/^\//, ''));
     } catch {
-      throw new Refused(400, 'the path is not well encoded');
+      throw new HttpError(400, 'the path is not well encoded');
     }
   }
 
@@ -71,12 +71,12 @@ export class Asked {
       if (bytes <= bodyBytesMax) chunks.push(chunk);
       else chunks.length = 0;
     }
-    if (bytes > bodyBytesMax) throw new Refused(413, `a body has at most ${bodyBytesMax} bytes`);
+    if (bytes > bodyBytesMax) throw new HttpError(413, `a body has at most ${bodyBytesMax} bytes`);
     try {
       const body: unknown = json.parse(Buffer.concat(chunks).toString());
       if (typeof body === 'object' && body !== null) return { ...body };
     } catch {}
-    throw new Refused(400, 'the body is not a JSON object');
+    throw new HttpError(400, 'the body is not a JSON object');
   }
 }
 
@@ -112,7 +112,7 @@ export class HttpService {
   async #serve(request: http.IncomingMessage, response: http.ServerResponse): Promise<void> {
     const { status, body } = await this.#handle(request).catch((error: Error) => ({
       status: statusOf(error),
-      body: this.#init.refusal(error.message),
+      body: this.#init.errorBody(error.message),
     }));
     const isText = body === undefined || typeof body === 'string';
     const text = isText ? (body ?? '') : `${(this.#init.json ?? JSON).stringify(body)}\n`;
@@ -126,9 +126,9 @@ export class HttpService {
 
   async #handle(request: http.IncomingMessage): Promise<Reply> {
     if (isCrossSite(request.headers, this.#init.host)) {
-      throw new Refused(403, 'this host or origin is not allowed');
+      throw new HttpError(403, 'this host or origin is not allowed');
     }
-    return this.#init.answer(new Asked(request, this.#init));
+    return this.#init.handle(new HttpRequest(request, this.#init));
   }
 }
 
@@ -146,7 +146,7 @@ function isWildcardHost(host: string): boolean {
 }
 
 function statusOf(error: Error): number {
-  if (error instanceof Refused) return error.status;
+  if (error instanceof HttpError) return error.status;
   if (error instanceof Refusal) return 400;
   if (!(error instanceof QuorateError)) return 500;
   if (error.code === 'unknown-member') return 404;

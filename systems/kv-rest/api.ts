@@ -1,12 +1,12 @@
 /** The HTTP API: keys at the root, members under `/mgmt/nodes`. */
 import type { Member, TypedGroup } from 'quorate';
-import { type Asked, Refused, type Reply } from '../http-service/http-service.ts';
+import { HttpError, type HttpRequest, type Reply } from '../http-service/http-service.ts';
 import type { kv } from './kv.ts';
 
 type Group = TypedGroup<typeof kv>;
 
 /** @returns the member's request handler */
-export function apiOf(member: Member, group: Group): (request: Asked) => Promise<Reply> {
+export function apiOf(member: Member, group: Group): (request: HttpRequest) => Promise<Reply> {
   return async (request) => {
     const { method, path } = request;
     const writes = method === 'PUT' || method === 'POST';
@@ -21,20 +21,20 @@ export function apiOf(member: Member, group: Group): (request: Asked) => Promise
     }
     if (path !== '' && (method === 'GET' || method === 'HEAD')) {
       const value = await group.queries.get(path);
-      if (value === undefined) throw new Refused(404, 'there is no such key');
+      if (value === undefined) throw new HttpError(404, 'there is no such key');
       return { status: 200, body: value };
     }
     if (method === 'DELETE') {
       const suggestedId = /^\d+$/.test(path) ? path : '{id}';
-      throw new Refused(405, `a member is removed by DELETE /mgmt/nodes/${suggestedId}`);
+      throw new HttpError(405, `a member is removed by DELETE /mgmt/nodes/${suggestedId}`);
     }
-    throw new Refused(405, 'PUT / with {"Key":"…","Value":"…"}, GET /{key}, or GET /mgmt/nodes');
+    throw new HttpError(405, 'PUT / with {"Key":"…","Value":"…"}, GET /{key}, or GET /mgmt/nodes');
   };
 }
 
 async function put(group: Group, { Key, Value }: Readonly<Record<string, unknown>>) {
   if (typeof Key !== 'string' || Key === '' || typeof Value !== 'string') {
-    throw new Refused(400, 'the body must be {"Key":"…","Value":"…"}, both strings');
+    throw new HttpError(400, 'the body must be {"Key":"…","Value":"…"}, both strings');
   }
   await group.commands.put({ key: Key, value: Value });
   return { status: 204 };
@@ -55,7 +55,7 @@ function nodes(member: Member, group: Group): object[] {
 async function move(member: Member, id: number, body: Readonly<Record<string, unknown>>) {
   const { Address } = body;
   if (typeof Address !== 'string' || !/^.+:\d{1,5}$/.test(Address)) {
-    throw new Refused(400, 'the body must be {"Address":"host:port"}');
+    throw new HttpError(400, 'the body must be {"Address":"host:port"}');
   }
   await member.setMemberAddress(id, Address);
   return { status: 204 };

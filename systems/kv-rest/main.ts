@@ -33,8 +33,8 @@ try {
     host: flags.api.slice(0, at).replace(/^\[|\]$/g, ''),
     port: Number(flags.api.slice(at + 1)),
     bodyBytesMax: 2 ** 20,
-    answer: apiOf(member, group),
-    refusal: (message) => `${message}\n`,
+    handle: apiOf(member, group),
+    errorBody: (message) => `${message}\n`,
   });
   await service.listen();
   console.log(`kv-rest ${member.id} serves http://${flags.api}`);

@@ -1,6 +1,11 @@
 /** The laboratory's playback speed and member layout. */
 import { expect, it } from 'vitest';
-import { fieldOf, positionsOf, wayBetween, wideFrame } from '../../web/lab/geometry.ts';
+import {
+  positionsOf,
+  scatterPositions,
+  segmentBetween,
+  wideFrame,
+} from '../../web/lab/geometry.ts';
 import { paceOf } from '../../web/lab/state/pace.ts';
 
 it('slows time so that the quickest message can be followed, and cuts idle time short', () => {
@@ -22,8 +27,8 @@ it('lays members out in a ring or a field, without overlap and within the frame'
   const far = (count: number): string[] => Array.from({ length: count }, (_, at) => `m${at + 1}`);
   const pictures = [
     ...[1, 3, 4, 5, 6, 7].map((count) => ({ seats: positionsOf(far(count), wideFrame), radius })),
-    { seats: fieldOf(far(100), { width, height, radius: 9 }), radius: 9 },
-    { seats: fieldOf(far(100), { width, height, radius: 9 }, true), radius: 9 },
+    { seats: scatterPositions(far(100), { width, height, radius: 9 }), radius: 9 },
+    { seats: scatterPositions(far(100), { width, height, radius: 9 }, true), radius: 9 },
   ];
   for (const { seats, radius } of pictures) {
     const points = [...seats.values()];
@@ -40,13 +45,13 @@ it('draws links from edge to edge, with the two directions side by side', () => 
     { x: 0, y: 0 },
     { x: 100, y: 0 },
   ];
-  expect(wayBetween(a, b, { radius: 16 })).toEqual([
+  expect(segmentBetween(a, b, { radius: 16 })).toEqual([
     { x: 20, y: 0 },
     { x: 80, y: 0 },
   ]);
   const [there, back] = [
-    wayBetween(a, b, { radius: 16, aside: 5 }),
-    wayBetween(b, a, { radius: 16, aside: 5 }),
+    segmentBetween(a, b, { radius: 16, aside: 5 }),
+    segmentBetween(b, a, { radius: 16, aside: 5 }),
   ];
   expect([there[0].y, back[0].y]).toEqual([5, -5]);
 });

@@ -3,7 +3,7 @@ import { expect, it } from 'vitest';
 import { registerRun } from '../../src/sim/registers/register-run.ts';
 import { SimCluster } from '../../src/sim/run/cluster.ts';
 import { quickHardware } from '../../src/sim/run/plan.ts';
-import { atRest } from '../../src/sim/run/repairs.ts';
+import { isMembershipStable } from '../../src/sim/run/repairs.ts';
 
 /** A stable three-member cluster under light load. */
 async function threeMembers(seed: number): Promise<SimCluster<unknown>> {
@@ -11,7 +11,7 @@ async function threeMembers(seed: number): Promise<SimCluster<unknown>> {
   const options = { seed, members: 3, clientsPerMember: 1, thinkMs: 50, hardware: quickHardware };
   const cluster: SimCluster<unknown> = new SimCluster({ ...options, application });
   const all = () => cluster.names.every((name) => cluster.running(name) !== undefined);
-  await cluster.until(() => all() && atRest(cluster), 20_000);
+  await cluster.until(() => all() && isMembershipStable(cluster), 20_000);
   return cluster;
 }
 
@@ -27,7 +27,10 @@ it('a joining member gets the initial snapshot even if the first one is lost', a
     };
   }
   cluster.join();
-  await cluster.until(() => cluster.running('d') !== undefined && atRest(cluster), 20_000);
+  await cluster.until(
+    () => cluster.running('d') !== undefined && isMembershipStable(cluster),
+    20_000,
+  );
   expect(lost).toContain(0);
   expect(cluster.findings.all).toEqual([]);
 });
@@ -38,14 +41,14 @@ it('a returning member learns of members added meanwhile, even if one of them le
   const takesPart = (name: string) => cluster.running(name) !== undefined;
   cluster.crash('c');
   cluster.join();
-  await cluster.until(() => takesPart('d') && atRest(cluster), 20_000);
+  await cluster.until(() => takesPart('d') && isMembershipStable(cluster), 20_000);
   const system = (name: string) => cluster.running(name)!.engine.replica(0)!;
   const target = cluster.ids.get('d')!;
   const leader = ['a', 'b', 'd'].find((name) => system(name).role === 'leader')!;
   if (leader !== 'd') system(leader).step({ type: 'transfer-leadership', target });
   await cluster.until(() => system('d').role === 'leader', 20_000);
   cluster.restart('c');
-  await cluster.until(() => takesPart('c') && atRest(cluster), 20_000);
+  await cluster.until(() => takesPart('c') && isMembershipStable(cluster), 20_000);
   const { members } = cluster.running('c')!.engine.system.state;
   expect(members.map(({ name }) => name)).toEqual(['a', 'b', 'c', 'd']);
   expect(cluster.findings.all).toEqual([]);
@@ -57,7 +60,7 @@ it('a returning member forms a quorum with only members added while it was offli
   cluster.crash('c');
   for (const name of ['d', 'e']) {
     cluster.join();
-    await cluster.until(() => takesPart(name) && atRest(cluster), 20_000);
+    await cluster.until(() => takesPart(name) && isMembershipStable(cluster), 20_000);
   }
   for (const name of ['a', 'b']) cluster.crash(name);
   cluster.restart('c');

@@ -1,5 +1,5 @@
 /** The types that describe a planted bug. The bugs are listed in `catalogue.ts`. */
-import type { FaultKind, PlanWishes } from '../../src/sim/run/plan.ts';
+import type { FaultKind, PlanOptions } from '../../src/sim/run/plan.ts';
 
 /**
  * The workload: registers, commands in sessions, or a machine with on-disk state. There are also
@@ -39,7 +39,7 @@ export interface PlantedBug {
   /** The workload. Default: registers. */
   readonly subject?: SubjectName;
   /** Additional options for the runs' plans. */
-  readonly wishes?: Omit<PlanWishes, 'faults'>;
+  readonly wishes?: Omit<PlanOptions, 'faults'>;
   /** The faults needed to trigger it. Default: all. */
   readonly faults?: readonly FaultKind[];
 }

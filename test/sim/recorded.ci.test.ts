@@ -38,8 +38,8 @@ const subject = (): Subject<TypedGroup<Account>> => ({
   },
   fresh: kind.fresh,
   check: (group) => check(ownQueries(group)),
-  words: {
-    ...kind.words,
+  describer: {
+    ...kind.describer,
     fresh: kind.fresh,
     check: (alone) => check(ownQueries(kind.alone(alone))),
   },
@@ -102,7 +102,7 @@ describe('a failed run', () => {
   it('is not changed by being recorded', async () => {
     const plan = drawPlan(5, { members: 3, faultyMs: 6_000 });
     const { group } = subject().application;
-    const recorder = new Recorder({ group, words: {}, eventsMax: 100, untilViolation: false });
+    const recorder = new Recorder({ group, describer: {}, eventsMax: 100, untilViolation: false });
     const recorded = await run(plan, subject(), undefined, recorder);
     expect(recorded.digest).toBe((await run(plan, subject())).digest);
     // There are too many events, so the recording keeps the latest, after the state that preceded

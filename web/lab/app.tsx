@@ -7,7 +7,7 @@ import { ringMax } from './geometry.ts';
 import { session } from './state/laboratory.ts';
 import { head, moment } from './state/player.ts';
 import { openFile, problem } from './state/recordings.ts';
-import { going } from './state/tour.ts';
+import { activeTour } from './state/tour.ts';
 import { Actions } from './views/actions.tsx';
 import { Commands } from './views/commands.tsx';
 import { Field } from './views/field.tsx';
@@ -56,7 +56,7 @@ export function App() {
         <SessionBar />
         <div class="bench">
           {session.value !== undefined && (
-            <div class={going.value === undefined ? 'guide offered' : 'guide'}>
+            <div class={activeTour.value === undefined ? 'guide offered' : 'guide'}>
               <Tours />
             </div>
           )}

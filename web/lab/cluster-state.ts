@@ -14,6 +14,6 @@ export function leaderOf(now: Moment): MemberMoment | undefined {
 }
 
 /** Whether the network is partitioned or any link is cut. */
-export function isParted({ links, sides }: Moment): boolean {
+export function isPartitioned({ links, sides }: Moment): boolean {
   return sides.length > 1 || [...links.values()].some(({ state }) => state === 'cut');
 }

@@ -45,7 +45,7 @@ export function positionsOf(names: readonly string[], frame: Frame): ReadonlyMap
 }
 
 /** The line between two members' edges. `aside` shifts it so the two directions do not overlap. */
-export function wayBetween(
+export function segmentBetween(
   from: Point,
   to: Point,
   { radius, aside = 0 }: { readonly radius: number; readonly aside?: number },
@@ -76,7 +76,7 @@ const goldenAngle = Math.PI * (3 - Math.sqrt(5));
  * Spreads many members evenly over an ellipse. `isSplit` moves the left and right halves apart to
  * show a partition.
  */
-export function fieldOf(
+export function scatterPositions(
   names: readonly string[],
   frame: Frame,
   isSplit = false,
@@ -97,7 +97,7 @@ export function fieldOf(
 
 /** The left and the right half of the field. */
 export function sidesOf(names: readonly string[]): readonly [string[], string[]] {
-  const positions = fieldOf(names, wideField);
+  const positions = scatterPositions(names, wideField);
   const isLeft = (name: string): boolean => positions.get(name)!.x < wideField.width / 2;
   return [names.filter(isLeft), names.filter((name) => !isLeft(name))];
 }

@@ -1,7 +1,7 @@
 /** Buttons that change something after a confirmation. A read-only console does not show them. */
 import { signal } from '@preact/signals';
 import { useEffect } from 'preact/hooks';
-import { refresh } from '../state/answer.ts';
+import { refresh } from '../state/query.ts';
 import { mayWrite } from '../state/session.ts';
 import { Dialog } from './dialog.tsx';
 

@@ -1,6 +1,6 @@
 /** The language and theme switches. */
 import { choose, theme } from '../state/appearance.ts';
-import { type Language, language, languages, speak } from '../words/language.ts';
+import { type Language, language, languages, setLanguage } from '../words/language.ts';
 import { Choice } from './basics.tsx';
 
 export interface AppearanceWords {
@@ -17,7 +17,7 @@ export function AppearanceChoices({ text }: { readonly text: AppearanceWords }) 
         label={text.languageName}
         options={Object.entries(languages).map(([name, own]) => [name as Language, own] as const)}
         chosen={language.value}
-        choose={speak}
+        choose={setLanguage}
       />
       <Choice
         label={text.appearance}

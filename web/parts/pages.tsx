@@ -2,7 +2,7 @@
 import type { ComponentChildren } from 'preact';
 import { useState } from 'preact/hooks';
 import type { Paged } from '../../src/console/queue-protocol.ts';
-import { useAnswer } from '../state/answer.ts';
+import { useQuery } from '../state/query.ts';
 import { words } from '../words/words.ts';
 import { Notice } from './basics.tsx';
 
@@ -19,7 +19,7 @@ interface PagesProps<Item> {
 export function Pages<Item>({ call, fields, empty, children }: PagesProps<Item>) {
   const text = words.value;
   const [cursors, setCursors] = useState<readonly string[]>([]);
-  const { value, problem } = useAnswer<Paged<Item>>(call, { ...fields, cursor: cursors.at(-1) });
+  const { value, problem } = useQuery<Paged<Item>>(call, { ...fields, cursor: cursors.at(-1) });
   const { items = [], next } = value ?? {};
   return (
     <>

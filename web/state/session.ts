@@ -10,7 +10,7 @@ export const session = signal<Session | undefined>(undefined);
 /** Whether a login is needed before anything is shown. */
 export const loginNeeded = signal(false);
 /** The error that prevented the session from loading. */
-export const refused = signal<CallError | undefined>(undefined);
+export const sessionError = signal<CallError | undefined>(undefined);
 
 /** Whether the console allows writes. A user's roles further restrict which keys. */
 export const mayWrite = computed(() => session.value?.rights === 'write');
@@ -29,11 +29,11 @@ export async function loadSession(): Promise<void> {
     const found = await call<Session>('session');
     loginNeeded.value = found.accessControl && found.user === undefined;
     session.value = loginNeeded.value ? undefined : found;
-    refused.value = undefined;
+    sessionError.value = undefined;
   } catch (error) {
     if (!(error instanceof CallError)) throw error;
     if (error.wantsLogin) return logout();
-    refused.value = error;
+    sessionError.value = error;
     // Retry, because the member may still be starting.
     if (error.code === 'unreachable') setTimeout(() => void loadSession(), retryDelayMs);
   }

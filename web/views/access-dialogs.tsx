@@ -57,19 +57,19 @@ function Confirm({ change, close }: Pick<Props, 'change' | 'close'>) {
   const [title, explanation, fields] = ((): readonly [string, string, Record<string, string>] => {
     switch (change.kind) {
       case 'enable':
-        return [text.turnOnAsk, text.turnOnMeans, {}];
+        return [text.turnOnConfirm, text.turnOnHint, {}];
       case 'disable':
-        return [text.turnOffAsk, text.turnOffMeans, {}];
+        return [text.turnOffConfirm, text.turnOffHint, {}];
       case 'revoke-role':
-        return [text.takeBack(change.role), change.name, { name: change.name, role: change.role }];
+        return [text.revoke(change.role), change.name, { name: change.name, role: change.role }];
       case 'revoke-permission': {
         const { key, end } = change.permission;
-        const title = text.takeBack(rangeText(change.permission));
+        const title = text.revoke(rangeText(change.permission));
         return [title, change.name, { name: change.name, key, end }];
       }
       default: {
         const { name } = change as { readonly name: string };
-        return [text.deleteAsk(name), text.deleteMeans, { name }];
+        return [text.deleteConfirm(name), text.deleteHint, { name }];
       }
     }
   })();
@@ -135,7 +135,7 @@ function GrantRole({ name, rules, close }: Omit<Props, 'change'> & { readonly na
     await call('grant-role', { name, role });
   };
   return (
-    <Dialog title={text.giveRoleTo(name)} action={text.giveRole} run={run} close={close}>
+    <Dialog title={text.grantRoleTo(name)} action={text.grantRole} run={run} close={close}>
       <Select
         label={text.role}
         options={options.map((each) => [each, each] as const)}
@@ -169,7 +169,7 @@ function GrantPermission({ name, close }: Pick<Props, 'close'> & { readonly name
         choose={chooseType}
       />
       <TextField label={text.key} value={key} change={setKey} isCode required={!isPrefix} />
-      <Check label={text.allThatBegin} checked={isPrefix} change={setPrefix} />
+      <Check label={text.withPrefix} checked={isPrefix} change={setPrefix} />
     </Dialog>
   );
 }

@@ -3,7 +3,7 @@ import type { ComponentChildren } from 'preact';
 import { useState } from 'preact/hooks';
 import type { AccessRules } from '../../src/console/protocol.ts';
 import { Notice, Section } from '../parts/basics.tsx';
-import { useAnswer } from '../state/answer.ts';
+import { useQuery } from '../state/query.ts';
 import { mayAdminister } from '../state/session.ts';
 import { words } from '../words/words.ts';
 import { type AccessChange, AccessDialog } from './access-dialogs.tsx';
@@ -11,7 +11,7 @@ import { rangeText } from './range-text.ts';
 
 export function Access() {
   const text = words.value;
-  const { value: rules, problem } = useAnswer<AccessRules>('access');
+  const { value: rules, problem } = useQuery<AccessRules>('access');
   const [change, setChange] = useState<AccessChange>();
   if (problem !== undefined) return <Notice kind="bad">{problem.message}</Notice>;
   if (rules === undefined) return <p class="empty">{text.loading}</p>;
@@ -49,7 +49,7 @@ export function Access() {
                     remove={() => setChange({ kind: 'revoke-role', name, role })}
                   />
                 ))}
-                {changeButton({ kind: 'grant-role', name }, text.giveRole)}
+                {changeButton({ kind: 'grant-role', name }, text.grantRole)}
               </span>
               <span class="tools">
                 {changeButton({ kind: 'change-password', name }, text.newPassword)}
@@ -66,7 +66,7 @@ export function Access() {
             <li key={name}>
               <strong>{name}</strong>
               <span class="chips">
-                {name === 'root' && <span class="soft">{text.mayEverything}</span>}
+                {name === 'root' && <span class="soft">{text.fullAccess}</span>}
                 {permissions.map((permission) => (
                   <Chip
                     key={`${permission.key} ${permission.end}`}
@@ -95,7 +95,7 @@ function Chip({ label, remove }: { readonly label: string; readonly remove: () =
     <span class="chip">
       {label}
       {mayAdminister.value && (
-        <button type="button" class="take-back" aria-label={text.takeBack(label)} onClick={remove}>
+        <button type="button" class="take-back" aria-label={text.revoke(label)} onClick={remove}>
           ×
         </button>
       )}

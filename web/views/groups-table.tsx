@@ -22,7 +22,7 @@ export function Groups() {
           <span key="name" class="code">
             {name}
           </span>,
-          leaderName ?? <span class="bad">{text.nobodyLeads}</span>,
+          leaderName ?? <span class="bad">{text.noLeader}</span>,
           numberText(newest.term),
           numberText(Math.max(...states.map(({ group }) => group.commitIndex))),
           states.map(({ member, group }) => (

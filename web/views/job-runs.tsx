@@ -3,13 +3,13 @@ import { useEffect, useRef } from 'preact/hooks';
 import type { JobHistory } from '../../src/console/protocol.ts';
 import { Notice, Section } from '../parts/basics.tsx';
 import { Table } from '../parts/table.tsx';
-import { useAnswer } from '../state/answer.ts';
+import { useQuery } from '../state/query.ts';
 import { linkTo } from '../state/route.ts';
 import { durationText, timeText, words } from '../words/words.ts';
 
 export function JobRuns({ name }: { readonly name: string }) {
   const text = words.value;
-  const { value, problem } = useAnswer<JobHistory>('job-history', { name });
+  const { value, problem } = useQuery<JobHistory>('job-history', { name });
   const closeLink = useRef<HTMLAnchorElement>(null);
   // Focusing the link scrolls this section into view, below a possibly long list of jobs.
   useEffect(() => closeLink.current?.focus(), []);

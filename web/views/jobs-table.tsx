@@ -29,7 +29,7 @@ export function JobsTable({
           <span class="code">{job.cron}</span> <span class="soft">{job.timeZone}</span>
         </span>,
         lock === undefined ? (
-          <span class="soft">{text.nobody}</span>
+          <span class="soft">{text.none}</span>
         ) : (
           <HolderLink holder={lock.holder} />
         ),
@@ -59,16 +59,16 @@ function JobActions({ name }: { readonly name: string }) {
       <ActionButton
         isPlain
         label={text.runNow}
-        title={text.runNowAsk(name)}
-        explanation={text.runNowMeans}
+        title={text.runNowConfirm(name)}
+        explanation={text.runNowHint}
         run={runNow}
       />
       <ActionButton
         isPlain
         isDangerous
         label={text.delete}
-        title={text.deleteAsk(name)}
-        explanation={text.deleteJobMeans}
+        title={text.deleteConfirm(name)}
+        explanation={text.deleteJobHint}
         run={() => call('delete-job', { name })}
       />
     </>

@@ -99,7 +99,7 @@ function Change({
     <div class="change">
       <div class="tools">
         <h3>{text.atRevision(numberText(change.modRevision))}</h3>
-        {isCurrent && <span class="soft">{text.isNow}</span>}
+        {isCurrent && <span class="soft">{text.current}</span>}
         {mayWrite.value && !isCurrent && !change.deleted && (
           <button type="button" class="button" onClick={() => setRestoring(true)}>
             {text.restore}
@@ -136,7 +136,7 @@ function Restore({
       run={run}
       close={close}
     >
-      <p class="soft">{text.restoreMeans}</p>
+      <p class="soft">{text.restoreHint}</p>
       <Difference before={now === null ? '' : shown(now.value)} after={shown(change.value)} />
     </Dialog>
   );

@@ -53,7 +53,7 @@ export function KeyValue({
       </div>
       {!isComplete && (
         <Notice>
-          <span>{text.cutValue}</span>
+          <span>{text.valueTruncated}</span>
           <button type="button" class="button" onClick={() => void loadWhole()}>
             {text.showAll}
           </button>
@@ -144,10 +144,10 @@ function Conflict({
     <Notice kind="warn">
       <span>{isDeleted ? text.deletedMeanwhile : text.changedMeanwhile}</span>
       <button type="button" class="button" onClick={keepMine}>
-        {text.goOnWithMine}
+        {text.keepChanges}
       </button>
       <button type="button" class="button" onClick={takeTheirs}>
-        {text.takeTheirs}
+        {text.discardChanges}
       </button>
     </Notice>
   );
@@ -163,7 +163,7 @@ function DeleteKey({ state, close }: { readonly state: KeyState; readonly close:
   return (
     <Dialog title={text.deleteKey} action={text.delete} isDangerous run={run} close={close}>
       <p class="code">{lineOf(bytesOf(state.key))}</p>
-      <p class="soft">{text.deleteKeyMeans}</p>
+      <p class="soft">{text.deleteKeyHint}</p>
     </Dialog>
   );
 }

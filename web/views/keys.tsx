@@ -75,7 +75,7 @@ function GoTo() {
         />
       </label>
       <Select
-        label={text.foldersBy}
+        label={text.separator}
         options={options.map((each) => [each, each === '' ? text.noFolders : each] as const)}
         chosen={separator.value}
         choose={separateBy}

@@ -17,7 +17,7 @@ export function LeasesTable({
   const columns: Column[] = [
     { title: text.lease },
     { title: text.timeLeft, isNumber: true },
-    { title: text.granted, isNumber: true },
+    { title: text.ttl, isNumber: true },
     { title: text.keys },
     ...(mayWrite.value ? [{ title: text.actions, isTools: true }] : []),
   ];
@@ -31,7 +31,7 @@ export function LeasesTable({
       spanText(1000 * lease.secondsGranted),
       <Keys key="keys" lease={lease} />,
       <button key="end" type="button" class="button plain" onClick={() => end(lease)}>
-        {text.endLease}
+        {text.revokeLease}
       </button>,
     ],
   }));

@@ -47,7 +47,7 @@ function LockName({ name }: { readonly name: string }) {
 
 export function Waiting({ waiting }: { readonly waiting: readonly Holder[] }) {
   const text = words.value;
-  if (waiting.length === 0) return <span class="soft">{text.nobody}</span>;
+  if (waiting.length === 0) return <span class="soft">{text.none}</span>;
   return (
     <ol class="waiting">
       {waiting.map((each) => (

@@ -4,8 +4,8 @@ import { useState } from 'preact/hooks';
 import type { LeaseState, Leases, Listed, Lock, ScheduledJob } from '../../src/console/protocol.ts';
 import { Notice, Section } from '../parts/basics.tsx';
 import { Dialog } from '../parts/dialog.tsx';
-import { type KnownAnswer, useAnswer } from '../state/answer.ts';
 import { bytesOf, lineOf } from '../state/bytes.ts';
+import { type QueryState, useQuery } from '../state/query.ts';
 import { route } from '../state/route.ts';
 import { call } from '../state/server.ts';
 import { session } from '../state/session.ts';
@@ -18,8 +18,8 @@ import { LocksTable } from './locks-table.tsx';
 
 export function Locks() {
   const text = words.value;
-  const leases = useAnswer<Leases>('leases');
-  const jobs = useAnswer<Listed<ScheduledJob>>('jobs');
+  const leases = useQuery<Leases>('leases');
+  const jobs = useQuery<Listed<ScheduledJob>>('jobs');
   const hasMember = session.value?.hasMember !== false;
   const [revoking, setRevoking] = useState<LeaseState>();
   const { locks = [] } = leases.value ?? {};
@@ -58,7 +58,7 @@ function List<Item>({
 }: {
   readonly title: string;
   readonly none: string;
-  readonly query: KnownAnswer<Listed<Item>>;
+  readonly query: QueryState<Listed<Item>>;
   readonly children: (items: readonly Item[]) => ComponentChildren;
 }) {
   const text = words.value;
@@ -81,8 +81,14 @@ function RevokeLease({ lease, close }: { readonly lease: LeaseState; readonly cl
     await call('revoke', { id: lease.id });
   };
   return (
-    <Dialog title={text.endLeaseAsk} action={text.endLease} isDangerous run={run} close={close}>
-      <p>{text.endLeaseMeans}</p>
+    <Dialog
+      title={text.revokeLeaseConfirm}
+      action={text.revokeLease}
+      isDangerous
+      run={run}
+      close={close}
+    >
+      <p>{text.revokeLeaseHint}</p>
       <ul class="code">
         {lease.keys.map((key) => (
           <li key={key}>{lineOf(bytesOf(key))}</li>

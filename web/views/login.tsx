@@ -23,7 +23,7 @@ export function Login() {
   return (
     <form class="login" onSubmit={(event) => void submit(event)}>
       <h1>{text.logIn}</h1>
-      <p class="soft">{text.loginFor}</p>
+      <p class="soft">{text.loginRequired}</p>
       {problem !== '' && <Notice kind="bad">{problem}</Notice>}
       <label class="field">
         <span class="label">{text.user}</span>

@@ -3,13 +3,13 @@ import { useEffect, useState } from 'preact/hooks';
 import type { MachineEntry, MachinePart, MachineState } from '../../src/console/protocol.ts';
 import { Choice, Notice, Section } from '../parts/basics.tsx';
 import { problemOf } from '../parts/dialog.tsx';
-import { useAnswer } from '../state/answer.ts';
+import { useQuery } from '../state/query.ts';
 import { call } from '../state/server.ts';
 import { numberText, timeText, words } from '../words/words.ts';
 
 export function Machines() {
   const text = words.value;
-  const { value: machines, problem } = useAnswer<readonly MachineState[]>('machines');
+  const { value: machines, problem } = useQuery<readonly MachineState[]>('machines');
   const [chosen, choose] = useState('');
   if (problem !== undefined) return <Notice kind="bad">{problem.message}</Notice>;
   if (machines === undefined) return <p class="empty">{text.loading}</p>;

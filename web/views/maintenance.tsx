@@ -44,8 +44,8 @@ function Compact({ close }: { readonly close: () => void }) {
     await call('compact', { revision: Number(typed) });
   };
   return (
-    <Dialog title={text.compactAsk} action={text.compact} isDangerous run={run} close={close}>
-      <p>{text.compactMeans}</p>
+    <Dialog title={text.compactConfirm} action={text.compact} isDangerous run={run} close={close}>
+      <p>{text.compactHint}</p>
       <TextField label={text.upToRevision} value={typed} change={setTyped} required />
     </Dialog>
   );

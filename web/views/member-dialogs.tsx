@@ -34,13 +34,13 @@ export function MemberDialog({ change, close }: Props) {
   };
   return (
     <Dialog
-      title={text.memberAsk[kind](name)}
-      action={text.memberDo[kind]}
+      title={text.memberConfirm[kind](name)}
+      action={text.memberAction[kind]}
       isDangerous={kind === 'remove'}
       run={run}
       close={close}
     >
-      <p>{text.memberMeans[kind]}</p>
+      <p>{text.memberHint[kind]}</p>
       {kind === 'remove' && <Check label={text.forceRemoval} checked={force} change={setForce} />}
     </Dialog>
   );
@@ -77,7 +77,7 @@ function AddMember({ close }: Pick<Props, 'close'>) {
         )
       }
     >
-      <p class="soft">{text.addMemberMeans}</p>
+      <p class="soft">{text.addMemberHint}</p>
       <TextField label={text.peerUrl} value={peerUrl} change={setUrl} isCode required />
       <Check label={text.asLearner} checked={learner} change={setLearner} />
     </Dialog>

@@ -17,9 +17,9 @@ export function MembersTable({ begin }: { readonly begin: BeginChange }) {
   const columns: Column[] = [
     { title: text.member },
     { title: text.role },
-    ...[text.term, text.applied, text.behind].map(number),
-    ...linked.map(({ name }) => number(text.reaches(name))),
-    ...[text.onDisk, text.runningFor].map(number),
+    ...[text.term, text.applied, text.lag].map(number),
+    ...linked.map(({ name }) => number(text.rttTo(name))),
+    ...[text.onDisk, text.uptime].map(number),
     { title: text.version },
     ...(mayChangeMembers.value ? [{ title: text.actions, isTools: true }] : []),
   ];
@@ -82,7 +82,7 @@ function Tools({ member, begin }: { readonly member: MemberState; readonly begin
           class="button plain"
           onClick={() => begin({ kind, member })}
         >
-          {text.memberDo[kind]}
+          {text.memberAction[kind]}
         </button>
       ))}
     </>
@@ -115,11 +115,11 @@ function Role({
         {member.number === leader.value?.number && (
           <strong class="leads">{` · ${text.leader}`}</strong>
         )}
-        {!replica.responding && <span class="bad">{` · ${text.away}`}</span>}
+        {!replica.responding && <span class="bad">{` · ${text.memberOffline}`}</span>}
       </>
     );
   }
-  if (!present.value.has(member.number)) return <span class="bad">{text.away}</span>;
+  if (!present.value.has(member.number)) return <span class="bad">{text.memberOffline}</span>;
   if (member.number === leader.value?.number) return <strong class="leads">{text.leader}</strong>;
   if (member.role !== 'voter') return <>{text[member.role]}</>;
   const role = mainGroup(report)?.role;

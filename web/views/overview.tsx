@@ -43,9 +43,9 @@ export function Overview() {
       </Section>
       <Groups />
       <div class="charts">
-        <Chart title={text.requestsASecond} unit="" lines={linesOf(({ requests }) => requests)} />
+        <Chart title={text.requestsPerSecond} unit="" lines={linesOf(({ requests }) => requests)} />
         <Chart title={text.latency} unit=" ms" lines={linesOf(({ slowestMs }) => slowestMs)} />
-        <Chart title={text.syncsASecond} unit="" lines={linesOf(({ syncs }) => syncs)} />
+        <Chart title={text.syncsPerSecond} unit="" lines={linesOf(({ syncs }) => syncs)} />
       </div>
       <div class="columns">
         <Section title={text.timeline}>
@@ -103,12 +103,12 @@ function Alarms() {
       {notices}
       {disarming !== undefined && (
         <Dialog
-          title={text.disarmAsk}
+          title={text.disarmConfirm}
           action={text.disarm}
           run={() => call('disarm-alarm', disarming)}
           close={() => disarm(undefined)}
         >
-          <p>{text.disarmMeans}</p>
+          <p>{text.disarmHint}</p>
         </Dialog>
       )}
     </>

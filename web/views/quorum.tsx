@@ -32,9 +32,7 @@ export function Quorum() {
       </div>
       <div>
         <h1>
-          {currentLeader === undefined || !isThere
-            ? text.nobodyLeads
-            : text.leads(currentLeader.name)}
+          {currentLeader === undefined || !isThere ? text.noLeader : text.leads(currentLeader.name)}
         </h1>
         <p class={isThere ? 'soft' : 'bad'}>
           {text.present(count, voters.length, needed)}

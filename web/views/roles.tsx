@@ -69,7 +69,7 @@ function RolesTable({ status }: { readonly status: ManagedStatus }) {
         name,
         <>
           {text.replicaRole[role]}
-          {!responding && <span class="bad">{` · ${text.away}`}</span>}
+          {!responding && <span class="bad">{` · ${text.memberOffline}`}</span>}
         </>,
       ],
     }));

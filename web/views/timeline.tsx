@@ -13,7 +13,7 @@ export function Timeline() {
     .filter(isFirstReport())
     .reverse()
     .slice(0, shownMax);
-  if (events.length === 0) return <p class="empty">{text.nothingLately}</p>;
+  if (events.length === 0) return <p class="empty">{text.noEvents}</p>;
   return (
     <ol class="timeline">
       {events.map(({ number, event }) => (

@@ -14,7 +14,7 @@ function initial(): Language {
 
 export const language = signal<Language>(initial());
 
-export function speak(chosen: Language): void {
+export function setLanguage(chosen: Language): void {
   language.value = chosen;
   localStorage.setItem(storageKey, chosen);
 }

@@ -50,7 +50,7 @@ export class ConfigurationChecker {
   }
 
   /** Checks the replica after an event. */
-  look({ raft }: Replica): void {
+  check({ raft }: Replica): void {
     const before = this.#before;
     const { role, term, log } = raft.core;
     const lastIndex = log.lastIndex();

@@ -93,7 +93,7 @@ export class ConsensusChecker {
   /** By member name and group. */
   readonly #commitments = new Map<string, Map<number, Commitments>>();
   /** Members whose disk was corrupted on purpose, and may have lost durable state. */
-  readonly forgiven = new Set<string>();
+  readonly exemptFromDurability = new Set<string>();
   /** How many committed entries were compared with another member's copy. */
   entriesChecked = 0;
 
@@ -123,10 +123,10 @@ export class ConsensusChecker {
   }
 
   /** Checks all replicas of a member after it has handled an event. */
-  look(incarnation: WatchedIncarnation, replicas: Iterable<Replica>): void {
+  check(incarnation: WatchedIncarnation, replicas: Iterable<Replica>): void {
     for (const replica of replicas) {
       if (this.#checkReplica(incarnation, replica))
-        incarnation.configurations.get(replica.id)?.look(replica);
+        incarnation.configurations.get(replica.id)?.check(replica);
     }
   }
 
@@ -193,7 +193,7 @@ export class ConsensusChecker {
   /** Checks that a restarted replica still has the term, vote and entries that it promised. */
   #checkRestart(incarnation: WatchedIncarnation, replica: Replica, lastIndex: number): void {
     const commitments = this.#commitments.get(incarnation.name)?.get(replica.id);
-    if (commitments === undefined || this.forgiven.has(incarnation.name)) return;
+    if (commitments === undefined || this.exemptFromDurability.has(incarnation.name)) return;
     const { term, vote } = replica.raft.core;
     const where = `${incarnation.name}, group ${replica.id}, process ${incarnation.number}`;
     if (term < commitments.term) {
@@ -319,7 +319,8 @@ export class ConsensusChecker {
     { id: group, raft }: Replica,
     message: Message,
   ): void {
-    if (!this.forgiven.has(name)) checkDurable(this.#findings, ledger, { name, group, message });
+    if (!this.exemptFromDurability.has(name))
+      checkDurable(this.#findings, ledger, { name, group, message });
     if (message.type === 'heartbeat-reply') {
       this.#groupInfo(group).confirmations.add(message);
       return;
@@ -350,7 +351,7 @@ export class ConsensusChecker {
     const { acknowledged, latestLeader } = this.#groupInfo(group);
     if (
       latestLeader !== undefined &&
-      !this.forgiven.has(name) &&
+      !this.exemptFromDurability.has(name) &&
       entriesDiffer(core, latestLeader, message)
     ) {
       const where = `${name}, group ${group}, term ${term}`;

@@ -15,10 +15,10 @@
 import type { Model, Observed } from './model.ts';
 import {
   type Ahead,
-  type Borrowed,
-  type Borrower,
-  borrowedNothing,
-  hinders,
+  type Candidate,
+  isSubsumedBy,
+  noSlots,
+  type Slots,
   UnknownOutcomes,
 } from './unknown-outcomes.ts';
 
@@ -65,11 +65,11 @@ interface Taken<State> {
   readonly operation: number;
   /** The previous state, and the unknown outcomes that it depends on. */
   readonly state: State;
-  readonly borrowed: Borrowed;
+  readonly slots: Slots;
   /** The operation is read-only, so taking it early is always safe and needs no backtracking. */
   readonly forced: boolean;
   /** The remaining alternatives, if the operation needed unknown outcomes before it. */
-  readonly alternatives: Iterator<Borrower<State>> | undefined;
+  readonly alternatives: Iterator<Candidate<State>> | undefined;
 }
 
 /** Searches one partition. Node 2i is the call of operation i, and 2i + 1 is its return. */
@@ -87,7 +87,7 @@ class Search<State, Input, Output> {
   #fullWords = 0;
   /** The highest index of any operation that has been linearized, even if it was undone. */
   #highest = 0;
-  readonly #visited = new Map<string, Borrowed[]>();
+  readonly #visited = new Map<string, Slots[]>();
   /** The number of operations not yet linearized. */
   #remaining: number;
 
@@ -127,19 +127,19 @@ class Search<State, Input, Output> {
     const operations = this.#operations;
     const taken: Taken<State>[] = [];
     let state = this.#model.initial;
-    let borrowed = borrowedNothing;
+    let slots = noSlots;
     let best: number[] = [];
     let stuck = -1;
     let node = this.#next[this.#head]!;
-    let alternatives: Iterator<Borrower<State>> | undefined;
-    const take = ({ operation, state: after, borrowed: nextBorrowed }: Borrower<State>): void => {
+    let alternatives: Iterator<Candidate<State>> | undefined;
+    const take = ({ operation, state: after, slots: nextSlots }: Candidate<State>): void => {
       if (after !== state && this.#blocksUpcoming(after, operation)) return;
-      if (!this.#remember(operation, after, nextBorrowed)) return;
+      if (!this.#remember(operation, after, nextSlots)) return;
       const forced = alternatives === undefined && this.#isReadOnly(operation);
-      taken.push({ operation, state, borrowed, forced, alternatives });
+      taken.push({ operation, state, slots, forced, alternatives });
       this.#unlink(operation);
       state = after;
-      borrowed = nextBorrowed;
+      slots = nextSlots;
       node = this.#next[this.#head]!;
       alternatives = undefined;
     };
@@ -150,7 +150,7 @@ class Search<State, Input, Output> {
         const after = this.#model.step(state, input, output);
         // If the operation is taken, the search restarts at the head of the list.
         node = this.#next[node]!;
-        if (after !== undefined) take({ operation, state: after, borrowed });
+        if (after !== undefined) take({ operation, state: after, slots });
         continue;
       }
       if (alternatives === undefined) {
@@ -159,7 +159,7 @@ class Search<State, Input, Output> {
           best = taken.map((each) => each.operation);
           stuck = operation;
         }
-        alternatives = this.#unknown.before(this.#ahead(operation), state, borrowed);
+        alternatives = this.#unknown.before(this.#ahead(operation), state, slots);
       }
       const next = alternatives.next();
       if (next.done !== true) {
@@ -176,7 +176,7 @@ class Search<State, Input, Output> {
         return { stuck: operations[stuck]!, before };
       }
       this.#relink(last.operation);
-      ({ state, borrowed, alternatives } = last);
+      ({ state, slots, alternatives } = last);
       node = this.#next[2 * last.operation]!;
     }
     // Every return is linearized. Operations with unknown outcomes need not have taken effect.
@@ -223,18 +223,18 @@ class Search<State, Input, Output> {
    * Marks an operation as linearized, leading to `state`. Returns false if the same set and state
    * were already tried under constraints that were no stricter.
    */
-  #remember(operation: number, state: State, borrowed: Borrowed): boolean {
+  #remember(operation: number, state: State, slots: Slots): boolean {
     const word = operation >> 5;
     const bit = 1 << (operation & 31);
     this.#done[word]! |= bit;
     this.#highest = Math.max(this.#highest, operation);
     const key = `${this.#model.key(state)} ${this.#doneKey()}`;
     const known = this.#visited.get(key);
-    if (known === undefined) this.#visited.set(key, [borrowed]);
-    else if (known.some((each) => hinders(borrowed, each))) {
+    if (known === undefined) this.#visited.set(key, [slots]);
+    else if (known.some((each) => isSubsumedBy(slots, each))) {
       this.#done[word]! &= ~bit;
       return false;
-    } else known.push(borrowed);
+    } else known.push(slots);
     return true;
   }
 

@@ -7,7 +7,7 @@
 import type { Findings } from './findings.ts';
 
 /** A pending request. */
-export interface Asked {
+export interface PendingRequest {
   readonly who: string;
   readonly kind: 'propose' | 'read';
   readonly group: number;
@@ -28,7 +28,7 @@ export class OrderChecker {
   /** The highest acknowledged index of each group, and its request. */
   readonly #highestAcknowledged = new Map<
     number,
-    { index: number; request: Asked; atMs: number }
+    { index: number; request: PendingRequest; atMs: number }
   >();
   readonly counts: OrderCounts = { done: 0, failed: 0, unknown: 0 };
   /** How many responses could be mapped to a log index. */
@@ -38,12 +38,12 @@ export class OrderChecker {
     this.#findings = findings;
   }
 
-  ask(who: string, kind: Asked['kind'], group: number, atMs: number): Asked {
+  begin(who: string, kind: PendingRequest['kind'], group: number, atMs: number): PendingRequest {
     return { who, kind, group, atMs, floor: this.#highestAcknowledged.get(group)?.index ?? 0 };
   }
 
   /** Records a response: a command applied at `index`, or a read of the state at `index`. */
-  answered(request: Asked, index: number, nowMs: number): void {
+  complete(request: PendingRequest, index: number, nowMs: number): void {
     const { kind, group, floor } = request;
     this.placed++;
     const before = this.#highestAcknowledged.get(group);
@@ -65,6 +65,6 @@ export class OrderChecker {
   }
 }
 
-function describeRequest({ kind, who, atMs }: Asked, completedMs: number): string {
+function describeRequest({ kind, who, atMs }: PendingRequest, completedMs: number): string {
   return `${kind} by ${who}, started at ${atMs.toFixed(1)} ms, completed at ${completedMs.toFixed(1)} ms`;
 }

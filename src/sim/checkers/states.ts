@@ -58,7 +58,7 @@ export class StateChecker {
   /** Called for every command that any member applies. */
   onApplied: ((applied: AppliedHere) => void) | undefined;
   /** Formats a command as a call, for machines that support it. */
-  words: ((command: Uint8Array) => string | undefined) | undefined;
+  describeCommand: ((command: Uint8Array) => string | undefined) | undefined;
   readonly #findings: Findings;
   /** By group name and log index. */
   readonly #applied = new Map<string, Map<number, Applied>>();
@@ -129,7 +129,10 @@ export class StateChecker {
     const cause = error instanceof Refusal && isRuntimeError(error.cause) ? error.cause : undefined;
     const thrown = cause?.message === error.message ? cause : error;
     if (!isRuntimeError(thrown)) return;
-    const description = cut(this.words?.(command) ?? shownBytes(command), commandCharactersMax);
+    const description = cut(
+      this.describeCommand?.(command) ?? shownBytes(command),
+      commandCharactersMax,
+    );
     const message = `${description} failed on ${name}, at entry ${index}: ${shownError(thrown)}`;
     this.#findings.report('command-failed', message);
   }

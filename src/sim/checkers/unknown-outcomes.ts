@@ -11,9 +11,9 @@
 import type { Model, Observed } from './model.ts';
 
 /** Slots filled by operations with unknown outcomes. Immutable. */
-export interface Borrowed {
+export interface Slots {
   /** Each slot's candidate operations, as a bitset. */
-  readonly places: readonly bigint[];
+  readonly candidateSets: readonly bigint[];
   /** A distinct operation for each slot, which proves that a matching exists. */
   readonly chosen: readonly number[];
   /** The chosen operations, as a bitset. */
@@ -21,13 +21,13 @@ export interface Borrowed {
 }
 
 /** The initial value, with no slots. */
-export const borrowedNothing: Borrowed = { places: [], chosen: [], used: 0n };
+export const noSlots: Slots = { candidateSets: [], chosen: [], used: 0n };
 
 /** A candidate operation, the state after it, and the slots that it depends on. */
-export interface Borrower<State> {
+export interface Candidate<State> {
   readonly operation: number;
   readonly state: State;
-  readonly borrowed: Borrowed;
+  readonly slots: Slots;
 }
 
 /** An operation of known outcome. */
@@ -46,7 +46,7 @@ export interface Ahead<Input, Output> {
 /** A state reachable through operations with unknown outcomes. */
 interface Reached<State> {
   readonly state: State;
-  borrowed: Borrowed;
+  slots: Slots;
 }
 
 /** The inputs that stay fixed during one call of `before`. */
@@ -75,17 +75,17 @@ export class UnknownOutcomes<State, Input, Output> {
   *before(
     ahead: Ahead<Input, Output>,
     state: State,
-    borrowed: Borrowed,
-  ): Generator<Borrower<State>, undefined> {
+    slots: Slots,
+  ): Generator<Candidate<State>, undefined> {
     const model = this.#model;
     const { pending, end } = ahead;
     let count = 0;
     while (count < this.#operations.length && this.#operations[count]!.call <= end) count++;
-    const from = borrowed.places.length;
+    const from = slots.candidateSets.length;
     const context = { ahead, count, from };
-    const known = new Map([[model.key(state), [borrowed]]]);
-    let level: Reached<State>[] = this.#isPromising(state, borrowed, context)
-      ? [{ state, borrowed }]
+    const known = new Map([[model.key(state), [slots]]]);
+    let level: Reached<State>[] = this.#isPromising(state, slots, context)
+      ? [{ state, slots }]
       : [];
     while (level.length > 0) {
       level = this.#nextLevel(level, known, context);
@@ -95,7 +95,7 @@ export class UnknownOutcomes<State, Input, Output> {
         for (const reached of level) {
           const after = model.step(reached.state, input, output);
           if (after === undefined) continue;
-          mergePath(paths, model.key(after), { state: after, borrowed: reached.borrowed }, from);
+          mergePath(paths, model.key(after), { state: after, slots: reached.slots }, from);
         }
         for (const path of [...paths.values()].flat()) yield { operation, ...path };
       }
@@ -109,13 +109,13 @@ export class UnknownOutcomes<State, Input, Output> {
    */
   #nextLevel(
     level: readonly Reached<State>[],
-    known: Map<string, Borrowed[]>,
+    known: Map<string, Slots[]>,
     context: SearchContext<Input, Output>,
   ): Reached<State>[] {
     const model = this.#model;
     const { count, from } = context;
     const found = new Map<string, Reached<State>[]>();
-    for (const { state, borrowed } of level) {
+    for (const { state, slots } of level) {
       const candidatesByState = new Map<string, { readonly state: State; bits: bigint }>();
       for (let at = 0; at < count; at++) {
         const after = model.step(state, this.#operations[at]!.input, undefined);
@@ -127,15 +127,15 @@ export class UnknownOutcomes<State, Input, Output> {
         else others.bits |= 1n << BigInt(at);
       }
       for (const [key, { state: after, bits }] of candidatesByState) {
-        const more = addSlot(borrowed, bits, count);
+        const more = addSlot(slots, bits, count);
         if (more === undefined || !this.#isPromising(after, more, context)) continue;
-        if (known.get(key)?.some((each) => hinders(more, each, from))) continue;
-        mergePath(found, key, { state: after, borrowed: more }, from);
+        if (known.get(key)?.some((each) => isSubsumedBy(more, each, from))) continue;
+        mergePath(found, key, { state: after, slots: more }, from);
       }
     }
     for (const [key, paths] of found) {
       const before = known.get(key) ?? [];
-      known.set(key, [...before, ...paths.map(({ borrowed }) => borrowed)]);
+      known.set(key, [...before, ...paths.map(({ slots }) => slots)]);
     }
     return [...found.values()].flat();
   }
@@ -143,10 +143,10 @@ export class UnknownOutcomes<State, Input, Output> {
   /** Whether the remaining unknowns can enable a pending operation, with none made impossible. */
   #isPromising(
     state: State,
-    { places }: Borrowed,
+    { candidateSets }: Slots,
     { ahead, count }: SearchContext<Input, Output>,
   ): boolean {
-    const remaining = count - places.length;
+    const remaining = count - candidateSets.length;
     const { pending, later } = ahead;
     const nearest = Math.min(...pending.map((each) => this.#distance(state, each)));
     if (nearest > remaining) return false;
@@ -170,15 +170,15 @@ function mergePath<State>(
     all.set(key, [{ ...added }]);
     return;
   }
-  const { places } = added.borrowed;
+  const { candidateSets } = added.slots;
   for (const path of paths) {
-    const known = path.borrowed.places;
-    if (known.length !== places.length) continue;
-    const differing = differences(known, places, from);
+    const known = path.slots.candidateSets;
+    if (known.length !== candidateSets.length) continue;
+    const differing = differences(known, candidateSets, from);
     if (differing.length === 0) return;
     if (differing.length > 1) continue;
     const [at] = differing as [number];
-    path.borrowed = { ...path.borrowed, places: known.with(at, known[at]! | places[at]!) };
+    path.slots = { ...path.slots, candidateSets: known.with(at, known[at]! | candidateSets[at]!) };
     return;
   }
   paths.push({ ...added });
@@ -193,16 +193,16 @@ function differences(a: readonly bigint[], b: readonly bigint[], from: number): 
 
 /** Adds a slot. Returns undefined if no matching then fills all slots. */
 function addSlot(
-  { places, chosen, used }: Borrowed,
+  { candidateSets, chosen, used }: Slots,
   bits: bigint,
   count: number,
-): Borrowed | undefined {
-  const all = [...places, bits];
+): Slots | undefined {
+  const all = [...candidateSets, bits];
   const free = bits & ~used;
   if (free !== 0n) {
     const lowest = free & -free;
     const at = lowest.toString(2).length - 1;
-    return { places: all, chosen: [...chosen, at], used: used | lowest };
+    return { candidateSets: all, chosen: [...chosen, at], used: used | lowest };
   }
   const matching = [...chosen];
   // An augmenting path (Berge, 1957): a slot that loses its operation must find another.
@@ -220,9 +220,9 @@ function addSlot(
     }
     return false;
   };
-  if (!fill(places.length)) return undefined;
+  if (!fill(candidateSets.length)) return undefined;
   const nowUsed = matching.reduce((sum, at) => sum | (1n << BigInt(at)), 0n);
-  return { places: all, chosen: matching, used: nowUsed };
+  return { candidateSets: all, chosen: matching, used: nowUsed };
 }
 
 /**
@@ -230,14 +230,15 @@ function addSlot(
  * and has at least its candidates. False negatives are possible. Slots before `from` are known to
  * be equal.
  */
-export function hinders(more: Borrowed, less: Borrowed, from = 0): boolean {
-  if (less.places.length > more.places.length) return false;
+export function isSubsumedBy(more: Slots, less: Slots, from = 0): boolean {
+  if (less.candidateSets.length > more.candidateSets.length) return false;
   let same = from;
-  while (same < less.places.length && less.places[same] === more.places[same]) same++;
-  if (same === less.places.length) return true;
-  const remaining = more.places.slice(same);
-  for (let i = same; i < less.places.length; i++) {
-    const slot = less.places[i]!;
+  while (same < less.candidateSets.length && less.candidateSets[same] === more.candidateSets[same])
+    same++;
+  if (same === less.candidateSets.length) return true;
+  const remaining = more.candidateSets.slice(same);
+  for (let i = same; i < less.candidateSets.length; i++) {
+    const slot = less.candidateSets[i]!;
     const at = remaining.findIndex((other) => (slot | other) === slot);
     if (at === -1) return false;
     remaining.splice(at, 1);

@@ -26,7 +26,7 @@ interface InFlightMessage {
 export interface WatchedMessages {
   readonly world: World;
   readonly nameOf: (id: MemberId) => string;
-  readonly words: EntryDescriptions;
+  readonly descriptions: EntryDescriptions;
   readonly add: (event: Fact, atMs?: number) => void;
 }
 
@@ -87,7 +87,7 @@ export class MessageWatch {
   }
 
   #sent(message: Message): void {
-    const { world, nameOf, words, add } = this.#init;
+    const { world, nameOf, descriptions, add } = this.#init;
     this.expire();
     const from = nameOf(message.from);
     const to = nameOf(message.to);
@@ -98,7 +98,7 @@ export class MessageWatch {
       message: this.#next++,
       from,
       to,
-      text: textOf(message, words, nameOf),
+      text: textOf(message, descriptions, nameOf),
       dueMs,
     };
     this.#inFlight.add(pending);
@@ -107,11 +107,11 @@ export class MessageWatch {
   }
 
   #received(message: Message): void {
-    const { nameOf, words, add } = this.#init;
+    const { nameOf, descriptions, add } = this.#init;
     this.expire();
     const from = nameOf(message.from);
     const to = nameOf(message.to);
-    const text = textOf(message, words, nameOf);
+    const text = textOf(message, descriptions, nameOf);
     for (const pending of this.#inFlight) {
       if (pending.from !== from || pending.to !== to || pending.text !== text) continue;
       this.#inFlight.delete(pending);

@@ -18,7 +18,7 @@ import { ReplicaWatch } from './replica-watch.ts';
 export interface RecorderOptions {
   /** The name of the group. */
   readonly group: string;
-  readonly words: MachineDescriber;
+  readonly describer: MachineDescriber;
   /** How many of the latest events are retained. Up to twice as many are held temporarily. */
   readonly eventsMax: number;
   /** Whether to stop at the first violation, since later events do not help to explain it. */
@@ -47,7 +47,7 @@ export class Recorder {
 
   constructor(options: RecorderOptions) {
     this.#options = options;
-    this.#descriptions = new EntryDescriptions(options.words);
+    this.#descriptions = new EntryDescriptions(options.describer);
   }
 
   /** Starts recording. Call it before the cluster's first member is created. */
@@ -55,7 +55,7 @@ export class Recorder {
     this.#cluster = cluster;
     const { network } = cluster.world;
     const add = (fact: Fact, atMs?: number): void => this.#push(fact, atMs);
-    this.#messages = new MessageWatch({ add, ...cluster, words: this.#descriptions });
+    this.#messages = new MessageWatch({ add, ...cluster, descriptions: this.#descriptions });
     network.onLink = (from, to, state) => this.add({ type: 'link', from, to, state });
   }
 
@@ -65,7 +65,7 @@ export class Recorder {
     this.#push(fact);
   }
 
-  tell({ who, kind, text }: StoryEvent): void {
+  recordStoryEvent({ who, kind, text }: StoryEvent): void {
     // Omit the system group's elections: only the application's group is shown.
     if (kind === 'leader' && text.includes('group 0')) return;
     this.add({ type: 'said', kind, text, ...(who === undefined ? {} : { member: who }) });
@@ -77,7 +77,7 @@ export class Recorder {
     const { group } = this.#options;
     const { nameOf } = this.#cluster!;
     const add = (fact: Fact): void => this.add(fact);
-    const watch = new ReplicaWatch({ member, add, nameOf, words: this.#descriptions });
+    const watch = new ReplicaWatch({ member, add, nameOf, descriptions: this.#descriptions });
     const idOf = (): number | undefined =>
       engine.system.state.groups.find(({ name }) => name === group)?.id;
     const handle = engine.handle.bind(engine);
@@ -85,7 +85,7 @@ export class Recorder {
       const effects = handle(event);
       const id = idOf();
       const replica = id === undefined || !alive() ? undefined : engine.replica(id);
-      if (replica !== undefined) watch.look(replica);
+      if (replica !== undefined) watch.observe(replica);
       return effects;
     };
     this.#messages!.watch(engine, { alive, idOf });
@@ -93,12 +93,12 @@ export class Recorder {
 
   applied({ member, group, index, command, outcome, machine }: AppliedHere): void {
     if (group !== this.#options.group || this.#stopped) return;
-    const { words } = this.#options;
-    const text = words.command === undefined ? shownBytes(command) : words.command(command);
+    const { describer } = this.#options;
+    const text = describer.command === undefined ? shownBytes(command) : describer.command(command);
     if (text === undefined) return;
     const answer = outcome.ok ? shownValue(outcome.value) : `refused: ${outcome.error.message}`;
     // State in an on-disk store is not available here.
-    const state = machine.kept === undefined ? words.state?.(machine) : undefined;
+    const state = machine.kept === undefined ? describer.state?.(machine) : undefined;
     this.add({
       type: 'applied',
       member,

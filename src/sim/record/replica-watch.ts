@@ -13,7 +13,7 @@ export interface WatchedReplica {
   readonly member: string;
   readonly add: (changes: Fact) => void;
   readonly nameOf: (id: MemberId) => string;
-  readonly words: EntryDescriptions;
+  readonly descriptions: EntryDescriptions;
 }
 
 export class ReplicaWatch {
@@ -28,7 +28,7 @@ export class ReplicaWatch {
     this.#init = init;
   }
 
-  look(replica: Replica): void {
+  observe(replica: Replica): void {
     this.#reportLogChanges(replica);
     const { core } = replica.raft;
     const { configuration } = core;
@@ -79,7 +79,7 @@ export class ReplicaWatch {
     this.#last = last;
     const entries = found.map((entry) => ({
       term: entry.term,
-      text: this.#init.words.of(entry),
+      text: this.#init.descriptions.of(entry),
     }));
     this.#init.add({ type: 'entries', member: this.#init.member, from, entries });
   }

@@ -31,7 +31,7 @@ export interface PageInfo {
 
 /** Renders the HTML report. */
 export function page(result: RunResult, { title, replay, commands }: PageInfo): string {
-  const { story, standing, findings, plan } = result;
+  const { story, memberStates, findings, plan } = result;
   const endMs = Math.max(1, result.virtualMs);
   const names = [...new Set(story.flatMap(({ who }) => who ?? []))].sort();
   const lanes = ['', ...names];
@@ -93,7 +93,7 @@ ${grid.join('')}${spans.join('')}${dots.join('')}${ticks.join('')}</svg>
 <h2>The last commands</h2>
 <pre>${escaped(commands.join('\n'))}</pre>
 <h2>Final state</h2>
-<pre>${escaped(standing.join('\n'))}</pre>
+<pre>${escaped(memberStates.join('\n'))}</pre>
 <h2>What happened</h2>
 <table>${rows.join('\n')}</table>
 </body></html>

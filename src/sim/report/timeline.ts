@@ -6,13 +6,15 @@ import type { StoryEvent } from '../run/story.ts';
 const linesMax = 60;
 
 /** The timeline of a failed run. */
-export function timeline({ story, standing, findings }: RunResult): string {
+export function timeline({ story, memberStates, findings }: RunResult): string {
   const events = story.slice(-linesMax);
   const omitted = story.length - events.length;
   const lines = [
     ...(omitted > 0 ? [`  (${omitted} earlier events)`] : []),
     ...events.map((event) => `  ${lineOf(event)}`),
-    ...(standing.length > 0 ? ['', 'Final state:', ...standing.map((line) => `  ${line}`)] : []),
+    ...(memberStates.length > 0
+      ? ['', 'Final state:', ...memberStates.map((line) => `  ${line}`)]
+      : []),
   ];
   const others = findings.slice(1).map(({ rule, message }) => `  ${rule}: ${message}`);
   if (others.length > 0) lines.push('', 'Also found:', ...others);

@@ -12,15 +12,15 @@ import { openMemberOn } from '../../member/open-member.ts';
 import type { Ports } from '../../ports/ports.ts';
 import { port, type SimCluster, tuning } from './cluster.ts';
 import type { PlannedFault } from './plan.ts';
-import type { FaultGround } from './repairs.ts';
+import type { FaultContext } from './repairs.ts';
 
 /** The time within which a copy must have stopped. */
 const rejectionMsMax = 5_000;
 
-export function startClone(context: FaultGround, name: string, fault: PlannedFault): boolean {
+export function startClone(context: FaultContext, name: string, fault: PlannedFault): boolean {
   const { cluster } = context;
   if (!isConnectedToAll(cluster, name)) return false;
-  context.tell(`a copy of ${name} is started on another machine`, name);
+  context.record(`a copy of ${name} is started on another machine`, name);
   const node = cluster.world.node(`${name}-copy-${fault.id}`);
   node.volume.restore(cluster.node(name).volume.backup());
   const fail = (problem: string): void => {
@@ -33,7 +33,7 @@ export function startClone(context: FaultGround, name: string, fault: PlannedFau
     if (!(error instanceof QuorateError) || error.code !== 'duplicate-member') {
       return fail(`stopped for another reason than being a copy: ${error}`);
     }
-    context.tell(`the copy of ${name} is rejected`, name);
+    context.record(`the copy of ${name} is rejected`, name);
     node.crash({ power: 'kept' });
   };
   const runCopy = async (ports: Ports): Promise<unknown> => {
@@ -70,7 +70,7 @@ function onAdmission(cluster: SimCluster<unknown>, copy: Member, admitted: () =>
   const handle = peers.handle.bind(peers);
   peers.handle = (event) => {
     const isAdmitted = cluster.names.some(
-      (name) => cluster.life(name)?.engine?.peers.sessionOf(self) === session,
+      (name) => cluster.incarnationOf(name)?.engine?.peers.sessionOf(self) === session,
     );
     if (isAdmitted) admitted();
     else handle(event);

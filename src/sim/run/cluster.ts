@@ -149,10 +149,13 @@ export class SimCluster<Service> {
       ...(onEvent === undefined ? {} : { onEvent }),
     });
     recorder?.begin({ world: this.world, nameOf: (id) => this.nameOf(id) });
-    this.story = new Story(() => this.world.nowMs, recorder && ((event) => recorder.tell(event)));
-    this.findings = new Findings((headline) => this.story.tell('violation', undefined, headline));
+    this.story = new Story(
+      () => this.world.nowMs,
+      recorder && ((event) => recorder.recordStoryEvent(event)),
+    );
+    this.findings = new Findings((headline) => this.story.record('violation', undefined, headline));
     const onLeader = (name: string, group: number, term: number): void =>
-      this.story.tell('leader', name, `${name} leads group ${group} in term ${term}`);
+      this.story.record('leader', name, `${name} leads group ${group} in term ${term}`);
     this.checkers = {
       consensus: new ConsensusChecker(this.findings, onLeader),
       states: new StateChecker(this.findings),
@@ -187,7 +190,7 @@ export class SimCluster<Service> {
     return `member ${id}`;
   }
 
-  life(name: string): Incarnation<Service> | undefined {
+  incarnationOf(name: string): Incarnation<Service> | undefined {
     return this.#incarnations.get(name);
   }
 
@@ -204,7 +207,7 @@ export class SimCluster<Service> {
   join(): string {
     const name = nameOf(this.names.length);
     const join = this.present.map((each) => `${each}:${port}`);
-    this.story.tell('membership', name, `${name} joins`);
+    this.story.record('membership', name, `${name} joins`);
     // Once an upgrade has begun, new members start with the new version.
     if (this.upgraded.size > 0) this.upgraded.add(name);
     this.#add(name, { join });
@@ -223,12 +226,12 @@ export class SimCluster<Service> {
       if (this.#incarnations.get(name)?.ended === undefined) return;
       node.crash({ power: 'kept' });
     }
-    this.story.tell('start', name, `${name} starts again`);
+    this.story.record('start', name, `${name} starts again`);
     node.restart();
   }
 
   /** Allows the member to stop with these error codes from now on. */
-  excuse(name: string, codes: readonly string[]): void {
+  allowStopCodes(name: string, codes: readonly string[]): void {
     const known = this.excuses.get(name) ?? new Set();
     for (const code of codes) known.add(code);
     this.excuses.set(name, known);
@@ -236,7 +239,7 @@ export class SimCluster<Service> {
 
   /** Allows the member to stop with a disk error. */
   excuseDisk(name: string): void {
-    this.excuse(name, diskCodes);
+    this.allowStopCodes(name, diskCodes);
   }
 
   /** Runs until `condition` holds or a violation is found. */
@@ -327,7 +330,7 @@ export class SimCluster<Service> {
       incarnation.taps = new MemberTaps({
         name,
         member,
-        life: this.checkers.consensus.begin(name, number, ledger),
+        incarnation: this.checkers.consensus.begin(name, number, ledger),
         checkers: this.checkers,
         // A member whose group failed to open keeps running and voting.
         alive: () => node.running && node.starts === number,
@@ -359,10 +362,10 @@ export class SimCluster<Service> {
     if (incarnation.ended !== undefined || !this.#isCurrent(name, incarnation)) return;
     incarnation.ended = error;
     if (error === null) {
-      this.story.tell('end', name, `${name} has closed`);
+      this.story.record('end', name, `${name} has closed`);
       return;
     }
-    this.story.tell('end', name, `${name} has stopped: ${error.message} (${error.code})`);
+    this.story.record('end', name, `${name} has stopped: ${error.message} (${error.code})`);
     if (error.code === 'machine-too-old' && this.#upgradeLate(name)) return;
     const isExpected = this.excuses.get(name)?.has(error.code) ?? false;
     if (isExpected || error.code === 'closing') return;

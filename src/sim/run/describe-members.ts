@@ -7,7 +7,7 @@ export function describeMembers(cluster: SimCluster<unknown>): string[] {
     const incarnation = cluster.running(name);
     if (incarnation === undefined) {
       const reason = cluster.node(name).running
-        ? (cluster.life(name)?.ended ?? 'opening')
+        ? (cluster.incarnationOf(name)?.ended ?? 'opening')
         : 'is down';
       return `${name}: not participating: ${reason}`;
     }

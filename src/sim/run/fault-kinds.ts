@@ -8,9 +8,9 @@ import { healthyLink } from '../network.ts';
 import { startClone } from './clone.ts';
 import { loseTail } from './lost-tail.ts';
 import type { FaultKind, PlannedFault } from './plan.ts';
-import type { FaultGround } from './repairs.ts';
+import type { FaultContext } from './repairs.ts';
 
-type InjectFault = (context: FaultGround, name: string, fault: PlannedFault) => boolean;
+type InjectFault = (context: FaultContext, name: string, fault: PlannedFault) => boolean;
 
 /** The maximum number of port calls (clock, disk, network) before a scheduled crash. */
 const crashCallsMax = 400;
@@ -27,7 +27,7 @@ const corruptionCodes = ['log-damaged', 'vote-damaged', 'identity-damaged', 'sna
 export const kinds: Readonly<Record<FaultKind, InjectFault>> = {
   crash(context, name, { dice, forMs }) {
     const power = powerOf(dice[0]);
-    context.tell(`${name} crashes, power ${power}`, name);
+    context.record(`${name} crashes, power ${power}`, name);
     context.cluster.crash(name, power);
     startLater(context, name, forMs);
     return true;
@@ -37,7 +37,7 @@ export const kinds: Readonly<Record<FaultKind, InjectFault>> = {
     if (!cluster.node(name).running) return false;
     const count = 1 + below(dice[0], crashCallsMax);
     const power = powerOf(dice[1]);
-    context.tell(`${name} will crash at call ${count}, power ${power}`, name);
+    context.record(`${name} will crash at call ${count}, power ${power}`, name);
     cluster.node(name).crashAtCall(count, { power });
     startLater(context, name, forMs);
     return true;
@@ -45,7 +45,7 @@ export const kinds: Readonly<Record<FaultKind, InjectFault>> = {
   'crash-again'(context, name, { dice, forMs }) {
     const { cluster } = context;
     if (cluster.gone.has(name)) return false;
-    context.tell(`${name} crashes, and again while it recovers`, name);
+    context.record(`${name} crashes, and again while it recovers`, name);
     cluster.crash(name);
     cluster.restart(name);
     cluster.node(name).crashAtCall(1 + below(dice[0], 120));
@@ -54,7 +54,7 @@ export const kinds: Readonly<Record<FaultKind, InjectFault>> = {
   },
   'power-cut'(context, _, { dice, forMs }) {
     const { cluster } = context;
-    context.tell('power is lost everywhere');
+    context.record('power is lost everywhere');
     for (const [at, name] of cluster.present.entries()) {
       cluster.crash(name);
       startLater(context, name, 20 + (forMs * ((at + dice[0]) % 1)) / 2 + at * 50 * dice[1]);
@@ -64,7 +64,7 @@ export const kinds: Readonly<Record<FaultKind, InjectFault>> = {
   pause(context, name, { forMs }) {
     const node = context.cluster.node(name);
     if (!node.running) return false;
-    context.tell(`${name} is paused for ${forMs} ms`, name);
+    context.record(`${name} is paused for ${forMs} ms`, name);
     node.pause();
     context.later(forMs, 'resume', () => node.resume());
     return true;
@@ -76,7 +76,7 @@ export const kinds: Readonly<Record<FaultKind, InjectFault>> = {
     const extra = below(dice[0], Math.max(1, Math.floor(cluster.present.length / 2)));
     const side = [name, ...others.slice(0, extra)];
     const rest = others.slice(extra);
-    context.tell(`the network is partitioned: ${side.join(' ')} | ${rest.join(' ')}`, name);
+    context.record(`the network is partitioned: ${side.join(' ')} | ${rest.join(' ')}`, name);
     cluster.world.network.partition(side, rest);
     healLater(context, forMs);
     return true;
@@ -85,7 +85,7 @@ export const kinds: Readonly<Record<FaultKind, InjectFault>> = {
     const { network } = context.cluster.world;
     const others = context.cluster.present.filter((each) => each !== name);
     const isInbound = dice[0] < 0.5;
-    context.tell(
+    context.record(
       isInbound
         ? `inbound traffic to ${name} is dropped`
         : `outbound traffic from ${name} is dropped`,
@@ -100,7 +100,7 @@ export const kinds: Readonly<Record<FaultKind, InjectFault>> = {
     const { cluster } = context;
     const leader = leaderOf(context);
     if (leader === undefined) return false;
-    context.tell(`${leader}, the leader, is cut off`, leader);
+    context.record(`${leader}, the leader, is cut off`, leader);
     const others = cluster.present.filter((each) => each !== leader);
     cluster.world.network.partition([leader], others);
     // Long enough for a new leader to be elected and write while the old one believes it leads.
@@ -109,7 +109,7 @@ export const kinds: Readonly<Record<FaultKind, InjectFault>> = {
   },
   clog(context, name, { dice, forMs }) {
     const other = otherThan(context, name, dice[0]);
-    context.tell(`traffic from ${name} to ${other} is delayed`, name);
+    context.record(`traffic from ${name} to ${other} is delayed`, name);
     context.cluster.world.network.clog(name, other);
     healLater(context, forMs);
     return true;
@@ -118,7 +118,10 @@ export const kinds: Readonly<Record<FaultKind, InjectFault>> = {
     // One side still holds connections that the other has dropped.
     const other = otherThan(context, name, dice[0]);
     const { network } = context.cluster.world;
-    context.tell(`connections between ${name} and ${other} break without ${other} noticing`, name);
+    context.record(
+      `connections between ${name} and ${other} break without ${other} noticing`,
+      name,
+    );
     network.cut(name, other);
     network.reset(name, other);
     healLater(context, 1 + 200 * dice[1]);
@@ -126,7 +129,7 @@ export const kinds: Readonly<Record<FaultKind, InjectFault>> = {
   },
   'bad-network'(context, _, { dice, forMs }) {
     const { network } = context.cluster.world;
-    context.tell('the network delays, drops, duplicates and corrupts packets');
+    context.record('the network delays, drops, duplicates and corrupts packets');
     network.setFaults({
       delayMs: [0.05, 1 + 30 * dice[0]],
       slowChance: 0.05,
@@ -143,7 +146,7 @@ export const kinds: Readonly<Record<FaultKind, InjectFault>> = {
     const { clocks } = context.cluster.node(name);
     clocks.rate = 0.5 + 1.5 * dice[0];
     clocks.jumpWall((dice[1] - 0.5) * 1e7);
-    context.tell(`the clock of ${name} runs at ${clocks.rate.toFixed(2)}, and jumps`, name);
+    context.record(`the clock of ${name} runs at ${clocks.rate.toFixed(2)}, and jumps`, name);
     context.later(forMs, 'a good clock', () => {
       clocks.rate = 1;
     });
@@ -151,7 +154,7 @@ export const kinds: Readonly<Record<FaultKind, InjectFault>> = {
   },
   'slow-disk'(context, name, { dice, forMs }) {
     const { volume } = context.cluster.node(name);
-    context.tell(`the disk of ${name} is slow`, name);
+    context.record(`the disk of ${name} is slow`, name);
     const syncMs = [1, 1 + 100 * dice[0]] as const;
     volume.faults = { ...healthyDisk, syncMs, stallChance: 0.01, stallMs: [100, 3000] };
     context.later(forMs, 'a quick disk', () => {
@@ -162,7 +165,7 @@ export const kinds: Readonly<Record<FaultKind, InjectFault>> = {
   'broken-disk'(context, name, { dice, forMs }) {
     const { cluster } = context;
     const { volume } = cluster.node(name);
-    context.tell(`the disk of ${name} fails intermittently`, name);
+    context.record(`the disk of ${name} fails intermittently`, name);
     cluster.excuseDisk(name);
     const chance = 0.03 * dice[0];
     volume.faults = {
@@ -181,7 +184,7 @@ export const kinds: Readonly<Record<FaultKind, InjectFault>> = {
   'full-disk'(context, name, { forMs }) {
     const { cluster } = context;
     const { volume } = cluster.node(name);
-    context.tell(`the disk of ${name} is full`, name);
+    context.record(`the disk of ${name} is full`, name);
     cluster.excuseDisk(name);
     const before = volume.capacityBytes;
     volume.capacityBytes = volume.usedBytes;
@@ -202,11 +205,11 @@ export const kinds: Readonly<Record<FaultKind, InjectFault>> = {
     const corruptibleBytes = path.endsWith('.log') ? size - protectedTailBytes : size;
     if (corruptibleBytes < 1) return false;
     repairs.damaged = name;
-    cluster.excuse(name, [...corruptionCodes, 'member-failed', 'machine-failed']);
-    cluster.checkers.consensus.forgiven.add(name);
+    cluster.allowStopCodes(name, [...corruptionCodes, 'member-failed', 'machine-failed']);
+    cluster.checkers.consensus.exemptFromDurability.add(name);
     cluster.crash(name, 'kept');
     const bit = below(dice[1], 8 * corruptibleBytes);
-    context.tell(`a bit flips in ${path} on ${name}, at byte ${Math.floor(bit / 8)}`, name);
+    context.record(`a bit flips in ${path} on ${name}, at byte ${Math.floor(bit / 8)}`, name);
     volume.flipBit(path, bit);
     context.later(forMs / 4, `start ${name}`, () => cluster.restart(name));
     // Replace it whether or not it recovers, because its data cannot be trusted.
@@ -217,11 +220,11 @@ export const kinds: Readonly<Record<FaultKind, InjectFault>> = {
     const { cluster, repairs } = context;
     const { volume } = cluster.node(name);
     if (!mayDisrupt(context) || !cluster.node(name).running) return false;
-    context.tell(`disk writes of ${name} are misdirected`, name);
+    context.record(`disk writes of ${name} are misdirected`, name);
     repairs.damaged = name;
-    cluster.excuse(name, [...corruptionCodes, 'member-failed', 'machine-failed']);
+    cluster.allowStopCodes(name, [...corruptionCodes, 'member-failed', 'machine-failed']);
     cluster.excuseDisk(name);
-    cluster.checkers.consensus.forgiven.add(name);
+    cluster.checkers.consensus.exemptFromDurability.add(name);
     volume.faults = { ...healthyDisk, misdirectedWriteChance: 0.02 + 0.3 * dice[0] };
     // Acknowledged writes may be lost, so it must not restart with this disk.
     cluster.world.after(Math.min(forMs, 1_000), `replace ${name}`, () => {
@@ -239,7 +242,7 @@ export const kinds: Readonly<Record<FaultKind, InjectFault>> = {
   },
   'rolling-restart'(context) {
     // Graceful restarts, one member at a time.
-    context.tell('all members are restarted, one after the other');
+    context.record('all members are restarted, one after the other');
     for (const [at, name] of context.cluster.present.entries()) {
       context.later(at * 1_500, `restart ${name}`, () => closeAndRestart(context, name, 100));
     }
@@ -247,11 +250,11 @@ export const kinds: Readonly<Record<FaultKind, InjectFault>> = {
   },
   'rolling-upgrade'(context, _, { dice, forMs }) {
     // Members restart in turn, gracefully or by a crash, so both versions run for a while.
-    context.tell('all members are upgraded, one after the other');
+    context.record('all members are upgraded, one after the other');
     for (const [at, name] of context.cluster.present.entries()) {
       context.later(at * (200 + forMs / 2), `upgrade ${name}`, () => {
         if (context.cluster.gone.has(name)) return;
-        context.tell(`${name} is upgraded`, name);
+        context.record(`${name} is upgraded`, name);
         context.cluster.upgraded.add(name);
         const isOpen = context.cluster.running(name) !== undefined;
         if (isOpen && dice[0] < 0.5) return closeAndRestart(context, name, 100);
@@ -270,23 +273,28 @@ export const kinds: Readonly<Record<FaultKind, InjectFault>> = {
   remove(context, name) {
     const { cluster, repairs } = context;
     if (!mayDisrupt(context) || cluster.present.length <= 3) return false;
-    context.tell(`${name} will be removed`, name);
+    context.record(`${name} will be removed`, name);
     repairs.remove(name);
     return true;
   },
   replace(context, name) {
     if (!mayDisrupt(context)) return false;
-    context.tell(`${name} will be replaced`, name);
+    context.record(`${name} will be replaced`, name);
     context.repairs.replace(name);
     return true;
   },
   wipe(context, name, { forMs }) {
     const { cluster, repairs } = context;
     if (!mayDisrupt(context) || !repairs.isKnownToAll(name)) return false;
-    context.tell(`${name} is back with an empty disk`, name);
+    context.record(`${name} is back with an empty disk`, name);
     repairs.damaged = name;
-    cluster.excuse(name, ['wrong-incarnation', 'removed-member', 'name-taken', 'member-failed']);
-    cluster.checkers.consensus.forgiven.add(name);
+    cluster.allowStopCodes(name, [
+      'wrong-incarnation',
+      'removed-member',
+      'name-taken',
+      'member-failed',
+    ]);
+    cluster.checkers.consensus.exemptFromDurability.add(name);
     cluster.crash(name);
     cluster.node(name).volume.wipe();
     cluster.restart(name);
@@ -297,10 +305,10 @@ export const kinds: Readonly<Record<FaultKind, InjectFault>> = {
     const { cluster, repairs } = context;
     if (!mayDisrupt(context)) return false;
     // A member's backup is started after the member was replaced, and must be rejected.
-    context.tell(`${name} is replaced; a backup of it will be started later`, name);
+    context.record(`${name} is replaced; a backup of it will be started later`, name);
     const { volume } = cluster.node(name);
     const backup = volume.backup();
-    cluster.checkers.consensus.forgiven.add(name);
+    cluster.checkers.consensus.exemptFromDurability.add(name);
     cluster.crash(name, 'kept');
     repairs.replace(name);
     const startBackup = (): void => {
@@ -309,7 +317,7 @@ export const kinds: Readonly<Record<FaultKind, InjectFault>> = {
       const node = cluster.node(name);
       if (node.running) node.crash();
       volume.restore(backup);
-      context.tell(`the old backup of ${name} is started`, name);
+      context.record(`the old backup of ${name} is started`, name);
       node.restart();
     };
     cluster.world.after(1_000 + forMs, 'backup', startBackup);
@@ -320,7 +328,7 @@ export const kinds: Readonly<Record<FaultKind, InjectFault>> = {
     const { cluster } = context;
     const incarnation = cluster.running(name);
     if (incarnation === undefined) return false;
-    context.tell(`${name} requests a leadership transfer`, name);
+    context.record(`${name} requests a leadership transfer`, name);
     const { member, engine } = incarnation;
     for (const { id } of engine.system.state.groups) {
       const group = engine.replica(id);
@@ -340,34 +348,34 @@ export const kinds: Readonly<Record<FaultKind, InjectFault>> = {
 };
 
 /** Whether it is safe now to destroy a member's data or change membership. */
-function mayDisrupt({ cluster, repairs }: FaultGround): boolean {
+function mayDisrupt({ cluster, repairs }: FaultContext): boolean {
   return repairs.idle && cluster.present.length >= 3;
 }
 
-function closeAndRestart(context: FaultGround, name: string, downMs: number): void {
+function closeAndRestart(context: FaultContext, name: string, downMs: number): void {
   const { cluster } = context;
   const incarnation = cluster.running(name);
   if (incarnation === undefined || cluster.gone.has(name)) return;
-  context.tell(`${name} shuts down gracefully`, name);
+  context.record(`${name} shuts down gracefully`, name);
   incarnation.member.close().then(
     () => startLater(context, name, downMs),
     () => {},
   );
 }
 
-function startLater({ cluster, later }: FaultGround, name: string, delayMs: number): void {
+function startLater({ cluster, later }: FaultContext, name: string, delayMs: number): void {
   later(delayMs, `start ${name}`, () => cluster.restart(name));
 }
 
-function healLater({ cluster, later, tell }: FaultGround, delayMs: number): void {
+function healLater({ cluster, later, record }: FaultContext, delayMs: number): void {
   later(delayMs, 'heal', () => {
-    tell('the network is whole again');
+    record('the network is whole again');
     cluster.world.network.heal();
   });
 }
 
 /** The leader of group 1 with the highest term. */
-export function leaderOf({ cluster }: Pick<FaultGround, 'cluster'>): string | undefined {
+export function leaderOf({ cluster }: Pick<FaultContext, 'cluster'>): string | undefined {
   const leading = cluster.present.flatMap((name) => {
     const core = cluster.running(name)?.engine.replica(1)?.raft.core;
     return core?.role === 'leader' ? [{ name, term: core.term }] : [];
@@ -375,7 +383,7 @@ export function leaderOf({ cluster }: Pick<FaultGround, 'cluster'>): string | un
   return leading.sort((a, b) => b.term - a.term)[0]?.name;
 }
 
-function otherThan({ cluster }: FaultGround, name: string, fraction: number): string {
+function otherThan({ cluster }: FaultContext, name: string, fraction: number): string {
   const others = cluster.present.filter((each) => each !== name);
   return others[below(fraction, others.length)] ?? name;
 }

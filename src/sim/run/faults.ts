@@ -6,7 +6,7 @@ import { healthyLink } from '../network.ts';
 import type { SimCluster } from './cluster.ts';
 import { kinds, leaderOf } from './fault-kinds.ts';
 import type { FaultKind, Plan, PlannedFault } from './plan.ts';
-import { type FaultGround, Repairs } from './repairs.ts';
+import { type FaultContext, Repairs } from './repairs.ts';
 
 export class Faults {
   /** Whether the plan has any faults. */
@@ -15,7 +15,7 @@ export class Faults {
   /** How many faults of each kind were injected. */
   readonly counts = new Map<FaultKind, number>();
   readonly #cluster: SimCluster<unknown>;
-  readonly #context: FaultGround;
+  readonly #context: FaultContext;
   #active = true;
 
   constructor(cluster: SimCluster<unknown>, plan: Plan) {
@@ -30,9 +30,8 @@ export class Faults {
         cluster.world.after(delayMs, label, () => {
           if (this.#active) action();
         }),
-      tell: (text, member) => cluster.story.tell('fault', member, text),
+      record: (text, member) => cluster.story.record('fault', member, text),
       isOnlyKind: (kind) => [...this.counts.keys()].every((each) => each === kind),
-      backups: new Map(),
     };
     for (const fault of plan.faults) {
       cluster.world.after(fault.atMs, `fault: ${fault.kind}`, () => this.#inject(fault));

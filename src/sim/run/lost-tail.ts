@@ -7,7 +7,7 @@ import { batchBytes, readHead } from '../../engine/log/batch-format.ts';
 import { segmentHeaderBytes } from '../../engine/log/segment-format.ts';
 import type { SimVolume } from '../sim-volume.ts';
 import type { PlannedFault } from './plan.ts';
-import type { FaultGround } from './repairs.ts';
+import type { FaultContext } from './repairs.ts';
 
 /**
  * The size of the log's tail, which is never corrupted: there may be no later data yet to prove
@@ -22,7 +22,7 @@ const pollEveryMs = 200;
 
 /** Injects the fault. Returns false if the member is down or its log is too short. */
 export function loseTail(
-  { cluster, repairs, later, tell }: FaultGround,
+  { cluster, repairs, later, record }: FaultContext,
   name: string,
   { dice, forMs }: PlannedFault,
 ): boolean {
@@ -42,9 +42,9 @@ export function loseTail(
   const bytes = textPosition === undefined ? 1 + Math.floor(dice[1] * lostBytesMax) : 1;
   repairs.damaged = name;
   cluster.repairing.add(name);
-  cluster.checkers.consensus.forgiven.add(name);
+  cluster.checkers.consensus.exemptFromDurability.add(name);
   cluster.crash(name, 'kept');
-  tell(`${bytes} bytes of ${segment} of ${name} are gone, from byte ${at}`, name);
+  record(`${bytes} bytes of ${segment} of ${name} are gone, from byte ${at}`, name);
   if (textPosition === undefined) volume.overwrite(segment, at, new Uint8Array(bytes).fill(0xa5));
   else volume.flipBit(segment, 8 * textPosition);
   later(forMs / 4, `start ${name}`, () => cluster.restart(name));
@@ -52,7 +52,7 @@ export function loseTail(
     if (repairs.damaged !== name) return;
     if (!isRepaired()) return cluster.world.after(pollEveryMs, `look at ${name}`, poll);
     repairs.damaged = undefined;
-    tell(`${name} has repaired its log`, name);
+    record(`${name} has repaired its log`, name);
   };
   const isRepaired = (): boolean => {
     const engine = cluster.running(name)?.engine;

@@ -88,7 +88,7 @@ export interface Plan {
 }
 
 /** Options for a plan. Omitted ones are chosen by the seed. */
-export interface PlanWishes {
+export interface PlanOptions {
   readonly members?: number | undefined;
   readonly clientsPerMember?: number | undefined;
   readonly thinkMs?: number | undefined;
@@ -114,7 +114,7 @@ const durationMsMax = 4_000;
  * not find more bugs. So most plans have just enough load for logs to differ when a fault hits, and
  * a few have enough to fill batches. Faults are biased toward the leader.
  */
-export function planOf(seed: number, options: PlanWishes = {}): Plan {
+export function planOf(seed: number, options: PlanOptions = {}): Plan {
   const random = new SeededRandom(seed).fork().fork();
   const pick = <T>(from: readonly T[]): T => from[random.below(from.length)]!;
   const isBusy = random.below(16) === 0;
@@ -133,7 +133,7 @@ export function planOf(seed: number, options: PlanWishes = {}): Plan {
 }
 
 /** Generates a plan from the full parameter space. */
-export function drawPlan(seed: number, options: PlanWishes = {}): Plan {
+export function drawPlan(seed: number, options: PlanOptions = {}): Plan {
   const random = new SeededRandom(seed).fork();
   const pick = <T>(from: readonly T[]): T => from[random.below(from.length)]!;
   const members = options.members ?? pick([3, 3, 3, 5]);

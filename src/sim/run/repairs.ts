@@ -4,12 +4,11 @@
  * failures lose no synced data and may affect all members at once.
  */
 
-import type { VolumeBackup } from '../sim-volume.ts';
 import type { SimCluster } from './cluster.ts';
 import type { FaultKind } from './plan.ts';
 
 /** The context passed to each kind of fault. */
-export interface FaultGround {
+export interface FaultContext {
   readonly cluster: SimCluster<unknown>;
   /** Tracks whether membership may change and disks may be permanently corrupted. */
   readonly repairs: Repairs;
@@ -17,10 +16,9 @@ export interface FaultGround {
   readonly active: () => boolean;
   /** Schedules an action, which is skipped if the faults have ended by then. */
   readonly later: (delayMs: number, label: string, action: () => void) => void;
-  readonly tell: (text: string, member?: string) => void;
+  readonly record: (text: string, member?: string) => void;
   /** Whether no fault of another kind has happened in this run. */
   readonly isOnlyKind: (kind: FaultKind) => boolean;
-  readonly backups: Map<string, VolumeBackup>;
 }
 
 /** Tracks which member has lost data, and the progress of its replacement. */
@@ -45,7 +43,7 @@ export class Repairs {
   /** Whether no membership change is in progress and no member has lost data. */
   get idle(): boolean {
     const done = this.damaged === undefined && this.#leaving.size === 0 && this.#joining.size === 0;
-    return done && atRest(this.#cluster);
+    return done && isMembershipStable(this.#cluster);
   }
 
   /** Whether all membership changes are done, except those of `dead` members. */
@@ -58,7 +56,7 @@ export class Repairs {
   remove(name: string): void {
     this.changed = true;
     this.#cluster.gone.add(name);
-    this.#cluster.excuse(name, ['removed-member', 'removed', 'wrong-incarnation']);
+    this.#cluster.allowStopCodes(name, ['removed-member', 'removed', 'wrong-incarnation']);
     this.#leaving.add(name);
     this.#requestRemoval(name);
   }
@@ -79,7 +77,12 @@ export class Repairs {
     const name = this.#cluster.join();
     // A member that crashed while joining may already be registered under its old incarnation. And
     // all others may finish upgrading while a member with the old version is joining.
-    this.#cluster.excuse(name, ['name-taken', 'wrong-incarnation', 'timeout', 'machine-too-old']);
+    this.#cluster.allowStopCodes(name, [
+      'name-taken',
+      'wrong-incarnation',
+      'timeout',
+      'machine-too-old',
+    ]);
     this.#joining.add(name);
     this.#pollJoins();
   }
@@ -134,7 +137,7 @@ export class Repairs {
   #removeReappeared(): void {
     for (const { name } of this.#runningMember()?.engine.system.state.members ?? []) {
       if (!this.#cluster.gone.has(name) || this.#leaving.has(name)) continue;
-      this.#cluster.story.tell(
+      this.#cluster.story.record(
         'membership',
         name,
         `${name} reappeared in the member list and is removed again`,
@@ -161,7 +164,7 @@ export class Repairs {
   /** Finishes a removal. The member stops by itself, or its machine is switched off. */
   #finishRemoval(name: string): void {
     if (!this.#leaving.delete(name)) return;
-    this.#cluster.story.tell('membership', name, `${name} has been removed`);
+    this.#cluster.story.record('membership', name, `${name} has been removed`);
     this.#later(`switch ${name} off`, () => this.#cluster.crash(name, 'kept'));
     this.#clearDamagedIfReplaced();
   }
@@ -169,7 +172,7 @@ export class Repairs {
   #pollJoins(): void {
     const cluster = this.#cluster;
     for (const name of [...this.#joining]) {
-      const current = cluster.life(name);
+      const current = cluster.incarnationOf(name);
       // It crashed while joining, so another member takes its place.
       const hasFailed = ['name-taken', 'wrong-incarnation', 'timeout'].includes(
         current?.ended?.code ?? '',
@@ -178,9 +181,9 @@ export class Repairs {
         this.#joining.delete(name);
         this.remove(name);
         this.join();
-      } else if (cluster.running(name) !== undefined && atRest(cluster)) {
+      } else if (cluster.running(name) !== undefined && isMembershipStable(cluster)) {
         this.#joining.delete(name);
-        cluster.story.tell('membership', name, `${name} votes`);
+        cluster.story.record('membership', name, `${name} votes`);
       }
     }
     this.#clearDamagedIfReplaced();
@@ -200,7 +203,7 @@ export class Repairs {
  * Whether membership is stable: a majority is running, and they all agree that the voters of every
  * group are exactly the present members.
  */
-export function atRest(cluster: SimCluster<unknown>): boolean {
+export function isMembershipStable(cluster: SimCluster<unknown>): boolean {
   const { present } = cluster;
   const ids = present.map((name) => cluster.ids.get(name));
   const runningNames = present.filter((name) => cluster.running(name) !== undefined);

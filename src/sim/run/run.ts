@@ -22,7 +22,7 @@ export interface Subject<Service> {
   /** Creates a fresh machine, on which the whole run is replayed. */
   readonly fresh: (() => Machine) | undefined;
   /** How a failure report formats the machine's commands. */
-  readonly words?: MachineDescriber | undefined;
+  readonly describer?: MachineDescriber | undefined;
   /** Runs at the end on every running member. It fails by throwing or returning the problem. */
   readonly check?: ((service: Service, member: string) => unknown) | undefined;
   /** Once all members are healthy, whether they have reached the expected state. */
@@ -41,7 +41,7 @@ export interface RunResult {
   /** The applied commands, if the run failed. */
   readonly applied: readonly AppliedCommand[];
   /** Each member's final state, if the run failed. */
-  readonly standing: readonly string[];
+  readonly memberStates: readonly string[];
   readonly events: number;
   readonly virtualMs: number;
   /** A hash of the run's events. The same plan gives the same digest. */
@@ -81,7 +81,7 @@ export async function run<Service>(
     recorder,
     engineSettings: { snapshotAfterBytes },
   });
-  cluster.checkers.states.words = subject.words?.command;
+  cluster.checkers.states.describeCommand = subject.describer?.command;
   const faults = new Faults(cluster, plan);
   let thrown: unknown;
   try {
@@ -99,7 +99,7 @@ export async function run<Service>(
     findings: findings.all,
     story: story.events,
     applied: findings.any ? checkers.states.applied(application.group) : [],
-    standing: findings.any ? describeMembers(cluster) : [],
+    memberStates: findings.any ? describeMembers(cluster) : [],
     events: world.steps,
     virtualMs: world.nowMs,
     digest: world.digest,
@@ -122,7 +122,7 @@ async function checkLiveness<Service>(
   const alive = () => cluster.present.filter((name) => !dead.has(name));
   const rest = dead.size === 0 ? '' : `, but ${[...dead].join(' and ')} will not come back`;
   const ending = faults.planned ? `faults end${rest}: ` : '';
-  cluster.story.tell('phase', undefined, `${ending}everything must finish`);
+  cluster.story.record('phase', undefined, `${ending}everything must finish`);
   if (faults.planned) faults.heal(dead);
   await requireEventually(
     cluster,

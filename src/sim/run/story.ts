@@ -35,7 +35,7 @@ export class Story {
     return this.#omitted;
   }
 
-  tell(kind: StoryKind, who: string | undefined, text: string): void {
+  record(kind: StoryKind, who: string | undefined, text: string): void {
     const event = { atMs: this.#nowMs(), who, kind, text };
     this.#onEvent?.(event);
     if (this.events.length >= eventsMax && kind !== 'violation') {

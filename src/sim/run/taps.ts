@@ -9,7 +9,7 @@ import type { Outcome } from '../../engine/group/machine.ts';
 import type { Ticket } from '../../engine/ids.ts';
 import type { Member } from '../../member/member.ts';
 import type { ConsensusChecker, WatchedIncarnation } from '../checkers/consensus.ts';
-import type { Asked, OrderChecker } from '../checkers/order.ts';
+import type { OrderChecker, PendingRequest } from '../checkers/order.ts';
 import type { StateChecker } from '../checkers/states.ts';
 
 /** The checkers that the taps feed. */
@@ -23,7 +23,7 @@ export interface Checkers {
 export interface TapInit {
   readonly name: string;
   readonly member: Member;
-  readonly life: WatchedIncarnation;
+  readonly incarnation: WatchedIncarnation;
   readonly checkers: Checkers;
   /** Whether this is still the member's current process. */
   readonly alive: () => boolean;
@@ -34,10 +34,10 @@ export interface TapInit {
 
 /** Observes one member and tracks its requests. */
 export class MemberTaps {
-  readonly #waiting = new Map<Ticket, Asked>();
+  readonly #waiting = new Map<Ticket, PendingRequest>();
 
   /** Pending requests. */
-  get waiting(): readonly Asked[] {
+  get waiting(): readonly PendingRequest[] {
     return [...this.#waiting.values()];
   }
 
@@ -46,7 +46,7 @@ export class MemberTaps {
     this.#tapRequests(init);
   }
 
-  #tapEngine({ member, life: incarnation, checkers, alive }: TapInit): void {
+  #tapEngine({ member, incarnation, checkers, alive }: TapInit): void {
     const engine: Engine = member.engine;
     const { messages, cluster } = engine;
     const send = messages.send.bind(messages);
@@ -63,10 +63,10 @@ export class MemberTaps {
     engine.handle = (event) => {
       const effects = handle(event);
       if (!alive()) return effects;
-      checkers.consensus.look(incarnation, engine.replicas());
+      checkers.consensus.check(incarnation, engine.replicas());
       return effects;
     };
-    checkers.consensus.look(incarnation, engine.replicas());
+    checkers.consensus.check(incarnation, engine.replicas());
   }
 
   #tapRequests({ name, member, checkers, alive, nowMs, settled }: TapInit): void {
@@ -79,7 +79,7 @@ export class MemberTaps {
       if (event.type === 'propose' || event.type === 'read') {
         const { type, group, ticket } = event;
         if (group !== 0) {
-          this.#waiting.set(ticket, checkers.order.ask(name, type, group, nowMs()));
+          this.#waiting.set(ticket, checkers.order.begin(name, type, group, nowMs()));
         }
       } else if (event.type === 'cancel' && this.#waiting.delete(event.ticket)) {
         checkers.order.counts.unknown++;
@@ -100,13 +100,13 @@ export class MemberTaps {
 
   #recordResponse(
     { order, states }: Checkers,
-    request: Asked,
+    request: PendingRequest,
     outcome: Outcome,
     nowMs: number,
   ): void {
     const isRead = request.kind === 'read' && outcome.ok;
     const index = isRead ? (outcome.value as number) : states.indexOf(outcome);
-    if (index !== undefined) order.answered(request, index, nowMs);
+    if (index !== undefined) order.complete(request, index, nowMs);
     // A rejection by the state machine also has an index, because the command was applied.
     if (outcome.ok || index !== undefined) order.counts.done++;
     else if (outcome.error instanceof QuorateError && !outcome.error.maybeApplied) {

@@ -62,10 +62,10 @@ export async function attempt<Service>(
     options.enough?.() === true ? undefined : (await run(smaller, subject())).finding;
   const shrunk = await shrink({ plan, finding, atMs }, rerun, options.shrinkRunsMax);
   const last = subject();
-  const { words = {} } = last;
+  const { describer = {} } = last;
   const player = await options.readPlayer?.().catch(() => undefined);
   const { group } = last.application;
-  const recorded = { group, words, eventsMax: recordedEventsMax, untilViolation: true };
+  const recorded = { group, describer, eventsMax: recordedEventsMax, untilViolation: true };
   const recorder = player === undefined ? undefined : new Recorder(recorded);
   const shortest = await run(shrunk.plan, last, undefined, recorder);
   // Runs are deterministic, so the last one should fail as it did during shrinking.
@@ -74,7 +74,10 @@ export async function attempt<Service>(
     if (recorder === undefined || reported !== shortest) return undefined;
     return playablePage(player!, markBreaking(recorder.recording(header), breaking));
   };
-  return { result, failure: report(reported, plan, { words, replay: options.replay, playable }) };
+  return {
+    result,
+    failure: report(reported, plan, { describer, replay: options.replay, playable }),
+  };
 }
 
 type RecordingHeader = Pick<Recording, 'source' | 'title' | 'repeat'>;
@@ -94,7 +97,7 @@ function report(
   reported: RunResult,
   original: Plan,
   options: {
-    readonly words: MachineDescriber;
+    readonly describer: MachineDescriber;
     readonly replay: TrialOptions['replay'];
     /** Builds the HTML page that replays the run. Returns undefined if it cannot. */
     readonly playable: (
@@ -103,7 +106,7 @@ function report(
     ) => string | undefined;
   },
 ): FailureReport {
-  const { words, replay, playable } = options;
+  const { describer, replay, playable } = options;
   const { plan, applied } = reported;
   const { rule, message } = reported.finding!;
   const { seed } = original;
@@ -115,8 +118,8 @@ function report(
     kinds.length === 0
       ? `It fails without any fault (${size}): network, disks and crashes are not the cause.`
       : `Shortest schedule found (${kinds.length} of ${original.faults.length} faults, ${size}): ${kinds.join(', ')}`;
-  const breaking = rule === 'check' ? firstBreaking(applied, words) : undefined;
-  const commands = lastCommands(applied, words, breaking);
+  const breaking = rule === 'check' ? firstBreaking(applied, describer) : undefined;
+  const commands = lastCommands(applied, describer, breaking);
   const text = [
     title,
     message,

@@ -3,10 +3,10 @@ import { decodeLink } from '../../../src/lab/session.ts';
 import { enter } from './laboratory.ts';
 import { play } from './player.ts';
 import { embeddedRecording, openRecording, problem } from './recordings.ts';
-import { isStill } from './screen.ts';
+import { prefersReducedMotion } from './screen.ts';
 
 /** This seed elects a leader quickly, in an election that is easy to follow. */
-const firstRun = { kind: 'raft', seed: 5, members: 5, deeds: [] } as const;
+const firstRun = { kind: 'raft', seed: 5, members: 5, actions: [] } as const;
 
 export async function begin(): Promise<void> {
   window.addEventListener('hashchange', () => void restoreFromUrl());
@@ -14,7 +14,7 @@ export async function begin(): Promise<void> {
   if (recording !== undefined && openRecording(recording)) return;
   if (await restoreFromUrl()) return;
   await enter(firstRun);
-  if (!isStill.value) play();
+  if (!prefersReducedMotion.value) play();
 }
 
 /** Seeks to the moment encoded in the URL fragment. Returns whether there was a valid one. */

@@ -52,8 +52,8 @@ export async function act(wanted: Act): Promise<void> {
   pause();
   // Actions are scheduled at whole milliseconds.
   const atMs = Math.ceil(timeMs.value);
-  const deeds = before.deeds.filter((deed) => deed.atMs <= timeMs.value);
-  const simulation = begin({ ...before, deeds });
+  const actions = before.actions.filter((action) => action.atMs <= timeMs.value);
+  const simulation = begin({ ...before, actions });
   while (simulation.nowMs < atMs && running === simulation)
     await simulation.advance(atMs - simulation.nowMs);
   if (running !== simulation) return;

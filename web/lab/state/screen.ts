@@ -2,7 +2,7 @@
 import { type Signal, signal } from '@preact/signals';
 
 export const isNarrow = matched('(max-width: 48rem)');
-export const isStill = matched('(prefers-reduced-motion: reduce)');
+export const prefersReducedMotion = matched('(prefers-reduced-motion: reduce)');
 
 function matched(query: string): Signal<boolean> {
   const list = window.matchMedia(query);

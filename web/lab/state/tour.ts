@@ -5,30 +5,30 @@ import { tours } from '../tours/tours.ts';
 import { enter } from './laboratory.ts';
 import { moment, pause } from './player.ts';
 
-export interface Going {
+export interface ActiveTour {
   readonly name: TourName;
   readonly step: number;
 }
 
-export const going = signal<Going | undefined>(undefined);
+export const activeTour = signal<ActiveTour | undefined>(undefined);
 
-export async function take(name: TourName): Promise<void> {
-  going.value = undefined;
+export async function startTour(name: TourName): Promise<void> {
+  activeTour.value = undefined;
   await enter(tours[name].session);
-  going.value = { name, step: 0 };
+  activeTour.value = { name, step: 0 };
 }
 
 export function endTour(): void {
-  going.value = undefined;
+  activeTour.value = undefined;
 }
 
 effect(() => {
   const now = moment.value;
-  const at = untracked(() => going.value);
+  const at = untracked(() => activeTour.value);
   if (at === undefined || !tours[at.name].steps[at.step]!.isDone(now)) return;
   // Deferred until the current moment has been rendered.
   queueMicrotask(() => {
     pause();
-    going.value = { ...at, step: at.step + 1 };
+    activeTour.value = { ...at, step: at.step + 1 };
   });
 });

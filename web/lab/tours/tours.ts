@@ -4,7 +4,7 @@
  */
 import type { Act, Session } from '../../../src/lab/session.ts';
 import type { MemberMoment, Moment } from '../../../src/recording/moment.ts';
-import { isParted, leaderOf, runningIn } from '../cluster-state.ts';
+import { isPartitioned, leaderOf, runningIn } from '../cluster-state.ts';
 import { sidesOf } from '../geometry.ts';
 import type { TourName } from './en.ts';
 
@@ -12,7 +12,7 @@ export interface Step {
   /** Whether the step's completion condition holds. */
   readonly isDone: (now: Moment) => boolean;
   /** The action that the user is asked to take. Absent if the step is only watched. */
-  readonly deed?: (now: Moment) => Act | undefined;
+  readonly action?: (now: Moment) => Act | undefined;
 }
 
 export interface Tour {
@@ -30,7 +30,7 @@ const leaderElected: Step = { isDone: (now) => leaderOf(now) !== undefined };
 const end: Step = { isDone: () => false };
 
 const healPartition = (now: Moment): Act | undefined =>
-  isParted(now) ? { do: 'split', sides: [] } : undefined;
+  isPartitioned(now) ? { do: 'split', sides: [] } : undefined;
 
 function allAgree(now: Moment): boolean {
   const [first, ...others] = runningIn(now);
@@ -50,7 +50,7 @@ function write(now: Moment, value: string): Act | undefined {
 }
 
 const election: Tour = {
-  session: { kind: 'raft', seed: 5, members: 5, deeds: [] },
+  session: { kind: 'raft', seed: 5, members: 5, actions: [] },
   steps: [
     {
       isDone: (now) => runningIn(now).some(({ role }) => role === 'candidate' || role === 'leader'),
@@ -58,7 +58,7 @@ const election: Tour = {
     leaderElected,
     {
       isDone: (now) => all(now).some(({ process }) => process === 'down'),
-      deed: (now) => {
+      action: (now) => {
         const leader = leaderOf(now);
         return leader && { do: 'kill', member: leader.name };
       },
@@ -72,7 +72,7 @@ const election: Tour = {
         );
         return following.length === now.members.size;
       },
-      deed: (now) => {
+      action: (now) => {
         const killed = all(now).find(({ process }) => process === 'down');
         return killed && { do: 'start', member: killed.name };
       },
@@ -82,17 +82,17 @@ const election: Tour = {
 };
 
 const replication: Tour = {
-  session: { kind: 'raft', seed: 2, members: 3, deeds: [] },
+  session: { kind: 'raft', seed: 2, members: 3, actions: [] },
   steps: [
     leaderElected,
     {
       isDone: (now) => leaderOf(now)?.log.entries.some(({ text }) => text !== '') ?? false,
-      deed: (now) => write(now, '1'),
+      action: (now) => write(now, '1'),
     },
     { isDone: (now) => commandsOf(leaderOf(now)) > 0 },
     {
       isDone: (now) => runningIn(now).length < 3 && commandsOf(leaderOf(now)) > 2,
-      deed: (now) => {
+      action: (now) => {
         const [follower] = followers(now);
         const allRunning = runningIn(now).length === 3 && follower !== undefined;
         if (allRunning) return { do: 'kill', member: follower.name };
@@ -101,7 +101,7 @@ const replication: Tour = {
     },
     {
       isDone: (now) => runningIn(now).length === 3 && allAgree(now),
-      deed: (now) => {
+      action: (now) => {
         const killed = all(now).find(({ process }) => process === 'down');
         return killed && { do: 'start', member: killed.name };
       },
@@ -111,12 +111,12 @@ const replication: Tour = {
 };
 
 const safety: Tour = {
-  session: { kind: 'raft', seed: 4, members: 5, deeds: [] },
+  session: { kind: 'raft', seed: 4, members: 5, actions: [] },
   steps: [
     leaderElected,
     {
-      isDone: isParted,
-      deed: (now) => {
+      isDone: isPartitioned,
+      action: (now) => {
         const [leader, [follower]] = [leaderOf(now), followers(now)];
         if (leader === undefined || follower === undefined) return undefined;
         const minority = [leader.name, follower.name];
@@ -126,7 +126,7 @@ const safety: Tour = {
     },
     {
       isDone: (now) => all(now).some((each) => hasUncommitted(each) && each.role === 'leader'),
-      deed: (now) => write(now, 'first'),
+      action: (now) => write(now, 'first'),
     },
     {
       // Some member has an uncommitted entry from an older term.
@@ -137,20 +137,20 @@ const safety: Tour = {
         });
       },
     },
-    { isDone: (now) => commandsOf(leaderOf(now)) > 0, deed: (now) => write(now, 'second') },
+    { isDone: (now) => commandsOf(leaderOf(now)) > 0, action: (now) => write(now, 'second') },
     {
-      isDone: (now) => !isParted(now) && allAgree(now),
-      deed: healPartition,
+      isDone: (now) => !isPartitioned(now) && allAgree(now),
+      action: healPartition,
     },
     end,
   ],
 };
 
 const membership: Tour = {
-  session: { kind: 'raft', seed: 3, members: 3, deeds: [] },
+  session: { kind: 'raft', seed: 3, members: 3, actions: [] },
   steps: [
     leaderElected,
-    { isDone: (now) => now.members.size > 3, deed: () => ({ do: 'add' }) },
+    { isDone: (now) => now.members.size > 3, action: () => ({ do: 'add' }) },
     {
       isDone: (now) => {
         const voters = leaderOf(now)?.voters.length ?? 0;
@@ -159,7 +159,7 @@ const membership: Tour = {
     },
     {
       isDone: (now) => all(now).some(({ process }) => process === 'removed'),
-      deed: (now) => {
+      action: (now) => {
         const [follower] = followers(now);
         return follower && { do: 'remove', member: follower.name };
       },
@@ -186,27 +186,27 @@ function broadcast(now: Moment, value: string): Act | undefined {
 }
 
 const gossip: Tour = {
-  session: { kind: 'gossip', seed: 1, members: 100, deeds: [] },
+  session: { kind: 'gossip', seed: 1, members: 100, actions: [] },
   steps: [
     {
       isDone: (now) => latestRumour(now).known >= 8,
-      deed: (now) => broadcast(now, '1'),
+      action: (now) => broadcast(now, '1'),
     },
     { isDone: (now) => latestRumour(now).known === now.members.size },
     {
       isDone: (now) => now.sides.length > 1,
-      deed: (now) => ({ do: 'split', sides: sidesOf([...now.members.keys()]) }),
+      action: (now) => ({ do: 'split', sides: sidesOf([...now.members.keys()]) }),
     },
     {
       isDone: (now) => {
         const { value, known } = latestRumour(now);
         return value !== '1' && known > 0.4 * now.members.size;
       },
-      deed: (now) => broadcast(now, '2'),
+      action: (now) => broadcast(now, '2'),
     },
     {
       isDone: (now) => now.sides.length === 0 && latestRumour(now).known === now.members.size,
-      deed: healPartition,
+      action: healPartition,
     },
     end,
   ],

@@ -3,7 +3,7 @@ import { useState } from 'preact/hooks';
 import type { Act } from '../../../src/lab/session.ts';
 import type { MemberMoment } from '../../../src/recording/moment.ts';
 import { linkKey } from '../../../src/recording/moment.ts';
-import { isParted, leaderOf, runningIn } from '../cluster-state.ts';
+import { isPartitioned, leaderOf, runningIn } from '../cluster-state.ts';
 import { ringMax, sidesOf } from '../geometry.ts';
 import { act, session } from '../state/laboratory.ts';
 import { moment } from '../state/player.ts';
@@ -32,10 +32,10 @@ function ClusterActions() {
   const text = words.value;
   return (
     <>
-      <p class="soft small">{text.chooseSomething}</p>
+      <p class="soft small">{text.selectMemberOrLink}</p>
       <SimulationButton label={text.addMember} action={{ do: 'add' }} />
-      {isParted(moment.value) && (
-        <SimulationButton label={text.mendAll} action={{ do: 'split', sides: [] }} />
+      {isPartitioned(moment.value) && (
+        <SimulationButton label={text.healAll} action={{ do: 'split', sides: [] }} />
       )}
     </>
   );
@@ -48,10 +48,10 @@ function GossipActions() {
   const halves = isSplit ? [] : sidesOf(shownMembers(moment.value).map(({ name }) => name));
   return (
     <>
-      <p class="soft small">{text.chooseDot}</p>
+      <p class="soft small">{text.selectGossipMember}</p>
       {members.size > 0 && (
         <SimulationButton
-          label={isSplit ? text.mendAll : text.split}
+          label={isSplit ? text.healAll : text.split}
           action={{ do: 'split', sides: halves }}
         />
       )}
@@ -95,7 +95,7 @@ function MemberActions({ name }: { readonly name: string }) {
       {actionsFor(member).map((action) => (
         <SimulationButton
           key={action}
-          label={text.deed[action]}
+          label={text.action[action]}
           action={{ do: action, member: name }}
         />
       ))}
@@ -115,7 +115,7 @@ function LinkActions({ between: [from, to] }: { readonly between: readonly [stri
       {actions.map((action) => (
         <SimulationButton
           key={action}
-          label={text.deed[action]}
+          label={text.action[action]}
           action={{ do: action, from, to }}
         />
       ))}
@@ -197,7 +197,7 @@ function BroadcastForm() {
         onInput={(event) => setValue(event.currentTarget.value)}
       />
       <button type="submit" class="button main">
-        {text.tell(member)}
+        {text.broadcastFrom(member)}
       </button>
     </form>
   );

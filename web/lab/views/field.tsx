@@ -1,7 +1,7 @@
 /** A large gossip cluster as dots, with lines that show how a value spreads. */
 import { useRef } from 'preact/hooks';
 import type { MemberMoment } from '../../../src/recording/moment.ts';
-import { fieldOf, narrowField, type Point, wideField } from '../geometry.ts';
+import { narrowField, type Point, scatterPositions, wideField } from '../geometry.ts';
 import { moment } from '../state/player.ts';
 import { isNarrow } from '../state/screen.ts';
 import { isSelected, select } from '../state/selected.ts';
@@ -16,7 +16,7 @@ export function Field() {
   const frame = isNarrow.value ? narrowField : wideField;
   const members = shownMembers(now);
   const names = members.map(({ name }) => name);
-  const positions = fieldOf(names, frame, now.sides.length > 1);
+  const positions = scatterPositions(names, frame, now.sides.length > 1);
   const value = latestValue(members);
   const informed = members.filter((member) => knows(member, value));
   const box = useRef<SVGSVGElement>(null);
@@ -59,8 +59,8 @@ export function Field() {
       <figcaption class="legend">
         <output>
           {value === undefined
-            ? text.nothingTold
-            : text.haveHeard(informed.length, members.length, value)}
+            ? text.noBroadcast
+            : text.receivedCount(informed.length, members.length, value)}
         </output>
       </figcaption>
     </figure>
@@ -102,7 +102,7 @@ function Dot({
   const hasReceived = knows(member, value);
   const isRunning = process === 'running';
   const press = onPress(() => select({ member: name }));
-  const label = [name, isRunning ? '' : text.process[process], hasReceived ? text.hasHeard : ''];
+  const label = [name, isRunning ? '' : text.process[process], hasReceived ? text.received : ''];
   const size = hasReceived ? radius : radius * 0.7;
   return (
     // biome-ignore lint/a11y/useSemanticElements: SVG cannot contain HTML buttons.

@@ -1,8 +1,8 @@
 /** In-flight messages. Requests are filled shapes, and responses are hollow. */
 import type { MessageFact } from '../../../src/recording/recording.ts';
-import { type Point, pointOn, wayBetween } from '../geometry.ts';
+import { type Point, pointOn, segmentBetween } from '../geometry.ts';
 import { moment, playback, timeMs } from '../state/player.ts';
-import { isStill } from '../state/screen.ts';
+import { prefersReducedMotion } from '../state/screen.ts';
 import { words } from '../words/words.ts';
 
 type Kind = (MessageFact & { type: 'sent' })['kind'];
@@ -34,8 +34,11 @@ export function Messages({
       {messages.map(({ message, from, to, kind, text, fraction, lost }) => {
         const [begin, end] = [positions.get(from), positions.get(to)];
         if (begin === undefined || end === undefined) return null;
-        const segment = wayBetween(begin, end, { radius, aside: 6 });
-        const { x, y } = pointOn(segment, isStill.value ? 0.4 : fraction * (lost ? lostAt : 1));
+        const segment = segmentBetween(begin, end, { radius, aside: 6 });
+        const { x, y } = pointOn(
+          segment,
+          prefersReducedMotion.value ? 0.4 : fraction * (lost ? lostAt : 1),
+        );
         const isGone = lost && fraction > 0.8;
         return (
           <g key={message} transform={`translate(${x} ${y})`}>

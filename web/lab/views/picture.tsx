@@ -4,9 +4,9 @@ import { narrowFrame, positionsOf, wideFrame } from '../geometry.ts';
 import { moment } from '../state/player.ts';
 import { isNarrow } from '../state/screen.ts';
 import { words } from '../words/words.ts';
+import { Links } from './links.tsx';
 import { Members } from './members.tsx';
 import { Legend, Messages } from './messages.tsx';
-import { Ways } from './ways.tsx';
 
 export function Picture() {
   const now = moment.value;
@@ -24,7 +24,7 @@ export function Picture() {
         role="group"
         aria-label={words.value.cluster}
       >
-        <Ways positions={positions} radius={frame.radius} now={now} />
+        <Links positions={positions} radius={frame.radius} now={now} />
         <Messages positions={positions} radius={frame.radius} />
         <Members positions={positions} radius={frame.radius} members={members} />
       </svg>

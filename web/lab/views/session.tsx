@@ -19,7 +19,7 @@ export function SessionBar() {
   const startRun = (members: number): void => {
     endTour();
     const kind = members > ringMax ? 'gossip' : 'raft';
-    void enter({ kind, members, seed: Math.floor(Math.random() * seedMax), deeds: [] });
+    void enter({ kind, members, seed: Math.floor(Math.random() * seedMax), actions: [] });
   };
   const copy = async (): Promise<void> => {
     const url = linkHere();
@@ -41,7 +41,7 @@ export function SessionBar() {
         choose={(size) => startRun(Number(size))}
       />
       <button type="button" class="button" onClick={() => startRun(now.members)}>
-        {text.beginAgain}
+        {text.newRun}
       </button>
       <button type="button" class="button" disabled={isBusy.value} onClick={() => void copy()}>
         {text.copyLink}

@@ -52,10 +52,10 @@ export function Story() {
 
 /** An event's text without the member's name. Common events are translated. */
 function sentence({ kind, member, text }: StoryLine): string {
-  const { leadsIn, said } = words.value;
+  const { becomesLeader, eventText } = words.value;
   const term = kind === 'leader' ? / in term (\d+)$/.exec(text)?.[1] : undefined;
-  if (term !== undefined) return leadsIn(term);
-  return said(
+  if (term !== undefined) return becomesLeader(term);
+  return eventText(
     member !== undefined && text.startsWith(`${member} `) ? text.slice(member.length + 1) : text,
   );
 }

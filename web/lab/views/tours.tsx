@@ -2,20 +2,20 @@
 import { Section } from '../../parts/basics.tsx';
 import { act, isBusy } from '../state/laboratory.ts';
 import { isPlaying, moment, play } from '../state/player.ts';
-import { endTour, type Going, going, take } from '../state/tour.ts';
+import { type ActiveTour, activeTour, endTour, startTour } from '../state/tour.ts';
 import type { TourName } from '../tours/en.ts';
 import { tours } from '../tours/tours.ts';
 import { tourWords, words } from '../words/words.ts';
 
 export function Tours() {
   const text = words.value;
-  if (going.value !== undefined) return <CurrentStep going={going.value} />;
+  if (activeTour.value !== undefined) return <CurrentStep activeTour={activeTour.value} />;
   return (
     <Section title={text.tours}>
       <ul class="tours">
         {Object.entries(tourWords.value).map(([name, { title, about }]) => (
           <li key={name}>
-            <button type="button" onClick={() => void take(name as TourName)}>
+            <button type="button" onClick={() => void startTour(name as TourName)}>
               <strong>{title}</strong>
               <span class="soft small">{about}</span>
             </button>
@@ -26,12 +26,12 @@ export function Tours() {
   );
 }
 
-function CurrentStep({ going: { name, step } }: { readonly going: Going }) {
+function CurrentStep({ activeTour: { name, step } }: { readonly activeTour: ActiveTour }) {
   const text = words.value;
   const { title, steps } = tourWords.value[name];
-  const { deed } = tours[name].steps[step]!;
+  const { action } = tours[name].steps[step]!;
   const isLast = step === steps.length - 1;
-  const suggestedAction = deed?.(moment.value);
+  const suggestedAction = action?.(moment.value);
   return (
     <section class="tour-step" aria-label={title}>
       <header>
@@ -52,7 +52,7 @@ function CurrentStep({ going: { name, step } }: { readonly going: Going }) {
         )}
         {suggestedAction === undefined && !isLast && (
           <button type="button" class="button main" disabled={isPlaying.value} onClick={play}>
-            {text.playOn}
+            {text.continueTour}
           </button>
         )}
         <button type="button" class="button plain" onClick={endTour}>

@@ -26,7 +26,7 @@ export const en = {
   votedFor: (name: string) => `vote: ${name}`,
   votes: (got: number, voters: number) => `${got} of ${voters} votes`,
   link: (a: string, b: string) => `${a} – ${b}`,
-  way: { whole: 'healthy', slow: 'slow', cut: 'cut' },
+  linkState: { whole: 'healthy', slow: 'slow', cut: 'cut' },
   message: {
     vote: 'vote request',
     'vote-answer': 'vote response',
@@ -36,10 +36,10 @@ export const en = {
     snapshot: 'snapshot',
     other: 'other',
   },
-  nothingTold: 'No value has been broadcast yet.',
-  haveHeard: (heard: number, all: number, value: string) =>
+  noBroadcast: 'No value has been broadcast yet.',
+  receivedCount: (heard: number, all: number, value: string) =>
     `${heard} of ${all} have received “${value}”`,
-  hasHeard: 'received',
+  received: 'received',
   legend: 'Legend',
 
   play: 'Play',
@@ -66,18 +66,18 @@ export const en = {
   noCommands: 'No commands applied yet.',
   state: 'State',
   story: 'Events',
-  leadsIn: (term: string) => `becomes leader in term ${term}`,
-  said: (text: string): string => text,
+  becomesLeader: (term: string) => `becomes leader in term ${term}`,
+  eventText: (text: string): string => text,
   noStory: 'No events yet.',
   omitted: (count: string) => `The first ${count} events were omitted.`,
   repeat: 'Run it again',
 
   actions: 'Actions',
-  chooseSomething: 'Select a member or a link to act on it.',
-  chooseDot: 'Select a member to kill it or to broadcast from it.',
+  selectMemberOrLink: 'Select a member or a link to act on it.',
+  selectGossipMember: 'Select a member to kill it or to broadcast from it.',
   split: 'Partition',
-  tell: (name: string) => `Broadcast from ${name}`,
-  deed: {
+  broadcastFrom: (name: string) => `Broadcast from ${name}`,
+  action: {
     kill: 'Kill',
     start: 'Start',
     pause: 'Pause',
@@ -90,13 +90,13 @@ export const en = {
     mend: 'Heal',
   },
   addMember: 'Add a member',
-  mendAll: 'Heal all',
+  healAll: 'Heal all',
   key: 'Key',
   value: 'Value',
   write: 'Write',
   writeTo: (name: string) => `Write to ${name}`,
 
-  beginAgain: 'New run',
+  newRun: 'New run',
   copyLink: 'Copy link',
   copied: 'Copied a link to this moment.',
   linkHere: 'Link to this moment',
@@ -104,7 +104,7 @@ export const en = {
   tours: 'Tours',
   stepOf: (step: number, steps: number) => `${step} of ${steps}`,
   doIt: 'Do it for me',
-  playOn: 'Continue',
+  continueTour: 'Continue',
   endTour: 'End the tour',
 
   open: 'Open a recording',

@@ -49,7 +49,7 @@ export const zh: Words = {
   votedFor: (name) => `投给 ${name}`,
   votes: (got, voters) => `${got} / ${voters} 票`,
   link: (a, b) => `${a} – ${b}`,
-  way: { whole: '正常', slow: '缓慢', cut: '断开' },
+  linkState: { whole: '正常', slow: '缓慢', cut: '断开' },
   message: {
     vote: '请求投票',
     'vote-answer': '回复投票',
@@ -59,9 +59,9 @@ export const zh: Words = {
     snapshot: '快照',
     other: '其他',
   },
-  nothingTold: '还没有成员听到任何消息。',
-  haveHeard: (heard, all, value) => `${all} 个成员中有 ${heard} 个已听到“${value}”`,
-  hasHeard: '已听到',
+  noBroadcast: '还没有成员听到任何消息。',
+  receivedCount: (heard, all, value) => `${all} 个成员中有 ${heard} 个已听到“${value}”`,
+  received: '已听到',
   legend: '图例',
 
   play: '播放',
@@ -88,8 +88,8 @@ export const zh: Words = {
   noCommands: '还没有命令生效。',
   state: '状态',
   story: '事件经过',
-  leadsIn: (term) => `在任期 ${term} 成为领导者`,
-  said: (text) => {
+  becomesLeader: (term) => `在任期 ${term} 成为领导者`,
+  eventText: (text) => {
     const found = said.find(([pattern]) => pattern.test(text));
     return found === undefined ? text : text.replace(...found);
   },
@@ -98,11 +98,11 @@ export const zh: Words = {
   repeat: '重新运行',
 
   actions: '可执行的操作',
-  chooseSomething: '选中成员或连线即可操作。',
-  chooseDot: '选中一个成员可将其终止，或告诉它一条消息。',
+  selectMemberOrLink: '选中成员或连线即可操作。',
+  selectGossipMember: '选中一个成员可将其终止，或告诉它一条消息。',
   split: '分成两半',
-  tell: (name) => `告诉 ${name}`,
-  deed: {
+  broadcastFrom: (name) => `告诉 ${name}`,
+  action: {
     kill: '终止',
     start: '启动',
     pause: '暂停',
@@ -115,13 +115,13 @@ export const zh: Words = {
     mend: '恢复',
   },
   addMember: '添加成员',
-  mendAll: '全部恢复',
+  healAll: '全部恢复',
   key: '键',
   value: '值',
   write: '写入',
   writeTo: (name) => `写入 ${name}`,
 
-  beginAgain: '重新开始',
+  newRun: '重新开始',
   copyLink: '复制链接',
   copied: '此链接指向当前这一时刻。',
   linkHere: '指向此刻的链接',
@@ -129,7 +129,7 @@ export const zh: Words = {
   tours: '导览',
   stepOf: (step, steps) => `${step} / ${steps}`,
   doIt: '替我完成',
-  playOn: '继续播放',
+  continueTour: '继续播放',
   endTour: '结束导览',
 
   open: '打开记录',

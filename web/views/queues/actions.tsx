@@ -19,9 +19,9 @@ export function PauseButton({
   return (
     <ActionButton
       isPlain={isPlain}
-      label={text.queueDo[action]}
-      title={text.actionAsk(text.queueDo[action], name)}
-      explanation={text.queueMeans[action]}
+      label={text.queueAction[action]}
+      title={text.actionConfirm(text.queueAction[action], name)}
+      explanation={text.queueHint[action]}
       run={() => call('change-queue', { queue: name, action })}
     />
   );
@@ -39,7 +39,7 @@ export function ItemActions({ queue, state, id }: Target) {
   if (state === 'completed' || state === 'cancelled') return null;
   const actions = state === 'failed' ? (['retry', 'discard'] as const) : (['cancel'] as const);
   const isBulk = id === undefined;
-  const labels = isBulk ? text.itemsDo : text.itemDo;
+  const labels = isBulk ? text.bulkAction : text.itemAction;
   const run = async (action: string): Promise<void> => {
     const { changed } = await call<{ changed: number }>(isBulk ? 'change-items' : 'change-item', {
       queue,
@@ -57,10 +57,10 @@ export function ItemActions({ queue, state, id }: Target) {
           label={labels[action]}
           title={
             isBulk
-              ? text.bulkAsk(labels[action], text.states[state], queue)
-              : text.actionAsk(labels[action], id)
+              ? text.bulkConfirm(labels[action], text.states[state], queue)
+              : text.actionConfirm(labels[action], id)
           }
-          explanation={text.itemMeans[action]}
+          explanation={text.itemHint[action]}
           dismiss={action === 'cancel' ? text.back : undefined}
           isDangerous={action !== 'retry'}
           run={() => run(action)}

@@ -2,7 +2,7 @@
 import type { ItemDetails } from '../../../src/console/queue-protocol.ts';
 import { Notice } from '../../parts/basics.tsx';
 import { Properties } from '../../parts/properties.tsx';
-import { useAnswer } from '../../state/answer.ts';
+import { useQuery } from '../../state/query.ts';
 import { shownAs } from '../../state/value-forms.ts';
 import { timeText, words } from '../../words/words.ts';
 import { ItemActions } from './actions.tsx';
@@ -16,7 +16,7 @@ interface ItemPanelProps {
 
 export function ItemPanel({ queue, id, backLink }: ItemPanelProps) {
   const text = words.value;
-  const { value: item, problem } = useAnswer<ItemDetails | null>('queue-item', { queue, id });
+  const { value: item, problem } = useQuery<ItemDetails | null>('queue-item', { queue, id });
   return (
     <section class="section item-panel" aria-label={id}>
       <header>

@@ -5,7 +5,7 @@ import { type ItemState, itemStates } from '../../../src/primitives/queue/lifecy
 import { Notice } from '../../parts/basics.tsx';
 import { Chart } from '../../parts/chart.tsx';
 import { Properties } from '../../parts/properties.tsx';
-import { useAnswer } from '../../state/answer.ts';
+import { useQuery } from '../../state/query.ts';
 import { linkTo, route } from '../../state/route.ts';
 import { useRates } from '../../state/throughput.ts';
 import { durationText, numberText, spanText, words } from '../../words/words.ts';
@@ -15,7 +15,7 @@ import { ItemPanel } from './item-panel.tsx';
 
 export function QueuePage({ name }: { readonly name: string }) {
   const text = words.value;
-  const { value: queue, problem } = useAnswer<QueueSummary>('queue', { queue: name });
+  const { value: queue, problem } = useQuery<QueueSummary>('queue', { queue: name });
   return (
     <div class="queue">
       {problem !== undefined && <Notice kind="bad">{problem.message}</Notice>}

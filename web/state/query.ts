@@ -4,7 +4,7 @@ import { useEffect, useMemo, useState } from 'preact/hooks';
 import { update } from './live.ts';
 import { CallError, call } from './server.ts';
 
-export interface KnownAnswer<Result> {
+export interface QueryState<Result> {
   readonly value: Result | undefined;
   readonly problem: CallError | undefined;
 }
@@ -16,13 +16,13 @@ export function refresh(): void {
   refreshes.value++;
 }
 
-export function useAnswer<Result>(
+export function useQuery<Result>(
   name: string,
   fields: Readonly<Record<string, unknown>> = {},
-): KnownAnswer<Result> {
+): QueryState<Result> {
   // Each request has its own state, so a late response cannot show up under other arguments.
   const query = useMemo(() => {
-    const known: KnownAnswer<Result> = { value: undefined, problem: undefined };
+    const known: QueryState<Result> = { value: undefined, problem: undefined };
     return { known, isInFlight: false };
   }, [name, JSON.stringify(fields)]);
   const [, rerender] = useState({});

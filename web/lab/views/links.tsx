@@ -1,7 +1,7 @@
 /** Network links, which can be cut or slowed. */
 import { linkKey, type Moment } from '../../../src/recording/moment.ts';
 import type { LinkFact } from '../../../src/recording/recording.ts';
-import { type Point, pointOn, wayBetween } from '../geometry.ts';
+import { type Point, pointOn, segmentBetween } from '../geometry.ts';
 import { isSelected, select } from '../state/selected.ts';
 import { words } from '../words/words.ts';
 import { onPress } from './press.ts';
@@ -16,7 +16,7 @@ export function linkState({ links, sides }: Moment, from: string, to: string): L
   return isPartitioned ? 'cut' : (links.get(linkKey(from, to))?.state ?? 'whole');
 }
 
-export function Ways({
+export function Links({
   positions,
   radius,
   now,
@@ -49,11 +49,14 @@ function Link({
 }) {
   const text = words.value;
   const [a, b] = pair;
-  const segment = wayBetween(positions.get(a)!, positions.get(b)!, { radius });
+  const segment = segmentBetween(positions.get(a)!, positions.get(b)!, { radius });
   const forward = linkState(now, a, b);
   const back = linkState(now, b, a);
   const middle = pointOn(segment, 0.5);
-  const states = forward === back ? text.way[forward] : `${text.way[forward]}, ${text.way[back]}`;
+  const states =
+    forward === back
+      ? text.linkState[forward]
+      : `${text.linkState[forward]}, ${text.linkState[back]}`;
   const wholeLine = line(segment[0], segment[1]);
   return (
     // biome-ignore lint/a11y/useSemanticElements: SVG cannot contain HTML buttons.
