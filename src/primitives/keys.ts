@@ -2,7 +2,6 @@
 import { applyChanges, changesShape, featureOfChanges } from './changes.ts';
 import { readCounter } from './counter.ts';
 import { checkFence, fenceShape } from './fence.ts';
-import { featureOfPush, pushShape } from './queue/push.ts';
 import * as is from './shape.ts';
 import { rule } from './view.ts';
 
@@ -29,17 +28,6 @@ export const putKey = rule({
   args: is.tuple(is.key, is.duration),
   run(view, [key, ttlMs], blobs): null {
     applyChanges(view, { puts: [key], ttlMs: ttlMs || undefined }, blobs, false);
-    return null;
-  },
-});
-
-/** Like {@link putKey}, for a single push. */
-export const pushItem = rule({
-  name: 'push',
-  args: pushShape,
-  needs: featureOfPush,
-  run(view, item, blobs): null {
-    applyChanges(view, { pushes: [item] }, blobs, false);
     return null;
   },
 });

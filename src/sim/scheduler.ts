@@ -21,16 +21,19 @@ export class SimulationError extends Error {
   readonly seed: number;
   readonly timeMs: number;
   readonly step: number;
+  /** Whether a wait reached its limit of virtual time. */
+  readonly timedOut: boolean;
 
   constructor(
     message: string,
-    facts: { seed: number; timeMs: number; step: number; cause?: unknown },
+    facts: { seed: number; timeMs: number; step: number; cause?: unknown; timedOut?: boolean },
   ) {
     const where = `seed ${facts.seed}, step ${facts.step}, ${facts.timeMs.toFixed(3)} ms`;
     super(`${message} (${where})`, { cause: facts.cause });
     this.seed = facts.seed;
     this.timeMs = facts.timeMs;
     this.step = facts.step;
+    this.timedOut = facts.timedOut ?? false;
   }
 }
 
@@ -138,6 +141,12 @@ export class Scheduler {
       step: this.steps,
       cause,
     });
+  }
+
+  /** The error for a wait that reached its limit of virtual time. */
+  timeout(message: string): SimulationError {
+    const { seed, nowMs: timeMs, steps: step } = this;
+    return new SimulationError(message, { seed, timeMs, step, timedOut: true });
   }
 
   #trace(owner: Owner | null, label: string): void {

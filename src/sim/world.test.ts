@@ -325,7 +325,9 @@ describe('runs', () => {
     );
     const tick = (): void => world.after(1, 'tick', tick);
     tick();
-    expect(() => world.runUntil(() => world.nowMs < 0, { limitMs: 10 })).toThrow(/not in time/);
+    expect(() => world.runUntil(() => world.nowMs < 0, { limitMs: 10 })).toThrow(
+      expect.objectContaining({ timedOut: true, message: expect.stringMatching(/not in time/) }),
+    );
     expect(world.nowMs).toBeLessThanOrEqual(10);
   });
 

@@ -226,7 +226,7 @@ export class World {
         `the simulation ran out of events while waiting for: ${condition}`,
       );
     }
-    if (dueMs > endMs) throw this.#scheduler.failure(`not in time: ${condition}`);
+    if (dueMs > endMs) throw this.#scheduler.timeout(`not in time: ${condition}`);
     this.#scheduler.step();
   }
 

@@ -325,7 +325,10 @@ function proven(link: Link, byDialer: boolean): Uint8Array {
 
 const ownIdClaimed = 'another process claims to be member';
 
-/** Whether the two sides of a rejected connection have the same cluster id and member id. */
+/**
+ * Whether the two sides of a rejected connection have the same cluster id and member id. On the
+ * wire, only the text distinguishes this from other `wrong-member` rejections.
+ */
 export function isOwnIdClaimed({ code, message }: QuorateError): boolean {
   return code === 'wrong-member' && message.includes(ownIdClaimed);
 }

@@ -8,7 +8,7 @@ import { sortableLength } from '../byte-string.ts';
 import { addToCounter, getCounter, setCounter } from '../counter.ts';
 import { countHits } from '../hit-count.ts';
 import { onKeyTimer, onLongKeyTimer } from '../key-expiry.ts';
-import { deleteRange, getKey, pushItem, putKey, write } from '../keys.ts';
+import { deleteRange, getKey, putKey, write } from '../keys.ts';
 import { onLimitTimer, resetLimit, takeLimit } from '../limit.ts';
 import { acquireLock, openSession, releaseLock } from '../lock.ts';
 import { awaitItems, stopAwaiting } from '../queue/awaiting.ts';
@@ -24,6 +24,7 @@ import {
   whenFinished,
 } from '../queue/inspect.ts';
 import { cancelItem, configureQueue, discardItem, purgeItems, retryItem } from '../queue/manage.ts';
+import { pushItem } from '../queue/push-item.ts';
 import { RecordLayout } from '../queue/record-layout.ts';
 import {
   readSteps,

@@ -157,8 +157,7 @@ async function requireEventually<Service>(
   try {
     await cluster.until(condition, finishMsMax);
   } catch (error) {
-    if (!(error instanceof SimulationError) || !error.message.startsWith('not in time'))
-      throw error;
+    if (!(error instanceof SimulationError) || !error.timedOut) throw error;
     const message = `${failureMessage}, even after ${finishMsMax / 1000} s without faults`;
     cluster.findings.report('liveness', message);
   }

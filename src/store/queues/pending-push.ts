@@ -2,7 +2,8 @@
  * One push, from the call to its result. It is an object instead of an async function, which would
  * double the memory of a burst and keep the caller's value alive.
  */
-import { pushItem, write } from '../../primitives/keys.ts';
+import { write } from '../../primitives/keys.ts';
+import { pushItem } from '../../primitives/queue/push-item.ts';
 import type { PreparedPush } from '../keys/write-buffer.ts';
 import type { Receiver } from '../runtime/calls.ts';
 import { fenceOf } from '../runtime/options.ts';

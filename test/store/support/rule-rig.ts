@@ -6,7 +6,6 @@ import { expect } from 'vitest';
 import type { ErrorCode } from '../../../src/base/errors.ts';
 import { type Feature, knownFeatures } from '../../../src/base/features.ts';
 import { KvMachine } from '../../../src/kv/machine.ts';
-import { pushItem } from '../../../src/primitives/keys.ts';
 import { openSession } from '../../../src/primitives/lock.ts';
 import {
   decodeMessage,
@@ -22,6 +21,7 @@ import type { StoreCommand } from '../../../src/primitives/native/store-machine.
 import { getItem } from '../../../src/primitives/queue/inspect.ts';
 import type { ClaimRequest } from '../../../src/primitives/queue/lifecycle.ts';
 import type { Push } from '../../../src/primitives/queue/push.ts';
+import { pushItem } from '../../../src/primitives/queue/push-item.ts';
 import { claimItems } from '../../../src/primitives/queue/work.ts';
 import { scanRows } from '../../../src/primitives/records/record-table.ts';
 import type { Rule } from '../../../src/primitives/view.ts';

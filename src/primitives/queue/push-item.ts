@@ -1,0 +1,15 @@
+/** The store operation for a single push. It is apart from `push.ts`, which `changes.ts` imports. */
+import { applyChanges } from '../changes.ts';
+import { rule } from '../view.ts';
+import { featureOfPush, pushShape } from './push.ts';
+
+/** A write of one push without conditions, in a form that is cheaper to parse. */
+export const pushItem = rule({
+  name: 'push',
+  args: pushShape,
+  needs: featureOfPush,
+  run(view, item, blobs): null {
+    applyChanges(view, { pushes: [item] }, blobs, false);
+    return null;
+  },
+});
