@@ -40,7 +40,8 @@ describe('the package', () => {
 
   it('has types that agree with its code (attw)', () => {
     const attw = tool('@arethetypeswrong', 'cli', 'dist', 'index.js');
-    run(process.execPath, [attw, tarball, '--profile', 'esm-only']);
+    const preload = new URL('./programs/attw-preload.mjs', import.meta.url).href;
+    run(process.execPath, ['--import', preload, attw, tarball, '--profile', 'esm-only']);
   });
 
   it('contains the sources for its source maps, and no tests', () => {
