@@ -5,9 +5,11 @@ import {
   mkdirSync,
   mkdtempSync,
   readdirSync,
+  readFileSync,
   renameSync,
   rmSync,
   symlinkSync,
+  writeFileSync,
 } from 'node:fs';
 import { createRequire } from 'node:module';
 import path from 'node:path';
@@ -75,7 +77,23 @@ async function build(commit: Release, folder: string): Promise<void> {
   await run('tar', ['-xf', path.basename(archive)], { cwd: folder });
   rmSync(archive);
   symlinkSync(path.join(root, 'node_modules'), path.join(folder, 'node_modules'), 'junction');
+  trimBuild(folder);
   await runNode(['--input-type=module', '--eval', buildScript], folder);
+}
+
+/** Tests only run a release's JavaScript, so its type check, types and web pages are left out. */
+function trimBuild(folder: string): void {
+  const file = path.join(folder, 'tsconfig.build.json');
+  const settings = JSON.parse(readFileSync(file, 'utf8'));
+  Object.assign(settings.compilerOptions, {
+    noCheck: true,
+    declaration: false,
+    stripInternal: false,
+    sourceMap: false,
+  });
+  writeFileSync(file, JSON.stringify({ ...settings, include: ['src'] }));
+  const pages = path.join(folder, 'scripts/set-up/page.mjs');
+  writeFileSync(pages, 'export const buildPages = async () => true;');
 }
 
 /** Rejects with the program's error output if it fails. */
