@@ -1,6 +1,8 @@
 /** `npm run demo` in a browser: failover during an order, deploys, scaling, restarts, the console and shutdown. */
 import { existsSync, readdirSync } from 'node:fs';
+import { join } from 'node:path';
 import { expect, onTestFinished, test } from 'vitest';
+import { untilFaultTolerant } from '../package/fault-tolerance.ts';
 import { Program } from '../processes/program.ts';
 import { until } from '../processes/waiting.ts';
 import { browserPages } from './browser.ts';
@@ -17,6 +19,7 @@ async function openDemo() {
 
 test('an order completes and is charged once although its instance is killed', async () => {
   const { demo, url, data, page } = await openDemo();
+  await untilFaultTolerant(join(data, 'bucket'));
 
   // Clicked from inside the page, because a slow driver could miss the step.
   const killed = page.waitForFunction(

@@ -15,7 +15,8 @@ import {
   runnable,
 } from '../docs/guide-examples.ts';
 import { until } from '../processes/waiting.ts';
-import { NewProject } from './new-project.ts';
+import { untilFaultTolerant } from './fault-tolerance.ts';
+import { NewProject, runMsMax } from './new-project.ts';
 import { RuntimeProcesses, type Started } from './runtime-processes.ts';
 
 /** The packages that docs/platforms.md says to leave out of a bundle. */
@@ -36,19 +37,16 @@ function asCommonJs(code: string): string {
   return `(async () => {\n${body}\n})();`;
 }
 
-const sources = {
-  'a tarball': (project: NewProject) => project.tarball(),
-  'a git address': () => `git+file://${root}`,
-};
+const install = ['install', '--no-audit', '--no-fund', '--prefer-offline'];
 
-describe.each(Object.entries(sources))('the package, when installed from %s', (_, sourceFor) => {
+/** Defines a project with nothing but the package, and tests that the first examples run in it. */
+function installedFrom(sourceFor: (project: NewProject) => string): NewProject {
   const project = new NewProject();
   afterAll(() => project.remove());
   beforeAll(() => {
     project.npm('init', '-y');
-    project.npm('install', '--no-audit', '--no-fund', '--prefer-offline', sourceFor(project));
-    // For a git URL, npm installs and builds everything again.
-  }, 900_000);
+    project.npm(...install, sourceFor(project));
+  }, runMsMax);
 
   it.each(firstExamples)('runs the example at $place', async ({ code }) => {
     const plain = (await transformWithOxc(code, 'example.ts')).code;
@@ -56,16 +54,21 @@ describe.each(Object.entries(sources))('the package, when installed from %s', (_
     expect(printed).not.toBe('');
     expect(project.runFile('example.cjs', asCommonJs(plain))).not.toBe('');
   });
+  return project;
+}
+
+describe('the package, when installed from a git address', () => {
+  installedFrom(() => `git+file://${root}`);
 });
 
-describe('installed in a project with tools', () => {
-  const project = new NewProject();
-  afterAll(() => project.remove());
+describe('the package, when installed from a tarball', () => {
+  const project = installedFrom((each) => each.tarball());
+  describe('in a project with tools', () => testWithTools(project));
+});
+
+function testWithTools(project: NewProject): void {
   beforeAll(() => {
-    project.npm('init', '-y');
-    const tools = [typescript, '@types/node@20', 'esbuild@0.28.2'];
-    const tarball = sources['a tarball'](project);
-    project.npm('install', '--no-audit', '--no-fund', '--prefer-offline', tarball, ...tools);
+    project.npm(...install, typescript, '@types/node@20', 'esbuild@0.28.2');
   });
 
   const entryPoints = (): string[] => {
@@ -136,6 +139,7 @@ describe('installed in a project with tools', () => {
       );
 
     await allReceiveAfter(0);
+    await untilFaultTolerant(join(project.folder, 'bucket'));
     const { count, from } = ticks(live.get('a')!).at(-1)!;
     await live.get(from)!.kill();
     live.delete(from);
@@ -151,4 +155,4 @@ describe('installed in a project with tools', () => {
     expect(links.length).toBeGreaterThan(0);
     expect(links.filter((link) => !existsSync(join(home, link)))).toEqual([]);
   });
-});
+}

@@ -7,6 +7,9 @@ import { fileURLToPath } from 'node:url';
 import { npmCommand } from '../../scripts/set-up/install.mjs';
 import { sharedDirectory } from './shared-files.ts';
 
+/** An install from a git URL builds and packs everything, which takes minutes on a busy machine. */
+export const runMsMax = 1_200_000;
+
 export class NewProject {
   readonly folder = mkdtempSync(join(tmpdir(), 'quorate-project-'));
 
@@ -62,7 +65,7 @@ export class NewProject {
   run(command: string, args: readonly string[], { cwd = this.folder, shell = false } = {}): string {
     // npm passes its command to child processes, but a user's shell would not have it set.
     const { npm_command: _, ...env } = process.env;
-    const options = { cwd, shell, env, encoding: 'utf8', timeout: 300_000 } as const;
+    const options = { cwd, shell, env, encoding: 'utf8', timeout: runMsMax } as const;
     const { stdout, stderr, status, signal } = spawnSync(command, args, options);
     if (status !== 0) {
       throw new Error(`${args.join(' ')} ended with ${status ?? signal}:\n${stdout}${stderr}`);

@@ -1,0 +1,19 @@
+/** A replica serves before it votes, so a test that kills one must first wait for the promotions. */
+import { execFile } from 'node:child_process';
+import { fileURLToPath } from 'node:url';
+import { promisify } from 'node:util';
+import { until } from '../processes/waiting.ts';
+
+const cli = fileURLToPath(new URL('../../dist/cli/main.js', import.meta.url));
+
+/** Waits until the self-managing cluster with this bucket directory can lose any one replica. */
+export function untilFaultTolerant(bucket: string): Promise<void> {
+  const args = [cli, 'status', '--bucket', bucket, '--json'];
+  return until('the cluster to tolerate a failure', () =>
+    promisify(execFile)(process.execPath, args).then(
+      ({ stdout }) => JSON.parse(stdout).cluster?.failuresTolerated > 0,
+      // The command fails while there is no leader.
+      () => false,
+    ),
+  );
+}
