@@ -54,7 +54,7 @@ class Asking {
         method: 'POST',
         body: JSON.stringify(what),
         headers,
-        signal: signal ?? AbortSignal.timeout(10_000),
+        signal: signal ?? AbortSignal.timeout(30_000),
       });
     if (!this.authorized) return send(route, body);
     // Logging in is slow, so a token is reused until a request with it fails.
@@ -87,15 +87,19 @@ async function watch(asking: Asking, seen: number[], signal: AbortSignal): Promi
         }
       }
     } catch {
-      await new Promise((resolve) => setTimeout(resolve, 50));
+      // The server is down.
     }
+    await new Promise((resolve) => setTimeout(resolve, 50));
   }
 }
 
 function storeBytes(dataDir: string): number {
   const store = path.join(dataDir, 'store');
   const files = readdirSync(store, { recursive: true, encoding: 'utf8' });
-  return files.reduce((sum, file) => sum + statSync(path.join(store, file)).size, 0);
+  // The server may remove a file meanwhile.
+  const sizeOf = (file: string) =>
+    statSync(path.join(store, file), { throwIfNoEntry: false })?.size;
+  return files.reduce((sum, file) => sum + (sizeOf(file) ?? 0), 0);
 }
 
 test.for(releases)('servers of %s are upgraded one by one', async (release, context) => {
@@ -113,6 +117,8 @@ test.for(releases)('servers of %s are upgraded one by one', async (release, cont
       ...['--listen-client-urls', url, '--advertise-client-urls', url],
       ...['--listen-peer-urls', peer, '--initial-advertise-peer-urls', peer],
       ...['--initial-cluster', names.map((each, at) => `${each}=${peers[at]}`).join()],
+      // A stall must not cause an election: adding a lease, role or user cannot be retried.
+      '--election-timeout=5000',
     ];
     const program = path.join(checkout, 'dist/cli/main.js');
     const server = new Program(name, program, flags, 'ready to serve client requests');
@@ -164,6 +170,7 @@ test.for(releases)('servers of %s are upgraded one by one', async (release, cont
   const load = new Load((n) => put('load', `${n}`));
   const seen: number[] = [];
   const stop = new AbortController();
+  onTestFinished(() => stop.abort());
   const watching = watch(new Asking(urls.toReversed(), true), seen, stop.signal);
   for (const [i, checkout] of rollout(release, released)) {
     if (checkout === released && bulkRevision === undefined) {

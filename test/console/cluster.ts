@@ -13,11 +13,14 @@ export class WatchedCluster {
   }
 
   static async start(flags: readonly string[]): Promise<WatchedCluster> {
-    // Otherwise membership changes are rejected until all members have been connected for five
-    // seconds.
-    return new WatchedCluster(
-      await QuorateCluster.start(3, ['--strict-reconfig-check=false', ...flags]),
-    );
+    const common = [
+      // Otherwise membership changes are rejected until all members have been connected for five
+      // seconds.
+      '--strict-reconfig-check=false',
+      // A stalled process must not cause an election, which would fail an action or move the leader.
+      '--election-timeout=5000',
+    ];
+    return new WatchedCluster(await QuorateCluster.start(3, [...common, ...flags]));
   }
 
   /** The URL of a member's console. */

@@ -17,6 +17,8 @@ import type { Runtime } from './runtimes.ts';
 
 const cli = '../node_modules/quorate/dist/cli/main.js';
 const record = { key: btoa('hello'), value: btoa('world') };
+/** A stalled process must not cause an election, which would fail the calls in flight. */
+const patientElections = '--election-timeout=5000';
 
 type Server = Started & { readonly url: string };
 
@@ -91,7 +93,7 @@ async function serve(
       `--listen-client-urls=${url}`,
       `--advertise-client-urls=${url}`,
     ];
-    return { url, ...processes.start(cli, 'serve', ...identity, ...listen) };
+    return { url, ...processes.start(cli, 'serve', ...identity, ...listen, patientElections) };
   });
   await healthy(servers);
   return servers;

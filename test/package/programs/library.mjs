@@ -3,14 +3,15 @@ import assert from 'node:assert/strict';
 
 const [part, target = ''] = process.argv.slice(2);
 const large = 'x'.repeat(200_000);
+const patient = { timeoutMs: 60_000, sessionTtlMs: 60_000 };
 
 if (part === 'gossip') await gossip();
 else {
   const { connectStore, openStore } = await import('quorate/store');
   const store =
     part === 'connect'
-      ? connectStore({ endpoints: [target] })
-      : await openStore({ name: 'a', dataDir: target, listen: '127.0.0.1:0' });
+      ? connectStore({ ...patient, endpoints: [target] })
+      : await openStore({ ...patient, name: 'a', dataDir: target, listen: '127.0.0.1:0' });
   if (part !== 'read') await store.lock('large', () => store.put('large', large));
   const values = await Promise.all(Array.from({ length: 20 }, () => store.get('large')));
   assert.ok(values.every((value) => value === large));
