@@ -7,6 +7,7 @@ import type { Page } from 'playwright-core';
 import { afterAll, expect, test } from 'vitest';
 import { cell, machine } from '../../src/index.ts';
 import { SimulationFailure, simulate } from '../../src/sim.ts';
+import { patienceMs } from '../processes/waiting.ts';
 import { browserPages } from './browser.ts';
 
 const pages = browserPages();
@@ -57,7 +58,7 @@ test('clicks elect, stop and replace a leader, and a link restores the view', as
   const link = await page.evaluate<string>('navigator.clipboard.readText()');
   const there = await pages.open(link);
   await there.getByText(/^event [1-9]/).waitFor();
-  expect(await seen(there)).toEqual(await seen(page));
+  await expect.poll(() => seen(there), { timeout: patienceMs }).toEqual(await seen(page));
 });
 
 const account = machine({

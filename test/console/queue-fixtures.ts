@@ -9,7 +9,7 @@ import type { Logger } from '../../src/ports/logger.ts';
 import { connectStore, openStore, type Store } from '../../src/store.ts';
 import { QuorateCluster } from '../etcd/quorate-process.ts';
 import { freePorts } from '../processes/ports.ts';
-import { until } from '../processes/waiting.ts';
+import { patientStore, until } from '../processes/waiting.ts';
 
 export const markup = '<img src=x onerror=alert(1)>';
 
@@ -30,7 +30,7 @@ export async function deploy(
   if (kind === 'server' || kind === 'connected') {
     const cluster = await QuorateCluster.start(1, ['--ui=write']);
     const endpoints = cluster.urls[0]!;
-    const store = connectStore({ endpoints, logger });
+    const store = connectStore({ ...patientStore, endpoints, logger });
     onTestFinished(() => store.close().then(() => cluster.stop()));
     const url = kind === 'server' ? `${endpoints}/ui/` : await mount(store);
     return { store, url, flags: ['--endpoints', endpoints] };
@@ -38,7 +38,8 @@ export async function deploy(
   const directory = await temporaryDirectory();
   const listen = `127.0.0.1:${(await freePorts(1))[0]}`;
   const thread = kind === 'thread';
-  const store = await openStore({ name: 'a', dataDir: directory.path, listen, thread, logger });
+  const options = { name: 'a', dataDir: directory.path, listen, thread, logger };
+  const store = await openStore({ ...patientStore, ...options });
   onTestFinished(() => store.close().then(() => directory.remove()));
   return { store, url: await mount(store), flags: ['--member', listen] };
 }

@@ -27,6 +27,8 @@ async function mounted(call: string) {
     method: 'POST',
     headers: { 'content-type': 'application/json' },
   });
+  // A reset connection is reported on the request too, even after its response has begun.
+  request.on('error', () => {});
   const send = async (fields: object): Promise<http.IncomingMessage> =>
     (await once(request.end(JSON.stringify(fields)), 'response'))[0];
   return { store, authorize, request, send };

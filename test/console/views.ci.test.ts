@@ -134,7 +134,7 @@ test('disarms an alarm, downloads a snapshot and compacts history', async () => 
 test('shows a killed leader, keeps working, and replaces the member', async () => {
   const page = await pages.open(cluster.page());
   await page.getByText('3 of 3 voters online').waitFor();
-  if ((await row(page, 'm3').getByText('Leader').count()) === 0) {
+  if ((await row(page, 'm3').getByText('Leader', { exact: true }).count()) === 0) {
     await row(page, 'm3').getByRole('button', { name: 'Make leader' }).click();
     await confirm(page, 'Make leader');
     await page.getByRole('heading', { name: 'm3 is the leader' }).waitFor();
@@ -156,10 +156,13 @@ test('shows a killed leader, keeps working, and replaces the member', async () =
   await row(page, 'm4').getByText('Learner').waitFor();
   await row(page, 'm4').getByRole('button', { name: 'Promote' }).click();
   const dialog = page.getByRole('dialog');
+  const promote = (disabled: boolean) => dialog.getByRole('button', { name: 'Promote', disabled });
   await until('the newcomer has caught up, and votes', async () => {
-    const again = dialog.getByRole('button', { name: 'Promote' });
-    if (await again.isEnabled({ timeout: 100 }).catch(() => false)) await again.click();
-    return (await row(page, 'm4').getByText('Follower').count()) > 0;
+    // The dialog may close at any moment while its request is in flight.
+    if (await promote(true).isVisible()) return false;
+    if (await row(page, 'm4').getByText('Follower').isVisible()) return true;
+    if (await promote(false).isVisible()) await promote(false).click();
+    return false;
   });
   // The dialog stays open if the response arrived too late to confirm success.
   if ((await dialog.count()) > 0) await dialog.getByRole('button', { name: 'Cancel' }).click();
