@@ -57,8 +57,9 @@ async function expectWhole(
     expect(await group.queries.all()).toEqual(inventory);
     expect(group.machine.hash()).toBe(facts.embedded.groups[name]!.hash);
   }
-  expect(tickets.machine.activeVersion).toBe(2);
+  // Only a query ensures that this member has applied the group's log.
   expect(await tickets.queries.sold()).toBe(7);
+  expect(tickets.machine.activeVersion).toBe(2);
   expect(await tickets.queries.doubled()).toBe(14);
   // It was reset to 0 when version 2 became active, and a logged upgrade replays unchanged.
   expect(await tickets.queries.seats()).toBe(release === '0.1' ? 100 : 0);

@@ -8,7 +8,8 @@ import { plantedBugs } from './catalogue.ts';
 const program = fileURLToPath(new URL('../../dist/test/planted-bugs/main.js', import.meta.url));
 
 describe('planted bugs', () => {
-  it('are all caught', () => {
+  // The hunts take six minutes while other tests run, which is too close to the default timeout.
+  it('are all caught', { timeout: 1_200_000 }, () => {
     expect(existsSync(program)).toBe(true);
     const { stdout, status } = spawnSync(process.execPath, [program], { encoding: 'utf8' });
     expect(stdout).toMatch(new RegExp(`\\n${plantedBugs.length} passed, 0 failed\\n$`));

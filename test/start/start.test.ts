@@ -15,20 +15,21 @@ const root = path.resolve(import.meta.dirname, '../..');
 
 class Started {
   output = '';
+  /** True until the process has exited and all its output has been read. */
+  running = true;
   readonly #process: ChildProcess;
 
   constructor(args: readonly string[]) {
     const child = spawn(process.execPath, [path.join(root, 'scripts/start.mjs'), ...args]);
     this.#process = child;
+    child.once('close', () => {
+      this.running = false;
+    });
     for (const stream of [child.stdout, child.stderr]) {
       stream.on('data', (bytes: Buffer) => {
         this.output += bytes.toString();
       });
     }
-  }
-
-  get running(): boolean {
-    return this.#process.exitCode === null && this.#process.signalCode === null;
   }
 
   async ready(): Promise<this> {
@@ -102,7 +103,13 @@ describe('npm start', () => {
     process.kill(pids[killed]!, 'SIGKILL');
     const rest = addresses.filter((_, i) => i !== killed);
     const body = '{"Key":"hello","Value":"large"}';
-    expect((await request(`${rest[0]}/`, 'PUT', body)).status).toBe(204);
+    // On a busy machine, the election can outlast the request's timeout.
+    let status = 0;
+    await until('a new leader', async () => {
+      ({ status } = await request(`${rest[0]}/`, 'PUT', body));
+      return status !== 503;
+    });
+    expect(status).toBe(204);
     expect((await request(`${rest[1]}/hello`)).text).toBe('large');
     await until('the killed one', async () => {
       const answer = await request(`${addresses[killed]}/hello`).catch(() => undefined);
