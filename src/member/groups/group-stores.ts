@@ -14,8 +14,12 @@ export class GroupStores {
   readonly #disk: Disk;
   readonly #renewal: Renewal;
   readonly #open = new Map<string, OrderedStore>();
-  /** The sweep of deleted groups' stores. Opening a store waits for it. */
-  #sweeping: Promise<void> = Promise.resolve();
+  readonly #opening = new Set<string>();
+  /**
+   * Sweeps and removals run one at a time, and opening a store waits for them. Otherwise a store
+   * could be opened again while it is being deleted.
+   */
+  #removing: Promise<void> = Promise.resolve();
   /** Stores that are being opened, closed or removed. */
   readonly #inFlight = new Set<Promise<unknown>>();
   #closed = false;
@@ -35,18 +39,23 @@ export class GroupStores {
     mayRemain: (name: string) => boolean,
     isRemoved: (group: GroupId) => boolean,
   ): Promise<void> {
-    const before = this.#sweeping.catch(() => {});
-    this.#sweeping = before.then(async () => {
+    return this.#enqueue(async () => {
       for (const name of await this.#names()) {
-        if (this.#closed || this.#open.has(name) || mayRemain(name)) continue;
+        const isInUse = this.#open.has(name) || this.#opening.has(name);
+        if (this.#closed || isInUse || mayRemain(name)) continue;
         const store = await this.#openStore(name);
         this.#open.set(name, store);
         const mark = new LayeredStore(store).mark();
-        if (mark === undefined || isRemoved(keptGroup(mark.state))) await this.removeOpen(name);
+        if (mark === undefined || isRemoved(keptGroup(mark.state))) await this.#remove(name);
         else await this.close(name);
       }
     });
-    return this.#sweeping;
+  }
+
+  #enqueue(removal: () => Promise<void>): Promise<void> {
+    // The caller of the previous removal gets its error.
+    this.#removing = this.#removing.then(removal, removal);
+    return this.#removing;
   }
 
   /** Names of groups that have a store here. */
@@ -66,12 +75,18 @@ export class GroupStores {
   }
 
   async #openOnce(group: string): Promise<OrderedStore> {
-    await this.#sweeping.catch(() => {});
+    await this.#removing.catch(() => {});
     this.#checkOpen();
     if (this.#open.has(group)) {
       throw new QuorateError('group-open', `group ${group} is already open on this member`);
     }
-    const store = await this.#openStore(group);
+    this.#opening.add(group);
+    let store: OrderedStore;
+    try {
+      store = await this.#openStore(group);
+    } finally {
+      this.#opening.delete(group);
+    }
     this.#open.set(group, store);
     // closeAll() is waiting for this call, and closes the store.
     this.#checkOpen();
@@ -103,7 +118,7 @@ export class GroupStores {
 
   /** Deletes a group's open store and its data. Does nothing if it has no open store. */
   removeOpen(group: string): Promise<void> {
-    return this.#track(this.#remove(group));
+    return this.#track(this.#enqueue(() => this.#remove(group)));
   }
 
   async #remove(group: string): Promise<void> {
@@ -118,7 +133,7 @@ export class GroupStores {
 
   async closeAll(): Promise<void> {
     this.#closed = true;
-    await this.#sweeping.catch(() => {});
+    await this.#removing.catch(() => {});
     while (this.#inFlight.size > 0) await Promise.allSettled(this.#inFlight);
     await Promise.all([...this.#open.keys()].map((group) => this.close(group)));
   }
