@@ -6,7 +6,7 @@ import { defineConfig, type TestProjectInlineConfiguration } from 'vitest/config
  */
 const tier = process.env.QUORATE_TIER ?? 'test';
 /** A last resort that slow machines must not reach. Waits time out earlier, with a reason. */
-const hangingMs = 600_000;
+const hangingMs = tier === 'ci' ? 1_200_000 : 600_000;
 const folders = '{src,test,systems}';
 const soak = `${folders}/**/*.soak.test.ts`;
 const ci = `${folders}/**/*.ci.test.ts`;

@@ -80,6 +80,7 @@ function memberProgress(member: number, progress: Progress, learner: boolean): M
     next: progress.next,
     paused: progress.paused,
     active: progress.active,
+    wasActive: progress.wasActive,
     learner,
     pendingSnapshot: progress.pendingSnapshot,
     inflightMessages: progress.inflights.messages,

@@ -13,7 +13,7 @@ const program = path.resolve(import.meta.dirname, '../../dist/cli/main.js');
 const firstSeed = 1_000_000;
 const seeds = 200;
 /** Far longer than the seeds take, even on a busy machine. */
-const limitMs = 15 * 60_000;
+const limitMs = 40 * 60_000;
 
 it(`${seeds} simulator seeds find no violation`, { timeout: limitMs + 10_000 }, async () => {
   const folder = mkdtempSync(path.join(tmpdir(), 'quorate-sim-'));

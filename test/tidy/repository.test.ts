@@ -20,7 +20,8 @@ import { importsResolve, noCycles, noDeadFiles } from './rules/reach.ts';
 import { hostIndependence } from './rules/replicated.ts';
 
 const root = fileURLToPath(new URL('../..', import.meta.url));
-const project = readProject(root, [...Object.values(programs), 'src/worker/main.ts']);
+const startedByPath = ['src/worker/main.ts', 'test/soak/property-seed.ts'];
+const project = readProject(root, [...Object.values(programs), ...startedByPath]);
 
 it('loads the source and configuration files of the repository', () => {
   expect([...project.files.keys()].filter(isSource)).toContain('src/base/assert.ts');
