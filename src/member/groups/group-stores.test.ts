@@ -48,3 +48,16 @@ it('opens the store of a new group only after the old one of that name has been 
   await Promise.all([stores.removeOpen('g'), stores.open('g')]);
   expect(events).toEqual(['open', 'removed', 'open']);
 });
+
+it('also waits for a removal that begins right after the call to open', async () => {
+  const { events, stores } = rig();
+  await stores.open('g');
+  await Promise.all([stores.open('g'), stores.removeOpen('g')]);
+  expect(events).toEqual(['open', 'removed', 'open']);
+});
+
+it('opens a store only once for concurrent calls', async () => {
+  const { events, stores } = rig();
+  const [, second] = await Promise.allSettled([stores.open('g'), stores.open('g')]);
+  expect([events, second]).toMatchObject([['open'], { reason: { code: 'group-open' } }]);
+});

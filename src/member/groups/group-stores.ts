@@ -75,9 +75,13 @@ export class GroupStores {
   }
 
   async #openOnce(group: string): Promise<OrderedStore> {
-    await this.#removing.catch(() => {});
+    // More removals may be queued during the wait.
+    for (let awaited: unknown; awaited !== this.#removing; ) {
+      awaited = this.#removing;
+      await this.#removing.catch(() => {});
+    }
     this.#checkOpen();
-    if (this.#open.has(group)) {
+    if (this.#open.has(group) || this.#opening.has(group)) {
       throw new QuorateError('group-open', `group ${group} is already open on this member`);
     }
     this.#opening.add(group);
