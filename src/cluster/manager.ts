@@ -241,7 +241,14 @@ export class Manager implements MemberManager {
     const { records } = this.#keeper!;
     const record = this.#keeper!.record!;
     const { archiver } = this.#backup;
-    const init = { ...this.#init, records, record, deadlineMs, stop: this.#stop };
+    const init = {
+      ...this.#init,
+      records,
+      record,
+      deadlineMs,
+      stop: this.#stop,
+      lacksBackup: false,
+    };
     await prepareSeal(init, async (signal) => ({
       groups: await archiver.flush(signal),
       clockOffsetMs: await readAnchor(ports.disk),
@@ -379,7 +386,8 @@ export class Manager implements MemberManager {
   }
 
   async #noteFirstBackup(): Promise<void> {
-    const { directory, storeId, lacksBackup } = this.#init;
+    const { directory, lacksBackup } = this.#init;
+    const storeId = this.#keeper?.record?.storeId ?? this.storeId;
     // A member that is leaving or has stopped writes its own marker, which must not be overwritten.
     const isRunning = !this.isLeaving && !this.#stop.aborted;
     if (this.#needsFirstBackup && lacksBackup && isRunning) await directory.mark({ storeId });
@@ -421,7 +429,9 @@ export class Manager implements MemberManager {
       const verdict = this.#coordinator.answer(
         isTooEarly ? { ...request, joins: 'never' } : request,
       );
-      return isUploading ? { ...verdict, pending: 'the first backup is not complete' } : verdict;
+      return isUploading
+        ? { ...verdict, pending: 'the first backup is not complete', lacksBackup: isTooEarly }
+        : verdict;
     }
     if (leader === NO_MEMBER || isForwarded) throw noLeaderError(SYSTEM_GROUP, leader);
     if (!engine.knows('assigned-voters')) return this.#unmanagedVerdict(request);

@@ -77,6 +77,8 @@ export interface Verdict {
   readonly admittedAs?: string | undefined;
   /** Why the cluster could not survive the loss of a replica yet. Absent if it could. */
   readonly pending?: string | undefined;
+  /** The bucket has no backup of the store yet, so not even a client may use it. */
+  readonly lacksBackup?: boolean | undefined;
   /** The leaving members that don't vote, and are about to be removed. */
   readonly released?: readonly MemberId[];
   /**

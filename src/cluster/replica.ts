@@ -186,6 +186,7 @@ export class ClusterReplica {
       const { claimsAfter, archive } = marker;
       const claim = { storeId: marker.storeId!, clusterId, claimsAfter, archive };
       if (claimState(record, claim) !== 'lost') return this.#claim(identity, marker, claim, record);
+      this.#isClaimInDoubt = false;
       // This replica lost the race to bootstrap. Delete its empty cluster, which would otherwise
       // claim the bucket if the record went missing.
       if (claimsAfter === 0) await directory!.discard(record!.storeId);
@@ -303,7 +304,9 @@ export class ClusterReplica {
     const { admittedAs: name, pending, clusterId } = verdict;
     this.#clusterId = clusterId;
     await directory?.clearBootstrapRequest();
-    this.#isReady ||= settings.isClient || (name === undefined && pending === undefined);
+    this.#isReady ||= settings.isClient
+      ? verdict.lacksBackup !== true
+      : name === undefined && pending === undefined;
     onConnection?.(this.#finder.connection, this.#isReady);
     if (name === undefined) {
       if (!this.#isReady && !this.#hasServed)

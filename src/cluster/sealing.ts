@@ -21,6 +21,8 @@ export interface SealInit {
   readonly record: ClusterRecord;
   readonly directory: ReplicaDirectory;
   readonly deadlineMs: number;
+  /** The store will still have no backup after the upload. */
+  readonly lacksBackup?: boolean | undefined;
   /** Fires if the member stops. */
   readonly stop: CancelSignal;
 }
@@ -44,7 +46,7 @@ export async function prepareSeal(
       return upload(signal);
     });
     const { storeId, epoch, archive } = record;
-    await directory.mark({ storeId, claimsAfter: epoch, archive });
+    await directory.mark({ storeId, claimsAfter: epoch, archive, lacksBackup: init.lacksBackup });
     member.addCleanup(() => seal(init, sealed).catch((error) => reportUnsealed(member, error)));
   } catch (error) {
     reportUnsealed(member, error);

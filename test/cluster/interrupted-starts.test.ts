@@ -44,6 +44,17 @@ test('no other replica serves if the first one stalls before the first backup', 
   expect(others.map(({ store }) => store)).toEqual([undefined, undefined]);
 });
 
+test("a replica with the role 'client' waits for the first backup too", async () => {
+  const cluster = new ClusterWorld();
+  const resumeUploads = hangUploads(cluster);
+  const first = cluster.start();
+  const client = cluster.start({ cluster: { role: 'client' } });
+  await cluster.pass(3_000);
+  expect(client.store).toBeUndefined();
+  resumeUploads();
+  await cluster.run(Promise.all([first.opened, client.opened]));
+});
+
 test('a voter that is stopped while it restarts warns that its directory is still needed', async () => {
   const cluster = new ClusterWorld();
   const [first] = await cluster.scaleUp(1);
