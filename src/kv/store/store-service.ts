@@ -57,9 +57,10 @@ const retryMs = 250;
 /**
  * The members of a new cluster agree on their features a moment after the first election. A slow
  * member can delay that, so the wait lasts until `afterStartMs` unless some member runs an old
- * release. A store that is used before then stays in compatibility mode.
+ * release. A store that is used before they agree stays in compatibility mode. The wait must end
+ * well within the timeout of a first call.
  */
-const featureWait = { times: 60, eachMs: 25, afterStartMs: 8_000 };
+const featureWait = { times: 60, eachMs: 25, afterStartMs: 4_000 };
 
 export class StoreService {
   readonly #host: StoreHost;

@@ -11,7 +11,7 @@ it('a new store supports workflows even if one member stalls for seconds right a
     limitMs: 60_000,
   });
   slow.pause();
-  w.world.after(5_000, 'resume', () => slow.resume());
+  w.world.after(3_500, 'resume', () => slow.resume());
   const { store } = await w.run(first!);
   await w.run(store.counter('n').add());
   await w.pass(6_000);
