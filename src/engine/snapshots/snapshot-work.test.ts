@@ -5,6 +5,7 @@ import { DiskModel } from '../../../test/engine/disk-model.ts';
 import { emptyConfiguration } from '../../raft/configuration.ts';
 import { emptyBytes } from '../../raft/entry.ts';
 import type { Replica } from '../group/replica.ts';
+import { snapshotDirectory } from '../log/format.ts';
 import { SnapshotWork } from './snapshot-work.ts';
 
 describe('a snapshot for a disconnected member', () => {
@@ -41,5 +42,31 @@ describe('a machine that is installing a snapshot', () => {
       work.endOfTurn([{ ...facts, isInstalling: true } as unknown as Replica]);
       expect(saved).toEqual([]);
     }
+  });
+});
+
+describe('a group that is removed during a snapshot', () => {
+  it.each([
+    ['being written', 1],
+    ['being synced and renamed', 2],
+  ])('leaves no file behind if it is %s', (_, turns) => {
+    const model = new DiskModel();
+    const context = contextOf(model);
+    const work = new SnapshotWork(context);
+    const replica = {
+      id: 4,
+      machine: { snapshot: () => [Uint8Array.of(1)].values() },
+      state: { encode: () => [].values() },
+      configuration: emptyConfiguration,
+      appliedIndex: 9,
+      appliedTerm: 2,
+      bytesSinceSnapshot: 2 ** 30,
+      snapshotBegun: () => {},
+    } as unknown as Replica;
+    for (let turn = 0; turn < turns; turn++) work.endOfTurn([replica]);
+    expect(work.making.get(replica)?.finishing).toBe(turns === 2);
+    work.remove(4, replica, () => {});
+    model.settle(context.disk);
+    expect(model.perform({ type: 'list', path: snapshotDirectory })).toEqual([]);
   });
 });

@@ -264,7 +264,9 @@ export class SnapshotWork {
 
   /** Aborts the snapshot being created, for example because one from the leader supersedes it. */
   #abort(replica: Replica): void {
-    this.making.get(replica)?.chunks.return?.();
+    const making = this.making.get(replica);
+    making?.chunks.return?.();
+    if (making?.finishing === false) making.writer.abandon();
     this.making.delete(replica);
   }
 
@@ -310,6 +312,9 @@ export class SnapshotWork {
       if (error.code === 'disk-sync-failed') this.#context.stop(error);
     } else if (current) {
       this.#made(writer.metadata);
+    } else if (this.#context.log.group(group) === undefined) {
+      // The group was removed while the file still had its temporary name.
+      this.#removeOld(group, Infinity);
     }
   }
 
