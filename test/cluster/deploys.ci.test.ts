@@ -50,7 +50,7 @@ test.each([1, 2, 3])(
   'replaces %i replicas one by one, and then all together, without a failed call',
   async (count) => {
     const cluster = new ClusterWorld(count);
-    const audit = new Audit(cluster);
+    const audit = new Audit(cluster, 50);
     for (const old of await cluster.scaleUp(count)) {
       await cluster.scaleUp(1);
       await stopAll(cluster, [old]);

@@ -58,7 +58,10 @@ export class OneValueProcess {
   }
 
   async request(pathName: string, init?: RequestInit): Promise<{ status: number; text: string }> {
-    const response = await fetch(this.url + pathName, init);
+    // The server may close an idle connection just as it is reused.
+    const headers = new Headers(init?.headers);
+    headers.set('connection', 'close');
+    const response = await fetch(this.url + pathName, { ...init, headers });
     return { status: response.status, text: await response.text() };
   }
 

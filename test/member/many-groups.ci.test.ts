@@ -4,12 +4,13 @@ import type { Group } from '../../src/index.ts';
 import { until } from '../processes/waiting.ts';
 import { Count, quietCluster } from './counting.ts';
 import { bytes } from './journal.ts';
+import { steady } from './steady.ts';
 
 const groupsCount = 2000;
 const openedAtOnce = 250;
 
 test('two thousand groups: one connection per peer, one sync per batch, quiet when idle', async () => {
-  const cluster = await quietCluster({ requestTimeoutMs: 60_000 });
+  const cluster = await quietCluster(steady({ quiesceAfterTicks: 20 }, 50));
   try {
     const groups: Group<Count>[] = [];
     for (let n = 0; n < groupsCount; n += openedAtOnce) {
