@@ -12,7 +12,7 @@ describe('assert', () => {
     );
   });
 
-  it('reports the unexpected value', () => {
+  it('unreachable() throws an error that names the unexpected value', () => {
     expect(() => unreachable('observer' as never, 'role')).toThrow('unexpected role: "observer"');
   });
 });

@@ -16,7 +16,7 @@ it('round-trips integers in their shortest encoding', () => {
   );
 });
 
-it('accepts only 0 and 1 as flags', () => {
+it('ByteReader reads only the bytes 0 and 1 as booleans, and throws on any other', () => {
   const reader = new ByteReader(new ByteWriter().flag(true).flag(false).byte(2).finish());
   expect([reader.flag(), reader.flag()]).toEqual([true, false]);
   expect(() => reader.flag()).toThrow('invalid boolean byte 2');
@@ -28,7 +28,7 @@ it('rejects integers of 2^53 or more, and overlong encodings', () => {
   expect(() => new ByteReader(Uint8Array.of(128, 0)).number()).toThrow(/overlong/);
 });
 
-it('returns views and never reads past the input', () => {
+it('ByteReader returns bytes without copying, and throws if a length exceeds the remaining input', () => {
   const input = new ByteWriter().bytes(Uint8Array.of(1, 2, 3)).finish();
   expect(new ByteReader(input).bytes().buffer).toBe(input.buffer);
   expect(() => new ByteReader(Uint8Array.of(4, 1, 2, 3)).bytes()).toThrow(

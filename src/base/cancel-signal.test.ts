@@ -31,7 +31,7 @@ test('a listener that throws does not prevent the others from running', () => {
   expect(heard).toBe(true);
 });
 
-test('reacts once to the first of several signals, even one that already fired', () => {
+test('whenFired() calls its listener once, for the first of several signals to fire, even if that one fired earlier', () => {
   const heard: unknown[] = [];
   const [a, b] = [new CancelController(), new CancelController()];
   whenFired([undefined, a, b], (reason) => heard.push(reason));

@@ -33,7 +33,7 @@ describe('CRC32C', () => {
     );
   });
 
-  test('resumes from any offset, and reads no byte outside its range', () => {
+  test('checksums any byte range, either in one call or continued from the checksum of its first half', () => {
     fc.assert(
       fc.property(fc.uint8Array({ maxLength: 100 }), fc.nat(), fc.nat(), (bytes, x, y) => {
         const start = x % (bytes.length + 1);

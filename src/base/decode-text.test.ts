@@ -12,11 +12,11 @@ test.each([
   ['UTF-16 with a BOM', utf16('\uFEFF')],
   ['big-endian UTF-16', swapped(utf16(''))],
   ['big-endian UTF-16 with a BOM', swapped(utf16('\uFEFF'))],
-])('decodes to the same text: %s', (_name, bytes) => {
+])('decodeText() returns the original text for input encoded as %s', (_name, bytes) => {
   expect(decodeText(bytes)).toBe(text);
 });
 
-test('decodes inputs of up to two bytes', () => {
+test('decodeText() decodes inputs of zero, one and two bytes', () => {
   expect([[], [65], [65, 66]].map((bytes) => decodeText(Uint8Array.from(bytes)))).toEqual([
     '',
     'A',

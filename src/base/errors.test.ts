@@ -3,7 +3,7 @@ import { type ErrorCode, errorCodes, QuorateError } from './errors.ts';
 import { etcdErrorCodes } from './etcd-error-codes.ts';
 
 describe('QuorateError', () => {
-  it('takes retryable from the code table', () => {
+  it('sets `retryable` to the value that the table of error codes gives for its code', () => {
     for (const code of Object.keys(errorCodes) as ErrorCode[]) {
       expect(new QuorateError(code, 'why').retryable).toBe(errorCodes[code].retryable);
     }
@@ -24,11 +24,14 @@ describe('QuorateError', () => {
   });
 });
 
-describe('the table of codes', () => {
-  it.each(Object.entries(errorCodes))('%s is in kebab-case and has a meaning', (code, line) => {
-    expect(code).toMatch(/^[a-z]+(-[a-z]+)*$/);
-    // The key-value service's meanings are etcd's own texts.
-    if (code in etcdErrorCodes) expect(line.meaning).not.toMatch(/^etcdserver|^$/);
-    else expect(line.meaning).toMatch(/^[A-Z].*\.$/s);
-  });
+describe('the table of error codes', () => {
+  it.each(Object.entries(errorCodes))(
+    'has the code %s in kebab-case, with a description',
+    (code, line) => {
+      expect(code).toMatch(/^[a-z]+(-[a-z]+)*$/);
+      // The key-value service's meanings are etcd's own texts.
+      if (code in etcdErrorCodes) expect(line.meaning).not.toMatch(/^etcdserver|^$/);
+      else expect(line.meaning).toMatch(/^[A-Z].*\.$/s);
+    },
+  );
 });

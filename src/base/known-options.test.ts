@@ -35,7 +35,7 @@ it.each([
   ['options that resemble no known one', { port: 80, historyMs: 5, to: 'x' }],
   ['a near miss of an option that is also given', { name: 'a', names: ['a', 'b'] }],
   ['a misspelt option that is undefined', { clients: undefined }],
-])('the check for misspelt options accepts %s', (_, given) => {
+])('the check for misspelt options does not throw for %s', (_, given) => {
   expect(() => checkOptions(given, known)).not.toThrow();
 });
 
@@ -46,17 +46,20 @@ it.each([null, undefined, 'a', 5])('rejects %s, which is not an options object',
 it.each([
   ['tz', 'the options are timeoutMs, '],
   ['priorty', 'did you mean `priority`?'],
-])('warns once about %s, which resembles no released option', (name, hint) => {
-  warn.mockClear();
-  for (const value of [1, 2]) checkOptions({ [name]: value, logger }, known);
-  expect(warn).toHaveBeenCalledExactlyOnceWith(
-    {},
-    expect.stringContaining(`\`${name}\` is ignored: ${hint}`),
-  );
-});
+])(
+  'warns once, instead of throwing, about the unknown option %s, which is not a misspelling of a released option',
+  (name, hint) => {
+    warn.mockClear();
+    for (const value of [1, 2]) checkOptions({ [name]: value, logger }, known);
+    expect(warn).toHaveBeenCalledExactlyOnceWith(
+      {},
+      expect.stringContaining(`\`${name}\` is ignored: ${hint}`),
+    );
+  },
+);
 
 it.each([{ match: 'a*' }, { match: undefined }, /a/, new Set(['a'])])(
-  'rejects %o in a destructive call',
+  'the strict options check, used by calls that delete data, rejects the options argument %o',
   (given) => {
     expect(() => checkOptionsStrictly(given, known)).toThrow(
       expect.objectContaining({ code: 'invalid-config' }),
@@ -96,7 +99,7 @@ it.each([
   ['list', 'a', 'list is "a": it must be a list'],
   ['facts', 5, 'facts is 5: it must be an object'],
   ['on', 'dsik', 'on is "dsik": it must be one of memory, disk'],
-])('rejects a wrong type for %s: %s', (name, value, message) => {
+])('rejects the option `%s` when it has the wrongly typed value %s', (name, value, message) => {
   expect(() => checkOptions({ [name]: value }, kinds)).toThrow(message);
 });
 

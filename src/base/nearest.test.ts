@@ -14,6 +14,6 @@ test.each([
   ['x', undefined],
   ['pt', undefined],
   ['', undefined],
-])('for %s suggests %s', (given, meant) => {
+])('for the mistyped command "%s", the closest known command is %s', (given, meant) => {
   expect(nearest(given, commands)).toBe(meant);
 });

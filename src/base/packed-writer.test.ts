@@ -2,7 +2,7 @@ import { expect, test } from 'vitest';
 import { ByteReader } from './binary.ts';
 import { PackedWriter } from './packed-writer.ts';
 
-test('a finished byte string is unaffected by later writes', () => {
+test('bytes returned by finish() are unaffected by later writes to the shared buffer', () => {
   const packed = new PackedWriter();
   const texts = Array.from({ length: 300 }, (_, at) => `${at}`.repeat(at));
   const written = texts.map((text) => {

@@ -13,11 +13,11 @@ function extended<Result>(prototype: object, name: string, value: unknown, run: 
   }
 }
 
-it('parsed objects keep Object.prototype if nothing was added to it', () => {
+it('parseJson() returns ordinary objects when nothing has been added to Object.prototype', () => {
   expect(Object.getPrototypeOf(parseJson('{}'))).toBe(Object.prototype);
 });
 
-it('an absent field reads as undefined even if Object.prototype gains that name later', () => {
+it('a field missing from parsed JSON reads as undefined even if Object.prototype has a property of that name', () => {
   const older: { items: { ttlMs?: number }[] } = { items: [{}] };
   const read = extended(Object.prototype, 'ttlMs', 1, () => {
     const parsed = parseJson('{"items":[{}]}') as typeof older;
@@ -29,15 +29,18 @@ it('an absent field reads as undefined even if Object.prototype gains that name 
 it.each([
   ['Object', Object.prototype],
   ['Array', Array.prototype],
-])('ignores toJSON and other names on %s.prototype', (_, prototype) => {
-  const value = { list: [1, undefined, {}], at: new Date(0), own: { toJSON: () => ['own'] } };
-  const write = () => stringifyJson(value);
-  expect(extended(prototype, 'toJSON', () => 'wrong', write)).toBe(JSON.stringify(value));
-  const look = () => [has([], 'code'), has({ code: 1 }, 'code')];
-  expect(extended(prototype, 'code', 1, look)).toEqual([false, true]);
-});
+])(
+  'stringifyJson() and has() ignore toJSON and other properties added to %s.prototype',
+  (_, prototype) => {
+    const value = { list: [1, undefined, {}], at: new Date(0), own: { toJSON: () => ['own'] } };
+    const write = () => stringifyJson(value);
+    expect(extended(prototype, 'toJSON', () => 'wrong', write)).toBe(JSON.stringify(value));
+    const look = () => [has([], 'code'), has({ code: 1 }, 'code')];
+    expect(extended(prototype, 'code', 1, look)).toEqual([false, true]);
+  },
+);
 
-it('hides Object.prototype additions from library code only, and restores them after a throw', () => {
+it('withoutAdditions() hides properties added to Object.prototype, except inside withAdditions(), and restores them after a throw', () => {
   const read = () => ({}) as { ttlMs?: number };
   const seen = extended(Object.prototype, 'ttlMs', 1, () => {
     const values: unknown[] = [];
@@ -64,7 +67,7 @@ it('hides Object.prototype additions from library code only, and restores them a
   expect(seen).toEqual([undefined, 1, undefined, undefined, 1, false]);
 });
 
-it('inspects Object.prototype once for nested calls, and again after application code has run', () => {
+it('nested withoutAdditions() calls inspect Object.prototype only once, and again after application code has run', () => {
   const checks = vi.spyOn(Object, 'getOwnPropertyNames');
   onTestFinished(() => checks.mockRestore());
   withoutAdditions(() => withoutAdditions(() => parseJson('{}')));

@@ -10,7 +10,7 @@ function unevenness(counts: readonly number[]): number {
   return (chiSquared - degrees) / Math.sqrt(2 * degrees);
 }
 
-it('is uniform for single draws and pairs, from any seed and its forks', () => {
+it('SeededRandom draws single values and consecutive pairs uniformly, for random seeds and for forked generators', () => {
   const end = Date.now() + soakDurationMs;
   const draws = 20_000;
   do {

@@ -15,6 +15,9 @@ test.each([
   ['Object.create(Object.create(null))', []],
   ['new (class {})()', []],
   ['[]', []],
-])('classifies %s from another VM context', (code, expected) => {
-  expect(checks.filter((check) => check(runInNewContext(code)))).toEqual(expected);
-});
+])(
+  'the type checks (isDate, isMap, isPlainObject, …) classify %s correctly when it comes from another VM context',
+  (code, expected) => {
+    expect(checks.filter((check) => check(runInNewContext(code)))).toEqual(expected);
+  },
+);

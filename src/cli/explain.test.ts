@@ -9,7 +9,7 @@ it('gives a remedy for every error', () => {
   expect(codes.filter((code) => !Object.hasOwn(errorRemedies, code))).toEqual([]);
 });
 
-it('explains the codes that callers get when a command throws', async () => {
+it('`quorate explain command-failed` describes the error that callers get when a state machine command throws', async () => {
   const said = vi.spyOn(console, 'log').mockImplementation(() => {});
   try {
     expect(await explainCommand(['command-failed'])).toBe(0);

@@ -6,7 +6,7 @@ import { Store } from '../store/store.ts';
 import { openStore } from '../store.ts';
 import { commands } from './commands.ts';
 
-test('finalizes the named cluster, can be repeated, and rejects stray arguments', async () => {
+test('`quorate finalize` calls store.finalize() on the given cluster, can be repeated, and rejects stray arguments', async () => {
   const dataDir = mkdtempSync(path.join(tmpdir(), 'quorate-finalize-'));
   const store = await openStore({ name: 'a', dataDir, listen: '127.0.0.1:0' });
   onTestFinished(async () => {

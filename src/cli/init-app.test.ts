@@ -66,7 +66,7 @@ test('generates a Kubernetes Deployment with its Service and disruption budget',
     expect(env[key]).toEqual({ secretKeyRef: { name: 'shop-store', key } });
 });
 
-test('generates a Compose file whose only volume is the bucket', async () => {
+test('`init compose --app` generates three application replicas whose only volume is the shared bucket directory', async () => {
   const text = await printed('compose', '--app');
   const { services, volumes } = parse(text);
   const { app } = services;

@@ -17,7 +17,7 @@ const deployed = {
 afterEach(() => void vi.restoreAllMocks());
 
 test.each([composeFile, kubernetesFile])(
-  'connectStore accepts the printed options (%#)',
+  'connectStore() accepts the example options printed in the generated Compose or Kubernetes file (%#)',
   async (file) => {
     const calls = [...file(deployed).matchAll(/connectStore\((.*)\)/g)].map((match) =>
       parse(match[1]!),
@@ -44,12 +44,12 @@ test('the Dockerfile copies tarball dependencies before it runs npm ci', () => {
   expect(dockerfile(deployed)).toMatch(/^COPY .*\*\.tgz.*\nRUN npm ci/m);
 });
 
-test('Kubernetes uses a locally built image', () => {
+test('the Kubernetes manifest sets imagePullPolicy to IfNotPresent, so that a locally built image is used', () => {
   const { spec } = parseAllDocuments(kubernetesFile(deployed)).at(-1)!.toJS();
   expect(spec.template.spec.containers[0].imagePullPolicy).toBe('IfNotPresent');
 });
 
-test('a systemd unit bind-mounts the installation only if it is in a private directory', () => {
+test('a systemd unit bind-mounts Node and the package only if they are installed in a directory that ProtectHome hides', () => {
   const unit = (root: string): string => {
     vi.spyOn(fs, 'realpathSync').mockReturnValue(
       `${root}/my app/node_modules/quorate/dist/cli/main.js`,

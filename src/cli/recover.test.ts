@@ -31,7 +31,7 @@ describe('quorate recover', () => {
     expect(careful).toMatchObject({ code: 2, text: expect.stringMatching(/^Nothing was changed/) });
   });
 
-  it('rejects a directory that has no member or is in use', async () => {
+  it("rejects a directory that holds no member's data, or that a running member has locked", async () => {
     await expect(run('--data', root, '--yes')).rejects.toMatchObject({ code: 'not-a-member' });
     const member = await openMember({ name: 'a', dataDir, settings });
     await member.group('journal', new Journal());
@@ -41,7 +41,7 @@ describe('quorate recover', () => {
     await member.close();
   });
 
-  it('makes the member the only one, and prints the result', async () => {
+  it('turns the member in the data directory into a single-member cluster, and prints the result', async () => {
     const { code, text } = await run('--data', dataDir, '--yes', '--json');
     expect(code).toBe(0);
     expect(JSON.parse(text)).toMatchObject({

@@ -19,7 +19,7 @@ function setUp(isManaged: boolean) {
   return { time, fetch, poller: new RolesPoller(clock as Clock, fetch, isManaged) };
 }
 
-test('concurrent viewers share one request for the roles', async () => {
+test("concurrent console viewers share one request for the replicas' roles", async () => {
   const { fetch, poller } = setUp(false);
   fetch.mockResolvedValue(status);
   const seen = [...(await Promise.all([poller.current(), poller.current()]))];
@@ -27,7 +27,7 @@ test('concurrent viewers share one request for the roles', async () => {
   expect(fetch).toHaveBeenCalledTimes(1);
 });
 
-test('a hanging request does not block updates, and the cached roles expire', async () => {
+test('a hanging request for the replicas\' roles returns the cached roles at first, and "unknown" once they are stale', async () => {
   const { time, fetch, poller } = setUp(false);
   fetch.mockResolvedValueOnce(status).mockReturnValue(new Promise(() => {}));
   await poller.current();
@@ -43,8 +43,11 @@ test('a hanging request does not block updates, and the cached roles expire', as
 test.each([
   [true, { managed: 'unknown' }],
   [false, {}],
-])('a failure is shown only for a self-managing cluster (%s)', async (isManaged, expected) => {
-  const { fetch, poller } = setUp(isManaged);
-  fetch.mockRejectedValue(new Error('no leader'));
-  expect(await poller.current()).toEqual(expected);
-});
+])(
+  'a failed request reports the roles as "unknown" only if the cluster manages its own membership (%s)',
+  async (isManaged, expected) => {
+    const { fetch, poller } = setUp(isManaged);
+    fetch.mockRejectedValue(new Error('no leader'));
+    expect(await poller.current()).toEqual(expected);
+  },
+);

@@ -93,7 +93,7 @@ describe('messages that carry only a commit index', () => {
     expect(turn(notes, 2)).toEqual([]);
   });
 
-  test('are sent promptly until the entry that a member forwarded is committed', () => {
+  test('are sent without delay to a follower that forwarded a proposal, until that proposal is committed', () => {
     const notes = new CommitNotes();
     notes.await(2, 7, 10);
     notes.add(8, note(2, 9));

@@ -38,7 +38,7 @@ test.each(invalid)('the invalid gossip options %j are rejected with invalid-conf
   );
 });
 
-test('unencrypted non-loopback addresses cause a warning or an error', () => {
+test('binding to a non-loopback address without encryption causes a warning, or an error with strictSecurity', () => {
   const bind = '10.0.0.1:7946';
   expect(resolveConfig({ bind }, 'm').warnings).toHaveLength(1);
   expect(resolveConfig({ bind, key: new Uint8Array(32) }, 'm').warnings).toEqual([]);

@@ -94,7 +94,7 @@ describe('events and queries', () => {
     );
   });
 
-  test('events from before a join are buffered for the first reader if requested', async () => {
+  test('a member that joins with `ignoreOldEvents: false` receives the events sent before it joined, and by default does not', async () => {
     const a = await open('a');
     a.event('early', 'one');
     a.event('other', 'two');
@@ -179,7 +179,7 @@ describe('shared values', () => {
     expect(() => a.map('settings').set('', { n: 1n })).toThrow('a key needs');
   });
 
-  test('a pull finds no peer in a one-member cluster, and can be aborted', async () => {
+  test('pullValues() returns undefined when there is no other member, and rejects when its signal is aborted', async () => {
     const a = await open('a');
     expect(await a.pullValues()).toBeUndefined();
     const b = await open('b', { join: [at(a)] });

@@ -33,7 +33,7 @@ describe('the examples of RFC 7541', () => {
   });
 });
 
-test('decodes a cached block again after the table changes', () => {
+test('does not reuse the cached result for a repeated header block once the dynamic table has changed', () => {
   const decoder = new FieldDecoder(4096);
   shown(decoder, '400161013140016201324001630133'); // a=1, b=2, c=3: c is the newest
   const same = decoder.decode(bytes('bebf'));

@@ -395,7 +395,7 @@ describe('requests and responses', () => {
     expect(client.replies()).toEqual(['data 3 16384', 'data 3 16384']);
   });
 
-  test('a stream that writes again on drain still alternates with the other streams', () => {
+  test('a stream that writes more data on every drain event does not starve the other streams', () => {
     const client = new Client();
     client.drained = (stream) => {
       if (stream.id === 1) stream.write(new Uint8Array(65_536));
@@ -417,7 +417,7 @@ describe('requests and responses', () => {
   test.each([
     ['after a delay', 100],
     ['during a stall, so that all frames are read together', 0],
-  ])('allows thousands of requests to be cancelled: %s', (_when, waitedMs) => {
+  ])('keeps the connection open when a client cancels 12,000 requests %s', (_when, waitedMs) => {
     const client = new Client({ streamsMax: 20_000 }).greet();
     client.send(types.headers, whole, 1, post);
     for (let i = 1; i <= 12_000; i++) client.send(types.headers, whole, 2 * i + 1, post);
@@ -438,7 +438,7 @@ describe('requests and responses', () => {
     expect(client.over).toBe(false);
   });
 
-  test('allows a ping per response chunk, as Go clients send, but not without responses', () => {
+  test("allows one PING per DATA frame sent, as Go's gRPC clients do, but sends GOAWAY after repeated PINGs without data", () => {
     const client = new Client().greet();
     client.send(types.headers, whole, 1, post);
     const [stream] = client.streams;
@@ -453,7 +453,7 @@ describe('requests and responses', () => {
     expect(ping()).toEqual(['ping 0', 'goAway calm']);
   });
 
-  test('responds to an unread request, and tells the client to stop sending', () => {
+  test('resets a stream with NO_ERROR when the response ends before the client has finished its request', () => {
     const client = new Client().greet();
     client.onExchange = (stream) => {
       stream.respond(200, {});

@@ -76,7 +76,7 @@ function keeping(more: Partial<Init> = {}) {
   return { housekeeping, size, log, model, volume, alarms, lines, pass };
 }
 
-test('raises and logs the alarm when the disk is nearly full, and clears it once space is freed', async () => {
+test('raises and logs the no-space alarm when the disk is nearly full, and clears it once space is freed', async () => {
   const { housekeeping, volume, alarms, lines, pass } = keeping();
   await pass(1_000);
   expect([housekeeping.hasSpace, alarms]).toEqual([true, []]);
@@ -95,7 +95,7 @@ test('raises and logs the alarm when the disk is nearly full, and clears it once
   housekeeping.close();
 });
 
-test('free pages in the store count as disk space, unless the log is on its space reserve', async () => {
+test('free pages in the database file count as free disk space, unless the Raft log is already using its emergency reserve', async () => {
   const { housekeeping, volume, size, log, alarms, pass } = keeping();
   volume.freeBytes = 3 * 2 ** 20;
   size.fileBytes = size.usedBytes = 180 * 2 ** 20;
@@ -129,7 +129,7 @@ test.each([
   },
 );
 
-test('defragmenting releases the disk space reserve only if that makes the copy fit', async () => {
+test('defragmentation on a full disk frees the emergency space reserve only if the database copy then fits', async () => {
   const { housekeeping, volume, size, pass } = keeping();
   volume.freeBytes = 0;
   size.usedBytes = 50 * 2 ** 20;

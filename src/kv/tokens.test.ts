@@ -53,7 +53,7 @@ describe('a JWT', () => {
 });
 
 describe('a simple token', () => {
-  it('expires when unused for its TTL, and is revoked with its user', () => {
+  it("expires when unused for its TTL, and becomes invalid when its user's tokens are revoked", () => {
     let nowMs = 0;
     const clock = {
       monotonicMs: () => nowMs,

@@ -29,7 +29,7 @@ const leaderIn = (playback: Playback): string | undefined =>
   [...playback.after(playback.length).members.values()].find(({ role }) => role === 'leader')?.name;
 
 describe('Raft laboratory', () => {
-  it('replays a session identically, whatever the step size', async () => {
+  it("replaying a session's actions produces identical events, whatever the size of the simulation's time steps", async () => {
     const live = new RaftLaboratory(session);
     const acts: readonly Act[] = [
       { do: 'write', member: 'b', key: 'x', value: '1' },

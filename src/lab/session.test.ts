@@ -43,7 +43,7 @@ it('round-trips the state of a session through a URL', () => {
   );
 });
 
-it('accepts only links that round-trip, and rejects others with link-damaged', () => {
+it('arbitrary text either decodes to a session that round-trips through a URL, or fails with link-damaged', () => {
   const pieces = [
     'lab=raft',
     '&',

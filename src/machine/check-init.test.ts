@@ -41,12 +41,15 @@ test.each([
     setting: 'from',
     says: 'the previous version of the machine',
   },
-])('rejects with invalid-config: $what', ({ init, setting, says }) => {
-  const refusal = { code: 'invalid-config', message: expect.stringContaining(says) };
-  expect(() => untyped(init)).toThrow(
-    expect.objectContaining({ ...refusal, details: { setting } }),
-  );
-});
+])(
+  'an invalid state machine definition is rejected with invalid-config: $what',
+  ({ init, setting, says }) => {
+    const refusal = { code: 'invalid-config', message: expect.stringContaining(says) };
+    expect(() => untyped(init)).toThrow(
+      expect.objectContaining({ ...refusal, details: { setting } }),
+    );
+  },
+);
 
 test('allows undefined commands and extra properties', () => {
   const kept = { state, commands: { ...commands, later: undefined }, owner: 'somebody' };

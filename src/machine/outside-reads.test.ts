@@ -2,7 +2,7 @@ import { expect, test } from 'vitest';
 import { machine } from '../index.ts';
 import { asyncCommands, outsideReads } from './outside-reads.ts';
 
-test('detects nondeterministic commands and suggests a replacement', () => {
+test('detects state machine commands that call Date.now() or other nondeterministic APIs, and suggests a replacement', () => {
   const { commands } = machine({
     state: { at: 0, id: '' },
     commands: {

@@ -38,7 +38,7 @@ describe('value encoding', () => {
     );
   });
 
-  test('keeps what JSON loses', () => {
+  test('preserves values that JSON loses: -0, undefined, bigints, lone surrogates, invalid dates and bytes', () => {
     expect(Object.is(roundTrip(-0), -0)).toBe(true);
     expect(roundTrip({ a: undefined })).toStrictEqual({ a: undefined });
     for (const value of [2n ** 53n, -(2n ** 53n), 2n ** 64n, -(2n ** 4000n), 1n, -1n, 0n]) {

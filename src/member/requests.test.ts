@@ -4,7 +4,7 @@ import { silentLogger } from '../ports/logger.ts';
 import { RequestWatch } from './request-watch.ts';
 import { Requests } from './requests.ts';
 
-it('forgets a request that failed to start, even if the caller aborts later', async () => {
+it('a request that throws while starting is no longer tracked, and aborting its signal later is harmless', async () => {
   const watch = new RequestWatch({ nowMs: () => 0, logger: silentLogger });
   const requests = new Requests(watch, { endOfTurn: setImmediate });
   const signal = new CancelController();

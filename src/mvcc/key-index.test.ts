@@ -56,7 +56,7 @@ const anyKey = fc
   )
   .map(([slices, rest]) => slices.join('') + rest);
 
-test('scans and counts agree with a sorted list at slice boundaries', () => {
+test('range scans and counts agree with a sorted list for long keys that the index splits into slices', () => {
   const keySets = fc.uniqueArray(anyKey, { maxLength: 300, size: 'max' });
   const bounds = fc.array(fc.tuple(anyKey, fc.option(anyKey), fc.boolean()), { minLength: 8 });
   fc.assert(
@@ -101,7 +101,7 @@ test('a small put does not scan all the long keys before it', () => {
   }
 });
 
-test('keys with a long shared prefix leave their neighbours cheap to add and count', () => {
+test('500 keys with a very long shared prefix do not make adding and counting other keys read many more rows', () => {
   const { store, counts, add } = setUp();
   for (let n = 0; n < 500; n++) add(slice('a') + padded(n));
   for (let n = 0; n < 5_000; n++) add(`b${padded(n)}`);

@@ -25,7 +25,7 @@ describe('granted key ranges', () => {
     ['y', 'zz', true],
     ['a', '\0', false],
     ['w', 'y', false],
-  ])('covers %s to %j: %s', (key, end, covered) => {
+  ])('whether they cover the request for key %s with range end %j: %s', (key, end, covered) => {
     expect(granted.covers(interval(key, end))).toBe(covered);
   });
 

@@ -83,7 +83,7 @@ test('a range in a transaction sees its earlier writes, and rejected writes stay
   expect(valuesOf(model.range(all).kvs)).toEqual(['1', '2']);
 });
 
-test('scans instead of caching for few keys, or for values too large for a page', () => {
+test('a range is not served from the page cache if it returns fewer than 32 keys, or its values are too large for a page', () => {
   const few = fresh({});
   for (let at = 0; at < 40; at++) few.apply(put(nameOf(at), 'v'));
   expect(encodedPairs(few.range(get('k', { end: 'l', limit: 31 })))).toBeUndefined();

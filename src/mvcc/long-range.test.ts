@@ -6,7 +6,7 @@ import { longRangeKeysMin } from './long-range.ts';
 
 const nameOf = (at: number): string => `k${String(at).padStart(4, '0')}`;
 
-test('an incremental range returns the state at the time of the request', () => {
+test('a range that is read in several steps returns the state at the time of the request, despite writes in between', () => {
   const model = fresh({});
   for (let at = 0; at < 500; at++) model.apply(put(nameOf(at), 'v'.repeat(at % 50)));
   const bound = fc.nat(600).map(nameOf);
@@ -54,7 +54,7 @@ test('an incremental range returns the state at the time of the request', () => 
   );
 });
 
-test('a transaction of long ranges is read incrementally from one snapshot', () => {
+test('a transaction of large ranges is read in several steps from one snapshot', () => {
   const model = fresh({});
   for (let at = 0; at < 300; at++) model.apply(put(nameOf(at)));
   const ranges = [
@@ -76,7 +76,7 @@ test('a transaction of long ranges is read incrementally from one snapshot', () 
   );
 });
 
-test('only long ranges are read incrementally, and invalid ones are still rejected', () => {
+test('only ranges with many keys are read in several steps, and such a range at a future revision is still rejected', () => {
   const model = fresh({});
   for (let at = 0; at < 30; at++) model.apply(put(nameOf(at)));
   const all = { end: '\0' };

@@ -45,7 +45,7 @@ const commands: readonly KvCommand[] = [
   txn([del('k00100', 'k01500'), put('k'), get('k', { end: 'l' }), txn([del('k01400', 'l')])]),
 ];
 
-test('a prepared long command has the same effect and response as a direct apply', () => {
+test('a large write that is precomputed in steps with prepare() has the same effect and response as one applied directly', () => {
   for (const command of commands) {
     const [atOnce, ahead] = [new ModelWorld(1, many), new ModelWorld(1, many)];
     for (const world of [atOnce, ahead]) fill(world);
@@ -75,7 +75,7 @@ test('a prepared long command has the same effect and response as a direct apply
   }
 });
 
-test('discards prepared work if a different command is applied', () => {
+test('a precomputed range deletion is recomputed if another command is applied first', () => {
   const world = new ModelWorld();
   fill(world);
   const command = del('k', 'l');
@@ -91,7 +91,7 @@ test.each([
   { between: [put('c', '', { lease: 7n })], left: 0 },
   { between: [put('a')], left: 1 },
 ])(
-  'a prepared lease revocation deletes the keys that are attached when it is applied: %#',
+  'a precomputed lease revocation deletes exactly the keys that are attached when it is applied (%#)',
   ({ between, left }) => {
     const { model } = new ModelWorld();
     model.apply({ type: 'lease-grant', id: 7n, ttlSeconds: 9 });
@@ -104,7 +104,7 @@ test.each([
   },
 );
 
-test('reports a rejection on apply, and changes nothing', () => {
+test('a precomputed transaction that is invalid throws only when it is applied, and changes nothing', () => {
   const world = new ModelWorld();
   fill(world);
   const command = txn([del('k', 'l'), put('m', '', { lease: 99n })]);

@@ -25,7 +25,7 @@ describe('compaction', () => {
     ]);
   });
 
-  test('a key deleted long ago leaves nothing behind', () => {
+  test('removes every stored record of a key that was deleted before the compacted revision', () => {
     const world = new ModelWorld();
     for (const key of ['a', 'b'.repeat(5000)]) {
       apply(world.model, put(key), put(key), del(key), put('z'));
@@ -155,7 +155,7 @@ describe('alarms', () => {
   });
 });
 
-test('history never splits a revision', () => {
+test('history() returns all events of a revision together, even if that exceeds its limits', () => {
   const model = fresh();
   apply(model, txn([put('a'), put('b'), put('c')]), put('d'), txn([put('a'), del('b')]));
   const part = (from: number, limits: object) =>

@@ -44,7 +44,7 @@ describe('range', () => {
     expect(found(model, get('b', { end: '\0' }))).toEqual(['b=2@5.2', 'c=1@4.1']);
   });
 
-  test('count ignores the limit and revision filters, and more is computed after them', () => {
+  test('`count` ignores the limit and the revision filters, while `more` considers only keys that pass the filters', () => {
     expect(model.range(all({ limit: 1 }))).toMatchObject({ count: 3, more: true });
     expect(model.range(all({ limit: 1, minModRevision: 5 }))).toMatchObject({
       count: 3,
@@ -117,7 +117,7 @@ describe('put', () => {
     expect(refusal(() => model.apply(both))).toBe('lease-provided');
   });
 
-  test('without a lease it detaches the old one', () => {
+  test('without a lease detaches the key from its previous lease', () => {
     const model = fresh();
     apply(model, grant(1n), grant(2n), put('a', '', { lease: 1n }), put('b', '', { lease: 1n }));
     apply(model, put('a'), put('b', '', { lease: 2n }));
@@ -126,7 +126,7 @@ describe('put', () => {
     expect(model.keyCount).toBe(2);
   });
 
-  test('deletes any number of keys in order, each exactly once', () => {
+  test('a range deletion of thousands of keys reports each key once, in order, at one revision', () => {
     const model = fresh();
     const keys = Array.from({ length: 2_001 }, (_, i) => `k${String(i).padStart(4, '0')}`);
     // One that was deleted before, and one too long for the first layer of the index.
@@ -145,7 +145,7 @@ describe('put', () => {
     expect(model.keyCount).toBe(2);
   });
 
-  test('returns the previous values', () => {
+  test('a put or delete with prevKv returns the previous value', () => {
     const model = fresh();
     apply(model, put('a', '1'));
     const { outcome, events } = model.apply(put('a', '2', { prevKv: true }));

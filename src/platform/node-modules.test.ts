@@ -4,7 +4,7 @@ import path from 'node:path';
 import { pathToFileURL } from 'node:url';
 import { expect, test } from 'vitest';
 
-test('a server loads neither fetch nor rarely needed modules', () => {
+test("importing the server does not load Node's fetch (undici), http2 or zlib modules", () => {
   const serve = pathToFileURL(path.resolve(import.meta.dirname, '../../dist/cli/serve.js'));
   const script = `await import('${serve}'); console.log(process.moduleLoadList.join('\\n'));`;
   const { stdout } = spawnSync(process.execPath, ['--input-type=module', '--eval', script], {

@@ -1,7 +1,7 @@
 import { describe, expect, it } from 'vitest';
 import { re2Patterns } from './re2-patterns.ts';
 
-describe('patterns', () => {
+describe('RE2 regular expressions', () => {
   it.each([
     ['', 'anything', true],
     ['b', 'abc', true],
@@ -18,7 +18,7 @@ describe('patterns', () => {
     ['^\\p{Greek}+$', 'ελ', true],
     ['^\\Qa.b\\E$', 'axb', false],
     ['^[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12}$', '01234567-89ab-cdef-0123-456789abcdef', true],
-  ])('test whether %s matches %j: %s', (expression, text, expected) => {
+  ])('report whether the pattern %s matches the text %j: %s', (expression, text, expected) => {
     expect(re2Patterns.compile(expression)?.matches(text)).toBe(expected);
   });
 

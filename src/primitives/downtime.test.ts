@@ -2,7 +2,7 @@
 import { expect, it } from 'vitest';
 import { afterDowntime } from './downtime.ts';
 
-it('shifts timestamps from before a downtime by its length, keeps their order, and leaves later ones', () => {
+it('afterDowntime() shifts timestamps from before an outage by its length, keeps their order, and leaves later ones unchanged', () => {
   const times = [0, 90, 100, 150, 1_000, 1_200];
   expect(times.map((ms) => afterDowntime(ms, [100, 1_000]))).toEqual([
     900, 990, 1_000, 1_000, 1_000, 1_200,

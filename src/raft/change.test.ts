@@ -69,7 +69,7 @@ function intersect(first: ConfigurationState, second: ConfigurationState): boole
 }
 
 describe('configuration changes', () => {
-  test('a simple change equals entering and leaving a joint configuration', () => {
+  test('a single-step change gives the same result as entering and leaving a joint configuration with that change', () => {
     fc.assert(
       fc.property(configurations, steps, (current, changes) => {
         const simple = attempt(() => simpleChange(current, changes, context));
@@ -117,7 +117,7 @@ describe('configuration changes', () => {
     );
   });
 
-  test('remaining members keep their progress', () => {
+  test('existing members keep their replication progress when a voter is added', () => {
     const current = group({ voters: [1, 2, 3] });
     current.progress.get(2)!.match = 7;
     const next = simpleChange(current, [{ type: 'add-voter', member: 4 }], context);
@@ -172,7 +172,7 @@ describe('configuration changes', () => {
     ['joint-explicit', 1, true, false],
     ['joint-explicit', 2, true, false],
   ] as const)(
-    'a %s transition with %i steps: is joint: %s, leaves automatically: %s',
+    'for the transition "%s" with %i added voters, the result is joint: %s, and is left automatically: %s',
     (transition, count, joint, leaves) => {
       const changes: ChangeStep[] = [2, 3]
         .slice(0, count)

@@ -284,7 +284,7 @@ const cases = [
 ];
 
 describe('invalid input is rejected with a code and changes nothing', () => {
-  test.each(cases)('$name: $code', ({ code, input, role }) => {
+  test.each(cases)('the case "$name" throws $code', ({ code, input, role }) => {
     const raft = member(role);
     const before = picture(raft);
     let refused: unknown;
@@ -305,7 +305,7 @@ describe('invalid input is rejected with a code and changes nothing', () => {
     expect(raft.status()).toMatchObject({ term: max, leader: 2 });
   });
 
-  test('the instance remains usable after a rejection', () => {
+  test('a leader still accepts a valid proposal after it has rejected an invalid one', () => {
     const raft = member('leader');
     expect(() => raft.step(propose() as Input)).toThrow();
     expect(raft.step({ type: 'propose', entries: [{ type: 'normal', data: x }] })).toMatchObject({
@@ -315,13 +315,13 @@ describe('invalid input is rejected with a code and changes nothing', () => {
   });
 });
 
-describe('a failed assertion', () => {
+describe('a Raft instance in which an assertion has failed', () => {
   /** A host that reports as applied what it was never given. */
   function fail(raft: Raft): void {
     expect(() => raft.step({ type: 'applied', entries: [entry(99, 3)] })).toThrow(AssertionError);
   }
 
-  test('discards pending work to persist or send', () => {
+  test('hands out no more pending writes or messages', () => {
     const raft = member('follower');
     raft.step({ type: 'heartbeat', from: 2, to: 1, term: 3, commit: 2, round: 1 });
     expect(raft.hasReady()).toBe(true);
@@ -331,7 +331,7 @@ describe('a failed assertion', () => {
     expect(() => raft.advance()).toThrow(/has failed/);
   });
 
-  test('is permanent: all further input is rejected', () => {
+  test('rejects all further input', () => {
     const raft = member('follower');
     fail(raft);
     expect(() => raft.step({ type: 'tick' })).toThrow(/has failed/);
@@ -342,8 +342,8 @@ describe('a failed assertion', () => {
   });
 });
 
-describe('a leader whose commit index is past the end of the local log', () => {
-  test('makes the follower throw on a heartbeat, because entries were lost', () => {
+describe("a heartbeat whose commit index is past the end of the follower's log", () => {
+  test('makes the follower throw because it has lost entries, unless the heartbeat is from an earlier term', () => {
     const raft = member('follower');
     const heartbeat = { type: 'heartbeat', from: 2, to: 1, term: 3, round: 0 } as const;
     expect(() => raft.step({ ...heartbeat, commit: 3 })).toThrow(/the end of the log is lost/);

@@ -31,7 +31,7 @@ function termsOf(log: Log): number[] {
 }
 
 describe('the log as one sequence', () => {
-  test('stable and unstable parts read as one', () => {
+  test('returns the same terms and last index however its entries are split between storage and memory', () => {
     for (let stable = 0; stable <= 4; stable++) {
       const log = logWith([1, 1, 2, 3], stable);
       expect(termsOf(log)).toEqual([1, 1, 2, 3]);
@@ -128,14 +128,14 @@ describe('appending after a position (\u00a75.3)', () => {
   });
 });
 
-describe('the search for the last entry that may match another log', () => {
+describe("the search for the last entry that may match another member's log", () => {
   test.each([
     [[1, 2, 2, 5], 4, 5, { index: 4, term: 5 }],
     [[1, 2, 2, 5], 4, 4, { index: 3, term: 2 }],
     [[1, 2, 2, 5], 3, 1, { index: 1, term: 1 }],
     [[3, 3], 2, 1, { index: 0, term: 0 }],
   ])(
-    'in a log with terms %j, stays at or below index %i and term %i',
+    'in a log with terms %j, finds the last entry with an index of at most %i and a term of at most %i',
     (terms, index, term, expected) => {
       expect(logWith(terms, 2).possibleMatch(index, term)).toEqual(expected);
     },
@@ -151,7 +151,7 @@ describe('the commit and applied indexes', () => {
     expect(() => log.commitTo(3)).toThrow(/beyond the last entry/);
   });
 
-  test('returns only locally durable entries unless unstable ones are allowed', () => {
+  test('nextCommitted() returns only entries that are durable locally, unless the caller allows others', () => {
     const log = logWith([1, 1, 1], 1);
     log.commitTo(3);
     expect(log.nextCommitted(false)?.map(({ index }) => index)).toEqual([1]);
@@ -169,7 +169,7 @@ describe('the commit and applied indexes', () => {
     expect(log.nextCommitted(true)?.map(({ index }) => index)).toEqual([3, 4]);
   });
 
-  test('applied never leaves its bounds', () => {
+  test('markApplied() throws for an index above the commit index or below the applied index', () => {
     const log = logWith([1, 1, 1], 3);
     log.commitTo(2);
     expect(() => log.markApplied(3, 0)).toThrow(/out of range/);

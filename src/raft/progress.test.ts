@@ -49,7 +49,7 @@ describe("a member's replication progress", () => {
     [0, 1, 0, 0, 1],
     [0, 3, 2, 0, 1],
   ])(
-    'probing at match %i and next %i, a rejection of %i with hint %i sets next to %s',
+    'while probing with match index %i and next index %i, a rejected append at %i with hint %i sets the next index to %s',
     (match, next, rejected, hint, result) => {
       const progress = at(match, next);
       progress.sentEntries(1, 1);
@@ -88,7 +88,7 @@ describe("a member's replication progress", () => {
     expect(progress.inflights.messages).toBe(0);
   });
 
-  test("sends a commit index only if it can advance the member's", () => {
+  test("a new commit index is sent to the member only if it can advance that member's commit index", () => {
     const progress = at(5, 6);
     expect(progress.canBumpCommit(3)).toBe(true);
     progress.commitSent = 3;

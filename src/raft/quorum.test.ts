@@ -47,7 +47,7 @@ describe('quorums', () => {
     [5, 3],
     [6, 4],
     [7, 4],
-  ])('a majority of %i is %i', (size, needed) => expect(majority(size)).toBe(needed));
+  ])('the majority of %i voters is %i', (size, needed) => expect(majority(size)).toBe(needed));
 
   test('the majority index matches its definition', () => {
     fc.assert(
@@ -97,7 +97,7 @@ describe('quorums', () => {
     );
   });
 
-  test('an empty half leaves the decision to the other', () => {
+  test('if one half of a joint configuration has no voters, the other half decides alone', () => {
     expect(jointCommitted([1], [], () => 5)).toBe(5);
     expect(jointCommitted([], [1], () => 5)).toBe(5);
     expect(majorityCommitted([], () => 5)).toBe(Number.POSITIVE_INFINITY);

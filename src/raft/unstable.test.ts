@@ -34,7 +34,7 @@ describe('the tail of the log that is not yet in stable storage', () => {
     ['an entry that is already stable', { index: 4, term: 1 }, 5],
     ['an entry beyond the end', { index: 8, term: 2 }, 5],
   ])(
-    'becomes stable only up to a matching entry, when storage confirms %s',
+    'marks entries as stable only up to an index and term that it holds, when storage confirms %s',
     (_, position, offset) => {
       const made = unstable([1, 1, 2]);
       made.markWritten();
@@ -51,7 +51,7 @@ describe('the tail of the log that is not yet in stable storage', () => {
     expect(made.unwritten().map(({ index, term }) => [index, term])).toEqual([[6, 2]]);
   });
 
-  test('moves the offset back if a conflict reaches into the stable part', () => {
+  test('starts at an earlier index when a conflicting append replaces entries that were already stable', () => {
     const made = unstable([]);
     made.append(entriesOf([2], 3));
     expect(made).toMatchObject({ offset: 3, end: 4, hasUnwritten: true });
@@ -61,7 +61,7 @@ describe('the tail of the log that is not yet in stable storage', () => {
     expect(() => unstable([1]).append(entriesOf([1], 7))).toThrow(/gap/);
   });
 
-  test('a snapshot replaces all entries, is returned once, and is dropped once stable', () => {
+  test('a snapshot replaces all entries, is returned for writing only once, and is dropped once it is stable', () => {
     const made = unstable([1, 1]);
     made.restore(snapshot);
     expect(made).toMatchObject({ offset: 10, empty: true });

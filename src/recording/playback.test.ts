@@ -120,7 +120,7 @@ describe('playing a recording', () => {
     expect(playback.story).toMatchObject([{ text: 'x', event: 6 }]);
   });
 
-  it('reaches the same state through checkpoints as from the start', () => {
+  it('gives the same state when seeking from cached checkpoints as when playing from the start', () => {
     const events = fc.sample(fact, { numRuns: 1_000, seed: 5 });
     const recorded = each(...events);
     const whole = new Playback(recorded);
@@ -131,7 +131,7 @@ describe('playing a recording', () => {
     }
   });
 
-  it('reaches the same final state from a trimmed recording', () => {
+  it('gives the same final state when the recording is cut to its last events', () => {
     fc.assert(
       fc.property(
         fc.array(fact, { maxLength: 60 }),

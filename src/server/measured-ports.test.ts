@@ -3,7 +3,7 @@ import { QuorateError } from '../base/errors.ts';
 import type { OrderedStore } from '../ports/store.ts';
 import { measured } from './measured-ports.ts';
 
-test('the measuring wrapper exposes corruption that the store detects at run time', () => {
+test('the store wrapper that measures latency passes on corruption that the underlying store detects after opening', () => {
   const found: { damage?: QuorateError } = {};
   const ports = {
     clock: { monotonicMs: () => 0 },

@@ -23,12 +23,15 @@ test('waits until a newly added member is a voter', async () => {
   expect(listeners.size).toBe(0);
 });
 
-test.each(['before', 'meanwhile'])('stops waiting when aborted (%s)', async (when) => {
-  const { kv, member, listeners } = added();
-  const controller = new AbortController();
-  if (when === 'before') controller.abort('the server ends');
-  const counted = untilCounted(kv, member, controller.signal);
-  controller.abort('the server ends');
-  await expect(counted).rejects.toBe('the server ends');
-  expect(listeners.size).toBe(0);
-});
+test.each(['before', 'meanwhile'])(
+  'the wait for a new member to become a voter rejects when its signal is aborted (%s)',
+  async (when) => {
+    const { kv, member, listeners } = added();
+    const controller = new AbortController();
+    if (when === 'before') controller.abort('the server ends');
+    const counted = untilCounted(kv, member, controller.signal);
+    controller.abort('the server ends');
+    await expect(counted).rejects.toBe('the server ends');
+    expect(listeners.size).toBe(0);
+  },
+);

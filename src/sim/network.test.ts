@@ -260,7 +260,7 @@ describe('streams', () => {
     expect(accepted[1]!.closed?.code).toBe('connection-reset');
   });
 
-  test('deliver flipped bits undetected', () => {
+  test('deliver corrupted bytes without an error when bit flips are enabled', () => {
     world.network.setFaults({ flipChance: 1 });
     client.stream.write([new Uint8Array(8)]);
     const before = server.text;

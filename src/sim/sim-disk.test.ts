@@ -178,7 +178,7 @@ describe('a failing disk', () => {
     expect(lost).toBeGreaterThan(5);
   });
 
-  test('fails the Nth operation, of one path or any', async () => {
+  test('can be set to fail the Nth operation of a kind, on one path or on any', async () => {
     const machine = new Machine(1);
     const { volume } = machine.node;
     const file = await machine.open('f', 'create');
@@ -246,7 +246,7 @@ describe('a failing disk', () => {
     expect(volume.content('f').length).toBe(50);
   });
 
-  test('can be slow', async () => {
+  test('can stall a write for a configured time', async () => {
     const machine = new Machine(1);
     const file = await machine.open('f', 'create');
     machine.node.volume.faults = {
@@ -259,7 +259,7 @@ describe('a failing disk', () => {
     expect(machine.world.nowMs - startMs).toBeGreaterThan(500);
   });
 
-  test('exposes a caller that modifies a buffer during a write', async () => {
+  test('writes the modified bytes if the caller changes its buffer while the write is in flight', async () => {
     const machine = new Machine(1);
     const file = await machine.open('f', 'create');
     const buffer = bytes('promised');
@@ -273,10 +273,10 @@ describe('a failing disk', () => {
   });
 });
 
-describe('the Windows profile', () => {
+describe('a simulated disk with Windows semantics', () => {
   const windows = { profile: 'windows' } as const;
 
-  test('does not move or remove what is open', async () => {
+  test('fails with file-in-use when an open file, or its directory, is renamed, replaced or removed', async () => {
     const machine = new Machine(1, windows);
     await act(machine, (done) => machine.disk.makeDirectory('d', done));
     await act(machine, (done) => machine.disk.writeAtomically('a', bytes('a'), done));
@@ -312,7 +312,7 @@ describe('the Windows profile', () => {
   });
 });
 
-test('a backup holds the durable data, and restoring it replaces everything', async () => {
+test("backup() of a simulated volume copies its durable data, and restore() replaces the volume's contents with that copy", async () => {
   const machine = new Machine(1);
   const { volume } = machine.node;
   await act(machine, (done) => machine.disk.makeDirectory('d', done));

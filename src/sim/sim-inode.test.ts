@@ -56,7 +56,7 @@ const step = fc.oneof(
   fc.record({ do: fc.constant('power' as const) }),
 );
 
-test('what is synced survives, and nothing appears that was never written', () => {
+test('after a power loss, a simulated file keeps all synced data and contains no bytes that were never written', () => {
   fc.assert(
     fc.property(fc.array(step, { maxLength: 30 }), fc.nat(), (steps, seed) => {
       const random = new SeededRandom(seed);

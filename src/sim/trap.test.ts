@@ -74,7 +74,7 @@ describe('the guard against nondeterministic APIs', () => {
     expect(Math.random()).toBeLessThan(1);
   });
 
-  test('names the node that called one', () => {
+  test('names the simulated node and the seed in its error', () => {
     const world = new World({ seed: 1, trap: true });
     world.node('a').run(({ clock }) => {
       clock.after(5, () => void Date.now());

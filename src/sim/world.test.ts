@@ -219,7 +219,7 @@ describe('processes', () => {
     expect(rung).toEqual([1, 5, 9, 40]);
   });
 
-  test('may crash while it is paused, and again while it starts', () => {
+  test('a process can crash while it is paused, crash again during startup, and then restart', () => {
     const world = new World({ seed: 1 });
     const node = world.node('a');
     let starts = 0;
@@ -318,7 +318,7 @@ describe('time', () => {
 });
 
 describe('runs', () => {
-  test('fail with the source code of an awaited condition that never holds', () => {
+  test('runUntil() throws an error that quotes the source of its condition if the condition never holds', () => {
     const world = new World({ seed: 5 });
     expect(() => world.runUntil(() => world.nowMs < 0, { limitMs: 10 })).toThrow(
       /ran out of events.*world\.nowMs < 0.*seed 5/,
@@ -331,7 +331,7 @@ describe('runs', () => {
     expect(world.nowMs).toBeLessThanOrEqual(10);
   });
 
-  test('settle promises between events when asked to', async () => {
+  test('settleUntil() lets promise callbacks run between simulated events', async () => {
     const world = new World({ seed: 1 });
     const { clock } = world.node('a').ports;
     const sleep = (ms: number): Promise<void> => new Promise((resolve) => clock.after(ms, resolve));

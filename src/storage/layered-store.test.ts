@@ -129,7 +129,7 @@ test('changes made while a flush is in progress are not part of that flush', () 
 });
 
 describe('guards', () => {
-  test('asserts if the state changes during iteration', () => {
+  test('an iterator throws an AssertionError if the store is modified during iteration', () => {
     const place = new Place(3);
     place.put('a', '1');
     const walk = place.layer.range({});
@@ -152,7 +152,7 @@ describe('guards', () => {
   });
 });
 
-test('reports when to flush, and loses nothing on a full disk', () => {
+test('pressure() rises as unflushed writes accumulate, and a flush that fails on a full disk loses none of them', () => {
   const place = new Place(6);
   const { layer } = place;
   expect(layer.pressure()).toBe('little');
@@ -175,7 +175,7 @@ test('reports when to flush, and loses nothing on a full disk', () => {
   expect(place.all()).toBe(before);
 });
 
-test('reports a disk failure permanently', () => {
+test('after one failed disk sync, every later flush fails', () => {
   const place = new Place(7);
   place.put('a', '1');
   place.layer.commit();
@@ -213,7 +213,7 @@ test('a restore replaces the state, and a partial restore is discarded', () => {
   expect(place.all()).not.toContain('old');
 });
 
-test('a flush that waits for a clear writes the state as of the flush call', () => {
+test('a flush that has to wait for a restore to clear the old data writes the state as of the flush call', () => {
   const place = new Place(9);
   place.put('old', 'x');
   place.layer.commit();

@@ -15,7 +15,7 @@ const others = [
   { name: 'd', roundTripMs: 80, x: 0.001, y: 0.04, error: 1.1, adjustment: 1e-4, height: 1e-5 },
 ];
 
-test('eighteen round trips give the same result as in Serf', () => {
+test('network coordinates computed from eighteen round-trip samples match the values that Serf computes', () => {
   const coordinates = new Coordinates(new SeededRandom(1));
   const estimates: number[] = [];
   for (let round = 1; round <= 6; round++) {

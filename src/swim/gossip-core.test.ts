@@ -173,7 +173,7 @@ describe('queries', () => {
     expect(outcomeOf(world.members[0]!, 7)).toEqual({ type: 'query', acks: 0, responses: 0 });
   });
 
-  it('accept one response, before the deadline and within the size limit', () => {
+  it('allow each member only one response, which must be within the size limit', () => {
     const world = cluster(2);
     world.command(world.members[0]!, {
       type: 'query',
@@ -247,8 +247,8 @@ describe('encryption', () => {
   });
 });
 
-describe('names', () => {
-  it('that conflict are kept by the member that the majority knows', () => {
+describe('when two members claim the same name', () => {
+  it('the one that the majority knows keeps the name, and the other shuts down', () => {
     const world = cluster(5);
     const impostor = world.add('m2', { address: { host: '10.7.7.7', port: 7946 } });
     world.join(impostor, world.members[0]!);
@@ -356,7 +356,7 @@ describe('a member that has left', () => {
 });
 
 describe('a member that is down for a long time', () => {
-  it('is found again by reconnecting, although it knows no members', () => {
+  it('is reconnected by the other members after it restarts, although it knows none of them', () => {
     const world = cluster(3);
     const [, , lost] = world.members;
     world.crash(lost!);

@@ -131,7 +131,7 @@ const step = fc.oneof(
 );
 
 describe('a member that receives forged messages', () => {
-  it('keeps running within its limits', () => {
+  it('does not crash, and keeps its queues and member list within their configured limits', () => {
     const settings = {
       ...lanSettings,
       membersMax: 4,

@@ -83,7 +83,7 @@ describe('a member that loses incoming packets', () => {
   });
 });
 
-describe('a refutation that gossip failed to deliver', () => {
+describe('a suspected member whose refutation was lost in gossip', () => {
   const declaredDead = (lastCall: boolean): boolean => {
     const lifeguard = { ...lanSettings.lifeguard, lastCall };
     const world = cluster(10, { ...quiet, lifeguard });
@@ -107,7 +107,7 @@ describe('a refutation that gossip failed to deliver', () => {
     return observer!.seen.some((effect) => effect.type === 'member' && effect.change === 'failed');
   };
 
-  it('is requested directly before the suspicion expires', () => {
+  it('is contacted directly before the suspicion expires, and so is not declared dead', () => {
     expect(declaredDead(false)).toBe(true);
     expect(declaredDead(true)).toBe(false);
   });

@@ -56,7 +56,7 @@ describe('nacks that are sent before the probe deadline', () => {
     for (const member of afterCrash(true).members.slice(0, 7)) expect(score(member)).toBe(0);
   });
 
-  it('are not required: the late nacks of other implementations also count', () => {
+  it('are optional: the later nacks of other implementations also keep the Lifeguard health score at zero', () => {
     const world = cluster(8, quiet, 3);
     for (const member of world.members.slice(1, 7)) {
       world.crash(member);
@@ -311,7 +311,7 @@ describe('join and leave intent messages', () => {
     for (const member of [a!, b!, c!]) expect(member.statuses().get('m2')).toBe('alive');
   });
 
-  it('that force a live member to leave are refuted even at the Lamport time of its last join', () => {
+  it("that force a live member to leave are refuted once, even if their Lamport time equals that of the member's last join", () => {
     const world = cluster(2);
     const [, member] = world.members;
     const lamportTime = member!.core!.lamportTimes.member - 1;

@@ -34,7 +34,7 @@ describe('the member table', () => {
     expect(orders.size).toBeGreaterThan(15);
   });
 
-  it('wraps around without skipping a probe, and stops if no member matches', () => {
+  it('always finds the next eligible member to probe when it wraps around, and returns undefined if there is none', () => {
     const { members, records } = table(2);
     const other = (record: { name: string }) => record !== records[0];
     for (let turn = 0; turn < 5; turn++) {

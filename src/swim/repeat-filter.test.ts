@@ -16,7 +16,7 @@ test('detects a duplicate for a few seconds, without matching other messages', (
   expect(filter.isRepeat(suspect(2), 60_000)).toBe(false);
 });
 
-test('filters only idempotent messages', () => {
+test('drops repeats only of idempotent messages such as join and alive, not of query responses or nacks', () => {
   const filter = new RepeatFilter();
   const join = encodeUser(encodeJoin({ lamportTime: 1, node: 'a' }));
   const response = encodeUser(

@@ -39,7 +39,7 @@ function changesOfGuest(world: GossipWorld): string[] {
 describe('a member that left and rejoins with a low incarnation', () => {
   // While all remember it, about when the first forget it, and when only some still do.
   it.each([2_000, 32_000, 60_000, 200_000])(
-    'stays in the cluster when it rejoins after %d ms',
+    'stays in the cluster when it was away for %d ms',
     (awayMs) => {
       const { world, guest } = mixedCluster(awayMs);
       // Give the first run a higher incarnation than the second will have.
@@ -66,19 +66,22 @@ describe('a member that left and rejoins with a low incarnation', () => {
 
 describe('a member that crashed and rejoins at another address', () => {
   // Before detection, while it is suspect, once it is dead, and after some members have reaped it.
-  it.each([100, 3_000, 12_000, 50_000])('after %d ms is admitted within seconds', (awayMs) => {
-    const { world, guest } = mixedCluster(awayMs);
-    world.crash(guest);
-    world.run(awayMs);
-    const again = world.add('guest', { address: { host: '10.9.9.9', port: 7946 } });
-    world.join(again, world.members[0]!);
-    expect(world.runUntil(() => world.agree(), 4_000)).toBe(true);
-    world.run(60_000);
-    expect(world.agree()).toBe(true);
-    for (const { core } of world.members.slice(0, 4)) {
-      expect(core!.member('guest')!.address.host).toBe('10.9.9.9');
-    }
-  });
+  it.each([100, 3_000, 12_000, 50_000])(
+    'is accepted by all members within seconds when it was down for %d ms',
+    (awayMs) => {
+      const { world, guest } = mixedCluster(awayMs);
+      world.crash(guest);
+      world.run(awayMs);
+      const again = world.add('guest', { address: { host: '10.9.9.9', port: 7946 } });
+      world.join(again, world.members[0]!);
+      expect(world.runUntil(() => world.agree(), 4_000)).toBe(true);
+      world.run(60_000);
+      expect(world.agree()).toBe(true);
+      for (const { core } of world.members.slice(0, 4)) {
+        expect(core!.member('guest')!.address.host).toBe('10.9.9.9');
+      }
+    },
+  );
 
   it('is admitted even if the old address is unreachable rather than closed', () => {
     const { world, guest } = mixedCluster(1);

@@ -139,7 +139,7 @@ describe('an ha-worker cluster', () => {
     return id!;
   }
 
-  test('exactly one of three copies runs the job, and the others serve requests', async () => {
+  test('exactly one of three processes runs the job, and the others serve requests', async () => {
     for (const name of ['a', 'b', 'c']) start(name, 'new', ['a', 'b', 'c']);
     // Two copies elect a worker while the third is still starting.
     for (const name of copies.keys()) await serving(name);
@@ -167,7 +167,7 @@ describe('an ha-worker cluster', () => {
     }
   });
 
-  test('another copy continues the job when the worker is killed', async () => {
+  test('another process continues the job when the one that runs it is killed', async () => {
     const old = await worker();
     copies.get(old)!.kill('SIGKILL');
     copies.delete(old);
@@ -191,7 +191,7 @@ describe('an ha-worker cluster', () => {
     await steps(3);
   });
 
-  test('a fourth copy can join and become leader, and the first can be removed', async () => {
+  test('a fourth process can join and become leader, and the first can be removed', async () => {
     // Adding a member is rejected until enough voters have been connected for five seconds.
     const announced = { peerURLs: [peerUrl('d')] };
     await untilDone(

@@ -80,7 +80,7 @@ describe('four members', () => {
     });
   });
 
-  test('accept a notification only if its (generation, value) is greater', async () => {
+  test('adopt the value of a /notify request only if its generation is higher, or is equal and the value is greater', async () => {
     const notify = (path: string) => member(0).request(`/notify/${path}`, { method: 'POST' });
     expect((await notify('9/1000?notifier=test')).status).toBe(200);
     expect((await notify('8/1000?notifier=test')).status).toBe(200);
@@ -128,7 +128,7 @@ test('a member that fails to join logs the failure and serves on its own', async
   }
 });
 
-test('states are totally ordered, and integers are limited to 64 bits', () => {
+test('(generation, value) pairs are totally ordered, and parseInteger() accepts only 64-bit decimal integers', () => {
   const states = [0n, 1n, 5n].flatMap((generation) =>
     [-1n, 42n].map((value) => ({ value, generation })),
   );

@@ -31,8 +31,8 @@ function member(
   return { name: 'b', incarnation: 11, cluster };
 }
 
-describe('a process with an empty directory', () => {
-  it('bootstraps if all peers are empty and its name sorts first', () => {
+describe('a process that starts with an empty data directory', () => {
+  it('bootstraps the cluster if no peer has data either, and its own name sorts first', () => {
     const found = verdict({ b: empty('b', 11), c: empty('c', 12) });
     expect(found).toMatchObject({
       type: 'found',
@@ -59,7 +59,7 @@ describe('a process with an empty directory', () => {
     });
   });
 
-  it('adopts the initial state of a cluster that lists this incarnation of the process', () => {
+  it('adopts the initial membership of a cluster that was bootstrapped with this very process as a member', () => {
     const b = member({ a: [1, 10], b: [2, 11], c: [3, 12] });
     const { beginning: state } = b.cluster;
     expect(verdict({ b, c: 'refused' })).toEqual({ type: 'found', state });
@@ -69,18 +69,18 @@ describe('a process with an empty directory', () => {
     expect(verdict({ b: member({ b: [2, 11] }), c: 'refused' })).toEqual({ type: 'join' });
   });
 
-  it('reports a lost disk if any peer knows its name with another incarnation', () => {
+  it('reports that it lost its disk if a peer has a member with the same name but another incarnation', () => {
     const b = member({ a: [1, 9], b: [2, 11], c: [3, 12] });
     expect(verdict({ b, c: empty('c', 99) })).toEqual({ type: 'lost-disk' });
   });
 
-  it('joins again after replacing an initial member, and never takes the old id', () => {
+  it('joins as a new member, instead of taking the old id, when it has replaced an initial member of the same name', () => {
     expect(verdict({ b: member({ a: [4, 10], b: [2, 11] }, false) })).toEqual({ type: 'join' });
     const self = { ...own, incarnation: 20 };
     expect(verdict({ b: member({ a: [4, 20], b: [2, 11] }) }, self)).toEqual({ type: 'join' });
   });
 
-  it('adopts an initial state from an older release only if no peer can contradict it', () => {
+  it('adopts an initial membership that lacks its incarnation (older release) only once all peers respond and none contradicts it', () => {
     const b = member({ a: [1, undefined], b: [2, 11], c: [3, undefined] }, false);
     expect(verdict({ b, c: 'refused' })).toEqual({ type: 'wait', for: ['c at c:1 (refused)'] });
     expect(verdict({ b, c: empty('c', 12) })).toMatchObject({ type: 'found' });

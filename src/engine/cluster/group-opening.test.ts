@@ -48,7 +48,7 @@ const failed = (code: 'no-leader' | 'timeout'): Outcome => ({
 });
 
 describe('opening a group that does not exist yet', () => {
-  test('creates it with the current voters, even if this member was lagging', () => {
+  test("waits until this member has caught up, and then creates the group with the cluster's current voters", () => {
     const around = new Around();
     around.open();
     expect(around.proposed).toEqual([]);

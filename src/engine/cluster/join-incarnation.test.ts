@@ -4,7 +4,7 @@ import type { QuorateError } from '../../base/errors.ts';
 import { DiskRequests } from '../log/disk-requests.ts';
 import { joiningIncarnation } from './join-incarnation.ts';
 
-it('generates the join incarnation only once, even if its file is temporarily unreadable', () => {
+it('a joining process generates its incarnation number only once, even if the file that stores it is temporarily unreadable', () => {
   const [model, disk] = [new DiskModel(), new DiskRequests()];
   let drawn = 6;
   const ask = (): number | QuorateError | undefined => {

@@ -98,7 +98,7 @@ describe('proposals of a member', () => {
     expect(proposals.size).toBe(0);
   });
 
-  it('fail when their required term has passed, and are requeued if they require none', () => {
+  it('that get a stale-term rejection fail if they set requiredTerm, and are requeued otherwise', () => {
     add(1, { requiredTerm: 3 });
     add(2);
     const offered = proposals.offer(3);
@@ -116,7 +116,7 @@ describe('proposals of a member', () => {
     expect(proposals.hasQueued).toBe(false);
   });
 
-  it('are sent again when the next term starts, unless they require the old term', () => {
+  it('that are unapplied when the next term starts are sent again, unless their requiredTerm is the old term', () => {
     add(1);
     add(2, { requiredTerm: 3 });
     add(3);
@@ -127,7 +127,7 @@ describe('proposals of a member', () => {
     expect(tickets(proposals.offer(4))).toEqual([3]);
   });
 
-  it('are not requeued when the term they were sent in starts', () => {
+  it('are not requeued when the member learns of the start of the term in which it sent them', () => {
     add(1);
     proposals.offer(4);
     proposals.termBegan(4);
@@ -145,7 +145,7 @@ describe('proposals of a member', () => {
     expect(proposals.size).toBe(1);
   });
 
-  it('report maybeApplied when requeued if a snapshot may cover an earlier attempt', () => {
+  it('that were requeued, and then time out, report maybeApplied if an installed snapshot may include the earlier attempt', () => {
     add(1, { deadlineMs: 100, session: { client: 'c', sequence: 1 } });
     proposals.offer(3);
     proposals.skipped(3);

@@ -45,7 +45,7 @@ describe('client sessions for deduplication', () => {
     expect(sessions.lookUp({ client: 'a', sequence: 7 })).toEqual({ type: 'expired' });
   });
 
-  it('reject an unknown client that does not start at sequence 1', () => {
+  it("report the session as expired when an unknown client's first sequence number is not 1", () => {
     expect(new Sessions(limits).lookUp({ client: 'a', sequence: 2 })).toEqual({ type: 'expired' });
   });
 
@@ -65,7 +65,7 @@ describe('client sessions for deduplication', () => {
     expect(sessions.size).toBeGreaterThan(10);
   });
 
-  it('encode a point-in-time copy that decodes to the same table', () => {
+  it('are encoded as they were when encode() was called, and decode to an identical session table', () => {
     const sessions = new Sessions(limits);
     for (const client of ['a', 'b', 'c', 'd', 'e'])
       sessions.keep({ client, sequence: 1 }, answer(9));

@@ -68,7 +68,7 @@ describe('group commit', () => {
     expect(log.durableTicket).toBe(1);
   });
 
-  it('defers a change of the commit index alone to the next write', () => {
+  it('does not write a batch when only the commit index changed, but stores that index with the next write', () => {
     const model = new DiskModel();
     const one = opened(model);
     one.log.openGroup(0);
@@ -244,7 +244,7 @@ describe('log segment files', () => {
 });
 
 describe('the log on a full disk', () => {
-  it('deletes the space reserve file even if it could not grow to its configured size', () => {
+  it('can delete the file that reserves emergency disk space, even if that file could not grow to its configured size', () => {
     const model = new DiskModel();
     opened(model, { ...tight, reserveBytes: 4096 });
     model.freeBytes = 8192;
@@ -256,7 +256,7 @@ describe('the log on a full disk', () => {
     expect(log.space).toBe('reserve');
   });
 
-  it('deletes the space reserve file even while a tick is trying to enlarge it', () => {
+  it('can delete the file that reserves emergency disk space while an attempt to enlarge that file is in progress', () => {
     const model = new DiskModel();
     opened(model, { ...tight, reserveBytes: 4096 });
     model.freeBytes = 8192;
@@ -331,7 +331,7 @@ describe('many Raft groups in one log', () => {
 });
 
 describe('a repaired log', () => {
-  it('flags each Raft group as possibly missing entries until its flag is cleared, across restarts', () => {
+  it('marks every Raft group as possibly missing entries, and keeps each mark across restarts until it is cleared', () => {
     const model = new DiskModel();
     const one = opened(model, tight);
     one.log.openGroup(0);

@@ -238,5 +238,8 @@ describe('a log that crashes', () => {
 
   // Regression seeds: the test once compacted a replacement that was not durable, which Raft never
   // does. It then mistook a partial batch for a complete one, or missed the base entry's term.
-  it.each([1811652328, 415027614, 1515049267])('recovers a valid state with seed %i', live);
+  it.each([1811652328, 415027614, 1515049267])(
+    'recovers a valid state in the crash sequence of regression seed %i',
+    live,
+  );
 });

@@ -117,7 +117,7 @@ describe('a corrupt log', () => {
     expect(refusals['log-damaged']).toBeGreaterThan(500);
   });
 
-  it('drops a corrupt last batch that has no end marker, but retains its vote', () => {
+  it('loses a corrupt last batch that has no end marker, but keeps the vote that was cast with that batch', () => {
     const { model, ends } = life(false);
     for (let at = ends[2]!; at < ends[3]!; at++) {
       const copy = model.copy();

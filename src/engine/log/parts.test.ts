@@ -149,8 +149,8 @@ describe('RunList', () => {
   });
 });
 
-describe('EntryPlaces', () => {
-  it('preserves locations through growth, truncation and compaction', () => {
+describe('EntryPlaces, the index of where log entries are on disk', () => {
+  it("keeps each entry's position, length and checksum through appends, truncation and compaction", () => {
     fc.assert(
       fc.property(fc.array(fc.tuple(fc.nat(2), fc.nat(40)), { maxLength: 80 }), (steps) => {
         const places = new EntryPlaces();

@@ -36,9 +36,12 @@ test.each<[string, string[], boolean]>([
   ['a wildcard for everything', ['*'], false],
   ['a part of its host', ['example.org'], false],
   ['nothing', [], false],
-])('matches a member against a certificate with %s', (_what, names, expected) => {
-  expect(certifies(names, { name: 'a', address: 'host.example.org:7400' })).toBe(expected);
-});
+])(
+  'decides correctly whether a certificate identifies a member when the certificate lists %s',
+  (_what, names, expected) => {
+    expect(certifies(names, { name: 'a', address: 'host.example.org:7400' })).toBe(expected);
+  },
+);
 
 test('IPv6 addresses are compared in canonical form', () => {
   const member = { name: 'a', address: '[2001:db8::0:1]:7400' };

@@ -72,7 +72,7 @@ test('large frame payloads are not copied, and small ones share a buffer', () =>
   expect(frames[50]!.bulk).toEqual(joined([Uint8Array.of(1), large, Uint8Array.of(2)]));
 });
 
-test('the outbox never modifies a buffer that it has returned', () => {
+test('the outgoing frame buffer never modifies bytes that it has already handed out for sending', () => {
   const outbox = new Outbox();
   const given: Uint8Array[] = [];
   const copies: Uint8Array[] = [];

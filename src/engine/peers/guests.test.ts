@@ -23,7 +23,7 @@ describe('links from non-members, which carry only RPC calls', () => {
     return { network, a, guest, link, results, ask };
   }
 
-  test('a joining process calls as member 0 once its link is up', () => {
+  test('a joining process can make a call once its link is up, and the member sees the caller as id 0', () => {
     const { network, a, guest, link, results, ask } = joiner();
     ask();
     expect(guest.peers.isLinkUp(link)).toBe(false);
@@ -88,7 +88,7 @@ describe('links from non-members, which carry only RPC calls', () => {
     expect(a.openLinks).toBe(1);
   });
 
-  test('a member can dial by address without replacing its Raft link', () => {
+  test("a member can open an extra link to a peer's address for calls, without replacing its Raft link to that peer", () => {
     const network = new WiredNetwork();
     const [a, b] = startMembers(network, 2) as [WiredProcess, WiredProcess];
     const results: CallResult[] = [];

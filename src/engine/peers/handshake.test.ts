@@ -43,15 +43,18 @@ describe('handshake rejections', () => {
     ['wrong-member', { certificate: ['m3', '10.0.0.3'] }, {}, { certificate: ['m1'] }],
     ['wrong-member', { certificate: [] }, {}, { certificate: ['m1'] }],
   ];
-  test.each(cases)('both sides report %s for a peer with %j', (code, two, known, one) => {
-    const { a, b } = meet(two, known, one);
-    const [first, second] = [codes(a), codes(b)];
-    // One side rejects each link, and notifies the other.
-    expect(first.join()).toContain(code);
-    expect(second.join()).toContain(code);
-    expect([a.peers.isUp(2), b.peers.isUp(1)]).toEqual([false, false]);
-    expect([a.told.peers, b.told.peers]).toEqual([[], []]);
-  });
+  test.each(cases)(
+    'both sides report the error %s when one peer is configured with %j',
+    (code, two, known, one) => {
+      const { a, b } = meet(two, known, one);
+      const [first, second] = [codes(a), codes(b)];
+      // One side rejects each link, and notifies the other.
+      expect(first.join()).toContain(code);
+      expect(second.join()).toContain(code);
+      expect([a.peers.isUp(2), b.peers.isUp(1)]).toEqual([false, false]);
+      expect([a.told.peers, b.told.peers]).toEqual([[], []]);
+    },
+  );
 
   test('a member that lacks a required feature is rejected, even on an established link', () => {
     const [feature] = knownFeatures;
@@ -119,7 +122,7 @@ describe('handshake rejections', () => {
     expect(codes(b)).toContain('wrong-incarnation by peer');
   });
 
-  test('a peer must keep the incarnation it first connected with, even if none is registered', () => {
+  test('a peer that reconnects with a different incarnation is rejected, even if the membership records no incarnation for it', () => {
     const { network, a, b } = meet({ incarnation: 5 }, { incarnation: undefined });
     expect(a.peers.isUp(2)).toBe(true);
     network.kill(b);
@@ -130,7 +133,7 @@ describe('handshake rejections', () => {
   });
 
   test.each(['member 1 dials itself', 'a joiner does'])(
-    'a process that dials its own address is rejected: %s',
+    'a process that dials its own address rejects the connection (%s)',
     (who) => {
       const network = new WiredNetwork();
       const member = who.startsWith('member') ? 1 : 0;

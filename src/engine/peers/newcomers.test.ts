@@ -30,8 +30,8 @@ function send(network: WiredNetwork, from: WiredProcess, sent: Message): void {
   network.settle();
 }
 
-describe('a member that joined while this one was offline', () => {
-  test('can be called, but its own calls and messages are not accepted', () => {
+describe('a peer that joined the cluster while the local member was offline', () => {
+  test('can be called, but its calls and messages are not accepted while the local membership lacks it', () => {
     const { network, a, b, asked } = returning();
     expect(asked).toHaveLength(1);
     const results: unknown[] = [];
@@ -46,7 +46,7 @@ describe('a member that joined while this one was offline', () => {
     expect([a.peers.isUp(2), b.peers.isUp(1)]).toEqual([false, true]);
   });
 
-  test('can use the same link as soon as it is in the membership', () => {
+  test('can use its existing link as soon as the local membership includes it', () => {
     const { network, a, b } = returning({}, { features: ['later'] });
     a.peers.setPeers(recordsOf([1, 2]));
     expect([a.peers.isUp(2), a.peers.allKnow([2], 'later' as never)]).toEqual([true, true]);
@@ -73,7 +73,7 @@ describe('a member that joined while this one was offline', () => {
     ['removed-member', { removed: true }],
     ['wrong-incarnation', { incarnation: 5 }],
   ])(
-    'is rejected with %s if its record in the updated membership does not match',
+    'is rejected with %s if the updated membership lists it as removed or with another incarnation',
     (code, record) => {
       const { a } = returning();
       a.peers.setPeers(recordsOf([1, 2], { 2: record }));
@@ -93,13 +93,16 @@ describe('a member that joined while this one was offline', () => {
     [{ secret: 'right' }, { secret: 'wrong' }, 'wrong-secret'],
     [{}, { clusterId: 78 }, 'wrong-cluster'],
     [{ certificate: ['m1'] }, { certificate: [] }, 'wrong-member'],
-  ])('is rejected for a wrong cluster or credential: %j, %j', (own, others, code) => {
-    const { a, asked } = returning(own, others);
-    expect(asked).toEqual([]);
-    expect(codes(a)).toEqual([`${code} by self`]);
-  });
+  ])(
+    'is rejected for a wrong secret, cluster id or certificate (local member: %j, peer: %j)',
+    (own, others, code) => {
+      const { a, asked } = returning(own, others);
+      expect(asked).toEqual([]);
+      expect(codes(a)).toEqual([`${code} by self`]);
+    },
+  );
 
-  test('is rejected outright if its id is below a known one, as it must have been removed', () => {
+  test("is rejected at once if it is unknown and its id is below a known member's, which means that it was removed", () => {
     const { network, a, asked } = returning();
     a.peers.setPeers(recordsOf([1, 4]));
     const c = network.start('m3:1', { member: 3 });

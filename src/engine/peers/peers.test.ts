@@ -90,7 +90,7 @@ describe('connecting', () => {
   });
 });
 
-describe('two links to one peer', () => {
+describe('when two peers dial each other at the same time', () => {
   /** Both dial in the same moment. */
   function both(seed: number): { network: WiredNetwork; a: WiredProcess; b: WiredProcess } {
     const network = new WiredNetwork(seed);
@@ -103,7 +103,7 @@ describe('two links to one peer', () => {
     return { network, a, b };
   }
 
-  test('exactly one survives, neither peer goes down, and no call is lost', () => {
+  test('exactly one link survives, neither peer is reported as down, and no call is lost', () => {
     let withTwo = 0;
     for (let seed = 1; seed <= 30; seed++) {
       const { network, a, b } = both(seed);
@@ -184,7 +184,7 @@ describe('links that fail', () => {
   });
 
   test.each(['lower', 'higher'])(
-    'after a power loss, the member with the %s id is admitted once its old link times out',
+    'when the member with the %s id restarts after a power loss, its peer accepts the new link once the old one times out',
     (which) => {
       const { network, a, b } = pair();
       const [gone, stays] = which === 'lower' ? [a, b] : [b, a];
@@ -204,7 +204,7 @@ describe('links that fail', () => {
     },
   );
 
-  test('the spare link takes over if the preferred one dies silently', () => {
+  test('a second link between two members takes over when the link in use dies silently', () => {
     const { network, a, b } = pair();
     network.halfOpen([...network.streams()][0]!);
     // Only the member with the higher id notices, and redials.
@@ -281,7 +281,7 @@ describe('calls', () => {
     });
   });
 
-  test('have deadlines and concurrency limits', () => {
+  test("fail with timeout at their deadline, and with too-many-calls beyond the caller's or the receiver's concurrency limit", () => {
     const { network, a, b } = pair({ settings: { callsMax: 3, callsInMax: 2 } });
     b.onCall = () => {};
     const results = [1, 2, 3, 4].map((at) => ask(a, 2, `q${at}`, 500));

@@ -26,15 +26,18 @@ test.each<[Secret, Secret]>([
     ['a', 'b', 'c'],
     ['d', 'c'],
   ],
-])('a client with secrets %j connects to a member with %j in one attempt', (dialer, listener) => {
-  expect(call(dialer, listener)).toEqual({ isUp: true, refusals: [], streams: 1 });
-});
+])(
+  'a client with the secrets %j connects at the first attempt to a member with the secrets %j',
+  (dialer, listener) => {
+    expect(call(dialer, listener)).toEqual({ isUp: true, refusals: [], streams: 1 });
+  },
+);
 
 test.each<[Secret, Secret]>([
   ['old', ['new', 'newer']],
   [['old', 'older'], 'new'],
 ])(
-  'a client with secrets %j gets one wrong-secret error from a member with %j',
+  'a client with the secrets %j gets a single wrong-secret error from a member with the secrets %j',
   (dialer, listener) => {
     expect(call(dialer, listener)).toEqual({ isUp: false, refusals: ['wrong-secret'], streams: 0 });
   },

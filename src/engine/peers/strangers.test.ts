@@ -15,8 +15,8 @@ import { CLUSTER } from '../../../test/peers/wired-peers.ts';
 import { ByteWriter } from '../../base/binary.ts';
 import { decodeHello, magic } from './hello.ts';
 
-describe('unidentified connections', () => {
-  test('accepts a valid handshake that is built frame by frame', () => {
+describe('a member that receives a connection from an unidentified peer', () => {
+  test('accepts a valid handshake, and counts the peer as connected only after its proof frame', () => {
     const { network, a } = listener();
     const stranger = network.stranger(a);
     stranger.say(say(magic, hello()));
@@ -50,7 +50,7 @@ describe('unidentified connections', () => {
     ['a hello that is too long', say(magic, hello({ features: ['x'.repeat(10_000)] }))],
     ['a corrupt call on a Raft link', say(magic, hello(), ['proof', nothing], ['call', nothing])],
   ];
-  test.each(cases)('%s: rejected as malformed', (_what, bytes) => {
+  test.each(cases)('rejects a handshake as malformed in the case: %s', (_what, bytes) => {
     const { network, a } = listener();
     const stranger = network.stranger(a);
     stranger.say(bytes);
@@ -63,16 +63,19 @@ describe('unidentified connections', () => {
   test.each([
     [2, 9],
     [0, 0],
-  ])('rejects protocol versions %i to %i, whatever follows them', (oldest, newest) => {
-    const { network, a } = listener();
-    const later = new ByteWriter()
-      .number(oldest)
-      .number(newest)
-      .raw(Uint8Array.of(255, 1))
-      .finish();
-    network.stranger(a).say(say(magic, ['hello', later]));
-    expect(codes(a)).toEqual(['version-mismatch by self']);
-  });
+  ])(
+    'rejects a peer that supports only protocol versions %i to %i, without parsing the rest of its hello',
+    (oldest, newest) => {
+      const { network, a } = listener();
+      const later = new ByteWriter()
+        .number(oldest)
+        .number(newest)
+        .raw(Uint8Array.of(255, 1))
+        .finish();
+      network.stranger(a).say(say(magic, ['hello', later]));
+      expect(codes(a)).toEqual(['version-mismatch by self']);
+    },
+  );
 
   test('accepts a later, compatible version, and ignores its extra fields', () => {
     const { network, a } = listener();
@@ -122,7 +125,7 @@ describe('unidentified connections', () => {
 });
 
 describe('other protocols', () => {
-  test('a connection without our magic bytes is passed to another handler with the data read', () => {
+  test("a connection that lacks the peer protocol's magic bytes is passed to another handler, with the bytes already read", () => {
     const { network, a } = listener();
     const http = network.stranger(a);
     http.say(new TextEncoder().encode('GET /'));

@@ -22,7 +22,7 @@ function leader(): { model: DiskModel; disk: DiskRequests } {
   return { model, disk };
 }
 
-it('resending a snapshot while it is being finalized leaves the first file intact', () => {
+it('a received snapshot file stays intact when the leader starts resending it while it is being synced and renamed', () => {
   const { model: theirs, disk: sending } = leader();
   const [model, disk] = [new DiskModel(), new DiskRequests()];
   const receive = new SnapshotReceive(disk, facts.clusterId);

@@ -9,7 +9,7 @@ import { snapshotDirectory } from '../log/format.ts';
 import { SnapshotWork } from './snapshot-work.ts';
 
 describe('a snapshot for a disconnected member', () => {
-  it('is retried when it is requested again', () => {
+  it('fails at once, and does not block a second attempt to send it', () => {
     const context = contextOf(new DiskModel());
     const work = new SnapshotWork(context);
     const snapshot = { index: 9, term: 2, configuration: emptyConfiguration, data: emptyBytes };
@@ -49,7 +49,7 @@ describe('a group that is removed during a snapshot', () => {
   it.each([
     ['being written', 1],
     ['being synced and renamed', 2],
-  ])('leaves no file behind if it is %s', (_, turns) => {
+  ])('leaves no snapshot file behind if the file is %s at that moment', (_, turns) => {
     const model = new DiskModel();
     const context = contextOf(model);
     const work = new SnapshotWork(context);

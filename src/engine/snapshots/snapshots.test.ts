@@ -198,7 +198,7 @@ describe('a snapshot', () => {
   });
 
   // A snapshot from the leader is stored before anything depends on it.
-  it('is removed only if it is older than the given index', () => {
+  it('is deleted by removeSnapshots() only if it belongs to the given group and is older than the given index', () => {
     const model = new DiskModel();
     for (const index of [10, 30, 20, 40]) write(model, state(10), { ...facts, index });
     write(model, state(10), { ...facts, group: 4, index: 5 });

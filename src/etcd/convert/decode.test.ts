@@ -66,7 +66,7 @@ test('decodes deletions and transactions like the protobuf library', () => {
   );
 });
 
-test('leaves nested transactions and empty operations to the protobuf library', () => {
+test('the hand-written decoder falls back to the protobuf library for nested transactions and empty operations', () => {
   const inner = { request: { case: 'requestTxn' as const, value: {} } };
   for (const success of [[inner], [{}]]) {
     const outer = create(pb.TxnRequestSchema, { success });
@@ -74,7 +74,7 @@ test('leaves nested transactions and empty operations to the protobuf library', 
   }
 });
 
-test("decodes the library's output to the same message", () => {
+test('the hand-written decoder reads put and range requests that the protobuf library encoded', () => {
   fc.assert(
     fc.property(put, range, (ofPut, ofRange) => {
       const aPut = create(pb.PutRequestSchema, ofPut);
@@ -85,7 +85,7 @@ test("decodes the library's output to the same message", () => {
   );
 });
 
-test('arbitrary bytes are left to the protobuf library, or decode as it would decode them', () => {
+test('for arbitrary bytes, the hand-written decoder either falls back to the protobuf library or gives the same result', () => {
   const field = fc
     .tuple(fc.constantFrom(10, 18, 24, 32, 40, 48, 56, 64, 72, 80), fc.uint8Array({ maxLength: 9 }))
     .map(([tag, rest]) => [tag, ...rest]);
@@ -121,7 +121,7 @@ test('arbitrary bytes are left to the protobuf library, or decode as it would de
   );
 });
 
-test('leaves negative or huge numbers and revision filters to the protobuf library', () => {
+test('the hand-written decoder falls back to the protobuf library for negative or huge numbers and revision filters', () => {
   const lease = create(pb.PutRequestSchema, { lease: -1n });
   expect(decodePutRequest(toBinary(pb.PutRequestSchema, lease))).toBeUndefined();
   const huge = create(pb.RangeRequestSchema, { limit: 2n ** 62n });

@@ -67,7 +67,7 @@ function same<Schema extends DescMessage>(
   expect(fromBinary(schema, encoded)).toEqual(message);
 }
 
-test('the library decodes hand-encoded responses to the same message', () => {
+test('the protobuf library decodes hand-encoded responses to the original message', () => {
   fc.assert(
     fc.property(
       header,
@@ -112,7 +112,7 @@ test('the library decodes hand-encoded responses to the same message', () => {
   );
 });
 
-test('the library decodes hand-encoded transaction responses, including nested ones', () => {
+test('the protobuf library decodes hand-encoded transaction responses, including nested ones', () => {
   const inner = fc
     .tuple(fc.option(header, { nil: undefined }), fc.array(kv, { maxLength: 3 }), signed)
     .map(([of, kvs, count]) => {
@@ -141,7 +141,7 @@ test('the library decodes hand-encoded transaction responses, including nested o
   );
 });
 
-test('pre-encoded pairs are sent like the equivalent objects', () => {
+test('a range response built from cached, pre-encoded key-value pairs equals one built from objects', () => {
   fc.assert(
     fc.property(
       facts,

@@ -40,7 +40,7 @@ const facts = fc.record({
   revision: number,
 });
 
-test('responses that share a header and events decode correctly', () => {
+test('watch responses that reuse the encoded header and events of an earlier response decode correctly', () => {
   const step = fc.record({ response, facts, again: fc.boolean() });
   fc.assert(
     fc.property(fc.array(step, { maxLength: 6 }), (steps) => {

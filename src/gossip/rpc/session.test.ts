@@ -268,8 +268,8 @@ describe('requests', () => {
   });
 });
 
-describe('streams', () => {
-  test('carry the sequence number of their request until stopped', async () => {
+describe('streaming requests', () => {
+  test("send events tagged with the request's sequence number until the client sends `stop`", async () => {
     const client = await new Client().shake();
     expect(await client.ask('stream', 2, { Type: 'member-join,user:deploy,query' })).toEqual([
       fine(2),
@@ -322,7 +322,7 @@ describe('streams', () => {
     ]);
   });
 
-  test('a client can have only one monitor', async () => {
+  test('a second `monitor` request from the same client is rejected', async () => {
     const client = await new Client().shake();
     expect(await client.ask('monitor', 2, { LogLevel: 'debug' })).toEqual([
       fine(2),

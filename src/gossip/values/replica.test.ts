@@ -222,7 +222,7 @@ describe('a cluster', () => {
     expect([world.read('fast'), world.read('slow')]).toEqual([2, 2]);
   });
 
-  test('stamps beyond the allowed drift are rejected and counted', () => {
+  test('a write whose timestamp is too far in the future is ignored by other members, and counted', () => {
     const world = new World(['sane', 'mad'], 1);
     world.wallMs.set('mad', 4_000_000_000);
     world.get('mad').write(key, encodeValue('from the future'));
@@ -280,7 +280,7 @@ describe('tombstones', () => {
 });
 
 describe('bounds', () => {
-  test('local writes stop at the limit, remote ones at 125%, and deletes free space', () => {
+  test('local writes stop at entriesMax, replicated writes at 125% of it, and a delete is still accepted', () => {
     const world = new World(['a', 'b', 'c'], 7, 0, { entriesMax: 100 });
     const fill = (name: string): void => {
       for (let index = 0; index < 100; index++) {

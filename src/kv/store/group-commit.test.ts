@@ -24,7 +24,7 @@ function leader() {
   return { clock, group, send, client, holds, rounds: () => new Set(rounds).size };
 }
 
-it('lets busy clients share replication rounds', async () => {
+it('briefly delays the write batches of several busy clients so that they share Raft replication rounds', async () => {
   const t = leader();
   for (const at of [0, 1, 2]) void t.client(busyCallsMin, at * 0.375, 0.25 + at * 0.125);
   await t.clock.advance(1_000);
@@ -35,7 +35,7 @@ it('lets busy clients share replication rounds', async () => {
 it.each([
   ['light clients', busyCallsMin - 1, 3],
   ['a single busy client', 1_000, 1],
-])('never delays the batches of %s', async (_, calls, clients) => {
+])('never delays write batches when the load comes from %s', async (_, calls, clients) => {
   const t = leader();
   for (let at = 0; at < clients; at++) void t.client(calls, at * 0.375, 0.25);
   await t.clock.advance(1_000);
@@ -56,7 +56,7 @@ it('delays a batch briefly to wait for a recently active client, but not for an 
   }
 });
 
-it('stops delaying batches for a client that is always late, and tries again later', async () => {
+it('stops delaying write batches to wait for a client that never arrives in time, and tries delaying again later', async () => {
   const t = leader();
   void t.client(100, 0, 0, 4 * pausedBatches);
   // A batch that never finishes stands for one with a slow round trip.
@@ -67,7 +67,7 @@ it('stops delaying batches for a client that is always late, and tries again lat
   expect([held.length, Math.max(...t.holds)]).toEqual([12, holdMsMax]);
 });
 
-it('releases delayed batches at the count limit, or when the batch they wait for fails', async () => {
+it('proposes delayed write batches once too many are waiting, or when the batch that they wait for fails', async () => {
   const t = leader();
   void t.send(100);
   await t.clock.advance(1);

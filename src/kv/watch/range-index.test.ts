@@ -40,7 +40,7 @@ describe('RangeIndex', () => {
     );
   });
 
-  it('stops scanning linearly after repeated lookups in a small, stable set of ranges', () => {
+  it('examines only a few of 100 ranges per lookup once the same ranges have been looked up repeatedly', () => {
     const index = new RangeIndex<number>();
     const seen = new Set<number>();
     for (let at = 0; at < 100; at++) {

@@ -5,7 +5,7 @@ import type { MemberInfo } from './member-info.ts';
 
 const quiet = { debug() {}, info() {}, warn() {}, error() {}, child: () => quiet };
 
-test('retries a failed removal of a dead member without consulting the policy again', async () => {
+test("retries a failed removal of a dead member without calling the application's removal policy again", async () => {
   let nowMs = 0;
   let look = (): void => {};
   const clock = {

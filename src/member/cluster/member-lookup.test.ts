@@ -20,7 +20,7 @@ it('finds every member by each id that is printed for it', () => {
   }
 });
 
-it('zero-pads only the ids that could be mistaken for another member', () => {
+it("prints a member id with leading zeros only if it could otherwise be read as another member's name or id", () => {
   expect([1, 2, 10, 16].map((id) => decimalId(id, members))).toEqual(['001', '2', '010', '16']);
   expect([2, 16].map((id) => hexadecimalId(id, members))).toEqual(['2', '0000000000000010']);
 });

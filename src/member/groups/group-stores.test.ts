@@ -31,7 +31,7 @@ function rig() {
   return { events, stores: new GroupStores(stores, disk, renewal) };
 }
 
-it('a sweep does not reopen a store that is being deleted', async () => {
+it("the cleanup of deleted groups' stores does not reopen a store that is already being deleted", async () => {
   const { events, stores } = rig();
   await stores.open('g');
   const sweep = stores.sweep(
@@ -49,7 +49,7 @@ it('opens the store of a new group only after the old one of that name has been 
   expect(events).toEqual(['open', 'removed', 'open']);
 });
 
-it('also waits for a removal that begins right after the call to open', async () => {
+it("open() waits for a deletion of the same group's store that begins right after the call, and then opens a new store", async () => {
   const { events, stores } = rig();
   await stores.open('g');
   await Promise.all([stores.open('g'), stores.removeOpen('g')]);

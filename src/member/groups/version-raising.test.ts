@@ -60,7 +60,7 @@ function raised(failures: number, { leads = false, knows = true, code = 'no-lead
   return { raising, proposed, warnings, delays, timers, machine, goOn };
 }
 
-test('logs a failed proposal and retries it with backoff until it succeeds', async () => {
+test("logs a failed proposal to announce the member's state machine version, and retries it with backoff until it succeeds", async () => {
   const { raising, proposed, warnings, delays, timers, goOn } = raised(3);
   raising.update();
   raising.update();
@@ -73,7 +73,7 @@ test('logs a failed proposal and retries it with backoff until it succeeds', asy
   expect(timers).toEqual([]);
 });
 
-test('the leader activates the next version once all members can migrate non-collection state', async () => {
+test('the leader activates the next state machine version only once all members can migrate state outside collections', async () => {
   const late = raised(0, { leads: true, knows: false });
   late.raising.update();
   await late.goOn();
@@ -86,7 +86,7 @@ test('the leader activates the next version once all members can migrate non-col
   expect(warnings).toHaveLength(2);
 });
 
-test('the leader does not activate a version that its own definition lacks', async () => {
+test('the leader does not activate a state machine version that is missing from its own chain of versions', async () => {
   const { raising, proposed, machine, goOn } = raised(0, { leads: true });
   machine.definition.chain = [{ version: 3 }, { version: 1 }];
   raising.update();
@@ -95,14 +95,14 @@ test('the leader does not activate a version that its own definition lacks', asy
   expect(machine.activeVersion).toBe(1);
 });
 
-test('logs no warning when a member closes', async () => {
+test('logs no warning when the version proposal fails because the member is closing', async () => {
   const { raising, warnings, timers, goOn } = raised(1, { code: 'closing' });
   raising.update();
   await goOn();
   expect([warnings, timers.length]).toEqual([[], 1]);
 });
 
-test('stops retrying once the group has ended', async () => {
+test('stops retrying the version proposal once the Raft group has closed', async () => {
   const { raising, proposed, timers, goOn } = raised(1);
   raising.update();
   await goOn();

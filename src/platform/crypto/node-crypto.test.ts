@@ -9,13 +9,13 @@ cryptoSuite('Node', async () => ({
   close: async () => {},
 }));
 
-describe('the primitives match the test vectors', () => {
+describe('the cryptographic primitives', () => {
   const crypto = new NodeCrypto();
   const bytes = (hex: string): Uint8Array => Uint8Array.from(Buffer.from(hex, 'hex'));
   const hex = (content: Uint8Array): string => Buffer.from(content).toString('hex');
 
   // McGrew and Viega, "The Galois/Counter Mode of Operation", test case 4.
-  test('AES-GCM', () => {
+  test('AES-GCM matches its published test vector', () => {
     const input = {
       key: bytes('feffe9928665731c6d6a8f9467308308'),
       nonce: bytes('cafebabefacedbaddecaf888'),
@@ -34,7 +34,7 @@ describe('the primitives match the test vectors', () => {
   });
 
   // RFC 7914, section 12.
-  test('scrypt', async () => {
+  test('scrypt matches its published test vector', async () => {
     const hash = await ask<Uint8Array>({ until: untilReal }, (answer) =>
       crypto.scrypt(
         {

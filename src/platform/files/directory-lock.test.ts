@@ -70,7 +70,7 @@ describe('the directory lock', () => {
     expect(left.length).toBe(1);
   });
 
-  test('names the directory when it is held, and leaves a directory that can be copied', async () => {
+  test("reports the directory's path when it is already locked, and after release leaves files that can be copied and locked", async () => {
     const disk = new NodeDisk(root);
     const lock = await ask<DirectoryLock>(world, (answer) => disk.lock('', answer));
     const refused = await outcome<DirectoryLock>(world, (end) => disk.lock('', end));

@@ -224,7 +224,7 @@ const known: [boolean, Step[]][] = [
   [true, [...halfway, 'shrink', 'crash']],
 ];
 
-test('operations are atomic and ordered under any interleaving and failure', async () => {
+test("an LMDB store's operations are atomic and take effect in order, for random sequences of operations and failures", async () => {
   let runs = 0;
   const property = fc.asyncProperty(
     fc.boolean(),

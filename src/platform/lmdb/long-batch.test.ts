@@ -41,7 +41,7 @@ const shown = (records: Iterable<StoreWrite>): string =>
     .filter((each) => each !== undefined)
     .join('\n');
 
-test('a long batch is atomic wherever the process crashes', async () => {
+test('a write batch that spans several LMDB transactions is atomic wherever the process crashes', async () => {
   fs.mkdirSync(join(root, 'kv'));
   const file = new OpenFile(openDatabase(join(root, 'kv')), 'kv');
   await file.writer.write([...batchOf(1)]);
@@ -70,7 +70,7 @@ test('a long batch is atomic wherever the process crashes', async () => {
   expect(names.join('')).toMatch(/^0{9,}1{4,}$/);
 });
 
-test('writes requested during a long batch are applied after it', async () => {
+test('writes requested during a multi-transaction batch are applied after it', async () => {
   const store = await open('kv');
   await act(world, (done) => store.writeLong!(batchOf(1), done));
   expect(shown(store.range({})) === shown(batchOf(1))).toBe(true);
@@ -83,7 +83,7 @@ test('writes requested during a long batch are applied after it', async () => {
   await close(store);
 });
 
-test('a failed long batch leaves no trace', async () => {
+test('a multi-transaction batch whose source throws leaves none of its records in the store', async () => {
   const store = await open('kv');
   function* broken(): Generator<StoreWrite, void> {
     yield* batchOf(1);
@@ -97,7 +97,7 @@ test('a failed long batch leaves no trace', async () => {
   await close(store);
 });
 
-test('a long batch reaches LMDB in slices of 250 records, and recovers from a failed slice', async () => {
+test('a multi-transaction batch is written 250 records at a time, and the next write completes it after a disk-full error', async () => {
   const store = await open('kv');
   const { write } = RecordWriter.prototype;
   const sizes: number[] = [];
@@ -116,7 +116,7 @@ test('a long batch reaches LMDB in slices of 250 records, and recovers from a fa
   await close(store);
 });
 
-test('a long batch reads a bounded number of small records per event loop turn', async () => {
+test('a multi-transaction batch reads a bounded number of small records per event loop turn', async () => {
   const store = await open('kv');
   const taken = { inTurn: 0, most: 0 };
   function* counted(): Generator<StoreWrite, void> {
@@ -132,7 +132,7 @@ test('a long batch reads a bounded number of small records per event loop turn',
   expect(taken.most).toBeLessThanOrEqual(1_001);
 });
 
-test('a long batch that is interrupted by close() is complete after reopening', async () => {
+test('a multi-transaction batch that is interrupted by close() is complete after reopening', async () => {
   let store = await open('kv');
   const written = act(world, (done) => store.writeLong!(batchOf(1), done));
   await close(store);
@@ -142,7 +142,7 @@ test('a long batch that is interrupted by close() is complete after reopening', 
   await close(store);
 });
 
-test('a long batch that cannot resume on a full disk completes at the next startup', async () => {
+test('a multi-transaction batch that cannot resume on a full disk completes at the next startup', async () => {
   const store = await open('kv');
   const written = act(world, (done) => store.writeLong!(batchOf(1), done));
   await close(store);

@@ -52,7 +52,7 @@ async function copying(): Promise<void> {
   expect(fs.existsSync(join(root, 'kv', 'copy', 'data.mdb'))).toBe(true);
 }
 
-test('reclaims unused space during reads and writes', async () => {
+test('shrinking makes the database file smaller while reads and writes continue', async () => {
   // On Windows an open snapshot delays the replacement; a test below covers that.
   const before = isWindows ? undefined : store.snapshot();
   await empty();
@@ -149,7 +149,7 @@ test('a failed or aborted shrink leaves the store unchanged', async () => {
   await close();
 });
 
-test('a crash at any point preserves all writes', async () => {
+test('a crash at any stage of shrinking preserves all writes', async () => {
   await empty();
   const crashes: { readonly at: string; readonly keys: readonly number[] }[] = [];
   const crash = (): void => {

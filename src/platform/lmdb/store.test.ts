@@ -61,7 +61,7 @@ const textOf = (values: Iterable<Uint8Array>): string =>
 const valuesOf = (view: Pick<OrderedStore, 'range'>): string =>
   textOf([...view.range({})].map(({ value }) => value));
 
-test('records of earlier releases get their checksums while the store is in use', async () => {
+test('records that an earlier release wrote without checksums get them gradually while the store is in use', async () => {
   const right = Array.from({ length: count }, (_, at) => filled(at));
   await putRaw(right.map((value, at) => [keyOf(at), value]));
   const sizeBefore = fs.statSync(join(directory, 'data.mdb')).size;
@@ -150,7 +150,7 @@ test('a store stays usable after a transient scrubbing error', async () => {
   }
 });
 
-test('readers get an error when the store closes', async () => {
+test('reads, open iterators and snapshots throw `closing` once the store has closed', async () => {
   const store = await open();
   const records = [1, 2, 3].map((at) => ({ key: keyOf(at), value: filled(at) }));
   await act(world, (done) => store.write(records, done));

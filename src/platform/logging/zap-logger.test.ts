@@ -48,7 +48,7 @@ test('never throws', () => {
   expect(lines).toMatchObject([{ itself: '(not serializable)', msg: 'round' }]);
 });
 
-test('reports the original caller of a line that is logged through a recording wrapper', () => {
+test("logs the application's file and line as the caller when the logger is wrapped by Timeline.recording()", () => {
   const { lines, logger } = record();
   const kept = new Timeline({ wallMs: () => 0 }).recording(logger).child({ member: 'a' });
   kept.info({}, 'i');

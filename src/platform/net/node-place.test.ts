@@ -50,7 +50,7 @@ test('replaces the stale socket of a killed process, but not a live one', async 
   expect(existsSync(path)).toBe(false);
 });
 
-test('leaves other files alone, and reports a missing directory', async (context) => {
+test('listening on a Unix socket does not replace a regular file at its path, and reports a missing directory', async (context) => {
   skipOnWindows(context, 'Unix sockets');
   const path = join(folder, 'notes');
   writeFileSync(path, 'mine');

@@ -16,6 +16,6 @@ it.each([
     { env: { npm_command: 'exec', npm_lifecycle_script: 'vitest', VITEST: 'true' } },
     'npx vitest run',
   ],
-])('reconstructs the command line: %j', (own, command) => {
+])('reconstructs the shell command that started the process from %j', (own, command) => {
   expect(ownCommand({ ...bare, ...own })).toBe(command);
 });

@@ -13,7 +13,7 @@ it('changes no worker options if the process preloads no application modules', (
   expect(withoutPreloads({ execArgv: ['--max-old-space-size=400'], env })).toEqual({});
 });
 
-it("keeps Yarn's resolver and the flags that affect modules", () => {
+it("a worker thread inherits Yarn's PnP resolver and module resolution flags, but no other preloaded modules", () => {
   const NODE_OPTIONS = '--require "/my \\"app\\"/.pnp.cjs" --import=./otel.mjs --expose-gc';
   const execArgv = ['-r', 'agent', '-C', 'production', '--preserve-symlinks', '--inspect'];
   expect(withoutPreloads({ execArgv, env: { NODE_OPTIONS, TZ: 'UTC' } })).toEqual({
@@ -22,7 +22,7 @@ it("keeps Yarn's resolver and the flags that affect modules", () => {
   });
 });
 
-it('keeps the settings for TLS and name resolution', async () => {
+it("a worker thread inherits the process's TLS, DNS and HTTP flags", async () => {
   const NODE_OPTIONS = '-r agent --tls-min-v1.3 --dns_result_order ipv4first';
   const execArgv = ['--no-network-family-autoselection', '--max-http-header-size=30000'];
   const program = `require('node:worker_threads').parentPort.postMessage([
@@ -36,7 +36,9 @@ it('keeps the settings for TLS and name resolution', async () => {
   expect(await once(worker, 'message')).toEqual([['TLSv1.3', 'ipv4first', false, 30_000]]);
 });
 
-it('runs preloads once in a process with a threaded store', async ({ onTestFinished }) => {
+it('modules preloaded with --require run only once in a process whose store runs in a worker thread', async ({
+  onTestFinished,
+}) => {
   const directory = await temporaryDirectory();
   onTestFinished(() => directory.remove());
   const preloadOf = (name: string): string => {

@@ -112,16 +112,19 @@ describe('TLS on Node', () => {
     expect(accepted[0]!.stream.certificate).toBeNull();
   });
 
-  test.each(['foreign', 'expired', 'revoked'])('a client that is %s is rejected', async (name) => {
-    const credentials = { ...identity('server'), revocationLists: [pem('revoked-list')] };
-    await listen({ credentials });
-    expect(await attempt({ credentials: identity(name) })).toBe('refused: tls-failed');
-    expect(await attempt({ credentials: identity('client') })).toBe('welcome');
-    expect(accepted.length).toBe(1);
-  });
+  test.each(['foreign', 'expired', 'revoked'])(
+    'a client is rejected if its certificate is of the kind "%s"',
+    async (name) => {
+      const credentials = { ...identity('server'), revocationLists: [pem('revoked-list')] };
+      await listen({ credentials });
+      expect(await attempt({ credentials: identity(name) })).toBe('refused: tls-failed');
+      expect(await attempt({ credentials: identity('client') })).toBe('welcome');
+      expect(accepted.length).toBe(1);
+    },
+  );
 
   test.each(['foreign', 'expired', 'revoked', 'elsewhere'])(
-    'a listener that is %s is rejected',
+    'a client rejects a server whose certificate is of the kind "%s"',
     async (name) => {
       await listen({ credentials: identity(name) });
       const credentials = { ...identity('client'), revocationLists: [pem('revoked-list')] };

@@ -23,7 +23,7 @@ function setUp() {
   return { cache, source, misses };
 }
 
-it('caches small and absent keys until they may have changed', () => {
+it('caches small values and missing keys, until the key is written or the cache misses a revision', () => {
   const { cache, source, misses } = setUp();
   const keys = misses('1', 'absent', '4096', '4097');
   cache.advance(++source.revision, ['1']);

@@ -47,7 +47,7 @@ it('the record cache behaves like a map through evictions and restarts, also wit
   }
 });
 
-it('writes changed records to storage at the dirty-bytes limit, but not one already deleted again', () => {
+it('flushes changed records to storage once their size reaches the limit, except a record created and deleted since the last flush', () => {
   const { store, records, stored } = open(2_000, 1e6);
   const [put, remove] = [vi.spyOn(store, 'put'), vi.spyOn(store, 'remove')];
   records.create('brief', 1);
@@ -77,7 +77,7 @@ it('keeps the records in use cached, and evicts the others', () => {
   expect(records.get('cold')).toEqual(cold);
 });
 
-it('round-trips a long text, and decodes a record whose JSON line is empty', () => {
+it('a record round-trips a long text, and one whose JSON part is empty decodes to an empty string', () => {
   const value = '€'.repeat(11_000);
   expect(decodeRecord(encodeRecord(value))).toEqual({ value });
   expect(decodeRecord(Uint8Array.of(10, 1))).toEqual({ value: '', body: Uint8Array.of(1) });

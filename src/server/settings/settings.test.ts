@@ -25,7 +25,7 @@ describe('settings', () => {
     });
   });
 
-  test('--flag v, --flag=v, -flag, and switches with and without a value', async () => {
+  test('parses --flag v, --flag=v and -flag v, and boolean flags with and without a value', async () => {
     const settings = await read([
       '--name',
       'a',
@@ -176,7 +176,7 @@ client-transport-security: { Cert-File: c, key-file: k, ca-file: a, trusted-ca-f
     await expect(name('\tname: a')).rejects.toThrow('Tabs are not allowed');
   });
 
-  test('an existing member ignores the initial cluster settings', async () => {
+  test('ignores invalid --initial-cluster and discovery flags when the data directory already holds a member', async () => {
     const holdsMember = async (dataDir: string): Promise<boolean> => dataDir === '/there';
     const begin = (...args: string[]) =>
       readSettings({ args, env: {}, readFile: () => Promise.reject(), holdsMember });
@@ -286,13 +286,16 @@ client-transport-security: { Cert-File: c, key-file: k, ca-file: a, trusted-ca-f
     [['--peer-crl-file=r'], 'peer-crl-file needs peer-cert-file and peer-key-file'],
     [['--cert-file=c', '--key-file=k', '--client-cert-auth'], 'client-cert-auth needs trusted-ca'],
     [['--peer-cert-file=c', '--peer-key-file=k'], 'peer-cert-file needs peer-trusted-ca-file'],
-  ])('%j warns with http, and is rejected with https or strict security', async (args, message) => {
-    expect((await read(args)).warnings).toContainEqual(expect.stringContaining(message));
-    const side = message.startsWith('peer') ? 'peer' : 'client';
-    for (const flag of ['--strict-security', `--listen-${side}-urls=https://localhost:1`]) {
-      await expect(read([...args, flag])).rejects.toThrow(message);
-    }
-  });
+  ])(
+    'the incomplete TLS flags %j cause a warning with http URLs, and an error with https URLs or --strict-security',
+    async (args, message) => {
+      expect((await read(args)).warnings).toContainEqual(expect.stringContaining(message));
+      const side = message.startsWith('peer') ? 'peer' : 'client';
+      for (const flag of ['--strict-security', `--listen-${side}-urls=https://localhost:1`]) {
+        await expect(read([...args, flag])).rejects.toThrow(message);
+      }
+    },
+  );
 
   test.each([
     [['--feature-gates=AllAlpha=true,Nope=true'], 'unrecognized feature gate: Nope'],
@@ -315,7 +318,7 @@ client-transport-security: { Cert-File: c, key-file: k, ca-file: a, trusted-ca-f
     ]);
   });
 
-  test('reports the configured values, except secrets', async () => {
+  test('lists the settings that were given explicitly, except secrets such as the cluster token', async () => {
     const { given } = await read([
       '--name=a',
       '--initial-cluster-token=t',

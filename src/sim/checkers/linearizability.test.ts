@@ -221,13 +221,13 @@ function largeHistory(wishes: { count: number; clients: number; keys: number; un
 
 type Answer = Observed<RegisterInput, Register>;
 
-describe('ten thousand operations of fifty clients', () => {
+describe('a history of ten thousand operations by fifty clients', () => {
   const usual = { count: 10_000, clients: 50, keys: 3 };
   it.each([
     ['all outcomes known', { ...usual, unknown: 0 }],
     ['one change in a hundred of unknown outcome', { ...usual, unknown: 0.016 }],
     ['unknown outcomes on a single key', { ...usual, keys: 1, unknown: 0.016 }],
-  ])('%s: are checked in seconds', (_, wishes) => {
+  ])("is accepted as linearizable within the test's timeout, with %s", (_, wishes) => {
     const good = largeHistory(wishes);
     expect(good.filter((each) => each.return === never).length).toBeGreaterThanOrEqual(
       wishes.unknown > 0 ? 80 : 0,
@@ -238,7 +238,7 @@ describe('ten thousand operations of fifty clients', () => {
   it.each([
     ['a value that was never written', { version: 9_999, value: 1 }],
     ['a stale value', { version: 1, value: 1 }],
-  ])('%s among them is found', (_, output) => {
+  ])('is rejected if one read returns %s', (_, output) => {
     const good = largeHistory({ ...usual, unknown: 0.016 });
     const at = good.findIndex((each, i) => i > 5_000 && each.input.type === 'read');
     const bad = good.map((each, i) => (i === at ? { ...each, output } : each));
@@ -289,7 +289,7 @@ describe('small histories', () => {
   const value = fc.integer({ min: 0, max: 2 });
   const runs = { numRuns: 1_000, seed: 7 };
 
-  it('of unversioned registers match a brute-force search', () => {
+  it('of unversioned registers get the same verdict as a brute-force search', () => {
     const inputs = fc.oneof(fc.constant('read' as const), fc.record({ write: value }));
     const seen = { good: 0, bad: 0 };
     const judge = (rows: readonly Observed<Input, number>[]): void => {
@@ -301,7 +301,7 @@ describe('small histories', () => {
     expect(Math.min(seen.good, seen.bad)).toBeGreaterThan(50);
   });
 
-  it('of versioned registers with swaps and additions match a brute-force search', () => {
+  it('of versioned registers with swaps and additions get the same verdict as a brute-force search', () => {
     const key = fc.constant('k');
     const small = fc.integer({ min: 0, max: 3 });
     const inputs: fc.Arbitrary<RegisterInput> = fc.oneof(
@@ -324,7 +324,7 @@ describe('small histories', () => {
     expect(Math.min(seen.good, seen.bad)).toBeGreaterThan(50);
   });
 
-  it('of counters match a brute-force search, with several unknown outcomes per result', () => {
+  it('of counters get the same verdict as a brute-force search, when several unknown outcomes could explain a result', () => {
     const counter: Model<number, number, number> = {
       initial: 0,
       step(state, by, output) {

@@ -26,14 +26,14 @@ const vote = (from: number, lastIndex: number): Vote => {
   return { type: 'vote', from, to: 1, term: 5, lastIndex, ...rest };
 };
 
-describe('a vote', () => {
+describe("the checker of Raft's voting rules", () => {
   const watched = (raft: Raft): Findings => {
     const findings = new Findings();
     watchVotes(findings, { id: 7, raft } as Replica, 'a');
     return findings;
   };
 
-  it('is not reported if it is legal', () => {
+  it('reports nothing when a member votes correctly', () => {
     const raft = follower();
     const findings = watched(raft);
     raft.step(vote(2, 0));
@@ -43,7 +43,7 @@ describe('a vote', () => {
     expect(findings.all).toEqual([]);
   });
 
-  it('is reported if it is for an outdated log or the second in a term', () => {
+  it('reports a vote for a candidate with an outdated log, and a second vote in one term', () => {
     const raft = follower();
     const { step } = raft;
     raft.step = (input) => {
@@ -58,7 +58,7 @@ describe('a vote', () => {
   });
 });
 
-describe('a read', () => {
+describe('the checker of linearizable reads', () => {
   const core = { id: 1, term: 4, role: 'leader', configuration, lease: { inUse: false } };
 
   function found(index: number, confirmedBy: (all: Confirmations) => void): string[] {
@@ -76,11 +76,11 @@ describe('a read', () => {
   const by = (from: number, term: number) => (all: Confirmations) =>
     all.add({ type: 'heartbeat-reply', from, to: 1, term, round: 2 });
 
-  it('is valid at the commit index of a leader that was confirmed afterwards', () => {
+  it('accepts a read at the commit index if a majority confirmed the leader after the read began', () => {
     expect(found(9, by(3, 4))).toEqual([]);
   });
 
-  it('is valid even if the confirming members now follow the next leader', () => {
+  it('accepts a read even if the members that confirmed the leader have since moved to the next term', () => {
     expect(
       found(9, (all) => {
         by(3, 4)(all);
@@ -93,7 +93,7 @@ describe('a read', () => {
     ['below the commit index', 8, by(3, 4), /9 was already committed/],
     ['on a leader confirmed only beforehand', 9, () => {}, /no majority has since confirmed/],
     ['on a leader confirmed in another term', 9, by(3, 3), /no majority has since confirmed/],
-  ])('%s is reported as stale', (_, index, confirmedBy, message) => {
+  ])('reports a read %s as stale', (_, index, confirmedBy, message) => {
     expect(found(index, confirmedBy)).toEqual([expect.stringMatching(message)]);
   });
 });
@@ -105,7 +105,7 @@ describe('the client session tables of two replicas', () => {
     return { name, replicas: [{ id: 7, appliedIndex, state, isInstalling: false } as Replica] };
   };
 
-  it('are compared at equal applied indexes', () => {
+  it('are reported by the checker if they differ at the same applied index, but not at different ones', () => {
     const found = (...members: ReturnType<typeof member>[]) => {
       const findings = new Findings();
       compareSessions(findings, members);

@@ -4,13 +4,13 @@ import { faultKinds, planOf } from './plan.ts';
 
 const plans = Array.from({ length: 300 }, (_, seed) => planOf(seed));
 
-describe('the plan of a seed', () => {
+describe('the simulation plan generated from a seed', () => {
   it('is the same each time, also as JSON', () => {
     expect(plans.map(({ seed }) => planOf(seed))).toEqual(plans);
     for (const plan of plans) expect(JSON.parse(JSON.stringify(plan))).toEqual(plan);
   });
 
-  it('has all kinds of faults, clusters and loads, over many seeds', () => {
+  it('covers every kind of fault, both cluster sizes and every load level over many seeds', () => {
     const kinds = new Set(plans.flatMap(({ faults }) => faults.map(({ kind }) => kind)));
     expect(kinds).toEqual(new Set(faultKinds));
     expect(new Set(plans.map(({ members }) => members))).toEqual(new Set([3, 5]));

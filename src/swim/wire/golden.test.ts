@@ -141,11 +141,14 @@ const written: readonly [string, Uint8Array, string][] = [
 ];
 
 describe('encoding', () => {
-  it.each(written)('%s is, byte for byte, what a real agent writes', (_, bytes, expected) => {
-    expect(hex(bytes)).toBe(hex(bytesOf(expected)));
-  });
+  it.each(written)(
+    'of the message "%s" matches the bytes that a real Serf agent writes',
+    (_, bytes, expected) => {
+      expect(hex(bytes)).toBe(hex(bytesOf(expected)));
+    },
+  );
 
-  it('writes the coordinate of an ack with all floats in eight bytes', () => {
+  it("writes every float of an ack's network coordinate as a 64-bit float", () => {
     const coordinate = {
       vector: new Array<number>(8).fill(0),
       error: 1.5,
@@ -207,7 +210,7 @@ describe('decoding the output of real agents', () => {
     }
   });
 
-  it('reads gossip with checksum, compression and compound', () => {
+  it('decodes a gossip packet that is checksummed, compressed and holds several messages', () => {
     const { messages, dropped } = opened(bytesOf(gossip));
     expect(dropped).toEqual([]);
     const inner = messages.map((message) =>
@@ -245,7 +248,7 @@ describe('encryption', () => {
   const ring = (...keys: Uint8Array[]) => new Keyring(keys, nodeCipher());
   const message = encodeNack(7);
 
-  it('adds 29 bytes and no type byte, and decrypts with any key in the keyring', () => {
+  it('adds 29 bytes to a packet, with the encryption version first, and decrypts with any key in the keyring', () => {
     const packet = new PacketCodec(format, ring(key(1))).seal(message, false);
     expect(packet.length).toBe(message.length + 29);
     expect(packet[0]).toBe(1);
@@ -255,7 +258,7 @@ describe('encryption', () => {
     expect(opened(packet, other)).toEqual({ messages: [], dropped: ['not-decrypted'] });
   });
 
-  it('accepts version 0 with its padding', () => {
+  it("decrypts packets of memberlist's encryption version 0, which are padded", () => {
     const cipher = nodeCipher();
     const padding = 16 - (message.length % 16);
     const padded = new Uint8Array(message.length + padding).fill(padding);

@@ -112,7 +112,7 @@ function isCompound(packet: Uint8Array): boolean {
 }
 
 describe('packets', () => {
-  it('are decoded or dropped with a reason', () => {
+  it('of arbitrary bytes are either decoded or dropped with a reason', () => {
     const encrypted = new PacketCodec(format, new Keyring([new Uint8Array(16)], nodeCipher()));
     const labelled = new PacketCodec({ ...format, label: 'x' }, noKeys);
     fc.assert(
@@ -217,7 +217,7 @@ describe('streams', () => {
     expect(reasonOf(() => read(many.finish(), 100))).toBe('too-many-members');
   });
 
-  it('round-trip with keys and labels, and a response needs no label', () => {
+  it('round-trip with encryption and a cluster label, which only the side that opens the stream must send', () => {
     const labelled = { ...streamFormat, label: 'red' };
     const keys = new Keyring([new Uint8Array(32).fill(3)], nodeCipher());
     for (const opening of [true, false]) {
