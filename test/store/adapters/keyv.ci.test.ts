@@ -43,8 +43,11 @@ const inSix = {
 vitest.describe.each([
   ['5', vitest, await load<{ default: unknown }>('keyv', 'dist', 'index.js')],
   ['6', inSix, await load<{ default: unknown }>('keyv-6', 'dist', 'index.mjs')],
-] as const)('the suite of Keyv, version %s', (version, test, { default: Keyv }) => {
-  const storage = (): KeyvStorage => new KeyvStorage(store, { prefix: `keyv-${version}/` });
-  suite.default(test, Keyv, storage);
-  suite.keyvIteratorTests(test, Keyv, storage);
-});
+] as const)(
+  "Keyv's own test suite for storage adapters, with Keyv version %s",
+  (version, test, { default: Keyv }) => {
+    const storage = (): KeyvStorage => new KeyvStorage(store, { prefix: `keyv-${version}/` });
+    suite.default(test, Keyv, storage);
+    suite.keyvIteratorTests(test, Keyv, storage);
+  },
+);

@@ -61,14 +61,17 @@ test('unstorage warns of a failed watch by default', async ({ onTestFinished }) 
   expect(String(warned.mock.calls)).toContain('a broken watcher');
 });
 
-test.each([1_000, -1])('touch shortens a session to %i ms', async (ms) => {
-  const store = newStore();
-  const sessions = sessionStore(session, store);
-  await promisify(sessions.set)('id', lasting(86_400_000));
-  await new Promise<void>((resolve) => sessions.touch!('id', lasting(ms), resolve));
-  await store.advance(1_001);
-  expect(await promisify(sessions.get)('id')).toBeNull();
-});
+test.each([1_000, -1])(
+  'express-session: touch() shortens a day-long session when its cookie now has %i ms left',
+  async (ms) => {
+    const store = newStore();
+    const sessions = sessionStore(session, store);
+    await promisify(sessions.set)('id', lasting(86_400_000));
+    await new Promise<void>((resolve) => sessions.touch!('id', lasting(ms), resolve));
+    await store.advance(1_001);
+    expect(await promisify(sessions.get)('id')).toBeNull();
+  },
+);
 
 test('every adapter gives up after its own timeoutMs', async () => {
   const [port] = await freePorts(1);
@@ -125,7 +128,7 @@ test('Keyv namespaces do not share entries, whatever their keys and names', asyn
   expect(await nested.get('1')).toBe('nested');
 });
 
-test('a Keyv namespace with a colon reads a newer value that an older release wrote', async () => {
+test('a Keyv namespace with a colon returns a value that an older release has since written under the old key format', async () => {
   const store = newStore();
   const storage = new KeyvStorage(store);
   const cache = new Keyv({ store: storage, namespace: 'shop:prices' });

@@ -84,7 +84,7 @@ describe('@fastify/rate-limit', () => {
     }
   });
 
-  it('reads and refunds without opening a window or going below zero', async () => {
+  it('`read` and `decr` do not start a rate-limit window, and `decr` never takes the count below zero', async () => {
     const limiter = new (rateLimitStore(memoryStore()))({});
     expect(await call(limiter, 'decr')).toEqual({ current: 0, ttl: 0 });
     expect(await call(limiter, 'read')).toEqual({ current: 0, ttl: 0 });

@@ -37,7 +37,7 @@ it('manages rooms and sockets across instances', async () => {
   ]);
 });
 
-it('answers server-side events, and stops waiting for a server that leaves', async () => {
+it("serverSideEmitWithAck() collects the other servers' responses, and stops waiting for a server that leaves", async () => {
   const [a, b] = await pair();
   const value = { at: new Date(5), nested: [{ bytes: Buffer.of(1) }], text: 'é' };
   b.io.on('throw', () => JSON.parse(''));
@@ -65,7 +65,7 @@ it('serves a dynamic namespace from its first connection to its last', async () 
   expect(await a.received(0)).toEqual([]);
 });
 
-it("recovers a client's session only once, on another server, with events sent during middleware", async () => {
+it("recovers a client's session on another server, including events emitted while middleware runs, but not a second time", async () => {
   const [a, b] = await pair({ connectionStateRecovery: { skipMiddlewares: false } });
   a.remote.data = { user: 7 };
   void a.remote.join('room');
@@ -105,7 +105,7 @@ it.each([
   expect(b.errors).toEqual([]);
 });
 
-it('fails fast and delivers locally during an outage, then resumes', async () => {
+it('during a store outage, broadcasts reach local clients and cross-server requests time out; delivery resumes afterwards', async () => {
   const [a, b] = await pair();
   a.store.disconnect();
   a.io.emit('event', 1);
@@ -291,7 +291,7 @@ it('ignores acknowledgements from a server that was unknown when the broadcast w
   expect(await acks).toEqual(['a']);
 });
 
-it('fetchSockets() returns more than the request size limit, and keeps handshakes out of backups', async () => {
+it("fetchSockets() can return more data than the store's request size limit, and writes no handshake data into backups", async () => {
   const [a, b] = await pair();
   const clients = await Promise.all([1, 2, 3].map(() => b.client('/', { token: 'a-secret' })));
   for (const { remote } of clients) remote.data = 'x'.repeat(3 * 2 ** 20);
@@ -377,7 +377,7 @@ it('reads the topic at most three times to recover 20 clients that reconnect tog
   expect(passes.mock.calls.length).toBeLessThanOrEqual(3);
 });
 
-it('neither writes nor reads the topic for a client that has missed nothing', async () => {
+it("recovers the session of a client that has missed nothing without reading or writing the store's message topic", async () => {
   const [a, b] = await pair({ connectionStateRecovery: {} });
   a.io.emit('event', 0);
   await Promise.all([a.received(1), b.received(1)]);
@@ -416,7 +416,7 @@ it('the emitter works without a Socket.IO server, and closing the store waits fo
   expect([await heard, await a.io.of('/').adapter.serverCount()]).toEqual([[7], 2]);
 });
 
-it('warns if the store closes before it has confirmed an event', async () => {
+it('the emitter logs a warning if the store closes before an emitted event is confirmed as stored', async () => {
   const store = memoryStore();
   const warn = vi.spyOn(store.core.logger, 'warn').mockImplementation(() => {});
   onTestFinished(() => warn.mockRestore());

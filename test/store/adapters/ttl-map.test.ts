@@ -25,7 +25,7 @@ it.each([
   [10_000, 0, undefined],
   [0, 10_000, undefined],
 ])(
-  'with %s ms of TTL left, a touch with a TTL of %i ms leaves the value %s',
+  'with %s ms of TTL left, touch() with a TTL of %i ms rewrites the value only if the TTLs differ enough (result: %s)',
   async (leftMs, ttlMs, value) => {
     const { map } = maps();
     await map.put('k', 'value', leftMs);
@@ -38,7 +38,7 @@ it.each([
   [1_000, 'newer touched'],
   [9_000, 'newer'],
 ])(
-  'retries a touch to %i ms after a concurrent write only if it shortens the TTL',
+  'touch() with a TTL of %i ms is retried after a concurrent write only if it shortens the TTL',
   async (ttlMs, value) => {
     const t = maps();
     await t.map.put('k', 'value', 5_000);
@@ -63,7 +63,7 @@ it('hides a value as soon as its TTL has elapsed, before the cluster deletes it'
   expect(await all(t.store.entries())).toEqual([]);
 });
 
-it('lists, reads and deletes untagged values of older releases without touching owner-tagged ones', async () => {
+it('getUnowned(), unowned() and deleteUnowned() see only values stored without an owner, as older releases wrote them', async () => {
   const t = maps();
   for (const key of ['a1', 'a2', 'b1']) await t.map.put(key, key);
   await t.map.put('a3', 'owned', 9_000, 'me');

@@ -60,7 +60,7 @@ storeSuite('a server of Quorate', async ({ strict }) => instancesOn(await startS
 it.each([
   ['an etcd', () => EtcdProcess.start()],
   ['a server of Quorate', startServer],
-])('ends a watch with an error code if its history is compacted: %s', async (_, start) => {
+])('a watch from a compacted revision fails with `compacted` on %s', async (_, start) => {
   const server = await start();
   const store = connectStore({ ...patientStore, endpoints: server.endpoint, logger: silentLogger });
   try {

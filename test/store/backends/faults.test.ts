@@ -37,7 +37,7 @@ describe('health()', () => {
       { status: 'no-quorum', message: expect.stringContaining('900') },
     ],
     ['a restricted user', { range: failing('access-denied') }, { ok: true, status: 'ok' }],
-  ])('reports the matching status for %s', async (_, more, health) => {
+  ])('returns the corresponding unhealthy status for %s', async (_, more, health) => {
     const t = storeWith(() => more, 'optimistic');
     expect(await t.cluster.within(900, t.store.health())).toEqual({ ok: false, ...health });
   });
@@ -48,7 +48,7 @@ describe('a store whose member was removed', () => {
     [4_999, 0],
     [60_000, 1],
   ])(
-    'waits at most 5 s for a handler that needs %i ms to stop, and keeps its lock while it runs',
+    'waits at most 5 s for a lock handler that needs %i ms to stop, and does not release the lock while the handler runs',
     async (tookMs, warnings) => {
       let end: (error: QuorateError) => void = () => {};
       const t = storeWith(() => ({
@@ -129,7 +129,7 @@ it.each<[ErrorCode, number]>([
   ['too-many-operations', 126],
   ['access-denied', 20_000],
 ])(
-  'if etcd rejects a large probe transaction with %s, limits transactions to about %i writes',
+  "limits transactions according to etcd's response to a large trial transaction: after %s, to about %i writes",
   async (code, limit) => {
     const t = rig('optimistic');
     t.inject('transact', failing('no-leader'));
@@ -154,7 +154,7 @@ it.each(['null', '1', '{"results":1}', '{"results":[null]}', '{"results":[[1,1,0
   },
 );
 
-it('rejects only the call that needs a missing feature, and names the feature', async () => {
+it('rejects only the call that needs a cluster feature that is not active, and names the feature in the error', async () => {
   const t = rig();
   t.cluster.memory.features = new Set(['store-commands']);
   const [before, purged, after] = [t.queue.push(1), t.queue.purge('waiting'), t.queue.push(2)];
@@ -165,7 +165,7 @@ it('rejects only the call that needs a missing feature, and names the feature', 
   await rejects(t.queue.purge('waiting'), 'access-denied');
 });
 
-it('reports a purge that fails after its first batch as partly applied', async () => {
+it('purge() reports maybeApplied if it fails after deleting its first batch of items, but not if it fails before', async () => {
   const t = rig();
   await t.queue.pushMany(numbers(251).map((value) => ({ value })));
   for (const fault of [
@@ -251,7 +251,7 @@ it.each<[ErrorCode, boolean, boolean]>([
   ['access-denied', true, true],
   ['no-leader', false, true],
 ])(
-  'when finalize() fails after %s (maybeApplied: %s), its error has maybeApplied: %s',
+  'when finalize() retries after %s (maybeApplied: %s) and is then denied, its error has maybeApplied: %s',
   async (code, isApplied, maybeApplied) => {
     const t = rig();
     t.inject('status', failing(code, isApplied));
@@ -261,7 +261,7 @@ it.each<[ErrorCode, boolean, boolean]>([
   },
 );
 
-it("backs off while it cannot learn the cluster's features", async () => {
+it("a call that needs a cluster feature waits, with backoff, while the request for the cluster's features fails", async () => {
   const t = rig();
   const { memory } = t.cluster;
   const { features } = memory;
@@ -275,7 +275,7 @@ it("backs off while it cannot learn the cluster's features", async () => {
   expect(await t.within(1_000, purging)).toBe(1);
 });
 
-it('warns if the cluster does not confirm the return of unfinished items at shutdown', async () => {
+it("close() warns if the cluster does not confirm that the worker's unfinished items were returned to the queue", async () => {
   const t = rig();
   await t.queue.push(1);
   void t.queue.work(forever);

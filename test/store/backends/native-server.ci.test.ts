@@ -154,7 +154,7 @@ it("exposes a held lock through etcd's API, and makes `etcdctl lock` wait for it
   expect(order).toEqual(['store', 'etcdctl']);
 });
 
-it('keeps fencing tokens growing in a snapshot that is restored into etcd', async () => {
+it('fencing tokens keep increasing after a snapshot of the server is restored into a real etcd', async () => {
   const { endpoint, stop } = await startServer();
   onTestFinished(stop);
   const token = (endpoints: string) =>
@@ -174,7 +174,7 @@ it('keeps fencing tokens growing in a snapshot that is restored into etcd', asyn
   expect(await token(etcd.endpoint)).toBeGreaterThan(before);
 });
 
-it("does not count a follower's long polls as requests, which would be logged as slow", async () => {
+it('does not count the long polls that a follower forwards to the leader as requests, so they are not logged as slow', async () => {
   const folder = await directory();
   const peers = (await freePorts(3)).map((port, at) => ({
     name: `m${at}`,

@@ -50,7 +50,7 @@ storeSuite('as a client in a shared directory', async ({ strict }) => {
 });
 
 it.each([false, true])(
-  'a process keeps its lock and keeps writing when others in the directory are killed, thread: %s',
+  'a process keeps its lock and keeps writing when others that share its data directory are killed (worker thread: %s)',
   async (thread) => {
     const dataDir = directory();
     const start = (label: string): Promise<Program> => {
@@ -82,7 +82,7 @@ it.each([false, true])(
   },
 );
 
-it('a non-owner store supports all APIs before and after it takes over a directory with a long path', async () => {
+it('a second store on a shared data directory with a long path supports all APIs, before and after the first store closes', async () => {
   const dataDir = join(directory(), 'd'.repeat(150));
   const [owner, guest] = [await open(dataDir), await open(dataDir)];
   expect(guest.core.instance).not.toBe(owner.core.instance);
@@ -149,7 +149,7 @@ function recording() {
   return { closes, attach };
 }
 
-it('only the last of several overlapping close() calls shuts the shared backend down permanently', async () => {
+it('when stores that share a directory close concurrently, only the last one gives up the cluster membership', async () => {
   for (let round = 0; round < 36; round += 3) {
     const { closes, attach } = recording();
     const backends = await Promise.all([attach(), attach(), attach(), attach()]);
@@ -160,7 +160,7 @@ it('only the last of several overlapping close() calls shuts the shared backend 
   }
 });
 
-it('a closing owner keeps the cluster membership for its successor, whose opening can be aborted', async () => {
+it('the store that runs the member keeps the cluster membership when it closes before another store, whose takeover can be aborted', async () => {
   const { closes, attach } = recording();
   const owner = await attach();
   const stop = new AbortController();

@@ -115,7 +115,7 @@ function sharing() {
 }
 
 describe('a shared data directory', () => {
-  it('passes from its closing owner to another store, and the last store closes the member', async () => {
+  it('is taken over by another store when the store that runs its member closes, and the last store closes the member', async () => {
     const t = sharing();
     const [a, b, c] = [
       await t.join('a'),
@@ -153,7 +153,7 @@ describe('a shared data directory', () => {
       [],
     ],
   ])(
-    'after its owner has left and the next store closes before taking over, is %s',
+    'whose member was run by a store that closed, and whose next store closes before taking over, is %s',
     async (_, needsLastClose, change, events) => {
       const t = sharing();
       const [a, b] = [await t.join('a'), await t.join('b', { needsLastClose })];
@@ -164,7 +164,7 @@ describe('a shared data directory', () => {
     },
   );
 
-  it('is closed permanently if the owner cannot check whether other processes use it', async () => {
+  it('is closed as if by its last user when the closing store cannot check whether other processes use it', async () => {
     const t = sharing();
     const a = await t.join('a');
     t.ownership.survey = failing('disk-failed');
@@ -179,7 +179,7 @@ describe('a shared data directory', () => {
   });
 });
 
-it('ends the sessions of exited processes on opening, after a disconnection, every 5 s and on closing', async () => {
+it('has the sessions of exited processes ended on opening, after a disconnection, every 5 s and on closing', async () => {
   const t = sharing();
   const depart = () => t.departed.add(t.cluster.memory.grant(99).id).add(undefined).add(77n);
   const left = () => t.departed.size + [...t.cluster.memory.machine.model.leases()].length;
@@ -237,33 +237,39 @@ describe('opening a shared directory', () => {
   it.each([
     ['version-mismatch', 100],
     ['permission-denied', 0],
-  ] as const)('fails after a connection error %s, in %i ms', async (code, afterMs) => {
-    const t = sharing();
-    t.state.isOwned = true;
-    const opening = t.join(
-      'a',
-      { directoryWaitMs: 100, needsLastClose: false },
-      { connect: failing(code) },
-    );
-    const failedMs = opening.catch(() => t.cluster.clock.monotonicMs());
-    await rejects(t.within(200, opening), code);
-    expect(await failedMs).toBe(afterMs);
-  });
+  ] as const)(
+    'fails when connecting to the process that holds the directory gives %s, after %i ms',
+    async (code, afterMs) => {
+      const t = sharing();
+      t.state.isOwned = true;
+      const opening = t.join(
+        'a',
+        { directoryWaitMs: 100, needsLastClose: false },
+        { connect: failing(code) },
+      );
+      const failedMs = opening.catch(() => t.cluster.clock.monotonicMs());
+      await rejects(t.within(200, opening), code);
+      expect(await failedMs).toBe(afterMs);
+    },
+  );
 
   it.each([
     ['unreachable', 0],
     ['timeout', 1],
-  ])('warns after waiting ten seconds for the owner, with the cause %s', async (code, owners) => {
-    const t = sharing();
-    if (owners === 0) t.state.isOwned = true;
-    else void t.join('a', { open: forever });
-    await t.pass(0);
-    void t.join('b');
-    await t.pass(9_999);
-    expect(t.texts()).toEqual([]);
-    await t.pass(1);
-    expect(t.cluster.lines).toMatchObject([{ text: noOwner, fields: { err: { code } } }]);
-  });
+  ])(
+    'warns after waiting ten seconds for the process that holds the directory, with the cause %s',
+    async (code, owners) => {
+      const t = sharing();
+      if (owners === 0) t.state.isOwned = true;
+      else void t.join('a', { open: forever });
+      await t.pass(0);
+      void t.join('b');
+      await t.pass(9_999);
+      expect(t.texts()).toEqual([]);
+      await t.pass(1);
+      expect(t.cluster.lines).toMatchObject([{ text: noOwner, fields: { err: { code } } }]);
+    },
+  );
 });
 
 it.each([
@@ -271,7 +277,7 @@ it.each([
   ['cluster-restored', ['a', 'b']],
   ['disk-failed', ['a']],
 ] as const)(
-  "when the owner's member ends with %s, the stores %j end with that error",
+  'when the member that store "a" runs for a shared directory stops with %s, the stores %j end with that error',
   async (code, names) => {
     const t = sharing();
     const backends = { a: await t.join('a'), b: await t.join('b') };
@@ -302,7 +308,7 @@ it.each<[string, SharedBackendInit['open'], number, object]>([
   ['hangs', ({ signal }) => whenAborted(signal), 30_000, { waitedMs: 30_000 }],
   ['fails', failing('disk-failed'), 25, { err: { code: 'disk-failed' } }],
 ])(
-  'the last store warns and still closes if reopening the member to shut it down %s',
+  'the last store of a shared directory warns and still closes if reopening the member for a clean shutdown %s',
   async (_, open, tookMs, fields) => {
     const t = sharing();
     const [a, b] = [await t.join('a'), await t.join('b', { open })];

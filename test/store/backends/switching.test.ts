@@ -50,14 +50,14 @@ test('a call that fails on a closing backend is retried on the next backend', as
   expect(await cluster.within(2_000, calls)).toEqual([1, undefined]);
 });
 
-test('without a backend, a call times out as not applied and says why there is none', async () => {
+test('a call made while the store has no backend times out as not applied, and its error says why there is no backend', async () => {
   const { cluster, backend, store } = setUp();
   backend.use(undefined, 'no member was found');
   const put = cluster.within(2_000, store.put('k', 'v', { timeoutMs: 1_000 }));
   expect((await rejects(put, 'timeout', ': no member was found')).maybeApplied).toBe(false);
 });
 
-test('end() fails waiting calls and closes the store', async () => {
+test('ending the switchable backend with an error fails the calls that wait for it, and closes the store', async () => {
   const { cluster, backend, store, closes } = setUp();
   backend.use(undefined);
   const failed = rejects(

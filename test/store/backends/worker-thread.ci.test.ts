@@ -49,7 +49,7 @@ it.each([
   [60_000, false, 10_000],
   [100, true, 3_000],
 ])(
-  'when the main thread blocks past the session TTL with blockedMsMax %i, the lock is lost: %s',
+  'whether a lock is lost when the main thread blocks for longer than the session TTL, with blockedMsMax %i: %s',
   async (blockedMsMax, expected, sessionTtlMs) => {
     const store = await open({ sessionTtlMs, blockedMsMax });
     let lost: boolean | undefined;

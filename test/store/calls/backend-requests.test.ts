@@ -5,7 +5,7 @@ import { failing, forever, items, numbers, rejects, rig, whenAborted } from '../
 import { all, modes } from '../support/virtual-cluster.ts';
 
 describe.each(modes)('a store in %s mode', (mode) => {
-  it('gives each request a signal and a timeout, and reads no value that it does not need', async () => {
+  it('passes a signal and a timeout with every backend request, and fetches no stored value that it does not need', async () => {
     const t = rig(mode);
     const large = 'x'.repeat(5_000);
     await t.remote.pushMany([{ value: 0 }, { value: large }]);
@@ -29,7 +29,7 @@ describe.each(modes)('a store in %s mode', (mode) => {
     }
   });
 
-  it('evaluates the lock condition and the revision condition of a write independently', async () => {
+  it('reports a missing key or a wrong revision as false, not as a lost lock, for a write with the `holding` option', async () => {
     const t = rig(mode);
     const revision = await t.store.put('k', '');
     await t.store.lock('l', async (holding) => {
@@ -75,7 +75,7 @@ describe.each(modes)('a store in %s mode', (mode) => {
   });
 });
 
-it('keeps a worker within its concurrency when a handler continues after racing waitFor()', async () => {
+it('keeps a worker within its concurrency limit when a handler races waitFor() against a timer', async () => {
   const t = rig();
   await t.queue.pushMany(items(4));
   void t.queue.work((value, run) =>
@@ -96,7 +96,7 @@ it("does not reload a workflow's recorded steps for steps that run while waitFor
   expect([await t.queue.size(), t.sent('steps')]).toEqual([0, 0]);
 });
 
-it('logs the errors that it tolerates, each with its cause', async () => {
+it('logs errors that it recovers from or ignores, each with the error as a log field', async () => {
   const t = rig();
   const lines = vi.fn();
   Object.assign(t.cluster.memory.logger, { debug: lines, info: lines });

@@ -26,7 +26,7 @@ describe.each<[string, number, (store: Store) => Promise<unknown>]>([
   ['publish', 1_408, (store) => store.topic('t').publish(1)],
   ['add', 1_024, (store) => store.counter('c').add()],
   ['limit', 1_024, (store) => store.limit('l', { points: 1, perMs: 1_000 })],
-])('a burst of %s', (_, callBytes, call) => {
+])('a burst of %s() calls', (_, callBytes, call) => {
   it('is rejected beyond pendingBytesMax, and later calls succeed', async () => {
     const store = memoryStore({ pendingBytesMax });
     const codes = await codesOf(numbers(200).map(() => call(store)));
@@ -40,7 +40,7 @@ describe.each<[string, number, (store: Store) => Promise<unknown>]>([
   });
 });
 
-it('counts value sizes, admits a lone call of any size, and writes nothing for a rejected call', async () => {
+it('pendingBytesMax counts the size of values, but admits a call of any size if none is pending; a rejected call writes nothing', async () => {
   const store = memoryStore({ pendingBytesMax });
   const large = 'x'.repeat(2 * pendingBytesMax);
   const first = store.put('first', large);

@@ -67,26 +67,29 @@ async function contend(work: (store: Store) => Promise<unknown>, latenciesMs: re
   return { figures, sum: await sum };
 }
 
-describe('a contended key', () => {
+describe('a key that several processes update concurrently', () => {
   it.each([
     { where: 'in one site', latenciesMs: [1, 4, 5] },
     { where: 'in three sites', latenciesMs: [1, 20, 60] },
-  ])('does not starve processes further from the leader, $where', async ({ latenciesMs }) => {
-    const { figures, sum } = await contend((store) => store.counter('hits').add(), latenciesMs);
-    expect(sum).toBe(figures.reduce((all, { times }) => all + times, 0));
-    for (const { times, longestMs } of figures) {
-      expect(times).toBeGreaterThan(10);
-      expect(longestMs).toBeLessThan(1_500);
-    }
-  });
+  ])(
+    'does not starve the processes with a higher latency to the leader (processes $where)',
+    async ({ latenciesMs }) => {
+      const { figures, sum } = await contend((store) => store.counter('hits').add(), latenciesMs);
+      expect(sum).toBe(figures.reduce((all, { times }) => all + times, 0));
+      for (const { times, longestMs } of figures) {
+        expect(times).toBeGreaterThan(10);
+        expect(longestMs).toBeLessThan(1_500);
+      }
+    },
+  );
 
-  it('lets every process take points of a rate limit', async () => {
+  it('lets every process make progress when the key is a rate limit', async () => {
     const options = { points: 1_000_000, perMs: 60_000 };
     const { figures } = await contend((store) => store.limit('ip', options), [1, 4, 5]);
     for (const { times } of figures) expect(times).toBeGreaterThan(10);
   });
 
-  it('adds no delay for a single process', async () => {
+  it('adds no backoff delay when only one process updates it', async () => {
     const { figures } = await contend((store) => store.counter('hits').add(), [5]);
     expect(figures[0]?.longestMs).toBeLessThan(50);
     expect(figures[0]?.times).toBeGreaterThan(900);

@@ -64,7 +64,7 @@ describe.each(modes)('a store in %s mode', (mode) => {
   });
 
   it.each([true, false])(
-    'backs off between retries, and reports maybeApplied: %s from an earlier attempt on timeout',
+    'backs off between retries, and on timeout reports whether an earlier attempt may have been applied (%s)',
     async (maybeApplied) => {
       const t = await counting(mode);
       t.inject(t.write, failing('connection-lost', maybeApplied));
@@ -136,7 +136,7 @@ describe.each(modes)('a store in %s mode', (mode) => {
   });
 });
 
-it('retries every transient error of a read, and never reports it as applied', async () => {
+it("retries a read after every kind of transient error, and never sets maybeApplied on a read's error", async () => {
   const t = rig();
   const codes = `no-leader leader-changed not-leader leadership-lost transferring request-timed-out
     request-timed-out-leader-failure request-timed-out-connection-lost request-timed-out-apply-slow
@@ -182,8 +182,8 @@ it('streams a backup, which stops at its signal', async () => {
   await rejects(all(rig().store.backup()), 'native-store-required', 'backups');
 });
 
-describe('native commands', () => {
-  it('are sent after a long idle time, but fail as outcome-unknown if deduplication may have expired', async () => {
+describe('writes in native mode', () => {
+  it('succeed after a long idle time, but fail with outcome-unknown if a retry comes after the deduplication record may have expired', async () => {
     const t = await counting('native');
     await t.pass(600_001);
     expect(await t.counter.add()).toBe(1);
@@ -219,8 +219,8 @@ describe('native commands', () => {
   });
 });
 
-describe('optimistic transactions', () => {
-  it('invalidate a delayed request before they report a conflict, so that it cannot apply later', async () => {
+describe('writes in optimistic mode, which use etcd transactions', () => {
+  it('make a delayed earlier attempt fail before they report a conflict, so that it cannot apply later', async () => {
     const t = await counting('optimistic');
     await t.other.put('k', 'taken');
     t.inject('transact', (send) => {
@@ -237,7 +237,7 @@ describe('optimistic transactions', () => {
   });
 
   it.each([1, 2])(
-    'replace a revoked lease while %i writes with a lifetime are in flight',
+    'get a new lease when the shared lease for expiring keys was revoked (%i concurrent writes)',
     async (count) => {
       const t = await counting('optimistic');
       await t.store.put('k', '', { keepMs: 1_000 });
@@ -267,7 +267,7 @@ describe('optimistic transactions', () => {
     },
   );
 
-  it('report success when only the retry of an applied write is rejected', async () => {
+  it('report success when the first attempt was applied but its reply was lost, and the retry is rejected', async () => {
     const t = await counting('optimistic');
     t.inject('transact', (send) => losingReply(send).finally(() => t.cluster.setFull(true)));
     expect(await t.within(100, t.counter.add())).toBe(1);
@@ -297,7 +297,7 @@ describe('optimistic transactions', () => {
     expect([await t.queue.size(), t.logged()]).toEqual([0, []]);
   });
 
-  it('reuse one lease for expiring keys as long as it outlasts their lifetime', async () => {
+  it("share one lease among expiring keys for as long as that lease will outlast a new key's lifetime", async () => {
     const t = await counting('optimistic');
     const put = () => t.store.put('k', '', { keepMs: 5_000 });
     t.inject('grantLease', failing('access-denied'));
@@ -337,7 +337,7 @@ describe('optimistic transactions', () => {
     expect(t.logged()).toEqual([{ revision: 50_000 }, { revision: 100_000 }]);
   });
 
-  it('end a rate-limit window on time even if a clock far ahead opened it', async () => {
+  it('end a rate-limit window on time even if it was opened by a process whose clock is far ahead', async () => {
     const t = await counting('optimistic');
     const limit = () => t.store.limit('k', { points: 1, perMs: 1_000 });
     const ahead = vi.spyOn(t.cluster.clock, 'wallMs').mockReturnValue(Date.UTC(2030, 0));

@@ -86,7 +86,7 @@ it('sends a call without waiting for the previous one, up to a limit', async () 
   expect(await t.finish()).toEqual(numbers(10).map((at) => at + 1));
 });
 
-it('backs off once for all the batches that one outage failed', async () => {
+it('waits for one backoff delay, not one per batch, when an outage fails all in-flight batches', async () => {
   const t = await controlled();
   await t.add(batchesInFlightMax);
   for (const batch of t.sent) await batch.fail(true);
@@ -111,7 +111,7 @@ it('completes each of several interleaved reads and writes in one round trip', a
   expect(took).toEqual(Array(10).fill(10));
 });
 
-it('never returns older data to a later read', async () => {
+it('a later read never returns older data than an earlier read whose request was delayed', async () => {
   const t = rig();
   await t.store.put('key', 'old');
   t.inject('get', (send) => t.sleep(10).then(send));
@@ -123,7 +123,7 @@ it('never returns older data to a later read', async () => {
   expect(await t.within(20, Promise.all([first, second]))).toEqual(['new', 'new']);
 });
 
-it('keeps batches large when callers saturate the store', async () => {
+it('sends 1,000 rapid puts in fewer than 60 batches instead of pipelining many small ones', async () => {
   const t = rig();
   await t.store.get('connect');
   t.inject('put', (send) => t.sleep(10).then(send), 999);
@@ -191,7 +191,7 @@ it('never applies batches sent after a rejected one, however late they arrive', 
   expect(await t.total()).toBe(0);
 });
 
-it('reports a call as not applied if it arrived before an earlier batch that is still in flight', async () => {
+it('a call whose batch overtook an earlier batch, which is still in flight, is not applied and times out without maybeApplied', async () => {
   const t = await controlled();
   await t.add(2, 100);
   await t.sent[1]!.deliver();

@@ -4,7 +4,7 @@ import { describe, expect, it, vi } from 'vitest';
 import { json } from '../../../src/store.ts';
 import { modes, VirtualCluster } from '../support/virtual-cluster.ts';
 
-it('encodes identical calls once per request, and gives each its own result', async () => {
+it('encodes identical concurrent calls only once in their shared request, and gives each call its own result', async () => {
   const cluster = new VirtualCluster('native');
   const store = cluster.open();
   await store.get('connect');

@@ -10,7 +10,7 @@ it.each([
   ['this release', undefined],
   ['release 0.3', released],
 ])(
-  'retries the first write after 11 idle minutes on %s, and keeps its locks',
+  'a store that was idle for 11 minutes can retry a write after a lost reply, and keeps its locks (cluster of %s)',
   async (_, features) => {
     const t = rig();
     if (features !== undefined) t.cluster.memory.features = features;
@@ -52,13 +52,13 @@ it('applies calls that are split over several log entries once each, in order', 
 it.each([
   ['an undecodable response', async () => Uint8Array.of(0, 1, 123), 'malformed-message'],
   ['a response that is too large', failing('message-too-large', true), 'message-too-large'],
-] as const)('reports %s as maybe applied', async (_, respond, code) => {
+] as const)('a write that gets %s fails with maybeApplied', async (_, respond, code) => {
   const t = rig();
   t.inject('counter-add', (send) => send().then(respond));
   expect((await rejects(t.store.counter('c').add(), code)).maybeApplied).toBe(true);
 });
 
-it('does not resend a batch whose response may have been too large for release 0.3', async () => {
+it('a batch that a release 0.3 cluster fails with message-too-large is not resent, since it may have been applied', async () => {
   const t = rig();
   t.cluster.memory.features = released;
   t.inject('counter-add', (send) => send().then(failing('message-too-large')));

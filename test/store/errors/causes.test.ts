@@ -47,7 +47,7 @@ const positive: StandardSchema<number> = {
   },
 };
 
-it("logs the due time of a failed scheduled run, and a setting's invalid initial value", async () => {
+it('warnings include the due time of a failed scheduled run, and the key of a setting whose initial value is invalid', async () => {
   const lines: { readonly facts: object; readonly text: string }[] = [];
   const warn = (facts: object, text: string): void => void lines.push({ facts, text });
   const logger: Logger = { ...silentLogger, warn, child: () => logger };
@@ -102,7 +102,7 @@ it("explains the mistake when a member's port is used as a server endpoint", asy
   expect(await timeoutAfterFailure(store)).toContain('may not support HTTP/2');
 });
 
-it('using a plain member as a store fails with an error that points to openStore()', async () => {
+it('a store call to a member opened with openMember() fails with an error that suggests openStore()', async () => {
   const member = await openMember({ name: 'a', dataDir: await directory() });
   ends.push(() => member.close());
   const { host, port } = member.address;

@@ -6,7 +6,7 @@ import { failing, rejects, rig } from '../support/rig.ts';
 
 const codes = Object.keys(errorCodes).sort() as ErrorCode[];
 
-it("classifies failures of a member's own disk, data or process as local, not as a command's result", () => {
+it("errors of a member's own disk, data or process are classified as local failures, never as a command's replicated result", () => {
   const local = codes.filter((code) => !isOutcome(new QuorateError(code, 'injected')));
   expect(local.join(' ')).toBe(
     'closing disk-failed disk-full disk-sync-failed file-not-found file-too-large format-too-new machine-failed member-failed permission-denied short-write store-damaged too-many-files unsupported-platform version-mismatch',

@@ -68,7 +68,7 @@ const refused: Readonly<Record<string, readonly [code: string, Call]>> = {
 };
 
 it.each(Object.keys(refused))(
-  'a store call fails with the matching error code for %s',
+  'a store call fails with the expected error code when given %s',
   async (what) => {
     const store = memoryStore();
     const [code, call] = refused[what]!;

@@ -31,7 +31,7 @@ it('bounds the cost of batches that repeat a large call many times', () => {
   for (const seed of seeds(3)) fuzz(seed, { entries: 80, amplifying: 0.3 });
 });
 
-it('the fuzzer detects that release 0.3 does not bound the cost of a log entry', async (context) => {
+it("control: run against release 0.3, the fuzzer finds that release's unbounded cost of applying a log entry", async (context) => {
   const options = { build: await releasedBuild(context), features: releasedFeatures };
   // Each new command changes what a seed generates, so no single seed is certain to find them.
   // A seed may also end on a long text that release 0.3 stores whole, and this build clips.
@@ -48,7 +48,7 @@ it('the fuzzer detects that release 0.3 does not bound the cost of a log entry',
   expect(failures.join('\n')).toMatch(unbounded);
 });
 
-it('applies entries exactly as release 0.3 does until a feature is activated', async (context) => {
+it('applies random log entries exactly as release 0.3 does while no newer cluster feature is active', async (context) => {
   const options = { build: await releasedBuild(context), features: releasedFeatures };
   for (const seed of seeds(6))
     fuzz(seed, { ...options, entries: 400, amplifying: 0, released: true });

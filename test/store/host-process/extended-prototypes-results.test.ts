@@ -8,7 +8,7 @@ const isOrdinary = (value: unknown): boolean =>
   value === null ||
   (value instanceof Object && Object.values(value).every(isOrdinary));
 
-it('returns objects that inherit properties added to Object.prototype', async () => {
+it("the store's results are ordinary objects, which inherit properties added to Object.prototype", async () => {
   Object.defineProperty(Object.prototype, 'added', { value: 1, configurable: true });
   onTestFinished(() => {
     Reflect.deleteProperty(Object.prototype, 'added');

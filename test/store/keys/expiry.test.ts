@@ -11,7 +11,7 @@ describe.each(modes)('in %s mode', (mode) => {
     store = cluster.open();
   });
 
-  it('expires a key by its latest TTL only', async () => {
+  it("a later put replaces or removes a key's earlier TTL", async () => {
     for (const key of ['a', 'b', 'c']) await store.put(key, '', { ttlMs: 1_000 });
     await Promise.all([store.put('b', '', { ttlMs: 3_000 }), store.put('c', '')]);
     await cluster.clock.advance(1_000);
@@ -38,7 +38,7 @@ it('expires a key after its TTL, and the record of a once() run after keepMs', a
   await store.close();
 });
 
-it('a wall clock jump ends no rate limit or item delay early; neither kind of write advances the revision', async () => {
+it('a wall clock jump ends no rate-limit window or queue delay early, and limit() and push() leave the key revision unchanged', async () => {
   const cluster = new VirtualCluster('native');
   const store = cluster.open();
   const revision = await store.put('k', 'v', { ttlMs: 5_000 });

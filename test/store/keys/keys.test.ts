@@ -93,7 +93,7 @@ describe.each(modes)('in %s mode', (mode) => {
     expect([await keysOf(t.store), t.records(), t.logged()]).toEqual([['c'], [], []]);
   });
 
-  it('delays writes until a watch that began during an outage has started', async () => {
+  it("a watch opened during an outage sees the store's next write, because that write waits for the watch to start", async () => {
     const t = rig(mode);
     await t.store.put('before', '');
     t.cluster.setConnected(t.store, false);
@@ -165,7 +165,7 @@ it('lists all pages at one revision, and shrinks a page whose response is too la
   await rejects(keysOf(t.store), 'message-too-large');
 });
 
-it('lists long keys in short pages, and still deletes them atomically', async () => {
+it('lists very long keys in smaller pages, and deleteAll() still deletes them in one request', async () => {
   const t = rig();
   const keys = numbers(50).map((at) => `${at + 10}`.padEnd(2 ** 18, 'k'));
   for (const key of keys) await t.store.put(key, '');

@@ -15,7 +15,7 @@ describe.each(modes)('in %s mode', (mode) => {
     [1, { timeoutMs: 15_000 }, 2, 'timeout'],
     [99, {}, 10, 'timeout'],
   ])(
-    'runs an 11 s transaction with %i conflicts and the options %j until it commits or times out',
+    'a transaction whose callback takes 11 s, with %i conflicts and the options %j, is rerun until it commits or times out',
     async (conflicts, options, runs, outcome) => {
       const t = rig(mode);
       const done = t.store.transaction(async (txn) => {
@@ -62,7 +62,7 @@ it('times out a transaction whose commit gets no response', async () => {
   await rejects(t.within(10_000, done), 'timeout');
 });
 
-it('fails a comparison with a revision that no key can have', async () => {
+it('compareAndSet() returns false for a revision that is NaN, fractional or infinite', async () => {
   const { store } = rig();
   for (const revision of [Number.NaN, 1.5, Number.POSITIVE_INFINITY])
     expect(await store.compareAndSet('k', { revision, value: 'v' })).toBe(false);

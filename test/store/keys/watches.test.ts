@@ -46,7 +46,7 @@ it('stops retrying a watch after its iterator is closed', async () => {
   await store.close();
 });
 
-it('fails with compacted if even the revision of the last progress notification is compacted', async () => {
+it('a watch resumes from its last progress notification, and fails with compacted if that revision is compacted too', async () => {
   const { clock, watch, store } = watched();
   watch.mockImplementation((_, receiver) => {
     receiver.quiet!(7);
@@ -86,7 +86,7 @@ it('resumes a watch after an outage, and ends it on errors that no retry fixes',
   await rejects(t.store.watch({ signal: AbortSignal.abort() }).next(), 'aborted');
 });
 
-it('a setting stays usable through invalid values, failing listeners and compaction', async () => {
+it('store.setting() keeps following updates after an invalid stored value, a listener that throws, and a compaction', async () => {
   const t = rig();
   const key = 'quorate/setting/s';
   const writer = await t.other.setting('s', json(), { initial: undefined as never });

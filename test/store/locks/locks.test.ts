@@ -38,7 +38,7 @@ describe.each(modes)('in %s mode', (mode) => {
     expect(t.sent('range')).toBe(mode === 'native' ? 1 : 2);
   });
 
-  it('signals a disconnected lock holder before the next one starts, and lets a waiter rejoin', async () => {
+  it('aborts a disconnected lock holder before the next holder starts, and its waiting lock() call succeeds after reconnecting', async () => {
     const t = rig(mode);
     const holding = t.store.lock('l', ({ signal }) =>
       whenAborted(signal).catch(({ code, message }) =>
@@ -137,7 +137,7 @@ it.each(['timeout', 'lock-taken', 'access-denied'] as const)(
   },
 );
 
-it('detects a lost lock right after a blocked event loop, unless a thread renewed the session', async () => {
+it('a lock is reported lost right after a long event loop stall, unless a background thread renewed the session meanwhile', async () => {
   for (const ageMs of [3_199, 3_200]) {
     const { cluster } = rig();
     const stop = vi.fn();
@@ -165,7 +165,7 @@ it('the store closes when its member stops, and rejects lock() calls whose handl
   await tryLock(t.other);
 });
 
-it('frees the locks of its previous process on restart, and warns if the session file is unusable', async () => {
+it('a restarted store frees the locks of its previous process, and warns if it cannot read or write its session file', async () => {
   const t = rig();
   const [read, write] = [vi.fn(), vi.fn()];
   void t.other.lock('l', forever);

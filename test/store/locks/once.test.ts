@@ -34,7 +34,7 @@ describe.each(modes)('in %s mode', (mode) => {
   });
 });
 
-it('commits once() exactly once after an unknown outcome, even if the storage quota is exceeded', async () => {
+it("once() commits its writes a single time when the commit's outcome is unknown, even if the storage quota is exceeded", async () => {
   const t = rig();
   t.inject('write', (send) => send().then(failing('outcome-unknown', true)));
   const once = t.store.once('o', ({ writes }) => {

@@ -47,7 +47,7 @@ async function locks() {
   };
 }
 
-it('a briefly held lock writes no key to the history, but gets a new fencing token each time', async () => {
+it('a briefly held lock never writes a key, but each acquisition gets a higher fencing token', async () => {
   const t = await locks();
   const before = await t.store.put('k', '');
   const tokens = [];
@@ -61,7 +61,7 @@ it('a briefly held lock writes no key to the history, but gets a new fencing tok
   expect([t.sent('range'), t.machine.store.nextTimerMs]).toEqual([0, undefined]);
 });
 
-it("checks fencing tokens both before and after the lock's key is lazily created", async () => {
+it("writes with `holding` are checked against the fencing token both before and after the lock's key is lazily created", async () => {
   const t = await locks();
   for (const holdMs of [0, 100]) {
     const stale = await t.within(
@@ -83,7 +83,7 @@ it("checks fencing tokens both before and after the lock's key is lazily created
   }
 });
 
-it("shows a lock's key to watchers after 100 ms, with the fencing token as its create revision", async () => {
+it('a lock held for 100 ms gets a key that watchers see, with the fencing token as its create revision', async () => {
   const t = await locks();
   void (async () => {
     for await (const change of t.other.watch({ prefix })) t.seen.push({ ...change, at: t.now() });
@@ -161,7 +161,7 @@ it("an etcd transaction can compare a lock key's create revision with the fencin
 });
 
 it.each(['its key', 'all keys', 'its key natively', 'a range natively', 'its lease'])(
-  'loses the lock when an operator deletes %s',
+  'a lock holder gets lock-lost when another client deletes %s',
   async (what) => {
     const t = await locks();
     const { executor } = t.other.core;
@@ -199,7 +199,7 @@ it('a lock is granted once despite a lost response, and a semaphore admits only 
   expect(t.seen).toEqual([0, 1]);
 });
 
-it("creates a lock's key eagerly if its name is long or too many locks are held without keys", async () => {
+it("a lock's key is created at once, not lazily, if its name is long or too many held locks have no key yet", async () => {
   const t = await locks();
   await hold(t.store, 'x'.repeat(600));
   expect(t.keys()).toHaveLength(1);
@@ -218,7 +218,7 @@ it('keeps a held lock through a snapshot and restore', async () => {
   await rejects(t.within(0, tryLock(t.other)), 'lock-taken');
 });
 
-it('checks whether a lock has keys from an index, and scans only if the index overflows', async () => {
+it('the check for whether a lock has keys uses an in-memory index, and scans the store only once that index is full', async () => {
   const t = await locks();
   t.memory.apply(putRequest(`${prefix}taken/a/b`, ''));
   const { index } = t.machine.store.locks;

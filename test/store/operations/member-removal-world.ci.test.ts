@@ -24,7 +24,7 @@ describe.each(Object.keys(routes))('removing a member through the %s API', (rout
   }
 
   it.each(['crash', 'pause'] as const)(
-    'is rejected if the rest would lack a majority after a %s of another member',
+    'is rejected if, after a %s of another member, the remaining live members would not form a majority',
     async (fault) => {
       const { w, a, remove } = await setUp();
       w.world.node('c')[fault]();
@@ -54,7 +54,7 @@ describe.each(Object.keys(routes))('removing a member through the %s API', (rout
     await w.run(a.store.put('k', 'v', { timeoutMs: 20_000 }));
   });
 
-  it('waits for a voter whose event loop is briefly blocked', async () => {
+  it('succeeds when another voter that is needed for the majority is unresponsive only briefly', async () => {
     const { w, a, remove } = await setUp();
     w.world.node('c').pause();
     void w.sleep(2_800).then(() => w.world.node('c').resume());
@@ -86,7 +86,7 @@ it('accepts concurrent removals that are safe together', async () => {
   expect(await w.names(a)).toEqual(['a', 'b', 'c']);
 });
 
-it('rejects the removal of the last member, of an unknown one, and a repeated one', async () => {
+it('removing a member is rejected if it is the last one, is unknown, or was already removed', async () => {
   const w = new MembershipWorld();
   await w.cluster('ab');
   const { remove } = await w.operator('a');
@@ -98,7 +98,7 @@ it('rejects the removal of the last member, of an unknown one, and a repeated on
   });
 });
 
-it("removes a member by the id from any members() API, and rejects a name that is also another's id", async () => {
+it("remove() accepts the id that any members() API returns, and rejects a name that is also another member's id", async () => {
   const w = new MembershipWorld();
   const [first] = (await w.cluster(['first'])) as Three;
   const operator = await w.operator('first');
@@ -157,7 +157,7 @@ describe('a store whose member is removed', () => {
   }
 
   it.each([0, 1, 2])(
-    'stops its handlers, and then releases its locks: member %i',
+    'stops its lock handlers, and only then releases their locks (member %i)',
     async (victim) => {
       const { events, waitedMs } = await holding(victim, 1_000);
       expect(events).toEqual(['signalled', 'stopped', 'passed on']);
@@ -171,7 +171,7 @@ describe('a store whose member is removed', () => {
     expect(waitedMs).toBeGreaterThan(10_000);
   });
 
-  it('does not repeat an item that its handler finishes after the removal', async () => {
+  it('can still complete a running queue item, so that no other worker repeats it', async () => {
     const w = new MembershipWorld();
     const [a, , c] = (await w.cluster('abc')) as Three;
     const runs: string[] = [];

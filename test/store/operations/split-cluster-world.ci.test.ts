@@ -11,7 +11,7 @@ async function statuses(w: MembershipWorld, instances: readonly Instance[]): Pro
   return results.map(({ status }) => status);
 }
 
-it('health() reports an error for separate one-member clusters listed as peers, until they form one', async () => {
+it('health() reports an error when configured peers have each formed their own cluster, and ok once they form a single one', async () => {
   const w = new MembershipWorld();
   for (const name of 'abc') await w.run((await w.run(w.start(name))).store.close());
   const instances = await w.cluster('abc');
@@ -39,7 +39,7 @@ it('health() reports an error for separate one-member clusters listed as peers, 
   expect(await w.run(operator.health())).toMatchObject({ healthy: true });
 });
 
-it('stays healthy when a process of another cluster connects to it', async () => {
+it('health() stays ok when a process of another cluster connects to a member', async () => {
   const w = new MembershipWorld();
   const instances = await w.cluster('abc');
   await w.run((await w.run(w.start('x'))).store.close());
@@ -54,19 +54,22 @@ it.each([
   ['was replaced', 'c', 'd'],
   ['was replaced with another one', 'bc', 'de'],
   ['was removed with another one', 'bc', ''],
-])('stays healthy if another cluster has the address of a peer that %s', async (_, gone, added) => {
-  const w = new MembershipWorld();
-  const [a] = (await w.cluster('abc')) as [Instance];
-  for (const name of added) await w.run(w.start(name, { join: ['a:7000'] }));
-  for (const name of gone) await w.run(a.member.removeMember(name));
-  await w.pass(1_000);
-  w.world.node('c').crash();
-  w.world.node('c').volume.wipe();
-  const foreign = await w.run(w.start('c', { name: 'other' }));
-  await w.pass(15_000);
-  expect(await statuses(w, [a, foreign])).toEqual(['ok', 'ok']);
-  expect(w.errors.filter((line) => line.includes('different cluster'))).toEqual([]);
-});
+])(
+  'health() stays ok if a member of another cluster now has the address of a peer that %s',
+  async (_, gone, added) => {
+    const w = new MembershipWorld();
+    const [a] = (await w.cluster('abc')) as [Instance];
+    for (const name of added) await w.run(w.start(name, { join: ['a:7000'] }));
+    for (const name of gone) await w.run(a.member.removeMember(name));
+    await w.pass(1_000);
+    w.world.node('c').crash();
+    w.world.node('c').volume.wipe();
+    const foreign = await w.run(w.start('c', { name: 'other' }));
+    await w.pass(15_000);
+    expect(await statuses(w, [a, foreign])).toEqual(['ok', 'ok']);
+    expect(w.errors.filter((line) => line.includes('different cluster'))).toEqual([]);
+  },
+);
 
 it('reports a member whose state has diverged as corrupt, locally and to an operator elsewhere', async () => {
   const w = new MembershipWorld();

@@ -11,7 +11,7 @@ import { freePorts } from '../../processes/ports.ts';
 import { until } from '../../processes/waiting.ts';
 import { all } from '../support/virtual-cluster.ts';
 
-it('an upgrade from 0.2 under load loses and repeats no work, and finalize() locks out old clients', async (context) => {
+it('an upgrade from release 0.2 under load loses and repeats no work, and old clients are rejected after finalize()', async (context) => {
   const checkout = await releasedCheckout(context, '350120c');
   const load = (entry: string) => import(pathToFileURL(join(checkout, 'dist/src', entry)).href);
   const old: typeof current = await load('store.js');

@@ -55,7 +55,7 @@ describe('after a worker crash, when each interrupted item must be retried on a 
     }
   });
 
-  it('a busy worker gets no new items for 30 s so that it can become idle, then regular items for 30 s, then none for 60 s', () => {
+  it('a busy worker gets no new items for 30 s so that it can become idle; if it stays busy, it gets items for 30 s, then none for 60 s', () => {
     const t = crashed();
     const turns = [t.busy('a'), t.busy('b'), t.busy('b')];
     for (const ms of [...Array(3).fill(9_999), 2, 1, 29_999, 1, 59_999, 1]) {
@@ -125,7 +125,7 @@ describe('after a worker crash, when each interrupted item must be retried on a 
   });
 });
 
-it('a claim without the `takesTurns` flag gets only the crash-interrupted item, even when a regular item is waiting', () => {
+it('a claim from a worker that cannot alternate between interrupted and regular items (no `takesTurns`) gets only the interrupted one', () => {
   const t = crashed(1);
   expect(t.claim({ isolation: 0 })).toMatchObject({ grants: [], isolation: 1, drained: false });
   expect(t.claim({ max: 9 })).toMatchObject({ grants: [{ id: 's0' }], isolation: 1 });

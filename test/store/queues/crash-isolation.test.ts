@@ -106,7 +106,7 @@ it('a worker neither repeats its claim nor retries crash-interrupted items while
   expect(t.seen).toEqual([-1, -2]);
 });
 
-it('one of two workers stays free for new items after a crash, even when both started before the cluster was upgraded to support that', async () => {
+it('one of two workers stays free for new items after a crash, even when both workers started before the cluster gained that feature', async () => {
   const t = rig();
   const { memory } = t.cluster;
   const { features } = memory;

@@ -76,7 +76,7 @@ it.each([
   },
 );
 
-it('when an item id is reused and cancelled repeatedly, its last 32 claims are reported as cancelled and older ones as lost', () => {
+it('when an item id is repeatedly pushed, claimed and cancelled, the last 32 claims have the status "cancelled" and older ones "lost"', () => {
   const t = new RuleRig();
   const claims = numbers(33).map(() => {
     t.push('a', { ifExists: 'replace' });

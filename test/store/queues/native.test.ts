@@ -38,7 +38,7 @@ it("if a queue's options cannot be stored, push() fails as not applied but a wor
 });
 
 it.each(['running', 'retrying'])(
-  'a group with a %s item starts its next item at once when groupConcurrency is raised',
+  'an item group that has a %s item starts its next item at once when groupConcurrency is raised',
   async (state) => {
     const t = rig('native', { groupConcurrency: 1 });
     await t.queue.pushMany([
@@ -381,7 +381,7 @@ it('progress() rejects a value over 16 KiB, and postpone() rejects an invalid de
   await t.queue.result(await t.queue.push(1));
 });
 
-it('a long poll for finished items returns when its queue has been unused for a day and the count is reset to 0', async () => {
+it("a long poll on a queue's count of finished items returns 0 when the count is dropped after the queue was unused for a day", async () => {
   const t = rig();
   const { executor, client } = t.store.core;
   await t.within(1_000, t.queue.cancel(await t.queue.push(1)));

@@ -38,7 +38,7 @@ describe("the record that keeps a removed item's outcome for callers waiting in 
     expect([t.kept(), t.machine.store.nextTimerMs]).toEqual([0, undefined]);
   });
 
-  it('gets a new id when a caller awaits the item again, and stores no outcome when every caller has stopped waiting', () => {
+  it('is recreated with a new id when a caller waits again, and stores no outcome if every caller has stopped waiting', () => {
     const t = new Rig();
     t.push('a');
     const first = t.ticket();
@@ -74,7 +74,7 @@ describe("the record that keeps a removed item's outcome for callers waiting in 
     expect(t.kept()).toBe(0);
   });
 
-  it('gets the newest item\'s outcome when it was created after a push with `ifExists: "replace"` on the running item', () => {
+  it('gets the newest replacement\'s outcome if the caller began waiting after `ifExists: "replace"` was pushed on the running item', () => {
     const t = new Rig();
     t.push('a');
     const own = t.ticket();
@@ -98,7 +98,7 @@ describe("the record that keeps a removed item's outcome for callers waiting in 
     expect([t.outcome(ticket)?.state, t.records('#successor/')]).toEqual(['cancelled', []]);
   });
 
-  it('gets the new item\'s outcome when an item replaced by `ifExists: "replace"` fails its attempt, for up to eight records per id', () => {
+  it("gets the replacement's outcome when a running item that has a replacement queued fails, for up to eight records per item id", () => {
     const t = new Rig();
     t.push('a');
     const tickets = [t.ticket()];
@@ -123,13 +123,13 @@ describe("the record that keeps a removed item's outcome for callers waiting in 
   });
 });
 
-describe('the outcome of an unretained item that no result() call awaits yet', () => {
+describe('the outcome of a finished item that its queue does not retain, and that no result() call awaits yet', () => {
   it.each([
     [30_000, 999, true],
     [30_001, 0, false],
     [0, 1_000, false],
   ])(
-    'when the item took %i ms, is still available %i ms after its end: %s',
+    'is kept briefly only for short items (item took %i ms, requested %i ms after its end, available: %s)',
     (tookMs, laterMs, isThere) => {
       const t = new Rig();
       t.push('a');
@@ -150,7 +150,7 @@ describe('the outcome of an unretained item that no result() call awaits yet', (
     expect([t.kept(), t.machine.store.nextTimerMs]).toEqual([0, undefined]);
   });
 
-  it('is not stored separately when the store is full, members are too old, or the queue does retain the item', () => {
+  it('is not stored when the store is full or members are too old, and needs no separate record if the queue retains the item', () => {
     for (const t of [new Rig(), new Rig('queue-controls'), new RuleRig()]) {
       t.push('a');
       t.space = t instanceof Rig && t.features.has('queue-controls') ? 1 : 0;

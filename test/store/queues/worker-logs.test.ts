@@ -108,7 +108,7 @@ describe('a workflow', () => {
     [8, 's'],
     [9, undefined],
   ])(
-    "whose handler wraps a step's error in %i levels of `cause` reports failedStep as %s",
+    'finds the failed step through at most eight levels of `cause` (step error wrapped %i times, failedStep: %s)',
     async (depth, step) => {
       const wrap = (cause: unknown, left: number): unknown =>
         left === 0 ? cause : wrap(new Error('wrapped', { cause }), left - 1);
@@ -150,7 +150,7 @@ describe('a workflow', () => {
     },
   );
 
-  it('polls for events only once a step has run concurrently with waitFor() for 20 ms', async () => {
+  it('starts polling for events only after waitFor() has been pending for 20 ms while a step is running', async () => {
     const alone = await workflow((run) =>
       Promise.race([run.sleep('t', 900), run.step('s', forever)]),
     );
@@ -214,7 +214,7 @@ describe('a handler that ignores its signal', () => {
       ],
     ],
   ])(
-    'is abandoned after an abandonAfterMs of %i, with a warning at 4 s when it has not been abandoned by then',
+    'is abandoned after abandonAfterMs (%i), with an earlier warning at 4 s if it is still running then',
     async (abandonAfterMs, lines) => {
       const t = await workflow(forever, { abandonAfterMs });
       t.stop.abort();
@@ -315,7 +315,7 @@ describe('result()', () => {
     for (const { fields } of lines) expect(fields).toEqual({ queue: 'q', err });
   });
 
-  it('releases the result that it asked to have retained when that request succeeds only after the call has timed out', async () => {
+  it('cancels its request to retain the result if that request succeeds only after result() has timed out', async () => {
     const t = rig();
     await t.queue.push(1, { id: 'a' });
     t.inject('await', (send) => t.sleep(100).then(send));

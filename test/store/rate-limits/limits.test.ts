@@ -5,7 +5,7 @@ import { numbers, rejects, rig } from '../support/rig.ts';
 import { modes, VirtualCluster } from '../support/virtual-cluster.ts';
 
 describe.each(modes)('in %s mode', (mode) => {
-  it('limit() takes, reads and refunds points, even in a full store, and its record expires', async () => {
+  it('limit() consumes, reads and refunds points, even when the storage quota is exceeded, and its stored record expires', async () => {
     const t = rig(mode);
     const take = (cost: number, points = 3) => t.store.limit('k', { points, perMs: 1_500, cost });
     expect(await take(1, 0)).toMatchObject({ allowed: false });
@@ -51,7 +51,7 @@ describe.each(modes)('in %s mode', (mode) => {
     store = cluster.open();
   });
 
-  it('counts two windows of one key separately', async () => {
+  it('counts a per-minute and a per-second limit on the same key separately', async () => {
     const allowed: boolean[] = [];
     for (let at = 0; at < 3; at++) {
       allowed.push((await store.limit('k', { points: 2, perMs: 60_000 })).allowed);

@@ -27,7 +27,7 @@ describe('the hit count of a rate-limit adapter', () => {
     ['each', [1_000, 990, 500, 500, 500]],
     ['doubling', [1_000, 990, 500, 1_000, 2_000]],
   ] as const)(
-    'with a block penalty of the kind "%s" has %j ms left after successive hits',
+    'that blocks over the limit with the penalty mode "%s" reports %j ms until the reset on successive hits',
     (on, expected) => {
       const t = new Rig();
       const left = expected.map(() => {
@@ -61,7 +61,7 @@ describe('the hit count of a rate-limit adapter', () => {
   });
 });
 
-describe("matching a limit() call to its key's windows, where perMs may count down to a fixed end", () => {
+describe('choosing the window for a limit() call, whose perMs is either constant or the time left until a fixed end (a countdown)', () => {
   /** Whether a call with 5 points continues a window of `firstMs` that has `leftMs` left. */
   const continues = (firstMs: number, leftMs: number, perMs: number, more: Partial<Window>) => {
     const window = { used: 1, endsMs: dayMs + leftMs, perMs: firstMs, points: 5, ...more };
@@ -145,7 +145,7 @@ describe("matching a limit() call to its key's windows, where perMs may count do
     ],
     ['has other points and a new length', hourMs, 50_000, 50_000, more, { besideMs: [50_000] }],
   ])(
-    'reuses a window at the tolerance boundary, but not just past it, when the call %s',
+    'reuses an existing window exactly up to the timing tolerance, and not beyond it, when the call %s',
     (_, firstMs, leftMs, perMs, traits, outside) => {
       const { leftMs: otherLeftMs = leftMs, perMs: otherMs = perMs, ...changed } = outside;
       expect([
@@ -164,13 +164,13 @@ describe("matching a limit() call to its key's windows, where perMs may count do
     ...more,
   });
 
-  it('counts the call in a countdown window, and also in a window of equal length if the points match', () => {
+  it('counts the call in a matching countdown window, and also in a constant window of its length if `points` is the same', () => {
     const matches = (points: number) =>
       windowsFor([window(7_000, 3_000), window(3_000, 3_000, { points })], call);
     expect([matches(5), matches(6)]).toEqual([[1, 0], [0]]);
   });
 
-  it('records in the window whether its calls pass a constant or a shrinking perMs', () => {
+  it('stores in the window whether its calls have passed a constant or a shrinking perMs', () => {
     const traits = { points: 4, steadyMs: 7, besideMs: [1] };
     const counted = (perMs: number, more: Partial<Window>) =>
       traitsAfter(window(perMs, 1_000, { ...traits, ...more }), call);
@@ -180,7 +180,7 @@ describe("matching a limit() call to its key's windows, where perMs may count do
     expect(counted(7_000, { points: undefined })).toEqual({ ...traits, points: 5 });
   });
 
-  it('a new window records the lengths of shorter limits that were just used on the key', () => {
+  it('a new window stores the lengths of shorter limits just used on the same key, to tell them apart from a countdown', () => {
     const others = [
       window(2_000, 1_000),
       window(2_100, 1_099),
@@ -193,7 +193,7 @@ describe("matching a limit() call to its key's windows, where perMs may count do
     ]);
   });
 
-  it('a longer window records the length of a shorter call once, and keeps the last eight lengths', () => {
+  it('a window stores the perMs of each shorter limit used on its key once, and keeps the last eight', () => {
     const beside = (perMs: number, besideMs?: number[]) =>
       windowBeside(window(perMs, 1, { besideMs }), call).besideMs;
     expect([
@@ -210,7 +210,7 @@ describe("matching a limit() call to its key's windows, where perMs may count do
     [5, 1, [false, 5, 3_000]],
     [1, 5, [false, 5, 2_500]],
   ])(
-    'reports the fuller of two matching windows, with %i and %i points used',
+    'a call that matches two windows reports the usage of the fuller one (%i and %i points used)',
     (countdown, fixed, answer) => {
       const t = new RuleRig();
       const others = [window(3_000, t.nowMs + 2_500, { used: fixed })];

@@ -64,7 +64,7 @@ describe.each(modes)('in %s mode', (mode) => {
     },
   );
 
-  it('counts a delayed call, and one with other points, in the same window when perMs counts down', async () => {
+  it('when perMs counts down to a fixed end, a delayed call and a call with a different `points` count in the same window', async () => {
     const { t, take, until } = day();
     await until(50_000_000);
     expect(await take(1, 50_000_000)).toBe(true);
@@ -103,7 +103,7 @@ describe.each(modes)('in %s mode', (mode) => {
     [10_000, 60_000, 15_000],
     [10_000, 60_000, 5_000],
   ])(
-    "does not count a %i ms limit in the key's %i ms window that ends in %i ms",
+    "a %i ms limit is not counted in the same key's %i ms window, even when that window ends in %i ms",
     async (short, long, endsInMs) => {
       const { t, take } = day();
       await take(1, long);
@@ -133,7 +133,7 @@ describe.each(modes)('in %s mode', (mode) => {
   });
 });
 
-it('matches calls to windows as release 0.3 did while some members are too old', async () => {
+it('while some members are too old, limit() opens a separate window for each perMs, as release 0.3 did', async () => {
   const t = rig();
   const { memory } = t.cluster;
   memory.features = new Set(['store-commands']);

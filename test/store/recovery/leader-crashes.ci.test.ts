@@ -92,7 +92,7 @@ async function checkSchedule(store: Store): Promise<void> {
   expect(seconds).toEqual(seconds.map((_, at) => seconds[0]! + at));
 }
 
-it('a store upholds its guarantees while leaders are killed and lock holders are paused', async () => {
+it('fencing tokens never decrease, and no write or scheduled run is lost or repeated, while leaders are killed and lock holders paused', async () => {
   const cluster = await QuorateCluster.start(3);
   const store = connectStore({ endpoints: cluster.urls, timeoutMs: 60_000 });
   const guards = new Guards();

@@ -8,7 +8,7 @@ import { connectStore } from '../../../src/store.ts';
 import { until } from '../../processes/waiting.ts';
 import { VirtualCluster } from '../support/virtual-cluster.ts';
 
-it('tries the next endpoint while a paused one leaves the handshake unanswered', async () => {
+it('a store tries the next endpoint while an unresponsive one has not answered the handshake', async () => {
   const sockets: Socket[] = [];
   const openOnArrival: number[] = [];
   const servers = [0, 1].map(() =>
@@ -31,7 +31,7 @@ it('tries the next endpoint while a paused one leaves the handshake unanswered',
   expect(await reading).toMatchObject({ code: 'closing' });
 });
 
-it("ends the previous process's session after a long outage", async () => {
+it("a restarted store revokes its previous process's session even if the cluster is unreachable for the first minute", async () => {
   const cluster = new VirtualCluster('native');
   cluster.memory.apply({ type: 'lease-grant', id: 7n, ttlSeconds: 3_600 });
   let backend!: MemoryBackend;

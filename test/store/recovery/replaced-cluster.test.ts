@@ -43,7 +43,7 @@ it.each([
   [5, 10],
   [3, 1],
 ])(
-  "ends a subscription at offset 2 if the replacement cluster's topic has %i messages and keeps %i",
+  'a subscription at offset 2 fails with out-of-range when the cluster is replaced by one whose topic has %i other messages (keeps %i)',
   async (count, keep) => {
     const t = replaceable();
     for (const value of ['a', 'b']) await t.before.topic('t').publish(value);
@@ -57,7 +57,7 @@ it.each([
   },
 );
 
-it('continues a subscription whose messages are all in the new cluster', async () => {
+it('a subscription continues when the cluster is replaced by one that has the same messages', async () => {
   const t = replaceable();
   for (const store of [t.before, t.after]) await store.topic('t').publish('a');
   const next = t.store.topic('t').subscribe().next();
@@ -68,7 +68,7 @@ it('continues a subscription whose messages are all in the new cluster', async (
 });
 
 it.each([0, 5])(
-  'ends a watch when its cluster is replaced by one with %i different writes',
+  'a watch fails when the cluster is replaced by one with a different history of %i writes',
   async (count) => {
     const t = replaceable();
     const changes = t.store.watch();
@@ -82,7 +82,7 @@ it.each([0, 5])(
 );
 
 it.each([0, 9])(
-  "a setting takes the replacement cluster's value, which is followed by %i other writes",
+  "store.setting() adopts the new cluster's value when the cluster is replaced (%i later writes to other keys)",
   async (count) => {
     const t = replaceable();
     const open = (store: Store) => store.setting('s', text, { initial: '' });
@@ -104,7 +104,7 @@ it.each([0, 9])(
   },
 );
 
-it("stops waiting for a lock if the cluster's revision is now below the waiter's fencing token", async () => {
+it("a lock waiter gives up when the cluster is replaced by one whose revision is below the waiter's fencing token", async () => {
   const clock = new ManualClock(Date.UTC(2027, 0, 1));
   const client = new RetryingClient(new MemoryBackend(new MemoryCluster(clock), 1), 1_000);
   const contender = { prefix: 'quorate/lock/l/', key: 'quorate/lock/l/a', token: 99, permits: 1 };

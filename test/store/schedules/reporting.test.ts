@@ -47,7 +47,7 @@ it('reports a schedule in jobs(), the log and the metrics', async () => {
   expect(await t.within(3_000, samples())).toBeUndefined();
 });
 
-it('keeps the last 100 runs of a schedule, and applies a new pattern from now on', async () => {
+it('keeps the last 100 runs of a schedule, and does not catch up on past times when its cron pattern changes', async () => {
   const t = rig();
   const stop = new AbortController();
   const runs = async () =>

@@ -80,7 +80,7 @@ it('starts no handler if the store closes while the attempt is being stored', as
   expect(work).toHaveBeenCalledOnce();
 });
 
-it('counts rejected writes as a failed attempt', async () => {
+it('counts a scheduled run whose writes are rejected as a failed attempt', async () => {
   const { store } = setUp();
   const work = vi.fn(() => {
     vi.spyOn(Executor.prototype, 'run').mockRejectedValueOnce(
@@ -94,7 +94,7 @@ it('counts rejected writes as a failed attempt', async () => {
 });
 
 it.each([true, false])(
-  "retries recording a run's start and completion after a timeout, and runs it once (applied: %s)",
+  "retries a timed-out request to record a run's start or completion, and runs the job once (request was applied: %s)",
   async (applied) => {
     const { store } = setUp();
     const { run } = Executor.prototype;
@@ -132,7 +132,7 @@ it('a schedule continues after an outage', async () => {
   expect(work).toHaveBeenCalledOnce();
 });
 
-it('warns of a duplicate name unless the first schedule was stopped', async () => {
+it('schedule() warns when a job of that name is already scheduled, but not after the earlier one was stopped', async () => {
   const { store, warnings } = setUp();
   void store.schedule('job', hourly, never).stop();
   store.schedule('job', hourly, never);
@@ -218,17 +218,17 @@ it('lists a job for a single date and runs it once', async () => {
   expect((await store.jobs())[0]).not.toHaveProperty('next');
 });
 
-it.each(['', 'nonsense'])('has no next time for the stored pattern "%s"', (cron) => {
+it.each(['', 'nonsense'])('the invalid stored cron pattern "%s" has no next run time', (cron) => {
   expect(nextTimeOf(cron, 'UTC', startAt.toISOString())).toBeUndefined();
 });
 
-it('checks the options of jobs()', async () => {
+it('jobs() rejects an invalid `signal` option with invalid-config', async () => {
   await expect(setUp().store.jobs({ signal: 5 } as never)).rejects.toMatchObject({
     code: 'invalid-config',
   });
 });
 
-it('deletes a job once it is no longer scheduled', async () => {
+it('deleteSchedule() fails while the job is scheduled, and deletes it once it has been stopped', async () => {
   const { store } = setUp();
   const schedule = store.schedule('job', hourly, () => {});
   store.schedule('job2', hourly, () => {});
@@ -239,7 +239,7 @@ it('deletes a job once it is no longer scheduled', async () => {
   expect(await store.jobs()).toMatchObject([{ name: 'job2' }]);
 });
 
-it('resumes a manual run and a pending manual request after a crash, and skips no scheduled time', async () => {
+it('after a crash, another process retries the interrupted runSchedule() run, serves pending requests and skips no scheduled time', async () => {
   const { store } = setUp();
   const first = store.another();
   first.schedule('job', hourly, never);
@@ -320,7 +320,7 @@ it.each([
   },
 );
 
-it('tolerates a clock jump of five seconds, and warns without repeating when the clock goes back an hour', async () => {
+it('a schedule ignores a clock jump of five seconds, and logs a bounded number of warnings when the clock goes back an hour', async () => {
   const { store, warnings } = setUp();
   store.schedule('job', hourly, () => {});
   await store.advance(1_000);

@@ -55,7 +55,7 @@ it.each([
 });
 
 it.each([5_000, 5_001, 90_000])(
-  'warns once if the last run is more than 5 s ahead (%i ms)',
+  'a schedule warns once if its last recorded run is more than 5 s in the future (%i ms ahead)',
   async (aheadMs) => {
     const t = await operated();
     const after = new Date(Date.parse(time) + aheadMs).toISOString();
@@ -71,7 +71,7 @@ it.each([5_000, 5_001, 90_000])(
 );
 
 it.each([5_000, 5_001, -5_001])(
-  'warns once if the clock jumps by more than 5 s (%i ms)',
+  'a schedule warns once if the wall clock jumps by more than 5 s (jump of %i ms)',
   async (jumpMs) => {
     const t = await operated();
     t.store.schedule('j', '0 * * * *', () => {}, { timeZone: 'UTC' });

@@ -16,7 +16,7 @@ it.each([
   ['0 12 30 2 *', undefined],
   ['0 * 30 2 *', undefined],
   ['not a pattern', undefined],
-])('finds that %s is next due at %s', (pattern, time) => {
+])('the date or cron pattern %s is next due at %s', (pattern, time) => {
   expect(nextTimeOf(pattern, zone, before)).toBe(time);
 });
 
@@ -40,7 +40,7 @@ it.each([
   ['30 2,0-23 * * *', false],
   ['* 30 2 * * *', false],
 ])(
-  'the pattern %s runs again in the hour that repeats when daylight saving time ends: %s',
+  'whether the cron pattern %s runs again in the hour that repeats when daylight saving time ends: %s',
   (pattern, isRepeated) => {
     const next = nextTimeOf(pattern, 'Europe/Berlin', '2027-10-31T00:45:00Z');
     expect(next === '2027-10-31T01:30:00.000Z').toBe(isRepeated);

@@ -17,7 +17,7 @@ it("follows a job's local time across daylight saving changes", async () => {
   expect(await run('2026-10-25T00:00:00Z')).toEqual(['2026-10-25T00:30:00.000Z']);
 });
 
-it('catches up on missed times according to the missed option', async () => {
+it('after five missed hourly times, a schedule runs one, all or none of them, according to its `missed` option', async () => {
   const missed = ['latest', 'each', 'none'] as const;
   const counts: number[] = [];
   for (const rule of missed) {
@@ -39,7 +39,7 @@ it('catches up on missed times according to the missed option', async () => {
   expect(counts).toEqual([1, 5, 0]);
 });
 
-it('retries a failing run, and then records it as failed', async () => {
+it('a schedule retries a failing run, and then records it as failed', async () => {
   const store = memoryStore({ startAt: new Date('2026-06-01T12:00:00Z') });
   const attempts: number[] = [];
   store.schedule('bad', '0 * * * *', ({ attempt }) => {

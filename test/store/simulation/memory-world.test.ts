@@ -4,7 +4,7 @@ import { seedsOr } from '../../member-world/run.ts';
 import { MemoryWorld } from '../support/simulation/memory-world.ts';
 
 it.each(seedsOr([1], [2, 3, 4, 5, 6, 7, 8]))(
-  'an in-memory store upholds its invariants on a faulty network, seed %i',
+  'locks, counters, transactions, rate limits and queues of an in-memory store stay correct on a faulty network, seed %i',
   async (seed) => {
     const world = new MemoryWorld(seed);
     await world.run(12_000).catch((error: unknown) => {

@@ -51,13 +51,13 @@ it.each<[string, string, Jumps, Jumps, number]>([
   ['all clocks set back', 'abc', {}, { a: -2 * hourMs, b: -2 * hourMs, c: -2 * hourMs }, 0],
   ['a single member, whose clock is trusted', 'a', {}, { a: hourMs }, 120],
 ])(
-  'counts the downtime of the whole cluster towards a delayed item, with %s',
+  "the time during which all members were stopped counts towards a queue item's delay, with %s",
   async (_, names, whileRunning, whileStopped, minutes) => {
     expect(await minutesCounted(names, whileRunning, whileStopped)).toBe(minutes);
   },
 );
 
-it('counts cluster downtime once towards TTLs and rate limits, and not for later writes', async () => {
+it('cluster downtime counts once towards TTLs and rate-limit windows, and not towards keys written after the restart', async () => {
   const w = new MembershipWorld();
   const before = (await w.cluster('abc'))[0]!.store;
   const limit = { points: 1, perMs: 20 * minuteMs };

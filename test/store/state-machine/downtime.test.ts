@@ -30,7 +30,7 @@ function anchorOn(file: string | QuorateError = new QuorateError('file-not-found
   return { anchor, disk, clock, logger, writes, failures };
 }
 
-describe("the file with a member's offset between wall clock and cluster time", () => {
+describe("the file that stores the offset between a member's wall clock and the cluster's replicated clock", () => {
   it.each<readonly [string, number | undefined]>([
     ['me 400\n', wallMs - 400],
     ['* 400\n', wallMs - 400],
@@ -52,7 +52,7 @@ describe("the file with a member's offset between wall clock and cluster time", 
     ]);
   });
 
-  it('can be copied for use by any member of a restored cluster', async () => {
+  it('can be written into a restored data directory in a form that any member accepts', async () => {
     const { disk, writes, failures } = anchorOn('other -400\n');
     const offsets = [disk, anchorOn().disk, anchorOn('torn').disk].map(readAnchor);
     expect(await Promise.all(offsets)).toEqual([-400, undefined, undefined]);

@@ -55,7 +55,7 @@ function replica(features = allFeatures, kept = false) {
   return { machine, state, apply, log, send, values, finalize };
 }
 
-describe('a key with unusual content, when migrated to native mode', () => {
+describe('a queue or rate-limit key with unusual content, when finalize() migrates it from etcd keys to native records', () => {
   it.each([
     [allFeatures, '000000000005000-x'],
     [released, 'a/b'],
@@ -80,7 +80,7 @@ describe('a key with unusual content, when migrated to native mode', () => {
   });
 });
 
-it('bounds the stored results of a release 0.3 batch that repeats a call with a large result', () => {
+it('bounds the results stored for deduplication when a release 0.3 batch repeats a call with a large result', () => {
   const t = replica(released);
   t.finalize();
   t.send([['push', { queue: 'q', id: 'i' }, 1]]);
@@ -96,7 +96,7 @@ it('bounds the stored results of a release 0.3 batch that repeats a call with a 
   ]);
 });
 
-describe('an item id that release 0.3 stored twice', () => {
+describe('a queue item whose id release 0.3 stored twice', () => {
   const push = (delayMs?: number) => ['push', { queue: 'q', id: 'i', delayMs }, 1];
   const item = { queue: 'q', id: 'i' };
   const send = ['send', { ...item, name: 'event', value: '1' }, 0];
@@ -145,7 +145,7 @@ describe('an item id that release 0.3 stored twice', () => {
   });
 });
 
-it('ignores a batch that is dated far ahead, whose deduplication record would never expire', () => {
+it('ignores a batch of calls with a timestamp far in the future, whose deduplication record would never expire', () => {
   const t = replica();
   t.finalize();
   expect(t.send([claim], Number.MAX_SAFE_INTEGER)).toBeUndefined();
@@ -153,7 +153,7 @@ it('ignores a batch that is dated far ahead, whose deduplication record would ne
   expect(t.send([claim], 3_600_000).results).toHaveLength(1);
 });
 
-it('bounds the deduplication records and sessions that a non-root user adds to a full store', () => {
+it('bounds the deduplication records and sessions that a non-root user can add once the storage quota is exceeded', () => {
   const t = replica();
   t.finalize();
   for (const command of accessRules) t.apply({ type: 'auth', command });
@@ -224,7 +224,7 @@ describe("a transaction of etcd's API", () => {
     },
   );
 
-  it('may repeat cheap reads', () => {
+  it('may repeat cheap reads (with a limit, keysOnly or countOnly) a hundred times', () => {
     const t = withData(allFeatures, true);
     for (const options of [{ limit: 1 }, { keysOnly: true }, { countOnly: true }]) {
       const reads = Array(100).fill(rangeRequest('k', { prefix: true, ...options }));

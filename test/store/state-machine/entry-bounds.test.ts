@@ -75,18 +75,21 @@ describe('applying a log entry, whose cost must stay bounded', () => {
   it.each([
     ['this release', allFeatures, 2 ** 20],
     ['release 0.3', released, 3 * 2 ** 20],
-  ])('truncates error messages, in a log of %s', (_, features, sizeMax) => {
-    const t = replica(features);
-    const key = `quorate/queue/${'\x01'.repeat(95_000)}`;
-    const results = t.results(repeated(['lock', [key, 'me', 'a', 1], 0]));
-    expect(sizeOf(results)).toBeLessThan(sizeMax);
-    expect(results.at(-1)).toMatchObject({
-      code: 'reserved-key',
-      message: expect.stringMatching(/Upgrade this process$/),
-    });
-  });
+  ])(
+    'truncates error messages that quote a long key, for an entry written by %s',
+    (_, features, sizeMax) => {
+      const t = replica(features);
+      const key = `quorate/queue/${'\x01'.repeat(95_000)}`;
+      const results = t.results(repeated(['lock', [key, 'me', 'a', 1], 0]));
+      expect(sizeOf(results)).toBeLessThan(sizeMax);
+      expect(results.at(-1)).toMatchObject({
+        code: 'reserved-key',
+        message: expect.stringMatching(/Upgrade this process$/),
+      });
+    },
+  );
 
-  it('defers repetitions of a large call to the next batch', () => {
+  it('runs only the first few of many repetitions of a large call, and leaves the rest for the next batch', () => {
     const t = replica();
     const results = t.results(repeated(['put', ['k'.repeat(500_000), 0], 1]));
     expect(results.length).toBeLessThan(20);
@@ -141,7 +144,7 @@ describe('applying a log entry, whose cost must stay bounded', () => {
     expect(Math.max(...t.rows().map(([, row]) => row.length))).toBeLessThan(40_000);
   });
 
-  it('keeps long keys out of the timer index, and still expires them', () => {
+  it('expires very long keys without copying them into the index of expiry timers', () => {
     const t = replica();
     const keys = numbers(3).map((at) => `${at}`.repeat(50_000));
     t.send(keys.map((key) => ['put', [key, 100], 1]));
@@ -171,7 +174,7 @@ describe('applying a log entry, whose cost must stay bounded', () => {
   });
 });
 
-describe('an exception that is local to one member', () => {
+describe('an exception that only one member hits while applying a log entry', () => {
   const add = ['counter-add', ['quorate/counter/c', 1], 0];
   const failures = [
     [allFeatures, new TypeError('a host library replaced a built-in')],
@@ -180,7 +183,7 @@ describe('an exception that is local to one member', () => {
   ] as const;
 
   it.each(failures)(
-    'is thrown instead of being recorded as the result of a call or timer (%#)',
+    'propagates from apply(), instead of becoming the replicated result of a call or timer (%#)',
     (features, failure) => {
       for (const act of ['call', 'timer']) {
         const t = replica(features);
@@ -198,7 +201,7 @@ describe('an exception that is local to one member', () => {
     },
   );
 
-  it('in a listener is thrown instead of rejecting a command that took effect', () => {
+  it('propagates from apply() when a listener threw it, instead of failing a command that has taken effect', () => {
     const t = replica();
     t.machine.onApplied(() => {
       throw new QuorateError('compacted', 'a watch failed');
@@ -245,17 +248,20 @@ describe('access control', () => {
     ]);
   });
 
-  it.each(['running', 'idle'])('protects the session of a %s worker from other roles', (kind) => {
-    const t = replica();
-    t.enableAuth();
-    if (kind === 'running') t.send([['push', { queue: 'q', id: 'i' }, 1]]);
-    t.send([claim('q')]);
-    const revoke = { type: 'lease-revoke', id: 10n } as const;
-    expect(t.apply(revoke, 'app')).toMatchObject({ error: { code: 'access-denied' } });
-    expect(t.results([claim('p')], { user: 'app' })).toMatchObject([{ code: 'access-denied' }]);
-    expect(t.apply(revoke).ok).toBe(true);
-    expect(t.rows().filter(([key]) => key.startsWith('#worker'))).toEqual([]);
-  });
+  it.each(['running', 'idle'])(
+    'stops a user without access to a queue from revoking or reusing the session of its %s worker',
+    (kind) => {
+      const t = replica();
+      t.enableAuth();
+      if (kind === 'running') t.send([['push', { queue: 'q', id: 'i' }, 1]]);
+      t.send([claim('q')]);
+      const revoke = { type: 'lease-revoke', id: 10n } as const;
+      expect(t.apply(revoke, 'app')).toMatchObject({ error: { code: 'access-denied' } });
+      expect(t.results([claim('p')], { user: 'app' })).toMatchObject([{ code: 'access-denied' }]);
+      expect(t.apply(revoke).ok).toBe(true);
+      expect(t.rows().filter(([key]) => key.startsWith('#worker'))).toEqual([]);
+    },
+  );
 
   it('still accepts a cross-role lease revocation when it replays a log of release 0.3', () => {
     const t = replica(released);

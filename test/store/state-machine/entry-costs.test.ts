@@ -48,7 +48,7 @@ it.each([
   [1_025, [], 1],
   [1_025, ['store-guards'], 0],
 ] as const)(
-  'for an expiring key of %i bytes, with the features %j off, stores %i short aliases until it expires',
+  'an expiring key is indexed under a short alias if it is over 1,024 bytes (%i bytes, features %j disabled: %i aliases)',
   (length, off, count) => {
     const t = new RuleRig(...off);
     t.run(putKey, ['k'.repeat(length), 1_000], body);
@@ -58,7 +58,7 @@ it.each([
   },
 );
 
-it('a query that hits a bug fails alone, and only the bug, not invalid data, is reported as one', () => {
+it('an unexpected exception in a query fails that query and is reported as a bug, whereas invalid stored data is not', () => {
   const t = new RuleRig();
   const onBug = vi.spyOn(t.machine.store, 'onBug');
   t.machine.store.records.set('quorate/counter/c', 'text');

@@ -52,16 +52,19 @@ it.each<[string, unknown, string[]]>([
   ['cancel', { ...item, holding }, [...writeQueue('q'), 'read h']],
   ['complete', { ...item, changes: { puts: ['p'] } }, [...writeQueue('q'), 'write p']],
   ['complete', {}, ['write \0 \0']],
-])('a retry of %s with %j needs the permissions %j', (name, args, expected) => {
-  const checks: string[] = [];
-  const view: Partial<View> = {
-    checksAccess: true,
-    has: () => true,
-    authorize: (...parts) => void checks.push(parts.join(' ')),
-  };
-  authorizeRetry(view as View, rulesByName.get(name)!, args);
-  expect(checks).toEqual(expected);
-});
+])(
+  'fetching the deduplicated result of a retried %s call with %j needs the permissions %j',
+  (name, args, expected) => {
+    const checks: string[] = [];
+    const view: Partial<View> = {
+      checksAccess: true,
+      has: () => true,
+      authorize: (...parts) => void checks.push(parts.join(' ')),
+    };
+    authorizeRetry(view as View, rulesByName.get(name)!, args);
+    expect(checks).toEqual(expected);
+  },
+);
 
 const held = { queue: 'q', claim: { id: 'i', token: 1 } };
 const step = { ...held, step: ref('s') };
@@ -91,7 +94,7 @@ it.each<[string, Feature, unknown]>([
   ['step-ended', 'workflows', { ...held, after: 0 }],
   ['invoke', 'workflows', { ...step, child: item }],
 ])(
-  'the command %s is unknown without the cluster feature %s, as it is to release 0.3',
+  'the command %s is rejected as unknown while the cluster feature %s is inactive, just as release 0.3 rejects it',
   (name, feature, args) => {
     throws(check(name, args, without(feature)), 'unknown-command', `no store operation "${name}"`);
     expect(check(name, args, [feature])().name).toBe(name);
@@ -124,7 +127,7 @@ it.each<[string, object, Feature, object]>([
   ],
   ['publish', { removeAfterMs: 1 }, 'topic-removal', message],
 ])(
-  'the command %s with %j is malformed without the cluster feature %s',
+  'the command %s with %j is rejected as malformed while the cluster feature %s is inactive',
   (name, added, feature, args) => {
     throws(check(name, { ...args, ...added }, without(feature)), 'malformed-message');
     expect(check(name, { ...args, ...added }, [feature])().name).toBe(name);

@@ -138,7 +138,7 @@ const access: Record<'commands' | 'queries', [string, unknown, string[]][]> = {
 
 for (const kind of ['commands', 'queries'] as const) {
   it.each(access[kind])(
-    'validates the arguments and checks the permissions of %s (%#)',
+    'the store operation %s rejects malformed arguments, and checks the expected key permissions (%#)',
     async (name, args, checks) => {
       const t = member();
       vi.spyOn(t.machine.rules, 'enabled', 'get').mockReturnValue(true);
@@ -214,7 +214,7 @@ it('rejects malformed messages', async () => {
   ).toBe(100_000);
 });
 
-it('returns a stored result only for the same batch and user, and forgets it after ten minutes', async () => {
+it('a retried batch gets its deduplicated result only if its calls and user are the same, and only for ten minutes', async () => {
   const t = member();
   await t.send('status');
   const [first, second] = [t.batch([add]), t.batch([add])];
@@ -237,7 +237,7 @@ it('returns a stored result only for the same batch and user, and forgets it aft
   expect(t.machine.store.format!.changes).toBeGreaterThan(changes);
 });
 
-it('allows completions slightly over the storage quota, and only deletes far over it', async () => {
+it('slightly over the storage quota, writes that complete held work are still accepted; far over it, only deletes are', async () => {
   const t = member();
   const put = { changes: { puts: ['k'] }, holding: { key: 'absent', token: 0 }, completion: true };
   t.host.space = () => 1;
@@ -253,7 +253,7 @@ it('allows completions slightly over the storage quota, and only deletes far ove
   await rejects(t.call('lock', ['l/k', '', 'a', 1]), 'lease-not-found');
 });
 
-it('enables native mode for an empty store once all members support it, and for a used one on finalize()', async () => {
+it('native mode is enabled automatically for an empty store once all members support it, but needs finalize() if it has data', async () => {
   const fresh = member();
   fresh.host.supports = () => fresh.now() >= 1_600;
   expect(await fresh.within(1_500, fresh.send('status'))).toMatchObject({ mode: 'upgrading' });
@@ -285,7 +285,7 @@ it('enables native mode for an empty store once all members support it, and for 
   ]).toEqual([1, 1]);
 });
 
-it('proposes tick entries only as the leader with pending timers, and retries a failed one', async () => {
+it('only a leader with pending timers proposes log entries that advance the clock, and it retries a failed proposal', async () => {
   const t = member();
   const expireIn = (ttlMs: number) => t.call('write', { changes: { puts: [`${ttlMs}`], ttlMs } });
   for (const ttlMs of [1_500, 1]) await expireIn(ttlMs);
@@ -305,7 +305,7 @@ it.each([
   [600_000, 6_000],
   [86_400_000, 60_000],
 ])(
-  'with a timer of %i ms, writes the time to the log after %i ms, so a restart loses little of it',
+  'with a pending timer of %i ms, the leader logs the current time after %i ms, so that a restart loses little elapsed time',
   async (ttlMs, tickMs) => {
     const t = member();
     await t.call('write', { changes: { puts: ['k'], ttlMs } });
@@ -367,7 +367,7 @@ it('fails with version-mismatch on a log entry or snapshot in another storage fo
   await rejects(() => new KvMachine(store), 'version-mismatch');
 });
 
-it('replays an entry of release 0.3 that hit a bug, and fails only that command or timer', async () => {
+it('when a log entry of release 0.3 throws unexpectedly, only that command or timer fails, and the bug is logged', async () => {
   const t = member(new Set(['store-commands']));
   await t.call('write', { changes: { puts: ['k'], ttlMs: 10 } });
   t.machine.store.records.delete('#ttl/k');
@@ -380,7 +380,7 @@ it('replays an entry of release 0.3 that hit a bug, and fails only that command 
   );
 });
 
-it("never sets a leader's cluster time back, but resets a follower's to the log's", async () => {
+it("a timestamp in the log never sets the leader's cluster clock back, but does reset a follower's", async () => {
   const t = rig();
   const time = new ClusterClock(t.cluster.clock);
   for (const isLeader of [true, true, false]) {

@@ -80,19 +80,22 @@ it('flushes exactly the state at the requested log index, although commands ran 
 it.each([
   ['this release', allFeatures, 128],
   ['earlier releases', new Set([...allFeatures].filter((name) => name !== 'short-steps')), 1_000],
-])('expires a bounded number of keys per entry in a log of %s', (_, features, step) => {
-  const t = replica(features);
-  for (const round of numbers(3))
-    t.send(numbers(400).map((at) => ['put', [`${round}/${at}`, 50], 1]));
-  const { work } = t.machine;
-  t.tick(5_000);
-  expect(t.machine.model.keyCount).toBe(1_200 - step);
-  expect(t.machine.work - work).toBeGreaterThan(4 * step);
-  for (const _ of numbers(9)) t.tick(5_000);
-  expect(t.machine.model.keyCount).toBe(0);
-});
+])(
+  'expires a bounded number of keys per log entry, for entries written by %s',
+  (_, features, step) => {
+    const t = replica(features);
+    for (const round of numbers(3))
+      t.send(numbers(400).map((at) => ['put', [`${round}/${at}`, 50], 1]));
+    const { work } = t.machine;
+    t.tick(5_000);
+    expect(t.machine.model.keyCount).toBe(1_200 - step);
+    expect(t.machine.work - work).toBeGreaterThan(4 * step);
+    for (const _ of numbers(9)) t.tick(5_000);
+    expect(t.machine.model.keyCount).toBe(0);
+  },
+);
 
-it('counts writing cached records to storage as work, and never does it during a query', () => {
+it("flushing cached records to storage counts towards the state machine's work budget, and never happens during a query", () => {
   const t = replica();
   const { records } = t.machine.store;
   while (records.writes === 0) t.push();
@@ -105,7 +108,7 @@ it('counts writing cached records to storage as work, and never does it during a
   expect(t.machine.work - before).toBeGreaterThan(put.mock.calls.length);
 });
 
-it('writes fewer bytes for pushes to scattered groups once all members support smaller index pages', () => {
+it('pushes spread over many item groups write fewer bytes once all members support smaller index pages', () => {
   const bytesPerPush = (features: Features): number => {
     const t = replica(features);
     const pushOf = (at: number) => {

@@ -28,7 +28,7 @@ function sdk(more: object = {}) {
 
 const itemSpan = (trace?: string) => startItemSpan('q', 'a', { attempt: 2, trace })!;
 
-it("starts an attempt's span with messaging attributes, under a remote parent with the full Span API", () => {
+it("the span of a queue item's attempt has messaging attributes, and a remote parent that implements the full Span API", () => {
   const t = sdk();
   itemSpan(stored);
   const [name, options, context] = t.startSpan.mock.calls[0]!;
@@ -62,7 +62,7 @@ it.each([`x${traceparent}`, `${traceparent}x`, traceparent.replaceAll('a', '0')]
 );
 
 it.each([1_024, 1_025])(
-  'stores the trace context that a propagator adds only up to 1,024 characters (%i)',
+  'stores the fields that a propagator adds only if the trace context stays within 1,024 characters (%i)',
   (length) => {
     const value = 'x'.repeat(length - stored.length - 3);
     const read: unknown[] = [];

@@ -127,7 +127,7 @@ it('sets the documented attributes, and records errors', async () => {
   });
 });
 
-it('drops large baggage, and links nothing to a push outside a trace', async () => {
+it("does not propagate baggage over the size limit, and gives a handler's span no link if its push was outside any trace", async () => {
   const { store, spans, ids, parents } = setUp();
   const queue = store.queue('a');
   const baggage = propagation.createBaggage({ large: { value: 'x'.repeat(1_024) } });

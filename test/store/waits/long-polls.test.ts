@@ -54,7 +54,7 @@ function subscribe(store: Store, topic: string, signal?: AbortSignal): unknown[]
   return seen;
 }
 
-describe('subscriptions and workers', () => {
+describe('topic subscriptions and queue workers', () => {
   it('wake an idle worker for a crash-interrupted item, even if a busy worker began waiting first', async () => {
     const { cluster, store, other, clock } = counted();
     await store.queue('q').push(1);
@@ -96,7 +96,7 @@ describe('subscriptions and workers', () => {
     expect(polls.openMax).toBeLessThanOrEqual(2);
   });
 
-  it('stop waiting on the member when the last subscriber at an offset stops', async () => {
+  it('end their long poll on the member only when the last subscriber at that offset stops', async () => {
     const { cluster, store, other, polls, clock } = counted();
     const [first, second] = [new AbortController(), new AbortController()];
     subscribe(store, 't', first.signal);
@@ -113,7 +113,7 @@ describe('subscriptions and workers', () => {
     expect([seen, polls.open, query.mock.calls.length]).toEqual([[1], 0, 0]);
   });
 
-  it('get large results in bounded responses', async () => {
+  it('receive many large messages in several responses of bounded size', async () => {
     const { store, other, polls, clock } = counted();
     const seen = numbers(20).map((at) => subscribe(store, `t${at}`));
     await clock.advance(1_000);
@@ -125,24 +125,27 @@ describe('subscriptions and workers', () => {
     expect(polls.responseMax).toBeLessThan(1_700_000);
   });
 
-  it.each([1, 2, 3])('miss nothing on a faulty network with leader changes (%i)', async (seed) => {
-    const cluster = new VirtualCluster('native');
-    const random = new SeededRandom(seed);
-    let isBad = false;
-    const store = cluster.open((backend) => faultyBackend(backend, random, () => isBad));
-    const other = cluster.open();
-    const seen = numbers(10).map((at) => subscribe(store, `t${at}`));
-    await cluster.clock.advance(1_000);
-    isBad = true;
-    for (const value of numbers(200)) {
-      await other.topic(`t${value % 10}`).publish(value);
-      if (random.below(20) === 0) cluster.memory.service.leadershipChanged();
-      await cluster.clock.advance(random.below(40));
-    }
-    isBad = false;
-    await cluster.clock.advance(5_000);
-    expect(seen).toEqual(numbers(10).map((at) => numbers(20).map((step) => 10 * step + at)));
-  });
+  it.each([1, 2, 3])(
+    'miss no message on a faulty network with leader changes, seed %i',
+    async (seed) => {
+      const cluster = new VirtualCluster('native');
+      const random = new SeededRandom(seed);
+      let isBad = false;
+      const store = cluster.open((backend) => faultyBackend(backend, random, () => isBad));
+      const other = cluster.open();
+      const seen = numbers(10).map((at) => subscribe(store, `t${at}`));
+      await cluster.clock.advance(1_000);
+      isBad = true;
+      for (const value of numbers(200)) {
+        await other.topic(`t${value % 10}`).publish(value);
+        if (random.below(20) === 0) cluster.memory.service.leadershipChanged();
+        await cluster.clock.advance(random.below(40));
+      }
+      isBad = false;
+      await cluster.clock.advance(5_000);
+      expect(seen).toEqual(numbers(10).map((at) => numbers(20).map((step) => 10 * step + at)));
+    },
+  );
 
   it('hold a bounded number of long polls on older members, and share one after the upgrade', async () => {
     const cluster = new VirtualCluster('native');
@@ -175,7 +178,7 @@ describe("a session that multiplexes a client's long polls on a member", () => {
   }
   const ready = ['queue-ready', 'q', 0];
 
-  it('ends when its client is gone, and serves no other user', async () => {
+  it('expires when its client stops sending requests, and cannot be used by another user', async () => {
     const { clock, send } = await session();
     await send({ added: [[1, ready]] });
     expect(await send({ sequence: 1 }, 'eve')).toMatchObject({ isLost: true });
@@ -185,7 +188,7 @@ describe("a session that multiplexes a client's long polls on a member", () => {
     expect(await send({ sequence: 2 })).toMatchObject({ isLost: true });
   });
 
-  it('reports no progress position while an earlier request has not arrived', async () => {
+  it('reports no progress position (the point up to which its waits had no result) while an earlier request is still missing', async () => {
     const { send } = await session();
     await send({});
     expect(await send({ sequence: 2 })).not.toHaveProperty('position');
@@ -249,7 +252,7 @@ describe('the watches of a store that is connected as a remote client', () => {
     return { clock, memory, member, watch, restart, store: cluster.open() };
   }
 
-  it('share one long poll, and a change reopens only the watch that it concerns', async () => {
+  it("share one long poll, and a change to a key reopens only that key's watch on the member", async () => {
     const { clock, memory, member, watch, store } = connected();
     const watches = numbers(1_200).map((at) => watch(`k${at}`));
     await clock.advance(1_000);
@@ -282,7 +285,7 @@ describe('the watches of a store that is connected as a remote client', () => {
     },
   );
 
-  it('know a recent revision when they fail while idle, so that they can resume after a compaction', async () => {
+  it('track the current revision while idle, so that they can resume after a failure even if history was compacted', async () => {
     const { clock, member, watch, store } = connected();
     const quiet = watch('quiet');
     const revision = await store.put('other', '').then(() => store.put('other', ''));

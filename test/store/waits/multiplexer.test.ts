@@ -50,7 +50,7 @@ function multiplexer(reportsProgress = false) {
 
 const one = Uint8Array.of(1);
 
-it('sends only added and removed waits, with at most two requests in flight, and none when idle', async () => {
+it('each long-poll request carries only the added and removed waits, with at most two in flight and none when there are no waits', async () => {
   const t = multiplexer();
   const a = t.wait('a');
   t.wait('never sent').fire('no');
@@ -76,7 +76,7 @@ it('sends only added and removed waits, with at most two requests in flight, and
   expect(t.calls[0]!.limits.timeoutMs).toBe(11_000);
 });
 
-it('asks for an immediate response to the request that removes the last wait', async () => {
+it('the request that removes the last wait asks the member to respond at once instead of long-polling', async () => {
   const t = multiplexer();
   const signal = t.wait('a');
   await t.pass();
@@ -103,7 +103,7 @@ it.each([
 );
 
 it.each([false, true])(
-  "applies a response's progress position only to the waits that it covers (progress callbacks: %s)",
+  "a response's progress position applies only to waits that the member knew of when it responded (progress callbacks: %s)",
   async (reports) => {
     const t = multiplexer(reports);
     for (const name of 'ab') {
@@ -154,22 +154,25 @@ it('replaces a lost long-poll session without delay, but backs off if it is lost
   expect(t.ends.a).toMatchObject({ isLost: true, error });
 });
 
-it.each(['resolve', 'reject'] as const)('ignores a late %s from a lost session', async (late) => {
-  const t = multiplexer();
-  for (const name of 'ab') {
-    t.wait(name);
+it.each(['resolve', 'reject'] as const)(
+  'ignores a request that completes late (%s) after its long-poll session was lost and replaced',
+  async (late) => {
+    const t = multiplexer();
+    for (const name of 'ab') {
+      t.wait(name);
+      await t.pass();
+    }
+    await t.respond(0, { isLost: true });
+    t.wait('c');
     await t.pass();
-  }
-  await t.respond(0, { isLost: true });
-  t.wait('c');
-  await t.pass();
-  if (late === 'resolve') await t.respond(1, { isLost: true });
-  else t.calls[1]!.reject(new Error('aborted'));
-  await t.pass();
-  await t.respond(2, {});
-  expect(t.sent[3]).toMatchObject({ session: t.sent[2]!.session, sequence: 1 });
-  expect(t.calls.map(({ limits }) => limits.signal?.aborted)).toEqual([true, true, false, false]);
-});
+    if (late === 'resolve') await t.respond(1, { isLost: true });
+    else t.calls[1]!.reject(new Error('aborted'));
+    await t.pass();
+    await t.respond(2, {});
+    expect(t.sent[3]).toMatchObject({ session: t.sent[2]!.session, sequence: 1 });
+    expect(t.calls.map(({ limits }) => limits.signal?.aborted)).toEqual([true, true, false, false]);
+  },
+);
 
 it('aborts its request and rejects its waits when the store closes', async () => {
   const t = multiplexer();

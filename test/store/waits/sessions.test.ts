@@ -46,7 +46,7 @@ const adding = (...subjects: unknown[]) => ({
 });
 const empty = { ended: [], failed: [], sizes: [], position: 'here', atMs: 0 };
 
-describe("a member's session of multiplexed long-poll waits", () => {
+describe("a member's session that serves many waits of one client through one long poll", () => {
   it('holds a request for its waitMs, up to a maximum, or until the next one arrives', async () => {
     const t = sessions();
     const replies = [t.send(0, { waitMs: 0 }), t.send(1), t.send(2, { waitMs: 60_000 })];
@@ -58,7 +58,7 @@ describe("a member's session of multiplexed long-poll waits", () => {
     );
   });
 
-  it('sends the outcomes of one event-loop turn in one response, and only the first of each wait', async () => {
+  it('sends all waits that end in one event-loop turn in one response, and ignores a second outcome for the same wait', async () => {
     const t = sessions();
     const reply = t.send(0, adding('a', 'b', 'c'));
     const error = new QuorateError('access-denied', 'denied', { details: { key: 'k' } });
@@ -97,7 +97,7 @@ describe("a member's session of multiplexed long-poll waits", () => {
     expect(t.cancelled).toEqual(['b', 'a', 'c', 'new']);
   });
 
-  it('starts no more waits while 1 MiB of results is unfetched, and then reports no progress position', async () => {
+  it('starts no more waits, and reports no progress, while 1 MiB of results has not been fetched', async () => {
     const t = sessions();
     const first = await t.send(0, adding(2 ** 20 - 1, 1, 2, 3));
     expect([first.ended, first.position]).toEqual([[0, 1], undefined]);
@@ -113,7 +113,7 @@ describe("a member's session of multiplexed long-poll waits", () => {
     await rejects(t.send(2, { removed: numbers(501) }), 'malformed-message');
   });
 
-  it('applies a request that arrives out of order, and answers it while still holding the later one', async () => {
+  it('applies a request that arrives after its successor and answers it at once, while the successor stays pending', async () => {
     const t = sessions();
     await t.send(0, { waitMs: 0 });
     const later = t.send(2);
@@ -136,7 +136,7 @@ describe("a member's session of multiplexed long-poll waits", () => {
     expect(await t.send(3)).toMatchObject({ ended: [], failed: [], isLost: true });
   });
 
-  it('ends if its client disconnects while it waits, but not afterwards', async () => {
+  it('ends if its client disconnects while a request is pending, but not if it disconnects after the response', async () => {
     const [waiting, answered] = [sessions(), sessions()];
     const reply = waiting.send(0, adding('a'));
     void answered.send(0, adding('a'));
@@ -167,7 +167,7 @@ describe('long polls', () => {
     return { all, state, poll, add, pass: (ms: number) => clock.advance(ms) };
   }
 
-  it('are checked once per event-loop turn, only when their channel is notified, and not after they end', async () => {
+  it('recheck their condition at most once per event-loop turn, only when their channel is notified, and not after they end', async () => {
     const t = polls();
     t.add('a');
     t.add('b')();

@@ -41,7 +41,7 @@ const race = (...calls: Call[]) => Promise.race(calls.map(({ promise }) => promi
 /** An async function hides the race from the promise. */
 const wrapped = async ({ promise }: Call) => await promise;
 
-describe('a step, sleep or wait in a promise race', () => {
+describe('a workflow step, sleep or waitFor() call in a promise race', () => {
   it('counts as the loser once another call has won the race, until the handler awaits the loser again', async () => {
     const t = handler();
     const [winner, loser] = [t.sleep(), t.step()];
@@ -60,7 +60,7 @@ describe('a step, sleep or wait in a promise race', () => {
     ['all', false],
     ['allSettled', false],
   ] as const)(
-    'counts as the loser when another call in the same Promise.%s rejects: %s',
+    'whether it counts as the loser when another call in the same Promise.%s rejects: %s',
     async (combine, hasLost) => {
       const t = handler();
       const [failing, other] = [t.step('failing'), t.step('other')];
@@ -91,20 +91,23 @@ describe('a step, sleep or wait in a promise race', () => {
     ['not awaited yet', false, ignore],
     ['only given a callback', false, (_, second) => second.promise.then(ignore)],
     ['given a bound callback', false, (_, second) => second.promise.then(ignore.bind(null))],
-  ])('that is %s counts as the loser when another call finishes: %s', async (_, hasLost, use) => {
-    const t = handler();
-    const [first, second] = [t.step('first'), t.step('second')];
-    void use(first, second);
-    await first.end();
-    const { tracker } = t;
-    expect([tracker.hasLost(second.contender), tracker.hasLostRace(second.contender)]).toEqual([
-      hasLost,
-      false,
-    ]);
-  });
+  ])(
+    'whether it counts as the loser when it is %s and another call finishes: %s',
+    async (_, hasLost, use) => {
+      const t = handler();
+      const [first, second] = [t.step('first'), t.step('second')];
+      void use(first, second);
+      await first.end();
+      const { tracker } = t;
+      expect([tracker.hasLost(second.contender), tracker.hasLostRace(second.contender)]).toEqual([
+        hasLost,
+        false,
+      ]);
+    },
+  );
 });
 
-describe('a new waitFor() call, which receives the events of the abandoned waitFor() calls that it replaces', () => {
+describe('a new waitFor() call, which takes over the events of earlier waitFor() calls that lost a race', () => {
   /** A round of a loop, in which the wait loses to its rival. */
   async function lostRound(
     t: Handler,
@@ -119,7 +122,7 @@ describe('a new waitFor() call, which receives the events of the abandoned waitF
   }
   const hidden = (...calls: Call[]) => Promise.race(calls.map(wrapped));
 
-  it('replaces an earlier wait for the same event name that lost a race, unless another call has already replaced it', async () => {
+  it('takes over from an earlier wait for the same event name, unless another call has already done so', async () => {
     const t = handler();
     await lostRound(t, t.step());
     expect([t.wait('other'), t.wait(), t.wait()].map((wait) => t.takes(wait))).toEqual([0, 1, 0]);
@@ -129,7 +132,7 @@ describe('a new waitFor() call, which receives the events of the abandoned waitF
     ['w', 0],
     ['w2', 1],
   ])(
-    'for the event "w", after an earlier wait for "w" lost a race to a wait for "%s", replaces %i waits',
+    'for the event "w", after an earlier wait for "w" lost a race to a wait for "%s", takes over from %i waits',
     async (name, count) => {
       const t = handler();
       await lostRound(t, t.wait(name));
@@ -144,7 +147,7 @@ describe('a new waitFor() call, which receives the events of the abandoned waitF
     ['nothing', 0, (t) => t.wait('w2'), ignore],
     ['the same step', 0, (t) => t.step(), (t) => t.step()],
   ])(
-    'in a loop that races calls wrapped in async functions, when the next iteration also starts %s, replaces %i waits',
+    'in a loop that races calls wrapped in async functions, when the next iteration also starts %s, takes over from %i waits',
     async (_, count, rival, next) => {
       const t = handler();
       await lostRound(t, rival(t), hidden);
@@ -153,7 +156,7 @@ describe('a new waitFor() call, which receives the events of the abandoned waitF
     },
   );
 
-  it('does not replace an earlier pending wait when the handler has only awaited other calls in sequence, without a race', async () => {
+  it('does not take over from an earlier pending wait when the handler has only awaited other calls in sequence, without a race', async () => {
     const t = handler();
     const [earlier, sleep] = [t.wait(), t.sleep()];
     t.takes(earlier);
@@ -185,7 +188,7 @@ describe('a new waitFor() call, which receives the events of the abandoned waitF
     ['a callback that consumes it', [0, 1, 0], mapping((_) => null)],
     ['a callback that returns a promise', [0, 1, 0], mapping(async (_) => {})],
   ])(
-    'may replace a wait that got its event after losing a race, when that wait was passed to %s (waits replaced in a queue loop, in a workflow loop, after the loop: %j)',
+    'may take over an event that reached a losing wait which was passed to %s (count in a queue loop, a workflow loop, after the loop: %j)',
     async (_, expected, use) => {
       const taken: number[] = [];
       for (const variant of ['queue', 'workflow', 'after the loop']) {

@@ -43,7 +43,7 @@ describe('a workflow step', () => {
     [{ isSuspect: true, attempts: 1 }, undefined],
     [{ isSuspect: false, attempts: 2 }, undefined],
   ])(
-    'counts a worker crash from before its first recorded start as a failure only if it allows several attempts: %j gives %s failures',
+    'that may have been running in a worker crash counts it as a failure only if it allows several attempts (%j: %s failures)',
     (args, failures) => {
       const t = new StepRig();
       const step = t.start('s', args);
@@ -242,7 +242,7 @@ describe('a suspended item', () => {
     expect(t.a().state).toBe('delayed');
   });
 
-  it('keeps the larger value when a worker twice asks to wait longer before suspending it again (`lingerMs`)', () => {
+  it('keeps the larger value when `lingerMs`, the delay before it is suspended again, is requested twice', () => {
     const t = new StepRig();
     t.suspend();
     for (const lingerMs of [500, 100]) t.run(resumeItem, { queue: 'q', id: 'a', lingerMs });
@@ -264,7 +264,7 @@ describe('an event sent to an item', () => {
     expect(ended(1)).toBe(true);
   });
 
-  it('is passed on in order from abandoned waitFor() calls to later calls, even 32 steps later', () => {
+  it('that reached a waitFor() call which lost a race is redelivered in order to later calls, even 32 steps later', () => {
     const t = new StepRig();
     for (const at of numbers(2)) t.wait('w', at);
     for (const value of '123') t.send('w', value);
@@ -277,7 +277,7 @@ describe('an event sent to an item', () => {
     expect(t.a().steps![0]).toEqual({ ...first, superseded: true });
   });
 
-  it('moves from an abandoned waitFor() to a pending one when a replay of the handler later marks the first as abandoned', () => {
+  it('that reached one waitFor() call moves to a later, pending call when a replay of the handler finds that the first lost a race', () => {
     const t = new StepRig();
     for (const at of [1, 2, 3]) t.wait('w', at);
     t.send('w');
@@ -344,7 +344,7 @@ describe('retry()', () => {
     ['s', ['s', 't']],
     ['t', ['s']],
   ])(
-    'on a plain queue with `from: "%s"` keeps the steps %j when steps "s" and "t" succeeded and a second "s" then failed',
+    'on a plain queue, after steps "s" and "t" succeeded and a second "s" failed, with `from: "%s"` keeps the steps %j',
     (from, kept) => {
       const t = new StepRig();
       for (const name of 'st') t.step(name);

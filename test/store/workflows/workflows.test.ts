@@ -308,7 +308,7 @@ describe('a step that has failed with no retries left', () => {
     ['caught', ['refund']],
     ['not caught', ['reserve', 'ship']],
   ])(
-    'along with another in the same Promise.all is rerun by retry(), unless the handler caught the error and ran a further step (error %s, steps rerun: %j)',
+    'is rerun by retry() with the other failed step of its Promise.all, unless the handler caught the error and went on (error %s, rerun: %j)',
     async (how, expected) => {
       const t = await running(
         async (run, { seen, sleep }) => {
@@ -331,7 +331,7 @@ describe('a step that has failed with no retries left', () => {
     },
   );
 
-  it('is not needed for retry() with `from`: when the handler itself threw after 100 steps, the steps rerun from the named one', async () => {
+  it('retry() with `from` also works when no step failed: the handler threw after 100 steps, and they rerun from the named one', async () => {
     const t = await running(
       async (run, { seen }) => {
         for (const at of numbers(100)) await run.step(`s${at}`, () => seen.push(at));
