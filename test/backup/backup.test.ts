@@ -94,7 +94,7 @@ test('backs up a member under load and restores it as a new cluster', async () =
   expect(await (await back.group('ledger', ledger)).queries.get('k0')).toBe(9n);
 });
 
-test('restores a group next to its source on all members, also as a later version', async () => {
+test("restores a group's backup under a new name in the same cluster, also with a later version of its state machine", async () => {
   const trio = await cluster();
   const [first, second] = trio.members;
   const groups = await trio.group('ledger', ledger);

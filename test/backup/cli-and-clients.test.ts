@@ -182,7 +182,7 @@ test('three members restore one backup as a new cluster that is separate from th
   expect(await fourth.queries.get('x')).toBe(21n);
 });
 
-test('an export waits for its index, and a client can export without the machine definition', async () => {
+test("an export waits until the requested log index is applied, and a client can export without the state machine's definition", async () => {
   const trio = await testCluster({ options: { logger: silent } });
   ends.push(() => trio.close());
   const groups = await trio.group('ledger', ledger);

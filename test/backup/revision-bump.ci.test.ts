@@ -32,7 +32,7 @@ function token(store: Store): Promise<number> {
 }
 
 test.each(['running', 'stopped', 'stopped after a flush'])(
-  'fencing tokens keep growing after a restore with a bump, from a member that is %s',
+  'fencing tokens keep increasing after a restore with bumpRevision, when the backup is of a member that is %s',
   async (kind) => {
     const { path, from } = await workspace();
     const old = await openStore({ name: 'a', dataDir: path('old'), logger, ...patientStore });
@@ -85,7 +85,7 @@ test.each(['running', 'stopped', 'stopped after a flush'])(
   },
 );
 
-test('restoring one group can bump its term, and invalid revision bumps are rejected', async () => {
+test("restoreGroup() with bumpTerm raises the group's term, and restoreMember() rejects an invalid bumpRevision", async () => {
   const { path, from } = await workspace();
   const member = await openMember({ name: 'a', dataDir: path('a'), logger });
   await (await member.group('kv', notes)).commands.add('x');

@@ -54,7 +54,7 @@ test('runs commands and queries of a typed machine through any member', async ()
   expect(await client.counters.queries.get('b')).toBe(500);
 });
 
-test('supports raw proposals, caller-managed sessions and leader lookup', async () => {
+test('proposes raw bytes, deduplicates them by a session that the caller supplies, and reaches the leader with callLeader()', async () => {
   const opened = await cluster();
   const groups = await opened.group('journal', () => new Journal());
   for (const group of groups) group.onLeaderCall((payload) => payload.map((byte) => byte + 1));

@@ -39,7 +39,7 @@ async function askWhile(
   await closed;
 }
 
-it('immediate retries do not block closing a member or a client', async () => {
+it('closing a member or a client completes while a caller retries rejected calls in a tight loop', async () => {
   const cluster = await testCluster();
   ends.push(() => cluster.close());
   const groups = await cluster.group('counters', counters);
@@ -58,7 +58,7 @@ it('immediate retries do not block closing a member or a client', async () => {
   }
 });
 
-it('immediate retries do not block closing a store', async () => {
+it('closing a store completes while a caller retries rejected calls in a tight loop', async () => {
   // Closing waits for 200,000 turns of the retry loop, and stack traces add half to their cost.
   const { stackTraceLimit } = Error;
   Error.stackTraceLimit = 0;

@@ -13,7 +13,7 @@ const failure = (code: ErrorCode, maybeApplied: boolean) =>
   new QuorateError(code, `injected ${code}`, { maybeApplied });
 
 it.each([true, false])(
-  'a rejected retry reports maybeApplied only if an earlier attempt was sent (%s)',
+  'a call whose retry is rejected reports maybeApplied only if its first attempt may have been applied (%s)',
   async (wasSent) => {
     const clock = new ManualClock(0);
     const failures = [failure('connection-lost', wasSent), failure('entry-too-large', false)];
@@ -44,7 +44,7 @@ it.each([
   [true, 2, 'response'],
   [true, 3, 'unknown-member'],
 ])(
-  'retries members that are still starting (names a member: %s, %i times)',
+  'retries an unknown-member error, but at most once per endpoint if the request names a member (%s, %i errors)',
   async (namesMember, times, outcome) => {
     const clock = new ManualClock(0);
     let left = times;

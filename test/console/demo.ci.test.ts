@@ -17,7 +17,7 @@ async function openDemo() {
   return { demo, url, data: /Logs: +(.+)/.exec(demo.log)![1]!, page: await pages.open(url) };
 }
 
-test('an order completes and is charged once although its instance is killed', async () => {
+test('in the demo shop, an order completes and is charged once although the instance that processes it is killed', async () => {
   const { demo, url, data, page } = await openDemo();
   await untilFaultTolerant(join(data, 'bucket'));
 
@@ -55,7 +55,7 @@ test('an order completes and is charged once although its instance is killed', a
   expect(existsSync(data)).toBe(false);
 });
 
-test('deploying, scaling and restarting everything lose no order', async () => {
+test('the demo shop loses no order when its instances are scaled down, redeployed, restarted and scaled up', async () => {
   const { demo, data, page } = await openDemo();
   const instances = page.getByRole('list', { name: 'Instances' });
   const steps = [

@@ -38,7 +38,7 @@ test('the laboratory page is one file of under 800 kB', () => {
   expect(statSync(file).size).toBeLessThan(800_000);
 });
 
-test('clicks elect, stop and replace a leader, and a link restores the view', async () => {
+test('killing the leader from the page elects another, and a copied link reopens the same moment of the simulation', async () => {
   const page = await pages.open(pathToFileURL(file).href);
   await page.getByRole('button', { name: '10×' }).click();
   const first = await leaderOf(page);

@@ -8,7 +8,7 @@ import {
 } from '../../web/lab/geometry.ts';
 import { paceOf } from '../../web/lab/state/pace.ts';
 
-it('slows time so that the quickest message can be followed, and cuts idle time short', () => {
+it('playback slows down so that the fastest message in flight is visible, and speeds through idle time', () => {
   const flightShownMs = (wayMs: number, others: readonly number[] = []): number =>
     wayMs / paceOf([wayMs, ...others], 0);
   expect(flightShownMs(0.5)).toBeCloseTo(flightShownMs(20));
@@ -22,7 +22,7 @@ it('slows time so that the quickest message can be followed, and cuts idle time 
   expect(10_000 / paceOf([], 10_000)).toBeLessThan(1_000);
 });
 
-it('lays members out in a ring or a field, without overlap and within the frame', () => {
+it('members are drawn in a ring, or scattered if there are many, without overlap and within the frame', () => {
   const { width, height, radius } = wideFrame;
   const far = (count: number): string[] => Array.from({ length: count }, (_, at) => `m${at + 1}`);
   const pictures = [

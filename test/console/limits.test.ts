@@ -105,7 +105,7 @@ class Call {
   }
 }
 
-test('updates come a second apart, and nothing runs without viewers', async () => {
+test('the console sends live updates at most once a second, and runs no timers when nobody is viewing it', async () => {
   const clock = new WatchedClock();
   const other = new WatchedClock();
   const watched = consoleOn(0, clock);

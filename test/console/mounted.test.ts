@@ -127,11 +127,11 @@ test('shows and edits the keys of a store without a member, within the granted r
   await memory.close();
 });
 
-test('needs a store or a member', () => {
+test('consoleListener() throws if it is given neither a store nor a member', () => {
   expect(() => consoleListener({})).toThrow('needs a store or a member');
 });
 
-test('typed machines show their state and what commands have changed', async () => {
+test("the console shows a typed state machine's state, page by page, and the changes that its commands made", async () => {
   const cluster: TestCluster = await testCluster({ members: 1 });
   const stock = machine({
     state: { left: map<string, number>(), note: 'open' },

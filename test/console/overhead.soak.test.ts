@@ -74,7 +74,7 @@ function keyOf(at: number): string {
 const median = (values: readonly number[]): number =>
   [...values].sort((a, b) => a - b)[Math.floor(values.length / 2)]!;
 
-test('a viewer costs little while five members are under load', async () => {
+test('one open console page adds less than 15 % to the CPU time per put in a five-member cluster', async () => {
   cluster = await QuorateCluster.start(5);
   await cpuMicrosOfPut();
   const alone: number[] = [];

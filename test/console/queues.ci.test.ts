@@ -26,57 +26,60 @@ async function call(url: string, method: string, fields = {}, authorization = ''
 
 const kinds = ['thread', 'connected'] as const;
 
-test.each(kinds)('%s: changes items, and runs and deletes a job', async (kind) => {
-  const { store, url } = await deploy(kind);
-  const queue = await failedQueue(store, name, 23);
-  const page = await pages.open(`${url}#/queues`);
-  await act(page, 'Pause');
-  expect(await store.queues()).toMatchObject([{ paused: true }]);
-  await row(page, name).getByRole('link', { name: '23' }).click();
-  await page.getByRole('heading', { name }).waitFor();
-  await act(page, 'Resume');
-  expect(await store.queues()).toMatchObject([{ paused: false }]);
+test.each(kinds)(
+  'the console pauses a queue, manages its failed items, and runs and deletes a scheduled job (store: %s)',
+  async (kind) => {
+    const { store, url } = await deploy(kind);
+    const queue = await failedQueue(store, name, 23);
+    const page = await pages.open(`${url}#/queues`);
+    await act(page, 'Pause');
+    expect(await store.queues()).toMatchObject([{ paused: true }]);
+    await row(page, name).getByRole('link', { name: '23' }).click();
+    await page.getByRole('heading', { name }).waitFor();
+    await act(page, 'Resume');
+    expect(await store.queues()).toMatchObject([{ paused: false }]);
 
-  const items = page.getByRole('link', { name: /^id\// });
-  await page.getByRole('button', { name: 'Next' }).click();
-  await until('the second page', async () => (await items.count()) === 3);
-  const id = await items.first().locator('strong').innerText();
-  await items.first().click();
-  await page.getByRole('list', { name: 'Steps' }).getByText('reserve').waitFor();
-  await page.getByText('queue-fixtures.ts').waitFor();
-  await page.getByText(`"markup": "${markup}"`).waitFor();
-  expect(await page.locator('img').count()).toBe(0);
+    const items = page.getByRole('link', { name: /^id\// });
+    await page.getByRole('button', { name: 'Next' }).click();
+    await until('the second page', async () => (await items.count()) === 3);
+    const id = await items.first().locator('strong').innerText();
+    await items.first().click();
+    await page.getByRole('list', { name: 'Steps' }).getByText('reserve').waitFor();
+    await page.getByText('queue-fixtures.ts').waitFor();
+    await page.getByText(`"markup": "${markup}"`).waitFor();
+    expect(await page.locator('img').count()).toBe(0);
 
-  await page.setViewportSize({ width: 390, height: 800 });
-  await act(page, 'Retry');
-  expect(await queue.get(id)).toMatchObject({ state: 'waiting' });
-  await act(page, 'Cancel item');
-  expect(await queue.get(id)).toMatchObject({ state: 'cancelled' });
-  expect(await page.evaluate('document.documentElement.scrollWidth')).toBe(390);
-  await page.getByRole('link', { name: 'Close' }).click();
-  await page.getByLabel('Find by ID').fill(id === 'id/9' ? 'id/8' : 'id/9');
-  await page.keyboard.press('Enter');
-  await act(page, 'Discard');
-  await page.getByText('This item does not exist').waitFor();
-  await page.getByRole('link', { name: 'Close' }).click();
-  await act(page, 'Retry all');
-  await page.getByRole('link', { name: 'Waiting 21' }).click();
-  await act(page, 'Cancel all');
-  expect(await queue.counts()).toMatchObject({ waiting: 0, failed: 0, cancelled: 22 });
+    await page.setViewportSize({ width: 390, height: 800 });
+    await act(page, 'Retry');
+    expect(await queue.get(id)).toMatchObject({ state: 'waiting' });
+    await act(page, 'Cancel item');
+    expect(await queue.get(id)).toMatchObject({ state: 'cancelled' });
+    expect(await page.evaluate('document.documentElement.scrollWidth')).toBe(390);
+    await page.getByRole('link', { name: 'Close' }).click();
+    await page.getByLabel('Find by ID').fill(id === 'id/9' ? 'id/8' : 'id/9');
+    await page.keyboard.press('Enter');
+    await act(page, 'Discard');
+    await page.getByText('This item does not exist').waitFor();
+    await page.getByRole('link', { name: 'Close' }).click();
+    await act(page, 'Retry all');
+    await page.getByRole('link', { name: 'Waiting 21' }).click();
+    await act(page, 'Cancel all');
+    expect(await queue.counts()).toMatchObject({ waiting: 0, failed: 0, cancelled: 22 });
 
-  const schedule = await idleJob(store);
-  await page.getByRole('link', { name: 'Locks and jobs' }).click();
-  await act(page, 'Run now');
-  await page.getByRole('row').filter({ hasText: 'Manual' }).getByText('Completed').waitFor();
-  await page.getByRole('button', { name: 'Delete' }).click();
-  await page.getByRole('dialog').getByRole('button', { name: 'Delete' }).click();
-  await page.getByRole('alert').getByText('while it is scheduled').waitFor();
-  await schedule.stop();
-  await confirm(page, 'Delete');
-  expect(await store.jobs()).toEqual([]);
-});
+    const schedule = await idleJob(store);
+    await page.getByRole('link', { name: 'Locks and jobs' }).click();
+    await act(page, 'Run now');
+    await page.getByRole('row').filter({ hasText: 'Manual' }).getByText('Completed').waitFor();
+    await page.getByRole('button', { name: 'Delete' }).click();
+    await page.getByRole('dialog').getByRole('button', { name: 'Delete' }).click();
+    await page.getByRole('alert').getByText('while it is scheduled').waitFor();
+    await schedule.stop();
+    await confirm(page, 'Delete');
+    expect(await store.jobs()).toEqual([]);
+  },
+);
 
-test('managing failed queue items does not finalize the upgrade of a store', async () => {
+test("managing failed queue items in the console does not call finalize(), which would make a store's upgrade irreversible", async () => {
   const { store, url } = await deploy('embedded');
   expect(await call(url, 'queue', { queue: name })).toMatchObject({ native: false });
   await store.served!.kv.put(putRequest('quorate/counter/old', '1'));

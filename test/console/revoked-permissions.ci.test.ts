@@ -42,7 +42,7 @@ test.each([
       throw new Error('no session');
     },
   ],
-])('a live stream ends when authorize %s', async (_, revoked) => {
+])('a stream of live updates ends when the authorize() callback later %s', async (_, revoked) => {
   const { store, authorize, send } = await mounted('live');
   const response = await send({ watch: [{ key: btoa('s/'), end: btoa('s0') }] });
   expect(response.statusCode).toBe(200);
@@ -51,7 +51,7 @@ test.each([
   expect(await text(response)).not.toContain(btoa('s/later'));
 });
 
-test('a write whose body arrives after the revocation is rejected', async () => {
+test("a write is rejected if the user loses write access between the request's headers and its body", async () => {
   const { store, authorize, request, send } = await mounted('put');
   request.flushHeaders();
   await until('the first check', () => authorize.mock.calls.length > 0);
@@ -61,7 +61,7 @@ test('a write whose body arrives after the revocation is rejected', async () => 
   expect(await store.get('k')).toBeUndefined();
 });
 
-test('a slow snapshot download is aborted', async () => {
+test('a snapshot download is aborted if the user loses the right to it while it is in progress', async () => {
   const { store, authorize, send } = await mounted('snapshot');
   // More than the sockets can buffer.
   for (let at = 0; at < 32; at++) await store.put(`k${at}`, 'x'.repeat(1e6));

@@ -46,7 +46,7 @@ function shows(page: Page, label: string, value: string): Promise<void> {
   return region.locator(`dt:text-is("${label}") + dd:text-is("${value}")`).waitFor();
 }
 
-test('a member shows standbys, and has no add or promote buttons in a self-managing cluster', async () => {
+test("a member's console lists standby replicas, and has no add or promote buttons if the cluster manages its own membership", async () => {
   const open = await replicas(1, { thread: false, share: false });
   const page = await overviewOf(await open('first', 'a'));
   await open('second', 'b');
@@ -60,22 +60,25 @@ test('a member shows standbys, and has no add or promote buttons in a self-manag
 test.each([
   ['on the main thread', { thread: false, share: false }],
   ['with a thread and a shared directory', {}],
-])('a client shows the roles, and its page follows a promotion: %s', async (_, options) => {
-  const open = await replicas(0, options);
-  const markup = '<img src=x onerror=alert(1)>';
-  const voter = await open(markup, 'a');
-  const client = await open('second', 'b');
-  const page = await overviewOf('share' in options ? client : await open('second', 'b'));
-  await page.getByText('This replica is a client').waitFor();
-  await row(page, markup).getByText('Voter').waitFor();
-  await shows(page, 'Clients', '1');
-  await shows(page, 'Failures tolerated', '0');
-  await page.getByText('The cluster stops if one more voter fails.').waitFor();
-  expect(await page.getByRole('link', { name: 'Access' }).count()).toBe(0);
+])(
+  "a client replica's console lists all replicas' roles, and updates when that replica is promoted to leader (%s)",
+  async (_, options) => {
+    const open = await replicas(0, options);
+    const markup = '<img src=x onerror=alert(1)>';
+    const voter = await open(markup, 'a');
+    const client = await open('second', 'b');
+    const page = await overviewOf('share' in options ? client : await open('second', 'b'));
+    await page.getByText('This replica is a client').waitFor();
+    await row(page, markup).getByText('Voter').waitFor();
+    await shows(page, 'Clients', '1');
+    await shows(page, 'Failures tolerated', '0');
+    await page.getByText('The cluster stops if one more voter fails.').waitFor();
+    expect(await page.getByRole('link', { name: 'Access' }).count()).toBe(0);
 
-  await voter.close();
-  await page.getByRole('heading', { name: 'second is the leader' }).waitFor();
-  await shows(page, 'Clients', '0');
-  await page.getByRole('link', { name: 'Access' }).waitFor();
-  await until('the old member to go', async () => (await row(page, markup).count()) === 0);
-});
+    await voter.close();
+    await page.getByRole('heading', { name: 'second is the leader' }).waitFor();
+    await shows(page, 'Clients', '0');
+    await page.getByRole('link', { name: 'Access' }).waitFor();
+    await until('the old member to go', async () => (await row(page, markup).count()) === 0);
+  },
+);

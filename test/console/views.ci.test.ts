@@ -131,7 +131,7 @@ test('disarms an alarm, downloads a snapshot and compacts history', async () => 
   await compacted.filter({ hasNotText: /to\s*0$/ }).waitFor();
 });
 
-test('shows a killed leader, keeps working, and replaces the member', async () => {
+test('the console keeps working when the leader is killed, shows it as offline, and can replace it with a new member', async () => {
   const page = await pages.open(cluster.page());
   await page.getByText('3 of 3 voters online').waitFor();
   if ((await row(page, 'm3').getByText('Leader', { exact: true }).count()) === 0) {

@@ -205,7 +205,7 @@ function ageless<T extends { term: number }>(one: T): T {
 const runs = Number(process.env.RUNS ?? 40);
 
 describe('a log on a simulated disk', () => {
-  it('keeps acknowledged data through crashes at any call, on either platform', () => {
+  it('keeps acknowledged data through crashes at any I/O call, with POSIX or Windows disk semantics', () => {
     let promised = 0;
     for (let seed = 1; seed <= runs; seed++) {
       const story = new Story(seed, {});

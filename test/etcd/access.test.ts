@@ -120,7 +120,7 @@ test('tokens are JWTs signed with the configured algorithm', () => {
   expect(JSON.parse(Buffer.from(head, 'base64url').toString())).toMatchObject({ alg: 'RS256' });
 });
 
-describe('every method', () => {
+describe('with authentication enabled, an etcd API method', () => {
   /** Watches and keep-alives report rejections in their responses, and are tested separately. */
   const streaming = new Set(['Watch', 'LeaseKeepAlive']);
   const all = (): DescMethod[] =>
@@ -157,7 +157,7 @@ describe('every method', () => {
     }
   });
 
-  test('rejects a user without permissions if it reads or changes data', async () => {
+  test('that reads or changes data rejects a user who has no permissions', async () => {
     const allowed: string[] = [];
     for (const description of all()) {
       if ((await outcome(description, tokens.ann)) === 'answered') allowed.push(description.name);
@@ -167,7 +167,7 @@ describe('every method', () => {
     expect(allowed.filter((name) => !harmless.includes(name))).toEqual([]);
   });
 
-  test('accepts root', async () => {
+  test('such as Put or Range accepts the root user', async () => {
     const { Range, Put } = Object.fromEntries(all().map((each) => [each.name, each]));
     expect(await outcome(Put!, tokens.root)).toBe('answered');
     expect(await outcome(Range!, tokens.root)).toBe('answered');

@@ -60,7 +60,7 @@ test('a manual alarm, with or without a member id, stays until it is disarmed', 
   await kv.put(putRequest('k', 'x'));
 });
 
-test('a CORRUPT alarm blocks reads only on the corrupt member, and excluding another alarm does not hide it', async () => {
+test('a CORRUPT alarm blocks reads only on the corrupt member, and fails /health even when the request excludes NOSPACE', async () => {
   const health = async (query = ''): Promise<string> =>
     (await fetch(`http://${own.endpoint}/health${query}`)).text();
   const read = () => kv.range(rangeRequest('k'));

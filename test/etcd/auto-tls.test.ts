@@ -64,7 +64,7 @@ const written = (key: string) => ({
   ignoreLease: false,
 });
 
-test('generates client and peer certificates, and one member can continue as a new cluster', async () => {
+test('auto-TLS generates client and peer certificates, and one of the two members can restart as a single-member cluster', async () => {
   const [a, b] = (await flagsOf(['a', 'b'])) as [string[], string[]];
   const lines: string[] = [];
   const servers = await Promise.all([open(a, lines), open(b)]);

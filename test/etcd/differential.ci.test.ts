@@ -42,7 +42,7 @@ describe('requests to etcd and to Quorate', () => {
   });
 
   test.each(known.map(({ name, example }) => [name, example] as const))(
-    'known difference: %s',
+    'get the documented, different responses in the case: %s',
     async (name, { request, theirs, ours }) => {
       const table = readFileSync(
         join(import.meta.dirname, '../../docs/etcd-differences.md'),

@@ -154,7 +154,7 @@ const suite = (): void => {
     expect(await ctl.run('alarm', 'disarm')).toBe('');
   });
 
-  test('snapshot save, status and restore into a real etcd: keys, revisions, leases', async () => {
+  test('`snapshot save` writes a file from which a real etcd restores the keys, revisions and leases', async () => {
     const directory = newDirectory();
     const file = join(directory, 'snapshot.db');
     const [, lease] = /^lease ([0-9a-f]+)/.exec(await ctl.run('lease', 'grant', '3000'))!;
@@ -193,7 +193,7 @@ const suite = (): void => {
     }
   });
 
-  test('make-mirror, to a real etcd and from one', async () => {
+  test('`make-mirror` copies keys from Quorate to a real etcd, and from a real etcd to Quorate', async () => {
     const etcd = await EtcdProcess.start();
     const real = new Etcdctl([etcd.endpoint]);
     try {

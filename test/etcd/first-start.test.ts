@@ -7,7 +7,7 @@ import { openServer, readServerSettings } from '../../src/server.ts';
 import { freePorts } from '../processes/ports.ts';
 import { newDirectory } from './etcd-process.ts';
 
-test('a first start that cannot serve leaves no member behind', async () => {
+test('a first start that fails because the client port is in use leaves no data directory behind', async () => {
   const directory = newDirectory();
   const dataDir = join(directory, 'data');
   const [port, peer] = (await freePorts(2)) as [number, number];

@@ -50,7 +50,7 @@ describe('the JSON gateway', () => {
     });
   });
 
-  test('accepts camelCase, unknown fields, numbers beyond 2^53, other prefixes and an empty body', async () => {
+  test('accepts camelCase names, unknown fields, numbers beyond 2^53, the /v3beta prefix and an empty body', async () => {
     const range = { key: base64('a'), rangeEnd: '', sortOrder: 'ASCEND', nonsense: [{}] };
     expect((await post('/v3/kv/range', range)).status).toBe(200);
     const big = `{"key":"${base64('big')}","lease":9007199254740993}`;

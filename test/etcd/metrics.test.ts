@@ -48,7 +48,7 @@ test('the committed and applied metrics are log indexes, and converge', async ()
   });
 });
 
-test('a proposal counts as failed if it may not have committed, but not if it was rejected', async () => {
+test('the failed-proposals metric counts a canceled put, but not one that is rejected with lease-not-found', async () => {
   const [before] = await figures(failed);
   for (let time = 0; time < 5; time++) {
     const refused = kv.put(putRequest('a', 'x', { lease: 7n }));

@@ -54,14 +54,14 @@ async function movedHere(settings: ServerSettings, dataDir: string): Promise<Ser
 
 const samples = published();
 test.each(samples.filter(({ refusal }) => refusal !== undefined))(
-  '$name is rejected: $refusal',
+  'the published etcd configuration $name is rejected with: $refusal',
   async (sample) => {
     await expect(read(sample)).rejects.toThrow(sample.refusal);
   },
 );
 
 test.each(samples.filter(({ refusal }) => refusal === undefined))(
-  '$name starts',
+  'a server starts with the published etcd configuration $name',
   async (sample) => {
     const directory = newDirectory();
     const settings = await movedHere(await read(sample), join(directory, 'data'));

@@ -40,7 +40,7 @@ test('ignores bootstrap flags after the first start', async () => {
   expect(await members()).toEqual(before);
 });
 
-test('admits only members that were added first', async () => {
+test('a server can join only after its peer address has been added, and exits with 0 once it has been removed', async () => {
   const [client, peer] = (await freePorts(2)) as [number, number];
   const stranger = cluster.join('m0', { client, peer });
   const refusal = `no member with the address 127.0.0.1:${peer} has been added: add it to the cluster before starting it`;
@@ -68,7 +68,7 @@ test('admits only members that were added first', async () => {
   }
 });
 
-test('once a new member is healthy the next old one can be stopped', async () => {
+test("once a replacement member's /health returns 200, the cluster keeps its quorum when another old member is killed", async () => {
   const [, second, third] = cluster.members;
   const { ID } = (await members()).find(({ name }) => name === 'm3')!;
   await third!.stop();

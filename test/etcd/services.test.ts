@@ -28,14 +28,14 @@ afterAll(async () => {
   await own.stop();
 });
 
-describe('health', () => {
+describe('the gRPC health service', () => {
   const check = (service: string) =>
     peer.client.unary(
       methodOf(health.Health.method.check),
       create(health.HealthCheckRequestSchema, { service }),
     );
 
-  test('checks the server, a service and an unknown service', async () => {
+  test('reports SERVING for the server and for the KV service, and NOT_FOUND for an unknown service', async () => {
     const { SERVING } = health.HealthCheckResponse_ServingStatus;
     await until('it to know its leader', async () => (await check('')).status === SERVING);
     expect((await check('etcdserverpb.KV')).status).toBe(SERVING);
@@ -245,22 +245,25 @@ test.each<[string, Partial<pb.RangeRequest>, string]>([
   ],
   ['filtered', { minModRevision: 1n }, '12 RangeStream does not support revision filters'],
   ['without key', { key: new Uint8Array(0) }, '3 etcdserver: key is not provided'],
-])('accepts or rejects the options of a streamed range: %s', async (_what, more, expected) => {
-  const request = { ...create(pb.RangeRequestSchema, { key: Uint8Array.of(1) }), ...more };
-  const outcome = await new Promise<string>((resolve) => {
-    const stream = peer.client.stream(
-      methodOf(pb.KV.method.rangeStream),
-      {},
-      {
-        received: () => {},
-        ended: ({ code, message }) => resolve(code === 0 ? 'ended' : `${code} ${message}`),
-      },
-    );
-    stream.send(request);
-    stream.end();
-  });
-  expect(outcome).toBe(expected);
-});
+])(
+  'RangeStream accepts only ascending key order without revision filters (case: %s)',
+  async (_what, more, expected) => {
+    const request = { ...create(pb.RangeRequestSchema, { key: Uint8Array.of(1) }), ...more };
+    const outcome = await new Promise<string>((resolve) => {
+      const stream = peer.client.stream(
+        methodOf(pb.KV.method.rangeStream),
+        {},
+        {
+          received: () => {},
+          ended: ({ code, message }) => resolve(code === 0 ? 'ended' : `${code} ${message}`),
+        },
+      );
+      stream.send(request);
+      stream.end();
+    });
+    expect(outcome).toBe(expected);
+  },
+);
 
 test('the hash of a revision does not change when that revision is compacted', async () => {
   const { kv } = own.server;
@@ -280,7 +283,7 @@ test('strict security rejects a non-loopback address without TLS', async () => {
   await expect(openServer(settings)).rejects.toMatchObject({ code: 'insecure-listener' });
 });
 
-test('certificates that no listener would use are rejected by strict security', async () => {
+test('--strict-security rejects a certificate when no client URL uses https', async () => {
   const files = ['--cert-file=none', '--key-file=none', '--strict-security'];
   const settings = await readServerSettings([...files, '--listen-client-urls=http://127.0.0.1:0']);
   await expect(openServer(settings)).rejects.toMatchObject({

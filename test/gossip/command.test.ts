@@ -52,7 +52,7 @@ class Child {
   }
 }
 
-test('an agent joins, catches up after a SIGTERM and restart, and leaves on SIGINT', async (context) => {
+test('an agent joins, receives the events that it missed between a SIGTERM and its restart, and leaves on SIGINT', async (context) => {
   skipOnWindows(context, 'signals');
   const folder = await mkdtemp(path.join(tmpdir(), 'quorate-gossip-'));
   const seed = await openGossip({ name: 'seed', bind: '127.0.0.1:0', logger: silentLogger });

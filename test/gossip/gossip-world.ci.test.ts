@@ -15,7 +15,7 @@ describe('a cluster', () => {
     expect(world.runUntil(() => world.agree(), 5_000)).toBe(true);
   });
 
-  it('sees a crash as failed and a leave as left, everywhere', () => {
+  it('reports a crashed member as "failed" and a departed one as "left" on every other member', () => {
     const world = cluster(10, 2);
     expect(world.runUntil(() => world.agree(), 5_000)).toBe(true);
     const [, crashed, leaving] = world.members;

@@ -21,7 +21,7 @@ const rootPath = path.resolve(import.meta.dirname, '../..');
 describe.each([
   { how: 'plain', key: undefined },
   { how: 'encrypted', key: createGossipKey() },
-])('a mixed cluster, $how', ({ key }) => {
+])('a cluster of real Serf agents and Quorate agents, $how', ({ key }) => {
   const reals: SerfAgent[] = [];
   const ours: Gossip[] = [];
   const children: ChildProcess[] = [];

@@ -24,7 +24,7 @@ test('short and long deadlines each fire once and on time', async () => {
   expect(passedAtMs).toEqual([30, 200, 201, 360, 1300, 5000]);
 });
 
-test('a cancelled deadline does not fire, with or without its own timer', async () => {
+test('a cancelled deadline does not fire, whether it is cancelled at once or 500 ms later', async () => {
   const { clock, passedAtMs, add } = begin();
   add(1000)();
   const cancel = add(2000);

@@ -89,7 +89,7 @@ describe('broken calls', () => {
     expect((await call({}, body)).trailers).toMatchObject({ 'grpc-status': code });
   });
 
-  test('a response before the end of the request releases the stream', async () => {
+  test('an oversized request is rejected before it is complete, and its stream is reset with NO_ERROR', async () => {
     const outcome = await call({}, Buffer.of(0, 255, 0, 0, 0), { end: false });
     expect(outcome.trailers).toMatchObject({ 'grpc-status': '8' });
     expect(outcome.rstCode).toBe(http2.constants.NGHTTP2_NO_ERROR);

@@ -147,14 +147,17 @@ const table: readonly (readonly [
 const order: readonly Who[] = ['nobody', 'stranger', 'user', 'root'];
 
 describe.each(table)('access to the operation "%s"', (name, from, act) => {
-  it.each(order)(`is allowed or denied as expected for %s`, async (who) => {
-    const caller = who === 'nobody' ? undefined : callers[who];
-    const allowed = order.indexOf(who) >= order.indexOf(from);
-    // The "own" resources belong to `user`, so `stranger` has no access to them.
-    if (allowed) return void (await act({ caller }));
-    const code = who === 'nobody' ? 'user-name-empty' : 'access-denied';
-    await expect(act({ caller }), name).rejects.toMatchObject({ code });
-  });
+  it.each(order)(
+    `is granted or denied according to the permissions of the caller "%s"`,
+    async (who) => {
+      const caller = who === 'nobody' ? undefined : callers[who];
+      const allowed = order.indexOf(who) >= order.indexOf(from);
+      // The "own" resources belong to `user`, so `stranger` has no access to them.
+      if (allowed) return void (await act({ caller }));
+      const code = who === 'nobody' ? 'user-name-empty' : 'access-denied';
+      await expect(act({ caller }), name).rejects.toMatchObject({ code });
+    },
+  );
 });
 
 describe('root-only changes', () => {
@@ -212,7 +215,7 @@ describe('passwords and tokens', () => {
     }
   });
 
-  it('are valid on every member', async () => {
+  it('a token from one member is valid on every member, and a made-up token is rejected', async () => {
     const token = await kv.authenticate({ name: 'user', password: 'password' });
     expect(token).toMatch(/^[A-Za-z]{16}\.\d+$/);
     for (const each of cluster.kvs)
@@ -227,14 +230,14 @@ describe('passwords and tokens', () => {
     );
   });
 
-  it('fall back to the client certificate if there is no token', async () => {
+  it('a caller without a token is identified by the name in its client certificate', async () => {
     const caller = await kv.identify({ certificateName: 'certificate' });
     await expect(kv.range(range('a'), { caller })).resolves.toMatchObject({ type: 'range' });
   });
 });
 
-describe('a long-running call', () => {
-  it('survives unrelated permission changes', async () => {
+describe('a watch or a wait for a lock', () => {
+  it('continues when unrelated permissions change', async () => {
     const name = bytes('lock');
     const permission = { type: 'read-write', key: name, rangeEnd: bytes('locl') } as const;
     await kv.roleGrantPermission({ role: 'rw', permission }, { caller: callers.root });

@@ -138,7 +138,7 @@ describe('keys', () => {
     ['bad-leader-transferee', () => cluster.leader().moveLeader(1n)],
     ['election-leader-missing', () => cluster.leader().resign(undefined)],
     ['election-no-leader', () => cluster.leader().leader(bytes('nobody'))],
-  ])('are rejected with %s', async (code, act) => {
+  ])('an invalid request is rejected with %s', async (code, act) => {
     // If the host paused, a new election may be in progress.
     await until('a leader', () => cluster.leader() !== undefined);
     await expect(act()).rejects.toMatchObject({ code });
@@ -201,7 +201,7 @@ describe('watches', () => {
     });
   });
 
-  it('report stream progress, and reject a negative start and an empty range', async () => {
+  it('respond to a progress request, and reject a negative start revision and an empty key range', async () => {
     const kv = cluster.leader();
     const { revision } = await kv.put(put('p', '1'));
     const watching = new Watching(kv).create('p').create('q', { startRevision: -1 });

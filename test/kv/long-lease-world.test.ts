@@ -53,12 +53,12 @@ async function entriesOfTenRenewals(kv: Kv): Promise<number> {
   return (await kv.status()).raftIndex - before.raftIndex - 1;
 }
 
-test('a new leader resumes from the checkpointed TTL until the lease is renewed', async () => {
+test('a restarted leader continues a long lease from its checkpointed remaining TTL, and a renewal restores the full TTL', async () => {
   const found = await live(grantAndWait, minutesLeft, entriesOfTenRenewals, minutesLeft);
   expect(found).toEqual([undefined, 55, 1, 60]);
 });
 
-test('only the first renewal after a checkpoint writes a log entry', async () => {
+test('only the first renewal of a lease after a checkpoint of its remaining TTL writes a log entry', async () => {
   const first: Life = (kv, untilNoted) =>
     grantAndWait(kv, untilNoted).then(() => entriesOfTenRenewals(kv));
   expect(await live(first, minutesLeft, entriesOfTenRenewals)).toEqual([1, 60, 0]);

@@ -12,7 +12,7 @@ describe('a typed group on three members', () => {
   });
   afterAll(() => cluster.close());
 
-  test('runs the example of the README', async () => {
+  test("runs the README's counters example: increments and reads work through any member", async () => {
     const [a, b, c] = await cluster.group('counters', counters);
     expect(await a!.commands.inc({ key: 1n, by: 5n })).toBe(5n);
     expect(await b!.commands.inc({ key: 1n, by: 2n })).toBe(7n);

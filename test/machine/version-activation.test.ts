@@ -46,7 +46,7 @@ async function restartAll<Definition extends Seats[keyof Seats]>(
 }
 
 test.each(places)(
-  'with state in %s, members can restart without the previous machine version (`from`) once all report fromMayGo',
+  "with state in %s, members can restart without the previous machine version's definition once all report `fromMayGo`",
   async (place) => {
     const { one, two, alone } = seatsIn(place);
     cluster = await testCluster({ options: { logger: silentLogger } });

@@ -63,8 +63,8 @@ describe('host names that resolve to new addresses', () => {
   });
 });
 
-describe('a process that dies while it joins', () => {
-  it('is added exactly once, whichever I/O call it crashes at', async () => {
+describe('a process that crashes while it joins, and restarts', () => {
+  it('is added to the cluster exactly once, whichever I/O call it crashed at', async () => {
     const died = new Set<string>();
     for (let call = 1; call < 80; call += 4) {
       const world = new MemberWorld({ seed: 610 + call, thinkMs: 50 });

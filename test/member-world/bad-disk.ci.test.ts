@@ -20,9 +20,9 @@ const failures: readonly (readonly [PlannedFailure['operation'], PlannedFailure[
 
 const named = ['disk-failed', 'disk-sync-failed', 'disk-full', 'short-write'];
 
-describe('a disk that fails once', () => {
+describe('a member whose disk fails', () => {
   it.each(failures)(
-    'at the Nth %s with %s: the member continues or stops with a code, and recovers',
+    'at one %s operation with %s either continues, or stops with an error code and recovers after a restart',
     async (operation, code) => {
       let stopped = 0;
       for (const [round, after] of places.entries()) {
@@ -47,7 +47,7 @@ describe('a disk that fails once', () => {
     },
   );
 
-  it('on every sync: the member fails to start, and the others continue', async () => {
+  it('at every sync does not start, while the other members continue', async () => {
     const world = new MemberWorld({ seed: 220 });
     await world.allRunning();
     world.crash('c');
@@ -63,9 +63,9 @@ describe('a disk that fails once', () => {
   });
 });
 
-describe('a disk that is full', () => {
+describe('a member whose disk is full', () => {
   it.each(['leader', 'follower'])(
-    'on the %s: reports an error code, and recovers',
+    'reports an error code, and recovers once there is space, when it is the %s',
     async (role) => {
       const world = new MemberWorld({ seed: 230, thinkMs: 5 });
       await world.allRunning();

@@ -15,7 +15,7 @@ async function threeMembers(seed: number): Promise<SimCluster<unknown>> {
   return cluster;
 }
 
-it('a joining member gets the initial snapshot even if the first one is lost', async () => {
+it('a joining member is sent the snapshot again when the first snapshot message is lost', async () => {
   const cluster = await threeMembers(902);
   const lost = new Set<number>();
   for (const name of cluster.names) {

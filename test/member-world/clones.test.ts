@@ -62,7 +62,7 @@ it.each(['a', 'c'])(
   },
 );
 
-it('a member that lost power is admitted at a new address', async () => {
+it("a copy of a member's disk can start at a new address after the original has lost power", async () => {
   const world = await cluster();
   world.crash('a');
   const { ends } = copyOf(world, 'a');
@@ -70,7 +70,7 @@ it('a member that lost power is admitted at a new address', async () => {
   expect(ends).toEqual([]);
 });
 
-it('the original member keeps running if a peer connects to its clone first', async () => {
+it('a member keeps running, and a process on a copy of its disk stops, even if a peer connects to the copy first', async () => {
   const world = await cluster();
   const { network } = world.world;
   world.clientsActive = false;

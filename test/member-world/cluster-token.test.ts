@@ -49,7 +49,7 @@ describe('a process with a different clusterToken', () => {
     ['asks to join', { join }],
     ['has the name of a member', { name: 'b', peers }],
     ['wants to replace a member', { name: 'b', join, replaceLostDisk: true }],
-  ])('is rejected immediately if it %s', async (what, options) => {
+  ])('is rejected with wrong-cluster if it %s', async (what, options) => {
     const node = `staging ${what}`.replaceAll(' ', '-');
     expect(await open(node, { clusterToken: 'staging', ...options })).toBe('wrong-cluster');
     expect(first.members()).toHaveLength(3);
@@ -63,7 +63,7 @@ it('a process with the same token, or without one, joins', async () => {
   expect(await open('h', { peers })).toBe('a b c e f g h');
 });
 
-it('a cluster bootstrapped by one member also checks its token', async () => {
+it('a cluster bootstrapped by a single member rejects a joining process with a different clusterToken', async () => {
   expect(await open('lone', { clusterToken: 'production' })).toBe('lone');
   const join = ['lone:7000'];
   expect(await open('m', { clusterToken: 'staging', join })).toBe('wrong-cluster');

@@ -125,10 +125,10 @@ const cases = (['in memory', 'kept in a store'] as const).flatMap((kind) =>
   seedsOr([921]).map((seed) => [kind, seed] as const),
 );
 
-describe('a member whose disk is behind the commit index', () => {
+describe('a member that loses power while its own log writes lag behind the commit index', () => {
   // The others retain all entries, so it receives no snapshot and all its state is its own.
   it.each(cases)(
-    'keeps a log that covers its snapshots and store, %s, seed %i',
+    'restarts with a log that leaves no gap to its snapshot or on-disk state (%s, seed %i)',
     async (kind, seed) => {
       const found = (log: GroupLog, before: Stand): void => {
         expect(log.lastIndex()).toBeGreaterThanOrEqual(Math.max(before.base, before.state));
@@ -141,20 +141,23 @@ describe('a member whose disk is behind the commit index', () => {
   );
 
   // Here it receives snapshots that are ahead of its log, which must then restart after them.
-  it.each(cases)('restarts its log after a received snapshot, %s, seed %i', async (kind, seed) => {
-    let longer = 0;
-    let state = 0;
-    const found = (log: GroupLog, before: Stand): void => {
-      state = before.state;
-      if (log.lastIndex() < state) longer++;
-    };
-    const back = (replica: Replica, log: GroupLog): void => {
-      const { core } = replica.raft;
-      expect(replica.appliedIndex).toBeGreaterThanOrEqual(log.base.index);
-      expect(core.log.lastIndex()).toBeGreaterThanOrEqual(replica.appliedIndex);
-      expect(core.term).toBeGreaterThanOrEqual(core.log.last().term);
-    };
-    await cutPower(worldOf(kind, seed, 0), 'snapshot ahead', found, back);
-    expect(longer).toBeGreaterThan(0);
-  });
+  it.each(cases)(
+    'restarts with a consistent log when a snapshot that it had received is ahead of its log on disk (%s, seed %i)',
+    async (kind, seed) => {
+      let longer = 0;
+      let state = 0;
+      const found = (log: GroupLog, before: Stand): void => {
+        state = before.state;
+        if (log.lastIndex() < state) longer++;
+      };
+      const back = (replica: Replica, log: GroupLog): void => {
+        const { core } = replica.raft;
+        expect(replica.appliedIndex).toBeGreaterThanOrEqual(log.base.index);
+        expect(core.log.lastIndex()).toBeGreaterThanOrEqual(replica.appliedIndex);
+        expect(core.term).toBeGreaterThanOrEqual(core.log.last().term);
+      };
+      await cutPower(worldOf(kind, seed, 0), 'snapshot ahead', found, back);
+      expect(longer).toBeGreaterThan(0);
+    },
+  );
 });

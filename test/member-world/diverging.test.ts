@@ -81,9 +81,9 @@ async function write(
   return refused;
 }
 
-describe('a replica whose state diverges', () => {
+describe('the check for replicas whose state has diverged', () => {
   it.each(['leader', 'follower'])(
-    'is quarantined as the %s, and the others continue',
+    'quarantines a diverged %s, while the other members continue',
     async (role) => {
       const { world, lives, said } = await cluster(701);
       const leader = names.find((name) => lives.get(name)!.group.leadership.isLeader)!;
@@ -119,7 +119,7 @@ describe('a replica whose state diverges', () => {
     },
   );
 
-  it('is not reported when all replicas agree, and an idle group is not checked', async () => {
+  it('reports nothing when all replicas agree, and writes no log entries while the group is idle', async () => {
     const { world, lives, said } = await cluster(702);
     let rounds = 0;
     expect((await write(world, lives, () => ++rounds > 100)).size).toBe(0);

@@ -24,7 +24,7 @@ describe('in the simulated world', () => {
   const all: Told[] = [];
 
   it.each([1, 2, 4, 5])(
-    'each command applies once, and no fenced write applies late: seed %i',
+    'each command applies once, and no write that requires a term applies in a later term, seed %i',
     async (seed) => {
       const told = new Told();
       all.push(told);
@@ -37,7 +37,7 @@ describe('in the simulated world', () => {
     },
   );
 
-  it('these runs include retries and rejected fenced writes', () => {
+  it('the runs of all seeds together include retried commands and writes rejected for a stale term', () => {
     const sum = (of: (told: Told) => number): number => all.map(of).reduce((a, b) => a + b, 0);
     expect(sum(({ repeated }) => repeated)).toBeGreaterThan(0);
     expect(sum(({ refused }) => refused)).toBeGreaterThan(0);

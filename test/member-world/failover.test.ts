@@ -32,15 +32,18 @@ describe.each(seedsOr([631], [632, 633]))('failover, seed %i', (seed) => {
     },
   );
 
-  it.each([0, 1])('redials when the dying leader resets a dial of follower %i', async (at) => {
-    const { world, leader, followers, write, failures, elections } = await start(seed);
-    failures.set(`${followers[at]}>${leader}`, ['connection-reset', 'connection-reset']);
-    world.node(leader).crash({ power: 'kept' });
-    expect(await write(...followers)).toBeLessThan(timeoutMs / 10);
-    expect(elections()).toBe(1);
-  });
+  it.each([0, 1])(
+    'elects a new leader quickly even if the dying leader resets two connection attempts of follower %i',
+    async (at) => {
+      const { world, leader, followers, write, failures, elections } = await start(seed);
+      failures.set(`${followers[at]}>${leader}`, ['connection-reset', 'connection-reset']);
+      world.node(leader).crash({ power: 'kept' });
+      expect(await write(...followers)).toBeLessThan(timeoutMs / 10);
+      expect(elections()).toBe(1);
+    },
+  );
 
-  it('limits the redials that skip the backoff', async () => {
+  it('a follower whose connections to the dead leader keep being reset retries only a few times without backoff', async () => {
     const { world, leader, followers, failures, rest } = await start(seed);
     const left = Array<'connection-reset'>(100).fill('connection-reset');
     failures.set(`${followers[0]}>${leader}`, left);

@@ -8,9 +8,9 @@ import { runSeed, seedsOr } from './run.ts';
  */
 const found = [14];
 
-describe('three members through faults', () => {
+describe('three simulated members under random faults', () => {
   it.each(seedsOr([1, 2, ...found], [3, 4, 5, 6]))(
-    'keep their guarantees, seed %i',
+    'stay linearizable and lose no acknowledged write, seed %i',
     async (seed) => {
       const { done, faults } = await runSeed(seed);
       expect(done).toBeGreaterThan(5);

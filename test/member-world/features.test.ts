@@ -29,7 +29,7 @@ class Noting implements Machine {
   }
 }
 
-test('a feature activates once all members are seen, at one index, and survives restarts', async () => {
+test('a cluster feature activates once all members have reported support, at the same log index on each, and survives restarts', async () => {
   const world = new World({ seed: 77, trap: true });
   const names = ['a', 'b', 'c'];
   const members = new Map<string, Member>();
@@ -95,7 +95,7 @@ test('a process that lacks an active feature cannot join, and the error names it
   expect(join('newer', ['another', feature])).toMatchObject({ ok: true });
 });
 
-test('group state stores its features, and uses the first format if there are none', () => {
+test("a group's encoded state includes its active cluster features, and uses format version 1 if there are none", () => {
   const encoded = (state: GroupState) => Buffer.concat([...iterate(state.encode())]);
   const state = new GroupState();
   state.timeMs = 7;

@@ -16,7 +16,7 @@ const names = ['a', 'b', 'c'];
 const groupNames = ['g1', 'g2', 'g3'];
 
 it.each(seedsOr([611], [612, 613, 614]))(
-  'responds within an election timeout after bootstrap and after a full restart, seed %i',
+  'a cluster serves requests in less than an election timeout after bootstrap and after a restart of all members, seed %i',
   async (seed) => {
     const world = new World({ seed, trap: true });
     const peers = names.map((name) => ({ name, address: `${name}:7000` }));

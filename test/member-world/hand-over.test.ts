@@ -46,7 +46,7 @@ it.each(seedsOr([621], [622, 623, 624]))(
   },
 );
 
-it('a leader finds a successor right after a quorum check, before any follower has responded again', async () => {
+it('transferLeadership() finds a target right after check-quorum has reset every follower to inactive', async () => {
   const world = new World({ seed: 1, trap: true });
   const peers = names.slice(0, 3).map((name) => ({ name, address: `${name}:7000` }));
   const open: { readonly member: Member; readonly group: Group<Registers> }[] = [];

@@ -11,7 +11,7 @@ import { encodeWrite, Registers } from './registers.ts';
 const seeds = Array.from({ length: 12 }, (_, at) => 640 + at);
 
 it.each(['first-view', 'identity'])(
-  'keeps acknowledged writes when killed right after renaming %s',
+  'a new member that is killed right after it creates its %s file restarts, and keeps the writes that it then acknowledges',
   async (file) => {
     for (const seed of seeds) {
       let isWritten = false;

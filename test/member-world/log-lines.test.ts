@@ -66,7 +66,7 @@ test('members that were removed long ago cause no warning', async () => {
   expect(ofGone.filter(({ facts }) => 'err' in facts)).toEqual([]);
 });
 
-test('opening a directory under another name logs a warning', async () => {
+test("opening a member's data directory under a different member name logs a warning", async () => {
   const world = new World({ seed: 79, trap: true });
   const { lines, members, names, start } = membersOf(world, ['a']);
   start('a');

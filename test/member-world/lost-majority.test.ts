@@ -9,7 +9,7 @@ import { encodeWrite, Registers } from './registers.ts';
 
 const log = { segmentBytes: 65_536, batchBytesMax: 16_384, reserveBytes: 65_536 };
 
-it('the survivor of a lost majority continues alone, and the others are rejected', async () => {
+it('after a majority is lost, a recovered survivor continues as a one-member cluster that rejects the old members', async () => {
   const world = new MemberWorld({ seed: 801, thinkMs: 20 });
   await world.allRunning();
   await world.until(() => world.history.count('done') > 60, 60_000);

@@ -45,7 +45,7 @@ async function openThree<Opened>(
   return { world, first: opened.get('a')!, said, fails, crashOthers };
 }
 
-it('group errors explain the lost quorum, and it is logged once', async () => {
+it("without a quorum, a Raft group's calls fail with errors that explain it, and the loss of quorum is logged once", async () => {
   const { world, first, said, fails, crashOthers } = await openThree(
     811,
     async (ports, options) => {

@@ -24,22 +24,27 @@ function keptWorld(seed: number, thinkMs: number) {
   return { world, shelf };
 }
 
-describe('machines kept in a store', () => {
-  it.each(seedsOr([501], [503]))('keep their guarantees through faults, seed %i', async (seed) => {
-    const { world, shelf } = keptWorld(seed, 40);
-    const faults = new Faults(world);
-    await world.allRunning();
-    faults.begin(900);
-    await world.pass(9000);
-    faults.heal();
-    await world.finish();
-    const all = world.names.map(shelf);
-    expect(all.reduce((sum, { flushes }) => sum + flushes, 0)).toBeGreaterThan(2);
-    expect(all.reduce((sum, { resumed }) => sum + resumed, 0)).toBeGreaterThan(0);
-    for (const name of world.names) {
-      expect(world.running(name)!.engine.replica(1)!.raft.core.log.firstIndex()).toBeGreaterThan(2);
-    }
-  });
+describe('state machines with on-disk state', () => {
+  it.each(seedsOr([501], [503]))(
+    'stay linearizable under faults, and resume from their flushed state after a restart, seed %i',
+    async (seed) => {
+      const { world, shelf } = keptWorld(seed, 40);
+      const faults = new Faults(world);
+      await world.allRunning();
+      faults.begin(900);
+      await world.pass(9000);
+      faults.heal();
+      await world.finish();
+      const all = world.names.map(shelf);
+      expect(all.reduce((sum, { flushes }) => sum + flushes, 0)).toBeGreaterThan(2);
+      expect(all.reduce((sum, { resumed }) => sum + resumed, 0)).toBeGreaterThan(0);
+      for (const name of world.names) {
+        expect(world.running(name)!.engine.replica(1)!.raft.core.log.firstIndex()).toBeGreaterThan(
+          2,
+        );
+      }
+    },
+  );
 
   it.each(seedsOr([511], [512]))(
     'send a snapshot to a member that is far behind, seed %i',

@@ -30,7 +30,7 @@ describe('a power loss on all members at once', () => {
     expect(world.history.count('done')).toBeGreaterThan(20 * losses);
   });
 
-  it('is survived at any I/O call, and again during recovery', async () => {
+  it('loses no acknowledged write at whichever I/O call it strikes, even if a second one interrupts the recovery', async () => {
     const world = new MemberWorld({ seed: 111, thinkMs: 10 });
     const random = world.world.randomFor('power');
     await world.allRunning();

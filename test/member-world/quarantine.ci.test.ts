@@ -149,9 +149,9 @@ const cases = (['memory', 'disk'] as const).flatMap((on) =>
   ([0, 100_000] as const).map((keptEntries) => [on, keptEntries] as const),
 );
 
-describe('a quarantined replica', () => {
+describe('a replica that was quarantined because its state diverged', () => {
   it.each(cases)(
-    'stays quarantined across restarts until repaired: on %s, %i entries retained',
+    'stays quarantined across restarts until it is repaired (state in %s, %i log entries retained)',
     async (on, kept) => {
       const cluster = new Cluster(7_001, on, kept);
       await cluster.diverge();
@@ -184,22 +184,25 @@ describe('a quarantined replica', () => {
     },
   );
 
-  it.each(['memory', 'disk'] as const)('is repaired despite power losses: on %s', async (on) => {
-    const cluster = new Cluster(7_002, on, 0);
-    await cluster.diverge();
-    cluster.repair = true;
-    for (let call = 1; call < 120; call += 13) {
+  it.each(['memory', 'disk'] as const)(
+    'is repaired even if power losses interrupt the repair (state in %s)',
+    async (on) => {
+      const cluster = new Cluster(7_002, on, 0);
+      await cluster.diverge();
+      cluster.repair = true;
+      for (let call = 1; call < 120; call += 13) {
+        cluster.restart();
+        cluster.world.node(victim).crashAtCall(call);
+        await cluster.until(() => !cluster.world.node(victim).running);
+        await cluster.rounds(1);
+      }
       cluster.restart();
-      cluster.world.node(victim).crashAtCall(call);
-      await cluster.until(() => !cluster.world.node(victim).running);
-      await cluster.rounds(1);
-    }
-    cluster.restart();
-    await cluster.allRun();
-    await cluster.rounds(30);
-    expect(cluster.group(victim)!.quarantine).toBeUndefined();
-    expect(await cluster.answerOf(victim)).toBe(await cluster.answerOf('a'));
-  });
+      await cluster.allRun();
+      await cluster.rounds(30);
+      expect(cluster.group(victim)!.quarantine).toBeUndefined();
+      expect(await cluster.answerOf(victim)).toBe(await cluster.answerOf('a'));
+    },
+  );
 
   it('refuses to start with quarantine-damaged if its quarantine file is corrupt', async () => {
     const cluster = new Cluster(7_003, 'memory', 0);

@@ -79,7 +79,7 @@ describe('a member that silently lost acknowledged entries', () => {
   });
 });
 
-it('repairs a command with a single flipped bit', () => runTurnedBit(1));
+it('repairs its log when a single bit of a stored command has flipped', () => runTurnedBit(1));
 
 describe('while a member is being repaired', () => {
   it('no member that lacks its acknowledged entries becomes leader', async () => {
@@ -94,7 +94,7 @@ describe('while a member is being repaired', () => {
     await world.finish();
   });
 
-  it('the election check fails if the member forgets that it lost entries (control)', async () => {
+  it('control: the election safety check fails when the member is made to forget that it lost entries', async () => {
     vi.spyOn(MemberLog.prototype, 'isSuspect').mockReturnValue(false);
     await expect(runLostCopy(524)).rejects.toThrow();
   });

@@ -9,7 +9,7 @@ import { seedsOr } from './run.ts';
 const soonMs = 900;
 
 it.each(seedsOr([601], [602, 603]))(
-  'responds quickly after each restart, seed %i',
+  'a single-member cluster serves requests soon after each restart, seed %i',
   async (seed) => {
     const world = new World({ seed, trap: true });
     const node = world.node('a');
@@ -42,26 +42,29 @@ it.each(seedsOr([601], [602, 603]))(
 it.each([
   ['a secret', { secret: 'of both' }],
   ['no secret', {}],
-])('stops when it returns with an empty disk to peers that know it, with %s', async (_, secret) => {
-  const world = new World({ seed: 604, trap: true });
-  const joined: string[] = [];
-  const ended: unknown[] = [];
-  for (const name of ['a', 'b']) {
-    world.node(name).run(async (ports) => {
-      const options = { name, dataDir: '', listen: `${name}:7000`, ...secret };
-      const member = await openMemberOn(
-        ports,
-        name === 'a' ? options : { ...options, join: ['a:7000'] },
-      );
-      void member.closed.then((error) => ended.push(error));
-      await member.joined;
-      joined.push(name);
-    });
-  }
-  await world.settleUntil(() => joined.length === 2, { limitMs: 60_000 });
-  world.node('a').crash({ power: 'lost' });
-  world.node('a').volume.wipe();
-  world.node('a').restart();
-  await world.settleUntil(() => ended.length > 0, { limitMs: 60_000 });
-  expect(ended).toMatchObject([{ code: 'wrong-incarnation' }]);
-});
+])(
+  'a founding member that restarts with an empty disk stops with wrong-incarnation when its former peer connects (%s)',
+  async (_, secret) => {
+    const world = new World({ seed: 604, trap: true });
+    const joined: string[] = [];
+    const ended: unknown[] = [];
+    for (const name of ['a', 'b']) {
+      world.node(name).run(async (ports) => {
+        const options = { name, dataDir: '', listen: `${name}:7000`, ...secret };
+        const member = await openMemberOn(
+          ports,
+          name === 'a' ? options : { ...options, join: ['a:7000'] },
+        );
+        void member.closed.then((error) => ended.push(error));
+        await member.joined;
+        joined.push(name);
+      });
+    }
+    await world.settleUntil(() => joined.length === 2, { limitMs: 60_000 });
+    world.node('a').crash({ power: 'lost' });
+    world.node('a').volume.wipe();
+    world.node('a').restart();
+    await world.settleUntil(() => ended.length > 0, { limitMs: 60_000 });
+    expect(ended).toMatchObject([{ code: 'wrong-incarnation' }]);
+  },
+);

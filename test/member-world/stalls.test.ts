@@ -16,7 +16,7 @@ async function ledWorld(seed: number): Promise<{ world: MemberWorld; leader: str
 }
 
 describe('a leader that stalls', () => {
-  it.each(seeds)('on its disk is replaced, seed %i', async (seed) => {
+  it.each(seeds)('because its disk hangs is replaced, seed %i', async (seed) => {
     const { world, leader } = await ledWorld(seed);
     const { volume } = world.node(leader);
     // It keeps sending heartbeats, so no follower would notice the problem.
@@ -33,16 +33,19 @@ describe('a leader that stalls', () => {
     await world.finish();
   });
 
-  it.each(seeds)('in its event loop hands over soon afterwards, seed %i', async (seed) => {
-    const { world, leader } = await ledWorld(seed);
-    const { electionTicks, tickMs } = { electionTicks: 20, tickMs: 50 };
-    const node = world.node(leader);
-    node.pause();
-    // Just past the minimum election timeout, when most followers have not campaigned yet.
-    await world.pass(electionTicks * tickMs + 2 * tickMs);
-    node.resume();
-    const isFollowed = () => world.leader() !== undefined && world.leader() !== leader;
-    await world.until(isFollowed, 5_000);
-    await world.finish();
-  });
+  it.each(seeds)(
+    'because its event loop is blocked for an election timeout is replaced soon after it resumes, seed %i',
+    async (seed) => {
+      const { world, leader } = await ledWorld(seed);
+      const { electionTicks, tickMs } = { electionTicks: 20, tickMs: 50 };
+      const node = world.node(leader);
+      node.pause();
+      // Just past the minimum election timeout, when most followers have not campaigned yet.
+      await world.pass(electionTicks * tickMs + 2 * tickMs);
+      node.resume();
+      const isFollowed = () => world.leader() !== undefined && world.leader() !== leader;
+      await world.until(isFollowed, 5_000);
+      await world.finish();
+    },
+  );
 });

@@ -87,7 +87,7 @@ test('members connect over IPv6', async (context) => {
   expect(addressOf(a, 'b')).toBe(`[::1]:${b.address.port}`);
 });
 
-test('a wrong address to join through is named in the log', async () => {
+test('a joining member logs the `join` address that it cannot reach', async () => {
   const [port] = await freePorts(1);
   const said: string[] = [];
   const logger: Logger = {

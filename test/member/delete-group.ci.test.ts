@@ -31,7 +31,7 @@ function filesOf(path: string, folder: string): string[] {
   return existsSync(`${path}/${folder}`) ? readdirSync(`${path}/${folder}`) : [];
 }
 
-test('removes snapshots, fails open handles with group-deleted, and frees the name', async () => {
+test('deleting a group removes its snapshots, fails its open handles with group-deleted, and lets its name be reused', async () => {
   const opened = await cluster();
   const groups = await opened.group('old', () => new Journal());
   const [{ id }, first, second] = [groups[0]!, opened.members[0]!, opened.members[1]!];
@@ -62,7 +62,7 @@ test('removes snapshots, fails open handles with group-deleted, and frees the na
   expect(await again[0]!.propose(line)).toBe(1);
 });
 
-test('an offline member deletes the group on return, and does not reuse its store', async () => {
+test('a member that was offline deletes the group when it returns, and a new group of that name does not get the old data', async () => {
   const opened = await cluster();
   const [before] = await opened.group('kept', kept);
   await before!.commands.set(1);
@@ -83,7 +83,7 @@ test('an offline member deletes the group on return, and does not reuse its stor
   expect(back.engine.log.group(before!.id)).toBeUndefined();
 });
 
-test('an offline member deletes the store even if it never reopens the name', async () => {
+test("a member that was offline removes a deleted group's on-disk state, even if it never opens a group of that name again", async () => {
   const opened = await cluster();
   const [before] = await opened.group('kept/1', kept);
   const [stays] = await opened.group('stays', kept);

@@ -20,7 +20,7 @@ function ledBy({ members }: TestCluster): number[] {
   );
 }
 
-test('each of three members leads its share of thirty groups, and nothing is lost', async () => {
+test('the leadership of thirty groups spreads evenly over three members, and no command is lost', async () => {
   const opened = await testCluster({ options: { settings: { spreadLeadersMs: 100 } } });
   ends.push(() => opened.close());
   const names = Array.from({ length: groupCount }, (_, at) => `group-${at}`);

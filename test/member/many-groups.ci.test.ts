@@ -9,7 +9,7 @@ import { steady } from './steady.ts';
 const groupsCount = 2000;
 const openedAtOnce = 250;
 
-test('two thousand groups: one connection per peer, one sync per batch, quiet when idle', async () => {
+test('two thousand Raft groups share one connection per peer and one disk sync per batch, and quiesce when idle', async () => {
   const cluster = await quietCluster(steady({ quiesceAfterTicks: 20 }, 50));
   try {
     const groups: Group<Count>[] = [];

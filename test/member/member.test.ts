@@ -116,7 +116,7 @@ describe('a cluster', () => {
 });
 
 describe('requests', () => {
-  test('a signal aborts the wait, and the proposal may have been applied', async () => {
+  test('an aborted proposal rejects with maybeApplied, unless its signal had fired before the call', async () => {
     const all = await cluster();
     const groups = await all.group('j', () => new Journal());
     const [follower] = await followersOf(groups);
@@ -222,8 +222,8 @@ describe('leadership', () => {
   });
 });
 
-describe('the listener', () => {
-  test('passes connections from non-members to the service', async () => {
+describe("a member's peer port", () => {
+  test('passes connections that use another protocol to the `service` callback', async () => {
     const dataDir = await folder();
     const member = await open({
       name: 'a',
@@ -266,7 +266,7 @@ describe('the listener', () => {
   });
 });
 
-describe('a directory', () => {
+describe('a data directory', () => {
   test('belongs to one member at a time, and is free once that has closed', async () => {
     const dataDir = await folder();
     const first = await open({ name: 'a', dataDir });

@@ -40,7 +40,7 @@ test('a backlog of costly commands is applied over many event loop turns', async
   expect(bursts.most).toBe(10);
 });
 
-test('an idle machine prepares its flush one step per event loop turn, and flushes when done', async () => {
+test('an idle state machine with on-disk state prepares a flush at one step per event loop turn, and flushes after the last step', async () => {
   cluster = await testCluster({ members: 1, options: { logger: silentLogger } });
   const bursts = new Bursts();
   const leftAtFlush: number[] = [];

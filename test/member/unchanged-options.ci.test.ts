@@ -78,7 +78,7 @@ afterAll(async () => {
   await directory.remove();
 });
 
-test('a cluster bootstraps, grows, shrinks, and survives lost disks', async () => {
+test('members that always start with the same options can bootstrap a cluster, grow it, shrink it, and recover from lost disks', async () => {
   const ports = await freePorts(all.length);
   const peers = all.map(({ name }, at) => ({ name, address: `127.0.0.1:${ports[at]}` }));
   const three = peers.slice(0, 3);

@@ -125,10 +125,13 @@ const calls: readonly (readonly [
   ],
 ];
 
-it.each(calls)('case %# fails with invalid-config: %s', async (refusal, call, given) => {
-  const error = { code: 'invalid-config', message: expect.stringContaining(refusal) };
-  await expect((async () => call(given as never))()).rejects.toMatchObject(error);
-});
+it.each(calls)(
+  'a call with an invalid argument (case %#) fails with invalid-config and the message: %s',
+  async (refusal, call, given) => {
+    const error = { code: 'invalid-config', message: expect.stringContaining(refusal) };
+    await expect((async () => call(given as never))()).rejects.toMatchObject(error);
+  },
+);
 
 /** 0.1 accepted these, so they only warn. */
 const tolerated: typeof calls = [
@@ -194,16 +197,19 @@ async function openOther(options: object): Promise<void> {
   await (await openMember({ name: 'd', dataDir: join(directory, 'd'), ...options })).close();
 }
 
-it.each(tolerated)('case %# only warns: %s', async (warning, call, given) => {
-  const warnings = captureWarnings();
-  // Some fail for another reason, such as a missing file.
-  const [outcome] = await Promise.allSettled([(async () => call(given as never))()]);
-  expect(outcome).not.toMatchObject({ reason: { code: 'invalid-config' } });
-  expect(outcome).not.toMatchObject({ reason: expect.any(TypeError) });
-  expect(warnings).toEqual([expect.stringContaining(warning)]);
-});
+it.each(tolerated)(
+  'a call with a tolerated invalid argument (case %#) only logs the warning: %s',
+  async (warning, call, given) => {
+    const warnings = captureWarnings();
+    // Some fail for another reason, such as a missing file.
+    const [outcome] = await Promise.allSettled([(async () => call(given as never))()]);
+    expect(outcome).not.toMatchObject({ reason: { code: 'invalid-config' } });
+    expect(outcome).not.toMatchObject({ reason: expect.any(TypeError) });
+    expect(warnings).toEqual([expect.stringContaining(warning)]);
+  },
+);
 
-it('converts numbers from the environment, and does not warn about valid options', async () => {
+it('accepts numeric options given as strings, and logs no warning for valid options', async () => {
   const warnings = captureWarnings();
   expect(map(Object.freeze({ entriesMax: '100' }) as never).entriesMax).toBe(100);
   await group.queries.get(undefined, { consistency: 'linearizable', timeoutMs: '9000' as never });
@@ -221,7 +227,7 @@ it.each(['SIGTERM', 0, null, new Error('fatal')])(
   },
 );
 
-it('rejects an unusable `join` only for a new directory', async () => {
+it('an invalid `join` address is an error for a new data directory, and only a warning for an existing member', async () => {
   await openOther({});
   const warnings = captureWarnings();
   await openOther({ join: [''] });
@@ -231,7 +237,7 @@ it('rejects an unusable `join` only for a new directory', async () => {
   );
 });
 
-it('still works after all the invalid calls', async () => {
+it('a member and a gossip agent still work after they have received calls with invalid arguments', async () => {
   await group.commands.inc(undefined, { signal: null } as never);
   expect(await group.queries.get()).toBe(1);
   expect(gossip.members.size).toBe(1);

@@ -110,7 +110,7 @@ function checkHistory({ model }: ModelWorld, naive: NaiveModel): void {
 
 const everything = rangeRequest('\0', { end: '\0' });
 
-test('matches the naive model through crashes and compactions', () => {
+test('the MVCC store gives the same results as a naive reference implementation, through crashes and compactions', () => {
   fc.assert(
     fc.property(fc.array(step, { maxLength: 120, size: 'max' }), fc.nat(), (steps, seed) => {
       const world = new ModelWorld(seed);

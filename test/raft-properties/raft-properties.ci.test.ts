@@ -27,7 +27,7 @@ if (replay !== undefined) {
   });
 } else {
   it.each(profiles)(
-    'upholds its invariants under random schedules of %s',
+    'Raft upholds its safety invariants under random schedules of the profile "%s"',
     (profile) => {
       const seeds = fc.nat({ max: 2 ** 31 - 1 });
       const property = fc.property(seeds, (planSeed) => {
@@ -47,11 +47,14 @@ if (replay !== undefined) {
  */
 const found = ['storage:2', 'mixed:1', 'storage:0', 'members:0', 'members:29', 'reads:4001002'];
 
-it.each(found)('passes %s, which once exposed a bug', (name) => {
-  runOrExplain(planNamed(name));
-});
+it.each(found)(
+  'Raft upholds its safety invariants under the schedule %s, which once exposed a bug',
+  (name) => {
+    runOrExplain(planNamed(name));
+  },
+);
 
-it('runs the same plan the same way twice, event by event', () => {
+it('the same test plan produces the same events when it is run twice', () => {
   for (const profile of profiles) {
     const traces = [1, 2].map(() => {
       const world = new World(planFrom(profile, 42), { trace: true });
@@ -63,7 +66,7 @@ it('runs the same plan the same way twice, event by event', () => {
   }
 });
 
-it('exercises elections, commits, changes, reads and snapshots', () => {
+it('the random schedules include many elections, commits, membership changes, reads and snapshots', () => {
   const sums = { elections: 0, committed: 0, changes: 0, reads: 0 };
   let snapshots = 0;
   for (let planSeed = 0; planSeed < 15; planSeed++) {

@@ -6,7 +6,7 @@ import { soakDurationMs } from '../soak/duration.ts';
 import { planFrom, profiles } from './plan.ts';
 import { runOrExplain } from './replay.ts';
 
-it('upholds its invariants under random schedules throughout the soak', () => {
+it('Raft upholds its safety invariants under random schedules throughout the soak', () => {
   const end = Date.now() + soakDurationMs;
   const first = Math.floor(Math.random() * 2 ** 40);
   const sums = { runs: 0, events: 0, elections: 0, committed: 0, changes: 0, reads: 0 };

@@ -53,7 +53,7 @@ function voteRequest(from: number, term: number) {
 const heartbeat = { type: 'heartbeat', from: 2, to: 1, term: 1, commit: 0, round: 0 } as const;
 const lease = { reads: 'lease', lease: { tickMs: 10, driftRatioMax: 0.1 } } as const;
 
-it('does not add a later reply to a storage write that was already issued', () => {
+it('a vote reply is attached to the storage write of that vote, not to an earlier write that was already issued', () => {
   const raft = member({ asyncStorageWrites: true, checkQuorum: false });
   raft.step(heartbeat);
   const first = raft.ready();
@@ -65,7 +65,7 @@ it('does not add a later reply to a storage write that was already issued', () =
   expect(second.append?.replies).toMatchObject([{ type: 'vote-reply', to: 3, granted: true }]);
 });
 
-it('starts when the applied or compacted index is above the stored commit index', () => {
+it('a member starts when its applied or compacted index is above its stored commit index', () => {
   expect(member({ applied: 3 }, [1, 1, 1]).status()).toMatchObject({ commit: 3, applied: 3 });
   const storage = new MemoryStorage();
   storage.append([normal(1, 1), normal(2, 1)]);
@@ -74,7 +74,7 @@ it('starts when the applied or compacted index is above the stored commit index'
   expect(member({ storage }).status()).toMatchObject({ commit: 2, applied: 2 });
 });
 
-it('campaigns after losing the leader even with leases enabled', () => {
+it('a follower campaigns when it stops hearing from the leader, even with read leases enabled', () => {
   const raft = member(lease);
   raft.step(heartbeat);
   tick(raft, 3);
@@ -83,7 +83,7 @@ it('campaigns after losing the leader even with leases enabled', () => {
   expect(raft.status().role).toBe('pre-candidate');
 });
 
-it("honors a leader's lease even after moving to a later term", () => {
+it("a follower withholds votes until the leader's read lease ends, even after it has moved to a later term", () => {
   const raft = member(lease);
   tick(raft, 3);
   raft.step(heartbeat);
@@ -101,7 +101,7 @@ it("honors a leader's lease even after moving to a later term", () => {
   expect(raft.status()).toMatchObject({ term: 6, vote: 3 });
 });
 
-it('accepts a snapshot that predates the entry that adds it', () => {
+it('a joining member accepts a snapshot whose configuration does not include it yet', () => {
   const storage = new MemoryStorage();
   const raft = member({ storage });
   const configuration = { ...emptyConfiguration, voters: [2, 3] };
@@ -115,7 +115,7 @@ it('accepts a snapshot that predates the entry that adds it', () => {
   expect(raft.applyChange({ ...change, context: emptyBytes }).learners).toEqual([1]);
 });
 
-it('can still be elected after a leader with a longer log removed itself', () => {
+it('the last voter becomes leader after the previous leader, which has a longer log, has removed itself', () => {
   // Member 2 removed itself in entry 1, which both have, and appended entry 2 before applying it.
   const steps = [{ type: 'remove-member', member: 2 }] as const;
   const data = encodeChange({ transition: 'auto', steps, context: emptyBytes });
@@ -148,7 +148,7 @@ it('can still be elected after a leader with a longer log removed itself', () =>
   expect(raft.status().role).toBe('leader');
 });
 
-it('stays quiesced on late delivery reports about its earlier messages', () => {
+it('a quiesced follower is not woken by late reports of a sent snapshot or an unreachable peer', () => {
   const raft = member();
   raft.step({ type: 'quiesce', from: 2, to: 1, term: 1, commit: 0 });
   expect(raft.status().quiet).toBe(true);
@@ -157,7 +157,7 @@ it('stays quiesced on late delivery reports about its earlier messages', () => {
   expect(raft.status().quiet).toBe(true);
 });
 
-it('reports its higher term to a leader when it cannot campaign itself', () => {
+it('a learner replies with its higher term to a heartbeat from an earlier term, even without check-quorum', () => {
   const storage = new MemoryStorage();
   storage.setConfiguration({ ...emptyConfiguration, voters: [2, 3], learners: [1] });
   storage.setHardState({ term: 5, vote: 0, commit: 0 });
@@ -166,7 +166,7 @@ it('reports its higher term to a leader when it cannot campaign itself', () => {
   expect(said(raft)).toMatchObject([{ type: 'append-reply', to: 2, term: 5 }]);
 });
 
-it('reports its higher term to an unknown candidate', () => {
+it('a member replies with its higher term to a stale vote request only if the candidate is not in its configuration', () => {
   const raft = member({ preVote: false }, [5]);
   // Member 4 has replaced a member that is still in this configuration, and requests a vote.
   raft.step(voteRequest(4, 3));

@@ -15,7 +15,7 @@ describe('the conformance suite', () => {
   }
   const scripts = scriptsIn(folder);
 
-  it('has scripts', () => {
+  it('contains at least one script', () => {
     expect(scripts.length).toBeGreaterThan(0);
   });
 
@@ -37,7 +37,7 @@ describe('an invalid script', () => {
     expect(failures[0]!.report[0]).toContain('unknown command');
   });
 
-  it('fails at a differing output, and continues', () => {
+  it("reports a diff when a command's output differs from the expected one, and continues with the next command", () => {
     const text = 'vote\n----\nVoteLost\n\ncommitted\n----\n<empty majority quorum>∞\n';
     const { kind, failures } = runScript('a.txt', text);
     expect(kind).toBe('quorum');

@@ -7,8 +7,8 @@ function one(text: string) {
   return directives[0]!;
 }
 
-describe('a command line', () => {
-  it('has words, single values and lists', () => {
+describe('a command line of a test script', () => {
+  it('is parsed into a name, bare words, key=value pairs and key=(a, b) lists', () => {
     expect(parseCommand('add-nodes 3 voters=(1, 2,3) index=10', 1)).toEqual({
       name: 'add-nodes',
       arguments: [
@@ -19,7 +19,7 @@ describe('a command line', () => {
     });
   });
 
-  it('may give an empty value, and parentheses within a list', () => {
+  it('may contain an empty value, and parentheses within a list', () => {
     expect(parseCommand('c a= b=(f(x, y), z)', 1).arguments).toEqual([
       { key: 'a', values: [''] },
       { key: 'b', values: ['f(x, y)', 'z'] },
@@ -32,7 +32,7 @@ describe('a command line', () => {
   });
 });
 
-describe('a script', () => {
+describe('the parser of test scripts', () => {
   it('skips blank lines and comments, and counts lines', () => {
     const directive = one('# first\n\n  # second\nstatus 1\n----\nok\n');
     expect(directive).toMatchObject({ name: 'status', line: 4, input: '' });
@@ -44,7 +44,7 @@ describe('a script', () => {
     expect(directive.arguments.map(({ key }) => key)).toEqual(['1', 'voters', 'index']);
   });
 
-  it('takes the lines before the separator as input', () => {
+  it("takes the lines between a command and the ---- separator as the command's input", () => {
     expect(one('simple\nv1\nv2\n----\nok').input).toBe('v1\nv2');
   });
 
@@ -57,7 +57,7 @@ describe('a script', () => {
     ]);
   });
 
-  it('allows blank lines between doubled separators', () => {
+  it('allows blank lines in an expected output that is enclosed in doubled ---- separators', () => {
     const directives = parseScript('a\n----\n----\none\n\n----\ntwo\n----\n----\n\nb\n----\nok');
     expect(directives[0]!.expected?.lines).toEqual(['one', '', '----', 'two']);
     expect(directives[1]!.name).toBe('b');
@@ -67,7 +67,7 @@ describe('a script', () => {
     expect(one('subtest first\n\na\n----\nok\n\nsubtest end\n').name).toBe('a');
   });
 
-  it('marks a directive that has no expected output', () => {
+  it('leaves `expected` undefined for a command that has no expected output', () => {
     expect(one('status 1').expected).toBeUndefined();
   });
 });

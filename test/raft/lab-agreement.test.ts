@@ -50,7 +50,7 @@ test('commits continue after one of two followers disconnects, but not after bot
   expect(lab.appliedBy('unheard')).toBe(0);
 });
 
-test('commits continue after one leader of three members disconnects, but not after a second', () => {
+test('three members keep committing after their leader disconnects, but not after the next leader also disconnects', () => {
   const lab = new Lab(3);
   lab.agree();
   const first = lab.checkOneLeader();
@@ -118,7 +118,7 @@ test('a partitioned leader rejoins and discards its uncommitted entries', () => 
   expect(lab.appliedBy('alone 0')).toBe(0);
 });
 
-test('a leader backs up quickly over long conflicting logs', () => {
+test("a leader finds where a follower's long conflicting log matches its own with only a few rejected appends", () => {
   const lab = new Lab(5);
   lab.agree();
   const propose = (id: number, count: number) => {

@@ -92,18 +92,21 @@ describe('figure 8: leaders crash, often before they commit, a majority always c
   });
 });
 
-test.each([1, 2])('unreliable agreement: many proposals, all are applied, seed %i', (seed) => {
-  const lab = new Lab(5, { seed });
-  lab.network.weather = unreliable;
-  for (let round = 0; round < 20; round++) {
-    lab.agree(1);
-    const leader = lab.leader();
-    for (let i = 0; i < 4 && leader !== undefined; i++) lab.propose(leader, lab.command());
-  }
-  lab.agree(5);
-  lab.runUntil('the same', () => new Set(lab.ids.map((id) => lab.applied(id).join())).size === 1);
-  expect(lab.applied(1).length).toBeGreaterThan(60);
-});
+test.each([1, 2])(
+  'all members apply the same commands after many proposals over an unreliable network, seed %i',
+  (seed) => {
+    const lab = new Lab(5, { seed });
+    lab.network.weather = unreliable;
+    for (let round = 0; round < 20; round++) {
+      lab.agree(1);
+      const leader = lab.leader();
+      for (let i = 0; i < 4 && leader !== undefined; i++) lab.propose(leader, lab.command());
+    }
+    lab.agree(5);
+    lab.runUntil('the same', () => new Set(lab.ids.map((id) => lab.applied(id).join())).size === 1);
+    expect(lab.applied(1).length).toBeGreaterThan(60);
+  },
+);
 
 describe('figure 8 over an unreliable network', () => {
   test.each([1, 2, 3])('all members end with the same applied commands, seed %i', (seed) => {

@@ -41,7 +41,7 @@ describe('a lagging member catches up from a snapshot', () => {
     ['disconnected', 'unreliable', 2],
     ['crashed', 'reliable', 3],
     ['crashed', 'unreliable', 4],
-  ] as const)('%s, %s network, seed %i', (how, network, seed) => {
+  ] as const)('after it was %s, on the %s network, seed %i', (how, network, seed) => {
     const lab = new Lab(3, { seed });
     if (network === 'unreliable') lab.network.weather = unreliable;
     lab.agree();

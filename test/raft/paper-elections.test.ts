@@ -139,7 +139,7 @@ describe('§5.2 leader election', () => {
     [3, 2, false],
     [1, 2, false],
   ])(
-    'having voted for member %i, a voter grants a request from member %i: %s',
+    'whether a member that has voted for member %i (0 is none) grants a vote to member %i in the same term: %s',
     (vote, from, granted) => {
       const lone = new Lone({ hardState: { term: 1, vote }, settings: plain });
       const [reply] = lone.tell(message('vote', { from, term: 1 })) as [MessageOf<'vote-reply'>];
@@ -227,7 +227,7 @@ describe('§5.4.1 election restriction', () => {
     [[], 0, 0, true],
     [[1], 0, 0, false],
   ])(
-    'a voter with log terms %j votes for a candidate at term %i, index %i: %s',
+    'whether a voter with log terms %j votes for a candidate whose last entry has term %i and index %i: %s',
     (terms, lastTerm, lastIndex, granted) => {
       const lone = new Lone({ log: logOf(terms), settings: plain });
       const [reply] = lone.tell(message('vote', { term: 3, lastTerm, lastIndex }));

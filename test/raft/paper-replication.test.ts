@@ -51,14 +51,17 @@ describe('§5.3 log replication', () => {
     [5, 4, true],
     [7, 2, false],
     [7, 3, true],
-  ])('of %i members the leader and %i others hold an entry: committed %s', (size, others, done) => {
-    const voters = Array.from({ length: size }, (_, i) => i + 1);
-    const lone = new Lone({ voters, settings: plain });
-    lone.becomeLeader();
-    const { index } = lone.propose('x')!;
-    for (const from of voters.slice(1, 1 + others)) lone.acknowledge(from, index);
-    expect(lone.status.commit === index).toBe(done);
-  });
+  ])(
+    'whether an entry is committed among %i members when the leader and %i others hold it: %s',
+    (size, others, done) => {
+      const voters = Array.from({ length: size }, (_, i) => i + 1);
+      const lone = new Lone({ voters, settings: plain });
+      lone.becomeLeader();
+      const { index } = lone.propose('x')!;
+      for (const from of voters.slice(1, 1 + others)) lone.acknowledge(from, index);
+      expect(lone.status.commit === index).toBe(done);
+    },
+  );
 
   test('committing an entry commits all before it, those of other leaders included', () => {
     const lone = new Lone({ log: logOf([1, 1, 2]), settings: plain });
@@ -85,7 +88,7 @@ describe('§5.3 log replication', () => {
     [2, 1, false],
     [3, 2, false],
   ])(
-    'a follower checks an append that follows index %i, term %i, and accepts it: %s',
+    'whether a follower with log terms [1, 2] accepts an append whose previous entry has index %i and term %i: %s',
     (previousIndex, previousTerm, accepted) => {
       const lone = new Lone({ log: logOf([1, 2]), settings: plain });
       const [reply] = lone.tell(message('append', { term: 3, previousIndex, previousTerm }));

@@ -14,7 +14,7 @@ describe('§5.4.2 entries of earlier terms', () => {
     [[1, 2], 3, 3],
     [[1, 1], 2, 0],
   ])(
-    'with log terms %j and a majority up to index %i, a new leader’s commit index is %i',
+    'a new leader with earlier log terms %j, replicated on a majority up to index %i, has the commit index %i',
     (terms, index, commit) => {
       const lone = new Lone({ log: logOf(terms), hardState: { term: 2 }, settings: plain });
       lone.becomeLeader();

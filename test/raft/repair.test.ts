@@ -24,7 +24,7 @@ function loseLog(cluster: Cluster, settings: { suspect?: 'log' | 'log-and-votes'
 }
 
 describe('a member that lost a part of its log', () => {
-  test('would let a committed entry be lost if its vote counted', () => {
+  test('can cause the loss of a committed entry if it is allowed to vote (control for the repair mode)', () => {
     const cluster = committedWithout2();
     loseLog(cluster);
     cluster.crash(1);
@@ -56,7 +56,7 @@ describe('a member that lost a part of its log', () => {
     expect(cluster.applied(3)).toEqual(['early', 'late']);
   });
 
-  test('is not counted for commits, though it has the entries', () => {
+  test('does not count toward commits until it is repaired, even once it has received the entries', () => {
     const cluster = committedWithout2();
     loseLog(cluster, { suspect: 'log' });
     // No quorum confirms 1 as leader, so 3 receives entries but stays suspect.
@@ -112,7 +112,7 @@ describe('a member that lost a part of its log', () => {
     expect(cluster.applied(3)).toEqual(['x']);
   });
 
-  test('takes no commit index from a leader that does not know of its loss', () => {
+  test('does not advance its commit index on heartbeats from a leader that is unaware of the loss', () => {
     const cluster = committedWithout2();
     const before = cluster.status(3).commit;
     const stop = cluster.drop((sent) => sent.from === 3);

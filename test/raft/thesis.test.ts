@@ -193,7 +193,7 @@ describe('chapter 6: clients', () => {
     }
   });
 
-  test('§6.4: a read writes nothing', () => {
+  test('§6.4: a linearizable read writes nothing to the log or to disk', () => {
     const cluster = new Cluster({ members: [1, 2, 3] });
     cluster.elect(1);
     cluster.member(1).readies.length = 0;

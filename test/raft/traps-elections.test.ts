@@ -5,7 +5,7 @@ import { logOf, message } from './messages.ts';
 import { Lone } from './single-member.ts';
 
 describe('a pre-vote is not a vote', () => {
-  test('it neither sets nor persists a vote or a term', () => {
+  test("granting one neither changes nor persists the voter's vote or term", () => {
     const lone = new Lone({ hardState: { term: 1 } });
     const [reply] = lone.tell(message('pre-vote', { term: 2 }));
     expect(reply).toMatchObject({ type: 'pre-vote-reply', granted: true, term: 2 });
@@ -13,7 +13,7 @@ describe('a pre-vote is not a vote', () => {
     expect(lone.member.readies.some(({ hardState }) => hardState !== undefined)).toBe(false);
   });
 
-  test('it does not take back a vote given in the same term', () => {
+  test('granting one does not undo a real vote that was cast in the same term', () => {
     const lone = new Lone({ hardState: { term: 1, vote: 3 } });
     lone.tell(message('pre-vote', { from: 2, term: 2 }));
     expect(lone.status.vote).toBe(3);
@@ -37,7 +37,7 @@ describe('a pre-vote is not a vote', () => {
     expect(lone.status.role).toBe('candidate');
   });
 
-  test('a vote does not win a pre-election', () => {
+  test('a reply to a real vote request does not count toward a pre-vote election', () => {
     const lone = new Lone({ hardState: { term: 1 } });
     lone.tell({ type: 'campaign' });
     const { incarnation } = lone.core;
@@ -75,7 +75,7 @@ describe('granting a pre-vote does not count as leader contact', () => {
 
 describe('check-quorum and pre-vote must not deadlock', () => {
   test.each(['append', 'heartbeat', 'quiesce'] as const)(
-    'a %s of an earlier term is answered with the later term',
+    "a stale-term %s message is answered with the receiver's later term",
     (type) => {
       const lone = new Lone({ hardState: { term: 5 } });
       expect(lone.tell(message(type, { term: 2 }))).toMatchObject([
@@ -120,7 +120,7 @@ describe('removed members and learners with a pending promotion', () => {
     expect(lone.tell(message('vote', { term: 1 }))).toMatchObject([{ granted: true }]);
   });
 
-  test('but a learner never campaigns', () => {
+  test('a learner never campaigns', () => {
     const lone = new Lone({ voters: [2, 3], learners: [1] });
     lone.tick(100);
     lone.tell({ type: 'campaign' });
@@ -230,7 +230,7 @@ describe('a term is durable no later than its first entry', () => {
     ]);
   });
 
-  test('a leader’s first entry is persisted with its term, or after it', () => {
+  test('a leader persists its first entry together with its new term or after it, never before', () => {
     const lone = new Lone({ settings: { preVote: false } });
     lone.becomeLeader();
     let term = 0;

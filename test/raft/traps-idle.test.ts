@@ -25,7 +25,7 @@ describe('quiescence', () => {
     expect(cluster.status(1)).toMatchObject({ role: 'leader', term: 1 });
   });
 
-  test('off by default', () => {
+  test('is off by default, so an idle group stays active', () => {
     const cluster = new Cluster({ members: [1, 2, 3] });
     cluster.elect(1);
     cluster.run(100);
@@ -117,15 +117,18 @@ describe('leadership transfer (thesis §3.10)', () => {
     return cluster;
   }
 
-  test.each([1, 3])('requested on member %i, it completes without a timeout', (asked) => {
-    const cluster = led();
-    cluster.transfer(asked, 2);
-    cluster.settle();
-    expect(cluster.leader()).toBe(2);
-    expect(cluster.status(1)).toMatchObject({ role: 'follower', leader: 2, transferTarget: 0 });
-  });
+  test.each([1, 3])(
+    'completes without an election timeout when it is requested on member %i',
+    (asked) => {
+      const cluster = led();
+      cluster.transfer(asked, 2);
+      cluster.settle();
+      expect(cluster.leader()).toBe(2);
+      expect(cluster.status(1)).toMatchObject({ role: 'follower', leader: 2, transferTarget: 0 });
+    },
+  );
 
-  test('a target that lags is brought up to date first', () => {
+  test('brings a lagging target up to date first', () => {
     const cluster = led();
     cluster.partition([1, 3], [2]);
     cluster.propose(1, 'a', 'b');
@@ -139,7 +142,7 @@ describe('leadership transfer (thesis §3.10)', () => {
     expect(cluster.applied(2)).toEqual(['a', 'b']);
   });
 
-  test('one that needs a snapshot gets it first', () => {
+  test('first sends a snapshot to a target that needs one', () => {
     const cluster = led();
     cluster.partition([1, 3], [2]);
     cluster.propose(1, 'a', 'b');
@@ -153,7 +156,7 @@ describe('leadership transfer (thesis §3.10)', () => {
     expect(cluster.leader()).toBe(2);
   });
 
-  test('it is aborted after an election timeout, and proposals are accepted again', () => {
+  test('is aborted after an election timeout, and proposals are accepted again', () => {
     const cluster = led();
     cluster.crash(2);
     cluster.transfer(1, 2);
@@ -183,7 +186,7 @@ describe('leadership transfer (thesis §3.10)', () => {
     expect(cluster.leader()).toBe(3);
   });
 
-  test('it ends when the target is removed', () => {
+  test('ends when the target is removed from the group', () => {
     const cluster = led();
     cluster.drop(({ type }) => type === 'timeout-now');
     cluster.change(1, [{ type: 'remove-member', member: 2 }]);
@@ -202,7 +205,7 @@ describe('leadership transfer (thesis §3.10)', () => {
     expect(cluster.status(3)).toMatchObject({ term: 2, vote: 2 });
   });
 
-  test('a request of an earlier term is ignored', () => {
+  test('a late timeout-now message from an earlier term is ignored', () => {
     const cluster = led();
     const late = message('timeout-now', { from: 1, to: 3, term: 1 });
     cluster.transfer(1, 2);
@@ -226,7 +229,7 @@ describe('the forget-leader input', () => {
     expect(lone.tell(message('pre-vote', { from: 3, term: 2 }))).toMatchObject([{ granted: true }]);
   });
 
-  test('a leader does not forget itself', () => {
+  test('has no effect on the leader itself', () => {
     const lone = new Lone();
     lone.becomeLeader();
     lone.tell({ type: 'forget-leader' });

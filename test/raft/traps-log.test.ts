@@ -10,7 +10,7 @@ import { Lone } from './single-member.ts';
 const inAsync = { settings: { asyncStorageWrites: true } };
 
 describe('only entries of the current term commit by counting', () => {
-  test('all members hold an entry of an earlier term: not committed until one of this term is', () => {
+  test('an entry of an earlier term that all members hold is committed only with an entry of the current term', () => {
     const lone = new Lone({ log: logOf([1, 1]) });
     lone.becomeLeader();
     for (const from of [2, 3]) lone.acknowledge(from, 2);
@@ -99,7 +99,7 @@ describe('only a conflict truncates the log', () => {
     expect(lone.member.readies.at(-1)?.entries).toEqual([]);
   });
 
-  test('matching entries are not written again, conflicting ones replace from there on', () => {
+  test('an append does not rewrite matching entries, and replaces the log from the first conflicting entry on', () => {
     const lone = new Lone({ log: logOf([1, 1, 1]) });
     const entries = [...logOf([1, 1]), ...logOf([2], 3)];
     lone.tell(message('append', { term: 2, entries }));
@@ -108,15 +108,15 @@ describe('only a conflict truncates the log', () => {
   });
 });
 
-describe('a snapshot and the tail of the log', () => {
-  test('with a conflicting tail the log is discarded', () => {
+describe('a follower that receives a snapshot', () => {
+  test("discards its log if the log conflicts with the snapshot's last entry", () => {
     const lone = new Lone({ log: logOf([1, 1, 1, 1]) });
     lone.tell(message('snapshot', { term: 2, snapshot: snapshotAt(3, 2, [1, 2, 3]) }));
     expect(lone.status).toMatchObject({ firstIndex: 4, lastIndex: 3, commit: 3, applied: 3 });
     expect(lone.member.machine.applied).toBe(3);
   });
 
-  test('with a matching tail the log is kept', () => {
+  test("keeps its log if the log contains the snapshot's last entry", () => {
     const lone = new Lone({ log: logOf([1, 1, 1, 1]) });
     const [reply] = lone.tell(message('snapshot', { snapshot: snapshotAt(3, 1, [1, 2, 3]) }));
     expect(lone.status).toMatchObject({ firstIndex: 1, lastIndex: 4, commit: 3 });
@@ -168,7 +168,7 @@ describe('snapshots never regress, and never overlap with applies', () => {
     expect(lone.member.machine.applied).toBe(5);
   });
 
-  test('a change that is still being applied does not change the snapshot’s configuration', () => {
+  test('a configuration change that finishes applying after a snapshot arrived does not override the snapshot’s configuration', () => {
     const lone = new Lone(inAsync);
     lone.member.applierHeld = true;
     const change: ConfigurationChange = {
@@ -210,7 +210,7 @@ describe('the log advances while a snapshot is in flight', () => {
     return cluster;
   }
 
-  test('with trailing entries retained, the follower needs only one snapshot', () => {
+  test('the follower needs only that snapshot if the leader retains the entries after it', () => {
     const cluster = fallBehind();
     const release = cluster.hold(({ type }) => type === 'snapshot');
     cluster.run(2);
@@ -224,7 +224,7 @@ describe('the log advances while a snapshot is in flight', () => {
     expect(cluster.applied(3)).toEqual(['a', 'b', 'c']);
   });
 
-  test('without trailing entries, it gets a newer snapshot after the first is reported', () => {
+  test('the follower gets a second snapshot if the leader has compacted the entries after the first', () => {
     const cluster = fallBehind();
     const release = cluster.hold(({ type }) => type === 'snapshot');
     cluster.run(2);

@@ -141,7 +141,7 @@ describe('configurations take effect when applied', () => {
     expect(lone.sent('pre-vote').map(({ to }) => to)).toEqual([2, 3, 4]);
   });
 
-  test('a change is persisted together with the commit index of the previous one', () => {
+  test('a follower persists a configuration change in the same write as the commit index that covers the previous change', () => {
     const lone = new Lone({ settings: { asyncStorageWrites: true } });
     lone.member.diskHeld = true;
     lone.tell(message('append', { entries: [changeEntry(1, 1, add(4))] }));
@@ -164,7 +164,7 @@ describe('configurations take effect when applied', () => {
 
 describe('a leader that removes itself', () => {
   test.each(['simple', 'async'] as const)(
-    'steps down when it applies the removal, and the others continue (%s)',
+    'steps down when it applies the removal, and the others continue (%s storage)',
     (storage) => {
       const cluster = new Cluster({ members: [1, 2, 3], storage });
       cluster.elect(1);
@@ -189,7 +189,7 @@ describe('a leader that removes itself', () => {
     expect(lone.status).toMatchObject({ role: 'follower', commit: 2 });
   });
 
-  test('of two members, the remaining one learns of the commit and can lead', () => {
+  test('from a two-member group tells the remaining member of the commit, so that it can become leader', () => {
     const cluster = new Cluster({ members: [1, 2] });
     cluster.elect(1);
     cluster.change(1, [remove(1)]);
@@ -201,7 +201,7 @@ describe('a leader that removes itself', () => {
     expect(cluster.applied(2)).toEqual(['x']);
   });
 
-  test('still votes if the remaining member missed the commit', () => {
+  test('from a two-member group still votes for the remaining member if that member missed the commit', () => {
     const cluster = new Cluster({ members: [1, 2] });
     cluster.elect(1);
     const again = cluster.drop((sent) => sent.type === 'append' && sent.commit > 1);
@@ -307,7 +307,7 @@ describe('joint consensus', () => {
     expect(cluster.status(1).configuration).toEqual(votersOf(1, 2, 4));
   });
 
-  test('a leadership transfer only delays the automatic leave', () => {
+  test('the leader leaves the joint configuration automatically once a pending leadership transfer has timed out', () => {
     const configuration = { voters: [1, 2, 4], votersOutgoing: [1, 2, 3], autoLeave: true };
     const cluster = new Cluster({ members: [1, 2, 3, 4], configuration });
     cluster.drop(({ type }) => type === 'timeout-now');

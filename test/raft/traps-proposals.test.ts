@@ -66,7 +66,7 @@ describe('a rejected request reports its reason and changes nothing', () => {
     expect(lone.status.lastIndex).toBe(2);
   });
 
-  test('a forwarded proposal carries its required term', () => {
+  test('a forwarded proposal whose requiredTerm is not the leader’s term fails with stale-term', () => {
     const lone = new Lone();
     lone.tell(message('heartbeat', { from: 3 }));
     const entries = [{ type: 'normal' as const, data: bytes('x') }];
@@ -207,7 +207,7 @@ describe('the limit on a leader’s uncommitted bytes', () => {
     expect(cluster.core(cluster.leader()!).uncommittedBytes).toBe(0);
   });
 
-  test('admits one oversized proposal if nothing is uncommitted, and then still an empty one', () => {
+  test('admits one oversized proposal if nothing is uncommitted, and an empty proposal even above the limit', () => {
     const lone = leading({ uncommittedBytesMax: 4 });
     lone.propose('12345678');
     lone.propose('');
@@ -246,7 +246,7 @@ describe('waiting for the storage', () => {
   });
 
   test.each(['entries', 'a snapshot'])(
-    'the leader applies while it loads %s for a follower',
+    'the leader keeps committing and applying entries while it loads %s for a lagging follower',
     (what) => {
       const lone = leading({}, logOf([1, 1]));
       if (what === 'a snapshot') lone.member.compact();
@@ -286,7 +286,7 @@ describe('waiting for the storage', () => {
     expect(lone.member.machine.commands).toEqual(['1.1', '1.2']);
   });
 
-  test('a member that cannot check for unapplied changes does not campaign', () => {
+  test('a member does not campaign while it cannot load its committed entries to check for unapplied configuration changes', () => {
     const lone = new Lone({ log: logOf([1, 1]) });
     withhold(lone.member.storage);
     lone.tell(message('heartbeat', { commit: 2 }));

@@ -31,7 +31,7 @@ describe('a read before the leader’s first commit in its term', () => {
     expect(lone.member.reads).toEqual([{ context: 7, index: 3 }]);
   });
 
-  test('a follower’s read is postponed in the same way', () => {
+  test('is also postponed until that commit when a follower requested it', () => {
     const lone = new Lone();
     lone.becomeLeader();
     lone.tell(message('read-index', { from: 3, incarnation: 5, readId: 8 }));
@@ -136,7 +136,7 @@ describe('heartbeat rounds and read ids are never reused', () => {
   });
 
   test.each([[[1, 2, 3]], [[1, 4, 5]]])(
-    'a joint configuration confirms with both majorities, not with %j alone',
+    'a read in a joint configuration needs heartbeat responses from both majorities, not only from the members %j',
     (half) => {
       const configuration = { voters: [1, 4, 5], votersOutgoing: [1, 2, 3] };
       const cluster = new Cluster({ members: [1, 2, 3, 4, 5], configuration });
@@ -284,7 +284,7 @@ describe('a leader’s read lease, which runs from when its heartbeats were sent
     expect(lone.tell(message('vote', { term: 2 }))).toMatchObject([{ granted: true }]);
   });
 
-  test('a follower in contact with the leader neither votes, campaigns nor forgets it', () => {
+  test('a follower that recently heard from the leader does not vote or campaign, and ignores forget-leader', () => {
     const lone = new Lone({ settings: leases });
     lone.tick(10);
     lone.tell(message('heartbeat', { term: 1 }));
@@ -296,7 +296,7 @@ describe('a leader’s read lease, which runs from when its heartbeats were sent
     expect(lone.status).toMatchObject({ role: 'follower', term: 1, leader: 2 });
   });
 
-  test('leases need check-quorum', () => {
+  test('cannot be enabled without check-quorum', () => {
     const make = () => new Lone({ settings: { ...leases, checkQuorum: false } });
     expect(make).toThrow(expect.objectContaining({ code: 'invalid-config' }));
   });
@@ -322,7 +322,7 @@ describe('reads that cannot be answered', () => {
     expect(cluster.member(2).droppedReads).toEqual([22]);
   });
 
-  test('a follower reports reads with lost messages as dropped, and frees their quota', () => {
+  test('a follower reports reads whose request or reply was lost as dropped, and they no longer count toward pendingReadsMax', () => {
     const lone = new Lone({ settings: { pendingReadsMax: 2 } });
     lone.tell(message('heartbeat'));
     for (const context of [1, 2]) lone.tell(read(context));
@@ -345,11 +345,11 @@ describe('reads that cannot be answered', () => {
   });
 });
 
-describe('a reading follower that forms a quorum together with the leader', () => {
+describe('a follower that requests a read index, and together with the leader forms a quorum', () => {
   const settings = { readerConfirms: true };
   const request = message('read-index', { from: 3, incarnation: 5, readId: 8 });
 
-  test('is answered without heartbeats', () => {
+  test('gets its reply without a heartbeat round', () => {
     const lone = leading(settings);
     lone.tell(request);
     expect(lone.sent()).toMatchObject([{ type: 'read-index-reply', to: 3, index: 1 }]);
@@ -358,7 +358,7 @@ describe('a reading follower that forms a quorum together with the leader', () =
   test.each([
     ['has lost its log', { ...request, suspect: true as const }],
     ['is not a voter', { ...request, from: 9 }],
-  ])('needs heartbeats if it %s', (_, each) => {
+  ])('gets no reply without a heartbeat round if it %s', (_, each) => {
     const lone = leading(settings);
     lone.tell(each);
     expect(lone.sent('read-index-reply')).toEqual([]);

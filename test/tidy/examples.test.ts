@@ -41,14 +41,14 @@ function project(files: Record<string, string>): Project {
   return { files: new Map(Object.entries(files)), manifest: {}, programs: [] };
 }
 
-describe('examples', () => {
+describe('the TypeScript examples in documentation and docstrings', () => {
   it('compile', () => {
     const examples = examplesOf(readProject(root, []));
     expect(examples.length).toBeGreaterThan(0);
     expect(compile(examples)).toBe('');
   });
 
-  it('are found in Markdown and under @example, with their places', () => {
+  it('are extracted from Markdown and from @example tags, with their file and line', () => {
     const found = examplesOf(
       project({
         'README.md': '# A\n```ts\nconst a = 1;\n```\n```sh\nls\n```\n',

@@ -9,7 +9,7 @@ const project = (files: Record<string, string>): Project => ({
   programs: [],
 });
 
-describe('functionLengths', () => {
+describe('the rule on function length', () => {
   const long = (count: number): string => `class A {\n  b() {${'\n'.repeat(count - 1)}}\n}`;
 
   it('rejects a function of more than 90 lines, except in tests', () => {
@@ -19,7 +19,7 @@ describe('functionLengths', () => {
   });
 });
 
-describe('reasonsInPlace', () => {
+describe('the rule that comments give their reason in place', () => {
   const findings = (comment: string): string[] =>
     reasonsInPlace(
       project({ 'src/raft/a.ts': `/** ${comment} */\nconst a = 1;`, 'docs/b.md': '' }),

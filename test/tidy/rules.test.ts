@@ -91,7 +91,7 @@ describe('the rule on import direction between layers', () => {
   });
 });
 
-describe('outsideImports', () => {
+describe('the rule on imports from outside the package', () => {
   const found = (path: string, specifier: string, manifest: Manifest = {}) =>
     outsideImports(project({ [path]: `import '${specifier}';` }, manifest));
 
@@ -112,7 +112,7 @@ describe('outsideImports', () => {
   });
 });
 
-describe('systemsUseEntryPoints', () => {
+describe('the rule that example systems import only public entry points', () => {
   const manifest = { exports: { '.': { default: './dist/src/index.js' } } };
   const found = (specifier: string) =>
     systemsUseEntryPoints(
@@ -135,7 +135,7 @@ describe('systemsUseEntryPoints', () => {
   );
 });
 
-describe('purity', () => {
+describe('the rule that deterministic layers use no clocks, randomness or I/O', () => {
   it.each([
     'export const now = Date.now();',
     'export const now = new Date();',
@@ -181,14 +181,14 @@ describe('purity', () => {
     expect(purity(project({ 'src/member/a.ts': line, 'src/raft/a.test.ts': line }))).toEqual([]);
   });
 
-  it('reports the location', () => {
+  it('reports the file and line of a violation', () => {
     expect(purity(project({ 'src/raft/a.ts': '\n\nexport const now = Date.now();' }))).toEqual([
       'src/raft/a.ts:3 Date is a clock',
     ]);
   });
 });
 
-describe('hostIndependence', () => {
+describe("the rule against code whose result depends on the host's locale, time zone or prototypes", () => {
   it.each([
     'for (const name in {}) f(name);',
     'export const text = JSON.stringify({});',
@@ -196,14 +196,14 @@ describe('hostIndependence', () => {
     'export const text = (1).toLocaleString();',
     'export const format = new Intl.Collator();',
     'export const hour = new Date(0).getHours();',
-  ])('rejects %s, in replicated code only', (line) => {
+  ])('rejects %s in replicated state machine code, but allows it elsewhere', (line) => {
     for (const path of ['src/machine/a.ts', 'src/primitives/a.ts', 'src/kv/machine.ts'])
       expect(hostIndependence(project({ [path]: line }))).toHaveLength(1);
     expect(hostIndependence(project({ 'src/cli/a.ts': line }))).toEqual([]);
   });
 });
 
-describe('noCycles', () => {
+describe('the rule against import cycles', () => {
   it('finds a cycle, including one through type imports', () => {
     const cycle = project({
       'src/raft/a.ts': "import { b } from './b.ts';",
@@ -226,7 +226,7 @@ describe('noCycles', () => {
   });
 });
 
-describe('noDeadFiles', () => {
+describe('the rule against unused files', () => {
   const files = {
     'src/raft.ts': "export { a } from './raft/a.ts';",
     'src/raft/a.ts': 'export const a = 1;',
@@ -267,7 +267,7 @@ describe('noDeadFiles', () => {
     expect(found(more)).toEqual(['src/raft/b.ts:1 only tests need this file']);
   });
 
-  it('exempts a layer until its entry point exists, and then requires removing the exemption', () => {
+  it('allows an exemption for a layer whose entry point does not exist yet, and reports the exemption once it does', () => {
     const exceptions = { 'src/gossip.ts': ['swim'] };
     expect(found({ 'src/swim/a.ts': '' }, exceptions)).toEqual([]);
     expect(found({ 'src/raft/b.ts': '' }, exceptions)).toHaveLength(1);
@@ -275,7 +275,7 @@ describe('noDeadFiles', () => {
   });
 });
 
-describe('importsResolve', () => {
+describe('the rule that imports resolve', () => {
   it('finds an import of a file that is not there', () => {
     expect(importsResolve(project({ 'test/a.ts': "import './b.ts';" }))).toEqual([
       'test/a.ts:1 there is no test/b.ts',
@@ -283,7 +283,7 @@ describe('importsResolve', () => {
   });
 });
 
-describe('fileNames', () => {
+describe('the rule on file names', () => {
   it.each(['src/raft/ReadIndex.ts', 'src/raft/read_index.ts', 'test/Raft/a.ts'])(
     'reports the path %s, which is not kebab-case',
     (path) => expect(fileNames(project({ [path]: '' }))[0]).toContain('kebab-case'),
@@ -302,7 +302,7 @@ describe('fileNames', () => {
   });
 });
 
-describe('fileLengths', () => {
+describe('the rule on file length', () => {
   const long = 'export const a = 1;\n'.repeat(501);
 
   it('rejects more than 500 lines', () => {
@@ -335,7 +335,7 @@ describe('the rule on opening comments', () => {
   });
 });
 
-describe('forbiddenWords', () => {
+describe('the rule on forbidden words', () => {
   // The words are concatenated so that this file does not violate the rule that it tests.
   const join = (...parts: string[]) => parts.join('');
 
@@ -357,7 +357,7 @@ describe('forbiddenWords', () => {
   });
 });
 
-describe('entryPointsAreExported', () => {
+describe('the rule that package.json exports match the entry points', () => {
   const entry = (name: string) => ({ default: `./dist/src/${name}.js` });
 
   it('finds an entry point that is not exported, and an export that is not an entry point', () => {
@@ -380,7 +380,7 @@ describe('entryPointsAreExported', () => {
   });
 });
 
-describe('entryPointsAreDocumented', () => {
+describe('the rule that public exports have docstrings', () => {
   const documented = '/** A log. */\nexport class Log {}\n';
   const bare = 'export const size = 1;\nexport type Size = number;\n';
 

@@ -13,8 +13,8 @@ import { runScript } from '../raft-suite/run-script.ts';
 const folder = fileURLToPath(new URL('.', import.meta.url));
 const scripts = scriptsIn(folder);
 
-describe('transcripts', () => {
-  it('include at least one script', () => {
+describe('the Raft transcript suite', () => {
+  it('contains at least one script', () => {
     expect(scripts.length).toBeGreaterThan(0);
   });
 
