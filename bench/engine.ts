@@ -29,7 +29,6 @@ const TICK_MS = 50;
 
 const outcome: Outcome = { ok: true, value: 1 };
 
-/** A stateless machine. */
 const statelessMachine: Machine = {
   apply: () => outcome,
   snapshot: () => [].values(),
@@ -205,7 +204,9 @@ class World {
     return this.members.find(({ name }) => address === `${name}:1`)!;
   }
 
-  /** Delivers all pending events, then ends the turn of each member that has one due. */
+  /**
+   * Delivers all pending events, then lets each member that asked for it flush its batched work.
+   */
   turn(): void {
     const events = this.#pendingEvents;
     this.#pendingEvents = [];

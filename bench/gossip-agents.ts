@@ -48,7 +48,7 @@ interface Usage {
 }
 
 /**
- * How many agents join concurrently in a process. Its first joins the seed; the rest join that one.
+ * How many agents of a process join at once. The first joins the seed, and the rest join the first.
  */
 const concurrentJoins = 10;
 

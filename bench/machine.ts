@@ -25,7 +25,7 @@ import type { OrderedStore } from '../src/ports/store.ts';
 const IN_FLIGHT = 256;
 const KEYS = 1000;
 const LOAD_BATCH_BYTES = 32 * 2 ** 20;
-/** How many 16 KiB snapshot steps a member takes between two turns that apply commands. */
+/** How many 16 KiB snapshot chunks a member produces between two batches of commands. */
 const STEPS_BETWEEN_COMMANDS = 16;
 
 function setting(name: string, fallback: string): string {

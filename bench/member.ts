@@ -24,7 +24,7 @@ import { type Row, ratio, table } from './member/table.ts';
 import { type Contender, type Measured, Trio, type Usage } from './member/trio.ts';
 
 const COMMAND_BYTES = 256;
-/** Small enough that a million of them do not trigger a snapshot. */
+/** Small enough that a million such commands do not trigger a snapshot. */
 const RECOVERED_COMMAND_BYTES = 24;
 const ELECTION_TIMEOUT_MS = 1000;
 const FAIL_OVERS = 3;
@@ -52,7 +52,7 @@ function median(values: readonly number[]): number {
 const inFlights = [256, 64, 1] as const;
 type InFlight = (typeof inFlights)[number];
 
-/** One contender's results over all rounds. */
+/** The results of one Raft implementation over all rounds. */
 class Results {
   readonly writes = new Map<InFlight, Measured[]>(inFlights.map((inFlight) => [inFlight, []]));
 

@@ -46,7 +46,7 @@ class Bench {
   #flushing: Promise<void> | undefined;
   /** The main thread's CPU time for the slowest turn of the last {@link Bench.apply}. */
   worstTurnMs = 0;
-  /** The longest event loop delay in that call, including time lost to other processes. */
+  /** The longest event loop delay in the last `apply()`, including time lost to other processes. */
   stalledMs = 0;
 
   async open(): Promise<void> {

@@ -19,7 +19,7 @@ const entries = Number(setting('entries', '100000'));
 const directory = fs.mkdtempSync(join(setting('directory', os.tmpdir()), 'quorate-bench-'));
 const value = new Uint8Array(300).fill(0x76);
 
-/** A 13-byte key. The `space` prefix separates the rounds. */
+/** A 13-byte key. Each round of the benchmark has its own `space` prefix. */
 function key(space: number, of: number, scattered: boolean): Uint8Array {
   const bytes = new Uint8Array(13);
   bytes[0] = space;

@@ -1,4 +1,4 @@
-/** Runs a local cluster of one contender, and measures its CPU and memory use. */
+/** Runs a local cluster of Quorate or etcd servers, and measures its CPU and memory use. */
 import { type ChildProcess, spawn } from 'node:child_process';
 import { mkdtempSync, readFileSync, rmSync } from 'node:fs';
 import { createServer } from 'node:net';

@@ -68,7 +68,7 @@ async function measure(
     const beforeMs = cluster.cpuMicros() / 1000;
     const one = { connections: 1, streams: 1, until: { count: firstCount } };
     const many = { connections: 16, streams: 4, until: { count: putsCount - firstCount } };
-    // With ten samples, p99 is the maximum.
+    // With only ten samples, the p99 latency is that of the slowest put.
     const { p99Ms: slowestMs } = await h2load({ ...request, ...one });
     await h2load({ ...request, ...many });
     const putsCpuMs = cluster.cpuMicros() / 1000 - beforeMs;

@@ -5,7 +5,7 @@ import { pathToFileURL } from 'node:url';
 import { checkout, goProgram } from './go-programs.ts';
 import { worker } from './load.ts';
 
-/** One kind of server. */
+/** A server implementation to measure: a Quorate checkout, or etcd. */
 export interface Contender {
   readonly name: string;
   /** The command that runs one server. etcd-style flags are appended to it. */

@@ -80,7 +80,7 @@ async function run(
 /** The script that runs a client in its own process or, preloaded into a server, profiles it. */
 export const worker = fileURLToPath(new URL('./worker.js', import.meta.url));
 
-/** Runs a client. Calls `begun` after its warm-up and `done` after its measurement. */
+/** Runs a load client. Calls `begun` after its warm-up and `done` after its measurement. */
 export async function clientLoad(
   client: 'many-keys' | 'watchers' | 'go',
   request: LoadRequest | WatchRequest,

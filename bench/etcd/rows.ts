@@ -5,7 +5,7 @@
 import type { LoadRequest } from './load.ts';
 import { keyOf, paths, putOf, rangeOf, thousandKeys } from './requests.ts';
 
-/** One line of a table. */
+/** One workload, which is one row of a results table. */
 export interface Row {
   readonly what: string;
   /** The target: maximum CPU µs per request, summed over all members. Defaults to etcd's result. */
@@ -22,13 +22,13 @@ export interface Row {
 
 export interface Table {
   readonly title: string;
-  /** Whether the table is read-only. All servers are restarted before the first such table. */
+  /** Whether the table's workloads only read. All servers restart before the first such table. */
   readonly reads: boolean;
   readonly rows: readonly Row[];
 }
 
 const oneKey = keyOf('o', 0);
-/** The h2load rows put and read a single key. */
+/** The workloads that h2load drives put and read a single key. */
 export const put = { by: 'h2load', path: paths.put, body: putOf(oneKey) } as const;
 export const range = { by: 'h2load', path: paths.range, body: rangeOf(oneKey) } as const;
 const local = { by: 'h2load', path: paths.range, body: rangeOf(oneKey, true) } as const;

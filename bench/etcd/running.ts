@@ -1,4 +1,4 @@
-/** Measures the request tables against warmed-up clusters, row by row. */
+/** Runs each workload of the results tables against warmed-up clusters, one at a time. */
 import { readFileSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { setTimeout as pause } from 'node:timers/promises';
@@ -15,20 +15,22 @@ import { Connection } from './unary.ts';
 export interface Settings {
   readonly members: number;
   readonly rounds: number;
-  /** The duration of each row in each round. */
+  /** How long each workload runs in each round. */
   readonly seconds: number;
   readonly folder: string;
   readonly profile: boolean;
 }
 
-/** Warm-up before the first write row and the first read row, so that V8 compiles the hot paths. */
+/**
+ * Warm-up before the first write and the first read workload, so that V8 compiles the hot paths.
+ */
 const warmUpSeconds = 3;
-/** Warm-up before each row, with that row's requests. */
+/** Warm-up before each workload, with that workload's requests. */
 const settleSeconds = 1;
 const profiledFunctions = 20;
 const attemptsMax = 3;
 
-/** One row's median results, for each contender. */
+/** One workload's median results, for each server that is compared. */
 interface RowResult {
   readonly row: Row;
   readonly medians: readonly table.Measured[];
@@ -67,7 +69,7 @@ export async function measureTables(
   await Promise.all(clusters.map((cluster) => cluster.stop()));
 }
 
-/** Prints the leader's event loop time from the same rounds, which bounds maximum throughput. */
+/** Prints the CPU time of the leader's event loop, which bounds the maximum throughput. */
 function printEventLoops(names: readonly string[], all: readonly RowResult[]): void {
   const title = 'Event loop of the leader, CPU µs';
   console.log(table.heading(title, names, table.oneColumn));
@@ -114,7 +116,9 @@ async function measureRow(
   return { row, medians };
 }
 
-/** Measures a row. Retries if the leader changed, because requests then fail or are forwarded. */
+/**
+ * Measures a workload. Retries if the leader changed, because requests then fail or are forwarded.
+ */
 async function measure(cluster: Cluster, row: Row, settings: Settings): Promise<table.Measured> {
   for (let attempt = 1; ; attempt++) {
     const leader = await cluster.leader();
@@ -197,7 +201,7 @@ async function showProfile(cluster: Cluster, row: Row, settings: Settings): Prom
       rmSync(file);
       return;
     } catch {
-      // The file is still missing or incomplete.
+      // The profile file is still missing or incomplete, so poll again.
     }
   }
   console.log('no profile was written');

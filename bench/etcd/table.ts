@@ -1,4 +1,7 @@
-/** Formats results as text tables: a group of columns for each contender, then the target. */
+/**
+ * Formats results as text tables: a group of columns for each server that is compared, then the
+ * target.
+ */
 import type { LoadResult } from './load.ts';
 
 /** The results of one load, with the CPU time per request. */
@@ -8,7 +11,7 @@ export interface Measured {
   readonly p99Ms: number;
   /** Summed over all members. */
   readonly cpuMicros: number;
-  /** The leader's event loop only, or its entire process if it has no event loop. */
+  /** The CPU time of the leader's event loop, or of its entire process if it has no event loop. */
   readonly busiestMicros: number;
 }
 
@@ -58,7 +61,7 @@ export async function measureInterleaved<Each, Results extends object>(
 const firstWidth = 34;
 const digits = (value: number): string => value.toFixed(value < 100 ? 1 : 0);
 
-/** A table heading, in which each contender's name spans its columns. */
+/** A table heading, in which each server's name spans its columns. */
 export function heading(
   title: string,
   names: readonly string[],

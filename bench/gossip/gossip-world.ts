@@ -1,4 +1,4 @@
-/** The laboratory's gossip network, with the RE2 pattern matcher that real members use. */
+/** The simulated gossip network of src/lab, with the RE2 pattern matcher that real members use. */
 import { GossipWorld as World, type WorldOptions } from '../../src/lab/gossip-world.ts';
 import { re2Patterns } from '../../src/platform/re2-patterns.ts';
 

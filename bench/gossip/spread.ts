@@ -56,7 +56,7 @@ export function directModel({ members, loss, runs }: SpreadCase, seed: number): 
     sends[0] = 0;
     const result = { reachedMs: [0], packets: 0 };
     let active = 1;
-    // In each round, members act in the order of their phases.
+    // Each member gossips at its own offset within the interval (its phase), so sort by that.
     const order = Array.from({ length: members }, (_, index) => index).sort(
       (a, b) => phases[a]! - phases[b]!,
     );

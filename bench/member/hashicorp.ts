@@ -8,7 +8,7 @@ import type { Contender } from './trio.ts';
 const GOPATH = '/usr/share/gocode';
 const packages = ['hashicorp/raft', 'hashicorp/raft-boltdb'];
 
-/** Returns the contender, or the reason why it cannot be built. */
+/** Returns the hashicorp/raft program to benchmark, or the reason why it cannot be built. */
 export function buildHashicorp(directory: string): Contender | string {
   for (const name of packages) {
     if (existsSync(join(GOPATH, 'src/github.com', name))) continue;

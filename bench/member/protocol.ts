@@ -1,6 +1,7 @@
 /**
  * The protocol between the benchmark and a member process: one JSON line per request and response,
- * in order. Both contenders implement it, so that they are measured in the same way.
+ * in order. The Quorate and hashicorp/raft programs both implement it, so that they are measured in
+ * the same way.
  */
 
 export type WorkerRequest =

@@ -6,7 +6,7 @@ export interface Row {
   readonly theirs?: number | undefined;
   readonly target?: string;
   readonly met?: boolean | undefined;
-  /** The factor by which ours is better. */
+  /** The factor by which Quorate's result is better than hashicorp/raft's. */
   readonly ratio?: number | undefined;
 }
 

@@ -1,4 +1,7 @@
-/** Starts, queries, kills and restarts a three-process cluster of either contender on loopback. */
+/**
+ * Starts, queries, kills and restarts a three-process Quorate or hashicorp/raft cluster on
+ * loopback.
+ */
 import { type ChildProcess, spawn } from 'node:child_process';
 import { mkdirSync } from 'node:fs';
 import { createServer } from 'node:net';

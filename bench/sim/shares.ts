@@ -14,7 +14,7 @@ const components: readonly (readonly [part: string, at: RegExp])[] = [
   ['world: time, events', /^src\/sim\//],
 ];
 
-/** Time in shared utilities is attributed to the caller. */
+/** Time spent in files that match is attributed to their caller, since all components use them. */
 const shared = /^src\/base\//;
 
 /** One component's share of the time. */

@@ -10,7 +10,10 @@ import { type Share, sharesOf } from './shares.ts';
 /** The target, in virtual seconds per CPU second. */
 const TARGET_SPEED = 200;
 
-/** Ten clients per member. Think time plus response time is about 100 ms. */
+/**
+ * Ten clients per member. A client's pause between operations plus the response time is about 100
+ * ms.
+ */
 const load = { members: 5, clientsPerMember: 10, thinkMs: 95, faultyMs: 15_000 } as const;
 
 interface Measured {

@@ -1,4 +1,4 @@
-/** Measures one row of the sweep. The member and its client share this process, so both are counted. */
+/** Measures one workload of bench/sweep.ts. Member and client share this process, so both count. */
 import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';

@@ -1,9 +1,15 @@
-/** The sweep's workloads. Ten times `size` is the documented limit, where there is one. */
+/**
+ * The workloads of bench/sweep.ts. Each runs at `size` and at ten times that, which is the
+ * documented limit where there is one.
+ */
 import { json, type Store } from '../../src/store.ts';
 
 export interface Workload {
   readonly size: number;
-  /** Returns the part that is measured. It does the same work for each of the `count` units. */
+  /**
+   * Sets up, and returns the function to measure, which does the same work for each of `count`
+   * units.
+   */
   prepare(store: Store, count: number): Promise<() => Promise<unknown>>;
 }
 
@@ -27,7 +33,7 @@ class Countdown {
     if (--this.#left === 0) this.#resolve();
   };
 
-  /** Runs `start` and waits for `count` hits. */
+  /** Runs `start`, and waits until `hit` has been called `count` times. */
   after(count: number, start: () => unknown): Promise<unknown> {
     this.#left = count;
     return Promise.all([new Promise<void>((resolve) => (this.#resolve = resolve)), start()]);
@@ -53,7 +59,7 @@ async function follow(source: AsyncIterable<unknown>, onEach: () => void): Promi
   }
 }
 
-/** Measures the second of two rounds, when everything exists already. */
+/** Runs `round` once to create everything, and returns it so that its second run is measured. */
 async function secondRound(round: () => Promise<unknown>): Promise<() => Promise<unknown>> {
   await round();
   return round;

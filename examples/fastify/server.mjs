@@ -20,7 +20,8 @@ app.addHook('onClose', () => store.close());
 
 app.post('/orders/:id/charge', ({ params: { id } }) =>
   store.once(`charge/${id}`, async () => {
-    // A crash here runs this again, so pass `charge/${id}` to the bank as its idempotency key.
+    // After a crash here the handler runs again, so give the bank `charge/${id}` as its idempotency
+    // key.
     const receipt = await store.counter('receipts').add();
     return { order: id, receipt };
   }),

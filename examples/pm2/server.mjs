@@ -7,7 +7,8 @@ const peers = (process.env.PEER_PORTS ?? '7401,7402,7403')
   .map((port, at) => ({ name: `worker-${at}`, address: `127.0.0.1:${port}` }));
 const name = `worker-${process.env.NODE_APP_INSTANCE}`;
 
-// Not awaited: PM2 stops the old worker, which holds the directory, once this one listens.
+// Not awaited: the old worker holds the data directory, and PM2 stops it only once this one
+// listens.
 const opening = openStore({ name, dataDir: `./data/${name}`, peers });
 opening.catch((error) => {
   console.error(error);

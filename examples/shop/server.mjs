@@ -61,8 +61,9 @@ store.schedule('sales-report', '* * * * *', async ({ writes }) => {
   writes.put('reports/sales', `${completed} orders shipped`);
 });
 
-// Closing the store hands unfinished orders to the other instances and ends the worker.
-// It also hands over this instance's vote. The last instance saves everything in the bucket.
+// Closing the store hands unfinished orders to the other instances and ends the worker. It also
+// passes this instance's Raft vote to another one. The last instance saves everything in the
+// bucket.
 for (const event of ['SIGINT', 'SIGTERM', 'disconnect']) process.on(event, () => store.close());
 await orders.work((order, run) => fulfilOrder(order, run, { instance, updates }), {
   concurrency: 5,

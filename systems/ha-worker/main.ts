@@ -49,7 +49,7 @@ async function work(signal: AbortSignal): Promise<void> {
       const done = await advance(kv, position, settings.name);
       console.log(`${jobKey}: step ${position.step + 1} ${done ? 'done' : 'was done by another'}`);
     } catch (error) {
-      // The next read of the position shows whether the step was committed.
+      // The step may still have been committed; the next read of the position shows whether it was.
       console.log(`a step failed: ${(error as Error).message}`);
     }
     await new Promise<void>((resolve) => {

@@ -135,7 +135,7 @@ export class HttpService {
 function isCrossSite(headers: http.IncomingHttpHeaders, listenHost: string): boolean {
   const { host = '', origin, 'sec-fetch-site': site } = headers;
   const name = host.replace(/:\d*$/, '').replace(/^\[|\]$/g, '');
-  // A server bound to all interfaces cannot know which host names clients use for it.
+  // Accept any host name on a wildcard address, since we cannot know which ones clients use.
   const known =
     ['localhost', '127.0.0.1', '::1', listenHost].includes(name) || isWildcardHost(listenHost);
   return !known || (origin !== undefined && origin !== `http://${host}`) || site === 'cross-site';

@@ -76,7 +76,7 @@ async function joinAndPull(): Promise<void> {
       missing.delete(reply.from);
       if (missing.size === 0) return;
     }
-    // Some responses were lost, but one is enough: newer state arrives by notification.
+    // One response is enough even if others were lost: any newer state is pushed to us later.
     if (missing.size < peers.length) return;
   }
 }

@@ -20,7 +20,8 @@ export function useQuery<Result>(
   name: string,
   fields: Readonly<Record<string, unknown>> = {},
 ): QueryState<Result> {
-  // Each request has its own state, so a late response cannot show up under other arguments.
+  // Create new state for each set of arguments, so that a late response cannot show up under
+  // others.
   const query = useMemo(() => {
     const known: QueryState<Result> = { value: undefined, problem: undefined };
     return { known, isInFlight: false };

@@ -25,7 +25,7 @@ export function useRates({ name, totals, native }: QueueSummary): readonly Rate[
   const first = samples[0]!;
   const seconds = atSeconds - first.atSeconds;
   if (seconds < 0.5) return rates;
-  // Totals restart at 0 when an unused queue is removed.
+  // Clamp at 0, because the totals restart when an unused queue is removed.
   const rateOf = (state: keyof typeof totals) =>
     Math.max(0, totals[state] - first.totals[state]) / seconds;
   rates.push({ atSeconds, completed: rateOf('completed'), failed: rateOf('failed') });

@@ -26,8 +26,8 @@ export function MemberDialog({ change, close }: Props) {
   const { kind, member } = change;
   const name = member.name || member.peerUrls.join();
   const run = async (): Promise<void> => {
-    // Look up the id again: a member that has just started may have switched to the id that it was
-    // assigned when it was added.
+    // Look up the etcd id again, because it can change while the dialog is open: a member that has
+    // just started switches to the id that it was assigned when it was added.
     const { number } = member;
     const latest = members.value.find((each) => number !== 0 && each.number === number) ?? member;
     await call(calls[kind], { member: latest.id, ...(force && { force }) });

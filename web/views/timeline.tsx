@@ -34,7 +34,8 @@ function isFirstReport(): (entry: { readonly event: TimelineEvent }) => boolean 
     if (kind !== 'leader' && kind !== 'members') return true;
     const what = `${text} ${facts.term ?? ''} ${facts.name ?? ''}`;
     const isNew = !known.has(what);
-    // A member that left may rejoin, which is not a duplicate.
+    // Forget earlier events on a membership change, so that a member's rejoin is not seen as a
+    // duplicate.
     if (kind === 'members') known.clear();
     known.add(what);
     return isNew;

@@ -38,7 +38,7 @@ function showUpdate({ id, product, status, instance }) {
   const steps = card.querySelector('ol');
   const previous = steps.lastElementChild;
   if (previous?.className === 'active') {
-    // A step only starts twice if its first run was not recorded.
+    // The same status twice in a row means that a step was interrupted and has started again.
     const interrupted = card.dataset.status === status;
     previous.className = interrupted ? 'failed' : 'done';
     if (interrupted) previous.append(' (interrupted)');

@@ -58,7 +58,7 @@ export function load(shown: readonly Recorded[], from: Head | Source): void {
   });
 }
 
-/** The position of the first message. Before it, there are no members to draw. */
+/** The index of the first message event. Before it, there are no members to draw. */
 function membersKnownAt(): number {
   return Math.max(
     0,

@@ -26,7 +26,7 @@ effect(() => {
   const now = moment.value;
   const at = untracked(() => activeTour.value);
   if (at === undefined || !tours[at.name].steps[at.step]!.isDone(now)) return;
-  // Deferred until the current moment has been rendered.
+  // Advance the tour only after the current playback position has been rendered.
   queueMicrotask(() => {
     pause();
     activeTour.value = { ...at, step: at.step + 1 };

@@ -63,7 +63,8 @@ type MemberAction = 'kill' | 'start' | 'pause' | 'resume' | 'wipe' | 'remove' | 
 
 /** The actions available for a member in this state. */
 function actionsFor({ process, role }: MemberMoment): readonly MemberAction[] {
-  // Gossip members have no disk to wipe, and leave without a membership change.
+  // A cluster this large runs gossip only, so it has no disk to wipe and no Raft membership to
+  // change.
   if (moment.value.members.size > ringMax) return process === 'running' ? ['kill'] : ['start'];
   switch (process) {
     case 'running':

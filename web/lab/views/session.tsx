@@ -7,7 +7,7 @@ import { enter, isBusy, linkHere, session } from '../state/laboratory.ts';
 import { endTour } from '../state/tour.ts';
 import { words } from '../words/words.ts';
 
-/** The small sizes run Raft, and 100 runs gossip. */
+/** Cluster sizes to choose from. The small ones simulate Raft, and 100 simulates gossip. */
 const sizes = ['3', '4', '5', '6', '7', '100'] as const;
 const seedMax = 1_000_000;
 

@@ -30,7 +30,7 @@ export function PauseButton({
 interface Target {
   readonly queue: string;
   readonly state: ItemState;
-  /** Without it, the buttons apply to all items in the state. */
+  /** The item to act on. Without it, the buttons apply to all items in the state. */
   readonly id?: string;
 }
 
