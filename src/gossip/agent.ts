@@ -282,14 +282,14 @@ export class Agent implements Gossip {
     return this.#closing;
   }
 
-  /** Handles a non-network effect of the core. */
+  /** Handles an output of the gossip protocol core that is not network I/O. */
   effect(effect: OwnEffect): void {
     switch (effect.type) {
       case 'member':
         this.#memberChanged(effect);
         return;
       case 'user-event':
-        // The Lamport times are part of the snapshot.
+        // The Lamport times have advanced, and they are persisted in the snapshot file.
         this.#options.stateChanged();
         this.#options.log.write('info', `event received: ${effect.name}`);
         this.#hub.emit(effect);
@@ -356,7 +356,10 @@ export class Agent implements Gossip {
     this.#running().handle(command);
   }
 
-  /** Uses a packet if the payload fits. Does nothing once the core has stopped. */
+  /**
+   * Sends a shared-values message, by UDP if it fits. Does nothing once the protocol core has
+   * stopped.
+   */
   #sendValues(to: string, payload: Uint8Array): void {
     const driver = this.#running();
     if (driver.core.state !== 'running' || !this.#valuesPeers.has(to)) return;

@@ -15,7 +15,7 @@ const presets = {
 
 const nameCharactersMax = 128;
 
-/** Bytes of a packet reserved for the layers that wrap a values message. */
+/** Bytes of a UDP packet reserved for the headers around a shared-values message. */
 const packetOverheadBytes = 160;
 
 /** A configuration with all defaults applied. */
@@ -38,7 +38,9 @@ export interface ResolvedConfig {
     readonly tombstoneMs: number;
     readonly driftMaxMs: number;
     readonly compareIntervalMs: number;
-    /** The largest values message that fits in a packet. Larger ones are sent over TCP. */
+    /**
+     * The largest shared-values message that fits in a UDP packet. Larger ones are sent over TCP.
+     */
     readonly packetBytesMax: number;
   };
   /** Warnings to log for the operator. */

@@ -12,7 +12,7 @@ import type { PacketSocket } from '../ports/packets.ts';
 import type { Listener, Stream, Streams } from '../ports/streams.ts';
 import type { GossipEffect, GossipInput, GossipMachine, StreamId } from '../swim/api.ts';
 
-/** The core's non-network effects. */
+/** The outputs of the gossip protocol core that are not network I/O. */
 export type OwnEffect = Exclude<
   GossipEffect,
   { type: 'send-packet' | 'open-stream' | 'write-stream' | 'close-stream' }
@@ -99,7 +99,7 @@ export class Driver {
     this.handle({ type: 'stream-accepted', stream: id, from: stream.remote });
   }
 
-  /** Stops sending and receiving immediately. Resolves once both ports are free. */
+  /** Stops sending and receiving immediately. Resolves once the UDP and TCP ports are free. */
   async close(): Promise<void> {
     this.#closed = true;
     this.#timer?.();
@@ -120,7 +120,7 @@ export class Driver {
 
   #schedule(): void {
     const dueAtMs = this.core.wakeAtMs;
-    // Keep a timer that is set too early: the deadline is checked again when it fires.
+    // Keep a timer that fires earlier than needed: the deadline is checked again when it does.
     if (this.#closed || this.#timerAtMs <= dueAtMs) return;
     this.#timer?.();
     const nowMs = this.nowMs();

@@ -233,7 +233,8 @@ class Opening {
           name,
           incarnation: core.incarnation,
           lamportTimes: core.lamportTimes,
-          // If this run has not met any member yet, keep the previous run's list.
+          // If this process has not seen another member yet, keep the list from the previous
+          // snapshot.
           members: met ? others : (before?.members ?? []),
           left: this.#left || (!met && (before?.left ?? false)),
         };

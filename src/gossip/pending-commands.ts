@@ -1,6 +1,6 @@
 /**
- * Tracks asynchronous core commands by id. Each gets exactly one `done`, unless the agent stops
- * first.
+ * Tracks asynchronous commands to the gossip core by id. The core reports each as `done` exactly
+ * once, unless the agent stops first.
  */
 import type { GossipCommand, Outcome } from '../swim/api.ts';
 

@@ -42,7 +42,7 @@ export class Queries {
   ): BoundedQueue<QueryAnswer> {
     const { signal, ...rest } = readQueryOptions(name, options);
     const { requests, command } = this.#options;
-    // Undefined while the query is being submitted. Responses arrive only after that.
+    // The request id. It is undefined while the query is being submitted, before any response.
     let asked: number | undefined;
     const queue = new BoundedQueue<QueryAnswer>({
       itemsMax: answersMax,
@@ -120,7 +120,7 @@ export class Queries {
 /** Encodes a string as UTF-8, and returns bytes unchanged. */
 export function bytesOf(payload: Uint8Array | string): Uint8Array {
   if (typeof payload === 'string') return new TextEncoder().encode(payload);
-  // 0.1 accepted an array of byte values.
+  // Release 0.1 accepted an array of byte values, so that must keep working.
   if (Array.isArray(payload) && payload.every(Number.isInteger)) return Uint8Array.from(payload);
   checkBytes('a non-string payload', payload);
   return payload;

@@ -1,7 +1,7 @@
 /**
  * A queue between the agent, which must never wait, and a consumer that reads at its own speed with
- * `for await`. It is bounded: a consumer that falls `itemsMax` behind gets what is queued and then a
- * `gossip-slow-consumer` error, rather than gaps that it does not know of.
+ * `for await`. It is bounded: a consumer that falls `itemsMax` behind receives the queued items and
+ * then a `gossip-slow-consumer` error, so it never misses items silently.
  */
 
 import { QuorateError } from '../base/errors.ts';

@@ -1,6 +1,6 @@
 /**
- * The two sockets of an agent: UDP and TCP on one port. Where any port will do, the system chooses
- * one for UDP, and another is tried if TCP has that one taken.
+ * The two sockets of an agent: UDP and TCP on one port. For port 0, the OS picks a UDP port, and
+ * binding is retried if the same TCP port is in use.
  */
 import type { QuorateError } from '../base/errors.ts';
 import type { PacketEvents, PacketSocket, Packets } from '../ports/packets.ts';
@@ -9,7 +9,7 @@ import type { Address, Listener, ListenerEvents, Streams } from '../ports/stream
 /** The maximum number of attempts to find a free port. */
 const attemptsMax = 16;
 
-/** Both sockets, bound. */
+/** An agent's bound UDP socket and TCP listener. */
 export interface GossipSockets {
   readonly socket: PacketSocket;
   readonly listener: Listener;
@@ -26,7 +26,10 @@ export interface BindOptions {
   readonly listenerEvents: ListenerEvents;
 }
 
-/** Binds both. Rejects with the codes of {@link Packets.bind} and {@link Streams.listen}. */
+/**
+ * Binds the UDP socket and the TCP listener. Rejects with the codes of {@link Packets.bind} and
+ * {@link Streams.listen}.
+ */
 export async function bindSockets(options: BindOptions): Promise<GossipSockets> {
   for (let attempt = 1; ; attempt++) {
     const socket = await bindPackets(options);

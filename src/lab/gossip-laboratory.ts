@@ -1,7 +1,7 @@
 /**
- * A gossip laboratory with a hundred members, running the production core on an in-memory network.
- * It records how events propagate and how members suspect, fail and rediscover each other. Routine
- * traffic is omitted because it would obscure that.
+ * An interactive gossip simulation with a hundred members, running the production core on an
+ * in-memory network. It records how events propagate and how members suspect, fail and rediscover
+ * each other. Routine traffic is omitted because it would obscure that.
  */
 import type { Fact, Recorded, Recording } from '../recording/recording.ts';
 import type { GossipEffect, MemberChange } from '../swim/api.ts';

@@ -21,7 +21,9 @@ import { type Timer, Timers } from '../swim/timers.ts';
 
 /** The polling interval for conditions, in virtual time. */
 const pollIntervalMs = 20;
-/** A paused process's socket buffer size. Further input is dropped, as an OS would do. */
+/**
+ * How many inputs are buffered for a paused process. Further input is dropped, as an OS would do.
+ */
 const backlogMax = 1_000;
 
 export interface WorldOptions {
@@ -56,12 +58,12 @@ export class WorldMember {
   clogged = false;
   /** The partition. Members on different sides cannot reach each other. */
   side = 0;
-  /** Every effect for the application, in order. */
+  /** Every output that the gossip core addressed to the application, in order. */
   readonly seen: GossipEffect[] = [];
   wakeTimer: Timer | undefined;
-  /** Input that arrived while the process was paused or clogged. */
+  /** Input that arrived while the process was paused or its traffic was held back. */
   backlog: GossipInput[] = [];
-  /** Effects queued while it was clogged. */
+  /** Output that was queued while the member's traffic was held back. */
   outbox: GossipEffect[] = [];
   lastAccepted: StreamId = -1;
 
@@ -91,7 +93,7 @@ export class GossipWorld {
   delayMs: readonly [number, number];
   packets = 0;
   bytes = 0;
-  /** Called for every effect of every member before it is carried out. */
+  /** Called for every output (effect) of every member's gossip core, before it is carried out. */
   observe: ((member: WorldMember, effect: GossipEffect) => void) | undefined;
   onPacket: PacketWatch | undefined;
   /** Whether to fill {@link WorldMember.seen}. Long runs can turn this off. */

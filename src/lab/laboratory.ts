@@ -22,7 +22,7 @@ export interface Laboratory {
   recording(): Recording;
 }
 
-/** Schedules a session's actions, at whole milliseconds. */
+/** Schedules the user's recorded actions for replay, at whole milliseconds. */
 export class Timetable {
   readonly #actions: TimedAction[];
   readonly #session: Session;

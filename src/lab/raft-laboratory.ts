@@ -104,7 +104,7 @@ export class RaftLaboratory implements Laboratory {
   }
 
   act(act: Act): TimedAction {
-    // Run due actions first, as a replay would.
+    // Run the recorded actions that are due first, as a replay would.
     for (const action of this.#timetable.due(this.nowMs)) this.#perform(action);
     const action = this.#timetable.add(act, this.nowMs);
     this.#perform(action);
@@ -124,7 +124,7 @@ export class RaftLaboratory implements Laboratory {
       ...('from' in act ? [act.from, act.to] : []),
       ...('sides' in act ? act.sides.flat() : []),
     ];
-    // A shared link may name members that never existed.
+    // Actions can come from a shared URL, which may name members that never existed.
     if (named.some((name) => !names.includes(name))) return;
     if ('from' in act) this.#changeLink(act);
     else if ('member' in act) this.#performOnMember(act);

@@ -31,9 +31,9 @@ export interface Session {
   readonly actions: readonly TimedAction[];
 }
 
-/** The content of a shared link: a session and a position in it. */
+/** The content of a shared URL: a session and a playback position in it. */
 export interface SessionLink extends Session {
-  /** The active tour. */
+  /** The guided tour that is being shown. */
   readonly tour?: string;
   /** The playback position, as an event count. */
   readonly event?: number;
@@ -47,7 +47,7 @@ const eventMax = 10_000_000;
 const membersMax = { raft: 7, gossip: 100 } as const;
 const sidesMax = 10;
 
-/** Each action's arguments, in their order in a link. */
+/** Each action's arguments, in the order in which a shared URL lists them. */
 const fields = {
   kill: ['member'],
   start: ['member'],
@@ -69,8 +69,8 @@ const isName = (text: string): boolean => /^[a-z]\d{0,2}$/.test(text);
 const isShort = (text: string): boolean => /^[^\p{C}\p{Zl}\p{Zp}]{1,40}$/u.test(text);
 
 /**
- * Encodes a place as a short, readable URL fragment, without the `#`. Separator characters are
- * escaped within values.
+ * Encodes a session and playback position as a short, readable URL fragment, without the `#`.
+ * Separator characters are escaped within values.
  */
 export function encodeLink({ kind, seed, members, tour, event, actions }: SessionLink): string {
   const parts = [

@@ -47,7 +47,9 @@ export interface MemberMoment {
   readonly commands: readonly AppliedCommand[];
   /** The state machine's state, if recorded. */
   readonly state: string | undefined;
-  /** Values received by gossip, each with its sender, or undefined if it originated here. */
+  /**
+   * Values received by gossip, each with its sender, or undefined if it originated at this member.
+   */
   readonly heard: ReadonlyMap<string, string | undefined>;
   /** This member's view of the others. Absent members count as alive. */
   readonly believes: ReadonlyMap<string, (RumourFact & { type: 'believes' })['state']>;

@@ -35,7 +35,7 @@ export type Fact =
   | SaidFact
   | RumourFact;
 
-/** A process state change. A member's first one introduces it. */
+/** A change of a member's process state. The first such event adds the member to the recording. */
 export interface ProcessFact {
   readonly type: 'process';
   readonly member: string;
@@ -93,10 +93,10 @@ export interface AppliedFact {
   readonly type: 'applied';
   readonly member: string;
   readonly index: number;
-  /** Formatted as a call. */
+  /** The command, formatted as a function call. */
   readonly command: string;
   readonly answer: string;
-  /** The machine's state after it. */
+  /** The machine's state after the command. */
   readonly state?: string;
 }
 

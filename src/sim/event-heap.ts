@@ -11,7 +11,7 @@ import { assert } from '../base/assert.ts';
 /** The maximum number of pending events. More indicates a runaway scheduling loop. */
 export const eventsMax = 2 ** 22;
 
-/** The maximum number of events per world, which keeps tickets safe integers. */
+/** The maximum number of events per world, which keeps event ids (tickets) below 2^53. */
 export const sequenceMax = 2 ** 31;
 
 /** Scheduled events, each with an optional `Owner`. */
@@ -42,7 +42,7 @@ export class EventHeap<Owner> {
   }
 
   /**
-   * Schedules `action` at `time` ≥ 0, described by the constant `label`. Returns a ticket for
+   * Schedules `action` at `time` ≥ 0, described by the constant `label`. Returns an id for
    * {@link cancel}.
    */
   push(time: number, owner: Owner | null, label: string, action: () => void): EventTicket {

@@ -65,7 +65,7 @@ interface Link {
   cut: boolean;
   clogged: boolean;
   faults: Partial<LinkFaults> | null;
-  /** Deliveries that wait for the clog to end. */
+  /** Deliveries that are held back until the link is no longer clogged. */
   waiting: (() => void)[];
 }
 
@@ -100,7 +100,7 @@ export class SimNetwork {
     this.#faults = { ...healthyLink, ...faults };
   }
 
-  // Fault injection, for tests and fault schedules.
+  // The methods below inject faults, for tests and fault schedules.
 
   /** Changes the faults of all links. Overrides from {@link setLink} still apply. */
   setFaults(faults: Partial<LinkFaults>): void {
@@ -180,7 +180,7 @@ export class SimNetwork {
     return link === undefined || !(link.cut || link.clogged);
   }
 
-  // Operations for nodes and ports.
+  // The methods below are called by simulated nodes and their sockets.
 
   /** Allocates an unused IP address. */
   freshIp(): string {

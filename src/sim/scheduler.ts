@@ -78,7 +78,7 @@ export class Scheduler {
     return new SeededRandom(high * 2 ** 32 + low);
   }
 
-  /** Schedules an event `delayMs` ≥ 0 from now, described by the constant `label`. */
+  /** Schedules an event `delayMs` ≥ 0 from now, described in traces by `label`. */
   plan(delayMs: number, owner: Owner | null, label: string, action: () => void): EventTicket {
     return this.#heap.push(this.nowMs + delayMs, owner, label, action);
   }

@@ -94,13 +94,14 @@ export class SimClock implements Clock {
     const dueMs = this.monotonicMs() + delayMs;
     let ticket: EventTicket;
     const wait = (remainingMs: number): void => {
-      // Never zero: floating-point sums are inexact, and a timer must not fire early.
+      // The lateness is never zero, or floating-point rounding could make the timer fire early.
       const lateMs = timerLateMsMax * (0.1 + 0.9 * this.#random.fraction());
       ticket = this.#process.plan(remainingMs / this.#clocks.rate + lateMs, 'timer', fire);
     };
     const fire = (): void => {
       const remainingMs = dueMs - this.monotonicMs();
-      // The clock may have been slowed down meanwhile.
+      // The node's clock may have been slowed down meanwhile, in which case the timer is not due
+      // yet.
       if (remainingMs > 0) wait(remainingMs);
       else callback();
     };
@@ -116,7 +117,9 @@ export class SimClock implements Clock {
     this.#process.plan(delayMs, 'end of turn', this.#endTurn);
   }
 
-  /** One closure for all turns, because they make up nearly half of a run's events. */
+  /**
+   * One shared closure ends every event loop turn, because those are nearly half of a run's events.
+   */
   readonly #endTurn = (): void => {
     const turn = this.#turn;
     this.#turn = [];

@@ -49,7 +49,9 @@ export class SimFileNode {
   readonly inFlight = new Set<InFlightChange>();
   /** Pages that differ between `seen` and `durable` because of unsynced changes. */
   readonly #dirty = new Set<number>();
-  /** Pages shared only between `seen` and `durable`. */
+  /**
+   * Pages shared only by `seen` and `durable`, so that a durable write can update both in place.
+   */
   readonly #paired = new Map<number, Uint8Array>();
   /** How many handles are open. */
   handles = 0;
@@ -164,8 +166,8 @@ export class SimFileNode {
   }
 
   /**
-   * Prevents earlier unsynced writes from undoing a durable one. An overlapping write takes on the
-   * new bytes, as the page that holds both does. A fully covered write is dropped.
+   * Prevents earlier unsynced writes from undoing a durable one. An unsynced write that overlaps it
+   * is patched with the new bytes, as a real page cache would be. A fully covered write is dropped.
    */
   #supersede({ position, bytes }: Write): void {
     if (this.#resizes > 0) this.#syncSizeChanges();
@@ -219,7 +221,7 @@ export class SimFileNode {
     }
     if (change.kind !== 'size') return;
     this.#resizes++;
-    // Everything from the new end on may differ.
+    // After a size change, every page from the new end on may differ between `seen` and `durable`.
     const end = Math.max(this.seen.sizeBytes, this.durable.sizeBytes);
     const first = Math.floor(change.sizeBytes / pageBytes);
     for (let page = first; page * pageBytes < end; page++) this.#dirty.add(page);

@@ -77,7 +77,7 @@ export class SimVolume {
     for (const [, file] of this.#filesIn(this.#root, '')) this.#usedPages += file.seen.pageCount;
   }
 
-  // Fault injection, for tests and fault schedules.
+  // The methods below inject faults, for tests and fault schedules.
 
   /** Makes a future operation fail. */
   failNext(failure: PlannedFailure): void {
@@ -175,7 +175,7 @@ export class SimVolume {
     this.recount();
   }
 
-  // Operations for the disk port.
+  // The methods below are called by the simulated Disk.
 
   find(parts: readonly string[]): SimNodeOnDisk | undefined {
     let node: SimNodeOnDisk | undefined = this.#root;

@@ -49,7 +49,7 @@ export interface Limits {
   readonly limitMs: number;
 }
 
-/** The virtual time that may pass between promise drains when events are batched. */
+/** When events are batched, the most virtual time that passes before promise callbacks are run. */
 const drainIntervalMs = 0.2;
 
 /** Schedules a callback on the real event loop, after pending promise callbacks have run. */
@@ -59,7 +59,10 @@ const endOfRealTurn: EndOfRealTurn = globalThis.setImmediate ?? turnByMessage();
 /** In Node, schedules a callback after pending promise callbacks, within the same turn. */
 const afterPromises: EndOfRealTurn = globalThis.process?.nextTick ?? endOfRealTurn;
 
-/** How many promise drains run before yielding a real turn, so that timers and signals can fire. */
+/**
+ * How often promise callbacks are run before yielding to the real event loop for timers and
+ * signals.
+ */
 const drainsPerTurn = 64;
 let drainCount = 0;
 

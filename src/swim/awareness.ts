@@ -1,7 +1,7 @@
 /**
- * Lifeguard's local health (section IV-A of the paper): a member whose own probes fail without
- * its helpers' nacks, or who has to refute, is probably slow itself, and should give the others
- * more time rather than accuse them.
+ * Lifeguard's local health (section IV-A of the paper): a member is probably slow itself if its
+ * probes fail without nacks from the indirect probers, or if it has to refute a suspicion. It then
+ * gives others more time before suspecting them.
  *
  * Invariant: 0 ≤ score < max; 0 means healthy.
  */

@@ -124,7 +124,8 @@ export class BroadcastQueue {
         piecesLeft--;
       }
     }
-    // Promote after selecting, so that no message is picked twice for one packet.
+    // Raise the transmit counts only after selecting, so that no message is picked twice for a
+    // packet.
     for (const piece of taken) {
       piece.sends++;
       if (piece.sends >= limit) this.#forget(piece);

@@ -1,11 +1,10 @@
 /**
  * Network coordinates (Vivaldi: Dabek, Cox, Kaashoek, Morris, "A Decentralized Network Coordinate
- * System", SIGCOMM 2004, with the height of its section 5.4): every member keeps a point in a space
- * in which the distance of two points estimates the round trip between their members, so that it
- * is known without being measured. Three refinements, as Serf has them: the median of the last few
- * round trips of each member instead of the last; an adjustment by what was lately seen (Ledlie,
- * Gardner, Seltzer, NSDI 2007); and a slight pull towards the origin, so that the cluster as a
- * whole does not drift.
+ * System", SIGCOMM 2004, with the height of its section 5.4): each member has a point in a space
+ * where the distance between two points estimates their round-trip time without measuring it. As in
+ * Serf, there are three refinements: the median of a member's last few round trips replaces the
+ * latest; an offset corrects for recent errors (Ledlie, Gardner, Seltzer, NSDI 2007); and a slight
+ * pull towards the origin, so that the cluster as a whole does not drift.
  */
 import type { Random } from '../ports/random.ts';
 

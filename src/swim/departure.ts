@@ -81,7 +81,7 @@ export class Departure {
 
   /** Whether any other live member could receive a broadcast. */
   get #hasCompany(): boolean {
-    // After leaving, this member no longer counts as living.
+    // `living` includes this member, unless it has left.
     return this.#table.living > (this.#membership.hasLeft ? 0 : 1);
   }
 

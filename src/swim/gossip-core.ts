@@ -8,7 +8,7 @@
  *                              ┌─ SerfMembers   intents, status, reaping    Serf
  *     user messages ───────────┼─ UserEvents, Queries, InternalQueries      Serf
  *                              └─ Coordinates                               Vivaldi
- *     what is to be told ── BroadcastQueues ── Disseminator ── packets
+ *     pending broadcasts ── BroadcastQueues ── Disseminator ── packets
  *
  * See {@link file://./api.ts api} for what its driver must do.
  */

@@ -144,7 +144,8 @@ export class Membership {
     const record = this.#table.get(message.node);
     if (record === undefined || message.incarnation < record.incarnation) return;
     if (isGone(record)) {
-      // Leaving frees the name immediately, even if the member was first declared dead.
+      // Still record a leave by a member that was declared dead, because that frees its name
+      // immediately.
       if (message.from === message.node && record.state === 'dead') {
         record.incarnation = message.incarnation;
         this.#table.setState(record, 'left', this.#context.nowMs);
@@ -298,7 +299,7 @@ export class Membership {
       sameBytes(message.meta, self.meta) &&
       sameBytes(message.versions, self.versions);
     if (isOurs) return;
-    // The message is from a previous run of this member.
+    // This alive message is from a previous process with our name, so override it.
     this.#refute(message.incarnation);
   }
 
@@ -363,10 +364,10 @@ export class Membership {
     this.announce();
   }
 
-  /** Whether to treat another member's dead message as only a suspicion for now. */
+  /** Whether to treat another member's claim that a member is dead as only a suspicion for now. */
   #wantsSecondOpinion(record: MemberRecord, message: Omit<DeadMessage, 'type'>): boolean {
     if (!this.#context.settings.lifeguard.secondOpinion) return false;
-    // A member's own leave and our own verdict need no second opinion.
+    // Accept at once a member's own leave, and a death that we declared ourselves.
     if (message.from === message.node || message.from === this.self.name) return false;
     this.suspect(message);
     const { suspicion } = record;

@@ -13,7 +13,10 @@ import { encodeAlive, encodeDead, encodePing } from './wire/messages.ts';
 
 /** A live member responds within this many probe intervals, even if a packet or two is lost. */
 const answerIntervals = 2;
-/** After a takeover, gossip about the old address circulates for this many probe intervals. */
+/**
+ * After this member reclaims its name, gossip about its old address lasts this many probe
+ * intervals.
+ */
 const quietIntervals = 5;
 
 /** The callbacks that name conflict handling depends on. */
@@ -38,7 +41,7 @@ export class NameClaims {
   readonly #host: NameClaimsHost;
   #checking = false;
   #quietUntilMs = Number.NEGATIVE_INFINITY;
-  /** Until this time, other members may still have our previous run's address. */
+  /** Until this time, other members may still have the address of our previous process. */
   #farewellUntilMs = Number.NEGATIVE_INFINITY;
 
   constructor(parts: {
@@ -75,8 +78,9 @@ export class NameClaims {
   }
 
   /**
-   * Announces this member to `to`. Shortly after a takeover, first sends a leave for the previous
-   * run, because a member that still has the old address would reject the announcement.
+   * Announces this member to `to`. Shortly after reclaiming its name at a new address, it first
+   * sends a leave for the previous process, because a member that still has the old address would
+   * reject the announcement.
    */
   introduce(to: Address): void {
     const { nowMs, settings } = this.#context;
@@ -86,13 +90,15 @@ export class NameClaims {
     }
     const { name: node, incarnation } = this.#membership.self;
     this.#host.send(to, encodeDead({ incarnation: incarnation - 1, node, from: node }));
-    // Memberlist processes alive messages before dead ones, so the two must not arrive together.
+    // Delay the announcement: if it arrived with the leave, memberlist would process it first.
     this.#context.after(settings.gossipIntervalMs, () => {
       if (!this.#membership.hasLeft) this.#host.send(to, this.#membership.announcement());
     });
   }
 
-  /** Tells every member that the previous run left, then announces this one. */
+  /**
+   * Tells every member that the previous process with our name has left, then announces this one.
+   */
   #takeOver(claim: NameClaim): void {
     const { self } = this.#membership;
     const revived = Math.max(self.incarnation, claim.incarnation) + 1;

@@ -29,7 +29,7 @@ import {
 } from './wire/messages.ts';
 import { encodeCompound } from './wire/packet.ts';
 
-/** When an early nack is sent, as a share of the probe timeout. */
+/** When an indirect prober sends its nack with `earlyNack`, as a fraction of the probe timeout. */
 const earlyNackShare = 0.8;
 /** The maximum number of concurrent probes on behalf of other members. Further ones are dropped. */
 const relaysMax = 1_024;
@@ -173,7 +173,8 @@ export class Prober {
   }
 
   #tick(): void {
-    // A failing probe takes the whole interval, or several if local health is poor.
+    // Skip this interval if a probe is still running: a failing one can take several if we are
+    // slow.
     if (this.#probe !== undefined) return;
     const { nowMs, settings } = this.#context;
     const record = this.#table.nextToProbe(
@@ -264,7 +265,9 @@ export class Prober {
     this.#membership.suspect({ incarnation, node: name, from: this.#source.name });
   }
 
-  /** Updates local health. If indirect probers do not respond, our own network is suspect. */
+  /**
+   * Updates local health. If indirect probers do not respond either, the problem is probably ours.
+   */
   #judgeOurselves(probe: Probe): void {
     const score = () => {
       this.#late = undefined;

@@ -28,7 +28,7 @@ import {
   responseFlags,
 } from './wire/serf-messages.ts';
 
-/** More relays than this would not improve delivery. */
+/** The most members that relay one response. More would not improve delivery. */
 const relayFactorMax = 5;
 
 /** An outgoing query. */

@@ -28,13 +28,13 @@ interface SerfMember {
   leavingSinceMs: number;
   /** Whether to remove the member as soon as it is gone. */
   prune: boolean;
-  /** The member left but has since sent a join intent. SWIM will soon report it alive. */
+  /** Whether the member left but has since announced a new join. SWIM will soon report it alive. */
   returning: boolean;
   /** The cached public view, valid until the member changes. */
   snapshot: Member | undefined;
 }
 
-/** An intent for a member that is not known yet. */
+/** A join or leave announcement (an intent) for a member that is not known yet. */
 interface EarlyIntent {
   readonly type: 'join' | 'leave';
   readonly lamportTime: number;
@@ -158,7 +158,7 @@ export class SerfMembers {
       // A member that is still leaving is pruned once it is gone.
       if (member.status === 'left') {
         this.#erase(member);
-        // The intent is still circulating. Record it so that we do not rebroadcast it.
+        // The leave intent is still being gossiped. Remember it, so that we do not rebroadcast it.
         this.#keepEarly('leave', intent.node, intent.lamportTime);
       } else member.prune = true;
     }
@@ -198,7 +198,8 @@ export class SerfMembers {
     const leftMembers: string[] = [];
     for (const [name, member] of this.#members) {
       statusTimes.set(name, member.statusTime);
-      // Omit returning members: a peer that saw the join would take this for a newer leave.
+      // Omit members that are rejoining: a peer that saw the join would take this for a newer
+      // leave.
       if (member.status === 'left' && !member.returning) leftMembers.push(name);
     }
     return { statusTimes, leftMembers };
@@ -275,8 +276,8 @@ export class SerfMembers {
     const known = this.#earlyIntents.get(node);
     if (known !== undefined && lamportTime <= known.lamportTime) return false;
     if (known === undefined && this.#earlyIntents.size >= this.#context.settings.recentIntentsMax) {
-      // Do not evict another intent: it would count as new when it came back, and two members could
-      // rebroadcast it to each other forever.
+      // The buffer is full, so drop this intent. An evicted one would count as new when it came
+      // back, and two members could rebroadcast it to each other forever.
       this.#context.count('intents-full');
       return false;
     }
@@ -296,7 +297,7 @@ export class SerfMembers {
 
 function snapshotOf(member: SerfMember): Member {
   const { record, status } = member;
-  // The incarnation can increase without this layer being notified.
+  // Rebuild the cached view if SWIM has raised the incarnation, which it does without notifying us.
   if (member.snapshot?.incarnation !== record.incarnation) {
     member.snapshot = {
       name: record.name,

@@ -39,7 +39,8 @@ export class Suspicions {
     const members = this.#table.living;
     const { suspicionMult, probeIntervalMs, suspicionMaxTimeoutMult, lifeguard } = settings;
     const minMs = suspicionMinMs(suspicionMult, members, probeIntervalMs);
-    // If the cluster is too small to confirm, expect no confirmations: they would only add delay.
+    // If the cluster has too few members to confirm, expect no confirmations: waiting only adds
+    // delay.
     const expected = Math.max(0, suspicionMult - 2);
     const possible = lifeguard.dogpile && members - 2 >= expected;
     record.suspicion = new Suspicion({

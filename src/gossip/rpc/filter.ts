@@ -1,6 +1,4 @@
-/**
- * Filters of Serf's agent RPC: which events a stream is for, and which members a list is for.
- */
+/** Filters of Serf's agent RPC, which select the events of a stream and the members of a list. */
 import { QuorateError } from '../../base/errors.ts';
 import type { Pattern, Patterns } from '../../ports/patterns.ts';
 import type { Member } from '../../swim/api.ts';

@@ -47,7 +47,10 @@ export interface RpcServer {
 export function serveRpc(options: RpcServerOptions): Promise<RpcServer> {
   const { crypto, authKey } = options;
   const open = new Set<Stream>();
-  /** Serf's client may report an error if the end of the stream arrives with the response to `leave`. */
+  /**
+   * Connections that sent `leave`. Shutdown lets the client close them, because Serf's client may
+   * report an error if the end of the stream arrives together with the response.
+   */
   const leaving = new WeakSet<Stream>();
   let emptied = (): void => {};
   const checkAuthKey =

@@ -9,7 +9,7 @@
 import { type Entry, type EntryKey, encodeEntry } from './entry.ts';
 import { deltaOverheadBytes } from './message.ts';
 
-/** The maximum number of entries per delta, so that the count fits in one byte. */
+/** The maximum number of entries in one `delta` message, so that the count fits in one byte. */
 const entriesPerDeltaMax = 127;
 
 interface Broadcast {
@@ -30,7 +30,7 @@ export class Broadcasts {
   /** Queues `entry`, replacing any older entry with the same key. */
   add(entry: Entry): void {
     const id = idOf(entry);
-    // Delete first, so that the entry moves to the end, where the scan below finds it on a tie.
+    // Delete first to move the entry to the end of the map: that order breaks ties in `take`.
     this.#queue.delete(id);
     this.#queue.set(id, { entry, bytes: encodeEntry(entry).length, sends: 0 });
   }

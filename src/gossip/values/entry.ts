@@ -1,11 +1,10 @@
 /**
  * Entries: one shared value, or the tombstone of one, with the stamp of its last write.
  *
- * Of two entries under one key the greater wins, by {@link compareEntries}: a total order on what
- * an entry says, so that merging is commutative, associative and idempotent, and every member ends
- * with the same winner whatever the order, number and loss of messages. Stamps decide; only two
- * writers of one name (or one that lost its clock) can produce equal stamps, and then the content
- * decides.
+ * Of two entries with the same key, the greater by {@link compareEntries} wins. That is a total
+ * order, so merging is commutative, associative and idempotent, and all members converge despite
+ * reordered, repeated or lost messages. Timestamps are compared first, then content. Timestamps are
+ * equal only if two writers share a name, or one writer lost its clock state.
  */
 
 import { type ByteReader, ByteWriter } from '../../base/binary.ts';
@@ -92,7 +91,7 @@ export function readStamp(reader: ByteReader): Stamp {
 function readText(reader: ByteReader, bytesMax: number, what: string): string {
   const before = reader.remaining;
   const text = reader.text();
-  // The length itself takes at most two bytes below these limits.
+  // The bytes read include the length prefix, which takes at most two bytes for a valid string.
   if (before - reader.remaining > bytesMax + 2) {
     throw new QuorateError('malformed-message', `a ${what} is longer than ${bytesMax} bytes`);
   }

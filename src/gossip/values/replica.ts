@@ -34,7 +34,7 @@ export interface ReplicaOptions extends StoreLimits {
   readonly random: Random;
   /** The wall clock, in milliseconds since 1970. */
   readonly wallMs: () => number;
-  /** How far ahead of this member's clock an entry's stamp may be, in milliseconds. */
+  /** How far ahead of this member's clock an entry's timestamp may be, in milliseconds. */
   readonly driftMaxMs: number;
   /** The largest message that goes into a packet; larger ones need a stream. */
   readonly packetBytesMax: number;
@@ -46,7 +46,10 @@ export interface ReplicaOptions extends StoreLimits {
   readonly peers: () => readonly string[];
   /** Called for every local or remote change, after it is stored. */
   readonly onChange: (entry: Entry, previous: Entry | undefined) => void;
-  /** Called once this member has everything that `peer` had. */
+  /**
+   * Called when anti-entropy with `peer` is complete, so this member has everything that `peer`
+   * had.
+   */
   readonly onCompared: (peer: string) => void;
 }
 
@@ -60,7 +63,7 @@ export interface Outgoing {
 export interface ReplicaCounts {
   /** Messages that could not be decoded. */
   malformed: number;
-  /** Entries rejected because their stamp is too far ahead. */
+  /** Entries rejected because their timestamp is too far ahead of the local clock. */
   fromTheFuture: number;
   /** Entries rejected because the store is full. */
   overLimit: number;
@@ -73,7 +76,7 @@ export class ValuesReplica {
   readonly #options: ReplicaOptions;
   readonly #clock: HybridClock;
   readonly #broadcasts = new Broadcasts();
-  /** The round of the last comparison that this member started. */
+  /** The id of the last anti-entropy round that this member started. */
   #round: number;
 
   constructor(options: ReplicaOptions) {
@@ -84,7 +87,7 @@ export class ValuesReplica {
       wallMs: options.wallMs,
       driftMaxMs: options.driftMaxMs,
     });
-    // Start at a random round, so that a response to a previous run is not mistaken for ours.
+    // Start at a random round id, so that a late response to a previous process does not match.
     this.#round = options.random.uint32();
   }
 
@@ -211,7 +214,8 @@ export class ValuesReplica {
       const their = theirs.get(id);
       theirs.delete(id);
       const order = their === undefined ? 1 : compareStamps(entry.stamp, their.stamp);
-      // Different entries rarely have equal stamps. Both sides then send, and pick the same winner.
+      // In the rare case that different entries have equal timestamps, each side sends its own, and
+      // both pick the same winner.
       const torn = order === 0 && their?.hash !== this.store.hashOf(entry);
       if (order > 0 || torn) entries.push(entry);
       if (order < 0 || torn) wanted.push({ collection: entry.collection, key: entry.key });

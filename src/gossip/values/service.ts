@@ -35,7 +35,7 @@ const pullTimeoutMs = 1_000;
 
 const reapIntervalMs = 60_000;
 
-/** Roughly the maximum number of members that start anti-entropy with a new member. */
+/** Roughly how many members start anti-entropy with a member that has just joined. */
 const greetersMax = 3;
 
 /** Drives the replication of shared values. */
@@ -47,7 +47,7 @@ export class ValuesService {
   #compareTimer: Cancel | undefined;
   #reapTimer: Cancel | undefined;
   #closed = false;
-  /** Callbacks waiting for a comparison with a member to finish. */
+  /** Callbacks waiting for an anti-entropy round with a member to finish. */
   readonly #pulls = new Set<(peer: string) => void>();
   #warned: ReplicaCounts = { malformed: 0, fromTheFuture: 0, overLimit: 0 };
 
@@ -180,7 +180,7 @@ export class ValuesService {
     for (const outgoing of messages) this.#options.send(outgoing);
   }
 
-  /** Warns about rejections only when their count doubles, to avoid flooding the log. */
+  /** Warns about rejected entries only when their count doubles, to avoid flooding the log. */
   #warn(counts: ReplicaCounts): void {
     const meanings = {
       malformed: 'could not decode shared value messages',

@@ -1,5 +1,5 @@
 /**
- * The store of shared values on one member: of every key the greatest entry seen so far.
+ * One member's table of shared values. It holds the winning entry seen so far for each key.
  *
  * A delete leaves a tombstone, because a key that is merely gone would be brought back by the next
  * member that still holds it. Tombstones are reaped when they are `tombstoneMs` old; by then gossip
@@ -10,9 +10,9 @@
  * bucket keeps the exclusive-or of the hashes of its entries. Tombstones due to be reaped are left
  * out, so that a member that has already reaped them and one that has not agree.
  *
- * Bounds: `entriesMax` and `bytesMax` hold strictly for writes of this member. What others wrote
- * within their own bounds is taken up to a quarter beyond, so that concurrent writes near the limit
- * still converge; what exceeds even that is refused and counted.
+ * `entriesMax` and `bytesMax` are strict limits for local writes. Remote writes may exceed them by
+ * a quarter, so that concurrent writes near the limit still converge. Beyond that, they are
+ * rejected and counted.
  */
 import { QuorateError } from '../../base/errors.ts';
 import { compareEntries, type Entry, type EntryKey, encodeEntry, hashBytes } from './entry.ts';
@@ -48,7 +48,7 @@ interface Stored {
 export class ValueTable {
   readonly #limits: StoreLimits;
   readonly #collections = new Map<string, Map<string, Stored>>();
-  /** Two halves for each bucket: the exclusive-or of its entries' hashes. */
+  /** For each bucket, the XOR of its entries' 64-bit hashes, stored as two 32-bit halves. */
   readonly #hashes = new Uint32Array(bucketCount * 2);
   #entryCount = 0;
   #byteCount = 0;
@@ -135,11 +135,10 @@ export class ValueTable {
     return reaped;
   }
 
-  /** The hashes of all buckets at `nowMs`, two halves each. */
+  /** The 64-bit hashes of all buckets at `nowMs`, each as two 32-bit halves. */
   bucketHashes(nowMs: number): Uint32Array {
     const hashes = this.#hashes.slice();
-    // Exclude expired tombstones. Few await reaping, since sweeps are frequent relative to their
-    // age.
+    // Remove expired tombstones from the hashes. There are few, because they are reaped frequently.
     for (const collection of this.#collections.values()) {
       for (const stored of collection.values()) {
         if (this.#isExpired(stored.entry, nowMs)) toggle(hashes, stored);

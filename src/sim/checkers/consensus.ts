@@ -36,7 +36,7 @@ interface Committed {
 interface GroupInfo {
   /** The leader of each term. */
   readonly leaders: Map<number, string>;
-  /** The Raft state of the most recently elected leader. If that has crashed, its last state. */
+  /** The Raft state of the most recently elected leader, or its last state if it has crashed. */
   latestLeader: Core | undefined;
   /** Committed entries by index, except those that were compacted before the checker saw them. */
   readonly committed: Map<number, Committed>;
@@ -275,7 +275,7 @@ export class ConsensusChecker {
     const { acknowledged } = this.#groupInfo(replica.id);
     const has = (voter: MemberId): boolean => {
       if (voter === id) return ledger.lastIndex(replica.id) >= index;
-      // Use what it acknowledged in this term, even if it has since moved to a later one.
+      // Use what the voter acknowledged in this term, even if it has since moved to a later one.
       return (acknowledged.get(voter)?.get(term) ?? 0) >= index;
     };
     const decided = [before, configuration].some((each) => majorities(each, has));
@@ -308,7 +308,7 @@ export class ConsensusChecker {
     if (log.committed <= info.highestCommit) return;
     info.highestCommit = log.committed;
     const last = info.commitsByTerm.at(-1);
-    // A commit is always observed first on the leader that made it.
+    // A commit is always observed first on the leader that made it, so this is the commit's term.
     if (last !== undefined && last.term >= core.term) last.index = log.committed;
     else info.commitsByTerm.push({ term: core.term, index: log.committed });
   }
@@ -410,7 +410,7 @@ export class ConsensusChecker {
 
 /** Whether a follower's entry at the acknowledged index differs from the leader's. */
 function entriesDiffer(follower: Core, leader: Core, { term, index }: AppendReply): boolean {
-  // Either may have moved to a later term since, and truncated its log.
+  // Compare only within the term: either member may have moved on since, and truncated its log.
   if (follower.term !== term || leader.term !== term || leader.role !== 'leader') return false;
   const [own, expected] = [follower.log.term(index), leader.log.term(index)];
   return own !== undefined && expected !== undefined && own !== expected;

@@ -50,7 +50,7 @@ export class DurableLedger {
   tooEarly(group: number, message: Message): string | undefined {
     const { lastIndex, lastTerm, term, vote } = this.#group(group);
     if (message.type === 'append-reply' && !message.rejected && message.index > lastIndex) {
-      // A later leader has replaced the acknowledged entry since, and it was never committed.
+      // The acknowledged entry is missing only because a later leader has since replaced it.
       if (lastTerm > message.term) return undefined;
       return `acknowledged entry ${message.index}, but the durable log ends at ${lastIndex}`;
     }
@@ -90,7 +90,7 @@ export class DurableLedger {
   }
 
   #watchFile(file: DiskFile, isVotes: boolean): DiskFile {
-    /** Written, not yet synced. */
+    /** The buffers that were written but not yet synced. */
     let written: Uint8Array[] = [];
     const markDurable = (bytes: Uint8Array): void =>
       isVotes ? this.#readVotes(bytes) : this.#readBatch(bytes);

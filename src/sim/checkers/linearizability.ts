@@ -63,12 +63,14 @@ export function checkLinearizable<State, Input, Output>(
 /** A backtracking stack frame: an operation that was linearized, and how to undo that. */
 interface Taken<State> {
   readonly operation: number;
-  /** The previous state, and the unknown outcomes that it depends on. */
+  /** The previous model state, and the operations of unknown outcome that it depends on. */
   readonly state: State;
   readonly slots: Slots;
   /** The operation is read-only, so taking it early is always safe and needs no backtracking. */
   readonly forced: boolean;
-  /** The remaining alternatives, if the operation needed unknown outcomes before it. */
+  /**
+   * The untried alternatives, if operations of unknown outcome had to be placed before this one.
+   */
   readonly alternatives: Iterator<Candidate<State>> | undefined;
 }
 
@@ -83,7 +85,7 @@ class Search<State, Input, Output> {
   readonly #head: number;
   /** One bit per linearized operation. */
   readonly #done: Uint32Array;
-  /** Where {@link #doneKey} starts scanning {@link #done} for a word that is not all ones. */
+  /** How many leading words of {@link #done} were all ones at the last {@link #doneKey} call. */
   #fullWords = 0;
   /** The highest index of any operation that has been linearized, even if it was undone. */
   #highest = 0;
@@ -148,7 +150,8 @@ class Search<State, Input, Output> {
       if (alternatives === undefined && node % 2 === 0) {
         const { input, output } = operations[operation]!;
         const after = this.#model.step(state, input, output);
-        // If the operation is taken, the search restarts at the head of the list.
+        // Try the next node. If this operation is linearized, the search restarts at the head
+        // instead.
         node = this.#next[node]!;
         if (after !== undefined) take({ operation, state: after, slots });
         continue;

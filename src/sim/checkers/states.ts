@@ -19,7 +19,10 @@ import type { Findings } from './findings.ts';
 
 /** The result of an entry on the first replica that applied it. */
 interface Applied extends AppliedCommand {
-  /** The state hash afterwards. Without `hash()`, a periodic hash of the snapshot. */
+  /**
+   * The state hash after the entry. For a machine without `hash()`, a periodic hash of its
+   * snapshot.
+   */
   readonly hash: number | undefined;
   readonly by: string;
 }
@@ -33,7 +36,7 @@ function tagged(outcome: Outcome, index: number): TaggedOutcome {
   const copy: TaggedOutcome = outcome.ok
     ? { ok: true, value: outcome.value }
     : { ok: false, error: outcome.error };
-  // Assigned separately: a literal with a computed key is much slower to create.
+  // Set the property after copying, because a literal with a computed key is much slower to create.
   copy[appliedAt] = index;
   return copy;
 }
@@ -88,7 +91,7 @@ export class StateChecker {
           }
           last = index;
           const known = applied.get(index);
-          // Keep the first copy for the final replay.
+          // Copy the command the first time that any replica applies it, for the final replay.
           const stored = known === undefined ? command.slice() : command;
           const outcome = tagged(machine.apply(command, context), index);
           if (!outcome.ok) this.#reportRuntimeError(name, context, command, outcome.error);
@@ -125,7 +128,7 @@ export class StateChecker {
     command: Uint8Array,
     error: Error,
   ): void {
-    // A typed machine wraps an error in a refusal with the same message and the error as its cause.
+    // Unwrap: a typed machine wraps a thrown error in a `Refusal` that has the same message.
     const cause = error instanceof Refusal && isRuntimeError(error.cause) ? error.cause : undefined;
     const thrown = cause?.message === error.message ? cause : error;
     if (!isRuntimeError(thrown)) return;

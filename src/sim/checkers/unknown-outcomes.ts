@@ -10,7 +10,9 @@
  */
 import type { Model, Observed } from './model.ts';
 
-/** Slots filled by operations with unknown outcomes. Immutable. */
+/**
+ * The positions in a linearization (slots) that operations of unknown outcome must fill. Immutable.
+ */
 export interface Slots {
   /** Each slot's candidate operations, as a bitset. */
   readonly candidateSets: readonly bigint[];
@@ -35,11 +37,13 @@ export type Known<Input, Output> = Observed<Input, Output> & { readonly operatio
 
 /** The next operations with known outcomes that are not yet linearized. */
 export interface Ahead<Input, Output> {
-  /** Those that can be linearized now: they were called before the first return. */
+  /**
+   * The operations that can be linearized now: those called before the earliest remaining return.
+   */
   readonly pending: readonly Known<Input, Output>[];
-  /** Some of those that follow. */
+  /** Some of the operations that were called after the earliest remaining return. */
   readonly later: readonly Known<Input, Output>[];
-  /** The time of the first return. */
+  /** The time of the earliest return among the remaining operations. */
   readonly end: number;
 }
 
@@ -140,7 +144,10 @@ export class UnknownOutcomes<State, Input, Output> {
     return [...found.values()].flat();
   }
 
-  /** Whether the remaining unknowns can enable a pending operation, with none made impossible. */
+  /**
+   * Whether the unused operations of unknown outcome can make a pending operation legal, without
+   * making any upcoming one impossible.
+   */
   #isPromising(
     state: State,
     { candidateSets }: Slots,
@@ -191,7 +198,9 @@ function differences(a: readonly bigint[], b: readonly bigint[], from: number): 
   return found;
 }
 
-/** Adds a slot. Returns undefined if no matching then fills all slots. */
+/**
+ * Adds a slot. Returns undefined if the slots then cannot all be filled with distinct operations.
+ */
 function addSlot(
   { candidateSets, chosen, used }: Slots,
   bits: bigint,

@@ -19,7 +19,7 @@ interface InFlightMessage {
   readonly from: string;
   readonly to: string;
   readonly text: string;
-  /** When it counts as lost. */
+  /** The time at which the message counts as lost if it has not arrived. */
   dueMs: number;
 }
 
@@ -51,7 +51,7 @@ export class MessageWatch {
     const { notes } = messages;
     const send = messages.send.bind(messages);
     messages.send = (replica, message) => {
-      // An append without entries is deferred and may never be sent.
+      // Skip an append without entries: the engine defers it, and may never send it.
       const isEmptyAppend = message.type === 'append' && message.entries.length === 0;
       if (!isEmptyAppend && isWatched(replica.id)) this.#sent(message);
       send(replica, message);
@@ -79,7 +79,7 @@ export class MessageWatch {
     const { world, add } = this.#init;
     for (const pending of this.#inFlight) {
       if (pending.dueMs > world.nowMs) continue;
-      // The message is buffered for a paused process.
+      // The message is not lost, only buffered for a paused process.
       if (world.node(pending.to).process?.paused === true) continue;
       this.#inFlight.delete(pending);
       add({ type: 'lost', message: pending.message }, pending.dueMs);

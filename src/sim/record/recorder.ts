@@ -66,7 +66,7 @@ export class Recorder {
   }
 
   recordStoryEvent({ who, kind, text }: StoryEvent): void {
-    // Omit the system group's elections: only the application's group is shown.
+    // Omit elections of the internal membership group (0): only the application's group is shown.
     if (kind === 'leader' && text.includes('group 0')) return;
     this.add({ type: 'said', kind, text, ...(who === undefined ? {} : { member: who }) });
     if (kind === 'violation' && this.#options.untilViolation) this.#stopped = true;
@@ -97,7 +97,7 @@ export class Recorder {
     const text = describer.command === undefined ? shownBytes(command) : describer.command(command);
     if (text === undefined) return;
     const answer = outcome.ok ? shownValue(outcome.value) : `refused: ${outcome.error.message}`;
-    // State in an on-disk store is not available here.
+    // A state that is stored on disk cannot be read here, so it is not recorded.
     const state = machine.kept === undefined ? describer.state?.(machine) : undefined;
     this.add({
       type: 'applied',

@@ -29,7 +29,7 @@ export function kindOf(seed: number | undefined): RegisterKind {
   const isVersioned = false;
   if (seed === undefined) return { isOnDisk: false, hasSessions: false, isVersioned };
   const random = new SeededRandom(seed);
-  // Skip the first fork, which generates the run's plan.
+  // Skip the first derived generator, which the run's fault schedule uses.
   random.fork();
   const draws = random.fork();
   return { isOnDisk: draws.below(2) === 0, hasSessions: draws.below(2) === 0, isVersioned };

@@ -20,9 +20,9 @@ const groupName = 'registers';
 const keyCount = 5;
 /** How many consecutive attempts a client makes before it moves on. */
 const attemptsMax = 4;
-/** One step in this many retries a pending change of any client. */
+/** One client step in this many retries a pending write of any client. */
 const stepsPerRetry = 6;
-/** Short enough that some outcomes are unknown. */
+/** The timeout of requests in a session. It is short, so that some outcomes stay unknown. */
 const sessionTimeoutMs = 500;
 
 /** The application under test with its checks, and what its clients have seen so far. */
@@ -32,15 +32,18 @@ export interface RegisterRun {
   readonly sessions: SessionChanges;
 }
 
-/** Creates the workload for one run of a plan: the seed's variant, versioned if it has upgrades. */
+/**
+ * Creates the workload for one run of a fault schedule. The seed picks the kind of registers, which
+ * have two versions if the schedule includes upgrades.
+ */
 export function registerRunFor({ seed, faults }: Pick<Plan, 'seed' | 'faults'>): RegisterRun {
   const isVersioned = faults.some(({ kind }) => kind === 'rolling-upgrade');
   return registerRun(seed, { ...kindOf(seed), isVersioned });
 }
 
 /**
- * Creates the workload for one run: the seed's variant or, without a seed, in memory and without
- * sessions.
+ * Creates the workload for one run. The seed picks the kind of registers; without one, they are in
+ * memory and use no sessions.
  */
 export function registerRun(seed?: number, kind: RegisterKind = kindOf(seed)): RegisterRun {
   const clients = new RegisterClients();

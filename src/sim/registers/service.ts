@@ -5,7 +5,7 @@ import type { Register, RegisterChange } from './registers.ts';
 /** A group of registers, in memory or on disk. */
 export interface RegisterService {
   change(change: RegisterChange, options?: ProposeOptions): Promise<Register>;
-  /** Linearizable. */
+  /** Reads a register, linearizably. */
   read(key: string): Promise<Register>;
   /** How often each change that has an id took effect, in this member's own state. */
   effects(): Iterable<readonly [id: string, count: number]>;

@@ -88,7 +88,7 @@ export class SessionChanges {
     const hadNoEffect = change.attempts === 0 && !this.#responses.has(change.id);
     if (!hadNoEffect) return false;
     this.#pending.delete(change);
-    // Sequences have no gaps, so the next change reuses the number of one that had no effect.
+    // Session sequence numbers must have no gaps, so the next change reuses this one's number.
     const { client } = change.operation;
     if (this.#sequences.get(client) === change.session.sequence) {
       this.#sequences.set(client, change.session.sequence - 1);

@@ -68,7 +68,10 @@ function reportedPositions(
   return new Set(positions);
 }
 
-/** The position of the command from which the user's check keeps failing, if it ever passed. */
+/**
+ * The position of the first command after which the user's check never passes again. Undefined if
+ * it never passed, or still passes at the end.
+ */
 export function firstBreaking(
   applied: readonly AppliedCommand[],
   { fresh, check }: MachineDescriber,

@@ -2,9 +2,9 @@
  * The `clone` fault: a copy of a running member's disk starts on another machine. The peers must
  * reject it and keep the original.
  *
- * A peer that has lost the original cannot tell a copy from a restart, and Raft guarantees nothing
- * then. So a copy that is admitted is crashed before it receives anything, and its admission is a
- * finding only if no other kind of fault has happened.
+ * A peer that has lost contact with the original cannot tell a copy from a restart, and Raft
+ * guarantees nothing then. So a copy that is admitted is crashed before it receives anything, and
+ * its admission is a finding only if no other kind of fault has happened.
  */
 import { QuorateError } from '../../base/errors.ts';
 import type { Member } from '../../member/member.ts';
@@ -14,7 +14,7 @@ import { port, type SimCluster, tuning } from './cluster.ts';
 import type { PlannedFault } from './plan.ts';
 import type { FaultContext } from './repairs.ts';
 
-/** The time within which a copy must have stopped. */
+/** The time within which a clone of a member must have been rejected and stopped. */
 const rejectionMsMax = 5_000;
 
 export function startClone(context: FaultContext, name: string, fault: PlannedFault): boolean {
@@ -63,7 +63,7 @@ function isConnectedToAll(cluster: SimCluster<unknown>, name: string): boolean {
   return others.every((other) => cluster.running(other)?.engine.peers.isUp(id));
 }
 
-/** Checks before each network event of the copy whether a peer has admitted it. */
+/** Checks, before each network event of the cloned member, whether a peer has admitted it. */
 function onAdmission(cluster: SimCluster<unknown>, copy: Member, admitted: () => void): void {
   const { peers, self } = copy.engine;
   const session = peers.sessionOf(self);

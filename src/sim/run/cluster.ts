@@ -119,7 +119,7 @@ export class SimCluster<Service> {
   readonly names: string[] = [];
   /** The ids of members, by name, once they are known. */
   readonly ids = new Map<string, number>();
-  /** Members that were or will be removed. They are not restarted. */
+  /** Members that were or will be removed from the cluster. They are not restarted. */
   readonly gone = new Set<string>();
   /** Members that run the second version of the application from their next start on. */
   readonly upgraded = new Set<string>();
@@ -182,7 +182,7 @@ export class SimCluster<Service> {
   nameOf(id: number): string {
     const known = this.#nameOfId.get(id);
     if (known !== undefined) return known;
-    // Peers learn a joining member's id before it does.
+    // The member may still be joining, and its peers learn its id before it does.
     for (const { engine } of this.#incarnations.values()) {
       const found = engine?.system.state.members.find((member) => member.id === id);
       if (found !== undefined) return found.name;
@@ -332,7 +332,7 @@ export class SimCluster<Service> {
         member,
         incarnation: this.checkers.consensus.begin(name, number, ledger),
         checkers: this.checkers,
-        // A member whose group failed to open keeps running and voting.
+        // Follow the process, not the application: a member whose group failed to open still votes.
         alive: () => node.running && node.starts === number,
         nowMs: () => this.world.nowMs,
         settled: () => this.world.settleSoon(),

@@ -12,11 +12,11 @@ import type { FaultContext } from './repairs.ts';
 
 type InjectFault = (context: FaultContext, name: string, fault: PlannedFault) => boolean;
 
-/** The maximum number of port calls (clock, disk, network) before a scheduled crash. */
+/** A scheduled crash happens within this many of the process's clock, disk and network calls. */
 const crashCallsMax = 400;
 /**
- * The size of the log's tail, which is never corrupted: there may be no later data yet to prove
- * that it was durable.
+ * How many bytes at the log's end are never corrupted. Recovery treats damage there as a torn
+ * write, because no later data proves that those bytes were durable.
  */
 const protectedTailBytes = 4096;
 /** The maximum cluster size. */
@@ -71,7 +71,7 @@ export const kinds: Readonly<Record<FaultKind, InjectFault>> = {
   },
   partition(context, name, { dice, forMs }) {
     const { cluster } = context;
-    // The target's side has at least one member, and at most half of them.
+    // The target's side of the partition has at least one member, and at most half of all members.
     const others = cluster.present.filter((each) => each !== name);
     const extra = below(dice[0], Math.max(1, Math.floor(cluster.present.length / 2)));
     const side = [name, ...others.slice(0, extra)];
@@ -115,7 +115,7 @@ export const kinds: Readonly<Record<FaultKind, InjectFault>> = {
     return true;
   },
   'half-open'(context, name, { dice }) {
-    // One side still holds connections that the other has dropped.
+    // Leave one side holding connections that the other has dropped.
     const other = otherThan(context, name, dice[0]);
     const { network } = context.cluster.world;
     context.record(
@@ -212,7 +212,7 @@ export const kinds: Readonly<Record<FaultKind, InjectFault>> = {
     context.record(`a bit flips in ${path} on ${name}, at byte ${Math.floor(bit / 8)}`, name);
     volume.flipBit(path, bit);
     context.later(forMs / 4, `start ${name}`, () => cluster.restart(name));
-    // Replace it whether or not it recovers, because its data cannot be trusted.
+    // Replace the member whether or not it recovers, because its data cannot be trusted.
     cluster.world.after(forMs / 4 + 1_000, `replace ${name}`, () => repairs.replace(name));
     return true;
   },
@@ -226,7 +226,7 @@ export const kinds: Readonly<Record<FaultKind, InjectFault>> = {
     cluster.excuseDisk(name);
     cluster.checkers.consensus.exemptFromDurability.add(name);
     volume.faults = { ...healthyDisk, misdirectedWriteChance: 0.02 + 0.3 * dice[0] };
-    // Acknowledged writes may be lost, so it must not restart with this disk.
+    // Acknowledged writes may be lost, so the member must not restart with this disk.
     cluster.world.after(Math.min(forMs, 1_000), `replace ${name}`, () => {
       cluster.crash(name, 'lost');
       repairs.replace(name);
@@ -335,7 +335,7 @@ export const kinds: Readonly<Record<FaultKind, InjectFault>> = {
       if (group === undefined) continue;
       const deadlineMs = member.nowMs() + 1_000;
       const request = { type: 'transfer-leadership', group: id, target: 0, deadlineMs } as const;
-      // The result is ignored.
+      // Request the transfer, and ignore whether it succeeds.
       const transfer = member.requests.ask(
         {},
         (ticket) => member.dispatch({ ...request, ticket }),
@@ -374,7 +374,7 @@ function healLater({ cluster, later, record }: FaultContext, delayMs: number): v
   });
 }
 
-/** The leader of group 1 with the highest term. */
+/** The leader of the application's group (id 1) that has the highest term. */
 export function leaderOf({ cluster }: Pick<FaultContext, 'cluster'>): string | undefined {
   const leading = cluster.present.flatMap((name) => {
     const core = cluster.running(name)?.engine.replica(1)?.raft.core;

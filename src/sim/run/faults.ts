@@ -1,5 +1,5 @@
 /**
- * Carries out a plan: starts and ends each fault at its time, and finally heals everything.
+ * Carries out a fault schedule: starts and ends each fault on time, and finally heals everything.
  */
 import { healthyDisk } from '../disk-faults.ts';
 import { healthyLink } from '../network.ts';

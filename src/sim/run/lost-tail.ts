@@ -1,7 +1,8 @@
 /**
- * A fault that destroys a synced range of a member's log, which later data proves was durable. The
- * member restarts with repair, truncates the log there, and is excluded from votes and quorums
- * until it has caught up (`raft/recovering.ts`).
+ * A fault that corrupts a synced range of a member's log. Later data proves that the range was
+ * durable, so recovery cannot treat it as a torn write. The member restarts with repair, truncates
+ * the log there, and is excluded from votes and quorums until it has caught up
+ * (`raft/recovering.ts`).
  */
 import { batchBytes, readHead } from '../../engine/log/batch-format.ts';
 import { segmentHeaderBytes } from '../../engine/log/segment-format.ts';
@@ -10,8 +11,8 @@ import type { PlannedFault } from './plan.ts';
 import type { FaultContext } from './repairs.ts';
 
 /**
- * The size of the log's tail, which is never corrupted: there may be no later data yet to prove
- * that it was durable.
+ * How many bytes at the log's end are never corrupted. Recovery treats damage there as a torn
+ * write, because no later data proves that those bytes were durable.
  */
 const protectedTailBytes = 4096;
 const lostBytesMax = 2_000;
@@ -56,8 +57,7 @@ export function loseTail(
   };
   const isRepaired = (): boolean => {
     const engine = cluster.running(name)?.engine;
-    // The repair must be on disk: otherwise the member would count as damaged again after a
-    // restart.
+    // Wait until the repair is on disk, or the member would count as damaged again after a restart.
     if (engine === undefined || !engine.log.votesSettled) return false;
     return [0, ...engine.system.state.groups.map(({ id }) => id)].every(
       (id) => !engine.log.isSuspect(id),

@@ -42,7 +42,7 @@ export type FaultKind = (typeof faultKinds)[number];
 
 /** A scheduled fault. */
 export interface PlannedFault {
-  /** Its position in the original plan, which is stable under shrinking. */
+  /** The fault's position in the original schedule. Removing other faults does not change it. */
   readonly id: number;
   readonly kind: FaultKind;
   readonly atMs: number;
@@ -143,7 +143,7 @@ export function drawPlan(seed: number, options: PlanOptions = {}): Plan {
   const meanMs = pick([300, 600, 1_200]);
   const allowed = options.faults ?? faultKinds.filter((kind) => kind !== 'clone');
   const { oneKindOf = 3 } = options;
-  // A run with only some kinds of faults explores them more deeply than a run with all kinds.
+  // Enable only some kinds of faults: such a run explores them more deeply than one with all kinds.
   const separateRandom = new SeededRandom(seed).fork();
   const chosen = allowed.filter((kind) =>
     isAddedLater(kind) ? separateRandom.below(3) === 0 : random.below(oneKindOf) === 0,
@@ -161,7 +161,7 @@ export function drawPlan(seed: number, options: PlanOptions = {}): Plan {
       atMs += 2 * meanMs * random.fraction() + 1;
     }
   }
-  // Drawn last, so that it does not affect the rest of the plan.
+  // Choose the hardware last, so that its random draws do not change the rest of the schedule.
   const hardware = options.hardware ?? drawHardware(random.fork());
   if (options.faults === undefined)
     faults.push(...drawClone(random.fork(), faults.length, faultyMs));

@@ -32,7 +32,7 @@ export class Repairs {
   readonly #leaving = new Set<string>();
   /** New members that are not yet voters in every group. */
   readonly #joining = new Set<string>();
-  /** For each member, the peers that have persisted its data directory's incarnation. */
+  /** For each member, the peers that have persisted the id (incarnation) of its data directory. */
   readonly #knownTo = new Map<string, Set<string>>();
 
   constructor(cluster: SimCluster<unknown>) {
@@ -63,8 +63,9 @@ export class Repairs {
 
   /**
    * Whether all peers would reject this member if it returned with an empty directory. Until they
-   * know its incarnation, it looks like an initial member that starts late. With another member
-   * that has missed everything, it could form a new majority and lose acknowledged writes.
+   * know its directory's id (incarnation), it looks like an initial member that starts late. With
+   * another member that has missed everything, it could form a new majority and lose acknowledged
+   * writes.
    */
   isKnownToAll(name: string): boolean {
     const known = this.#knownTo.get(name);
@@ -75,8 +76,8 @@ export class Repairs {
   join(): void {
     this.changed = true;
     const name = this.#cluster.join();
-    // A member that crashed while joining may already be registered under its old incarnation. And
-    // all others may finish upgrading while a member with the old version is joining.
+    // Joining may fail legitimately: after a crash, the name may be registered to the member's
+    // earlier attempt, and the others may finish upgrading while it joins with the old version.
     this.#cluster.allowStopCodes(name, [
       'name-taken',
       'wrong-incarnation',
@@ -173,7 +174,7 @@ export class Repairs {
     const cluster = this.#cluster;
     for (const name of [...this.#joining]) {
       const current = cluster.incarnationOf(name);
-      // It crashed while joining, so another member takes its place.
+      // These errors mean that the member crashed while joining, so another takes its place.
       const hasFailed = ['name-taken', 'wrong-incarnation', 'timeout'].includes(
         current?.ended?.code ?? '',
       );

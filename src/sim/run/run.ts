@@ -129,7 +129,7 @@ async function checkLiveness<Service>(
     'a majority is healthy, but not all of its members are participating',
     () => alive().every((name) => cluster.running(name) !== undefined),
   );
-  // Membership changes are retried until they finish, which nothing may prevent now.
+  // Membership changes are retried, and with the faults healed they must now finish.
   await requireEventually(cluster, 'a membership change did not finish', () =>
     faults.repairs.settledBut(dead),
   );
@@ -166,7 +166,7 @@ async function requireEventually<Service>(
 /**
  * Chooses a minority of voters to stay down. After a membership change, this is safe only if all
  * survivors have persisted that it was committed, which happens with the next batch. Otherwise they
- * could need the previous configuration's majority, which may include the dead.
+ * could need the previous configuration's majority, which may include members that stay down.
  */
 function chooseDead(cluster: SimCluster<unknown>, faults: Faults): Set<string> {
   if (!faults.repairs.idle) return new Set();

@@ -68,7 +68,7 @@ export async function attempt<Service>(
   const recorded = { group, describer, eventsMax: recordedEventsMax, untilViolation: true };
   const recorder = player === undefined ? undefined : new Recorder(recorded);
   const shortest = await run(shrunk.plan, last, undefined, recorder);
-  // Runs are deterministic, so the last one should fail as it did during shrinking.
+  // Report the shortest run. It should fail again, being deterministic; if not, use the original.
   const reported = shortest.finding === undefined ? result : shortest;
   const playable = (header: RecordingHeader, breaking: number | undefined): string | undefined => {
     if (recorder === undefined || reported !== shortest) return undefined;

@@ -84,7 +84,7 @@ export class Keyring {
   }
 
   #indexOf(key: Uint8Array): number {
-    // Lengths are public; the rest is compared in constant time, as all comparisons of keys are.
+    // Compare keys in constant time. Only their lengths are not secret.
     return this.#keys.findIndex((other) => {
       if (other.length !== key.length) return false;
       let difference = 0;

@@ -2,7 +2,8 @@
  * LZW as Go's `compress/lzw` writes it with the least significant bit first and literals of eight
  * bits: 256 clears the table, 257 ends the data; codes start at nine bits and grow to twelve. The
  * reader widens its codes one code later than the writer could, which is the order of GIF, not of
- * TIFF. The output is capped while it is being made: a bomb costs the cap at most.
+ * TIFF. The output limit is enforced during decompression, which bounds the cost of a compression
+ * bomb.
  */
 import { WireError } from './wire-error.ts';
 
@@ -101,7 +102,7 @@ function enlarged(output: Uint8Array<ArrayBuffer>, bytesMax: number): Uint8Array
 
 const hashBits = 14;
 const hashMask = (1 << hashBits) - 1;
-/** (prefix << 8 | byte) + 1, or 0 for an empty slot. */
+/** The compressor's hash table keys: (prefix << 8 | byte) + 1, or 0 for an empty slot. */
 const hashKeys = new Uint32Array(1 << hashBits);
 const hashCodes = new Uint16Array(1 << hashBits);
 

@@ -86,7 +86,7 @@ export interface AliveMessage {
   readonly node: string;
   readonly address: Address;
   readonly meta: Uint8Array;
-  /** Protocol min, max, current, then the delegate's; empty if there were none. */
+  /** Memberlist's minimum, maximum and current protocol version, then Serf's; empty if not sent. */
   readonly versions: Uint8Array;
 }
 

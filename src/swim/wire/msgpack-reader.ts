@@ -1,7 +1,7 @@
 /**
- * Reads msgpack, the dialect of {@link file://./msgpack-writer.ts the writer} and the newer forms
- * too. It never allocates by a length that it has read: a length beyond the bytes at hand is refused
- * first, so that what is allocated is bounded by what arrived.
+ * Reads msgpack in both the old dialect of {@link file://./msgpack-writer.ts the writer} and the
+ * newer one. A declared length is checked against the remaining input before anything is allocated,
+ * so memory use is bounded by the bytes received.
  */
 import { NeedMoreBytes, WireError } from './wire-error.ts';
 

@@ -1,8 +1,9 @@
 /**
- * The msgpack of memberlist and Serf, which is that of an old Go library: structs are maps with
- * sorted field names; strings and byte slices are both "raw" in the forms of 2011 (A0–BF, DA, DB),
- * since str8 and bin did not exist; unsigned integers take the shortest form; floats are always
- * eight bytes. General libraries write the newer forms, which old peers refuse: hence these lines.
+ * Writes the msgpack dialect of memberlist and Serf, which comes from an old Go library: structs
+ * are maps with sorted field names; strings and byte slices are both "raw" in the forms of 2011
+ * (A0–BF, DA, DB), since str8 and bin did not exist; unsigned integers take the shortest form;
+ * floats are always eight bytes. It is hand-written because general libraries write the newer
+ * forms, which old peers reject.
  */
 
 const encoder = new TextEncoder();

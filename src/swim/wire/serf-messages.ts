@@ -1,7 +1,8 @@
 /**
  * Serf's messages, which travel inside memberlist's user messages: a type byte and a msgpack map.
- * Lamport times are 64 bits on the wire; what lies beyond 2^53 is malformed, because no cluster
- * ever counts that far, and because one such value, once witnessed, would stop every clock.
+ * Lamport times are 64 bits on the wire, but values beyond 2^53 are rejected as malformed: no
+ * cluster counts that far, and one such value would saturate the Lamport clock of every member that
+ * saw it.
  */
 import type { Address } from '../api.ts';
 import type { Coordinate } from '../coordinate.ts';
@@ -236,7 +237,7 @@ export function encodeDirect(payload: Uint8Array): Uint8Array {
 export function encodeSerfState(state: SerfState): Uint8Array {
   writer.byte(serfTypes.pushPull).map(state.shared === undefined ? 6 : 7);
   key('EventLTime').uint(state.eventTime);
-  // Serf sends one slot per ring position. Each slot carries the Lamport time of its events.
+  // Group the events by Lamport time, because Serf's format has one list entry for each time.
   const byTime = new Map<number, SerfState['events'][number][]>();
   for (const event of state.events) {
     const sameTime = byTime.get(event.lamportTime);
