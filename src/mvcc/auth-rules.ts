@@ -111,12 +111,12 @@ export class AuthRules {
     return this.#roles.get(name);
   }
 
-  /** Sorted. */
+  /** The names of all users, sorted. */
   userNames(): readonly string[] {
     return [...this.#users.keys()].sort(compareNames);
   }
 
-  /** Sorted. */
+  /** The names of all roles, sorted. */
   roleNames(): readonly string[] {
     return [...this.#roles.keys()].sort(compareNames);
   }

@@ -11,10 +11,10 @@ export interface AuthPermission {
 
 export interface AuthUser {
   readonly name: string;
-  /** Empty: the user cannot log in by password. */
+  /** Empty if the user cannot log in by password. */
   readonly passwordHash: Uint8Array;
   readonly noPassword: boolean;
-  /** Sorted. */
+  /** The names of the user's roles, sorted. */
   readonly roles: readonly string[];
 }
 

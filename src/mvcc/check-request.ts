@@ -18,7 +18,9 @@ import type {
   TxnRequest,
 } from './request.ts';
 
-/** The limit on a transaction's comparisons, success operations and failure operations, each. */
+/**
+ * The limit for each of a transaction's three lists: comparisons, success and failure operations.
+ */
 export const transactionOperationsMax = 128;
 
 /**
@@ -32,7 +34,7 @@ export function checkRequest(
 ): void {
   checkOperation(request, operationsMax);
   if (request.type !== 'txn') return;
-  // After the other checks, which bound how much there is to compare.
+  // Look for duplicate keys last, because the earlier checks bound the number of operations.
   if (areSeveral(request.success)) findDuplicates(request.success);
   if (areSeveral(request.failure)) findDuplicates(request.failure);
 }

@@ -95,7 +95,7 @@ export const commandKinds = {
   alarm: 8,
 } as const;
 
-/** Kinds 32 … 127 are reserved for commands that are not the model's. */
+/** Kinds 32 … 127 are reserved for commands of other components that share the log. */
 export const foreignKinds = 32;
 
 /** Set in the first byte of a command that names its caller. */
@@ -103,7 +103,9 @@ const callerFlag = 0x80;
 
 const alarmTypes: readonly AlarmType[] = ['no-space', 'corrupt'];
 
-/** The kind of an encoded command: below {@link foreignKinds} it is the model's. */
+/**
+ * The kind of an encoded command. Kinds below {@link foreignKinds} belong to the key-value model.
+ */
 export function commandKind(bytes: Uint8Array): number {
   return (bytes[0] ?? 0) & ~callerFlag;
 }

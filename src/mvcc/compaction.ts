@@ -17,7 +17,8 @@ import { decodeRecord } from './record.ts';
 export class Compaction {
   readonly #parts: Pick<PresentParts, 'store' | 'metadata' | 'index'>;
   /**
-   * The sweep in progress: its next record, and its target, which later compactions do not move.
+   * The cleanup in progress: its target revision, which later compactions do not move, and its next
+   * record.
    */
   #sweep: { readonly target: number; readonly next: Revision } | undefined;
 
@@ -39,7 +40,8 @@ export class Compaction {
     if (!this.pending) return false;
     const { store, metadata, index } = this.#parts;
     const target = this.#sweep?.target ?? metadata.compactRevision;
-    // The previous compaction kept the tombstones at its own revision.
+    // Start at the previous compaction's revision, not after it: its tombstones were kept until
+    // now.
     const from = this.#sweep?.next ?? { main: Math.max(metadata.compactedThrough, 0), sub: 0 };
     const obsolete: Uint8Array[] = [];
     const deleted: { readonly key: Uint8Array; readonly at: Uint8Array }[] = [];
@@ -56,7 +58,7 @@ export class Compaction {
       }
       if (record.deleted && revision.main < target) deleted.push({ key: record.key, at });
       last = revision;
-      // A long key takes one index lookup per slice.
+      // Long keys count extra: the index splits them into slices, each of which takes a lookup.
       scanned += 1 + Math.floor(record.key.length / sliceBytes);
       if (scanned >= recordsMax) break;
     }

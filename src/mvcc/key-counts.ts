@@ -16,7 +16,7 @@ import { headOf, scanIndex } from './key-index.ts';
 import { countPrefix, prefixed } from './layout.ts';
 import { isLive } from './record.ts';
 
-/** A bucket with more is split in two. */
+/** A bucket with more keys is split in two. */
 const bucketKeysMax = 128;
 /** A split stops early after reading this many slices of long keys, about 1 MB. */
 const splitSlicesMax = 512;
@@ -24,11 +24,13 @@ const splitSlicesMax = 512;
 export interface Bucket {
   readonly from: Uint8Array;
   count: number;
-  /** Incremented when a split moves some of its keys to another bucket. */
+  /**
+   * A version number, incremented when a split moves some of the bucket's keys to another bucket.
+   */
   shape: number;
   /**
    * The count above which the bucket is split. It rises if no split is possible, because all keys
-   * share their first slice (see `key-index.ts`).
+   * share the prefix that fits in a store key (their first slice, see `key-index.ts`).
    */
   splitAbove: number;
 }
@@ -176,7 +178,8 @@ export class KeyCounts {
     const to = this.#buckets[at + 1]?.from;
     const found = findBorder(this.#store, bucket, to);
     if (found === undefined) {
-      // Doubling keeps the cost of these scans constant per key.
+      // No split point exists. Retry at twice the count, so that the scans cost constant time per
+      // key.
       bucket.splitAbove = 2 * bucket.count;
       return;
     }
@@ -192,8 +195,8 @@ export class KeyCounts {
 }
 
 /**
- * Where to split a bucket, and how many keys precede that. A border must fit in a store key, so it
- * lies between keys whose first slices differ.
+ * Where to split a bucket, and how many keys precede that point. The boundary must fit in a store
+ * key, so it must fall between keys that differ within their first `sliceBytes` bytes.
  */
 function findBorder(
   view: StoreView,

@@ -17,7 +17,7 @@ import type { StoreEditor } from '../storage/staged-layer.ts';
 import { indexPrefix, longIndexPrefix } from './layout.ts';
 import { decodeEntry, encodeEntry, type IndexEntry } from './record.ts';
 
-/** Leaves space in a store key for the prefixes of the index and of lease attachments. */
+/** The slice size for long keys. It leaves space in a store key for index and lease prefixes. */
 export const sliceBytes = 1800;
 
 /** A key and its encoded index entry. */
@@ -92,7 +92,10 @@ export function* scanIndex(view: StoreView, bounds: KeyBounds): IterableIterator
   }
 }
 
-/** The store key for a key's entry, existing or not. Undefined if its layer does not exist. */
+/**
+ * The store key for a key's index entry, existing or not. Undefined for a long key whose index
+ * layer does not exist.
+ */
 export function findPlace(view: StoreView, key: Uint8Array): Uint8Array | undefined {
   let layer = 0;
   let rest = key;
@@ -165,7 +168,9 @@ export class KeyIndex {
   }
 }
 
-/** The slices that lead to a layer, last first. */
+/**
+ * The slices of a long key that lead to an index layer, as a linked list with the last slice first.
+ */
 interface Path {
   readonly slice: Uint8Array;
   readonly parent: Path | undefined;
@@ -181,7 +186,10 @@ interface Scan {
   readonly to: Uint8Array | undefined;
 }
 
-/** Assembles its key on first use, because counting and splitting do not need it. */
+/**
+ * The index entry of a long key. It joins the key's slices on first use, because counting keys and
+ * splitting buckets do not need the key.
+ */
 class LongPair implements IndexPair {
   readonly path: Path;
   readonly place: Uint8Array;
@@ -218,10 +226,11 @@ function layerRows(
   layer: number,
   { from, to, reverse = false }: KeyBounds,
 ): IterableIterator<StorePair> | undefined {
-  // A long start sorts after its first slice, and so begins at that slice's link.
+  // A start key longer than a slice continues in a deeper layer, so begin at the link to that
+  // layer.
   const first =
     from.length > sliceBytes ? linkKey(layer, from.subarray(0, sliceBytes)) : layerKey(layer, from);
-  // A long end sorts after its first slice's link, so the range must include that link.
+  // An end key longer than a slice continues in a deeper layer, so include the link to that layer.
   const end =
     to === undefined
       ? prefixEnd(layerKey(layer, nothing))!
@@ -257,7 +266,7 @@ function readLayer(link: Uint8Array): number {
   return new ByteReader(link).number();
 }
 
-/** What follows the slice in a bound that extends it. */
+/** The bytes of a range bound that follow `slice`, if the bound starts with that slice. */
 function remainder(bound: Uint8Array, slice: Uint8Array): Uint8Array | undefined {
   const extendsIt = bound.length > sliceBytes && equalBytes(bound.subarray(0, sliceBytes), slice);
   return extendsIt ? bound.subarray(sliceBytes) : undefined;

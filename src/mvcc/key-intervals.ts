@@ -56,7 +56,7 @@ export class KeyIntervals {
   }
 }
 
-/** Whether an interval that ends there leaves a gap before `from`. */
+/** Whether an interval that ends at `to` leaves a gap before `from`. */
 function isBefore(to: Uint8Array | undefined, from: Uint8Array): boolean {
   return to !== undefined && compareBytes(to, from) < 0;
 }

@@ -37,10 +37,13 @@ const staleMax = 32;
 export const paddingBytes = 64;
 
 interface Page extends Pairs {
-  /** The bucket's `shape` when the page was built. */
+  /**
+   * The bucket's split counter (`shape`) when the page was built. A later split invalidates the
+   * page.
+   */
   readonly shape: number;
   readonly stale: Uint8Array[];
-  /** If set, the page holds no pairs. */
+  /** Whether the bucket is too large to cache, in which case the page holds no pairs. */
   readonly tooLarge: boolean;
 }
 
@@ -56,7 +59,7 @@ export class KeyPages {
   readonly #view: StoreView;
   readonly #counts: KeyCounts;
   readonly #limits: PageLimits;
-  /** In least recently used order. */
+  /** The cached pages, least recently used first. */
   readonly #pages = new Map<Bucket, Page>();
   readonly #writer = new PairWriter();
   #bytes = 0;
@@ -78,7 +81,8 @@ export class KeyPages {
     const bucket = this.#counts.bucketAt(this.#counts.find(key));
     const page = this.#pages.get(bucket);
     if (page === undefined) return;
-    // Stale keys do not count towards the limit, so long ones are not retained.
+    // The list of stale keys is not charged to the cache's size limit, so a long key drops the
+    // page.
     const isRetained = page.tooLarge || key.length <= sliceBytes;
     if (page.stale.length >= staleMax || !isRetained) this.#drop(bucket, page);
     else page.stale.push(page.tooLarge ? noPairs.bytes : key.slice());
@@ -126,7 +130,8 @@ export class KeyPages {
   #worthwhile(first: number, last: number, limit: number): boolean {
     const enough = limit > 0 ? limit : Number.POSITIVE_INFINITY;
     let keys = 0;
-    // The first bucket may contribute almost no keys.
+    // Count from the second bucket, because the range may include almost none of the first one's
+    // keys.
     let at = first + 1;
     for (; at <= last && keys < enough; at++) keys += this.#counts.bucketAt(at).count;
     if (at - first > bucketsMax) return false;

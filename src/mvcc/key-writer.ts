@@ -26,7 +26,7 @@ import {
 import type { KeyEvent, KeyValue } from './request.ts';
 import { keyValue, recordAt } from './states.ts';
 
-/** What a transaction reads and writes of a model. */
+/** The components of the key-value model that a transaction reads and writes. */
 export interface ModelParts {
   readonly store: StoreEditor;
   readonly metadata: WriteMetadata;
@@ -140,7 +140,8 @@ export class KeyWriter {
 }
 
 /**
- * Writes a key's record and index entry at a revision. Returns the record and the entry's place.
+ * Writes a key's record and index entry at a revision. Returns the record and the entry's store
+ * key.
  */
 export function writeState(
   parts: Pick<ModelParts, 'store' | 'index' | 'metadata'>,
@@ -151,7 +152,7 @@ export function writeState(
     /** The previous entry, unless it is a compacted tombstone. */
     readonly before: IndexEntry | undefined;
     readonly latest: Revision;
-    /** The key's place in the index, if known. */
+    /** The store key of the key's index entry, if known. */
     readonly found?: Uint8Array | undefined;
   },
 ): { readonly place: Uint8Array; readonly record: Uint8Array } {
@@ -200,7 +201,7 @@ export function entryOf(
   return place && entryAt(parts, place);
 }
 
-/** Like {@link entryOf}, if the key's place is known. */
+/** Like {@link entryOf}, if the store key of the index entry is known. */
 function entryAt(
   { store, metadata }: Pick<ModelParts, 'store' | 'metadata'>,
   place: Uint8Array,
@@ -208,14 +209,15 @@ function entryAt(
   const bytes = store.get(place);
   if (bytes === undefined) return undefined;
   const entry = decodeEntry(bytes);
-  // Replicated state must not depend on whether this replica has swept the tombstone yet.
+  // Treat a compacted tombstone as absent: replicas remove it at different times, but must agree.
   const gone = entry.deleted && entry.latest.main < metadata.compactRevision;
   return gone ? undefined : entry;
 }
 
 /**
- * Myers' rule: if the last two jumps have equal length, the new one spans both plus one step.
- * Otherwise it is one step.
+ * Computes the skip pointers (jumps) into a key's history for its next record, by Myers' rule: if
+ * the last two jumps have equal length, the new one spans both plus one step. Otherwise it is one
+ * step.
  */
 function jumpsAfter(
   parts: Pick<ModelParts, 'store' | 'metadata'>,
@@ -252,8 +254,9 @@ const nothing = new Uint8Array(0);
 const deletedState: KeyState = { deleted: true, createRevision: 0, version: 0, lease: 0n };
 
 /**
- * An applied event. There may be a hundred thousand that are not watched, so each holds only its
- * encoded record. It is decoded, and the previous value read from the store, on demand.
+ * The watch event of an applied change. One command may create a hundred thousand that no watcher
+ * reads, so each holds only its encoded record. It is decoded, and the previous value read from the
+ * store, on demand.
  */
 class Change implements KeyEvent {
   readonly #parts: Pick<ModelParts, 'store' | 'metadata'>;

@@ -27,7 +27,10 @@ export interface Lease {
 
 export class Leases {
   readonly #store: StoreEditor;
-  /** The cached keys of the next revocation. Invalidated when any key is attached or detached. */
+  /**
+   * The keys that the next revocation deletes, cached. Cleared when any key is attached or
+   * detached.
+   */
   #found: { readonly request: LeaseRevokeRequest; readonly keys: Uint8Array[] } | undefined;
 
   constructor(store: StoreEditor) {
@@ -100,7 +103,9 @@ export class Leases {
     return { keys: keys.sort(compareBytes), more };
   }
 
-  /** The attached keys, the short ones in order, then long ones; at most `keysMax`. */
+  /**
+   * Up to `keysMax` of the lease's keys: short keys in order, then those that the index splits up.
+   */
   keys(id: bigint, keysMax = Number.POSITIVE_INFINITY): Uint8Array[] {
     const from = attachmentKey(id, new Uint8Array(0));
     const to = attachmentKey(id, Uint8Array.of(0xff));
@@ -112,7 +117,9 @@ export class Leases {
     return keys;
   }
 
-  /** @param place the key's place in the index, which always fits in a store key. */
+  /**
+   * @param place the store key of the key's index entry, which unlike `key` has a bounded length
+   */
   attach(id: bigint, key: Uint8Array, place: Uint8Array): void {
     this.#found = undefined;
     this.#store.put(attachmentKey(id, place), place[0] === indexPrefix ? nothing : key);

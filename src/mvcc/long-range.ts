@@ -42,7 +42,7 @@ function canBeLong(request: RangeRequest, keysMin: number): boolean {
   const { key, rangeEnd, limit } = request;
   const end = rangeEndOf(rangeEnd);
   if (end === 'one key' || (end !== 'no end' && compareBytes(key, end) >= 0)) return false;
-  // The current count is available without a scan.
+  // A count at the current revision needs no scan, so only a count at an earlier one can be slow.
   if (request.countOnly) return request.revision > 0;
   return limit === 0 || limit >= keysMin || !planOf(request).endsWithLimit;
 }

@@ -12,7 +12,7 @@ import type {
   TxnResponse,
 } from './request.ts';
 
-/** The ranges of the chosen branch. Long ones have their current key count. */
+/** The ranges that the transaction's chosen branch reads. Large ones come with their key count. */
 interface ChosenRanges {
   readonly succeeded: boolean;
   readonly ranges: readonly {

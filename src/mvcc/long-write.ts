@@ -33,7 +33,9 @@ export class LongWrite {
   readonly #work: Steps<DeletionOutcome>;
   #outcome: DeletionOutcome | undefined;
 
-  /** Returns undefined for a short command. The command has not been validated yet. */
+  /**
+   * Starts staging a command, which has not been validated yet. Undefined if it changes few keys.
+   */
   static begin(
     present: PresentParts,
     command: Deletion,

@@ -1,6 +1,6 @@
 /**
  * The model's global metadata. It is saved on each flush rather than each command, and must match
- * the state at the store's mark.
+ * the state at the log position that the flush records.
  */
 import { ByteReader, ByteWriter } from '../base/binary.ts';
 import { equalBytes } from '../base/compare-bytes.ts';

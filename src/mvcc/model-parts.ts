@@ -7,7 +7,7 @@ import type { ModelParts } from './key-writer.ts';
 import { Leases } from './leases.ts';
 import { Metadata } from './metadata.ts';
 
-/** A model's committed parts, as opposed to those of a staged write. */
+/** The components of the model's committed state, as opposed to those of a staged write. */
 export interface PresentParts extends ModelParts {
   readonly store: LayeredStore;
   readonly metadata: Metadata;

@@ -38,8 +38,8 @@ export class ModelSnapshot {
   }
 
   /**
-   * All records in revision order, including compacted ones that are not swept yet. See
-   * `hash-kv.ts` for which ones count.
+   * All records in revision order, including compacted ones that have not been removed yet.
+   * `hash-kv.ts` explains how to skip those.
    */
   *records(from = 0): IterableIterator<RevisionRecord> {
     const pairs = this.#snapshot.range({ from: revisionKey(from, 0), to: revisionsEnd });

@@ -75,7 +75,10 @@ export type KeyChange =
       readonly key: Uint8Array;
       readonly value: Uint8Array;
       readonly lease: bigint;
-      /** Backdates a new key to a revision that was skipped for it. */
+      /**
+       * The creation revision of a new key, if an earlier revision was reserved for it with
+       * `skipRevision`.
+       */
       readonly createRevision?: number;
     }
   | { readonly key: Uint8Array; readonly rangeEnd: Uint8Array };
@@ -195,8 +198,9 @@ export class Model {
   }
 
   /**
-   * Stages part of a long command without any visible change. Returns whether there is more to do;
-   * once there is not, applying it is fast. The next command applied must be this same object.
+   * Stages one step of a command that changes many keys, without any visible change. Returns
+   * whether there is more to do; once there is not, applying it is fast. The next command applied
+   * must be this same object.
    */
   prepare(command: KvCommand, keysMin?: number): boolean {
     if (!isDeletion(command)) return false;
@@ -251,7 +255,10 @@ export class Model {
     return this.#parts.counts.count(from, to);
   }
 
-  /** The existing keys of a range; undefined if it has more than `limit`, deleted ones included. */
+  /**
+   * The existing keys of a range; undefined if it has more than `limit` keys, counting deleted
+   * ones.
+   */
   keysOfShortRange(from: Uint8Array, to: Uint8Array, limit: number): Uint8Array[] | undefined {
     const keys: Uint8Array[] = [];
     let left = limit;
@@ -268,7 +275,7 @@ export class Model {
     return false;
   }
 
-  /** Writes at one revision, without etcd's limits or alarms: store commands enforce their own. */
+  /** Writes at one revision, without etcd's limits or alarms: `quorate/store` enforces its own. */
   change(changes: readonly KeyChange[]): KeyEvents {
     const writer = new KeyWriter(this.#parts);
     for (const change of changes) {
@@ -283,7 +290,7 @@ export class Model {
     return writer.events;
   }
 
-  /** Moves on to a revision in which nothing changes, and returns it. */
+  /** Advances to a new revision without changing any key, and returns it. */
   skipRevision(): number {
     return ++this.#parts.metadata.revision;
   }
@@ -336,7 +343,7 @@ export class Model {
 
   /** Removes some compacted data. Returns whether there is more to do. */
   compactionStep(recordsMax: number): boolean {
-    // A staged write depends on the state not changing.
+    // Pause while a write is being staged, which depends on the state not changing.
     return this.#ahead === undefined ? this.#compaction.step(recordsMax) : this.compacting;
   }
 

@@ -1,4 +1,4 @@
-/** The operations of transactions as bytes: see {@link file://./command.ts}. */
+/** The binary encoding of a transaction's operations: see {@link file://./command.ts}. */
 import type { ByteReader, ByteWriter } from '../base/binary.ts';
 import { QuorateError } from '../base/errors.ts';
 import { leaseBytes, leaseId } from './layout.ts';

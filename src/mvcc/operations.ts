@@ -44,7 +44,7 @@ const deletedAtOnce = 250;
  */
 export const revokedKeysMax = 4_096;
 
-/** Work that may pause. */
+/** A computation that yields between steps, so that other work can run. */
 export type Steps<Answer> = Generator<void, Answer, void>;
 
 /** Runs all steps to completion. */
@@ -57,7 +57,8 @@ export function finished<Answer>(steps: Steps<Answer>): Answer {
 
 /** @throws QuorateError `lease-not-found`, `key-not-found` */
 export function put(parts: ModelParts, writer: KeyWriter, request: PutRequest): PutResponse {
-  // As in etcd, a standalone put checks the lease first, and one in a transaction the key.
+  // As in etcd, a standalone put checks its lease first; a put in a transaction checks its key
+  // first.
   if (request.lease !== 0n) parts.leases.usable(request.lease);
   checkPut(writer, request);
   return doPut(writer, request);
@@ -162,7 +163,7 @@ export function chosenSteps(parts: ModelParts, request: TxnRequest): Step[] {
 
 type Step = Exclude<TxnOperation, TxnRequest>;
 
-/** A transaction with its branch chosen, recursively. */
+/** A transaction with its branch chosen, including the branches of its nested transactions. */
 interface Path {
   readonly succeeded: boolean;
   readonly steps: readonly (Step | Path)[];
@@ -191,7 +192,7 @@ function check(parts: ModelParts, writer: KeyWriter, path: Path): void {
   }
 }
 
-/** The steps of a path and of those inside it, in order. */
+/** Flattens the operations of a chosen branch and its nested transactions, in order. */
 function stepsOf({ steps }: Path, all: Step[] = []): Step[] {
   for (const step of steps) {
     if (has(step, 'steps')) stepsOf(step, all);
@@ -215,7 +216,7 @@ function* execute(parts: ModelParts, writer: KeyWriter, path: Path): Steps<TxnOp
   return responses;
 }
 
-/** The state as it is inside the transaction. */
+/** A readable view of the state, including the transaction's writes so far. */
 function readable(parts: ModelParts, { revision }: KeyWriter): Readable {
   const { store: view, metadata, counts, pages } = parts;
   return { view, revision, compactRevision: metadata.compactRevision, counts, pages };

@@ -9,14 +9,14 @@ import { assert } from '../base/assert.ts';
 import { numberBytes } from '../base/binary.ts';
 import type { KeyValue } from './request.ts';
 
-/** Field 2 with a length: an element of `kvs`. */
+/** The protobuf tag of field 2, length-delimited: one element of `kvs`. */
 const pairTag = 0x12;
 const tags = { key: 0x0a, create: 0x10, mod: 0x18, version: 0x20, value: 0x2a, lease: 0x30 };
 
 /** Contiguous encoded pairs, with the offset of each. */
 export interface Pairs {
   readonly bytes: Uint8Array;
-  /** Has one extra element: the end of the last pair. */
+  /** The offset of each pair, followed by the end of the last one. */
   readonly starts: readonly number[];
 }
 

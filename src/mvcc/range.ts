@@ -20,7 +20,7 @@ import { keyValue, recordAt, stateAt } from './states.ts';
 /** A readable state: the current one, or a snapshot. */
 export interface Readable {
   readonly view: StoreView;
-  /** The latest revision in it. */
+  /** The latest revision in this state. */
   readonly revision: number;
   /** Earlier revisions cannot be read; −1 if nothing was compacted. */
   readonly compactRevision: number;
@@ -213,7 +213,7 @@ export function planOf(request: RangeRequest): RangePlan {
   // Targets other than the key are sorted ascending if no order is given.
   const descending = sortOrder === 'descend';
   // A scan in the requested order may stop at the limit. Given a target but no order, etcd
-  // truncates in key order and then sorts what is left; so does this.
+  // truncates in key order and then sorts what is left, so we do the same.
   const sorted = target !== 'key';
   const cutFirst = !sorted || (sortOrder === 'none' && !bounded);
   return {

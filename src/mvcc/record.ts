@@ -28,7 +28,7 @@ export interface KeyState {
 export interface KeyRecord extends KeyState {
   readonly key: Uint8Array;
   readonly value: Uint8Array;
-  /** The revision of the key before this one, deletions included. */
+  /** The revision of the key's previous change, which may be a deletion. */
   readonly previous: Revision | undefined;
   readonly jump: Jump | undefined;
 }
@@ -40,7 +40,7 @@ export interface IndexEntry extends KeyState {
   /** How many revisions the key has had, counted from 1. */
   readonly depth: number;
   readonly jump: Jump | undefined;
-  /** Where the jump's own record jumps to. */
+  /** The skip pointer (`jump`) of the record that this entry's `jump` points to. */
   readonly nextJump: Jump | undefined;
 }
 
@@ -80,7 +80,7 @@ export function decodeRecord(bytes: Uint8Array): KeyRecord {
   return { deleted, key, value, createRevision, version, lease, previous, jump };
 }
 
-/** Reads an encoded record's jump without decoding the rest. */
+/** Reads an encoded record's skip pointer (`jump`) without decoding the rest. */
 export function recordJump(bytes: Uint8Array): Jump | undefined {
   const set = bytes[0]!;
   if ((set & flags.jump) === 0) return undefined;

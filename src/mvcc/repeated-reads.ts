@@ -2,8 +2,8 @@
  * Bounds how much a logged transaction reads repeatedly. Every member runs its reads, again at each
  * replay, and a few kilobytes of operations can read the same large range thousands of times.
  *
- * Every replica must decide alike, so deleted keys, which each removes at its own pace, do not count.
- * Changing a number here needs a new cluster feature.
+ * Every replica must reach the same verdict. So tombstones, which each replica removes at its own
+ * pace, do not count, and changing a limit here needs a new cluster-wide feature flag.
  */
 import { compareBytes } from '../base/compare-bytes.ts';
 import { QuorateError } from '../base/errors.ts';
@@ -13,9 +13,14 @@ import { rangeRequest } from './make-request.ts';
 import { planOf, type Readable, visitKey } from './range.ts';
 import type { Compare, PutRequest, RangeRequest, TxnOperation, TxnRequest } from './request.ts';
 
-/** This many operations may cover a key, whatever they cost. */
+/**
+ * This many reads of the same key are always allowed; only further ones count towards the limit.
+ */
 const freeReads = 4;
-/** Within etcd's default limits, a transaction that is not nested can read one key 128 times. */
+/**
+ * The limit on bytes read repeatedly. It admits any transaction without nesting that is within
+ * etcd's default limits, which can read one key 128 times.
+ */
 const repeatedBytesMax = 256 * 2 ** 20;
 /**
  * The costs of visiting a key, starting a scan and comparing two keys, in equivalent bytes read.
@@ -29,7 +34,7 @@ type Step = Exclude<TxnOperation, TxnRequest>;
 interface Read extends KeyInterval {
   readonly isScan: boolean;
   readonly needsValues: boolean;
-  /** Absent for a comparison or a deletion. */
+  /** The range request that reads these keys. Absent for a comparison or a deletion. */
   readonly range: RangeRequest | undefined;
 }
 
@@ -53,7 +58,7 @@ export function checkRepeatedReads(
   );
 }
 
-/** Collects from both branches. */
+/** Collects the comparisons and operations of both branches, including nested transactions. */
 function collect(request: TxnRequest, comparisons: Compare[], steps: Step[]): void {
   for (const each of request.compare) comparisons.push(each);
   for (const operation of [...request.success, ...request.failure]) {
@@ -69,7 +74,7 @@ function fits(state: Readable, comparisons: readonly Compare[], steps: readonly 
   let leftBytes = repeatedBytesMax;
   for (const read of repeatedAmong(reads)) {
     if (read.isScan) leftBytes -= scanBytes;
-    // A range also returns what the transaction has written.
+    // A range also returns keys that the transaction itself has written, so charge for those too.
     if (read.range !== undefined) leftBytes -= writtenWithin(read, puts);
     leftBytes -= costOf(state, read, leftBytes);
     if (leftBytes < 0) return false;
@@ -78,8 +83,8 @@ function fits(state: Readable, comparisons: readonly Compare[], steps: readonly 
 }
 
 function writtenWithin({ from, to, needsValues }: Read, puts: readonly PutRequest[]): number {
-  // The search through the puts is charged too, which bounds it however many ranges and puts are
-  // nested.
+  // Also charge for searching the puts, which bounds that work however many ranges and puts there
+  // are.
   let bytes = puts.length * searchBytes;
   for (const { key, value } of puts) {
     if (compareBytes(key, from) < 0 || (to !== undefined && compareBytes(key, to) >= 0)) continue;
@@ -107,7 +112,10 @@ function readsOf(comparisons: readonly Compare[], steps: readonly Step[]): Read[
   return reads;
 }
 
-/** Returns the excess reads. The others cover no key more than {@link freeReads} times. */
+/**
+ * Returns the reads that exceed the allowance. The rest cover no key more than {@link freeReads}
+ * times.
+ */
 function repeatedAmong(reads: Read[]): Read[] {
   let open: Read[] = [];
   return reads
@@ -120,12 +128,12 @@ function repeatedAmong(reads: Read[]): Read[] {
     });
 }
 
-/** Stops counting beyond `bytesMax`. */
+/** The cost of a read in bytes. Stops counting once it exceeds `bytesMax`. */
 function costOf(state: Readable, { from, to, needsValues, range }: Read, bytesMax: number): number {
   const revision = range !== undefined && range.revision > 0 ? range.revision : state.revision;
   if (revision > state.revision || revision < state.compactRevision) return 0;
   const plan = range && planOf(range);
-  // Current counts come from an index.
+  // At the current revision, counts come from an index, so they need no scan.
   const isPresent = revision === state.revision;
   if (isPresent && range?.countOnly) return 0;
   let keysLeft = isPresent && plan?.endsWithLimit && range!.limit > 0 ? range!.limit : Infinity;

@@ -29,13 +29,13 @@ export interface RangeRequest {
   readonly rangeEnd: Uint8Array;
   /** 0: no limit. */
   readonly limit: number;
-  /** ≤ 0: the latest. */
+  /** The revision to read at; ≤ 0 means the latest. */
   readonly revision: number;
   readonly sortOrder: SortOrder;
   readonly sortTarget: SortTarget;
   readonly keysOnly: boolean;
   readonly countOnly: boolean;
-  /** 0: no bound; likewise the three below. */
+  /** Revision filters: for this field and the next three, 0 means no bound. */
   readonly minModRevision: number;
   readonly maxModRevision: number;
   readonly minCreateRevision: number;

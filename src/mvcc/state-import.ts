@@ -32,7 +32,8 @@ export class StateImport {
   constructor(store: LayeredStore, compactRevision: number) {
     this.#store = store;
     this.#parts = partsOf(store);
-    // Obsolete records still have to be swept, so `compactedThrough` is not advanced.
+    // Leave `compactedThrough` alone, so that the background cleanup still removes obsolete
+    // records.
     this.#parts.metadata.compactRevision = compactRevision;
   }
 
@@ -63,7 +64,8 @@ export class StateImport {
     const wasLive = before !== undefined && !before.deleted;
     const leaseBefore = wasLive ? before.lease : 0n;
     if (leaseBefore !== 0n && leaseBefore !== state.lease) leases.detach(leaseBefore, place);
-    // A key may name a lease that ended before it was overwritten.
+    // An old version of a key may name a lease that no longer exists, so attach only to existing
+    // ones.
     const attaches = state.lease !== 0n && leaseBefore !== state.lease;
     if (attaches && leases.find(state.lease) !== undefined) {
       leases.attach(state.lease, key.slice(), place);
@@ -72,7 +74,10 @@ export class StateImport {
     else if (!wasLive && !state.deleted) counts.added(key);
   }
 
-  /** A row of the store's records. @throws QuorateError `snapshot-damaged` */
+  /**
+   * Imports a row of `quorate/store` state, which has no history. @throws QuorateError
+   * `snapshot-damaged`
+   */
   record(key: Uint8Array, value: Uint8Array): void {
     if (key[0] !== recordPrefix || key.length > storeKeyBytesMax)
       throw damaged('a store record has an invalid key');

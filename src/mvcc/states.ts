@@ -48,7 +48,10 @@ export function stateAt(
   }
 }
 
-/** The key's state at the revision found. A record that compaction removed was a tombstone. */
+/**
+ * The key's record at revision `at`, or undefined for a tombstone, even one that compaction
+ * removed.
+ */
 function settled(view: StoreView, at: Revision): FoundRecord | undefined {
   const bytes = view.get(revisionKey(at.main, at.sub));
   if (bytes === undefined) return undefined;

@@ -1,4 +1,6 @@
-/** All ports of this process, on Node. */
+/**
+ * Creates Node's implementations of all ports: the interfaces for clock, disk, network and so on.
+ */
 import { hostname } from 'node:os';
 import { QuorateError } from '../base/errors.ts';
 import type { Bucket, BucketOptions, OpenedBucket } from '../ports/bucket.ts';
@@ -13,7 +15,7 @@ import { NodePackets } from './net/node-packets.ts';
 import { NodeStreams } from './net/node-streams.ts';
 import { NodeClock } from './node-clock.ts';
 
-/** The ports, and what a replica of a self-managing cluster needs besides. */
+/** The I/O interfaces (ports), plus those that a replica of a self-managing cluster needs. */
 export interface NodePorts extends Ports {
   readonly hostName: string;
   openBucket(bucket: string | BucketOptions | Bucket): Promise<OpenedBucket>;

@@ -1,4 +1,4 @@
-/** Patterns on re2js, a port of RE2. */
+/** Implements regular expression matching with re2js, a port of RE2. */
 import { RE2JS } from 're2js';
 import type { Pattern, Patterns } from '../ports/patterns.ts';
 

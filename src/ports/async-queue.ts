@@ -17,7 +17,7 @@ export class AsyncQueue<T> implements AsyncIterableIterator<T> {
 
   /**
    * @param init.limit the size from which `push` returns false
-   * @param init.room called when a full queue has drained to half
+   * @param init.onDrain called when a full queue has drained to half
    * @param init.stopped called once, when either side ends the queue
    */
   constructor(init: { readonly limit: number; onDrain?(): void; stopped?(): void }) {

@@ -69,7 +69,7 @@ export interface BucketOptions {
   readonly client?: object | undefined;
 }
 
-/** A bucket, and what messages and checks need to know about it. */
+/** A bucket, with the metadata that error messages and validation need. */
 export interface OpenedBucket {
   readonly bucket: Bucket;
   /** Its URL or path, without credentials. */

@@ -44,7 +44,7 @@ export interface ScryptInput {
   readonly blockSize: number;
   /** p: 1 … 16. */
   readonly parallelization: number;
-  /** 16 … 64. */
+  /** The length of the hash: 16 … 64. */
   readonly hashBytes: number;
 }
 

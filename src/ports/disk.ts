@@ -61,16 +61,17 @@ export interface Disk {
    * exists.
    */
   makeDirectory(path: string, done: Done): void;
-  /** Lists a directory, sorted by UTF-16 code unit. `file-not-found`. */
+  /** Lists a directory, sorted by UTF-16 code unit. Fails with `file-not-found`. */
   list(path: string, answer: Answer<readonly string[]>): void;
-  /** `file-not-found`. */
+  /** Reads a file's or directory's metadata. Fails with `file-not-found`. */
   stat(path: string, answer: Answer<FileInfo>): void;
   /**
-   * Opens a file. `file-not-found` (also when it is a directory); `file-exists` (mode `create`); `disk-full` (mode `create`).
-   * A created file's name is durable only after its directory was synced.
+   * Opens a file. Errors: `file-not-found` (also when it is a directory); `file-exists` (mode
+   * `create`); `disk-full` (mode `create`). A created file's name is durable only after its
+   * directory was synced.
    */
   open(path: string, mode: OpenMode, answer: Answer<DiskFile>): void;
-  /** Reads an entire small file. `file-not-found`; `file-too-large` beyond `bytesMax`. */
+  /** Reads an entire small file. Errors: `file-not-found`; `file-too-large` beyond `bytesMax`. */
   readWhole(path: string, bytesMax: number, answer: Answer<Uint8Array>): void;
   /**
    * Replaces a small file atomically: writes and syncs a sibling with the suffix `.tmp`, renames it
@@ -81,22 +82,23 @@ export interface Disk {
   writeAtomically(path: string, content: Uint8Array, done: Done): void;
   /**
    * Renames a file or directory within its directory (otherwise `invalid-config`). A file replaces
-   * an existing file. `file-not-found`; `file-exists` (the target is a directory, or a directory
-   * would replace a file); `file-in-use` (on Windows, if either is open). Not durable until the
-   * directory is synced.
+   * an existing file. Errors: `file-not-found`; `file-exists` (the target is a directory, or a
+   * directory would replace a file); `file-in-use` (on Windows, if either is open). Not durable
+   * until the directory is synced.
    */
   rename(from: string, to: string, done: Done): void;
   /**
-   * Removes a file or an empty directory. `file-not-found`; `directory-not-empty`; `file-in-use`
-   * (on Windows, when it is open). Not durable before the directory is synced.
+   * Removes a file or an empty directory. Errors: `file-not-found`; `directory-not-empty`;
+   * `file-in-use` (on Windows, when it is open). Not durable before the directory is synced.
    */
   remove(path: string, done: Done): void;
   /**
    * Makes a directory's current entries durable. Does nothing on Windows, where entries become
-   * durable in order, at the latest with the next file sync. `file-not-found`, `disk-sync-failed`.
+   * durable in order, at the latest with the next file sync. Errors: `file-not-found`,
+   * `disk-sync-failed`.
    */
   syncDirectory(path: string, done: Done): void;
-  /** Space on the volume of the root, for the reserve that lets a full member still compact. */
+  /** Reports the volume's free space, so that a member can keep a reserve for compaction. */
   space(answer: Answer<Space>): void;
   /**
    * Locks a directory exclusively until it is released or the process exits, even by SIGKILL and
@@ -135,7 +137,7 @@ export interface DiskFile {
   writeAndSync(buffers: readonly Uint8Array[], position: number, done: Done): void;
   /**
    * Makes everything written so far durable, with the size if that is needed to read it back, but
-   * not the file's name. `disk-sync-failed`: see above; the member must stop.
+   * not the file's name. After `disk-sync-failed` the content is unknown, and the member must stop.
    */
   sync(done: Done): void;
   /**

@@ -110,7 +110,7 @@ export const httpLimitDefaults: Required<HttpLimits> = {
 /** Where and how to listen. */
 export interface HttpListenOptions extends HttpLimits {
   readonly address: Address;
-  /** Its protocols can be omitted: they are `h2` and `http/1.1`. */
+  /** The TLS settings. `protocols` can be omitted: they are `h2` and `http/1.1`. */
   readonly tls?: ListenerTls;
   /** Also accepts plaintext clients on a TLS listener, detected by their first byte. */
   readonly alsoPlain?: boolean;
@@ -144,7 +144,7 @@ export interface HttpListener {
 export interface HttpConnectOptions {
   readonly address: Address;
   readonly tls?: ConnectTls;
-  /** For resolving, connecting and the handshakes together. */
+  /** The timeout for name resolution, connecting and the handshakes together. */
   readonly timeoutMs: number;
   /** How long a server may be idle before it is pinged. 0 disables pings. */
   readonly keepAliveIntervalMs?: number;
@@ -184,7 +184,9 @@ export interface HttpConnection {
 
 /** The HTTP server and client. */
 export interface Http {
-  /** `address-in-use`, `address-unavailable`, `permission-denied`, `tls-failed`. */
+  /**
+   * Listens. Errors: `address-in-use`, `address-unavailable`, `permission-denied`, `tls-failed`.
+   */
   listen(
     options: HttpListenOptions,
     events: HttpListenerEvents,

@@ -35,8 +35,8 @@ export interface PacketSocket {
 /** Creates packet sockets. */
 export interface Packets {
   /**
-   * Binds to an IP address and port (0: any free one).
-   * `address-in-use`, `address-unavailable`, `permission-denied`.
+   * Binds to an IP address and port (0: any free one). Errors: `address-in-use`,
+   * `address-unavailable`, `permission-denied`.
    */
   bind(address: Address, events: PacketEvents, answer: Answer<PacketSocket>): void;
 }

@@ -3,16 +3,16 @@ import type { ThreadPort } from './thread.ts';
 
 /** An authenticated connection to another store. Nothing is delivered before `onMessage` is called. */
 export interface LocalLink extends Pick<ThreadPort, 'post' | 'onMessage'> {
-  /** Resolves with the reason. */
+  /** Resolves with the reason when the connection closes. */
   readonly closed: Promise<Error>;
   close(): void;
 }
 
 /** The exclusive right to run the member. The system releases it if the process dies. */
 export interface Ownership {
-  /** The member's name: `given`, else the one that was last used, else a new one. */
+  /** The member's name: `given`, or else the one that was last used, or else a new one. */
   memberName(given: string | undefined): string;
-  /** Whether a member was opened, and has not been closed for good since. */
+  /** Whether a member was opened here and still needs its final close, rather than a handover. */
   needsLastClose: boolean;
   /** Accepts connections until the ownership is released. */
   listen(accepted: (link: LocalLink) => void): Promise<void>;
@@ -23,7 +23,7 @@ export interface Ownership {
 
 /** A store that has closed, or whose process has died. */
 export interface Departed {
-  /** Its session, only if it is certain to have stopped using it. */
+  /** The lease of the store's session, only if the store has certainly stopped using it. */
   readonly lease: bigint | undefined;
   forget(): Promise<void>;
 }
@@ -34,7 +34,7 @@ export interface SharedDirectory {
   /** Records this store's session, so that the owner can end it after this store has departed. */
   recordSession(lease: bigint): void;
   leave(options: { readonly keepsSession: boolean }): Promise<void>;
-  /** Undefined if another store is the owner. */
+  /** Tries to become the store that runs the member. Undefined if another store already does. */
   tryOwn(): Promise<Ownership | undefined>;
   /** @throws QuorateError `unreachable` while no owner responds, `version-mismatch`, `permission-denied` */
   connect(): Promise<LocalLink>;

@@ -128,7 +128,7 @@ export interface ListenOptions extends StreamLimits {
 export interface ConnectOptions extends StreamLimits {
   readonly address: Address;
   readonly tls?: ConnectTls;
-  /** For resolving the name, connecting and the handshake together: 1 … 2^31 − 1. */
+  /** The timeout for name resolution, connecting and the handshake together: 1 … 2^31 − 1. */
   readonly timeoutMs: number;
 }
 
@@ -206,7 +206,9 @@ export interface OwnAddress {
 
 /** Creates listeners and streams. */
 export interface Streams {
-  /** `address-in-use`, `address-unavailable`, `permission-denied`, `tls-failed`. */
+  /**
+   * Listens. Errors: `address-in-use`, `address-unavailable`, `permission-denied`, `tls-failed`.
+   */
   listen(options: ListenOptions, events: ListenerEvents, answer: Answer<Listener>): void;
   /**
    * Connects, resolving the name on every call. Errors: `name-not-resolved`, `connection-refused`,
@@ -216,6 +218,9 @@ export interface Streams {
   connect(options: ConnectOptions, answer: Answer<Stream>): Cancel;
   /** The IP addresses of this machine that others may reach, by network interface. */
   ownAddresses(): readonly OwnAddress[];
-  /** Resolves a name to all its IP addresses, and an IP address to itself. `name-not-resolved`. */
+  /**
+   * Resolves a name to all its IP addresses, and an IP address to itself. Fails with
+   * `name-not-resolved`.
+   */
   resolve(host: string, answer: Answer<readonly string[]>): void;
 }

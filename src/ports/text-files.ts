@@ -6,7 +6,9 @@ export const textFileBytesMax = 4 * 1024 * 1024;
 
 /** Reads and watches text files. */
 export interface TextFiles {
-  /** `file-not-found`, `file-too-large`, `permission-denied`, `disk-failed`. */
+  /**
+   * Reads a file. Errors: `file-not-found`, `file-too-large`, `permission-denied`, `disk-failed`.
+   */
   read(path: string, answer: Answer<string>): void;
   /** Reads a binary file, with the same errors as `read`. */
   readBytes(path: string, answer: Answer<Uint8Array>): void;

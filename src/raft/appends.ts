@@ -85,7 +85,8 @@ function handleAcceptance(core: Core, index: number, from: Progress): void {
   if (from.state === 'probe') {
     from.becomeReplicate();
   } else if (from.state === 'snapshot') {
-    // Resume replication if the log continues from the restored index, whichever it is.
+    // Resume replication if our log continues from the follower's match index, even if that is not
+    // the index of the snapshot that we sent.
     if (from.match + 1 >= core.log.firstIndex()) from.becomeReplicate();
   } else {
     from.inflights.release(index);

@@ -93,7 +93,7 @@ export function enterJoint(
   context: ChangeContext,
 ): Membership {
   if (isJoint(current.configuration)) throw unsafe('config is already joint');
-  // There is no outgoing majority: the first configuration must be built by simple changes.
+  // An empty outgoing half has no majority, so the first configuration must use simple changes.
   if (current.configuration.voters.length === 0)
     throw unsafe("can't make a zero-voter config joint");
   const draft = new Draft(current);

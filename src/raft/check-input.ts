@@ -167,8 +167,8 @@ function checkConfirmation(core: Core, { term, round, from }: HeartbeatReply): v
 
 /**
  * A heartbeat's `commit` is an index that this member has acknowledged. If the log is shorter, data
- * was lost: the disk did not honor an fsync, or the last batch was corrupted before anything proved
- * it durable.
+ * was lost: the disk did not honor an fsync, or the last batch was corrupted and recovery mistook
+ * that for a torn write.
  */
 function checkOwnLog(core: Core, { term, commit, from }: Heartbeat): void {
   const last = core.log.lastIndex();

@@ -48,8 +48,8 @@ export class Core {
   /** The last applied configuration and its members' progress. */
   membership: Membership;
   /**
-   * The state machine's current membership while a snapshot awaits installation. Entries that are
-   * still being applied change this membership, not the snapshot's.
+   * While a snapshot awaits installation: the membership that the state machine still has. Entries
+   * that are still being applied change this membership, not the snapshot's.
    */
   replacedMembership: Membership | undefined;
   /** Ticks since the last leader contact, granted vote or, on a leader, quorum check. */
@@ -92,14 +92,14 @@ export class Core {
   /** Set if the host has barred this member from campaigning; see `Raft.renounce`. */
   renounced = false;
 
-  // Quiescence.
+  // Quiescence: an idle group stops its timers; see quiescence.ts.
 
   /** While quiesced, ticks do not advance the timers. The next message or request clears this. */
   quiet = false;
   /** Ticks since the group last had work. */
   idleTicks = 0;
 
-  // Output.
+  // Output queues.
 
   /** Messages that may be sent immediately. */
   messages: Message[] = [];

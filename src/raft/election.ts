@@ -12,7 +12,7 @@ export type Reason = 'timeout' | 'transfer';
 /** Starts an election if this member is eligible to campaign. */
 export function startElection(core: Core, reason: Reason): void {
   if (core.role === 'leader' || !core.promotable || hasUnappliedChange(core)) return;
-  // Leases require that a member with recent leader contact does not help replace the leader.
+  // Lease reads rely on no member helping to replace a leader that it has heard from recently.
   if (reason === 'timeout' && keepsLease(core)) return;
   if (core.settings.preVote && reason === 'timeout') campaign(core, 'pre-vote', reason);
   // A transfer skips the pre-vote, because the leader requested the election (thesis §9.6).
@@ -95,7 +95,7 @@ export function handleVote(core: Core, request: Vote): void {
 /** Whether this member's priority overrides a candidate whose log is at least as up to date. */
 function outranks(core: Core, request: Vote): boolean {
   const last = core.log.last();
-  // With an older log this member could not win, so rejecting would only block the election.
+  // Priority applies only to equal logs: with an older log this member could not win either.
   const equal = request.lastIndex === last.index && request.lastTerm === last.term;
   const above = core.settings.priority > request.priority;
   return equal && above && !request.transfer && core.promotable;

@@ -67,7 +67,7 @@ export interface Appended {
   readonly type: 'appended';
   /** The term in which the task was created. In a later term it does not confirm any entries. */
   readonly term: number;
-  /** The last entry of the log when the task was made, or undefined if all was stable. */
+  /** The last entry of the log when the task was made, or undefined if all entries were durable. */
   readonly last: Position | undefined;
   readonly snapshotIndex: number;
 }
@@ -78,7 +78,7 @@ export interface Applied {
   readonly entries: readonly Entry[];
 }
 
-/** Restarts a quiesced group's timers, for example when a peer is suspected to have failed. */
+/** Restarts the timers of an idle (quiesced) group, for example when a peer may have failed. */
 export interface Wake {
   readonly type: 'wake';
 }

@@ -32,7 +32,7 @@ export class Log {
   /** The maximum size of entries passed to the host but not yet applied. */
   readonly #applyingBytesMax: number;
   #applyingBytes = 0;
-  /** Set while that limit holds entries back. */
+  /** Set while entries are held back because of `#applyingBytesMax`. */
   #applyingPaused = false;
 
   constructor(storage: LogStorage, applyingBytesMax: number) {
@@ -143,8 +143,9 @@ export class Log {
   }
 
   /**
-   * The largest index ≤ `index` at which a log that has `term` there could still match this one,
-   * by its term alone: terms never decrease along a log. Saves a probe for each entry (§5.3).
+   * The largest index ≤ `index` whose term is at most `term`. Terms never decrease along a log, so
+   * a log with `term` at `index` cannot match this one any later. Saves a probe for each entry
+   * (§5.3).
    */
   possibleMatch(index: number, term: number): Position {
     for (let guess = index; guess > 0; guess--) {

@@ -19,8 +19,8 @@ import { broadcastAppends, sendAppend } from './sending.ts';
  */
 export function handleChange(core: Core, change: ConfigurationChange): ConfigurationState {
   if (core.replacedMembership !== undefined) {
-    // The snapshot that is being installed already contains this change, and perhaps a later one that
-    // reverts it.
+    // Do not change the live membership: it comes from the snapshot being installed, which already
+    // contains this change, and perhaps a later one that reverts it.
     const { replacedMembership } = core;
     core.replacedMembership = applyChange(replacedMembership, change, core.changeContext());
     return core.replacedMembership.configuration;
@@ -39,7 +39,8 @@ export function rejoinAs(core: Core, membership: Membership): void {
     return;
   }
   if (advanceCommit(core)) {
-    // A smaller quorum may already have acknowledged more entries.
+    // The new quorum may be smaller, so more entries were committed. Resume reads that waited for
+    // that.
     confirmPostponed(core);
     broadcastAppends(core);
   } else {

@@ -12,7 +12,10 @@ export interface Envelope {
   readonly to: MemberId;
   /** The sender's term or, for votes and pre-votes, the term of the campaign. */
   readonly term: number;
-  /** On messages to a leader: the sender must not count towards a quorum; see recovering.ts. */
+  /**
+   * Set on messages to a leader if the sender lost log entries, and so must not count towards a
+   * quorum; see recovering.ts.
+   */
   readonly suspect?: true;
 }
 
@@ -59,7 +62,7 @@ export interface Vote extends Envelope {
 export interface VoteReply extends Envelope {
   readonly type: 'vote-reply' | 'pre-vote-reply';
   readonly granted: boolean;
-  /** As in the request. */
+  /** The candidate's incarnation, copied from the request. */
   readonly incarnation: number;
   /**
    * In a rejection, the last entry that the voter knows to be committed; otherwise {@link

@@ -28,7 +28,7 @@ export interface RaftOptions {
    * The leader steps down after an election timeout without quorum contact (§6.2). Default true.
    */
   readonly checkQuorum?: boolean;
-  /** See `Ready`. Default false. */
+  /** Whether the host writes and applies asynchronously; see `Ready`. Default false. */
   readonly asyncStorageWrites?: boolean;
   /** The maximum size of the entries in a message; one entry is always allowed. Default 1 MiB. */
   readonly messageBytesMax?: number;
@@ -48,13 +48,13 @@ export interface RaftOptions {
    */
   readonly pendingReadsMax?: number;
   /**
-   * How reads are confirmed: by a round of heartbeats, or by a lease. Default `quorum`. `lease`
-   * needs `lease` and `checkQuorum`.
+   * How reads are confirmed: by a round of heartbeats, or by a lease. Default `quorum`. `'lease'`
+   * needs the options `lease` and `checkQuorum`.
    */
   readonly reads?: 'quorum' | 'lease';
   /**
-   * Skips the round of heartbeats for a follower that forms a quorum with the leader, as in a group of
-   * three. It assumes nothing about clocks. Default false, as in etcd.
+   * Skips the round of heartbeats for a read from a follower that forms a quorum with the leader,
+   * as in a group of three. It assumes nothing about clocks. Default false, as in etcd.
    */
   readonly readerConfirms?: boolean;
   /**
@@ -63,13 +63,13 @@ export interface RaftOptions {
    * reads, but nothing else. Default: none.
    */
   readonly lease?: { readonly tickMs: number; readonly driftRatioMax: number };
-  /** Followers reject proposals with the leader's id instead of forwarding them. Default false. */
+  /** Followers reject proposals, naming the leader, instead of forwarding them. Default false. */
   readonly disableProposalForwarding?: boolean;
   /**
    * Appends configuration changes unchecked, to test hosts that validate on apply. Default false.
    */
   readonly disableChangeValidation?: boolean;
-  /** A leader that is removed or made a learner steps down when it applies that. Default true. */
+  /** A leader steps down when it applies its own removal or demotion to learner. Default true. */
   readonly stepDownOnRemoval?: boolean;
   /**
    * The election priority, an integer in 0 … 2^31 − 1. A member does not vote for a lower-priority

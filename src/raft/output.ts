@@ -12,7 +12,10 @@ export class Output {
   readonly #core: Core;
   #softState: SoftState;
   #hardState: HardState;
-  /** In simple mode, the inputs that `advance` steps. Undefined while no Ready is outstanding. */
+  /**
+   * Without `asyncStorageWrites`: the inputs that `advance` will process. Undefined while no Ready
+   * is outstanding.
+   */
   #onAdvance: Input[] | undefined;
 
   constructor(core: Core) {
@@ -70,7 +73,7 @@ export class Output {
     return core.settings.asyncStorageWrites ? ready : this.#simple(ready);
   }
 
-  /** In simple mode, completes the last Ready and returns the inputs to step. */
+  /** Without `asyncStorageWrites`: completes the last Ready and returns the inputs to process. */
   advance(): readonly Input[] {
     const inputs = this.#onAdvance;
     assert(inputs !== undefined, 'advance() without a Ready');
@@ -78,7 +81,10 @@ export class Output {
     return inputs;
   }
 
-  /** Simple mode may apply entries that are not yet durable locally: `advance` confirms both. */
+  /**
+   * Without `asyncStorageWrites`, entries may be applied before they are reported durable, because
+   * `advance` confirms both together.
+   */
   get #appliesUnstable(): boolean {
     return !this.#core.settings.asyncStorageWrites;
   }
@@ -153,7 +159,10 @@ export class Output {
     return { type: 'appended', term, last, snapshotIndex: snapshot?.index ?? 0 };
   }
 
-  /** In simple mode the host persists before it sends, so all messages go out together. */
+  /**
+   * Without `asyncStorageWrites` the host persists before it sends, so all messages go out
+   * together.
+   */
   #simple(ready: Ready): Ready {
     const { append, apply, messages } = ready;
     const onAdvance: Input[] = [];

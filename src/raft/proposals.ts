@@ -112,7 +112,10 @@ function checkLeaderTakes(core: Core, entries: readonly Proposal[], requiredTerm
   }
 }
 
-/** One change at a time, and a joint configuration is left before the next (thesis §4.3). */
+/**
+ * Why a configuration change is not allowed now, if it is not: only one may be pending, and a joint
+ * configuration must be left before the next (thesis §4.3).
+ */
 function whyUnsafe(core: Core, change: ConfigurationChange): string | undefined {
   const { pendingChangeIndex, log } = core;
   // Until an entry of this term commits, an earlier leader's change may still commit, and the

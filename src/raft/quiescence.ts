@@ -26,11 +26,13 @@ const restful: ReadonlySet<Input['type']> = new Set([
   'appended',
   'applied',
   'storage-ready',
-  // Late reports on earlier sends: a quiesced member has nothing left to send.
+  // Late reports about earlier sends are irrelevant: a quiesced member has nothing left to send.
   'report-unreachable',
   'report-snapshot',
 ]);
-/** Inputs that an awake group receives even when it is idle. */
+/**
+ * Inputs that do not reset the idle time, because an awake group receives them even without work.
+ */
 const routine: ReadonlySet<Input['type']> = new Set([...restful, 'heartbeat', 'append-reply']);
 
 /** Wakes the group and resets its idle time, depending on the input type. */

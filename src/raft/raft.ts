@@ -110,14 +110,16 @@ export class Raft {
     this.#guard(() => becomeSuspect(this.core, { votes: false }));
   }
 
-  /** Stops this member from campaigning. If it is leader, the host should transfer leadership. */
+  /**
+   * Stops this member from ever campaigning. If it is leader, the host should transfer leadership.
+   */
   renounce(): void {
     this.core.renounced = true;
   }
 
   /**
-   * After a possible loss of votes, reports the highest term once all other voters have sent
-   * theirs.
+   * For a member that may have lost its votes: reports the highest term among all other voters,
+   * once the host has asked each of them.
    */
   settleVotes(term: number): void {
     this.#guard(() => settleVotes(this.core, term));

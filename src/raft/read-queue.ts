@@ -19,7 +19,7 @@ export interface ReadRequest {
 
 interface Round {
   readonly round: number;
-  /** The commit index when the round's last read joined. */
+  /** The commit index at the time when the last read joined this heartbeat round. */
   index: number;
   readonly requests: ReadRequest[];
 }

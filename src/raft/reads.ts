@@ -77,7 +77,7 @@ function confirm(core: Core, request: ReadRequest, nowMs: number | undefined): v
 }
 
 function readerCompletesQuorum(core: Core, { from, suspect }: ReadRequest): boolean {
-  // A member that lost its log may have forgotten a vote.
+  // A follower that lost its log (`suspect`) may have forgotten a vote, so it confirms nothing.
   if (!core.settings.readerConfirms || from === core.id || suspect) return false;
   const { voters, votersOutgoing } = core.membership.configuration;
   return (

@@ -42,17 +42,17 @@ export interface Ready {
   readonly hardState: HardState | undefined;
   /** Entries to append, replacing any existing ones from the first entry's index onwards. */
   readonly entries: readonly Entry[];
-  /** Replaces log and state machine. */
+  /** A snapshot that replaces the log and the state machine's state. */
   readonly snapshot: Snapshot | undefined;
-  /** To be applied, in order. */
+  /** Committed entries to apply, in order. */
   readonly committed: readonly Entry[];
   readonly messages: readonly Message[];
   readonly reads: readonly ReadState[];
   /** The contexts of reads that were lost or interrupted by a leader change. Retry them. */
   readonly droppedReads: readonly number[];
   readonly mustSync: boolean;
-  /** Asynchronous mode only. */
+  /** The write task for the log. Set only with `asyncStorageWrites`. */
   readonly append: AppendTask | undefined;
-  /** Asynchronous mode only. */
+  /** The task for the state machine. Set only with `asyncStorageWrites`. */
   readonly apply: ApplyTask | undefined;
 }

@@ -41,7 +41,7 @@ import { confirmPostponed } from './reads.ts';
 import { becomeFollower } from './roles.ts';
 import { broadcastAppends } from './sending.ts';
 
-/** Marks this member as suspect, at startup or while it is running. */
+/** Marks this member as having lost log entries (suspect), at startup or while it is running. */
 export function becomeSuspect(core: Core, lost: { readonly votes: boolean }): void {
   if (core.role !== 'follower') becomeFollower(core, core.term, NO_MEMBER);
   core.suspicion ??= {
@@ -96,11 +96,11 @@ export function settleVotes(core: Core, term: number): void {
   core.suspicion.votesLost = false;
 }
 
-/** On the leader, records whether a member reports itself as suspect. */
+/** On the leader, records whether a member reports that it has lost log entries (is suspect). */
 export function noteSuspect(core: Core, from: Progress, suspect: boolean): void {
   if (from.suspect === suspect) return;
   if (suspect) {
-    // Entries that it acknowledged earlier may be lost.
+    // Forget its progress, because entries that it acknowledged earlier may be lost.
     from.reset(0, core.log.lastIndex() + 1);
     from.active = true;
   }

@@ -46,10 +46,10 @@ export function sendAppend(
 /**
  * The storage does not have the entries in memory, or has just compacted them away.
  *
- * Only this follower waits, here and for a snapshot; the leader keeps applying. That is safe because
- * a miss changes no state, so it equals a delayed message, and the retry reads the log anew: if
- * applying led to compaction meanwhile, it sends a snapshot. It is live because `storage-ready`
- * retries every follower.
+ * Only this follower waits, here and for a snapshot; the leader keeps applying. That is safe
+ * because a miss changes no state, so it equals a delayed message, and the retry reads the log
+ * again: if applying led to compaction meanwhile, it sends a snapshot. It is live because
+ * `storage-ready` retries every follower.
  */
 function waitForEntries(core: Core, to: Progress): boolean {
   return to.next < core.log.firstIndex() && sendSnapshot(core, to);

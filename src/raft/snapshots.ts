@@ -23,7 +23,7 @@ export function handleSnapshot(core: Core, { from, snapshot }: InstallSnapshot):
 function restore(core: Core, snapshot: Snapshot): boolean {
   const { log } = core;
   if (snapshot.index <= log.committed) return false;
-  // If the log holds the snapshot's last entry, all before it are the same too: keep the tail.
+  // If the log has the snapshot's last entry, it has all earlier ones too, so keep the log.
   if (log.matches(snapshot)) {
     log.commitTo(snapshot.index);
     return false;

@@ -99,7 +99,8 @@ function passesTermRule(core: Core, message: Rpc): boolean {
     return false;
   }
   const isVote = type === 'vote' || type === 'pre-vote';
-  // A vote request from the known leader shows that it stepped down, so stickiness is moot.
+  // Votes are normally refused after recent leader contact, but not if the leader itself asks: that
+  // shows that it has stepped down.
   const mayStick = isVote && !message.transfer && message.from !== core.leader;
   if (mayStick && keepsLease(core)) return false;
   if (term === core.term) return true;
@@ -117,11 +118,11 @@ function passesTermRule(core: Core, message: Rpc): boolean {
 function replyToEarlierTerm(core: Core, message: Rpc): void {
   const { type, from } = message;
   const { checkQuorum, preVote } = core.settings;
-  // This member never requests a vote from an unknown sender, so the sender must learn the later
-  // term from a reply. Otherwise neither would ever follow the other.
+  // We never request a vote from a sender outside our configuration, so it can learn our later term
+  // only from a reply. Otherwise neither would ever follow the other.
   const unknown = core.progressOf(from) === undefined;
-  // With check-quorum or pre-vote, this member's campaigns may be ignored forever, and a member
-  // that is not promotable never campaigns. In those cases, notify the stale leader directly.
+  // With check-quorum or pre-vote, the stale leader may ignore our campaigns forever, and a member
+  // that is not eligible never campaigns. In those cases, tell it the later term directly.
   const unheard = checkQuorum || preVote || !core.promotable || unknown;
   if (speaksAsLeader(type) && type !== 'snapshot' && unheard) {
     replyToDeposedLeader(core, from);
@@ -241,7 +242,7 @@ const handlers: Record<Role, Handlers> = {
 };
 
 function forgetLeader(core: Core): void {
-  // With lease reads, the promise not to vote must hold, so the leader is not forgotten.
+  // With lease reads, keep the leader: its lease relies on this member not voting for another.
   if (core.role === 'follower' && core.settings.reads !== 'lease') core.leader = NO_MEMBER;
 }
 

@@ -1,9 +1,11 @@
 /**
- * A Bloom filter with one hash. Most reads that reach a store's memory layer are for keys that it does
- * not have, and a search costs ten times as much as this.
+ * A Bloom filter with one hash. Most reads are for keys that a store's memory layer does not have,
+ * and searching the layer costs ten times as much as checking this filter.
  */
 
-/** A full layer has about 30,000 keys, which gives 11% false positives. */
+/**
+ * The filter has 2^18 bits. A full layer has about 30,000 keys, which gives 11% false positives.
+ */
 const bitsLog2 = 18;
 
 export class KeyFilter {

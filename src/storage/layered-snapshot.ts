@@ -34,7 +34,7 @@ export class LayeredSnapshot implements StoreSnapshot {
 
 const afterMark = Uint8Array.of(1);
 
-/** Excludes the layered store's internal mark, which is the first key, from a range. */
+/** Excludes from a range the store's first key, which holds the applied log position (the mark). */
 export function withoutMark(range: StoreRange): StoreRange {
   const own = ownFields(range);
   if (own.from !== undefined) return own;

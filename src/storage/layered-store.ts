@@ -42,8 +42,8 @@ export interface LayerLimits {
 }
 
 /**
- * `fullBytes` is large enough to take all of the record cache's changes at once, so that saving
- * them delays no command.
+ * `fullBytes` is large enough for `quorate/store` to write back its whole record cache at once,
+ * without delaying any command.
  */
 export const defaultLayerLimits: LayerLimits = { muchBytes: 2 ** 20, fullBytes: 8 * 2 ** 20 };
 
@@ -75,7 +75,10 @@ export class LayeredStore implements StoreView {
   #belowBytes = 0;
   #frozen: readonly LayerView[] = [];
   #frozenBytes = 0;
-  /** The keys of the active table and the layers below it, and those of the frozen layers. */
+  /**
+   * Bloom filters: one for the active table and the layers below it, one for the layers being
+   * flushed.
+   */
   #gatheredKeys = new KeyFilter();
   #frozenKeys = new KeyFilter();
   /** The undo log of changes since the last commit. */
@@ -101,7 +104,7 @@ export class LayeredStore implements StoreView {
     this.#limits = limits;
     const mark = store.get(markKey);
     if (mark !== undefined) this.#mark = decodeMark(mark);
-    // Data without a mark is left over from an unfinished restore.
+    // Data without a stored log position (the mark) is left over from an unfinished restore.
     else if (!isEmpty(store)) this.#clear();
   }
 
@@ -171,7 +174,8 @@ export class LayeredStore implements StoreView {
   }
 
   /**
-   * Call this after each command, because a failed read may have looked like a rejection.
+   * Call this after each command, because a failed disk read may have looked like the command being
+   * rejected.
    * @throws QuorateError `store-damaged`, or any other error that made the store unusable
    */
   checkHealth(): void {
@@ -188,14 +192,17 @@ export class LayeredStore implements StoreView {
     return !this.#undo.isEmpty;
   }
 
-  /** The last synced mark, or undefined if the store holds no complete state. */
+  /**
+   * The log position of the last synced flush, or undefined if the store holds no complete state.
+   */
   mark(): StoreMark | undefined {
     return this.#mark;
   }
 
   /**
-   * Writes and syncs all committed changes and the mark as one batch. Flushes must not overlap or
-   * start during a command. It may be retried after `disk-full`; other failures are permanent.
+   * Writes and syncs all committed changes and their log position (`mark`) as one batch. Flushes
+   * must not overlap or start during a command. It may be retried after `disk-full`; other failures
+   * are permanent.
    */
   flush(mark: StoreMark, done: Done): void {
     assert(!this.uncommitted, 'cannot flush during a command');
@@ -203,11 +210,14 @@ export class LayeredStore implements StoreView {
     this.#write(mark, done);
   }
 
-  /** The memory pressure from unflushed changes; see the engine's `Kept`. */
+  /**
+   * How urgently unflushed changes need a flush: `much` means it is due, `full` that applying must
+   * wait.
+   */
   pressure(): 'little' | 'much' | 'full' {
     // Trigger a flush, which reports the failure.
     if (this.#failed !== undefined) return 'much';
-    // A batch that failed with `disk-full` counts towards the next one.
+    // Frozen layers that are not being written failed with `disk-full`, and join the next batch.
     const gathered = this.#activeBytes + this.#belowBytes;
     const next = gathered + (this.#writing ? 0 : this.#frozenBytes);
     if (next >= this.#limits.fullBytes * (this.#writesLong ? longerBy : 1)) return 'full';
@@ -238,8 +248,8 @@ export class LayeredStore implements StoreView {
   }
 
   /**
-   * Empties the store so that {@link put} can load another state. There is no mark until the next
-   * flush, so a crash during the restore leaves a store that is recognizably incomplete.
+   * Empties the store so that {@link put} can load another state. No log position is stored until
+   * the next flush, so a crash during the restore leaves a store that is recognizably incomplete.
    */
   beginRestore(): void {
     this.#generation++;
@@ -253,7 +263,7 @@ export class LayeredStore implements StoreView {
     this.#changes++;
     this.#mark = undefined;
     this.#restoring = true;
-    // A flush that has not started has nothing left to write.
+    // Complete any flush that is still waiting to start: its changes were just discarded.
     const waiting = this.#waiting;
     this.#waiting = undefined;
     if (waiting !== undefined) this.#later(waiting);

@@ -76,7 +76,10 @@ export class SortedView<V> {
 
 /** The mutable map. Values are never undefined. */
 export class SortedTable<V> extends SortedView<V> {
-  /** Pages with this owner, and the page array if `#pagesOwner` matches, are not shared. */
+  /**
+   * The copy-on-write token. Pages that carry it, and the page array if `#pagesOwner` equals it,
+   * are not shared with a snapshot.
+   */
   #owner: object = {};
   #pagesOwner: object = this.#owner;
 

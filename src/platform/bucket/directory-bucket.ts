@@ -44,7 +44,7 @@ export class DirectoryBucket implements Bucket {
   readonly #root: string;
   readonly #staging: string;
   #sweptAtMs = Number.NEGATIVE_INFINITY;
-  /** The version that `get` has synced last. */
+  /** The object version that `get` last made durable, so that it is not synced again. */
   #synced: string | undefined;
 
   private constructor(root: string, id: string) {
@@ -62,7 +62,8 @@ export class DirectoryBucket implements Bucket {
       await makeWithParents(parent);
       let [id] = await stagingIds(parent);
       if (id === undefined) {
-        // Processes that start together may each create one. All are kept.
+        // Processes that start together may each create a staging directory. All of them stay
+        // valid.
         id = uniqueName();
         await makePrivateDirectory(path.join(parent, id));
         await syncDirectory(parent);
@@ -79,7 +80,8 @@ export class DirectoryBucket implements Bucket {
       await this.#refresh(key);
       const object = await readVersioned(at + versioned);
       if (object !== undefined) {
-        // Sync it first: its writer may not have yet, and what was read must survive a power loss.
+        // Sync the object first: its writer may not have yet, and what is read must survive a power
+        // loss.
         if (object.version !== this.#synced) await this.#syncParents(`${key}${versioned}/`);
         this.#synced = object.version;
         return { bytes: plainBytes(object.bytes), version: object.version };
@@ -114,7 +116,8 @@ export class DirectoryBucket implements Bucket {
       return this.#withTemporary(async (temporary) => {
         const version = await prepareVersioned(temporary, bytes);
         const isNew = await this.#publish(key, () => publishVersioned(temporary, at + versioned));
-        // NFS may repeat a rename whose reply was lost, and report the second attempt's failure.
+        // NFS may repeat a rename whose reply was lost and report a failure, so check whether it
+        // happened.
         return isNew || (await currentVersion(at + versioned)) === version ? version : undefined;
       });
     });
@@ -212,7 +215,7 @@ export class DirectoryBucket implements Bucket {
     }
   }
 
-  /** Removes what killed processes have left. */
+  /** Removes temporary files left by killed processes. */
   async #sweep(): Promise<void> {
     const nowMs = Date.now();
     if (Math.abs(nowMs - this.#sweptAtMs) < temporaryAgeMsMax) return;

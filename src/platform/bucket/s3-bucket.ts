@@ -13,7 +13,7 @@ const conflictsMax = 4;
 const conflictDelayMsMax = 50;
 const messageCharactersMax = 400;
 
-/** A response, and the means to reject it. */
+/** An S3 response, with a function that builds the error to throw if it is unexpected. */
 interface Reply extends S3Response {
   /** S3's error code, or the empty string. */
   readonly code: string;
@@ -135,7 +135,7 @@ export class S3Bucket implements Bucket {
     const error = parseError(response);
     const isForeign = error.code === '';
     let said = isForeign ? 'without a valid S3 response' : `${error.code}: ${error.message}`;
-    // Some stores quote the request in their message.
+    // Redact credentials, because some stores quote the request in their error message.
     for (const secret of secrets)
       if (typeof secret === 'string') said = said.replaceAll(secret, '[hidden]');
     said = said
@@ -156,7 +156,7 @@ function isMissing({ status, code }: Reply): boolean {
   return status === 404 && code === 'NoSuchKey';
 }
 
-/** Encodes as signatures do, so that the store sees the text that was signed. */
+/** URL-encodes as request signing does, so that the store sees the text that was signed. */
 function encode(text: string): string {
   const escaped = (character: string) => `%${character.charCodeAt(0).toString(16).toUpperCase()}`;
   return encodeURIComponent(text).replace(/[!'()*]/g, escaped);

@@ -22,17 +22,20 @@ export interface S3Response {
   readonly body: Uint8Array;
 }
 
-/** Twice the largest object. */
+/** The limit on a response body: twice the size of the largest object. */
 const responseBytesMax = 32 << 20;
 /** The longest silence on a connection. It ends a request even if the caller passed no signal. */
 const silenceMsMax = 60_000;
-/** Shorter than servers keep a connection, so that a request rarely meets one that is closing. */
+/**
+ * The idle timeout of a pooled connection. It is shorter than servers' own, so that a request is
+ * rarely sent on a connection that is closing.
+ */
 const idleMsMax = 4000;
 
 export class S3Http {
   readonly #settings: S3Settings;
   readonly #transport: Pick<typeof http, 'request' | 'Agent'>;
-  /** Its idle connections do not keep the process alive. */
+  /** The connection pool. Its idle connections do not keep the process alive. */
   readonly #agent: Agent;
 
   constructor(settings: S3Settings) {
@@ -71,7 +74,7 @@ export class S3Http {
   async #signedHeaders(url: string, request: S3Request, credentials: BucketCredentials) {
     const { method, body } = request;
     const { accessKeyId, secretAccessKey, sessionToken } = credentials;
-    // With the hash, the store rejects an upload that was damaged on its way.
+    // Sending the body's hash makes the store reject an upload that was corrupted in transit.
     const hash = Buffer.from(await subtle.digest('SHA-256', body ?? new Uint8Array(0)));
     const signed = await new AwsV4Signer({
       ...{ url, method, accessKeyId, secretAccessKey },

@@ -60,7 +60,7 @@ export function parseError({ body, headers }: S3Response): S3Error {
   };
 }
 
-/** Errors below 500 that a later attempt may not get. */
+/** Error codes that are worth a retry although their HTTP status is below 500. */
 const transientCodes: ReadonlySet<string> = new Set([
   'BadDigest',
   'ConditionalRequestConflict',

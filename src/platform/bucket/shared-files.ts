@@ -6,7 +6,7 @@ import { systemCode } from '../system-errors.ts';
 /** NFS reports `ESTALE` for what another machine has removed. */
 export const missingCodes: readonly string[] = ['ENOENT', 'ENOTDIR', 'ESTALE'];
 
-/** How often an operation starts over because other processes got in its way. */
+/** How many times an operation is retried after conflicts with other processes. */
 export const attemptsMax = 100;
 
 export function uniqueName(): string {

@@ -30,7 +30,9 @@ import {
 
 const versionPattern = /^\d{1,15}-[0-9a-f]{24}$/;
 
-/** A version starts with a count, which tells old content from that of a swap in progress. */
+/**
+ * A version starts with a counter, which distinguishes old content from that of a swap in progress.
+ */
 const serialOf = (version: string): number => Number.parseInt(version, 10);
 
 /** Calls `use` with the current version until it returns a value. Undefined if there is no object. */

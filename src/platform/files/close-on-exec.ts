@@ -10,7 +10,10 @@ const getFlags = 1;
 const setFlags = 2;
 const closeOnExec = 1;
 
-/** How many descriptors to try before listing them all, which is slow in a process with many sockets. */
+/**
+ * How many descriptor numbers to probe for the file before falling back to listing all open ones,
+ * which is slow in a process with many sockets.
+ */
 const likelyDescriptors = 32;
 
 type Fcntl = (descriptor: number, command: number, type: 'int', argument: number) => number;
@@ -60,7 +63,10 @@ function loadFcntl(): Fcntl | undefined {
   });
 }
 
-/** An inherited descriptor is no reason to fail the store, and other threads close theirs at any time. */
+/**
+ * Ignores errors: an inherited descriptor is no reason to fail the store, and other threads may
+ * close a descriptor while it is being inspected.
+ */
 function unlessFailing<T>(run: () => T): T | undefined {
   try {
     return run();

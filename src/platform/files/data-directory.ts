@@ -2,7 +2,7 @@
 import fs from 'node:fs';
 import { join } from 'node:path';
 
-/** `<data-dir>/member` is where etcd keeps its log and database; members here have no such name. */
+/** Detects `<data-dir>/member`, where etcd keeps its log and database. Quorate never creates it. */
 export function isEtcdDirectory(path: string): boolean {
   return ['snap', 'wal'].some((name) => fs.existsSync(join(path, 'member', name)));
 }

@@ -40,7 +40,7 @@ function closeFile(descriptor: number, place: Place, done: Done): void {
 /** The maximum number of attempts while other processes take and release the lock. */
 const attemptsMax = 20;
 
-/** Locks the directory `at`, which the port calls `path`. Throws `directory-locked`. */
+/** Locks the directory `at`; `path` is its name in the Disk port. Throws `directory-locked`. */
 export async function lockDirectory(
   at: string,
   path: string,
@@ -67,7 +67,7 @@ interface Wanted {
 
 async function lockByOpen({ path, at, locked }: Wanted, flags: number): Promise<DirectoryLock> {
   const { O_RDWR, O_CREAT } = fs.constants;
-  // Not a FileHandle, which would close and unlock when it is garbage collected.
+  // A raw descriptor, because a FileHandle would close and unlock when it is garbage collected.
   let descriptor: number;
   try {
     descriptor = await openFile(join(at, 'lock'), O_RDWR | O_CREAT | flags, 0o600);
@@ -171,7 +171,7 @@ function listen(at: string): Promise<net.Server> {
   return new Promise((resolve, reject) => {
     const server = net.createServer((asking) => asking.destroy());
     server.on('error', reject);
-    // Otherwise a `node:cluster` worker would have the primary listen and hold the lock.
+    // Without `exclusive`, a `node:cluster` worker would have the primary listen and hold the lock.
     server.listen({ path: at, exclusive: true }, () => {
       server.unref();
       resolve(server);

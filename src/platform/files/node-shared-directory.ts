@@ -33,14 +33,20 @@ import { rename } from './durable-files.ts';
 import { makeDirectory } from './make-directory.ts';
 import { sessionFile } from './session-file.ts';
 
-/** The lowest limit, that of macOS, less the terminator. Longer paths may be truncated silently. */
+/**
+ * The shortest socket path limit (macOS), less the terminator. Longer ones may be truncated
+ * silently.
+ */
 const socketPathBytesMax = 103;
 const ownerOnly = { mode: 0o600 };
 const randomId = (bytes: number): string => randomBytes(bytes).toString('hex');
 
 interface OwnerFile {
   readonly version: string;
-  /** Absolute, or a name in the directory, whose path can differ between containers. */
+  /**
+   * The socket's absolute path, or its name within this directory, whose path can differ between
+   * containers.
+   */
   readonly socket: string;
   readonly key: string;
 }
@@ -63,7 +69,8 @@ export class NodeSharedDirectory implements SharedDirectory {
       makeDirectory(this.#at);
       makeDirectory(this.#own);
       this.#presence = await lockDirectory(this.#own, '', systemProfile());
-      // Until now, a free lock did not mean that this store had departed.
+      // Mark that the lock was taken: only from now on does a free lock mean that this store has
+      // exited.
       fs.writeFileSync(join(this.#own, 'entered'), '', ownerOnly);
     });
   }
@@ -97,7 +104,8 @@ export class NodeSharedDirectory implements SharedDirectory {
       const text = `could not connect to the process that holds ${this.#at}: ${String(cause)}`;
       throw new QuorateError(isDenied ? 'permission-denied' : 'unreachable', text, { cause });
     });
-    // The key proves that the file is this owner's, and was not left by an earlier one.
+    // The handshake's key proved that `owner` describes the current owner, so its version is
+    // reliable.
     if (owner.version === version) return link;
     link.close();
     const text = `${this.#at} is held by a process with quorate ${owner.version}, but this one has ${version}: stop the processes of one version before you start the other`;
@@ -169,12 +177,12 @@ class NodeOwnership implements Ownership {
         short.close();
       };
       const socket = socketName(short.path);
-      // Otherwise a `node:cluster` worker would have the primary listen.
+      // Without `exclusive`, a `node:cluster` worker would have the primary process listen.
       server.listen({ path: resolve(short.path, socket), exclusive: true });
       await once(server, 'listening').catch((error: unknown) => {
         throw socketError(error, { doing: `listening in ${this.#at}`, otherwise: 'socket-failed' });
       });
-      // A connection that could not be accepted is dialed again.
+      // Ignore a failure to accept a connection: the other side dials again.
       server.on('error', () => {});
       const owner: OwnerFile = { version, socket, key: key.toString('hex') };
       fs.writeFileSync(join(this.#at, 'owner.tmp'), JSON.stringify(owner), ownerOnly);
@@ -182,7 +190,10 @@ class NodeOwnership implements Ownership {
     });
   }
 
-  /** One at a time, because checking a departed store's lock takes it for a moment. */
+  /**
+   * Checks which stores are alive. Calls run one at a time, because checking an exited store's lock
+   * takes that lock for a moment.
+   */
   survey(): ReturnType<Ownership['survey']> {
     const survey = this.#surveyed.then(() => using(this.#at, () => this.#survey()));
     this.#surveyed = survey.catch(() => {});

@@ -58,7 +58,7 @@ export class Http1Connections {
       maxHeaderSize: limits.headerBytesMax,
       keepAliveTimeout: idleTimeoutMs,
       allowHalfOpen: true,
-      // Older Node versions ignore this and emit `upgrade` for every upgrade; see below.
+      // Older Node versions ignore this option and emit `upgrade` for every upgrade request.
       shouldUpgradeCallback: wantsWebSocket,
     } as ServerOptions);
     this.#server.on('request', (message: IncomingMessage, response: ServerResponse) => {
@@ -129,7 +129,10 @@ export class Http1Connections {
     events.exchange(this.#socketExchange(connection, message));
   }
 
-  /** Node detaches from the socket on a WebSocket request, but it may still need a rejection. */
+  /**
+   * Builds an exchange for a WebSocket request. Node detaches from the socket for those, but we may
+   * still need to send an HTTP response that rejects the upgrade.
+   */
   #socketExchange(connection: Http1Connection, message: IncomingMessage): HttpExchange {
     const { socket } = message;
     const response = new http.ServerResponse(message);

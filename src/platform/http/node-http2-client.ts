@@ -29,7 +29,7 @@ const windowBytes = 4 * 1024 * 1024;
 const keepAliveTimeoutMsDefault = 20_000;
 
 /**
- * This happens, for example, when connecting to a member's peer port instead of its client port.
+ * The error text for, typically, a connection to a member's peer port instead of its client port.
  */
 const closedAtOnce = 'the connection closed immediately; the server may not support HTTP/2';
 
@@ -110,7 +110,8 @@ class ClientConnection implements HttpConnection {
     const { keepAliveIntervalMs = 0, keepAliveTimeoutMs = keepAliveTimeoutMsDefault } = options;
     if (keepAliveIntervalMs === 0) return;
     const timer = setInterval(() => {
-      // `close` can lag behind destruction, and a ping would throw in between.
+      // The `close` event can come later than the session's destruction, and a ping would throw in
+      // between.
       if (session.destroyed) return;
       const limit = setTimeout(() => {
         session.destroy(

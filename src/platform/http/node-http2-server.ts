@@ -63,7 +63,7 @@ class Http2Socket {
     this.#socket.destroy();
   }
 
-  // Callbacks from the connection.
+  // The methods below are called by the HTTP/2 connection.
 
   exchange(stream: ServerStream): void {
     this.#events.exchange(stream);

@@ -51,11 +51,11 @@ export function acceptWebSocket(
     noServer: true,
     clientTracking: false,
     autoPong: false,
-    // The subscriber checks size and encoding, and can explain a rejection to the client.
+    // No limit here: the exchange's handler checks size and encoding, and can tell the client why.
     maxPayload: 0,
     skipUTF8Validation: true,
   });
-  // The offer may include a token with characters that `ws` rejects in a protocol name.
+  // Keep only the chosen subprotocol: the others may include an auth token that `ws` would reject.
   const headers = { ...message.headers, 'sec-websocket-protocol': protocol };
   const request = { method: message.method, headers } as http.IncomingMessage;
   let accepted: ws.WebSocket | undefined;
@@ -132,7 +132,7 @@ export class WebSocketExchange implements HttpExchange {
     this.#webSocket.resume();
   }
 
-  /** The handshake was the response. */
+  /** Does nothing, because the WebSocket handshake already sent the HTTP response. */
   respond(): void {}
 
   write(bytes: Uint8Array): boolean {
@@ -178,7 +178,8 @@ export class WebSocketExchange implements HttpExchange {
     this.#webSocket.on('message', () => {
       completed = true;
     });
-    // Runs after `ws` has parsed the chunk. A fragment keeps its whole chunk alive.
+    // This listener runs after `ws` has parsed the chunk. Count the whole chunk, since a buffered
+    // fragment keeps it in memory.
     this.#socket.on('data', ({ length }: Buffer) => {
       if (completed) heldBytes = 0;
       else if (length > controlBytes) {

@@ -10,7 +10,9 @@ import type { StoreCopy } from './store-copy.ts';
 import { storeError } from './store-error.ts';
 
 const pollMs = 10;
-/** How long to wait for open snapshots while writes continue, and while they are paused. */
+/**
+ * How long to wait for snapshots to close: first while writes continue, then while they are paused.
+ */
 const readersTimeoutMs = 30_000;
 const pausedTimeoutMs = 2_000;
 

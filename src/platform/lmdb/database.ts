@@ -19,7 +19,7 @@ export type Database = RootDatabase<Uint8Array, Uint8Array>;
 const readersMax = 1024;
 
 let lmdb: { readonly open: typeof open } | undefined;
-/** All databases share one read buffer. */
+/** The no-op compression settings that give all our databases one private read buffer. */
 let compression: object | undefined;
 
 /**

@@ -110,7 +110,7 @@ export class PageFile {
       throw this.corruptError('its headers are inconsistent');
     if (!began && (even % 2 !== 0 || odd % 2 !== 1))
       throw this.corruptError('its headers are out of order');
-    // The page size, and the flags that the file was created with.
+    // Both meta pages must agree on the page size and on the flags that the file was created with.
     for (const at of [0x30, 0x34]) {
       if (first.getUint16(at, true) !== second.getUint16(at, true)) {
         throw this.corruptError('its headers differ');

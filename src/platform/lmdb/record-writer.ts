@@ -16,7 +16,10 @@ const appended = { append: true } as unknown as number;
 export class RecordWriter {
   readonly #database: Database;
   #form: RecordForm;
-  /** Whether the format record is stored. `clear` swaps the object, so older writes cannot set it. */
+  /**
+   * Whether the format record is stored. `clear` replaces this object, so that a write that started
+   * before it cannot set the flag afterwards.
+   */
   #formKept: { isSo: boolean };
 
   /** @param form undefined if the store is empty */

@@ -56,7 +56,8 @@ export class Scrubbing {
     };
     let leaves = 0;
     for (const _ of walkTree(pages, header.records, kind, this.#since)) {
-      // The first leaf was already seen in the previous step.
+      // Scan at least `leavesMin` leaves to make progress: the first was covered by the previous
+      // step.
       if (++leaves < leavesMin || performance.now() < endsMs) continue;
       const { bytes, from, end } = last!;
       return { bytes: bytes.slice(from, end), from: 0, end: end - from };

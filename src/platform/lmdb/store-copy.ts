@@ -21,7 +21,7 @@ const turnBytes = 2 ** 20;
 /** How much may be written during a copy. Beyond that, writes wait for it to catch up. */
 const missedBytesMax = 64 * 2 ** 20;
 
-/** The writes made during a copy, in order. */
+/** The writes made while the store is being copied for defragmentation, in order. */
 export class MissedWrites {
   /** An undefined element stands for a `clear`. */
   #batches: (readonly StoreWrite[] | undefined)[] = [];

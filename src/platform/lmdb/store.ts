@@ -84,7 +84,7 @@ class LmdbStore implements OrderedStore {
   readonly #path: string;
   readonly #name: string;
   #writing = 0;
-  /** The long batch that the next write must wait for, or recover from if it fails. */
+  /** The large batch in progress. The next write must wait for it, or recover from its failure. */
   #long: Promise<unknown> | undefined;
   /** Writes that were requested while writing was paused. */
   #held: (() => void)[] | undefined;
@@ -92,7 +92,7 @@ class LmdbStore implements OrderedStore {
   #still: (() => void) | undefined;
   /** The callbacks of pending `shrink` calls. */
   #shrinking: Done[] = [];
-  /** The writes that the copy in progress lacks. */
+  /** The writes that the defragmented copy in progress does not have yet. */
   #missed: MissedWrites | undefined;
   /** The timer of the next background step: adding checksums, then verifying them. */
   #maintenanceTimer: NodeJS.Timeout | undefined;
@@ -130,7 +130,7 @@ class LmdbStore implements OrderedStore {
   }
 
   writeLong(batch: Iterable<StoreWrite>, done: Done): void {
-    // A copy in progress needs the entire batch to catch up.
+    // During defragmentation, write the batch at once: the copy must record all of it to catch up.
     if (this.#shrinking.length > 0) return this.write([...batch], done);
     if (this.#rejectIfClosed(done)) return;
     this.#inOrder(() => {
@@ -194,7 +194,10 @@ class LmdbStore implements OrderedStore {
     this.#endIfStill();
   }
 
-  /** Fails `done` after `close`, when the callback of an in-flight write may still start another. */
+  /**
+   * Fails `done` if the store is closed. The callback of an in-flight write may start another write
+   * after `close`.
+   */
   #rejectIfClosed(done: Done): boolean {
     if (this.#closed !== undefined) setImmediate(done, endedError());
     return this.#closed !== undefined;
@@ -205,7 +208,10 @@ class LmdbStore implements OrderedStore {
     if (this.#ended) throw endedError();
   }
 
-  /** No write may interleave with a long batch, or follow a failed one before its recovery. */
+  /**
+   * Runs `write` after any large batch in progress has finished or, if it failed, has been
+   * recovered.
+   */
   #afterLong(write: () => Promise<unknown>): Promise<unknown> {
     if (this.#long === undefined) return write();
     const ended = this.#long.catch(() => endLongBatch(this.#file));
@@ -228,7 +234,8 @@ class LmdbStore implements OrderedStore {
       // Otherwise reads would miss this write until the next event loop turn.
       this.#file.database.resetReadTxn();
       if (error !== null && this.#missed !== undefined) this.#missed.failure ??= error;
-      // A write is not durable if the file is corrupt or its rename was not synced.
+      // Even a successful write is not durable if the file is corrupt or its replacement was not
+      // synced.
       done(error ?? this.damage ?? null);
       if (this.#writing === 0) this.#still?.();
       this.#endIfStill();
@@ -277,7 +284,7 @@ class LmdbStore implements OrderedStore {
     if (this.#writing > 0 || !this.#file.writer.isConverting) return this.#continueConverting();
     this.#file.database.resetReadTxn();
     this.#held = [];
-    // A failure is retried later. The next write reports the cause to its caller.
+    // A failed conversion is retried later. The next write reports the cause to its caller.
     const converted = this.#afterLong(() => this.#file.writer.convertSome());
     this.#settle('converting', converted, (error) => {
       this.#release();
@@ -324,7 +331,7 @@ class LmdbStore implements OrderedStore {
     this.#file = file;
   }
 
-  /** Call it only while no write is in flight. */
+  /** Switches to the defragmented copy. Call it only while no write is in flight. */
   async #replace(copy: StoreCopy): Promise<void> {
     const file = copy.takePlace();
     const before = this.#file;
@@ -340,13 +347,13 @@ class LmdbStore implements OrderedStore {
     try {
       await syncDirectory(this.#directory);
     } catch (error) {
-      // A power loss could bring back the old file, without any of the later writes.
+      // Disable the store: a power loss could bring back the old file, without any later writes.
       file.source.damage = storeError(error, `replacing the store ${this.#name}`);
       throw error;
     }
   }
 
-  /** Records a write for the copy in progress. */
+  /** Records a write, so that the defragmented copy in progress can catch up. */
   #note(batch: readonly StoreWrite[] | undefined): void {
     this.#missed?.add(batch);
     if (this.#missed?.isFull === true) this.#held ??= [];
@@ -363,7 +370,9 @@ class LmdbStore implements OrderedStore {
     this.#still = undefined;
   }
 
-  /** Resolves once any failed long batch is recovered, so that the copy gets none of its chunks. */
+  /**
+   * Resolves once any failed large batch is recovered, so that none of its staged chunks is copied.
+   */
   #wholeness(): Promise<void> {
     return new Promise((resolve, reject) => {
       this.#settle(

@@ -36,7 +36,7 @@ export function lineLogger(options: LineLoggerOptions, form: LineForm): Logger {
     try {
       write(`${form(level, fields, message, wallMs())}\n`);
     } catch {
-      // The destination has failed.
+      // Drop the line: the destination has failed.
     }
   });
 }
@@ -60,7 +60,7 @@ function serializable(value: unknown): unknown {
       JSON.stringify(candidate(), factOf);
       return candidate();
     } catch {
-      // The next candidate is simpler.
+      // Not serializable, so try the next, simpler form.
     }
   }
   return notJson;

@@ -5,7 +5,10 @@
 import fs from 'node:fs';
 
 const file = 2;
-/** Undefined before the first line. */
+/**
+ * Whether stderr is a pipe, socket or terminal, rather than a file. Undefined before the first
+ * line.
+ */
 let isStream: boolean | undefined;
 /** True after a partial write, so that the next line starts with a newline. */
 let isCut = false;

@@ -29,7 +29,7 @@ function textOf(error: unknown): string {
 
 /**
  * The caller in zap's format: folder, file and line. It is on the stack's fifth line, or on the
- * next one if the log line passes through a recorder.
+ * next one if the console's timeline wraps the logger.
  */
 function callerOf({ stack = '' }: Error): string {
   const line = stack.split('\n').find((each, at) => at >= 4 && !each.includes('recordedLine'));

@@ -1,4 +1,4 @@
-/** Datagrams on Node: UDP sockets behind the packets port. */
+/** Implements the Packets interface with Node's UDP sockets. */
 import dgram from 'node:dgram';
 import net from 'node:net';
 import { assert } from '../../base/assert.ts';
@@ -30,7 +30,8 @@ export class NodePackets implements Packets {
       process.nextTick(answer, socketError(error, { doing, otherwise: 'socket-failed' }));
     };
     socket.once('error', failed);
-    // Otherwise `node:cluster` workers would share the port and get each other's packets.
+    // Without `exclusive`, `node:cluster` workers would share the port and get each other's
+    // packets.
     socket.bind({ port: address.port, address: address.host, exclusive: true }, () => {
       socket.off('error', failed);
       // Without a lookup, binding completes synchronously.
@@ -42,7 +43,7 @@ export class NodePackets implements Packets {
 /** The prefix of an IPv4-mapped address on a dual-stack socket. */
 const mappedPrefix = '::ffff:';
 
-/** What ICMP can report about a datagram that was sent earlier. */
+/** The error codes that ICMP can report about a datagram that was sent earlier. */
 const deliveryErrors: ReadonlySet<string> = new Set([
   'ECONNREFUSED',
   'ECONNRESET',
@@ -57,7 +58,9 @@ const deliveryErrors: ReadonlySet<string> = new Set([
   'EPROTO',
 ]);
 
-/** Bun reports these on the socket, which still works. To the caller they are packet loss, as on Node. */
+/**
+ * Bun emits ICMP errors on the socket, which still works. Treat them as packet loss, as Node does.
+ */
 function isDeliveryError(error: Error): boolean {
   return deliveryErrors.has(systemCode(error));
 }

@@ -37,7 +37,7 @@ export async function makeWay(path: string): Promise<void> {
   }
   const found = fs.lstatSync(path, { throwIfNoEntry: false });
   if (found === undefined) {
-    // The system would report a misleading permission error.
+    // Check for a missing directory here, because the system would report it as a permission error.
     if (!fs.existsSync(dirname(path)))
       throw refusal('file-not-found', 'the directory does not exist');
     return;

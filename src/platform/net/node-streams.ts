@@ -52,7 +52,7 @@ export class NodeStreams implements Streams {
     try {
       socket = openSocket(options);
     } catch (error) {
-      // Unreadable credentials fail before anything is sent.
+      // The TLS credentials are unreadable, so nothing was sent. Report that asynchronously.
       const timer = setImmediate(answer, tlsError(error, doing));
       return () => clearImmediate(timer);
     }
@@ -163,7 +163,7 @@ export function listenForSockets(
   };
   server.on('error', fail);
   const listen = (): void => {
-    // Otherwise `node:cluster` workers would share the port and get each other's connections.
+    // Without `exclusive`, `node:cluster` workers would share the port and its connections.
     server.listen({ ...placeOptions(address), exclusive: true }, () => {
       listening = true;
       const asked = options.tls?.clientCertificate ?? 'none';

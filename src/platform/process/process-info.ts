@@ -51,7 +51,7 @@ export function processStats(): ProcessStats {
   };
 }
 
-/** Only Linux has these files. */
+/** Reads a value from files that only Linux has, or returns undefined. */
 function ofSystem(read: () => number): number | undefined {
   try {
     return read();

@@ -17,14 +17,14 @@ export interface SelfRun {
   end(): void;
 }
 
-/** Runs this program in a child process with other arguments. `told` receives its messages. */
+/** Runs this program in a child process with other arguments. `onMessage` receives its messages. */
 export function runSelf(args: readonly string[], onMessage: (message: unknown) => void): SelfRun {
   const [, script = ''] = process.argv;
   const child = fork(script, args, { stdio: ['ignore', 'inherit', 'inherit', 'ipc'] });
   child.on('message', onMessage);
   const ended = new Promise<number | null>((resolve, reject) => {
     child.once('error', reject);
-    // Not `exit`, because messages may still be in flight then.
+    // Wait for `close`, not `exit`, when messages may still be in flight.
     child.once('close', (code) => resolve(code));
   });
   return { ended, end: () => void child.kill('SIGKILL') };

@@ -9,11 +9,16 @@ const preload = /^(?:-r|--require|--import|--loader|--experimental-loader)$/;
 const resolver = /[\\/]\.pnp\.(?:c?js|loader\.mjs)$/;
 const takesValue =
   /^(?:-C|--conditions|--disable-warning|--allow-fs-(?:read|write)|--dns-result-order|--network-family-autoselection-attempt-timeout|--max-http-header-size)$/;
-/** A worker rejects process-wide flags, so it gets only those for its modules, rights and connections. */
+/**
+ * The flags that a worker keeps: those about modules, permissions and connections. It would reject
+ * process-wide flags.
+ */
 const inherited =
   /^--(?:preserve-symlinks|enable-source-maps|no-(?:warnings|deprecation|addons)|(?:experimental-)?permission|allow-[a-z-]+|tls-(?:min|max)-v1\.\d|(?:no-|enable-)?network-family-autoselection)$/;
 
-/** Empty if there are no preloads, so that the worker inherits everything. */
+/**
+ * Worker options without the preloads. Empty if there are none, so the worker inherits everything.
+ */
 export function withoutPreloads({
   execArgv,
   env,

@@ -102,7 +102,7 @@ const order = 0xffffffff00000000ffffffffffffffffbce6faada7179e84f3b9cac2fc632551
 
 /** Derives a private key from a secret. Anyone who knows the secret has the key. */
 export function keyFromSecret(secret: string, purpose: string): crypto.KeyObject {
-  // 128 bits more than the order, so that the modulo bias is negligible.
+  // Draw 128 bits more than the curve's order, so that the modulo bias is negligible.
   const drawn = crypto.scryptSync(secret, purpose, 48);
   const scalar = (BigInt(`0x${drawn.toString('hex')}`) % (order - 1n)) + 1n;
   const d = Buffer.from(scalar.toString(16).padStart(64, '0'), 'hex');

@@ -47,7 +47,9 @@ export function listenerOptions(
   return contextOptions(credentials);
 }
 
-/** Deno accepts these options and ignores them, which would admit the peers that they exclude. */
+/**
+ * Throws for TLS restrictions that Deno silently ignores, which would admit the peers they exclude.
+ */
 export function checkEnforceable({ revocationLists = [], protocol }: Credentials): void {
   if (process.versions.deno === undefined) return;
   const ignored = [

@@ -186,7 +186,7 @@ const codecs: { readonly [Type in MessageType]: Codec<Type> } = {
   },
 };
 
-/** Precedes the type byte if the sender is suspect; see recovering.ts. */
+/** Precedes the type byte if the sender has lost log entries; see recovering.ts. */
 const SUSPECT = 17;
 
 /** Erases the message type, which the compiler cannot track through a table lookup. */
