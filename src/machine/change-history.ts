@@ -3,8 +3,8 @@
  * changes are dropped first.
  *
  * Most of them are never read, so they must cost the garbage collector nothing: they live in a ring
- * whose slots are reused, and the change of a command that made only one is stored as it was in the
- * journal, without a new object.
+ * whose slots are reused, and if a command made only one change, its fields are copied into the
+ * slot without allocating an object.
  */
 import { QuorateError } from '../base/errors.ts';
 import type { CommandContext } from '../engine/group/machine.ts';
@@ -30,7 +30,7 @@ export interface Changes {
   readonly changes: readonly Change[];
 }
 
-/** One command's history: a single change in journal form, or otherwise a list of `Change`s. */
+/** One command's history: a single change stored inline, or otherwise a list of `Change`s. */
 class Slot implements Recorded {
   index = 0;
   term = 0;
@@ -62,7 +62,10 @@ export class ChangeHistory {
     return this.#completeAfter;
   }
 
-  /** Records a command's changes. `plain` are those to plain values, which the journal omits. */
+  /**
+   * Records a command's changes. `plain` are those to non-collection fields, which the journal
+   * omits.
+   */
   add(context: CommandContext, command: string, journal: Journal, plain: readonly Change[]): void {
     const { index, term, timeMs } = context;
     if (this.#max === 0) this.#completeAfter = index;

@@ -43,7 +43,7 @@ export function checkInit(init: unknown): void {
   const { migrate } = init;
   if (migrate !== undefined && migrate !== null && typeof migrate !== 'function') {
     const text = '`migrate` of a machine must be a function';
-    // Without `from`, `migrate` is never called, so a warning is enough.
+    // `migrate` is never called without a previous version (`from`), so a warning is enough then.
     if (init.from !== undefined) throw invalid('migrate', text);
     warnOnce(text);
   }

@@ -25,7 +25,7 @@ export interface RangeOf<K> {
 
 /** A map in a machine's state. Declare it with `map()`. */
 export class StateMap<K extends Key, V> {
-  /** Used internally. */
+  /** Used internally. The table that stores the entries. */
   protected readonly table: Table;
 
   /** Use `map()`. */

@@ -6,8 +6,8 @@
  *     kind byte 3 · version                                      activates a version
  *     kind byte 4 · version                                      the same, keeping plain values
  *
- * Kind 3 gives all plain values of the new version their initial value. It is written for a machine
- * with `prefill: false`, and while a member may not know kind 4.
+ * Plain values are the state fields that are not collections. Kind 3 resets them to their initial
+ * value. It is written for a machine with `prefill: false`, and while a member may not know kind 4.
  */
 import { QuorateError } from '../base/errors.ts';
 import { ValueReader } from './value-reader.ts';
@@ -34,7 +34,10 @@ export type TypedEntry =
   | {
       readonly type: 'activate';
       readonly version: number;
-      /** Whether plain values carry over by name from the previous version, as collections do. */
+      /**
+       * Whether non-collection fields carry over by name from the previous version, as collections
+       * do.
+       */
       readonly keepsPlain?: boolean;
     };
 

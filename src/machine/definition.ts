@@ -50,9 +50,10 @@ export interface MachineInit<
    */
   readonly migrate?: (before: StateOf<Before>, state: StateOf<Shape>) => void;
   /**
-   * Whether plain values start with the previous version's value of the same name before `migrate`
-   * runs. With `false` they start with their initial value, as in Quorate 0.1. Default `true`, with
-   * a warning if `migrate` modifies such a value. Does not affect a migration that has already run.
+   * Whether plain values (non-collection fields) start with the previous version's value of the
+   * same name before `migrate` runs. With `false` they start with their initial value, as in
+   * Quorate 0.1. Default `true`, with a warning if `migrate` modifies such a value. Does not affect
+   * a migration that has already run.
    */
   readonly prefill?: boolean;
   /** Commands whose input differs from that of the previous version. Default: none. */

@@ -1,7 +1,7 @@
 /**
- * Stores collection values so that only commands can change them: primitives as they are, plain
- * objects and arrays as frozen copies. Values that cannot be frozen (Map, Set, Date, bytes) are
- * encoded, and decoded again on every read.
+ * Stores collection values so that only commands can change them. Primitives are stored as they
+ * are, and plain objects and arrays as frozen copies. Values that cannot be frozen (Map, Set, Date,
+ * bytes) are encoded, and decoded again on every read.
  */
 
 import { QuorateError } from '../base/errors.ts';

@@ -9,7 +9,7 @@ import { type Key, thawKey } from './key.ts';
 import { absent } from './page-tree.ts';
 import { encodeValue } from './value-writer.ts';
 
-/** Stands for all keys of a table that was cleared. */
+/** The key under which the journal records that a whole table was cleared. */
 export const everything = Symbol('everything');
 
 /** A table, as the journal sees it. `before` and `after` are in the table's internal form. */
@@ -20,7 +20,9 @@ export interface Recorder {
   give(after: unknown): unknown;
 }
 
-/** A change in journal form. Most are never read, so they become a `Change` only on demand. */
+/**
+ * A change as the journal stores it. Most are never read, so they become a `Change` only on demand.
+ */
 export interface Recorded {
   /** Undefined while no change is recorded. */
   table: Recorder | undefined;
@@ -44,7 +46,7 @@ export interface Change {
 /** The maximum number of changes per command. */
 export const changesPerCommandMax = 1_000_000;
 
-/** The arrays are released after a command that makes more changes than this. */
+/** The journal's arrays are reused, unless a command has made more changes than this. */
 const keptSlots = 64;
 
 export class Journal {

@@ -5,10 +5,10 @@
  * machine wrote the log. Skipping the entry would lose its effect permanently, so the member stops
  * instead.
  *
- * The first release did not validate the names of client commands, and rejected unknown ones on
- * apply. That still applies to entries before the feature `commands-known` is activated. It also
- * skipped commands that a program had dropped, so clusters that it created skip them up to the same
- * entry.
+ * Release 0.1 logged client commands without validating their names, and rejected unknown ones on
+ * apply. Entries logged before the feature `commands-known` was activated are still treated that
+ * way. Release 0.1 also skipped commands that had been removed from the definition, so clusters
+ * that it created skip them until that activation.
  */
 import { QuorateError } from '../base/errors.ts';
 import { inForce } from '../base/features.ts';

@@ -5,7 +5,7 @@ import type { MachineFacts } from '../engine/group/machine.ts';
 import { partsOf, partsText, sameParts } from './part-metadata.ts';
 import type { DefinitionFacts } from './shape.ts';
 
-/** The maximum number of members whose announcements are retained. */
+/** The maximum number of members whose supported machine version is remembered. */
 const announcedMax = 256;
 
 /**

@@ -12,7 +12,10 @@ export function localFailure(error: unknown): unknown {
   return error;
 }
 
-/** For code that also runs a value's getters: records only memory or stack exhaustion. */
+/**
+ * Like {@link localFailure}, but records only memory or stack exhaustion. For code that also runs a
+ * value's getters, whose errors are the application's.
+ */
 export function notingExhaustion(error: unknown): unknown {
   const isExhaustion =
     error instanceof RangeError && /allocation failed|call stack/i.test(error.message);

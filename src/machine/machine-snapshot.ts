@@ -1,7 +1,7 @@
 /**
  * A typed machine's snapshot: a sequence of frames (length, kind, content), split into chunks of
- * limited size. The order is header, plain values, table entries, and a trailer with the state
- * hash.
+ * limited size. The order is header, non-collection fields, collection entries, and a trailer with
+ * the state hash.
  */
 import { QuorateError } from '../base/errors.ts';
 import type { MachineRestore, PartFacts } from '../engine/group/machine.ts';
@@ -18,14 +18,14 @@ const END = 4;
 /** Since format 2, the header lists the state fields. */
 const FORMAT = 2;
 const CHUNK_BYTES_MAX = 256 * 2 ** 10;
-/** Small enough that a step of an iterator over a snapshot takes well below a millisecond. */
+/** Small enough that producing one frame takes well below a millisecond. */
 const FRAME_BYTES = 16 * 2 ** 10;
 /** A frame holds at least one entry, and an entry cannot exceed the log's size limit. */
 const FRAME_BYTES_MAX = 64 * 2 ** 20;
 
 /** The machine metadata in a snapshot. */
 export interface SnapshotHead {
-  /** 0 if no command has been applied yet, in which case there is no state. */
+  /** The active machine version, or 0 if no command has been applied yet and there is no state. */
   readonly active: number;
   readonly lastIndex: number;
   /** The version that each member has announced support for. */
@@ -35,7 +35,7 @@ export interface SnapshotHead {
 /** A decoded snapshot frame. */
 export type SnapshotFrame =
   | ({ readonly type: 'head' } & SnapshotHead & {
-        /** Undefined in format 1. */
+        /** The state's fields. Undefined in format 1. */
         readonly parts: readonly PartFacts[] | undefined;
       })
   | { readonly type: 'plain'; readonly name: string; readonly bytes: Uint8Array }
@@ -54,7 +54,7 @@ export function snapshotChunks(
     if (open) state?.close();
     open = false;
   };
-  // A generator that was never started would not run its `finally`.
+  // Wrap the generator: one that is closed before it starts would not run a `finally` block.
   return {
     next() {
       const step = chunks.next();

@@ -4,10 +4,12 @@ import { Refusal } from './refusal.ts';
 import type { DefinitionFacts } from './shape.ts';
 import type { MachineState } from './state.ts';
 
-/** The version to migrate to, and how to treat plain values. */
+/** The version to migrate to, and how to treat non-collection fields. */
 export interface MigrationTarget {
   readonly version: number;
-  /** Whether plain values carry over by name from the previous version, as collections do. */
+  /**
+   * Whether non-collection fields carry over by name from the previous version, as collections do.
+   */
   readonly keepsPlain?: boolean;
 }
 
@@ -20,9 +22,9 @@ interface MigrationHooks {
 }
 
 /**
- * The next activation on the way from `active` to `latest`. The log entry, not the definition,
- * decides whether values are pre-filled, so that editing `prefill` never changes a replay. One entry
- * therefore covers only versions that agree on it.
+ * The next version to activate on the way from `active` to `latest`. The log entry records the
+ * `prefill` setting, so that editing the definition never changes a replay. One entry can therefore
+ * span only versions with the same setting.
  */
 export function nextTarget(
   { chain }: DefinitionFacts,

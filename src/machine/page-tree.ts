@@ -93,7 +93,8 @@ export class PageTree<Value> {
   /** Returns the previous value. */
   set(key: Key, value: Value): Value | Absent {
     const found = this.#found;
-    // The ancestors of a current-epoch page are also current, so nothing needs copying.
+    // Fast path: a leaf created since the last freeze is unshared, as are its ancestors: write in
+    // place.
     if (
       found !== undefined &&
       this.#foundMoves === this.#moves &&

@@ -28,7 +28,7 @@ export class Part<Collection> {
   readonly kind: 'map' | 'ordered-map' | 'set' | 'list' | 'cell';
   readonly entriesMax: number;
   readonly on: 'memory' | 'disk';
-  /** Used internally. */
+  /** Used internally. Wraps a table in the collection that commands see. */
   readonly over: (table: Table) => Collection;
 
   /** Use `map()`, `list()` or another collection function. */

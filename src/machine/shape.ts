@@ -1,6 +1,6 @@
 /**
- * The component types of a definition. They are separate so that code that runs a definition does
- * not depend on its construction.
+ * The types that make up a machine definition. They are in their own module so that code that runs
+ * a definition does not import the code that builds it.
  */
 import type { MachineContext } from './context.ts';
 import type { Part } from './parts.ts';
@@ -42,7 +42,7 @@ export type QueryTable<State = never> = Readonly<Record<string, QueryFunction<St
 /** The internal form of a command. */
 export interface DefinedCommand {
   readonly name: string;
-  /** The version that introduced or last changed it. */
+  /** The machine version that introduced or last changed the command. */
   readonly since: number;
   readonly schema: StandardSchema<unknown, unknown> | undefined;
   readonly run: (state: unknown, input: unknown, context: MachineContext) => unknown;
@@ -57,10 +57,10 @@ export interface DefinitionFacts {
   readonly commands: ReadonlyMap<string, DefinedCommand>;
   readonly queries: ReadonlyMap<string, (state: unknown, input: unknown) => unknown>;
   readonly migrate: ((before: unknown, state: unknown) => void) | undefined;
-  /** Undefined if the machine does not set it. */
+  /** The `prefill` option, or undefined if the definition does not set it. */
   readonly prefill: boolean | undefined;
   readonly changesKeptMax: number;
-  /** Whether the state lives in a store. */
+  /** Whether the state is stored on disk. */
   readonly onDisk: boolean;
   /** This definition and its predecessors, newest first. */
   readonly chain: readonly DefinitionFacts[];

@@ -1,5 +1,5 @@
 /**
- * A replica's state for one machine version: collections, and plain values with their encoded form.
+ * A replica's state for one machine version: its collections, and its other fields (plain values).
  * Plain values are re-encoded and compared after every command, so they must stay small.
  */
 
@@ -34,7 +34,7 @@ export class MachineState {
   readonly #store: LayeredStore | undefined;
   readonly #parts = new Map<string, OpenPart>();
   readonly #plainNames: readonly string[];
-  /** The plain values as the last command left them. */
+  /** The encoded plain values (non-collection fields), as the last command left them. */
   #plain: readonly Uint8Array[];
   /** The state object passed to commands. */
   readonly forCommands: Record<string, unknown> = {};
@@ -99,7 +99,9 @@ export class MachineState {
     return sum;
   }
 
-  /** Copies the previous version's plain values that have the same names. */
+  /**
+   * Copies the previous version's plain values (non-collection fields) that have the same names.
+   */
   takeOverPlain(before: MachineState): void {
     this.#plain = this.#plainNames.map((name, i) =>
       before.#plainNames.includes(name) ? encodeValue(before.forCommands[name]) : this.#plain[i]!,
@@ -107,7 +109,9 @@ export class MachineState {
     this.#setPlain();
   }
 
-  /** The values from {@link takeOverPlain} that have been modified since. */
+  /**
+   * The names of the values that {@link takeOverPlain} copied and that have been modified since.
+   */
   modifiedPlain(before: MachineState): string[] {
     return this.#plainNames.filter((name, i) => {
       if (!before.#plainNames.includes(name)) return false;
@@ -121,7 +125,7 @@ export class MachineState {
     });
   }
 
-  /** Commits a command's changes to plain values. @throws as {@link encodeValue} */
+  /** Commits a command's changes to non-collection fields. @throws as {@link encodeValue} */
   keepPlain(): readonly Change[] {
     if (this.#plainNames.length === 0) return unchanged;
     const changes: Change[] = [];
@@ -145,7 +149,7 @@ export class MachineState {
     return changes;
   }
 
-  /** Restores the plain values after a failed command. */
+  /** Restores the non-collection fields after a failed command. */
   rollBackPlain(): void {
     this.#setPlain();
   }
@@ -163,7 +167,7 @@ export class MachineState {
     return { tables, plain, close: () => snapshot?.close() };
   }
 
-  /** Returns the store ranges of tables that `before` has and this state does not. */
+  /** Returns the on-disk key ranges of the tables that `before` has and this state does not. */
   droppedOf(before: MachineState): readonly StoreRange[] {
     const kept = new Set(this.tables);
     return before.tables.flatMap((table) =>

@@ -58,7 +58,7 @@ export class StoredState implements Kept {
     this.store.commit();
   }
 
-  /** Schedules ranges that the state no longer uses for incremental removal. */
+  /** Schedules key ranges that the state no longer uses for incremental removal. */
   drop(ranges: readonly StoreRange[]): void {
     this.#dropped = [...this.#dropped, ...ranges];
   }
@@ -87,7 +87,10 @@ export class StoredState implements Kept {
     this.#emptied();
   }
 
-  /** Requests back-to-back flushes while dropped entries remain. */
+  /**
+   * How urgently to flush. It is at least `much` while entries of dropped tables remain, because
+   * each flush removes some.
+   */
   pressure(): 'little' | 'much' | 'full' {
     const pressure = this.store.pressure();
     return pressure === 'little' && this.#dropped.length > 0 ? 'much' : pressure;

@@ -23,7 +23,7 @@ import { addHash, entryHash, subtractHash, textHash } from './value-hash.ts';
 import { decodeValue } from './value-reader.ts';
 import { encodeValue } from './value-writer.ts';
 
-/** The maximum batch size of an iterator. The state may change between its steps. */
+/** The most entries that an iterator reads ahead. The state may change between its steps. */
 const READ_AHEAD_MAX = 256;
 const DATA = 1;
 
@@ -201,8 +201,8 @@ export class StoredTable implements Table, Recorder {
   }
 
   /**
-   * Hashes use the generation 0 prefix, because replicas that restored the table from a snapshot
-   * store it under a different one.
+   * The key to hash for an entry. It uses the generation 0 prefix, because replicas that restored
+   * the table from a snapshot may store it under a different generation.
    */
   #hashed(at: Uint8Array): Uint8Array {
     if (this.#generation === 0) return at;

@@ -31,7 +31,7 @@ export interface Table {
   /** The first or, in reverse, the last entry. */
   end(reverse: boolean): [Key, unknown] | undefined;
   freeze(): FrozenTable;
-  /** For a restore, which writes without a journal. */
+  /** Writes an entry during a restore, without recording it in the undo journal. */
   load(key: Key, value: unknown): void;
   /** Removes all entries before a restore. */
   reset(): void;

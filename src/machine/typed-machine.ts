@@ -58,7 +58,9 @@ export interface TypedMachineOptions {
   readonly store?: OrderedStore;
   /** Receives warnings about migrations and skipped commands. Default: process warnings. */
   readonly logger?: WarningLogger;
-  /** Whether 0.1 may have written the start of the log. Default: assumes that it did not. */
+  /**
+   * Whether release 0.1 may have written the start of the log. Default: assumes that it did not.
+   */
   readonly isLegacy?: () => boolean;
 }
 
@@ -124,7 +126,7 @@ export class TypedMachine<
     return this.#versions.failure;
   }
 
-  /** Reading the log up to this index requires the previous version's definition. */
+  /** The log index up to which a replay needs the previous version's definition, or 0. */
   get outdatedUpTo(): number {
     return this.#versions.raisedAt;
   }
@@ -189,7 +191,7 @@ export class TypedMachine<
     const query = this.#state.definition.queries.get(name);
     if (query !== undefined) {
       const value = query(this.#state.forQueries, input);
-      // Values from collections are already immutable or copied, but plain values are not.
+      // Values from collections are already immutable or copied, but other state fields are not.
       return this.#state.hasPlain ? ownValue(value) : value;
     }
     if (!this.definition.queries.has(name)) throw unknown('query', name);
@@ -226,8 +228,8 @@ export class TypedMachine<
   }
 
   apply(command: Uint8Array, context: CommandContext): Outcome {
-    // Commands are application code, so they must see the application's additions to built-in
-    // prototypes, which a store's member hides while its engine runs.
+    // Commands are application code, so restore the properties that the application added to
+    // built-in prototypes. A store's member hides those while its engine runs.
     return withAdditions(() => this.#apply(command, context));
   }
 
@@ -253,7 +255,8 @@ export class TypedMachine<
   }
 
   hash(): number {
-    // Before the first command, the state is a placeholder that varies with the definition.
+    // Leave the state out before the first command: it is a placeholder that varies with the
+    // definition.
     const { active, announced } = this.#versions;
     const state = active === 0 ? 0 : this.#state.hash;
     let sum = addHash(state, entryHash(1, active, undefined));
@@ -380,7 +383,7 @@ export class TypedMachine<
   #keep(name: string, context: CommandContext, value: unknown): Outcome {
     throwLocalFailure();
     if (isThenable(value)) {
-      // The result comes too late to use; just avoid an unhandled rejection.
+      // Commands must be synchronous, so the promise is discarded. Avoid an unhandled rejection.
       value.then(ignore, ignore);
       throw new Refusal('command-failed', 'a command cannot wait');
     }

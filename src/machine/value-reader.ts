@@ -44,7 +44,8 @@ export class ValueReader {
     let value = first - 128;
     for (let scale = 128; ; scale *= 128) {
       const byte = this.byte();
-      // The eighth byte has weight 2^49. A ninth byte, or an eighth above 15, reaches 2^53.
+      // Reject values of 2^53 and above: those with a ninth byte, or an eighth (weight 2^49) above
+      // 15.
       if (scale > 2 ** 49 || (scale === 2 ** 49 && byte > 15)) throw this.#fault('is too large');
       if (byte < 128) {
         if (byte === 0) throw this.#fault('a number is longer than need be');

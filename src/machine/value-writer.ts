@@ -24,7 +24,7 @@ export const tags = {
   true: 3,
   /** An integer in 0 … 2^53 − 1. */
   natural: 4,
-  /** −1 − n. */
+  /** A negative integer, stored as the varint n for the value −1 − n. */
   negative: 5,
   /** All other numbers, as eight little-endian bytes. */
   float: 6,
@@ -185,7 +185,8 @@ export class ValueWriter {
   #string(value: string): this {
     const from = this.#at;
     this.byte(tags.text);
-    // The encoded length identifies ASCII, the usual case, which needs no surrogate check.
+    // Write UTF-8 first. If it took one byte per character it is ASCII, and needs no surrogate
+    // check.
     this.text(value);
     if (this.#isAscii(from, value.length) || !loneSurrogate.test(value)) return this;
     this.#at = from;

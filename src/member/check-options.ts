@@ -43,7 +43,7 @@ export function checkMemberOptions(
 }
 
 /**
- * The options of `openMember`, accepting everything that worked in 0.1.
+ * The options of `openMember`, accepting everything that worked in release 0.1.
  * @param isExisting whether the directory holds a member, which needs neither `peers` nor `join`
  * @throws QuorateError `invalid-config`
  */
@@ -55,7 +55,7 @@ export function readMemberOptions<Options extends Partial<MemberOptions>>(
   const options: Options = Object.setPrototypeOf(
     {
       ...read,
-      // These are often written as `condition && value`.
+      // Callers may write `condition && value`, so a falsy value can stand for an unset option.
       peers: read.peers ?? undefined,
       join: read.join || undefined,
       tls: read.tls || undefined,
@@ -93,7 +93,10 @@ function readSettings(given: MemberSettings): MemberSettings {
   return settings;
 }
 
-/** `close` took no argument in 0.1, so as a callback it may receive a signal name, error or event. */
+/**
+ * `close` took no argument in release 0.1, so existing code may pass it as a callback. It may then
+ * receive a signal name, an error or an event.
+ */
 export function readGraceMs(given: { readonly graceMs?: number }): number | undefined {
   if (Object.prototype.toString.call(given) !== '[object Object]') return undefined;
   const { graceMs } = readOptions(given, { graceMs: 'number' });

@@ -1,4 +1,7 @@
-/** Clusters created by 0.1 keep running with settings and logs that later releases reject. */
+/**
+ * Detects clusters created by release 0.1, which may keep settings and logs that later releases
+ * reject.
+ */
 import { QuorateError } from '../base/errors.ts';
 import { decodeFirstView } from '../engine/cluster/first-view.ts';
 

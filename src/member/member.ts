@@ -82,9 +82,9 @@ export interface Successors {
 /** A cluster member running in this process. Created by `openMember()`. */
 export class Member implements TypedGroupHost {
   readonly requests: Requests;
-  /** Used internally. */
+  /** Used internally. The backups in progress. */
   readonly backups: Backups;
-  /** Used internally. */
+  /** Used internally. The running `lead()` jobs. */
   readonly jobs = new Jobs();
   readonly #backupCalls: BackupCalls;
   readonly #operatorCalls: OperatorCalls;
@@ -179,7 +179,7 @@ export class Member implements TypedGroupHost {
     this.joined = new Promise((resolve, reject) => {
       this.#settleJoined = (error) => (error === null ? resolve() : reject(error));
     });
-    // Awaiting it is optional, so avoid an unhandled rejection.
+    // Callers need not await `joined`, so avoid an unhandled rejection.
     this.joined.catch(() => {});
     const startup = startupOptions(ports, options, { advertise, tuning });
     this.#startup = new Startup({ ...startup, wake: () => this.#driver.wake() });
@@ -239,7 +239,7 @@ export class Member implements TypedGroupHost {
     throw new QuorateError('no-leader', 'this member is not part of a cluster yet');
   }
 
-  /** Used internally. */
+  /** Used internally. Whether the member is shutting down or has stopped. */
   get isClosing(): boolean {
     return this.#ended !== undefined;
   }
@@ -263,7 +263,7 @@ export class Member implements TypedGroupHost {
     throw new QuorateError('closing', why, { cause: this.#ended ?? undefined });
   }
 
-  /** Used internally. */
+  /** Used internally. The configured logger, or the default one. */
   get logger(): Logger {
     return this.#options.logger ?? this.#ports.logger;
   }
@@ -278,7 +278,7 @@ export class Member implements TypedGroupHost {
     this.#driver.dispatch(event);
   }
 
-  /** Used internally. */
+  /** Used internally. Sets a timer on the member's clock. */
   after(delayMs: number, callback: () => void): Cancel {
     return this.#ports.clock.after(delayMs, callback);
   }
@@ -415,7 +415,8 @@ export class Member implements TypedGroupHost {
   }
 
   #openGroup(name: string, machine: Machine, options: RequestOptions): Promise<number> {
-    // The other members may be started later by hand, so there is no timeout by default.
+    // Opening a group waits for members that may be started much later, so there is no default
+    // timeout.
     const { timeoutMs = this.#options.requestTimeoutMs ?? Number.POSITIVE_INFINITY } = options;
     const deadlineMs = this.nowMs() + timeoutMs;
     return this.requests.ask<number>(
@@ -431,9 +432,9 @@ export class Member implements TypedGroupHost {
   }
 
   /**
-   * With `cluster`, resolves when the groups have caught up and the cluster could lose a replica.
-   * Call it after opening all groups, before reporting readiness. It has no timeout by default.
-   * Without `cluster`, it resolves once this member has joined.
+   * With the `cluster` option, resolves when the groups have caught up and the cluster can survive
+   * the loss of a replica. Call it after opening all groups, before reporting readiness. It has no
+   * timeout by default. Without `cluster`, it resolves once this member has joined.
    * @throws QuorateError `timeout`, `aborted`, `closing`, `removed-member`
    */
   async ready(options: RequestOptions = {}): Promise<void> {
@@ -664,7 +665,7 @@ export class Member implements TypedGroupHost {
     );
   }
 
-  /** The response is sent in the next turn. */
+  /** Responds to an incoming call. The response is sent in the engine's next turn. */
   #handleCall(call: number, answered: Promise<Uint8Array> | undefined): void {
     resultOf(answered, (result) => {
       this.#startup.engine?.answerCall(call, result);

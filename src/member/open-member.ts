@@ -32,8 +32,8 @@ export async function openMemberOn(
     );
   }
   for (const problem of linkSecurityProblems(options)) {
-    // Only warn for an old cluster: peers must agree on these options, so they cannot be fixed one
-    // member at a time.
+    // For a cluster from release 0.1, only warn: all peers must agree on these options, so they
+    // cannot be fixed one member at a time.
     if (tuning.isLegacy?.() !== true) throw new QuorateError('invalid-config', problem);
     (options.logger ?? ports.logger).warn(
       {},
@@ -93,7 +93,10 @@ async function openLocked(
   return opened;
 }
 
-/** Without authentication, anyone could claim a lost disk and evict the members one by one. */
+/**
+ * Requires authentication for `replaceLostDisk`. Otherwise any process could claim to replace a
+ * member's lost disk, and evict the members one by one.
+ */
 function checkReplacing({ replaceLostDisk, secret, tls }: MemberOptions, advertise: string): void {
   const isProven = (secret !== undefined && secret !== '') || tls?.credentials !== undefined;
   if (replaceLostDisk !== true || isProven || isLoopback(parseAddress(advertise).host)) return;

@@ -18,7 +18,7 @@ export interface RequestInfo {
   readonly kind: RequestKind;
   readonly group: GroupId;
   readonly beganMs: number;
-  /** It waits on purpose, so its duration says nothing about the cluster. */
+  /** Whether the request is a long poll, whose duration says nothing about the cluster. */
   readonly isLongPoll?: boolean;
 }
 
@@ -44,7 +44,7 @@ export class RequestMetrics {
   took(ms: number): void {
     this.secondsSum += ms / 1000;
     const bounds = Math.ceil(Math.min(ms / firstBoundMs, 2 ** bucketCount));
-    // ceil(log2(bounds)): upper bounds are inclusive.
+    // Computes ceil(log2(bounds)), which rounds up because a bucket includes its upper bound.
     const bucket = bounds === 0 ? 0 : 32 - Math.clz32(bounds - 1);
     this.buckets[bucket]!++;
   }

@@ -17,7 +17,10 @@ export interface Tuning {
    * configured. Set for members that serve etcd clients.
    */
   readonly isOperated?: boolean;
-  /** Whether 0.1 may have created this cluster. Called only before something would be rejected. */
+  /**
+   * Whether release 0.1 may have created this cluster. Called only when a setting or log entry that
+   * 0.1 accepted is about to be rejected.
+   */
   readonly isLegacy?: () => boolean;
   /** Hides additions to `Object.prototype` from the engine. Only for a member without user machines. */
   readonly hidesAdditions?: boolean;

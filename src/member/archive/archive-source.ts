@@ -1,6 +1,7 @@
 /**
- * Presents a snapshot and the log after it as one backup stream. A group with later entries has the
- * form of a stopped member's backup: a state, and entries that the restored member applies.
+ * Presents an archived snapshot and the log after it as one backup stream. A group that has later
+ * entries is encoded as in a stopped member's backup: a state, then entries to apply after the
+ * restore.
  */
 import { ByteWriter } from '../../base/binary.ts';
 import { hexOf } from '../../base/hex.ts';
@@ -23,8 +24,9 @@ import type { GroupEnd, RestorePlan } from './restore-plan.ts';
 export function archiveSource(objects: Objects, plan: RestorePlan): BackupSource {
   const { snapshot, ends, sequence } = plan;
   const groups = snapshot.groups.map(({ head }, at) => extendedHead(head, ends[at]!));
-  // The restored cluster's id derives from this. It includes the segment number, which every
-  // cluster that writes to the archive raises, so the id of a former cluster is never reused.
+  // The restored cluster's id is derived from this value. It includes the newest segment's number,
+  // which every cluster that writes to the archive raises, so a former cluster's id is never
+  // reused.
   const identity = encodeJson([snapshot.key, snapshot.sha256, sequence, ends]);
   const sha256 = hexOf(objects.archive.ports.crypto.sha256(identity));
   const frames = () => extendedFrames(objects, plan, groups);
@@ -34,8 +36,8 @@ export function archiveSource(objects: Objects, plan: RestorePlan): BackupSource
 }
 
 /**
- * Whether the snapshot holds a machine that has applied nothing. A restore moves such a state to a
- * later log index, where the archived entries would not follow it.
+ * Whether the snapshot holds a machine that has applied nothing. An ordinary restore would start
+ * such a state at a later log index, leaving the archived entries out of sequence.
  */
 function isInitial(head: BackupGroupHead): boolean {
   return head.source === 'machine' && isBeginning(head);

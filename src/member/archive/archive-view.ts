@@ -12,15 +12,20 @@ import { emptyHead, readSegment, type SegmentHead } from './segment.ts';
 
 export interface ArchiveView {
   head: SegmentHead;
-  /** Undefined if there is none, or if it or the log after it is damaged. */
+  /** The newest snapshot. Undefined if there is none, or if it or the log after it is corrupt. */
   snapshot: Snapshot | undefined;
-  /** The key of the newest manifest, even if it is damaged, or an empty string. */
+  /**
+   * The bucket key of the newest snapshot's manifest, even if that is corrupt, or an empty string.
+   */
   newestKey: string;
-  /** Whether a restore needs a key other than the one that encrypts now. */
+  /** Whether a restore needs an encryption key other than the current one. */
   needsOldKey: boolean;
 }
 
-/** Damage is logged and makes the uploader start again with a snapshot. Other errors are thrown. */
+/**
+ * Corrupt objects are logged and make the uploader start over with a snapshot. Other errors are
+ * thrown.
+ */
 export async function readView(objects: Objects, logger: Logger): Promise<ArchiveView> {
   const report = (err: unknown): undefined => {
     if (!(err instanceof QuorateError) || err.code !== 'backup-damaged') throw err;

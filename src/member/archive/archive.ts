@@ -67,24 +67,24 @@ export function manifestKey(upload: string, timeMs: number): string {
   return `${snapshotsPrefix}${upload}-${padded(timeMs, timeDigits)}`;
 }
 
-/** What a manifest's key says about its snapshot. */
+/** The information that the bucket key of a snapshot's manifest encodes. */
 export interface SnapshotName {
   readonly key: string;
   readonly upload: string;
-  /** The first segment that can hold entries after the snapshot. */
+  /** The number of the first log segment that can hold entries after the snapshot. */
   readonly from: number;
-  /** When its last group was captured. */
+  /** When the state of the snapshot's last group was captured. */
   readonly timeMs: number;
 }
 
-/** Undefined for a key that is not a manifest's. */
+/** Parses the bucket key of a snapshot's manifest. Undefined for any other key. */
 export function snapshotName(key: string): SnapshotName | undefined {
   const match = /^snapshots\/((\d{12})-\d{15}-[0-9a-f]+)-(\d{15})$/.exec(key);
   if (match === null) return undefined;
   return { key, upload: match[1]!, from: Number(match[2]), timeMs: Number(match[3]) };
 }
 
-/** Undefined for a key that is not a segment's. */
+/** Parses the sequence number from a log segment's bucket key. Undefined for any other key. */
 export function segmentSequence(key: string): number | undefined {
   return /^log\/\d{12}$/.test(key) ? Number(key.slice(logPrefix.length)) : undefined;
 }

@@ -18,7 +18,7 @@ export interface ArchiverInit {
   readonly member: Member;
   readonly archive: Archive;
   readonly logger: Logger;
-  /** Every time within this period stays restorable. */
+  /** The retention period: the state at any time within it stays restorable. */
   readonly retentionMs: number;
   /** How often changes are uploaded. Default 1,000. */
   readonly intervalMs?: number;
@@ -34,7 +34,9 @@ const warnAfterMs = 10_000;
 const warnEveryMs = 60_000;
 const retentionEveryMs = { min: 1000, max: 600_000 };
 
-/** Uploads a member's application groups to an archive. Several may overlap on one archive. */
+/**
+ * Uploads a member's application groups to an archive. Several archivers may write to it at once.
+ */
 export class Archiver {
   readonly #init: Required<ArchiverInit>;
   #run: ArchiverRun | undefined;
@@ -94,7 +96,10 @@ export class Archiver {
   }
 }
 
-/** An archiver from one start to the next stop. Work that outlives it sees only its own state. */
+/**
+ * One run of an archiver, from `start` to `stop`. Late callbacks cannot affect the next run's
+ * state.
+ */
 class ArchiverRun {
   readonly #init: Required<ArchiverInit>;
   readonly #stopped = new CancelController();
@@ -250,7 +255,7 @@ class ArchiverRun {
     const everyMs = Math.min(max, Math.max(min, retentionMs / 4));
     let swept: string | undefined;
     let warnedMs = -Infinity;
-    // The first pass is early, because a cluster may never run for a whole period.
+    // Run the first cleanup early, because a cluster may never stay up for a whole interval.
     for (let delayMs = Math.min(everyMs, warnAfterMs); !this.#stopped.aborted; delayMs = everyMs) {
       try {
         await objects.sleep(delayMs);

@@ -32,7 +32,7 @@ export class Backlog {
   readonly #member: Member;
   readonly #groups = new Map<GroupId, GroupBacklog>();
   #groupsVersion = -1;
-  /** Since when the archive's list of groups may be out of date. */
+  /** The time since which the archive's list of groups may be out of date. */
   #groupsSinceMs: number | undefined;
   #sampledMs: number;
 
@@ -110,7 +110,7 @@ export class Backlog {
     backlog.seenIndex = Math.max(backlog.seenIndex, index);
   }
 
-  /** Records that the archive has all groups of this version of the cluster, and no others. */
+  /** Records that the archive's list of groups matches this version of the cluster's list. */
   groupsRestorable(version: number): void {
     if (version === this.#groupsVersion) this.#groupsSinceMs = undefined;
   }
@@ -118,7 +118,7 @@ export class Backlog {
 
 /**
  * Whether an entry is housekeeping that need not be uploaded promptly. A new leader's empty entry
- * does not count, because its term is a fencing token.
+ * is not housekeeping, because its term is a fencing token.
  */
 function isIdle({ replica: { machine } }: LocalGroup, { type, data }: Entry): boolean {
   if (type === 'configuration') return true;

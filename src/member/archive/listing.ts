@@ -10,7 +10,7 @@ import {
 } from './archive.ts';
 import type { Objects } from './objects.ts';
 
-/** The complete snapshots, oldest first. */
+/** Lists the complete snapshots, oldest first. */
 export async function listSnapshots(objects: Objects): Promise<readonly SnapshotName[]> {
   return (await objects.list(snapshotsPrefix)).flatMap((key) => snapshotName(key) ?? []);
 }
@@ -26,7 +26,7 @@ export interface LogEnd {
   readonly gap: number | undefined;
 }
 
-/** @param newest the newest snapshot; without one, the log is short and is listed whole */
+/** @param newest the newest snapshot; without one, the log is short and is listed in full */
 export async function findLogEnd(
   objects: Objects,
   newest: SnapshotName | undefined,

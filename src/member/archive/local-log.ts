@@ -31,7 +31,9 @@ export function localGroup({ engine }: Member, record: GroupRecord): LocalGroup 
   return hasState ? { record, replica, log } : undefined;
 }
 
-/** Grows by one with each group that the cluster adds or deletes. */
+/**
+ * The version of the cluster's list of groups. It grows by one with each group added or deleted.
+ */
 export function groupsVersion({ engine }: Member): number {
   const { nextGroupId, groups } = engine.system.state;
   return 2 * nextGroupId - groups.length;
@@ -91,7 +93,8 @@ export async function continuity(
     const { term } = replica.raft.core;
     const lacksEntry = log.lastIndex() < track.index;
     if (replica.appliedTerm > track.term) return 'broken';
-    // A leader has every committed entry of its own and earlier terms.
+    // A leader has every committed entry up to its term, so if it lacks this one, the histories
+    // differ.
     if (lacksEntry && replica.role === 'leader' && term >= track.term) return 'broken';
     if (isOwn) return 'behind';
     // Once an entry of the current term is applied, all restored entries are in the log, so a

@@ -14,7 +14,7 @@ export interface SnapshotGroup {
    * began.
    */
   readonly since: number;
-  /** The latest time of a command in this state, or 0. */
+  /** The latest timestamp of a command applied to this state, or 0. */
   readonly changedMs: number;
 }
 
@@ -36,7 +36,7 @@ export interface Snapshot extends SnapshotName, Manifest {
 const partBytes = 4 * 2 ** 20;
 const uploadsAtOnce = 3;
 
-/** Names a snapshot that is captured after `head` was written. */
+/** Returns the bucket name for a new snapshot, whose state is captured after segment `head`. */
 export function newUpload({ archive }: Objects, head: SegmentHead): string {
   const { clock, crypto } = archive.ports;
   return uploadName(head.sequence + 1, clock.wallMs(), hexOf(crypto.randomBytes(6)));
@@ -112,8 +112,8 @@ export function tracksOf(
 }
 
 /**
- * Whether every group in the segment continues from this snapshot, and no other, so all are
- * restorable.
+ * Whether the snapshot and the segment have the same groups and each group's archived log continues
+ * from the snapshot, so that all groups are restorable.
  */
 export function covers(snapshot: Pick<Manifest, 'groups'>, head: SegmentHead): boolean {
   const isSameSize = snapshot.groups.length === head.tracks.length;

@@ -4,8 +4,9 @@
  *     "QARC" · format · object key · key id · [nonce] · content · XXH32 of all preceding bytes
  *
  * An empty key id means no encryption. Otherwise the content is sealed with AES-256-GCM, and all
- * bytes before it are authenticated. A text becomes a master key by scrypt, salted with the archive's
- * id, and each object's key is an HMAC of its name. The checksum tells damage from a wrong key.
+ * bytes before it are authenticated. The master key is derived from the configured key with scrypt,
+ * salted with the archive's id, and each object's key is an HMAC of its name. The checksum
+ * distinguishes corruption from a wrong key.
  */
 import { ByteReader, ByteWriter } from '../../base/binary.ts';
 import { QuorateError } from '../../base/errors.ts';
@@ -139,7 +140,7 @@ function readHead(reader: ByteReader, key: string): { keyId: string; nonce: Uint
   return { keyId, nonce: reader.raw(keyId === '' ? 0 : aesGcmNonceBytes) };
 }
 
-/** Runs a decoder, and reports malformed input as damage to the object. */
+/** Runs a decoder, and reports malformed input as a corrupt object. */
 export function parsed<Value>(key: string, decode: () => Value): Value {
   try {
     return decode();

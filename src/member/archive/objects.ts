@@ -1,4 +1,7 @@
-/** An archive's bucket requests, with timeouts, retries and cancellation. Keys are relative. */
+/**
+ * An archive's bucket requests, with timeouts, retries and cancellation. Keys are relative to the
+ * archive's prefix.
+ */
 import { CancelController, type CancelSignal, whenFired } from '../../base/cancel-signal.ts';
 import { QuorateError } from '../../base/errors.ts';
 import { wrongValue } from '../../base/known-options.ts';
@@ -14,8 +17,9 @@ import {
 
 const requestTimeoutMs = 30_000;
 /**
- * The first attempt of a listing or a segment gets less, plus time for its bytes. Otherwise one
- * dead connection would outlast the time that the last member has for its final upload.
+ * The shorter timeout for the first attempt of a listing or log segment request, extended by size.
+ * Otherwise one dead connection would use up the time that the last member has for its final
+ * upload.
  */
 const firstAttempt = { timeoutMs: 5_000, bytesPerMs: 128 };
 /** The pauses between the attempts of an idempotent request. */

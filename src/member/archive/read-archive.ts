@@ -10,14 +10,14 @@ import { importSnapshot } from './stream-import.ts';
 
 /** A state that an archive can restore. */
 export interface ArchivedState {
-  /** For `restoreMemberOn`. Each `read()` downloads and yields the same bytes. */
+  /** The backup to pass to `restoreMemberOn`. Each `read()` downloads and yields the same bytes. */
   readonly source: BackupSource;
   readonly groups: readonly ArchivedGroup[];
   /** When the last included change was made. */
   readonly timeMs: number;
 }
 
-/** The range of a `Date`. */
+/** The latest time that a `Date` can represent. */
 const timeMsMax = 8.64e15;
 
 /**
@@ -47,7 +47,8 @@ export async function readArchive(
 
 /**
  * Stores a backup stream as the archive's latest snapshot.
- * @throws QuorateError `backup-damaged` if the stream is, the stream's error, or as `readArchive`
+ * @throws QuorateError `backup-damaged` if the stream is corrupt, the stream's error, or as
+ * `readArchive`
  */
 export async function writeSnapshot(
   archive: Archive,
@@ -63,7 +64,8 @@ export async function deleteArchive(
   { signal }: { readonly signal?: CancelSignal } = {},
 ): Promise<void> {
   const objects = new Objects(archive, signal);
-  // Manifests go first, so that a partly deleted log is never mistaken for an earlier state.
+  // Delete the manifests first, so that a partly deleted log is never mistaken for an earlier
+  // state.
   await objects.delete(await objects.list(snapshotsPrefix));
   await objects.delete(await objects.list(''));
 }

@@ -18,17 +18,19 @@ export interface GroupEnd {
 export interface RestorePlan {
   readonly snapshot: Snapshot;
   readonly log: SnapshotLog;
-  /** In the order of the snapshot's groups. */
+  /** Where each group's log ends, in the order of the snapshot's groups. */
   readonly ends: readonly GroupEnd[];
   /** The last segment that the plan is based on. */
   readonly sequence: number;
 }
 
 const cacheBytesMax = 64 * 2 ** 20;
-/** The longest expected delay between a command's timestamp and its application on the uploader. */
+/** The longest expected delay from a command's timestamp until the uploading member applies it. */
 const applyDelayMsMax = 10_000;
 
-/** The segments after a snapshot. Each group of a restore needs a pass, so they are cached. */
+/**
+ * The log segments after a snapshot. They are cached, because a restore reads them once per group.
+ */
 export class SnapshotLog {
   readonly #objects: Objects;
   readonly #from: number;
@@ -58,7 +60,8 @@ export class SnapshotLog {
   }
 
   keep(segment: Segment): Segment {
-    // A decoded track takes several times its encoded size.
+    // Estimate the memory use: a group's decoded metadata (its track) is several times its encoded
+    // size.
     const bytes = segment.sizeBytes + 128 * segment.tracks.length;
     if (this.#cachedBytes + bytes <= cacheBytesMax) {
       this.#cachedBytes += bytes;
@@ -86,7 +89,7 @@ export class SnapshotLog {
   }
 }
 
-/** Undefined if the archive never had a complete snapshot. */
+/** Plans a restore. Resolves to undefined if the archive never had a complete snapshot. */
 export async function planRestore(
   objects: Objects,
   atMs: number | undefined,

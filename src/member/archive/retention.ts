@@ -27,7 +27,7 @@ export async function deleteExpired(
   const cutoffMs = objects.archive.ports.clock.wallMs() - retentionMs;
   const base = snapshots.findLast(({ timeMs }) => timeMs <= cutoffMs);
   if (base === undefined || (base.key === swept && base === snapshots[0])) return swept;
-  // Manifests go first, so that no listed snapshot lacks its parts or its log.
+  // Delete the manifests first, so that no listed snapshot lacks its parts or its log.
   await objects.delete(snapshots.map(({ key }) => key).filter((key) => key < base.key));
   const parts = await objects.list(partsPrefix);
   await objects.delete(parts.filter((key) => key < partsPrefix + base.upload));

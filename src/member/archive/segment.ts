@@ -11,18 +11,18 @@ export interface Track {
   readonly name: string;
   /** The segment in which the track began. */
   readonly since: number;
-  /** The cluster and group that were last found to have this log. */
+  /** The ids of the cluster and group whose log was last verified to match this track. */
   readonly clusterId: number;
   readonly groupId: number;
   readonly index: number;
   readonly term: number;
   /**
-   * The last command, which tells two histories apart where their terms are equal. If the track has
-   * no command, this is the index at which it began, and `commandSum` is 0.
+   * The index of the last command, whose checksum distinguishes two histories with equal terms. If
+   * the track has no command, this is the index at which it began, and `commandSum` is 0.
    */
   readonly commandIndex: number;
   readonly commandSum: number;
-  /** The latest time of a command in the track. */
+  /** The latest timestamp of a command in this range of the log. */
   readonly changedMs: number;
 }
 
@@ -37,7 +37,10 @@ export interface SegmentHead {
    * detected.
    */
   readonly groupsVersion: number;
-  /** The key of the newest manifest, by which its loss is detected, or an empty string. */
+  /**
+   * The bucket key of the newest snapshot manifest, so that its loss is detected, or an empty
+   * string.
+   */
   readonly snapshot: string;
   /**
    * The estimated effort of restoring all segments so far: their bytes, plus a charge per request.
@@ -48,7 +51,7 @@ export interface SegmentHead {
   readonly tracks: readonly Track[];
 }
 
-/** Consecutive entries of a track, as `writeEntry` encodes them. */
+/** Consecutive log entries of one group, as `writeEntry` encodes them. */
 export interface Run {
   readonly name: string;
   readonly firstIndex: number;
@@ -61,7 +64,7 @@ export interface Segment extends SegmentHead {
   readonly keyId: string;
 }
 
-/** The head of an archive without segments. */
+/** Stands in for the newest segment's metadata in an archive that has no segments. */
 export const emptyHead: SegmentHead = {
   sequence: 0,
   clusterId: 0,
@@ -74,10 +77,10 @@ export const emptyHead: SegmentHead = {
 };
 
 const formerClustersMax = 32;
-/** What one more request costs a restore, in bytes. */
+/** The cost of one more bucket request during a restore, as an equivalent number of bytes. */
 const segmentCost = 32 * 2 ** 10;
 
-/** The head of the segment that `clusterId` writes after `head`, before any other change. */
+/** The initial metadata of the segment that cluster `clusterId` writes after segment `head`. */
 export function successor(head: SegmentHead, clusterId: number, entryBytes = 0): SegmentHead {
   const isSame = head.clusterId === clusterId;
   const former = isSame ? head.formerClusters : [...head.formerClusters, head.clusterId];
@@ -104,7 +107,7 @@ export function commandSum({ data }: Entry): number {
   return 1 + xxhash32Of(data);
 }
 
-/** The track after these entries. */
+/** Returns the track (a group's archived log range), extended by these entries. */
 export function advanced(track: Track, entries: readonly Entry[]): Track {
   let { changedMs } = track;
   let command: Entry | undefined;

@@ -1,4 +1,4 @@
-/** Decides when the archive needs a snapshot, and uploads its parts beside the log. */
+/** Decides when the archive needs a snapshot, and uploads its parts concurrently with the log. */
 import { QuorateError } from '../../base/errors.ts';
 import type { Member } from '../member.ts';
 import { manifestKey } from './archive.ts';
@@ -14,9 +14,7 @@ import {
 import type { Objects } from './objects.ts';
 import type { SegmentHead } from './segment.ts';
 
-/**
- * No snapshot is taken for less log than this, so that a small state is not uploaded all the time.
- */
+/** The minimum log growth between snapshots, so that a small state is not uploaded all the time. */
 const logCostMin = 16 * 2 ** 20;
 
 /** A snapshot whose parts are stored, but whose manifest is not. */
@@ -59,7 +57,8 @@ export async function uploadSnapshot(
   let capturedMs = member.wallMs();
   async function* stream(): AsyncGenerator<Uint8Array, void> {
     for await (const bytes of backup) {
-      // A group's header is yielded in the turn in which its state is captured.
+      // The backup stream yields a group's header in the same event loop turn as it captures its
+      // state.
       const captured = backup.groups[groups.length];
       if (captured !== undefined) {
         const track = tracks.get(captured.name);

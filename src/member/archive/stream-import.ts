@@ -20,7 +20,7 @@ import {
   type Track,
 } from './segment.ts';
 
-/** Checks a backup as it passes, and collects what the manifest and the tracks need. */
+/** Validates a backup as it streams through, and collects the metadata that the archive records. */
 class Inspection {
   readonly heads: BackupGroupHead[] = [];
   readonly tracks: Track[] = [];
@@ -70,8 +70,8 @@ export async function importSnapshot(
   backup: AsyncIterable<Uint8Array>,
 ): Promise<readonly ArchivedGroup[]> {
   const { clock, crypto } = objects.archive.ports;
-  // Write an empty segment first. Its number sorts this snapshot after all others, and names its
-  // tracks.
+  // Write an empty log segment first. Its number sorts this snapshot after all others, and
+  // identifies the log ranges (tracks) that start from the snapshot.
   let head = await append(objects, await readHead(objects), (last) =>
     successor(last, last.clusterId),
   );

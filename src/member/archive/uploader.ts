@@ -41,11 +41,11 @@ export interface UploaderHost {
   readonly logger: Logger;
   readonly backlog: Backlog;
   readonly retentionMs: number;
-  /** Reports a failure outside of a round. */
+  /** Reports a failure that happened outside an upload round. */
   failed(error: unknown): void;
   /** Keeps the entries after `index` from being compacted. */
   hold(log: GroupLog, index: number): void;
-  /** Asks for a round. */
+  /** Schedules an upload round. */
   wake(): void;
 }
 
@@ -55,7 +55,7 @@ interface Round {
   readonly version: number;
   /** Where each group's archived log (its track) will end in the next segment, by group name. */
   readonly tracks: Map<string, Track>;
-  /** The groups whose log continues their track, with the index to upload up to. */
+  /** The groups whose local log continues their archived log, with the index to upload up to. */
   readonly continued: Map<string, LocalGroup & { readonly upTo: number }>;
   /** The groups whose archived log is known to have the same history as the local one. */
   readonly matched: Map<string, GroupId>;
@@ -118,8 +118,9 @@ export class Uploader {
   }
 
   /**
-   * Whether another uploader has moved on, judging by the snapshots. Retention deletes segments
-   * only after a newer snapshot exists, so without one the known newest segment can be trusted.
+   * Whether another uploader has written since this view was read, judging by the list of
+   * snapshots. Retention deletes segments only after a newer snapshot exists, so without one the
+   * known newest segment can be trusted.
    */
   async #isOutdated({ newestKey, snapshot }: ArchiveView): Promise<boolean> {
     const { member, objects } = this.#host;
@@ -198,7 +199,7 @@ export class Uploader {
     return found;
   }
 
-  /** Returns false if the view turned out to be outdated. */
+  /** Uploads the round's entries. Returns false if the cached view of the archive was outdated. */
   async #append(view: ArchiveView, round: Round): Promise<boolean> {
     const { member, backlog } = this.#host;
     for (;;) {
@@ -217,7 +218,9 @@ export class Uploader {
     }
   }
 
-  /** Reads the entries of one segment, and advances the round's tracks past them. */
+  /**
+   * Reads the log entries for one segment, and advances each group's archived position past them.
+   */
   async #gather({ tracks, continued }: Round) {
     const runs: Run[] = [];
     let bytes = 0;

@@ -1,10 +1,10 @@
 /**
- * Backups for processes that are not members. The first call starts a backup and returns its name, the
- * next ones fetch its bytes in order. A call whose answer got lost can be repeated: the last bytes are
- * kept until the next ones are asked for. A backup that nobody continues is dropped after a while.
+ * Backups for processes that are not members. The first call starts a backup and returns its name,
+ * and later calls fetch its bytes in order. A call whose response was lost can be repeated, because
+ * the last chunk is retained until the next is requested. An idle backup expires.
  *
- *     begin: JSON, how it is to be taken → JSON, its name
- *     next:  JSON, its name and how many bytes have come → more to come or not (1 byte) · bytes
+ *     begin: options (JSON) → the backup's name (JSON)
+ *     next:  its name and the bytes received so far (JSON) → whether more follows (1 byte) · data
  */
 
 import { QuorateError } from '../../base/errors.ts';
@@ -41,7 +41,7 @@ interface Session {
   /** The fetch in flight, or the most recent one. */
   last: { readonly offset: number; readonly answer: Promise<Uint8Array> } | undefined;
   usedMs: number;
-  /** Fully fetched. The session is kept only to serve a retry. */
+  /** Whether the backup has been fully fetched. The session is then kept only to serve a retry. */
   ended: boolean;
 }
 

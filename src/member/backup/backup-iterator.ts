@@ -24,7 +24,7 @@ export class BackupIterator {
   readonly #chunks: Iterator<Uint8Array, void>;
   #engineLeft = true;
   #ended: QuorateError | undefined;
-  /** When it was last read from. */
+  /** When a chunk was last read from this iterator. */
   usedMs = 0;
 
   /** Freezes the state as it is now. */

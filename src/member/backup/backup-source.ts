@@ -25,7 +25,7 @@ interface BackupSummary {
   frames(): AsyncIterable<RestoredFrame>;
 }
 
-/** The frames of a backup, as far as a restore uses them. */
+/** The kinds of backup frame that a restore uses. */
 export type RestoredFrame =
   | Exclude<BackupFrame, { readonly kind: 'group-end' }>
   | { readonly kind: 'group-end' };

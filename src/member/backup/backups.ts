@@ -2,8 +2,8 @@
  * The backups in progress on a member. Each group is read at one applied index, in small steps with a
  * turn of the event loop in between, so that the member keeps working.
  *
- * An abandoned backup would hold old state in memory and old pages in a store. It is therefore ended
- * after a while, or when its group or the member closes.
+ * An abandoned backup would pin old state in memory and old pages on disk. It is therefore aborted
+ * after an idle timeout, or when its group or the member closes.
  */
 
 import { QuorateError } from '../../base/errors.ts';
@@ -53,7 +53,7 @@ export interface BackupTaking {
   readonly ready: () => Promise<void>;
 }
 
-/** The limit on frozen states held at once. */
+/** The limit on groups whose state is held frozen for backups at once. */
 const walksMax = 16;
 /** A backup that is idle for this long is considered abandoned. */
 const idleMsMax = 120_000;

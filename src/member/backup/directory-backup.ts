@@ -109,7 +109,7 @@ function wanted(
   return records.filter(({ name }) => names?.includes(name) ?? true);
 }
 
-/** Lists the cluster's groups by replaying the system group's log. */
+/** Lists the cluster's groups by replaying the log of the internal group that records them. */
 async function catalogue({ session, log, found }: OpenDirectory): Promise<readonly GroupRecord[]> {
   const bytes = await session.run<Uint8Array>((then) => {
     const bytesMax = FIRST_VIEW_BYTES_MAX;
@@ -279,7 +279,7 @@ async function keptStore(
     const isThere = await new Promise<boolean>((resolve, reject) => {
       disk.stat(path, (metadata) => {
         if (!(metadata instanceof QuorateError)) return resolve(true);
-        // A name that is not a valid path cannot have a store of this kind.
+        // There is no such store. A group whose name is not a valid path cannot have one either.
         if (metadata.code === 'file-not-found' || metadata.code === 'invalid-config')
           resolve(false);
         else reject(metadata);

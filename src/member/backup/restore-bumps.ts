@@ -5,7 +5,10 @@ import type { BackupGroupHead } from '../../engine/backup/backup-format.ts';
 import type { LayeredStore } from '../../storage/layered-store.ts';
 import type { BackupChunk } from './backup-iterator.ts';
 
-/** Must be the same on all members that restore one cluster. */
+/**
+ * Amounts by which a restore raises revisions and terms. All members of the new cluster must use
+ * the same.
+ */
 export interface RestoreBumps {
   /**
    * Added to the store's revision, from which the fencing tokens of locks come. Choose more than the
@@ -32,10 +35,13 @@ export interface RevisionBump {
   read(): AsyncIterable<BackupChunk>;
 }
 
-/** Produces the bumped snapshot. Supplied by the key-value layer, which knows the format. */
+/**
+ * Produces a snapshot with the revision raised. Supplied by the key-value layer, which knows the
+ * format.
+ */
 export type RevisionBumper = (bump: RevisionBump) => AsyncIterable<BackupChunk>;
 
-/** Leaves room for thousands of restores below 2^53. */
+/** The largest increase of a revision or term. It allows thousands of restores before 2^53. */
 const bumpMax = 1e12;
 
 /** @throws QuorateError `invalid-config` */

@@ -1,7 +1,8 @@
 /**
- * Creates a member's directory from a backup. Its groups belong to a new cluster, in which all founding
- * members restore the same backup. The cluster's id is derived from the backup and from what the
- * founders agree on, so members of the old cluster, or with another backup, cannot join by mistake.
+ * Creates a member's directory from a backup. Its groups belong to a new cluster, in which all
+ * initial members restore the same backup. The cluster's id is derived from the backup and from the
+ * options that those members share, so members of the old cluster, or with another backup, cannot
+ * join by mistake.
  */
 
 import { assert } from '../../base/assert.ts';
@@ -105,7 +106,7 @@ export async function restoreMemberOn(
   const founders: readonly Founder[] = options.peers ?? [{ name, address: '127.0.0.1:0' }];
   const names = chosenNames(options, info.groups);
   const changesRevision = bumpRevision > 0 || markCompacted;
-  // Members with different bumps must not form one cluster.
+  // Members that raise the revision or term by different amounts must not form one cluster.
   const bumps = changesRevision || bumpTerm > 0 ? [bumpRevision, markCompacted, bumpTerm] : [];
   const token = stringifyJson([clusterToken, info.sha256, [...names], ...bumps]);
   const initial = bootstrapState(founders, clusterIdFrom(token, founders));
@@ -222,7 +223,9 @@ interface FillingInit {
   readonly bumpTerm: number;
 }
 
-/** Writes the groups to disk in sequence, each as a snapshot or as log entries and store pairs. */
+/**
+ * Writes the groups to disk in sequence, each as a snapshot or as log entries and key-value pairs.
+ */
 class Filling {
   readonly #init: FillingInit;
   #chosen: Chosen | undefined;
@@ -300,7 +303,7 @@ class Filling {
     await this.close();
   }
 
-  /** Places the snapshot that `produce` makes with the help of a scratch store. */
+  /** Writes the snapshot that `produce` generates, giving it a temporary store to work in. */
   async rewrite(
     { info, record }: Chosen,
     produce: (scratch: LayeredStore) => AsyncIterable<BackupChunk>,

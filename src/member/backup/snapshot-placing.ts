@@ -6,7 +6,9 @@ import { SnapshotWriter } from '../../engine/snapshots/snapshot-writer.ts';
 import type { Position } from '../../raft/entry.ts';
 import type { DiskSession } from '../drivers/disk-session.ts';
 
-/** Where a restored group's log starts: the original position, but always past an empty group's. */
+/**
+ * Where a restored group's log starts: at its original position, but always after an empty group's.
+ */
 export function restoredPosition({ index, term }: Position, bumpTerm = 0): Position {
   return {
     index: Math.max(index, restoredOrigin.index),

@@ -12,7 +12,9 @@ import {
 import type { Logger } from '../../ports/logger.ts';
 import type { OwnAddress } from '../../ports/streams.ts';
 
-/** Host-internal interfaces: containers, virtual machines and tunnels. */
+/**
+ * Matches the names of host-internal network interfaces: containers, virtual machines and tunnels.
+ */
 const inner =
   /^(docker|br-|veth|virbr|cni|cali|flannel|lxc|lxd|podman|vmnet|vboxnet|tun|tap|utun|wg)/;
 

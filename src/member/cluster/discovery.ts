@@ -33,14 +33,16 @@ export interface DeadMemberPolicy {
 const AFTER_MS = 600_000;
 const POLL_EVERY_MS = 1000;
 
-/** What the watch needs of the member. */
+/** What {@link DeadMemberWatch} needs from the member. */
 export interface WatchInit {
   readonly clock: Clock;
   readonly logger: Logger;
   readonly discovery: Discovery;
   readonly policy: DeadMemberPolicy;
   readonly members: () => readonly MemberInfo[];
-  /** Whether this member leads the system group, and so is the one to act. */
+  /**
+   * Whether this member leads the internal group that manages membership. Only that leader acts.
+   */
   readonly leads: () => boolean;
   readonly remove: (member: MemberInfo) => Promise<void>;
 }
@@ -54,7 +56,7 @@ interface Gone {
 /** Detects members that have been unreachable for a long time. */
 export class DeadMemberWatch {
   readonly #init: WatchInit;
-  /** By name. */
+  /** The members that appear to be down, by name. */
   readonly #gone = new Map<string, Gone>();
   #cancel: Cancel = () => {};
 
@@ -102,7 +104,7 @@ export class DeadMemberWatch {
     return policy.decide?.(member, goneMs) ?? 'keep';
   }
 
-  /** Retried until it succeeds, while this member leads and the other stays unreachable. */
+  /** Removes a dead member. Retries while this member leads and the dead one stays unreachable. */
   #remove(member: MemberInfo, known: Gone): void {
     const { logger, remove } = this.#init;
     const { id, name } = member;

@@ -1,7 +1,7 @@
 /**
- * Permanent learners. An ordinary new member votes in each group as soon as it has caught up. One that
- * was added as a learner stays out of every quorum until somebody promotes it, which makes it possible
- * to try out a member, or to keep a copy in a distant place.
+ * Permanent learners. An ordinary new member votes in each group as soon as it has caught up. One
+ * that was added as a learner stays out of every quorum until an operator promotes it, which allows
+ * trying out a member or keeping a remote copy.
  */
 import type { SystemCommand } from '../../engine/cluster/system-machine.ts';
 import type { MemberId } from '../../raft/entry.ts';

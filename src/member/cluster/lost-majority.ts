@@ -1,4 +1,4 @@
-/** Performs the steps of engine/cluster/lost-majority.ts on the ports. */
+/** Runs the recovery steps of engine/cluster/lost-majority.ts against a data directory. */
 import { QuorateError } from '../../base/errors.ts';
 import { type StoodAlone, standAlone } from '../../engine/cluster/lost-majority.ts';
 import { DiskRequests } from '../../engine/log/disk-requests.ts';

@@ -17,8 +17,8 @@ export interface ManagedStatus {
   /** The age of the oldest change that is not in the bucket yet; 0 if there is none. Absent without a bucket. */
   readonly backupAgeMs?: number;
   /**
-   * Grows with each bootstrap, restart from the backup, takeover and restore. Absent without a
-   * bucket.
+   * The cluster's generation. It grows with each bootstrap, restart from the backup, takeover and
+   * restore. Absent without a bucket.
    */
   readonly epoch?: number;
 }
@@ -26,14 +26,19 @@ export interface ManagedStatus {
 export interface MemberManager {
   /** Handles a request about roles. */
   answer(payload: Uint8Array): Promise<Uint8Array>;
-  /** Undefined while some member lacks the `cluster` option. */
+  /**
+   * Returns the cluster's status, or undefined while some member runs without the `cluster` option.
+   */
   status(): Promise<ManagedStatus | undefined>;
   ready(options: RequestOptions): Promise<void>;
   /**
    * Hands over the member's vote or, if it is the last member, completes the backup. Never rejects.
    */
   leave(): Promise<void>;
-  /** Whether {@link leave} was called, so that a removal is the expected end. */
+  /**
+   * Whether {@link leave} was called, in which case this member's removal is expected, not an
+   * error.
+   */
   readonly isLeaving: boolean;
   /** Calls `listener` when the member stops. Returns a function that unsubscribes. */
   onStop(listener: () => void): () => void;

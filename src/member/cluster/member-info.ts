@@ -14,7 +14,7 @@ export interface MemberInfo {
   readonly role: 'voter' | 'learner' | 'joining';
   /** Whether it remains a learner until it is promoted through `Member.learners`. */
   readonly awaitsPromotion: boolean;
-  /** Whether it leads the system group. */
+  /** Whether the member leads the system group, the internal Raft group that manages membership. */
   readonly leader: boolean;
 }
 

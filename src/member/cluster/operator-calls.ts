@@ -22,7 +22,7 @@ import { type ProbeHost, probeMember } from './probe.ts';
 
 /** A request about the cluster itself. */
 export type ClusterRequest =
-  /** With `faults`, the responding member also collects the faults of the others. */
+  /** With `faults`, the responding member also asks the other members for their problems. */
   | { readonly type: 'status'; readonly faults?: boolean; readonly roles?: boolean }
   | { readonly type: 'announce-learner'; readonly address: string }
   | { readonly type: 'promote'; readonly member: MemberId }
@@ -43,7 +43,9 @@ export interface ClusterStatus {
   readonly problems?: readonly string[];
   /** Set if the responding member's configured peers belong to another cluster. */
   readonly split?: string | undefined;
-  /** Set with `roles`, if the cluster manages its own membership and has a leader. */
+  /**
+   * Set if the request had `roles`, and the cluster manages its own membership and has a leader.
+   */
   readonly managed?: ManagedStatus | undefined;
 }
 
@@ -69,7 +71,7 @@ const FAULTS_MS_MAX = 500;
 export class OperatorCalls {
   /** The handler for application-level requests, if one is registered. */
   application: OperatorAnswer | undefined;
-  /** Whether the member has a manager, or is about to get one. */
+  /** Whether the member has, or is about to get, a manager that assigns its role automatically. */
   isManaged = false;
   readonly #member: OperatorHost;
   readonly #mayChange: boolean;

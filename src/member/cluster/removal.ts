@@ -44,7 +44,10 @@ type Propose = (command: SystemCommand, options: RequestOptions) => Promise<unkn
 
 interface Removal extends RemoveMemberOptions {
   readonly member: MemberId | string;
-  /** A remote operator retries by itself. Other callers wait for a voter while it stays connected. */
+  /**
+   * Whether a remote operator requested the removal. It retries on its own, whereas a local call
+   * keeps waiting for a silent voter while that stays connected.
+   */
   readonly isRemote?: boolean;
 }
 
@@ -144,13 +147,14 @@ function votersWithoutMajority(
 ): readonly MemberId[] | undefined {
   const { members } = engine.system.state;
   const staying = members.filter(({ id }) => id !== leaving);
-  // The system group itself rejects an unknown member and the last one.
+  // No check is needed for an unknown member or the last one: applying the removal rejects those.
   if (staying.length === members.length || staying.length === 0) return undefined;
   const eligible = staying.filter(({ awaitsPromotion }) => !awaitsPromotion).map(({ id }) => id);
   for (const { configuration } of engine.replicas()) {
     if (!configuration.voters.includes(leaving)) continue;
     const voting = eligible.filter((id) => configuration.voters.includes(id));
-    // The last voter stays until a joining member has caught up and can take over.
+    // Removing the only voter is safe if a live member can take over: it stays until that one
+    // catches up.
     if (voting.length === 0 && eligible.some((id) => live.has(id))) continue;
     if (2 * voting.filter((id) => live.has(id)).length <= voting.length) return voting;
   }

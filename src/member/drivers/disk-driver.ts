@@ -230,7 +230,7 @@ export class DiskDriver {
         for (const waiter of open.whenClosed) waiter();
       });
     };
-    // Operations that arrive in the meantime wait, because they were requested after the close.
+    // If the file is busy, mark it as closing now, so that later operations wait for the close.
     if (open.busy > 0) {
       open.whenIdle = close;
       open.state = 'closing';

@@ -1,4 +1,7 @@
-/** Runs an engine on real or simulated ports: delivers events, executes effects and ends turns. */
+/**
+ * Runs an engine on real or simulated I/O: delivers events to it, executes the effects that it
+ * returns, and schedules the turns in which it flushes batched work.
+ */
 
 import { AssertionError } from '../../base/assert.ts';
 import { QuorateError } from '../../base/errors.ts';
@@ -38,14 +41,16 @@ export interface DriverInit {
   readonly disk: DiskDriver;
   readonly links: LinkDriver;
   readonly tickMs: number;
-  /** See `Tuning.hidesAdditions`. */
+  /**
+   * Whether to hide additions to `Object.prototype` from the engine; see `Tuning.hidesAdditions`.
+   */
   readonly hidesAdditions?: boolean;
   readonly handle: (effect: MemberEffect) => void;
 }
 
 /**
- * How often one turn may be postponed: once for a store's commands and once for its queries. More
- * could starve the engine.
+ * How often the engine's next turn may be postponed to batch more requests: once for a store's
+ * commands and once for its queries. More could starve the engine.
  */
 const postponementsMax = 2;
 
@@ -54,7 +59,10 @@ export class Driver {
   /** The event handler: `Startup` at first, then the engine. */
   #taker: Pick<Startup, 'handle'>;
   #turnDue = false;
-  /** How often the due turn was postponed, and how many of its earlier callbacks are still queued. */
+  /**
+   * How often the engine's next turn was postponed, and how many obsolete callbacks for it are
+   * queued.
+   */
   #postponed = 0;
   #superseded = 0;
   #stopped = false;
@@ -204,7 +212,7 @@ const reasonsByName: ReadonlyMap<string, string> = new Map([
   ['machine-failed', 'an application state machine failed'],
 ]);
 
-/** Clamps a wall-clock reading to the integer range in commands. A time before 1970 is wrong. */
+/** Rounds and clamps a wall-clock time to the integers that commands can carry, from 1970 on. */
 export function wholeMs(wallMs: number): number {
   return Math.min(Math.max(0, Math.floor(wallMs)), 2 ** 48 - 1);
 }

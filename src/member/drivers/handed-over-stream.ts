@@ -7,7 +7,9 @@ import type { QuorateError } from '../../base/errors.ts';
 import type { Clock } from '../../ports/clock.ts';
 import type { Address, PeerCertificate, Stream, StreamEvents } from '../../ports/streams.ts';
 
-/** The link driver forwards the underlying stream's events to it. */
+/**
+ * A stream that another service has taken over. The link driver forwards the socket's events to it.
+ */
 export class HandedOverStream implements Stream {
   readonly #stream: Stream;
   readonly #clock: Clock;

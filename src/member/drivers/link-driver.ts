@@ -38,7 +38,7 @@ export interface LinkTls {
 }
 
 /**
- * Options that look like protection but provide none.
+ * Describes each option that is set but provides no protection, such as an empty secret.
  * @throws QuorateError `invalid-config` for an invalid list of secrets
  */
 export function linkSecurityProblems({
@@ -58,13 +58,15 @@ export function linkSecurityProblems({
 }
 
 export interface LinkDriverSettings {
-  /** For resolving, connecting and the TLS handshake. */
+  /** The timeout for name resolution, connecting and the TLS handshake together. */
   readonly connectMsMax: number;
   /** How long buffered data may take to flush when a link closes. */
   readonly closeMsMax: number;
   /** Connections beyond this limit are rejected. */
   readonly connectionsMax: number;
-  /** Unsent bytes above which a stream is closed: more than `queueBytesMax` and a frame. */
+  /**
+   * A stream with more unsent bytes is closed. Must be above `queueBytesMax` plus one frame.
+   */
   readonly bufferedBytesMax: number;
 }
 
@@ -92,7 +94,7 @@ export interface LinkDriverInit {
 
 interface Driven {
   readonly id: LinkId;
-  /** Undefined while connecting. */
+  /** The link's socket. Undefined while connecting. */
   stream: Stream | undefined;
   cancel: Cancel;
   blocked: boolean;

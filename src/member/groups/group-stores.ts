@@ -1,4 +1,7 @@
-/** The stores of a member's groups whose machines keep their state on disk: one each, by name. */
+/**
+ * The on-disk stores of a member's groups: one for each group whose state is on disk, by group
+ * name.
+ */
 import { QuorateError } from '../../base/errors.ts';
 import { keptGroup } from '../../engine/group/state.ts';
 import type { GroupId } from '../../engine/ids.ts';
@@ -16,8 +19,8 @@ export class GroupStores {
   readonly #open = new Map<string, OrderedStore>();
   readonly #opening = new Set<string>();
   /**
-   * Sweeps and removals run one at a time, and opening a store waits for them. Otherwise a store
-   * could be opened again while it is being deleted.
+   * The chain of store deletions. They run one at a time, and opening a store waits for them, so
+   * that a store is never opened while it is being deleted.
    */
   #removing: Promise<void> = Promise.resolve();
   /** Stores that are being opened, closed or removed. */
@@ -53,7 +56,7 @@ export class GroupStores {
   }
 
   #enqueue(removal: () => Promise<void>): Promise<void> {
-    // The caller of the previous removal gets its error.
+    // Run even if the previous removal failed: its own caller receives that error.
     this.#removing = this.#removing.then(removal, removal);
     return this.#removing;
   }
@@ -92,7 +95,8 @@ export class GroupStores {
       this.#opening.delete(group);
     }
     this.#open.set(group, store);
-    // closeAll() is waiting for this call, and closes the store.
+    // If the member closed meanwhile, just throw: closeAll() waits for this call and closes the
+    // store.
     this.#checkOpen();
     return store;
   }

@@ -117,7 +117,7 @@ export class Group<State extends Machine = Machine> {
   #settleDeleted: (error: QuorateError) => void = () => {};
   /** Resolves when the member stops, or with `group-deleted` when the group is deleted. */
   readonly ended: Promise<QuorateError | null>;
-  /** Shared by all requests. */
+  /** Cancels the request with this id (ticket). All requests share this one function. */
   readonly #cancel = (ticket: number): void => {
     this.#host.dispatch({ type: 'cancel', group: this.id, ticket });
   };

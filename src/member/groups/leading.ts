@@ -66,7 +66,7 @@ class LeadingJob<Value> {
   readonly #job: Job<Value>;
   readonly #settle: Settle<Value>;
   #stretch: Stretch | undefined;
-  /** The job is still running, or leadership is being confirmed before it starts. */
+  /** Whether the job is still running, or leadership is being confirmed before it starts. */
   #busy = false;
   #over = false;
   #stopWatching: Cancel = () => {};
@@ -143,7 +143,8 @@ class LeadingJob<Value> {
     this.#busy = true;
     this.#stopWatching = watch(this.#host, () => {
       this.#stop(lost(term));
-      // The member may still lead after all: then the job starts again.
+      // The confirmation timed out, but this member may still be leader. If so, the job starts
+      // again.
       this.#check();
     });
     try {

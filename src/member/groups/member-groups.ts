@@ -43,7 +43,7 @@ export class MemberGroups {
   /** Store removals in progress, by group id. */
   readonly #removing = new Map<number, Promise<void>>();
 
-  /** The number of removed groups at the last sweep. */
+  /** How many groups the cluster had deleted when {@link sweep} last ran. */
   #removedSeen: number | undefined;
 
   constructor(
@@ -59,7 +59,7 @@ export class MemberGroups {
     this.#stores = new GroupStores(ports.stores, ports.disk, { isAlone, logger });
   }
 
-  /** Deletes the local stores of groups removed from the catalogue since the last sweep. */
+  /** Deletes the local stores of groups that the cluster has deleted since the previous call. */
   sweep({ system }: Engine): void {
     if (this.#removedSeen === system.removedGroupCount) return;
     this.#removedSeen = system.removedGroupCount;

@@ -17,7 +17,7 @@ export function sessionOf({
   if (session === undefined && idempotencyKey === undefined) return undefined;
   const mark = session ?? { client: idempotencyKey!, sequence: 1 };
   const { sequence } = mark;
-  // 0.1 accepted numeric ids, and logged them as text.
+  // Release 0.1 accepted numeric client ids, and logged them as text.
   const client = ['number', 'bigint'].includes(typeof mark.client)
     ? String(mark.client)
     : mark.client;

@@ -48,8 +48,8 @@ export interface ActiveVersion {
   /** The version that all members run; 0 before the first command. */
   readonly active: number;
   /**
-   * Whether this member could restart without `from` in its definition. Remove `from` once this is
-   * true on all members.
+   * Whether this member could restart without the previous version (`from`) in its definition.
+   * Remove `from` once this is true on all members.
    */
   readonly fromMayGo: boolean;
 }

@@ -48,7 +48,7 @@ const retryMsMax = 300_000;
 export class VersionRaising {
   readonly #group: RaisedGroup;
   readonly #host: RaisingHost;
-  /** Proposals that are in flight or waiting for a retry. */
+  /** The kinds of version entry that are being proposed or waiting for a retry. */
   readonly #busy = new Map<TypedEntry['type'], Cancel | undefined>();
   #retryMs = retryMs;
   #ended = false;
@@ -68,7 +68,8 @@ export class VersionRaising {
     if (this.#ended || engine.replica(id) === undefined) return;
     const { version } = machine.definition;
     const { activeVersion: active } = machine;
-    // The initial version needs no announcement if none is active or announced yet.
+    // Without an announcement, a member counts as supporting the active version, or its own if none
+    // is.
     const announced = machine.announced(member) ?? (active === 0 ? version : active);
     if (announced !== version) {
       this.#propose({ type: 'announce', member, version }, { timeoutMs: Number.MAX_SAFE_INTEGER });
@@ -79,7 +80,7 @@ export class VersionRaising {
     if (common <= active) return;
     const target = nextTarget(machine.definition, active, common);
     const keepsPlain = target.keepsPlain && engine.knows('plain-values-kept');
-    // Release 0.1 would reset plain values, so wait until no member runs that release.
+    // Release 0.1 would reset the non-collection fields, so wait until no member runs that release.
     const { state } = machine.state.definition;
     const hasPlain = partsOf(state).some(({ kind }) => kind === 'value');
     if (hasPlain && keepsPlain !== target.keepsPlain) return;
@@ -103,7 +104,9 @@ export class VersionRaising {
     });
   }
 
-  /** Logs once a version was activated in this process and the log before it was compacted. */
+  /**
+   * Logs that earlier machine versions are no longer needed, once the upgrade entry is compacted.
+   */
   #logSettled(): void {
     const { machine, name: group } = this.#group;
     const { activeVersion: version, outdatedUpTo } = machine;
@@ -149,7 +152,8 @@ export class VersionRaising {
 
   async #attempt(entry: TypedEntry, options: ProposeOptions | undefined): Promise<void> {
     if (entry.type === 'activate') {
-      // Defer, because this may be called while the command that changed versions is applied.
+      // Defer, because this may be called in the middle of applying the entry that changed the
+      // versions.
       await undefined;
       const failure = this.#group.machine.tryVersion(entry);
       if (failure !== undefined) throw failure;

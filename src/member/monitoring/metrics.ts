@@ -20,7 +20,7 @@ export interface GroupStats {
   readonly status: Status;
   readonly pendingProposals: number;
   readonly leaderChanges: number;
-  /** Its state has diverged from the other replicas, so it rejects requests. */
+  /** Whether the replica's state has diverged from the others, so that it rejects requests. */
   readonly isQuarantined: boolean;
 }
 
@@ -263,8 +263,8 @@ const secondsName = 'quorate_request_seconds';
 const secondsHelp = 'Request duration in seconds.';
 
 /**
- * The request duration histogram. prom-client's own must observe each value; this one only reads
- * the buckets that {@link RequestWatch} fills.
+ * The request duration histogram. prom-client's base class needs a call for each observed value, so
+ * this subclass reads the buckets that {@link RequestWatch} fills instead.
  */
 class RequestSeconds extends Histogram<'kind'> {
   readonly #requests: RequestWatch;
