@@ -43,7 +43,10 @@ export interface RestoreClusterOptions extends ClusterLocation {
 
 /** The result of {@link findCluster}. */
 export interface FoundCluster extends Pick<ClusterLocation, 'secret' | 'tls'> {
-  /** The members' addresses. Empty if the cluster has stopped and sealed its backup. */
+  /**
+   * The members' addresses. Empty if the cluster has shut down and left its final backup in the
+   * bucket.
+   */
   readonly endpoints: readonly string[];
 }
 

@@ -78,7 +78,10 @@ export class RateLimitStore {
     return this.#store.resetLimit(this.#nameOf(key), this.#call);
   }
 
-  /** Keys come from requests. A rejected one would fail the request, or escape its limit. */
+  /**
+   * Keys come from requests, so one that is not a valid store name is hashed. Rejecting it would
+   * fail the request, or let it escape its limit.
+   */
   #nameOf(key: string): string {
     return fittedName(this.prefix + key, new NodeCrypto());
   }

@@ -101,7 +101,7 @@ export function sessionStore(
       ),
     clear: (answer) => settle(sessions.clear(), answer),
   };
-  // These are the only methods that the library's base class lacks.
+  // The library's base class provides all other methods.
   return Object.assign(new (library.Store as new () => object)(), methods);
 }
 

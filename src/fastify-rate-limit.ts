@@ -67,7 +67,7 @@ export function rateLimitStore(
 
     incr(key: string, callback: HitsCallback, windowMs: number, points: number): void {
       const on = this.#penalizes;
-      // The plugin passes on whatever a `max` function returns, such as text.
+      // `points` is whatever the application's `max` function returned, which may be a string.
       const penalty = on && { points: Number(points), blockMs: windowMs, on };
       settle(counts.run('add', this.#scope + key, { windowMs, penalty }), callback);
     }
@@ -86,7 +86,9 @@ export function rateLimitStore(
   };
 }
 
-/** Names a limiter the same way on every instance. One without a route is named by its limit. */
+/**
+ * A limiter's key prefix, the same on every instance: its route, or its limit if it has no route.
+ */
 function scopeOf({ routeInfo, max, timeWindow }: LimiterOptions): string {
   if (routeInfo === undefined) return '* ';
   if (routeInfo.url !== undefined) return `${routeInfo.method}${routeInfo.url} `;

@@ -12,7 +12,9 @@ export interface KeyvStorageOptions {
   readonly timeoutMs?: number;
 }
 
-/** Follows a namespace that the adapter added, so that iteration can remove it. */
+/**
+ * Marks a key whose namespace prefix was added by the adapter, not Keyv, so iteration can strip it.
+ */
 const unprefixedMark = '\u001f';
 
 /** An entry for `setMany()`. */
@@ -40,7 +42,7 @@ export interface KeyvEntry {
 export class KeyvStorage {
   /** Set by Keyv 5. For Keyv 6 the property must be absent. */
   declare namespace?: string | undefined;
-  /** Keyv 5 enables iteration only for adapters that have these options. */
+  /** Keyv 5 enables iteration only for adapters whose `opts` name a dialect that it knows. */
   readonly opts = { dialect: 'etcd', url: '' };
   readonly #values: TtlMap<unknown>;
   #isAttached = false;
@@ -61,7 +63,8 @@ export class KeyvStorage {
   /** Returns the value, or undefined if the key is missing or expired. */
   async get<Value>(key: string): Promise<Value | undefined> {
     const [place, ...older] = this.#placesOf(key);
-    // `set()` deletes the entry of release 0.3, so one that exists was written later, during a rollout.
+    // For a namespace with a colon, read the key that release 0.3 used first. `set()` deletes it,
+    // so if it exists, an instance still on 0.3 wrote it later, during a rollout.
     let value = this.namespace?.includes(':')
       ? await this.#values.getUnowned(older.shift()!)
       : undefined;
@@ -100,7 +103,8 @@ export class KeyvStorage {
   /** Deletes several keys. @returns whether any of them existed; to Keyv 6, whether each did */
   async deleteMany(keys: readonly string[]): Promise<boolean> {
     const existed = await Promise.all(keys.map((key) => this.delete(key)));
-    // Both versions subscribe to errors, but only Keyv 5 assigns a namespace. Its types need a boolean.
+    // Keyv 5 and 6 both call `on()`, but only 5 assigns a namespace. The result type is that of
+    // Keyv 5.
     const isKeyv6 = this.#isAttached && !Object.hasOwn(this, 'namespace');
     return (isKeyv6 ? existed : existed.includes(true)) as boolean;
   }
@@ -140,9 +144,9 @@ export class KeyvStorage {
   }
 
   /**
-   * Where a key is stored, and then where earlier releases stored it. Those places may belong to another
-   * namespace, so an entry counts there only if it has no owner. With `useKeyPrefix: false` the adapter
-   * adds the namespace, which release 0.2 did not.
+   * The store key for `key`, followed by those that earlier releases used. An old key may now
+   * belong to another namespace, so its entry counts only if it records no owner. With
+   * `useKeyPrefix: false` the adapter adds the namespace, which release 0.2 did not.
    */
   #placesOf(key: string): [place: string, ...older: string[]] {
     if (this.namespace === undefined) return [key];

@@ -133,7 +133,7 @@ async function keepPage({ seed, text, html }: FailureReport): Promise<string> {
   if (folder === undefined || folder === '') {
     return 'Set QUORATE_PAGES=FOLDER to save an HTML replay of this run.';
   }
-  // Other tests may fail with the same seed.
+  // Add a hash of the report to the file name, because other tests may fail with the same seed.
   const mark = crc32c(new TextEncoder().encode(text)).toString(16);
   const kept = keepText(folder, `quorate-sim-${seed}-${mark}.html`, html);
   return kept.then(

@@ -107,7 +107,7 @@ export function createEmitter<Events extends EventMap<Events> = AnyEvents>(
   store: Store,
   options: EmitterOptions = {},
 ): Emitter<Events> {
-  // One options object can serve both functions.
+  // Accept the adapter's options too, so that one object can serve both functions.
   checkOptions(options, optionNames, store?.core?.isStrict);
   return new Emitter(routerOf(store, options, 0).bus);
 }

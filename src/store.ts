@@ -125,8 +125,8 @@ export type {
   WorkflowRun,
 } from './store/workflows/workflow.ts';
 
-// These must stay in this module: with `sideEffects: false`, bundlers drop a module that is imported
-// only for its effects.
+// These assignments must stay in this module: with `sideEffects: false`, bundlers drop a module
+// that is imported only for its effects.
 lockScopes.storage = new AsyncLocalStorage();
 pendingBytesDefault.max = Math.floor(heapLimitBytes() * 0.9);
 
@@ -166,9 +166,10 @@ export async function openStore(
   const { openStoreOptionNames, storeOn, withClusterDefaults } = await import('./store/open.ts');
   const given = withClusterDefaults(stated);
   checkMemberOptions(given, openStoreOptionNames, given?.strict === true);
-  // `pm2 reload` starts the new process before it stops the old one.
+  // Under PM2, wait for the directory lock: `pm2 reload` starts the new process before stopping the
+  // old.
   const waits = given.directoryWaitMs === undefined && isUnderPm2();
-  // Without `share`, opening the member rejects a missing name.
+  // The cast is safe: if `name` is missing and `share` is off, opening the member rejects that.
   const options = (waits ? { ...given, directoryWaitMs: 60_000 } : given) as OpenStoreOptions;
   const isManaged = hasCluster(options);
   const { thread = false, share = false } = options;
@@ -177,13 +178,15 @@ export async function openStore(
   if (share) return openShared(options, isManaged);
   const name = isManaged ? instanceName(options.name) : options.name;
   const store = await storeOn(await openEmbedded(options), { ...options, name });
-  // A client has no directory of its own.
+  // End the session of this directory's previous process. A client has no directory of its own.
   if (!isManaged || options.cluster.role !== 'client')
     await store.replacePredecessor(sessionFile(options.dataDir));
   return store;
 }
 
-/** Identical processes have the same name, or none. */
+/**
+ * Adds a random suffix, because replicas with the same configuration have the same name, or none.
+ */
 function instanceName(name: string | undefined): string {
   return `${name ?? hostName()}-${nodeRandom().uint32().toString(16).padStart(8, '0')}`;
 }
@@ -219,7 +222,8 @@ async function openShared(options: OpenStoreOptions, needsLastClose: boolean): P
     open: (own) => openEmbedded({ ...options, ...own, dataDir: directory.dataDir }),
   });
   const store = await storeOn(backend, { ...options, name: instance });
-  // The directory's owner ends the sessions of departed processes.
+  // Only record this store's session: the process that owns the directory ends those of exited
+  // ones.
   await store.replacePredecessor({
     read: () => undefined,
     write: (lease) => directory.recordSession(lease),

@@ -1,4 +1,7 @@
-/** `quorate bootstrap`: the one-time start of a cluster that has DNS but no bucket. */
+/**
+ * `quorate bootstrap`: lets a new cluster form, once, if its replicas find each other through DNS
+ * and have no bucket.
+ */
 import { bootstrapCluster } from '../cluster.ts';
 import { parseFlags } from './flags.ts';
 

@@ -1,4 +1,7 @@
-/** The files that `quorate init --app` writes, for an application that opens its store with `cluster`. */
+/**
+ * The files that `quorate init --app` writes, for an application that opens its store with the
+ * `cluster` option.
+ */
 import { disruptionBudget, installSteps, spreadConstraint } from './init-fragments.ts';
 
 /** Describes the application to deploy. */
@@ -21,7 +24,7 @@ const graceComment =
   'Covers requests (10 s), drainMs (10 s), graceMs (5 s) and cluster.leaveTimeoutMs (20 s).';
 const commandComment = 'Runs node directly, because npm or a shell may not pass SIGTERM on.';
 
-/** The application code that both files expect, as a comment. */
+/** Sample application code that the Compose and Kubernetes files expect, formatted as a comment. */
 function codeComment(script: string, placement: 'detected' | 'downward-api'): string {
   const placed =
     placement === 'detected'
@@ -52,7 +55,7 @@ await store.close({ drainMs: 10_000 });`;
   return `# ${script}, an ES module, needs these lines:\n#\n${lines.join('\n')}`;
 }
 
-/** A Compose file. Its only volume, if any, is the bucket. */
+/** A Compose file. Its only volume, if any, is the shared directory that serves as the bucket. */
 export function appComposeFile({ name, replicas, image, bucket, port, script }: App): string {
   const storage =
     bucket === undefined

@@ -11,7 +11,9 @@ export const appFlagKinds = {
   script: 'text',
 } as const;
 
-/** The caller has checked `name` and `image`. */
+/**
+ * The parsed flags of `quorate init --app`. The caller has already validated `name` and `image`.
+ */
 export interface AppFlags {
   readonly name?: string | undefined;
   readonly image?: string | undefined;

@@ -19,12 +19,12 @@ export function findInstallation({
   const { existsSync, realpathSync } = process.getBuiltinModule('node:fs');
   const { join } = process.getBuiltinModule('node:path');
   const target = realpathSync(script);
-  // Dependencies are installed anywhere below the outermost node_modules; a clone has its own.
+  // Dependencies can be anywhere below the outermost node_modules. In a git clone, use its root.
   const modules = /^.*?\/node_modules(?=\/)/.exec(target)?.[0] ?? join(target, '../../..');
   // Some builds of Node load shared libraries from the `lib` folder next to their `bin`.
   const libraries = [join(node, '../../lib')].filter((path) => existsSync(path));
   return {
-    // A symlink survives upgrades, so it is kept if the unit can follow it.
+    // Prefer the script's symlink, which survives upgrades, unless systemd hides it or its target.
     program: [node, isHidden(script) || isHidden(target) ? target : script],
     hiddenPaths: [node, ...libraries, modules].filter(isHidden),
   };

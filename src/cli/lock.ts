@@ -52,7 +52,9 @@ function terminationSignal(): AbortSignal {
   return controller.signal;
 }
 
-/** Being terminated while waiting or holding is not a failure. */
+/**
+ * Waits for `held`. A termination signal while waiting for or holding the lock is not a failure.
+ */
 async function unlessTerminated(signal: AbortSignal, held: Promise<number>): Promise<number> {
   try {
     return await held;

@@ -36,7 +36,7 @@ type Flags<Own extends FlagKinds> = ParsedFlags<Own & typeof operatorKinds>['fla
 
 /**
  * Parses the flags, connects, runs `work`, and closes the connection.
- * @param own the command's own flags, in addition to those above
+ * @param own the command's own flags, in addition to the connection flags
  */
 export async function asOperator<Own extends FlagKinds>(
   args: readonly string[],

@@ -69,7 +69,7 @@ const restoreKinds = {
   'without-auth': 'switch',
 } as const;
 
-/** Flags shared with `quorate serve`, whose parser validates them. */
+/** Flags shared with `quorate serve`, which are validated by that command's parser. */
 const serverFlags = [
   'data-dir',
   'name',

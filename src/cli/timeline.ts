@@ -62,7 +62,10 @@ class Demo {
     this.#disconnected.add(id);
   }
 
-  /** Processes each Ready and delivers messages until all cores are idle. */
+  /**
+   * Handles each core's pending output (its `Ready`) and delivers messages until all cores are
+   * idle.
+   */
   #exchange(): void {
     for (let busy = true; busy; ) {
       busy = false;

@@ -1,4 +1,6 @@
-/** A group as clients see it: there is no local state, and the members answer every request. */
+/**
+ * A Raft group as remote clients see it: there is no local state, and members serve every request.
+ */
 
 import { QuorateError } from '../base/errors.ts';
 import { checkBytes } from '../base/known-options.ts';
@@ -75,7 +77,8 @@ export class ClientGroup {
           });
           return answer;
         } catch (error) {
-          // If the only attempt was rejected, it had no effect and can be retried in a new session.
+          // Retry in a new session only if the first attempt was rejected because the session had
+          // expired: the command then certainly had no effect.
           const isExpired = error instanceof QuorateError && error.code === 'session-expired';
           if (answered || !isExpired) throw error;
           session.expire();

@@ -54,7 +54,7 @@ const NAME_BYTES = 16;
 
 /** A client of a cluster; it keeps the process alive until it is closed. */
 export class Client implements ClientGroupHost {
-  /** Used internally. */
+  /** Used internally to send and retry requests. */
   readonly requests: ClientRequests;
   readonly #ports: ClientPorts;
   readonly #connection: Connection;
@@ -72,7 +72,8 @@ export class Client implements ClientGroupHost {
     const tls = options.tls || undefined;
     const [problem] = linkSecurityProblems({ tls });
     if (problem !== undefined) throw new QuorateError('invalid-config', problem);
-    // A cluster created by 0.1 may still run with an empty secret, and its clients must match it.
+    // A cluster created by release 0.1 may still use an empty secret, so only warn: clients must
+    // match it.
     for (const warning of linkSecurityProblems({ secret })) ports.logger.warn({}, warning);
     this.#ports = ports;
     this.#connection = new Connection({ ports, endpoints, secret, tls, memberNames });
@@ -118,12 +119,12 @@ export class Client implements ClientGroupHost {
     this.#connection.redirect(clusterId, names);
   }
 
-  /** Moves to an endpoint that accepts connections. False if there is none in time. @internal */
+  /** Switches to an endpoint that accepts connections. False if none does in time. @internal */
   findLive(timeoutMs: number): Promise<boolean> {
     return this.#connection.findLive(timeoutMs);
   }
 
-  /** Used internally. */
+  /** Used internally. Returns a random name for a new session. */
   newClientName(): string {
     const bytes = this.#ports.crypto.randomBytes(NAME_BYTES);
     return Array.from(bytes, (byte) => byte.toString(16).padStart(2, '0')).join('');
@@ -131,7 +132,7 @@ export class Client implements ClientGroupHost {
 }
 
 /**
- * Creates a client on the given ports. The public entry point passes the platform's ports.
+ * Creates a client on the given I/O interfaces (ports). `connect` passes those of the platform.
  * @throws QuorateError as documented for `connect`
  */
 export function connectOn<Machines extends ClientMachines>(

@@ -42,7 +42,10 @@ export interface ConnectionInit {
   readonly memberNames?: ReadonlyMap<string, string> | undefined;
 }
 
-/** A call never queues behind those of another lane, except that `poll` shares `ordinary`'s slots. */
+/**
+ * A class of calls with its own concurrency limit, so that it never queues behind another class.
+ * The exception is `poll`, whose calls also count against the limit of `ordinary`.
+ */
 export type Lane = 'ordinary' | 'poll' | 'batch' | 'lease';
 
 interface Slots {
@@ -54,8 +57,9 @@ interface Slots {
 const TICK_MS = 100;
 const FIND_POLL_MS = 5;
 /**
- * Concurrent calls by lane. Further calls are queued here. Without `poll`, whose calls also take an
- * ordinary slot, the sum is below a member's limit of 256 per client.
+ * The limit on concurrent calls in each lane; further calls are queued. A `poll` call also takes an
+ * `ordinary` slot, so the other three limits add up to less than the 256 that a member allows a
+ * client.
  */
 const CALLS_MAX: Readonly<Record<Lane, number>> = { ordinary: 200, poll: 180, batch: 40, lease: 8 };
 /** Extra time, so that a member's own timeout error arrives before the client's deadline. */
@@ -141,7 +145,7 @@ export class Connection {
     }
     this.#scheduleFlush();
     while (!this.#closed && clock.monotonicMs() < untilMs) {
-      // The search starts at the current endpoint, which follows the one that failed last.
+      // Search from the current endpoint, so that the one that failed last is considered last.
       const { length } = this.#endpoints;
       const live = this.#endpoints.findIndex((_, step) =>
         isUp(this.#endpoints[(this.#at + step) % length]!),
@@ -208,7 +212,10 @@ export class Connection {
     return link;
   }
 
-  /** Fails over to the next endpoint, unless the member is only busy or that already happened. */
+  /**
+   * Fails over to the next endpoint, unless the member is only busy or another call has failed
+   * over.
+   */
   #failed(endpoint: string, link: LinkId, error: QuorateError): void {
     if (!this.#peers.isLinkUp(link) && this.#links.get(endpoint) === link) {
       this.#links.delete(endpoint);

@@ -43,8 +43,8 @@ export class ClientRequests {
       throw closed(false);
     }
     if (signal?.aborted === true) throw aborted(signal, false);
-    // Batches and lease renewals are exempt: a store has only a few in flight, and its locks depend
-    // on them.
+    // Store batches and lease renewals are exempt from the limit: only a few are ever in flight,
+    // and the store's locks depend on them.
     if (this.#open.size >= REQUESTS_MAX && lane !== 'batch' && lane !== 'lease') {
       throw new QuorateError('over-quota', `too many pending requests (limit: ${REQUESTS_MAX})`);
     }
@@ -127,8 +127,8 @@ export class Request {
 
   /**
    * Sends the call until a member responds.
-   * @param namesMember `unknown-member` may be the call's result. Otherwise it only means that the
-   *   process is still starting.
+   * @param namesMember the call names a member, so `unknown-member` is a final result. For other
+   *   calls it means that the contacted process is still starting.
    * @param isIdempotent the call may be sent again whatever became of an earlier attempt
    */
   async request(
@@ -191,10 +191,16 @@ const final: ReadonlySet<string> = new Set([
   'malformed-message',
 ]);
 
-/** Not retried: the member has already waited, and retrying would hide the reason in a timeout. */
+/**
+ * Errors of operator calls that are not retried: the member has already waited for the condition to
+ * clear, and retrying would turn the reason into a timeout.
+ */
 const finalOfOperator: ReadonlySet<string> = new Set(['unsafe-change']);
 
-/** Not retried: one member serves a backup, and a missing group or transfer will not appear. */
+/**
+ * Errors of backup calls that are not retried: a backup stays on one member, where a missing group
+ * or transfer will not appear later.
+ */
 const finalOfBackup: ReadonlySet<string> = new Set(['unknown-group', 'unknown-transfer']);
 
 function closed(maybeApplied: boolean): QuorateError {

@@ -8,7 +8,10 @@
 import type { SessionMark } from '../engine/group/envelope.ts';
 import { sessionLimits } from '../engine/group/sessions.ts';
 
-/** Half of the results that the group retains, so a late command is never mistaken for expired. */
+/**
+ * The limit on the range of sequence numbers in flight. It is half the number of results that the
+ * group retains per session, so a late command is never mistaken for expired.
+ */
 const WINDOW = sessionLimits.answersPerSessionMax / 2;
 
 export class ClientSession {

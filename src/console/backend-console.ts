@@ -1,5 +1,6 @@
 /**
- * The web console of a store. It switches over when the store gains, replaces or loses its member.
+ * The web console of a store. It switches between the member and the client version when the store
+ * gains, replaces or loses its embedded member.
  */
 import type { HttpExchange } from '../ports/http.ts';
 import type { ConsoleHost, HostedConsole, Served } from '../store/backends/backend.ts';

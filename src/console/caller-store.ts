@@ -1,7 +1,7 @@
 /**
  * Runs store operations for one console request. They take the same path as an application's calls,
- * as the logged-in user. So they obey the same permissions, and also work on a store that has not
- * yet switched to native commands (see `quorate finalize`).
+ * as the logged-in user. So they obey the same permissions, and also work on a cluster that still
+ * runs store operations as etcd transactions, before `quorate finalize`.
  */
 import { AssertionError } from '../base/assert.ts';
 import {
@@ -53,8 +53,8 @@ function callerBackend({ kv, member, clock, options: { caller } }: Caller): Back
     random: member.random,
     logger: member.logger,
     async native(request, limits) {
-      // A status request permanently switches an unused store to native commands, and opening a
-      // page must not do that.
+      // A status request would permanently switch an unused store from etcd transactions to its own
+      // (native) commands. Opening a page must not do that, so probe with an empty read first.
       if (request[0] === messageKinds.status) {
         const probe = encodeMessage(messageKinds.queries, '{"calls":[]}');
         const { header } = decodeMessage<Response>(

@@ -86,7 +86,10 @@ function keysOf({ client }: Core): DataContext['kv'] {
     // Not retried: after a lost response, a repeated edit would conflict with itself.
     txn: (request) =>
       client.backend.transact(request, { signal: client.closed, timeoutMs: client.timeoutMs }),
-    /** Reads one version after another, back to the key's creation. A client cannot see further. */
+    /**
+     * Reads a key's versions one at a time, back to its creation. A client cannot read past a
+     * deletion.
+     */
     async keyHistory({ key, before = 0, changesMax }) {
       const changes: { deleted: boolean; kv: KeyValue }[] = [];
       let revision = Math.max(0, before - 1);

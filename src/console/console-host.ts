@@ -67,8 +67,8 @@ export function serveConsoles(
       const options = { hostNames, clock, readPage, authorize };
       consoles.set(id, new BackendConsole(core, options));
     },
-    // The console stays in the map: once closed it still answers requests, as it does when the
-    // member has no thread of its own.
+    // A closed console stays in the map, because it must still respond to requests, as it does when
+    // the member runs on the application's thread.
     closeConsole: (id) => consoles.get(id)?.close(),
     httpRequest: (request) => {
       const exchange = exchangeOf(request);

@@ -66,7 +66,7 @@ export class Console extends ConsoleServer {
     );
   }
 
-  /** The number of connected viewers. The console does no polling without any. */
+  /** The number of connected browsers. The console polls nothing while there are none. */
   get viewers(): number {
     return this.#viewers.count;
   }
@@ -96,7 +96,7 @@ export class Console extends ConsoleServer {
     }
     const { kv, member, clock } = this.#options;
     if (Object.hasOwn(machineCalls, name)) {
-      // Roles only cover keys, so state machines are restricted to root.
+      // Role permissions cover only keys, so only root may inspect state machines.
       if (kv?.mayAdminister((await identify()).caller) === false) {
         throw new QuorateError('access-denied', 'only root can inspect state machines');
       }

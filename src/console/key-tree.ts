@@ -21,8 +21,8 @@ export interface LevelRequest {
 }
 
 /**
- * The first batch size. It is small because a batch is discarded from its first folder on. Batches
- * grow while they contain no folder.
+ * How many keys the first range read fetches. It is small because all keys after the first folder
+ * in a batch are discarded. The limit grows while batches contain no folder.
  */
 const initialLimit = 4;
 /** The range end that means "unbounded". */
@@ -82,7 +82,8 @@ function folderOf(
 ): Uint8Array | undefined {
   if (separator.length === 0) return undefined;
   const separates = (at: number): boolean => separator.every((byte, i) => key[at + i] === byte);
-  // A leading separator is part of the first name: `/a/b` is in `/a/`.
+  // A separator directly after the prefix does not end a folder name: `/a/b` is in `/a/`, not in
+  // `/`.
   let at = prefix.length + (separates(prefix.length) ? separator.length : 0);
   while (at + separator.length <= key.length && !separates(at)) at++;
   const end = at + separator.length;

@@ -1,4 +1,7 @@
-/** The updates of a member's console. Reports are fetched on demand, and viewers share them. */
+/**
+ * Builds the live updates of a member's console. Members' status reports are fetched on demand and
+ * shared by all viewers.
+ */
 import type { Kv } from '../kv/api.ts';
 import type { Member } from '../member/member.ts';
 import type { Clock } from '../ports/clock.ts';

@@ -266,7 +266,7 @@ export interface TimelineEvent {
   readonly atMs: number;
   readonly kind: 'leader' | 'members' | 'warning' | 'error';
   readonly text: string;
-  /** The log fields of the latest occurrence. */
+  /** The structured log fields of the event's latest occurrence. */
   readonly facts: Readonly<Record<string, string | number | boolean>>;
   /** The number of occurrences in quick succession that were merged into this event. */
   readonly times: number;

@@ -13,8 +13,8 @@ export interface QueueSummary extends Pick<QueueState, 'counts' | 'totals' | 'se
   readonly name: string;
   readonly oldestAgeMs: number;
   /**
-   * Whether the store runs native commands (see `quorate finalize`). If not, only failed items can
-   * be listed and there are no totals.
+   * Whether the cluster runs the store's own commands (see `quorate finalize`) instead of etcd
+   * transactions. If not, only failed items can be listed and there are no totals.
    */
   readonly native: boolean;
 }

@@ -39,7 +39,10 @@ const pagePolicy = [
   "trusted-types 'none'",
 ].join('; ');
 
-/** Maps paths to HTML files: the console, and the lab, which is a single file. */
+/**
+ * Maps paths to HTML files: the console, and the cluster simulation (the lab), which is a single
+ * file.
+ */
 const pages: ReadonlyMap<string, string> = new Map([
   ['', 'index.html'],
   ['lab', 'lab.html'],

@@ -12,7 +12,7 @@ const eventsMax = 60;
 const mergeWindowMs = 10_000;
 /** The server's slow-request message. It is skipped because the member logs its own. */
 const slowRequestMessage = 'request stats';
-/** Limits per event: the number of log fields, and the length of each value. */
+/** Limits per event: the number of structured log fields, and the length of each value. */
 const fieldsMax = 8;
 const textCharactersMax = 200;
 

@@ -65,15 +65,16 @@ export class Viewers {
         await pause(this.#clock, request);
         if (request.signal.aborted) return;
         if (request.exchange.bufferedBytes > unsentBytesMax) continue;
-        // Take the changes before authorizing again, so that nothing written after access was
-        // revoked is sent.
+        // Collect the changes first and authorize afterwards, so that nothing written after access
+        // was revoked is sent.
         const changes = watching?.take();
         const update = await this.#source.update(await identify());
         send(request, changes === undefined ? update : { ...update, changes });
       }
     } catch (error) {
       if (!request.streaming) throw error;
-      // The web console reconnects, and gets the error in that response.
+      // Just end the stream: the browser reconnects, and gets the error as the response to that
+      // request.
       request.exchange.end();
     } finally {
       this.#open.delete(request);

@@ -1,6 +1,6 @@
 /**
  * Call deadlines. Most calls finish early, so a call gets a timer only if it is still pending at
- * the next sweep, which runs a few times per second. This does not reduce precision.
+ * the next sweep, which runs a few times per second. That timer is set to the exact deadline.
  */
 import { RecentTable } from '../base/recent-table.ts';
 import type { Cancel } from '../ports/callbacks.ts';

@@ -108,7 +108,7 @@ export class FrameReader {
     if (this.#held === prefixBytes + length) {
       const message = this.#buffer.subarray(prefixBytes, this.#held);
       const compressed = this.#buffer[0] === 1;
-      // The receiver now owns the buffer.
+      // The delivered message is a view of the buffer, so the buffer must not be reused.
       this.#buffer = new Uint8Array(0);
       this.#held = 0;
       this.#sink.message(message, compressed);

@@ -2,8 +2,8 @@
  * One server-side call, from request headers to status.
  *
  * Invariants: exactly one status is sent unless the exchange is aborted, and nothing follows it.
- * The handler receives `over` exactly once, as its last event. A call that fails before its first
- * message gets a trailers-only response.
+ * The handler's `over` callback runs exactly once, as its last event. A call that fails before its
+ * first message gets a trailers-only response.
  */
 import { CancelController, type CancelSignal } from '../base/cancel-signal.ts';
 import { QuorateError } from '../base/errors.ts';
@@ -88,7 +88,10 @@ function trailersOf(status: Status): Record<string, string> {
   };
 }
 
-/** Smaller responses are not budgeted, because the limit on concurrent calls bounds them. */
+/**
+ * Smaller responses are not charged to the memory budget: the limit on concurrent calls bounds
+ * them.
+ */
 const largeAnswerBytes = 1024 * 1024;
 /** The largest message that gRPC implementations accept. */
 const answerBytesMax = 2 ** 31 - 1;
@@ -107,7 +110,7 @@ export class RpcCall<Request, Response>
   readonly #exchange: HttpExchange;
   readonly #host: CallHost;
   readonly #encoding: string;
-  /** Created lazily, for input that does not arrive as one complete message per chunk. */
+  /** Reassembles messages. Created lazily, for input that is not one complete message per chunk. */
   #incoming: IncomingMessages | undefined;
   #handler: StreamHandler<Request> | undefined;
   #signal: CancelController | undefined;
@@ -170,7 +173,7 @@ export class RpcCall<Request, Response>
     });
   }
 
-  // The ExchangeEvents callbacks.
+  // The methods below implement ExchangeEvents.
 
   received(bytes: Uint8Array): void {
     if (this.over) return;
@@ -247,7 +250,10 @@ export class RpcCall<Request, Response>
     if (!this.over) this.#finish(status, true);
   }
 
-  /** Completes a unary call. Its handler has returned, so the signal need not fire. */
+  /**
+   * Sends a unary call's response and status. The handler has returned, so its signal is not
+   * aborted.
+   */
   settle(response: Response): void {
     this.send(response);
     if (!this.over) this.#finish(okStatus, false);

@@ -2,10 +2,10 @@
  * Limits on what costs the server more than the client: streams that end in an error or are reset
  * immediately (CVE-2023-44487, CVE-2025-8671), pings (grpc/proposal, A8), and frames without effect.
  *
- * Cancelling slow requests is never abuse, however many there are. But if this process was paused, it
- * reads requests and their resets together, as if no time had passed between them. Such resets follow
- * many other requests, while in a flood each reset follows its own request. So the limit for the
- * former is far higher.
+ * Cancelling slow requests is never abuse, however many there are. But if this process was paused,
+ * it reads requests and their resets together, as if no time had passed between them. Such resets
+ * follow many other requests, while in a flood each reset follows its own request. So resets that
+ * follow many other requests have a far higher limit.
  */
 
 /** The burst size and rate per second for streams that fail or are reset immediately. */
@@ -64,7 +64,7 @@ export class Abuse {
     this.#pingIntervalMsMin = pingIntervalMsMin;
   }
 
-  /** Resets the ping limit: a client that receives responses may ping to measure round trips. */
+  /** Resets the ping limit after a response: clients may then ping to measure round trips. */
   answered(): void {
     this.#strikes = 0;
     this.#lastPingMs = Number.NEGATIVE_INFINITY;

@@ -53,7 +53,8 @@ export class FieldDecoder {
   decode(bytes: Uint8Array): FieldBlock {
     if (bytes.length > rememberedBytesMax) return this.#read(bytes).block;
     if (this.#last !== undefined && equalBytes(this.#last.bytes, bytes)) return this.#last.block;
-    // The cache stays empty for clients that add every deadline to the table.
+    // Skip the lookup if the cache is empty, as it is for clients that add every deadline to the
+    // table.
     const known = this.#remembered.size === 0 ? undefined : this.#remembered.get(latin1(bytes));
     if (known !== undefined) {
       this.#last = { bytes: bytes.slice(), block: known };

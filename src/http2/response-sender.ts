@@ -40,7 +40,7 @@ export class ResponseSender {
   /** The connection-level send window. */
   #windowBytes = windowBytesDefault;
   #congested = false;
-  /** The client shrank its HPACK table, so the next block must start with a size update. */
+  /** The client shrank its HPACK table, so the next header block must start with a size update. */
   #tableToEmpty = false;
 
   constructor(host: SenderHost, { out, abuse }: { readonly out: Outgoing; readonly abuse: Abuse }) {

@@ -40,7 +40,9 @@ import { ServerStream, type StreamOwner, type StreamPeer } from './server-stream
 /** The connection's receive window: the most unconsumed data that one client may send. */
 const connectionWindowBytes = 4 * 1024 * 1024;
 const streamWindowBytes = 1024 * 1024;
-/** How many reset streams to track, since the client may not have seen the reset yet. */
+/**
+ * How many streams that we reset are remembered, since the client may still send frames on them.
+ */
 const brokenOffMax = 10_000;
 /** The size limit of an encoded block relative to the header limit. Huffman coding can expand. */
 const blockBytesPerHeaderByte = 2;
@@ -49,11 +51,11 @@ const blockFramesMax = 32;
 
 const nothing = new Uint8Array(0);
 
-/** The driver of a connection. */
+/** The owner of the connection's socket and timers. */
 export interface ConnectionHost {
   /** Delivers a request. The host must subscribe to its events before returning. */
   exchange(stream: ServerStream): void;
-  /** Signals that `take` has output. */
+  /** Signals that there is output to fetch with `take()`. */
   wake(): void;
   nowMs(): number;
   /** The client has acknowledged our ping. */
@@ -185,7 +187,7 @@ export class ServerConnection implements StreamOwner {
     this.#streams.clear();
   }
 
-  // Methods called by streams.
+  // The methods below are called by this connection's streams.
 
   sendFields(stream: ServerStream, status: number, headers: HttpHeaders, last: boolean): void {
     this.#sender.fields(stream, status, headers, last);
@@ -211,7 +213,7 @@ export class ServerConnection implements StreamOwner {
     this.#close(stream, false);
   }
 
-  // Incoming frames.
+  // The methods below handle incoming frames.
 
   #preface(bytes: Uint8Array): number {
     const { length } = preface;
@@ -486,7 +488,7 @@ export class ServerConnection implements StreamOwner {
     stream.relieve();
   }
 
-  // Closing streams and the connection.
+  // The methods below close streams and the connection.
 
   #ended(stream: ServerStream): void {
     if (!stream.receiveEnd()) return this.#reject(stream, reasons.protocol, nothing);

@@ -166,7 +166,7 @@ export class ServerStream implements HttpExchange {
     if (!this.closed) this.#host.reset(this, reasons[reason]);
   }
 
-  // Methods called by the connection.
+  // The methods below are called by the connection.
 
   /** Whether response data is queued. */
   get waits(): boolean {

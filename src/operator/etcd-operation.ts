@@ -74,7 +74,7 @@ export class EtcdOperation implements Operation {
   async #idOf(member: string): Promise<bigint> {
     const { members } = await this.#list();
     const candidates = members.map(({ ID, name }) => ({ longId: ID, name }));
-    // The list may be stale, so let the cluster validate the id.
+    // The member list may be stale, so pass an unknown id on for the cluster to validate.
     return findMember(candidates, String(member))?.longId ?? idOf(member);
   }
 

@@ -18,7 +18,10 @@ export interface ClusterHealth {
 const key = new TextEncoder().encode('health');
 const empty = new Uint8Array();
 
-/** Goes through the quota check and the log like any put, but no version is ever negative. */
+/**
+ * A write that passes through the quota check and the log like any put, but changes nothing: its
+ * condition, a negative version, never holds.
+ */
 const probe: TxnRequest = {
   type: 'txn',
   compare: [{ key, rangeEnd: empty, result: 'less', operand: { target: 'version', version: 0 } }],
@@ -36,7 +39,10 @@ const probe: TxnRequest = {
   failure: [],
 };
 
-/** The caller may not write, the endpoint is a learner, or the members hold no keys. */
+/**
+ * Errors of the test write that say nothing about the cluster's health: the caller may not write,
+ * the endpoint is a learner, or the members have no key-value store.
+ */
 const inconclusive: ReadonlySet<ErrorCode> = new Set([
   'permission-denied',
   'user-name-empty',

@@ -52,7 +52,7 @@ export async function applyToAll(
       `cannot ${action} ${state} items: the state must be ${statesOf[action].join(' or ')}`,
     );
   }
-  // Without a limit, items that fail again would be retried forever.
+  // Stop at the initial count, or retried items that fail again would be retried forever.
   const limit = (await queue.counts())[state];
   const batch: string[] = [];
   let changed = 0;

@@ -7,7 +7,10 @@ import type { TxnRequest } from '../mvcc/request.ts';
 import type { RemoteBackend } from '../store/backends/remote-backend.ts';
 import type { OperatedMember, Operation } from './operation.ts';
 
-/** Each attempt gives the voters 1.5 s. A connection that is silent for 4 s is closed. */
+/**
+ * Each attempt waits 1.5 s for the voters, so three outlast the 4 s after which a silent connection
+ * is closed.
+ */
 const removalAttemptsMax = 3;
 
 export class RemoteOperation implements Operation {
@@ -64,7 +67,10 @@ export class RemoteOperation implements Operation {
     }
   }
 
-  /** A voter that is connected but did not respond may only have a blocked event loop. */
+  /**
+   * Whether a majority of the other voters is connected. If so, a removal is worth retrying: a
+   * voter that did not respond may only have a blocked event loop.
+   */
   async #othersAreConnected(leaving: number): Promise<boolean> {
     const { members } = await this.#backend.cluster({ type: 'status' });
     const voters = members.filter(({ id, role }) => id !== leaving && role === 'voter');

@@ -61,7 +61,9 @@ const messageOverheadBytes = 512 * 1024;
 /** Routes HTTP and gRPC requests to the etcd API. */
 export class EtcdFront {
   readonly grpc: GrpcServer;
-  /** @internal Its types are those of a package that needs a newer TypeScript than we do. */
+  /**
+   * @internal Not public: its types come from a package that needs a newer TypeScript than we do.
+   */
   readonly services: ServiceRegistry;
   readonly metrics: ServerMetrics;
   readonly #options: EtcdFrontOptions;
@@ -89,7 +91,8 @@ export class EtcdFront {
 
   /** Handles one request. `serves` can restrict it to gRPC or to plain HTTP. */
   handle(exchange: HttpExchange, serves: 'all' | 'grpc' | 'http' = 'all'): void {
-    // The console has its own checks, which are stricter but allow following a link.
+    // The console makes its own origin checks, which are stricter but allow a link from another
+    // site.
     if (serves !== 'grpc' && this.#options.ui?.answer(exchange)) return;
     const refusal = refusalOf(exchange, this.#options);
     if (refusal !== undefined) return answerAndIgnore(exchange, 403, `${refusal}\n`);

@@ -12,7 +12,7 @@ import { readCredentials } from './tls.ts';
 /** How long a starting member waits for a quorum. */
 const openingMsMax = 24 * 3_600_000;
 
-/** Larger requests exceed a member's default limits. */
+/** A request limit above this needs larger limits than the member's defaults. */
 const usualRequestBytesMax = 7 * 2 ** 20;
 /** The maximum overhead of encoding a request as a log entry. */
 const wrappingBytesMax = 32_768;
@@ -56,7 +56,8 @@ export async function memberOptions(
     logger: ports.logger,
     repair: settings.repair ?? false,
     ...(requestBytesMax > usualRequestBytesMax ? { settings: forLarge(requestBytesMax) } : {}),
-    // An election starts after one to two election timeouts without a leader.
+    // 20 ticks make one election timeout; an election starts after one to two of those without a
+    // leader.
     tickMs: Math.max(1, Math.round(electionTimeoutMs / 20)),
   };
 }

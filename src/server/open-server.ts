@@ -66,7 +66,7 @@ export interface ServerOpening {
 
 /** How long in-flight calls may continue during shutdown. */
 const graceMs = 5_000;
-/** etcd's default. */
+/** How long to wait for the cluster before listening for clients anyway. It is etcd's default. */
 const clusterWaitMsDefault = 5_000;
 
 /** A running server. */
@@ -119,7 +119,7 @@ export class Server {
 }
 
 /**
- * Opens a server on the given ports. The public entry point passes the platform's.
+ * Opens a server on the given I/O interfaces (ports). `openServer` passes those of the platform.
  * @throws QuorateError see `openServer`
  */
 export async function openServerOn(
@@ -168,7 +168,7 @@ export async function openServerOn(
   }
 }
 
-/** Opens the member and its service, and routes the reception's requests to them. */
+/** Opens the member and its key-value service, and routes the listeners' requests to them. */
 async function openBehind(
   reception: Reception,
   init: {
@@ -196,7 +196,8 @@ async function openBehind(
       throw namingFile(error, settings.peerTls, 'peer');
     });
     undo.push(() => member.close());
-    // A member that was removed while offline learns of it now. Fail, or opening would hang.
+    // Abort opening if the member stops, as it does on learning that it was removed while offline.
+    // Otherwise opening would hang.
     member.closed.then((error) =>
       giveUp(error ?? new QuorateError('closing', 'the member has closed')),
     );
@@ -264,9 +265,7 @@ async function forceNewCluster(ports: ServerPorts, logger: Logger): Promise<void
   }
 }
 
-/**
- * `--initial-advertise-peer-urls` applies only to the first start, which may surprise operators.
- */
+/** Warns if `--initial-advertise-peer-urls` has changed: it applies only to the first start. */
 function warnOfOtherAddress(member: Member, settings: ServerSettings, logger: Logger): void {
   const known = member.members().find(({ id }) => id === member.id)?.address;
   const given = parseUrls(settings.advertisePeerUrls, 'initial-advertise-peer-urls');
@@ -278,8 +277,8 @@ function warnOfOtherAddress(member: Member, settings: ServerSettings, logger: Lo
 }
 
 /**
- * `--initial-cluster` applies only to the first start: a member that was bootstrapped alone stays
- * alone.
+ * Warns if `--initial-cluster` lists others but this member is alone. The flag applies only to the
+ * first start, so a member that was bootstrapped alone stays alone.
  */
 function warnOfOthersMissing(member: Member, settings: ServerSettings, logger: Logger): void {
   const others = settings.initialCluster.filter(({ name }) => name !== settings.name);

@@ -8,7 +8,7 @@ import type { EtcdFront } from './etcd-front.ts';
 import { Listening, type ListeningHost, type ListeningOptions } from './listening.ts';
 import type { ServerSettings } from './settings/settings.ts';
 
-/** The listeners, and the front that currently handles their requests. */
+/** The listeners, and the request handler (`EtcdFront`) that currently serves them. */
 export class Reception {
   readonly #host: ListeningHost;
   readonly #settings: ServerSettings;
@@ -55,7 +55,7 @@ export class Reception {
     this.#clientUrls = first!.urls;
   }
 
-  /** Switches to another front, and ends the previous one's streams. */
+  /** Switches to another request handler, and ends the previous one's streams. */
   use(front: EtcdFront): void {
     this.#front.drain();
     this.#front = front;
@@ -64,7 +64,7 @@ export class Reception {
   /** Stops accepting connections. Resolves when all have closed, or after `graceMs`. */
   async close(graceMs: number): Promise<void> {
     this.#front.drain();
-    // A failure to open was already reported to the caller that opened them.
+    // Ignore listeners that failed to open: the caller that opened them already got the error.
     const clients = (await this.#clients?.catch(() => [])) ?? [];
     await Promise.all([...clients, ...this.#pages].map((each) => each.close(graceMs)));
   }

@@ -7,7 +7,7 @@ import type { Signing } from '../ports/signing.ts';
 import type { TextFiles } from '../ports/text-files.ts';
 import type { ServerSettings } from './settings/settings.ts';
 
-/** Etcd's default for JWTs. */
+/** etcd's default lifetime of a JWT. */
 const jwtTtlMs = 300_000;
 
 /** Parses the setting and loads its key files. Throws `invalid-config` or `file-not-found`. */

@@ -7,7 +7,9 @@ import type * as pb from '../proto/gen/etcdserverpb/rpc_pb.ts';
 
 const nothing: Uint8Array = new Uint8Array(0);
 
-/** Reads fields sequentially. Sets `odd` on any input that the fast path does not handle. */
+/**
+ * Reads protobuf fields in order. Sets `odd` on input that must fall back to the generated decoder.
+ */
 class FieldReader {
   odd = false;
   readonly #bytes: Uint8Array;
@@ -26,7 +28,10 @@ class FieldReader {
     return this.#bytes[this.#at++]!;
   }
 
-  /** Reads a varint of up to seven bytes (0 … 2^49 − 1). Larger or negative values set `odd`. */
+  /**
+   * Reads a varint of up to seven bytes (0 … 2^49 − 1). Others set `odd`, which forces the
+   * fallback.
+   */
   number(): number {
     let value = 0;
     for (let scale = 1; scale < 2 ** 49; scale *= 128) {
@@ -39,7 +44,7 @@ class FieldReader {
     return 0;
   }
 
-  /** Reads a varint, and sets `odd` unless it is below `limit`. */
+  /** Reads a varint. Unless it is below `limit`, sets `odd` to force the fallback decoder. */
   small(limit: number): number {
     const value = this.number();
     if (value >= limit) this.odd = true;
@@ -51,7 +56,7 @@ class FieldReader {
     return new FieldReader(this.bytes());
   }
 
-  /** A view, not a copy. */
+  /** Reads a length-prefixed field. The result is a view of the input, not a copy. */
   bytes(): Uint8Array {
     const length = this.number();
     const end = this.#at + length;
@@ -65,7 +70,7 @@ class FieldReader {
   }
 }
 
-/** Decodes a PutRequest, or returns undefined to fall back to the generated code. */
+/** Decodes a PutRequest, or returns undefined if it needs the generated decoder. */
 export function decodePutRequest(bytes: Uint8Array): pb.PutRequest | undefined {
   return readPut(new FieldReader(bytes));
 }
@@ -113,7 +118,7 @@ function readPut(reader: FieldReader): pb.PutRequest | undefined {
   };
 }
 
-/** Decodes a RangeRequest, or returns undefined to fall back, as for revision filters. */
+/** Decodes a RangeRequest. Undefined if it needs the generated decoder, as revision filters do. */
 export function decodeRangeRequest(bytes: Uint8Array): pb.RangeRequest | undefined {
   return readRange(new FieldReader(bytes));
 }
@@ -180,7 +185,7 @@ function readRange(reader: FieldReader): pb.RangeRequest | undefined {
   };
 }
 
-/** Decodes a DeleteRangeRequest, or returns undefined to fall back. */
+/** Decodes a DeleteRangeRequest, or returns undefined if it needs the generated decoder. */
 export function decodeDeleteRangeRequest(bytes: Uint8Array): pb.DeleteRangeRequest | undefined {
   return readDeleteRange(new FieldReader(bytes));
 }
@@ -208,7 +213,7 @@ function readDeleteRange(reader: FieldReader): pb.DeleteRangeRequest | undefined
   return { $typeName: 'etcdserverpb.DeleteRangeRequest', key, rangeEnd, prevKv };
 }
 
-/** Decodes a TxnRequest, or returns undefined to fall back, as for nested transactions. */
+/** Decodes a TxnRequest. Undefined if it needs the generated decoder, as nested transactions do. */
 export function decodeTxnRequest(bytes: Uint8Array): pb.TxnRequest | undefined {
   const reader = new FieldReader(bytes);
   const compare: pb.Compare[] = [];
@@ -230,7 +235,7 @@ export function decodeTxnRequest(bytes: Uint8Array): pb.TxnRequest | undefined {
   return { $typeName: 'etcdserverpb.TxnRequest', compare, success, failure };
 }
 
-/** Requires exactly one field. The fallback handles empty operations and merges multiple fields. */
+/** Reads an operation with exactly one field set. Any other is left to the generated decoder. */
 function readOperation(reader: FieldReader): pb.RequestOp | undefined {
   if (!reader.more) return undefined;
   const tag = reader.tag();

@@ -207,7 +207,10 @@ function keyValuesField(kvs: readonly mvccpb.KeyValue[]): number {
   return size;
 }
 
-/** Pre-encoded pairs, with space reserved before and after them: see `mvcc/key-pages.ts`. */
+/**
+ * Each range response's pre-encoded key-value pairs, with free space before and after them: see
+ * `mvcc/key-pages.ts`.
+ */
 const pairsOf = new WeakMap<object, Uint8Array>();
 
 /** Attaches pre-encoded pairs to a response, which is then sent from that buffer. */
@@ -221,7 +224,7 @@ export function pairsIn(response: object): Iterable<KeyValue> | undefined {
   return bytes && eachPair(bytes, paddingBytes, bytes.length - paddingBytes);
 }
 
-/** The bytes that a response holds for large ranges, or 0 if it has none. */
+/** The size of a range response's pre-encoded key-value pairs, or 0 if it has none. */
 export function largeBytesOf(response: object): number {
   if (!has(response, 'responses')) {
     return pairsOf.get(response)?.length ?? 0;
@@ -230,7 +233,9 @@ export function largeBytesOf(response: object): number {
   return responses.reduce((sum, { response: { value } }) => sum + largeBytesOf(value ?? {}), 0);
 }
 
-/** Writes the other fields into the space reserved around the pairs. */
+/**
+ * Writes the response's other fields into the free space around its pre-encoded key-value pairs.
+ */
 function surround({ header, more, count }: pb.RangeResponse, bytes: Uint8Array): Uint8Array {
   const from = paddingBytes - headerField(header);
   writeHeader(new FieldWriter(bytes, from), header);
@@ -355,7 +360,7 @@ export interface EncodableWatchResponse extends pb.WatchResponse {
 const text = new TextEncoder();
 const noBytes = new Uint8Array(0);
 
-/** Caches the last encoded header, which all watch responses of one turn share. */
+/** Caches the last encoded header, which all watch responses of one event loop turn share. */
 let lastHeader: { header: pb.ResponseHeader | undefined; bytes: Uint8Array } = {
   header: undefined,
   bytes: noBytes,

@@ -84,7 +84,7 @@ export function rangeResponse(
     const message: pb.RangeResponse = {
       $typeName: 'etcdserverpb.RangeResponse',
       header,
-      // Decoded lazily: sending the pre-encoded bytes does not read this.
+      // The pairs are decoded only on access, which sending the pre-encoded bytes never needs.
       get kvs() {
         return response.kvs.map(keyValueOf);
       },

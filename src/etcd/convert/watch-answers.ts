@@ -72,7 +72,8 @@ export class WatchAnswers {
     ) {
       this.#revision = revision;
       this.#term = fields.raftTerm;
-      // The revision is the watch's progress, which may still be 0.
+      // Report the revision that the watch has reached, even if it is 0, not the member's current
+      // one.
       this.#header = { ...headerOf(fields), revision: BigInt(revision) };
     }
     return this.#header;

@@ -45,7 +45,7 @@ function speaksGrpc({ version, headers }: HttpExchange['request']): boolean {
 
 function isKnownOrigin(origin: string, authority: string, rules: FrontRules): boolean {
   if (rules.origins.includes('*') || rules.origins.includes(origin)) return true;
-  // A same-origin request.
+  // Otherwise, check for a same-origin request.
   const match = /^https?:\/\/(.+)$/.exec(origin);
   return match !== null && match[1] === authority && isKnownAuthority(authority, rules);
 }

@@ -234,7 +234,8 @@ class GatewayCall implements ServerCall<AnyMessage>, BudgetHolder {
     try {
       this.#handler ??= served.handler(this);
       for (const request of requests) this.#handler.received(request);
-      // The request body has ended, but a watch keeps streaming responses.
+      // After the request body ends, only a keep-alive call finishes: a watch keeps streaming
+      // responses.
       const isOver = !this.#host.isSocket && this.path.endsWith('/LeaseKeepAlive');
       if (takesOne || isOver) this.#handler.ended();
     } catch (error) {
@@ -252,7 +253,8 @@ class GatewayCall implements ServerCall<AnyMessage>, BudgetHolder {
       return lines.map((line) => messageFromText(input, line));
     } catch (error) {
       if (lines.length < 2) throw error;
-      // A single request that spans several lines.
+      // The text is not one request per line, so parse it as a single request that spans several
+      // lines.
       return [messageFromText(input, text)];
     }
   }

@@ -133,7 +133,7 @@ function reader(field: DescField): Part['valueIn'] {
       return chosen.case === localName ? chosen.value : undefined;
     };
   }
-  // A large range holds its pairs encoded, so they are decoded one at a time.
+  // A large range response holds its key-value pairs encoded, so decode them one at a time.
   if (field === pb.RangeResponseSchema.field.kvs) {
     return (message) => pairsIn(message) ?? message[localName];
   }

@@ -122,7 +122,8 @@ export class ServerMetrics {
         help,
         registers,
         collect() {
-          // The source value is monotonic, so this counter is too.
+          // prom-client cannot set a counter, so reset it and add the source's total, which only
+          // grows.
           this.reset();
           this.inc(figure(kv.figures));
         },

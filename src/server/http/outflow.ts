@@ -5,7 +5,7 @@
 import type { Clock } from '../../ports/clock.ts';
 import type { HttpExchange } from '../../ports/http.ts';
 
-/** Amounts to a few milliseconds of work. */
+/** How many chunks are written before yielding to the event loop: a few milliseconds of work. */
 const chunksPerTurn = 16;
 
 export class Outflow {

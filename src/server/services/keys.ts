@@ -68,7 +68,7 @@ export function keyHandlers(host: ServiceHost): Handlers<typeof pb.KV> {
           kvs,
           more,
           count,
-          // etcd sends the header in the last message; our earlier releases sent it in the first.
+          // Put the header in the last message, like etcd, and the first, like earlier releases.
           ...((first || count > 0n) && header !== undefined ? { header } : {}),
         });
         first = false;

@@ -38,7 +38,7 @@ export function leaseHandlers(host: ServiceHost): Handlers<typeof pb.Lease> {
           // Read the header before renewing, so the lease is known to be alive at that revision.
           const header = headerOf(kv.header());
           const answer = (async () => kv.leaseKeepAlive(id, await optionsOf(host, call)))();
-          // The rejection is handled later, in request order.
+          // Avoid an unhandled rejection: the error is handled later, in request order.
           answer.catch(() => {});
           last = last.then(async () => {
             try {

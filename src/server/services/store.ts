@@ -16,7 +16,10 @@ export function storeHandlers(host: ServiceHost): Handlers<typeof Store> {
   return { call: handle, poll: handle };
 }
 
-/** gRPC has no field for `maybeApplied`, so such an error must not get a status that means "rejected". */
+/**
+ * Rethrows an error. One with `maybeApplied` gets a gRPC status that leaves the outcome open,
+ * because gRPC has no such field and other statuses would mean that the request had no effect.
+ */
 export function keepDoubt(error: unknown): never {
   if (!(error instanceof QuorateError) || !error.maybeApplied) throw error;
   const { code } = statusOfError(error);

@@ -46,7 +46,10 @@ function founder(text: string): ClusterSettings['initialCluster'][number] {
   return { name: text.slice(0, at), url };
 }
 
-/** A valid entry may still help to find peers; an invalid one is ignored. */
+/**
+ * Parses an `--initial-cluster` entry for a member that already exists. A valid one may still help
+ * to find peers, and an invalid one is ignored.
+ */
 function founderIfValid(text: string): ClusterSettings['initialCluster'] {
   try {
     return [founder(text)];

@@ -25,7 +25,7 @@ const ignored = (kind: FlagKind, without: string): Flag => ({ kind, standard: ''
 const refused = (kind: FlagKind, why: string): Flag => ({ kind, standard: '', refused: why });
 
 const ownLog = 'Quorate manages its own log files and their sizes';
-/** etcd's exact message. */
+/** etcd's exact deprecation message. */
 const late = 'is deprecated in 3.6 and will be decommissioned in 3.8';
 const noV2 = 'the v2 API is not supported';
 const ownStore = "Quorate's store has its own settings";

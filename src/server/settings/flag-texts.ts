@@ -3,7 +3,10 @@ import { durationMs } from '../../base/duration.ts';
 import { invalid } from '../../etcd/invalid.ts';
 import { type FlagName, flagTable } from './flag-table.ts';
 
-/** With `peer-auto-tls`, the cluster token is enough to authenticate as a member. */
+/**
+ * Flags whose values are never logged. With `peer-auto-tls`, the cluster token is enough to
+ * authenticate as a member.
+ */
 const secret: ReadonlySet<FlagName> = new Set(['initial-cluster-token', 'discovery-password']);
 
 /** Typed access to flag values, according to the flag table. */

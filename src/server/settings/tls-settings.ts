@@ -76,8 +76,9 @@ export function peerTls(flags: Flags, ineffective: OnIneffective): TlsFiles | un
 }
 
 /**
- * Like etcd, starts with incomplete TLS flags if none of the listeners that they apply to uses TLS.
- * With a TLS listener they would promise a check that does not happen, so they are rejected.
+ * Decides how to report incomplete TLS flags. If none of the listeners that they apply to uses TLS,
+ * the server starts anyway, like etcd. Otherwise they are rejected, because they suggest a check
+ * that would not happen.
  */
 export function ineffectiveTls(
   flags: Flags,
@@ -111,7 +112,7 @@ function tlsFiles(flags: Flags, ineffective: OnIneffective, names: TlsFlags): Tl
   }
   const isRequired = flags.switch(names.required);
   if (isRequired && authorityPath === '') {
-    // Otherwise any public CA would be trusted, and anyone can get such a certificate.
+    // Without a CA, any public CA would be trusted, and anyone can get such a certificate.
     ineffective(`${names.required} needs ${names.authority}`);
   }
   if (revocationListPath !== '' && authorityPath === '') {
