@@ -1,4 +1,7 @@
-/** Puts, deletes, pushes, messages and events that commit together: a write, a transaction or a handler's `writes`. */
+/**
+ * Validates and applies changes that commit together: the puts, deletes, pushes, messages and
+ * events of a write, a transaction or a handler's `writes`.
+ */
 import type { Feature } from '../base/features.ts';
 import { clearExpiry } from './key-expiry.ts';
 import { checkEvents, deliverEvent, eventShape } from './queue/events.ts';

@@ -7,7 +7,10 @@ import { limitPrefix } from './record-keys.ts';
 import * as is from './shape.ts';
 import { rule } from './view.ts';
 
-/** Restarts the window with `blockMs`: at the first hit over `points`, at each, or doubling at each. */
+/**
+ * Blocks a client that exceeds `points` by restarting its window with the length `blockMs`. `on`
+ * says when: at the first excess hit, at each one, or at each one with a doubling length.
+ */
 const penaltyShape = is.object({
   points: is.finite,
   blockMs: is.duration,
@@ -42,7 +45,7 @@ export const countHits = rule({
       return before;
     const [used, leftMs] = action === 'delete' ? [0, 0] : countAfter(before, hit);
     if (action !== 'delete') view.requireSpace();
-    // A native store saves even an ended window, because the record's timer removes it later.
+    // A native store saves even an ended window: the record's timer will delete it later.
     saveWindows(view, key, leftMs > 0 || view.native ? [{ used, endsMs: nowMs + leftMs }] : []);
     return action === 'delete' ? before : [used, leftMs];
   },

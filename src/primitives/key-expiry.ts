@@ -1,4 +1,6 @@
-/** Keys with a time to live, on cluster time. One record and one timer per key replace a lease. */
+/**
+ * Keys with a time to live, on cluster time. Each key gets a record and a timer instead of a lease.
+ */
 import { latin1 } from '../base/latin1.ts';
 import { type ByteString, toBytes } from './byte-string.ts';
 import { timerKinds } from './records/timers.ts';

@@ -43,7 +43,10 @@ export const write = rule({
     /** Counters have no revisions, so their values are compared. */
     counters: is.optional(is.list(is.object({ key: is.key, value: is.integer }))),
     exists: is.optional(is.key),
-    /** The write records the outcome of work done under `holding`, so it may exceed the quota. */
+    /**
+     * The write records the outcome of work done under the lock in `holding`, so it may exceed the
+     * quota.
+     */
     completion: is.optional(is.flag),
   }),
   needs: ({ changes }) => featureOfChanges(changes),

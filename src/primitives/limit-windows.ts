@@ -1,8 +1,9 @@
 /**
- * Decides which windows of a rate-limit key count a call. A fixed limit always gives the same
- * length. A countdown, such as the time until midnight, gives a shorter one on each call, rounded
- * and delayed. A call is counted in a window that ends when the call's own would, unless earlier
- * calls have shown that the two are separate limits.
+ * Decides which windows of a rate-limit key count a call. With a fixed limit, every call passes the
+ * same window length. A countdown, such as the time until midnight, passes a shorter length each
+ * time, which may be rounded and may arrive late. A call is counted in a window that ends when a
+ * window opened by that call would, unless earlier calls have shown that the two are separate
+ * limits.
  */
 
 export interface Window extends Traits {
@@ -35,7 +36,7 @@ interface Call {
 export const windowsMax = 8;
 const minuteMs = 60_000;
 const unitsMs = [86_400_000, 3_600_000, minuteMs];
-/** One request is assumed to check all its limits within this time. */
+/** An application is assumed to check all the limits of one request within this time. */
 const togetherMs = 250;
 
 /** The indexes of the windows that count a call; `windows.length` stands for a new one. */
@@ -45,7 +46,7 @@ export function windowsFor(windows: readonly Window[], call: Call): number[] {
   const countdowns: number[] = [];
   for (let at = 0; at < windows.length; at++)
     if (at !== same && continuesCountdown(windows[at]!, call)) countdowns.push(at);
-  // As it shrinks, a countdown can equal the length of another limit, and then both windows count.
+  // A shrinking countdown can equal the length of another limit. Both windows then count the call.
   if (countdowns.length > 0)
     return windows[same]?.points === points ? [same, ...countdowns] : countdowns;
   if (same >= 0) return [same];
@@ -84,8 +85,9 @@ function ageOf({ perMs = 0, endsMs }: Window, nowMs: number): number {
 }
 
 /**
- * Whether a call continues a window although its `points` differ. That usually means a separate
- * limit, so the two must end at nearly the same time, and short (burst) limits never match.
+ * Whether a call counts in a window that was opened with other `points`. Other points usually mean
+ * a separate limit, so the call's own window must end at nearly the same time as this one, and
+ * short (burst) limits never match.
  */
 function continuesWithOtherPoints(window: Window, { points, perMs, nowMs }: Call): boolean {
   if (perMs <= (points < (window.points ?? 0) ? minuteMs : 1_000)) return false;

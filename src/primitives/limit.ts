@@ -62,7 +62,8 @@ export const takeLimit = rule({
       };
       windows[at] = next;
       hasChanged ||= used !== window.used || window.endsMs - endsMs > length;
-      // A denied call is stored only if it decides how later calls are counted.
+      // Also save a denied call if it shows that the window is a countdown, which affects later
+      // calls.
       hasChanged ||=
         cost > 0 && next.isCountdown !== window.isCountdown && next.besideMs !== undefined;
       if (fullest === undefined || used >= fullest.used) fullest = next;
@@ -138,7 +139,7 @@ export function saveWindows(view: View, key: ByteString, windows: readonly Windo
   stored.besideMs = besideMs;
   stored.isCountdown = isCountdown;
   stored.others = others;
-  // Round up to whole seconds, so that one log entry removes many expired records.
+  // Round up to whole seconds, so that one log entry can remove many expired records.
   view.timers.arm(stored, Math.ceil(lastMs / 1000) * 1000, timerKinds.limit, key);
 }
 

@@ -24,7 +24,7 @@ interface TopicState {
   /** The fingerprint of the message at offset `trimmed`: see {@link markAt}. */
   trimmedMark?: string | undefined;
   /**
-   * The state of the topic's hash bucket of removed topics at creation. Offsets start after its
+   * The `Removed` record of the topic's hash bucket when it was created. Offsets start after its
    * `last`.
    */
   origin?: Removed | undefined;
@@ -263,7 +263,7 @@ function trim(view: NativeView, topic: ByteString, state: TopicState): void {
   removeIfIdle(view, topic, state);
 }
 
-/** Call it for an empty topic. */
+/** Removes an empty topic, or schedules its removal, if it has `removeAfterMs`. */
 function removeIfIdle(view: NativeView, topic: ByteString, state: TopicState): void {
   const { removal } = state;
   if (removal === undefined) return;

@@ -28,8 +28,8 @@ interface CommonView {
   /** If false, `authorize` accepts everything, and callers need not build its arguments. */
   readonly checksAccess: boolean;
   /**
-   * Whether a cluster feature is active for this command. Always true outside the log: in queries,
-   * and on plain etcd.
+   * Whether a cluster feature is active for this command. Always true where nothing is logged: in
+   * queries, and on plain etcd.
    */
   has(feature: Feature): boolean;
   /** @throws QuorateError `access-denied` */
@@ -82,7 +82,7 @@ export interface NativeView extends CommonView {
    * arguments and its record changes.
    */
   charge(bytes: number): void;
-  /** The first keys of a range. */
+  /** Up to `limit` keys from the start of a range. */
   keys(from: ByteString, to: ByteString, limit: number): ByteString[];
   /** Only for `respond`: whether a prefix is known to have at most this many keys. False if finding out costs too much. */
   hasAtMost(prefix: ByteString, count: number): boolean;
@@ -120,22 +120,25 @@ export interface OptimisticView extends CommonView {
 
 export type View = NativeView | OptimisticView;
 
-/** One operation of the store. */
+/** The definition of one store operation, such as a put or a queue claim. */
 export interface Rule<Args, Result, Response = Result> {
-  /** Stored in the log: a released name never changes its behaviour. */
+  /** The operation's name in the log. Once released, its behaviour must never change. */
   readonly name: string;
   readonly args: Shape<Args>;
   /** The feature that introduced this name. */
   readonly since?: Feature;
-  /** The feature that introduced something in these arguments, which `args` rejected before. */
+  /** The cluster feature that these arguments require, if older releases would reject them. */
   needs?(args: Args): Feature | undefined;
   /** A query changes nothing and is not logged. */
   readonly query?: boolean;
   /**
-   * The result is kept for retries, so it must be small JSON that shares no object with a record.
+   * Runs the operation. Its result is saved for retries, so it must be small JSON that shares no
+   * object with a record.
    */
   run(view: View, args: Args, blobs: readonly Uint8Array[]): Result;
-  /** Completes a native result from current state, only on the member that responds. */
+  /**
+   * Builds the response from the result and current state. Only the member that responds runs it.
+   */
   respond?(view: NativeView, args: Args, result: Result): Response;
   /** A query with a channel can be long-polled until it returns something other than null. */
   channel?(args: Args): string;

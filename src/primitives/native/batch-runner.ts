@@ -31,8 +31,8 @@ import { ruleFor } from './rule-table.ts';
 export interface AppliedBatch {
   readonly calls: readonly WireCall[];
   /**
-   * Shorter than `calls` if the entry's budget ran out, and empty if a pipelined batch arrived
-   * before its predecessor had run completely. The remaining calls were not applied.
+   * Fewer results than calls if the log entry's work budget ran out, and empty if a pipelined batch
+   * arrived before its predecessor had run completely. The remaining calls were not applied.
    */
   readonly results: readonly WireResult[];
 }
@@ -58,14 +58,22 @@ const noBlobs: readonly Uint8Array[] = [];
 export class BatchRunner {
   readonly #view: MachineView;
   readonly #tolerate: (error: unknown) => void;
-  /** The latest call, so that its repetitions are not validated again. */
+  /**
+   * The previous call and its operation, cached so that identical calls are validated only once.
+   */
   #checked: { readonly call: WireCall; readonly rule: AnyRule } | undefined;
-  /** The latest call, if it was rejected and changed nothing. A repetition would fail alike. */
+  /**
+   * The previous call, if it was rejected and changed nothing. An identical call gets the same
+   * error.
+   */
   #rejected: { readonly call: WireCall; readonly blobs: number; error: WireError } | undefined;
   #messagesLength = 0;
   #resultsSize = 0;
 
-  /** @param tolerate rethrows an unexpected exception, unless it may fail just its call */
+  /**
+   * @param tolerate called with an unexpected exception. It rethrows, or returns to fail only that
+   * call.
+   */
   constructor(view: MachineView, tolerate: (error: unknown) => void) {
     this.#view = view;
     this.#tolerate = tolerate;
@@ -113,7 +121,8 @@ export class BatchRunner {
       return { calls, results: [] };
     checkOverdraft(view);
     const results = this.#run(calls, blobs);
-    // A restart can set cluster time back. Use the later time, so the receipt outlasts the retries.
+    // A restart can set cluster time back. Use the later time, so that the saved results do not
+    // expire while the client can still retry.
     const atMs = isGuarded ? Math.max(view.nowMs, sinceMs) : view.nowMs;
     const sum = isGuarded ? xxhash32Of(batch) : undefined;
     const isComplete = results.length === calls.length;
@@ -175,8 +184,9 @@ export class BatchRunner {
   }
 
   /**
-   * Charges for a result, and returns whether it can be kept. It always can if the entry budget is
-   * enforced, because the batch then stops long before this limit.
+   * Adds a result's size to the batch's total, and returns whether the result may be saved for
+   * retries. With `store-guards` it always may: the work budget ends the batch long before this
+   * limit.
    */
   #keeps(size: number): boolean {
     this.#view.charge(size);

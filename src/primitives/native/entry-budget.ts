@@ -7,11 +7,11 @@
  */
 import type { Records } from '../records/records.ts';
 
-/** Measured in bytes. Other work is charged as the bytes that would take as long to process. */
+/** The work allowed per log entry, in bytes. Other work counts as the bytes that take as long. */
 const budgetBytes = 8 * 2 ** 20;
 const recordChangeBytes = 200;
 export const keyChangeBytes = 400;
-/** A range may hold any number of deleted keys, which a scan has to skip. */
+/** The flat charge for a range scan, which may have to skip any number of deleted keys. */
 export const rangeScanBytes = 256 * 1024;
 
 export class EntryBudget {

@@ -30,7 +30,7 @@ export const holdersMax = 1_000;
 const holderBytesMax = 512;
 const recordKey = '#locks';
 
-/** By lock, oldest first. */
+/** The fast-path holder of each lock, oldest first. */
 class Holders extends ChurnMap<ByteString, Holder> {
   toJSON(): Holder[] {
     return [...this.values()];

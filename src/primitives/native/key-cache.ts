@@ -1,6 +1,7 @@
 /**
- * Recently read keys, which saves two disk lookups per read. The cache is valid for one revision. A
- * store command keeps it valid by reporting the keys that it wrote; any other write empties it.
+ * Caches recently read keys, which saves two disk lookups per read. The cache is valid for one
+ * revision. A store command keeps it valid by reporting the keys that it wrote; any other write
+ * empties it.
  */
 import { ByteSlab } from '../../base/byte-slab.ts';
 import type { KeyValue } from '../../mvcc/request.ts';

@@ -15,7 +15,7 @@ const rebuildEvery = 10_000;
 
 export class LockIndex {
   readonly #model: Model;
-  /** The number of keys of each lock. */
+  /** For each lock, how many keys (holders and waiters) it has. */
   #counts: Map<ByteString, number> | undefined;
   #untilRebuild = 0;
 

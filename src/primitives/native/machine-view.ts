@@ -45,7 +45,7 @@ export class MachineView implements NativeView {
   identity: AuthIdentity | undefined;
   features: Features = noFeatures;
   space: number = spaceLevels.free;
-  /** The current call's attachments. */
+  /** The binary values that the current call has added to the response. */
   attached: Uint8Array[] = [];
   notified = new Set<string>();
   /**
@@ -162,7 +162,7 @@ export class MachineView implements NativeView {
       for (const key of keys) this.charge(keyChangeBytes + key.length);
       scan = { found: keys.length, limit };
       if (keys.length === scannedKeysMax) {
-        // Counting reads up to two buckets of keys.
+        // Charge the work budget for the count, which reads up to 256 keys.
         this.charge(256 * (keyChangeBytes + prefix.length));
         scan = { found: model.countKeys(...range), limit: Number.POSITIVE_INFINITY };
       }

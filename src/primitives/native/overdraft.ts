@@ -30,7 +30,10 @@ export function checkOverdraft(view: MachineView): void {
   }
 }
 
-/** Counts a batch that has run, whose receipt `next` replaces `previous`. */
+/**
+ * Adds a batch that has run to the user's total. `next` and `previous` are the client's saved
+ * results after and before it.
+ */
 export function addOverdraft(
   view: MachineView,
   batch: { readonly client: ByteString; readonly calls: readonly WireCall[] },

@@ -16,7 +16,7 @@ export const messageKinds = {
   commands: 3,
   queries: 4,
   poll: 5,
-  /** Needs the feature `store-waits`. See wait-protocol.ts. */
+  /** Many waits in one long poll (see wait-protocol.ts). Needs the feature `store-waits`. */
   waits: 6,
 } as const;
 
@@ -118,7 +118,10 @@ export interface Response {
 }
 
 export interface Status {
-  /** `upgrading`: a member lacks native commands. `finalizable`: all have them, but old clients may exist. */
+  /**
+   * `upgrading`: a member lacks native commands. `finalizable`: all members support them, but they
+   * stay off until `finalize()` is called, because clients of an older release may exist.
+   */
   readonly mode: 'upgrading' | 'finalizable' | 'native';
   readonly nowMs: number;
   readonly requestBytesMax: number;

@@ -37,7 +37,10 @@ export function receiptOf({ records }: NativeView, client: ByteString): Receipt 
   return records.get(`#client/${client}`);
 }
 
-/** Downtime does not count, because a client may retry through it. */
+/**
+ * Whether a time is older than the retention. Cluster downtime does not count: clients retry
+ * through it.
+ */
 export function isBeyondRetention(view: NativeView, atMs: number): boolean {
   if (view.nowMs - atMs <= receiptRetentionMs) return false;
   return view.nowMs - afterDowntime(atMs, view.downtime) > receiptRetentionMs;
@@ -60,7 +63,7 @@ export function saveReceipt(view: NativeView, client: ByteString, receipt: Recei
 }
 
 /**
- * Adds a client, and removes the expired receipts among the ids that follow its own. Ids are
+ * Adds a client to the index, and deletes the expired receipts of the next few client ids. Ids are
  * random, so that is a random sample, and an idle cluster needs no cleanup timer.
  */
 function register(view: NativeView, client: ByteString): void {

@@ -44,7 +44,7 @@ const checks: ReadonlyMap<string, Check> = new Map([
     view.authorize('write', key);
   }),
   check(setCounter, (view, [key]) => view.authorize('write', key)),
-  // A limit that only reports its state needs no write access.
+  // Only check read access: a call that changes nothing, such as a denied one, needs no more.
   check(takeLimit, (view, [key]) => view.authorize('read', key)),
   check(resetLimit, (view, key) => view.authorize('write', key)),
   check(countHits, (view, { key, action }) => {

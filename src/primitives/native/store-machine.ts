@@ -48,7 +48,7 @@ export interface StoreCommand {
   readonly type: 'store';
   readonly action: (typeof storeActions)[number];
   readonly nowMs: number;
-  /** The leader's free space, as one of `spaceLevels`. */
+  /** How full the leader's store is, as one of `spaceLevels`. */
   readonly space: number;
   /** A `commands` message; otherwise empty. */
   readonly batch: Uint8Array;
@@ -63,7 +63,10 @@ interface QueryResults {
 interface Format {
   readonly version: number;
   nowMs: number;
-  /** Counts record changes, so that replicas can compare more than their keys. */
+  /**
+   * The number of record changes so far. Replicas compare it, because a hash of the keys omits
+   * records.
+   */
   changes: number;
   /** Where the conversion of existing keys to native records resumes, while it is in progress. */
   migrating?: ByteString | undefined;
@@ -72,8 +75,9 @@ interface Format {
 const formatKey = '#format';
 const timersAtOnce = 1_000;
 /**
- * With `short-steps`, an entry fires fewer timers, and more if its batch is large enough to set
- * many. The leader logs ticks for the rest. Changing a number needs a new feature.
+ * With the feature `short-steps`, a log entry fires at most `timers` timers, plus more if its batch
+ * is large enough to create many. The leader logs extra ticks to fire the rest. Changing a number
+ * here needs a new cluster feature.
  */
 const shortStep = { timers: 128, batchBytesPerTimer: 32, changesPerTimer: 6 };
 const responseBytesMax = 2 ** 20;
@@ -199,7 +203,10 @@ export class StoreMachine {
     });
   }
 
-  /** Rejects writes through etcd's API to keys that are records now. @throws QuorateError `reserved-key` */
+  /**
+   * Rejects writes through etcd's API to counters, rate limits and queues, which are now stored as
+   * records. @throws QuorateError `reserved-key`
+   */
   checkWrite(operation: TxnOperation): void {
     if (operation.type === 'txn') {
       for (const inner of operation.success) this.checkWrite(inner);
@@ -362,8 +369,8 @@ export class StoreMachine {
   }
 
   /**
-   * Rethrows, which stops the member. The exception is only reported if it is a bug in a store
-   * operation and the entry may come from release 0.3, which continued after such bugs.
+   * Rethrows an exception, which stops the member. One case is logged instead: a bug in a store
+   * operation, in an entry that may come from release 0.3, which continued after such bugs.
    */
   #tolerate(error: unknown): void {
     if (this.#view.has('store-guards') || !isRuleBug(error)) throw error;

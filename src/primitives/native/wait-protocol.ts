@@ -28,12 +28,15 @@ export const waitsShape = is.object({
 export type WaitsRequest = is.Infer<typeof waitsShape>;
 
 export interface WaitsResponse<Position> {
-  /** Each of these waits has one blob: its result, or an empty one if it must be added again. */
+  /**
+   * The ids of the waits that ended. Each has one blob: its result, or an empty one if the client
+   * must add the wait again.
+   */
   readonly ended: readonly number[];
   readonly failed: readonly (readonly [id: number, error: WireError])[];
   /**
-   * The waits that this and earlier requests added, and that are still open, had no result up to
-   * here.
+   * The revision or cluster time up to which the open waits had no result. It covers the waits
+   * added by this request and earlier ones.
    */
   readonly position?: Position | undefined;
   /** The member does not have the session any more. */

@@ -1,6 +1,7 @@
 /**
- * What happens to the other side when a parent or a child of `run.invoke()` ends. A child's outcome is
- * copied into its parent's journal in the same command, so the child's retention does not matter.
+ * Links the items of `run.invoke()`: a child that ends notifies its parents, and a parent that ends
+ * cancels its children. A child's outcome is copied into its parent's journal in the same command,
+ * so the child's retention does not matter.
  */
 import { type ByteString, toText } from '../byte-string.ts';
 import { timerKinds } from '../records/timers.ts';
@@ -71,7 +72,8 @@ export function cancelOrphan(children: Items, subject: ByteString): void {
   const child = children.get('waiting', childId!);
   if (child?.parents === undefined) return;
   const own = child.parents.filter((link) => link.queue === queue && link.id === id.join('/'));
-  // A child keeps running if another call pushed it, or if a parent still waits for it.
+  // A child keeps running if this parent only joined it and did not push it, or if a parent still
+  // waits for it.
   if (!own.some(({ isOwner }) => isOwner)) return;
   if (!child.parents.some((link) => waiterOf(children, child, link) !== undefined))
     children.move(child, 'cancelled');

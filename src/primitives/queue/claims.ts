@@ -47,8 +47,8 @@ export function removeClaim(
 }
 
 /**
- * Call it when the queue's claims timer fires. Returns the position in the index of running items
- * from which they have no timeout timer of their own yet.
+ * Call it when the queue's shared timeout timer fires. Returns the position in the index of running
+ * items from which items do not have their own timeout timer yet.
  */
 export function takeUntimed(queue: QueueState): string {
   const { sinceMs } = queue.untimed!;

@@ -17,8 +17,8 @@ import { entryOf, idOfEntry } from './queue-state.ts';
 import { RecordLayout } from './record-layout.ts';
 
 /**
- * The first worker with a hook may start after items have finished. Hooks still run for the items
- * that finished within this time before.
+ * The first worker with a hook may start after items have finished. The hook still runs for those
+ * that finished at most this long before it was registered.
  */
 const lookBackMs = 86_400_000;
 /**

@@ -96,7 +96,7 @@ export const listItems = rule({
       return failedKeys(view, `${queuePrefix}${queue}/failed/`, limit, cursor);
     }
     const layout = openNativeQueue(view, 'read', queue, 'list() on a queue');
-    // One extra entry shows whether there is another page.
+    // Read one extra entry to learn whether there is another page.
     const entries = layout.entries(state, limit + 1, cursor, reverse);
     const items: Described[] = [];
     let bytes = 0;

@@ -7,7 +7,7 @@ import { newItem, type RecordItem } from './queue-state.ts';
 
 export const packItems = 16;
 
-/** `apart`: the item has its own record. */
+/** An item, `apart` if the item is stored in a record of its own, or null for an unused slot. */
 export type Slot = RecordItem | 'apart' | null;
 
 /**
@@ -25,7 +25,7 @@ type Brief = readonly [
   by?: string,
 ];
 
-/** `lengths` are those of the payloads, or -1. The payloads are the record's body. */
+/** `lengths` holds each payload's size, or -1 for none. The payloads form the record's body. */
 export type StoredPack = readonly [baseMs: number, slots: (Slot | Brief)[], lengths: number[]];
 
 export class Pack extends Composite {
@@ -73,8 +73,8 @@ function abbreviate(item: RecordItem, baseMs: number): RecordItem | Brief {
   const state = itemStates.indexOf(item.state);
   const pushed = item.pushedMs - baseMs;
   const since = item.sinceMs - baseMs;
-  // Every item has seven fields. Any other count means extra fields, which the compact form would
-  // drop.
+  // Every item has seven fields, and nine once started. Any other count means fields that the
+  // compact form would drop.
   if (fields === 7) return [state, attempts, sequence, bytes, pushed, since];
   if (fields !== 9 || startedMs === undefined || by === undefined) return item;
   return [state, attempts, sequence, bytes, pushed, since, startedMs - baseMs, by];

@@ -27,10 +27,12 @@ const slab = new ByteSlab();
 export class ItemTable {
   readonly #records: Records;
   readonly #prefix: ByteString;
-  /** The pack used last. Reusing its key saves building and hashing a string per access. */
+  /** The id prefix of the pack used last. Reusing its key saves building and hashing a string. */
   #stem: ByteString | undefined;
   #packKey = '';
-  /** The last used id of that pack. One command selects the same id many times. */
+  /**
+   * The id used last within that pack, cached because one command looks the same id up many times.
+   */
   #packedId: ByteString | undefined;
   /** The id used last among those that are not packed, and its key, cached for the same reason. */
   #ownId: ByteString | undefined;

@@ -21,8 +21,9 @@ export function checkLength(view: View, json: string | undefined, lengthMax: num
   throw new QuorateError('request-too-large', text);
 }
 
-// This function and the next two need no cluster feature: no store operation depends on these
-// texts, and a log that has longer ones must still replay.
+// This function and the next two clip texts without checking a cluster feature. That is safe
+// because no store operation depends on these texts, and needed so that logs with longer ones
+// replay.
 
 export function storedError(text: string | undefined): string | undefined {
   return text && clipText(text, diagnosticLengthMax);

@@ -22,9 +22,7 @@ export const journalSizeMax = 2 * 2 ** 20;
 export const failureSizeMax = 16 * 1024;
 const pageSteps = 32;
 const pageSize = 32 * 1024;
-/**
- * The cost of searching one step in the journal's main record, in bytes of the log entry's budget.
- */
+/** The work-budget charge, in bytes, for each step scanned in the journal's main record. */
 const scannedStepBytes = 200;
 
 export const stepRefShape = is.object({
@@ -54,7 +52,7 @@ export interface Step extends StepRef {
   /** When the backoff ends. */
   retryAtMs?: number | undefined;
   /**
-   * The token of the claim under which an attempt was started (`startStep`) and has not yet ended.
+   * The token of the claim that is running this step. Set by `startStep` until the attempt ends.
    */
   token?: number | undefined;
   /**
@@ -62,7 +60,7 @@ export interface Step extends StepRef {
    * to run the child again.
    */
   child?: { readonly queue: ByteString; readonly id: ByteString; isDetached?: boolean } | undefined;
-  /** A later wait has taken this one's place, so it never returns. */
+  /** A later `waitFor` replaced this one, which therefore never returns to the handler. */
   superseded?: boolean | undefined;
   /**
    * The step's index in the order of recording. Assigned when steps move to pages, so the latest
@@ -78,9 +76,9 @@ export interface Journal {
   size: number;
   /** How long an idle handler waits before it suspends. */
   lingerMs?: number;
-  /** For each page: the hashes of its steps' keys, their highest order, and their size. */
+  /** One summary per page of ended steps: their key hashes, highest `order` and total size. */
   pages?: { readonly hashes: number[]; readonly order: number; readonly size: number }[];
-  /** The event names and idempotency keys of `send()`. */
+  /** The name and idempotency key of each event received, to drop duplicate `send()` calls. */
   sent?: [name: string, key: string][];
   /** The handler caught the failures of steps up to this `order`, and continued. */
   caught?: number;
@@ -88,7 +86,7 @@ export interface Journal {
    * The latest run that crashed (lost its session). `isSettled`: the item has made progress since.
    */
   lost?: { readonly token: number; isSettled: boolean };
-  /** The item's timer while it is suspended for a step's backoff. */
+  /** When the item wakes, if it is suspended until a failed step's next attempt. */
   backoffMs?: number | undefined;
 }
 
@@ -186,7 +184,8 @@ export function editJournal(items: Items, item: RecordItem, addedSize = 0): Jour
   if (!item.hasSteps || isLost)
     records.set<Journal>(key, { steps: [], events: [], ended: 0, size: 0 });
   item.hasSteps = true;
-  // A failed item's size was added to `retainedBytes`, and the same size must be subtracted later.
+  // Keep a failed item's size unchanged: it was added to `retainedBytes`, and the same amount must
+  // be subtracted later.
   if (item.state !== 'failed') item.bytes = Math.max(0, item.bytes + addedSize);
   items.touch(item);
   const journal = records.edit<Journal>(key, addedSize);
@@ -213,7 +212,7 @@ export function endStep(
   step.result = result;
 }
 
-/** Lets the handler see a step that something other than its worker has ended. */
+/** Notifies the handler of a step that ended outside its worker, as by an event or a child item. */
 export function wakeHandler(items: Items, item: RecordItem, { backoffMs }: Journal): void {
   const backsOff =
     item.state === 'delayed' && backoffMs !== undefined && backoffMs === item.timerMs;

@@ -24,7 +24,7 @@ import {
 
 export interface KeyItem extends Item {
   readonly key: ByteString;
-  /** The last segment of `key`: the due time and a unique suffix. */
+  /** The last segment of the item's key: the due time and a unique suffix. */
   readonly place: ByteString;
   readonly body: Uint8Array;
   /**
@@ -39,9 +39,7 @@ const dueDigits = 15;
 /** etcd allows 128 operations in a transaction, and a claim takes two. */
 const claimsMax = 48;
 const errorLengthMax = 1_000;
-/**
- * Space for the error text, at six bytes per escaped character, and for a claim's other operations.
- */
+/** Space reserved for the item's header, mainly error text at six bytes per escaped character. */
 const headerBytesMax = 7 * errorLengthMax;
 const largeBodyBytes = 32 * 1024;
 
@@ -101,8 +99,8 @@ export class KeyLayout implements QueueLayout<KeyItem> {
 
   insert(id: ByteString, body: Uint8Array): void {
     const key = `${this.#prefix}waiting/${id}`;
-    // A claim rewrites the item with a larger header, so an item that only just fits could never
-    // run.
+    // Reject a payload that only just fits: a claim rewrites it with a larger header, which would
+    // fail.
     if (body.length > largeBodyBytes) this.#view.reserve(key, headerBytesMax + 8 * key.length);
     this.#view.put(key, encodeRecord({ attempts: 0 }, body));
   }
@@ -121,7 +119,8 @@ export class KeyLayout implements QueueLayout<KeyItem> {
   }
 
   start(item: KeyItem, { lease, policy }: ClaimRequest): Grant {
-    // Numbers are reused because etcd's scans slow down with every deleted key until compaction.
+    // Use the lowest free number. Reusing keys leaves fewer deleted ones, which slow down etcd's
+    // scans.
     let key: ByteString;
     let number = 0;
     do key = `${this.#prefix}worker/${lease}-${number++}`;
@@ -135,7 +134,8 @@ export class KeyLayout implements QueueLayout<KeyItem> {
   }
 
   claimed({ key: workerKey, token, place }: ClaimRef): KeyItem | undefined {
-    // A claim from a native store has no worker key. One arrives here if the cluster was replaced.
+    // A claim from a native store has no worker key. This happens if plain etcd replaced that
+    // cluster.
     if (workerKey === undefined) return undefined;
     const stored = this.#view.get(`${this.#prefix}waiting/${place}`);
     if (!this.#view.matches(workerKey, 'create', token)) return undefined;

@@ -32,7 +32,7 @@ export interface Item {
   readonly id: ByteString;
   /** Attempts that have started. */
   attempts: number;
-  /** Attempts in a row that ended with the worker's session. */
+  /** Consecutive attempts that ended because the worker's session was lost, as in a crash. */
   crashes?: number | undefined;
   error?: string | undefined;
   stack?: string | undefined;
@@ -45,7 +45,7 @@ export interface Item {
 /** An item that a worker now holds. */
 export interface Grant {
   readonly id: ByteString;
-  /** The fencing token; 0 stands for the revision of the claim. */
+  /** The fencing token. 0 means that the token is the revision at which the claim commits. */
   readonly token: number;
   /**
    * Only in the key layout: the worker key, which is the fence, and the last segment of the item's
@@ -74,7 +74,7 @@ export const claimShape = is.object({
   by: is.text,
   max: is.between(1, 1_000),
   policy: policyShape,
-  /** The highest {@link isolationOf} that the worker can provide now. */
+  /** The strictest of {@link isolations} under which the worker can run an item now. */
   isolation: is.between(0, 2),
   /**
    * The worker alternates between regular items and suspects (items that were running during a
@@ -132,9 +132,9 @@ const backoffMsMax = 3_600_000;
  */
 export const isolations = {
   none: 0,
-  /** It runs alone in its worker. */
+  /** The item runs alone in its worker. */
   worker: 1,
-  /** It also never overlaps with isolated items of other queues in the same process. */
+  /** The item also never overlaps with isolated items of other queues in the same process. */
   process: 2,
 } as const;
 
@@ -155,7 +155,7 @@ export function setFailure(item: Item, failure?: Failure): void {
   if (item.errorDetails !== failure?.errorDetails) item.errorDetails = failure?.errorDetails;
 }
 
-/** The handler threw or timed out. Returns whether the item was dead-lettered. */
+/** Records that the handler threw or timed out. Returns whether the item was dead-lettered. */
 export function failAttempt(
   layout: QueueLayout,
   item: Item,
@@ -178,13 +178,13 @@ export function backoffMsOf(retryMs: number, attempts: number, jitter = 0): numb
   return Math.ceil(backoffMs * (1 - Math.min(Math.max(jitter, 0), 1)));
 }
 
-/** The worker's session ended. The next claim retries the item or dead-letters it. */
+/** Records that the worker's session ended. The next claim retries the item or dead-letters it. */
 export function noteCrash(item: Item): void {
   item.crashes = (item.crashes ?? 0) + 1;
   setFailure(item, { error: crashMessage });
 }
 
-/** A shutdown, a postponement or a suspension uses no attempt. */
+/** Gives an attempt back, because a shutdown, postponement or suspension must not use one up. */
 export function refundAttempt(item: Item): void {
   item.attempts--;
 }

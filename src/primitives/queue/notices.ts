@@ -13,17 +13,19 @@ import type { NewItem, RecordItem } from './queue-state.ts';
 export const hookStates = ['failed', 'cancelled'] as const;
 export type HookState = (typeof hookStates)[number];
 
-/** Exists once any worker has registered the hook for the queue. */
+/** The record that a queue has a hook. It exists once any worker has registered that hook. */
 export interface Subscription {
   /**
-   * The range of index entries of items that finished before the subscription and still need a
-   * notice.
+   * The range of index entries of items that finished before the subscription and still need a hook
+   * call.
    */
   backlog?: { after: string; readonly until: string } | undefined;
   timerMs?: number | undefined;
 }
 
-/** A hook may have been removed from the program, so a notice that no worker takes expires. */
+/**
+ * A pending hook call that no worker takes expires, because the program may have dropped the hook.
+ */
 export const noticeKeptMs = 7 * 86_400_000;
 
 /**
@@ -34,7 +36,7 @@ const suffixes: Readonly<Record<HookState, string>> = { failed: '%!f', cancelled
 export const noticeQueueOf = (queue: ByteString, state: HookState): ByteString =>
   queue + suffixes[state];
 
-/** The queue that a notice queue belongs to. Any other queue belongs to itself. */
+/** The queue that a hidden hook queue belongs to. For any other queue, returns that queue. */
 export function ownerOf(queue: ByteString): ByteString {
   const isHidden = queue.endsWith(suffixes.failed) || queue.endsWith(suffixes.cancelled);
   return isHidden ? queue.slice(0, -suffixes.failed.length) : queue;
@@ -46,7 +48,7 @@ interface NoticeQueue extends Items {
   insert(item: NewItem, body: Uint8Array, delayMs: number): unknown;
 }
 
-/** The queue must have a subscription. */
+/** Queues a hook call for a finished item. The hook must have been registered for the queue. */
 export function addNotice(
   notices: NoticeQueue,
   item: RecordItem,

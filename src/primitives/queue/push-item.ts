@@ -1,4 +1,7 @@
-/** The store operation for a single push. It is apart from `push.ts`, which `changes.ts` imports. */
+/**
+ * The store operation for a single push. In `push.ts` it would create an import cycle with
+ * `changes.ts`.
+ */
 import { applyChanges } from '../changes.ts';
 import { rule } from '../view.ts';
 import { featureOfPush, pushShape } from './push.ts';

@@ -65,8 +65,7 @@ export function push(view: View, item: Push, body: Uint8Array): void {
   // A generated id starts with the due time, which is all that the key layout needs.
   if (!view.native) return new KeyLayout(view, item.queue).insert(item.id, body);
   const layout = RecordLayout.of(view, item.queue);
-  // Check generated ids too: a client can send a duplicate as generated, which would corrupt the
-  // indexes.
+  // Check generated ids too: a faulty client could repeat one, which would corrupt the indexes.
   const checksAll = item.chosen || view.has('store-guards');
   const known = checksAll ? layout.find(item.id) : layout.get('waiting', item.id);
   if (
@@ -119,7 +118,7 @@ function replace(
 }
 
 /**
- * Includes an item between two of its steps, because replacing it would leave its work half done.
+ * Also true between two steps of an item, because replacing it then would leave its work half done.
  */
 function isInProgress({ state, hasSteps, startedMs }: RecordItem): boolean {
   if (state === 'running' || state === 'sleeping') return true;

@@ -43,7 +43,7 @@ export interface QueueState {
   /** Items that ever reached each final state. */
   readonly totals: Record<FinishedState, number>;
   readonly retainedBytes: Record<FinishedState, number>;
-  /** Recent starts for the rate limit, oldest first. */
+  /** Recent item starts, grouped by time and oldest first, to enforce the rate limit. */
   starts: { readonly firstMs: number; lastMs: number; count: number }[];
   /** How many groups have waiting, running or retrying items. */
   groups: number;
@@ -68,7 +68,9 @@ export interface Claim {
   readonly key?: ByteString;
   readonly token: number;
   readonly policy: RetryPolicy;
-  /** When the visibility timeout was last restarted while the item was untimed. */
+  /**
+   * When the visibility timeout last restarted, if the item has no timeout timer of its own yet.
+   */
   renewedMs?: number;
 }
 
@@ -78,13 +80,15 @@ export interface RecordItem extends Item {
   readonly pushedMs: number;
   /** When the item entered its state. */
   sinceMs: number;
-  /** Payload, result and steps. */
+  /** The total size of the payload, result and steps. */
   bytes: number;
   readonly priority?: number | undefined;
   readonly group?: ByteString | undefined;
   /** Trace context of the push. */
   readonly trace?: string | undefined;
-  /** The start and instance of the latest attempt. */
+  /**
+   * When the latest attempt started, and (`by`) the name of the application instance that ran it.
+   */
   startedMs?: number | undefined;
   by?: string | undefined;
   claim?: Claim | undefined;
@@ -98,7 +102,7 @@ export interface RecordItem extends Item {
   result?: string | undefined;
   hasSteps?: boolean | undefined;
   hasSuccessor?: boolean | undefined;
-  /** It waits apart from the regular items, because it was running during a crash. */
+  /** Whether the item was running during a crash. It then waits in a separate index. */
   isSuspect?: boolean | undefined;
   /**
    * The numbers of the records that keep its outcome for callers of `result()`. See `tickets.ts`.
@@ -108,7 +112,10 @@ export interface RecordItem extends Item {
   pagedBytes?: number | undefined;
   /** The name of the step whose error made the item fail. */
   failedStep?: string | undefined;
-  /** The error that its parents get, as JSON. Set only during the command that fails the item. */
+  /**
+   * The error to pass to workflows that invoked this item, as JSON. Set only while a command fails
+   * it.
+   */
   failure?: string | undefined;
   hasChildren?: boolean | undefined;
   parents?: ParentLink[] | undefined;
@@ -125,7 +132,9 @@ export interface ParentLink {
 
 export type NewItem = Pick<RecordItem, 'id' | 'priority' | 'group' | 'trace' | 'attemptsMax'>;
 
-/** A waiting item. It has the fields that most items get, so that V8 sees one shape. */
+/**
+ * Creates a waiting item. It sets the fields that most items get later, so that V8 sees one shape.
+ */
 export function newItem(
   { id, priority, group, trace, attemptsMax }: NewItem,
   sequence: number,
@@ -159,7 +168,8 @@ export function newItem(
 
 /** The approximate size of an item's payload and steps, and of the texts that a claim returns. */
 export function weightOf({ bytes, trace, error }: RecordItem): number {
-  // A replica that ran release 0.3 may hold longer texts, and all replicas must count the same.
+  // Count the clipped lengths: a replica that ran release 0.3 may hold longer texts than the
+  // others.
   return bytes + (storedTrace(trace)?.length ?? 0) + (storedError(error)?.length ?? 0);
 }
 

@@ -126,7 +126,7 @@ export class RecordLayout implements QueueLayout<RecordItem> {
     );
   }
 
-  /** Looks only in the table for that state. All unfinished states share one table. */
+  /** Finds an item in the table for `state`. All unfinished states share one table. */
   get(state: ItemState, id: ByteString): RecordItem | undefined {
     const item = this.#table(state).get(id);
     if (item !== undefined)
@@ -134,7 +134,7 @@ export class RecordLayout implements QueueLayout<RecordItem> {
     return item;
   }
 
-  /** Absent for an item that finished while the store was full. */
+  /** The item's payload. Absent if the item finished while the store was full. */
   bodyOf({ state, id }: RecordItem): Uint8Array | undefined {
     return this.#table(state).body(id);
   }
@@ -246,7 +246,8 @@ export class RecordLayout implements QueueLayout<RecordItem> {
   /** Restarts the visibility timeout of a running item. */
   renew(item: RecordItem): void {
     this.touch(item);
-    // The queue's timer still covers an untimed item, so quick steps move no timer.
+    // An item without its own timer is covered by the queue's, so only record the time: that is
+    // cheaper.
     if (item.timerMs === undefined && this.view.has('workflows'))
       item.claim!.renewedMs = this.view.nowMs;
     else this.#setTimer(item, item.claim!.policy.visibilityMs);
@@ -462,7 +463,7 @@ export class RecordLayout implements QueueLayout<RecordItem> {
     const keep = state === 'failed' ? keepFailed : keepCompleted;
     if (keep === undefined) return;
     const { nowMs } = this.view;
-    // By default, an item can still be read exactly a day after it finished.
+    // With the default retention, keep an item 1 ms longer, so it is readable exactly a day later.
     const inclusiveMs = keep === defaultRetention && this.view.has('store-downtime') ? 1 : 0;
     for (let left = purgedAtOnce; queue.counts[state] > 0; left--) {
       if (left === 0) return this.#arm(queue, nowMs + 1);

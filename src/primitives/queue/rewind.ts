@@ -17,8 +17,9 @@ export function checkRewind(items: Items, item: RecordItem, from: string | undef
 }
 
 /**
- * Removes the failures that the handler did not continue after, and everything from the latest step
- * named `from` on. Call it once the item has left the failed state.
+ * Removes failed steps so that they run again, unless the handler caught the failure and went on.
+ * Also removes the latest step named `from` and all later ones. Call it once the item has left the
+ * failed state.
  */
 export function rewind(items: Items, item: RecordItem, from: string | undefined): void {
   const { failedStep } = item;
@@ -37,8 +38,8 @@ export function rewind(items: Items, item: RecordItem, from: string | undefined)
   for (const [at, step] of steps.entries()) {
     const { kind, name, occurrence, startedMs, failure, child, order } = step;
     const isCut = cut >= 0 && at >= cut;
-    // This step was called before the handler's latest catch, as when another step of a
-    // `Promise.all` failed first. The handler no longer waits for it, so its failure is kept.
+    // A step that began before the handler last caught a failure was left behind, like the other
+    // members of a rejected `Promise.all`. Nothing awaits it now, so it is not rerun if it failed.
     const isLeft = (step.caught ?? 0) < caught && name !== failedStep;
     const isUncaught = order === undefined || (order > caught && !isLeft);
     const isRerun = failure !== undefined && (isCut || isUncaught);

@@ -1,7 +1,7 @@
 /**
- * Which waiting item starts next: the lowest priority number first, groups in turn among equals, and
- * push order within a group. Items without a group form one more group, which has no limit and in which
- * an item takes a new place when its delay, backoff or sleep ends.
+ * Which waiting item starts next: the lowest priority number first, round-robin among groups of
+ * equal priority, and push order within a group. Items without a group form one more group. It has
+ * no concurrency limit, and its items go to the back when its delay, backoff or sleep ends.
  *
  * Only groups that may start an item are in the rotation, so a claim never skips over blocked ones.
  * Suspects (items that were running during a crash) wait in a separate index: see
@@ -26,7 +26,7 @@ interface Group {
    */
   suspects?: number;
   turn: number;
-  /** Its entry in the rotation. */
+  /** The group's entry in the round-robin index (`#rotation`), while it may start an item. */
   entry?: string | undefined;
 }
 
@@ -64,11 +64,14 @@ export class StartOrder {
   readonly #groupPrefix: ByteString;
   /** The other waiting items. Entries: group, `/`, priority, sequence, id. */
   readonly #ready: SortedSet;
-  /** Entries: priority of the group's first item, turn, group. */
+  /**
+   * The groups that may start an item. Entries: priority of the first item, round-robin turn,
+   * group.
+   */
   readonly #rotation: SortedSet;
   /** The groups that have items waiting to run again, after a failure or a crash. */
   readonly #retrying: SortedSet;
-  /** Entries: priority, sequence, id. */
+  /** Items waiting to run again after a crash. Entries: priority, sequence, id. */
   readonly #suspects: SortedSet;
   readonly #turnsKey: ByteString;
   readonly #view: NativeView;
@@ -154,7 +157,7 @@ export class StartOrder {
     for (const name of this.#retrying.slice('', delayed + waiting)) this.refresh(queue, name);
   }
 
-  /** Puts the group into the rotation or takes it out. */
+  /** Adds the group to the round-robin index if it may start an item, and otherwise removes it. */
   refresh(queue: QueueState, name: ByteString = ''): void {
     const group = this.#edit(queue, name);
     const priority = this.#firstPriority(name);
@@ -183,7 +186,7 @@ export class StartOrder {
     return priority !== undefined && priority < noPriority ? priority : noPriority;
   }
 
-  /** The group's first ready entry, without the group. */
+  /** The group's first entry in `#ready`, with the group prefix removed. */
   #firstReady(name: ByteString): string | undefined {
     const prefix = `${name}/`;
     const entry = this.#ready.first(prefix);

@@ -31,7 +31,7 @@ import type { RecordItem } from './queue-state.ts';
 import type { RecordLayout } from './record-layout.ts';
 import { requireClaim } from './work.ts';
 
-/** What a handler needs to continue. */
+/** The journal state that a handler needs to resume an item. */
 export interface Recorded {
   readonly steps: readonly Step[];
   readonly lingerMs?: number | undefined;
@@ -58,7 +58,7 @@ const recordShape = is.object({
   changes: is.optional(changesShape),
   /** The `order` of the latest failed step that the handler had caught when it made this call. */
   caught: is.optional(is.count),
-  /** The occurrences of the waits whose place this one takes, oldest first. */
+  /** The `occurrence` numbers of the earlier waits that this one replaces, oldest first. */
   supersedes: is.optional(is.list(is.count)),
 });
 
@@ -71,7 +71,7 @@ export const recordStep = rule({
   run(view, args, blobs): Step {
     const { step, isRepeat } = record(view, args, blobs);
     if (isRepeat) return copyOf(step);
-    // The caller has the result of its own step already.
+    // Omit a step's result from the response: the worker that sent it already has it.
     return step.kind === 'step' ? { ...copyOf(step), result: undefined } : { ...step };
   },
 });
@@ -86,14 +86,14 @@ export const recordResult = rule({
   args: is.tuple(is.name, is.name, is.count, is.text, is.count, is.duration, is.text),
   run(view, [queue, id, token, name, occurrence, durationMs, json], blobs): number | Step {
     const ref = { kind: 'step', name, occurrence } as const;
-    // No JSON text is empty, so that stands for undefined.
+    // An empty string is not valid JSON, so it encodes an undefined result.
     const args = { queue, claim: { id, token }, step: ref, durationMs, result: json || undefined };
     const { step } = record(view, args, blobs);
     return step.failure === undefined ? step.order! : copyOf(step);
   },
 });
 
-/** Returns the journal's own step. */
+/** Records a step. The returned object is the one in the journal, so copy it before saving it. */
 function record(
   view: View,
   args: is.Infer<typeof recordShape>,
@@ -136,7 +136,9 @@ function record(
   return { step, isRepeat: false };
 }
 
-/** It has the fields of an ended step from the start, because adding them to a spread object is slow. */
+/**
+ * Creates a step with all the fields of an ended one, because adding fields later is slow in V8.
+ */
 function newStep({ kind, name, occurrence }: StepRef, startedMs: number): Step {
   return {
     kind,
@@ -150,7 +152,10 @@ function newStep({ kind, name, occurrence }: StepRef, startedMs: number): Step {
   };
 }
 
-/** Frees the worker until one of the pending calls can continue. */
+/**
+ * Suspends an item, which frees its worker, until one of its pending sleeps, waits or steps is
+ * ready.
+ */
 export const suspendItem = rule({
   name: 'suspend',
   args: is.object({ queue: is.name, claim: claimRefShape, pending: is.list(stepRefShape) }),
@@ -233,8 +238,8 @@ export const readSteps = rule({
     const item = requireClaim(layout, claim);
     const { lingerMs, ended, lost } = journalOf(layout, item) ?? {};
     const steps = stepsOf(layout, item, after || undefined).filter(({ order, failure }) =>
-      // Only a worker of release 0.3 omits `after`. It would read a failed step as one that
-      // returned nothing.
+      // Only a worker of release 0.3 omits `after`. Hide failed steps from it: it would take them
+      // for successes.
       after === undefined ? failure === undefined : order === undefined || order > after,
     );
     return { steps, lingerMs, ended, hasCrashed: lost?.isSettled === false };
@@ -255,7 +260,9 @@ export const whenStepEnds = rule({
   },
 });
 
-/** Copies a step for a result, which is kept for retries and must not change with the record. */
+/**
+ * Copies a step for a command's result, which is saved for retries and must not change afterwards.
+ */
 export function copyOf(step: Step): Step {
   const { by, child } = step;
   return { ...step, by: by && storedInstance(by), child: child && { ...child } };

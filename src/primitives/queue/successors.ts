@@ -1,6 +1,6 @@
 /**
- * The one item that may be queued after a running item with the same id. The stored layout must
- * stay compatible.
+ * Stores an item's successor: a push with the same id, which waits until the running item ends. An
+ * item has at most one. The stored layout must stay compatible.
  */
 import type { ByteString } from '../byte-string.ts';
 import type { NativeView } from '../view.ts';

@@ -20,7 +20,10 @@ interface Participant {
   restsUntilMs?: number | undefined;
 }
 
-/** Exists while crash-interrupted items wait. The stored layout must stay compatible. */
+/**
+ * The state for sharing workers between regular items and those retried after a crash. It exists
+ * while any of the latter wait. The stored layout must stay compatible.
+ */
 interface Turns {
   participants: Participant[];
   /**
@@ -32,7 +35,7 @@ interface Turns {
 
 export interface TurnRequest {
   readonly lease: string;
-  /** The worker can provide the isolation that the first suspect needs. */
+  /** Whether the worker is free to run the first suspect (an item retried after a crash) alone. */
   readonly isIdle: boolean;
   /** The limits of the queue and of its group let the first suspect start. */
   readonly mayStart: boolean;
@@ -50,7 +53,10 @@ const presenceMs = 10_000;
 
 export const turnsKey = (queue: ByteString): ByteString => `#turns/${queue}`;
 
-/** Decides what a claim gets: the first suspect, regular items, or nothing for now. */
+/**
+ * Decides what a claim gets: the first suspect (an item retried after a crash), regular items, or
+ * nothing for now.
+ */
 export function takeTurn(
   view: NativeView,
   name: ByteString,
@@ -82,8 +88,9 @@ export function takeTurn(
     return 'wait';
   }
   self.drainingSinceMs = undefined;
-  // Hold back for a worker that is ready to run a suspect. Busy workers claim as they complete
-  // items, and would otherwise take every start that the queue's limits allow.
+  // Grant nothing while another worker is ready to run a suspect (an item retried after a crash).
+  // Busy workers claim as they complete items, and would otherwise take every start that the
+  // queue's limits allow.
   return mayStart && free > 0 && draining.some((each) => each.isReady) ? 'wait' : 'regular';
 }
 
@@ -100,8 +107,8 @@ function editTurns(view: NativeView, name: ByteString, busy: ReadonlySet<string>
 }
 
 /**
- * Records a worker's claim. A worker does not claim while it runs a suspect, so a claim shows that
- * the suspect has ended, and starts the worker's rest period.
+ * Records a worker's claim. A worker does not claim while it runs an item alone after a crash, so a
+ * claim shows that the item has ended. The worker then prefers regular items for a while.
  */
 function checkIn(turns: Turns, lease: string, nowMs: number): Participant {
   let self = turns.participants.find((each) => each.lease === lease);

@@ -27,11 +27,15 @@ type Holder = Pick<RecordItem, 'tickets'>;
  * it.
  */
 const outcomeKeptMs = 600_000;
-/** Covers a `result()` call right after the push, in case a fast worker finishes the item first. */
+/**
+ * How long an outcome without waiters is kept, for a `result()` call that comes just after the item
+ * ended.
+ */
 const unclaimedKeptMs = 1_000;
 const quickItemMs = 30_000;
 /**
- * The most tickets per item. An item has several only if it replaced other items and took theirs.
+ * The most tickets (saved-outcome records) per item. It has several only if it replaced other
+ * items.
  */
 const ticketsMax = 8;
 
@@ -63,7 +67,8 @@ export function returnTicket(view: NativeView, queue: ByteString, ticket: number
 
 /**
  * Combines the tickets (saved-outcome records for `result()`) of items that one item replaces. The
- * oldest beyond the limit are deleted; their waiters then look the item up by its id.
+ * oldest beyond the limit are deleted; their callers then read the outcome of whichever item has
+ * that id.
  */
 export function mergeTickets(
   view: NativeView,
@@ -76,7 +81,7 @@ export function mergeTickets(
   return tickets.length === 0 ? undefined : tickets;
 }
 
-/** Call it when a finished item is removed. */
+/** Saves a finished item's outcome for its `result()` callers. Call it when the item is removed. */
 export function saveOutcome(
   view: NativeView,
   queue: ByteString,

@@ -39,9 +39,11 @@ export interface Claimed {
   grants: Grant[];
   /** Items that had no attempt left, for the worker to log. */
   readonly failed: { readonly id: ByteString; readonly error: string | undefined }[];
-  /** The isolation that the granted item needs or, without grants, that the next item needs. */
+  /**
+   * The level of `isolations` that the granted item needs or, without grants, the next item.
+   */
   isolation: number;
-  /** Nothing else may start now. */
+  /** Whether the queue has no further item that may start now. */
   drained: boolean;
   /**
    * The isolation that the first suspect (an item retried after a crash) needs. Set only if one is
@@ -102,7 +104,7 @@ export const claimItems = rule({
     }
     return claimed;
   },
-  /** Payloads come from state, so the cached result of a claim stays small. */
+  /** Read payloads from the state only now, so that the result saved for retries stays small. */
   respond(view, { queue }, claimed): Claimed {
     const layout = RecordLayout.of(view, queue);
     const grants = claimed.grants.map(({ id, token }): Grant => {
@@ -179,7 +181,7 @@ export const failItem = rule({
     jitter: is.optional(is.finite),
     /** The step that threw the error. */
     step: is.optional(is.text),
-    /** JSON: what the item's parents throw. */
+    /** The error that `run.invoke()` throws in the items that wait for this one, as JSON. */
     failure: is.optional(is.text),
   }),
   needs({ policy, step, failure, errorDetails }) {
@@ -235,7 +237,7 @@ export const reportProgress = rule({
   },
 });
 
-/** Idle workers wait on this. Only one is woken at a time, so they do not race for an item. */
+/** The long poll of idle workers. Only one is woken at a time, so they do not race for an item. */
 export const whenReady = rule({
   name: 'queue-ready',
   query: true,
@@ -253,8 +255,8 @@ export const whenReady = rule({
 export const whenRegularReady = rule({
   ...whenReady,
   name: 'queue-regular-ready',
-  // Wake all waiters: if only this one woke, it would ignore a suspect that another worker could
-  // run.
+  // Wake all waiters. If only one woke and it was this kind, nobody would take a crash-interrupted
+  // item.
   wakesOne: false,
   since: 'queue-controls',
   run: (view, queue): true | null =>
@@ -303,8 +305,8 @@ export function onSessionEnd(view: NativeView, lease: string): void {
 }
 
 /**
- * The next run counts the crash against the step that was running. Only a crash that follows another,
- * with no step in between, uses an attempt of the item.
+ * Records a crash in the item's journal. The next run counts it against the step that was running.
+ * It uses an attempt of the item only if no step ended since the previous crash.
  */
 function noteLostRun(layout: RecordLayout, item: RecordItem): void {
   const journal = editJournal(layout, item);

@@ -28,7 +28,9 @@ import { copyOf, noteProgress } from './steps.ts';
 import { requireClaim } from './work.ts';
 
 const feature = 'workflows';
-/** Each parent gets a copy of the child's result in one command. */
+/**
+ * The most parents per child. It is bounded because one command copies the child's result to each.
+ */
 const parentsMax = 16;
 
 const stepFields = {
@@ -38,7 +40,7 @@ const stepFields = {
   caught: is.optional(is.count),
 };
 
-/** Fails where workflows are not available. */
+/** A query that does nothing, but fails if the cluster does not support workflows. */
 export const checkWorkflows = rule({
   name: 'workflows',
   since: feature,
@@ -62,8 +64,8 @@ export const startStep = rule({
     ...stepFields,
     attempts: is.count,
     /**
-     * The step is among the first after a crash, so an attempt that was not recorded was probably
-     * running.
+     * The step is among the first after a crash, so it may have been running then, without a
+     * record.
      */
     isSuspect: is.optional(is.flag),
   }),
@@ -76,8 +78,8 @@ export const startStep = rule({
     if (known === undefined) checkRoom(layout, item, 'steps', ref.name.length);
     view.requireSpace(true);
     const journal = open(layout, item, step, known, caught);
-    // Without a record, the crash is only a guess, so it may not use up the step's last attempt. A
-    // real last attempt is always recorded before it runs.
+    // If no attempt was recorded, this step only may have crashed, so that must not use up the
+    // step's last attempt. A real last attempt is always recorded before it runs.
     const hasCrashed =
       known === undefined
         ? isSuspect === true && attempts > 1

@@ -22,7 +22,7 @@ interface Cached {
   /** Approximate size. */
   bytes: number;
   dirty: boolean;
-  /** False if the store is known not to have it, so a short-lived record never reaches the disk. */
+  /** False if the record is known not to be on disk. Deleting it then needs no disk write. */
   maybeStored: boolean;
 }
 
@@ -66,7 +66,7 @@ function isolated<Value>(value: Value): Value {
 }
 
 export class Records {
-  /** Counts changes. Replicas that applied the same commands count the same. */
+  /** The number of changes so far. It is equal on replicas that applied the same commands. */
   changes = 0;
   /** Counts the records written back. It differs between replicas. */
   writes = 0;
@@ -114,7 +114,9 @@ export class Records {
     return this.#replace(this.#cached(key) ?? this.#add(key, false), value, body);
   }
 
-  /** Replaces a parsed value with a richer one that is stored the same way. This is not a change. */
+  /**
+   * Replaces a cached value with a class instance that encodes identically. Does not mark it dirty.
+   */
   revive<Value>(key: ByteString, value: Value): Value {
     const cached = this.#load(key);
     cached.value = value;
@@ -183,8 +185,7 @@ export class Records {
 
   #writeBack(sliceBytes: number): void {
     const dirty = this.#dirty;
-    // Track the slice (encoded bytes) and the pace (estimated bytes) separately, since the two
-    // differ.
+    // Count down two amounts: the slice's encoded bytes, and the estimated dirty bytes to clear.
     const dirtyBytesMax = this.#dirtyBytes - paceFactor * this.#grownBytes;
     let bytes = 0;
     while (this.#written < dirty.length && (bytes < sliceBytes || this.#dirtyBytes > dirtyBytesMax))

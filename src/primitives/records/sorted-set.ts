@@ -54,7 +54,7 @@ export class SortedSet {
     return found;
   }
 
-  /** @param leafKeysMax part of the replicated state: it decides when a page is split */
+  /** @param leafKeysMax the size at which a page splits. It must be the same on all replicas. */
   add(entry: string, leafKeysMax = pageKeysMax): void {
     const records = this.#records;
     const root = records.get<Page>(this.#root) ?? records.set<Page>(this.#root, { keys: [] });

@@ -42,7 +42,7 @@ export class Timers {
 
   /**
    * Makes sure that the owner's one timer fires by `atMs`. An earlier timer stays, and its handler
-   * arms the next: that is cheaper than moving a deadline that is extended again and again.
+   * sets a new one: that is cheaper than moving a deadline that is extended again and again.
    */
   arm(
     owner: { timerMs?: number | undefined },
