@@ -39,7 +39,7 @@ export function checkInteger(
   );
 }
 
-/** Commands carry integers, and JSON has no Infinity. */
+/** Rounds a duration up and caps it, because commands carry integers and JSON has no Infinity. */
 export const wireDuration = (ms: number): number => Math.min(Math.ceil(ms), durationMsMax);
 export const wireCount = (count: number): number =>
   Math.min(Math.ceil(count), Number.MAX_SAFE_INTEGER);

@@ -4,7 +4,7 @@ import { warnOnce } from '../base/warnings.ts';
 import type { Core } from './runtime/core.ts';
 
 export const graceMsDefault = 5_000;
-/** Long enough for a removed member's store to fail over from an unresponsive member. */
+/** How long a removed member's store waits for its last requests: enough for one failover. */
 const removedFarewellMs = 3_000;
 
 /** Release 0.3 ignored the option, so an invalid value only warns. @throws QuorateError with `strict` */

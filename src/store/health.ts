@@ -20,7 +20,7 @@ export interface StoreHealth {
   readonly message?: string;
 }
 
-/** Kubernetes gives a probe one second by default. */
+/** The default timeout, just under the one second that Kubernetes gives a probe by default. */
 const timeoutMsDefault = 900;
 const messages = {
   'no-space': 'the store is full: delete keys, drain queues, free disk space or raise the quota',
@@ -58,7 +58,8 @@ function probe({ client, executor }: Core, { signal, timeoutMs = timeoutMsDefaul
   backend.checkConnected?.();
   return client.retry({ signal, timeoutMs }, async (limits): Promise<StoreHealth> => {
     const checks = Promise.all([executor.cluster.status(limits), readBarrier(backend, limits)]);
-    // A fault explains why the other checks fail or hang, so it is reported instead.
+    // If the member reports a fault, report that instead: it explains why these checks fail or
+    // hang.
     checks.catch(() => {});
     const fault = await backend.fault?.(limits);
     if (fault !== undefined) return { ok: false, ...fault };

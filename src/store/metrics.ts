@@ -14,7 +14,7 @@ type Add<Subject> = (
   samples: (of: Subject) => Sample[],
 ) => void;
 
-/** Prometheus waits for 10 s by default. */
+/** The timeout for reading metrics, well below Prometheus's default scrape timeout of 10 s. */
 const scrapeMsMax = 3_000;
 const seconds = (time: string): number => Date.parse(time) / 1000;
 
@@ -26,7 +26,7 @@ export function storeRegistry(core: Core): Registry {
 
   const ofJobs = source(core, registry, (options) => jobsOf(core, options));
   addSchedules(ofJobs, 'schedule', 'runner');
-  // The same metrics under their released names, although Prometheus overwrites these two labels.
+  // Also export them with the labels of earlier releases, although Prometheus overwrites those two.
   addSchedules(ofJobs, 'job', 'instance');
 
   const ofQueues = source(core, registry, (options) => allQueues(core, options));

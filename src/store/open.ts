@@ -76,7 +76,7 @@ export function withClusterDefaults(
     return options;
   }
   const { strict = true, admits, service } = options;
-  // A client that owned a shared directory would keep the other processes from being a member.
+  // Clients do not share a directory: if one became its owner, no process would run the member.
   if (options.cluster.role === 'client')
     return { ...options, dataDir: options.dataDir ?? '', strict, share: false };
   // Default to the main thread if an option holds functions, which cannot be passed to a worker.
@@ -98,7 +98,7 @@ export const openStoreOptionNames: NamesOf<OpenStoreOptions> = {
 
 const directoryPollMs = 50;
 const historyMsDefault = 3_600_000;
-/** Effectively no limit, because the other members may be started manually much later. */
+/** The time allowed for opening. Effectively unlimited: other members may be started much later. */
 const openingMsMax = 2 ** 31 - 1;
 /** The election timeout in ticks. */
 const electionTicks = 20;

@@ -71,7 +71,7 @@ export const storeOptionNames: NamesOf<StoreOptions> = {
 
 const timeoutMsDefault = 10_000;
 const sessionTtlMsDefault = 10_000;
-/** Leases are counted in seconds. */
+/** The minimum session TTL, because leases are counted in whole seconds. */
 const sessionTtlMsMin = 1_000;
 
 /** A replicated key-value store with distributed locks, queues, schedules and rate limits. */
@@ -321,9 +321,9 @@ export class Store extends Keyspace<string> {
   }
 
   /**
-   * Switches a cluster that was upgraded from 0.2 to native commands, and converts its data. This cannot
-   * be undone: processes with the old library then get errors from counters, rate limits and queues. New
-   * clusters start finalized, and repeating the call does nothing.
+   * Switches a cluster that was upgraded from 0.2 to native commands, and converts its data. This
+   * cannot be undone: processes with the old library then get errors from counters, rate limits and
+   * queues. New clusters start with native commands, and repeating the call does nothing.
    *
    * @throws QuorateError `native-store-required` on plain etcd, or while a member runs an older release
    */

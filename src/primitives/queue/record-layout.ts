@@ -406,7 +406,7 @@ export class RecordLayout implements QueueLayout<RecordItem> {
     if (!isUnused) return;
     this.view.records.delete(this.#stateKey);
     queueNames(this.view).delete(this.name);
-    // The totals restart at 0, so wake the long polls: an old total could hide a change.
+    // The totals restart at 0, so wake long polls: comparing with an old total could miss a change.
     this.view.notify(this.#channels.finished);
   }
 

@@ -50,7 +50,7 @@ export class HitCounts {
       action,
       hits,
       windowMs: wireDuration(windowMs),
-      // An infinite limit is never exceeded.
+      // Send no penalty for an infinite limit, which is never exceeded.
       penalty:
         penalty !== undefined && Number.isFinite(penalty.points) && penalty.blockMs > 0
           ? { ...penalty, blockMs: wireDuration(penalty.blockMs) }

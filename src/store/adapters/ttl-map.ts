@@ -12,13 +12,13 @@ interface Kept<Value> {
   readonly value: Value;
   /** The expiry time by the writer's clock. Absent if the value never expires. */
   readonly endsMs?: number;
-  /** Who wrote it, where several users share the keys. Absent before release 0.4. */
+  /** The writer's id, where several adapters share the same keys. Absent before release 0.4. */
   readonly owner?: string | undefined;
 }
 
 /** An extension is skipped while this fraction of the requested TTL remains, to save a write. */
 const enoughLeft = 0.95;
-/** Concurrent requests compute slightly different expiry times from the same TTL. */
+/** Expiry times this close count as equal, because concurrent requests derive them from one TTL. */
 const jitterMs = 100;
 
 export class TtlMap<Value> {

@@ -43,8 +43,8 @@ export interface WatchReceiver {
    */
   received(events: readonly KeyEvent[], revision: number): boolean;
   /**
-   * The range has almost certainly had no further changes up to `revision`. Resume from there only
-   * if the exact revision has been compacted.
+   * A hint that the range had no further changes up to `revision`. It is not certain, so resume
+   * from there only if the last confirmed revision has been compacted.
    */
   quiet?(revision: number): void;
   /**
@@ -119,8 +119,8 @@ export interface ConsoleHost {
 
 export interface BackendCloseOptions {
   /**
-   * Another process takes over the data directory, so the member neither leaves the cluster nor
-   * marks its backup as final.
+   * Set when another process takes over the data directory, so the member neither leaves the
+   * cluster nor marks its backup as final.
    */
   readonly keepsPlace?: boolean;
 }
@@ -157,9 +157,11 @@ export interface Backend {
   /** Why the cluster cannot commit, as a suffix for error messages; empty if unknown. */
   readonly obstacle?: string;
   members(limits: AttemptLimits): Promise<readonly StoreMember[]>;
-  /** The roles, if the backend is a client of a self-managing cluster that has a leader. */
+  /**
+   * The status and member roles, if this is a client of a self-managing cluster that has a leader.
+   */
   clusterStatus?(limits: AttemptLimits): Promise<ManagedStatus | undefined>;
-  /** The active alarm of a cluster that has no native status. */
+  /** The active alarm, read through etcd's API on a cluster without native store commands. */
   alarm?(limits: AttemptLimits): Promise<'no-space' | 'corrupt' | undefined>;
   /** The fault of the member in use, if it has one. */
   fault?(limits: AttemptLimits): Promise<MemberFault | undefined>;

@@ -122,7 +122,8 @@ export class EtcdChannel {
       const { token } = await this.#call(authenticate, request, { timeoutMs: loginMsMax });
       return { token };
     } catch (error) {
-      // Credentials can be deployed before authentication is enabled.
+      // Continue without a token, so that credentials can be deployed before authentication is
+      // enabled.
       if (hasCode(error, 'auth-not-enabled')) return {};
       this.#login = undefined;
       throw withOutcome(error, false);

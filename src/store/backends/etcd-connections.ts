@@ -29,7 +29,9 @@ export interface EtcdTarget {
 
 const connectMsMax = 3_000;
 const hedgeAfterMs = 500;
-/** A member without a leader rejects the call at once, so that another can be tried. */
+/**
+ * Request metadata that makes a leaderless member reject the call at once, so another can be tried.
+ */
 const metadata = { hasleader: 'true' };
 /** Error codes that trigger failover to another member. */
 const moving: ReadonlySet<string> = new Set([

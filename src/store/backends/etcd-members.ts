@@ -16,7 +16,7 @@ export interface ProbedMember {
   readonly member: pb.Member;
   /** The member's own response, if one of the URLs led to it. */
   readonly status: pb.StatusResponse | undefined;
-  /** It responded, or a member that responded is connected to it. */
+  /** Whether the member responded, or a member that responded is connected to it. */
   readonly reachable: boolean;
   readonly leader: boolean;
   readonly voter: boolean;
@@ -40,7 +40,8 @@ export async function probeMembers(
     }
   };
   const statuses = (await Promise.all([...urls].map(probe))).flat();
-  // A partitioned member may still report the leader and the voters of an earlier term.
+  // Sort the newest first: a partitioned member may still report an earlier term's leader and
+  // voters.
   statuses.sort((a, b) => Number(b.raftTerm - a.raftTerm || b.raftIndex - a.raftIndex));
   const leaderId = statuses.find(({ leader }) => leader !== 0n)?.leader;
   const reports = statuses.flatMap(peerReportOf);

@@ -19,12 +19,12 @@ export interface WatchStreamsInit {
 /** One watch on a stream. */
 export interface StreamWatch {
   readonly request: pb.WatchRequest;
-  /** @param tick how often the stream has requested progress */
+  /** @param tick the number of progress requests that the stream has sent so far */
   received(response: pb.WatchResponse, tick: number): void;
   ended(error: QuorateError): void;
 }
 
-/** The id in the response to a progress request. */
+/** The watch id that etcd puts in its response to a progress request, meaning all watches. */
 export const allWatches = -1n;
 const watchMethod = methodOf(pb.Watch.method.watch);
 const watchesPerStreamMax = 10_000;
@@ -99,7 +99,7 @@ export class WatchStream {
     );
   }
 
-  /** New watches must not go to a member that the store has failed over from. */
+  /** Whether new watches may use this stream. They must not once the store has left its member. */
   get isAvailable(): boolean {
     const isCurrent = this.#failovers === this.#connections.failovers;
     return !this.#isClosed && isCurrent && this.#ids.size < watchesPerStreamMax;

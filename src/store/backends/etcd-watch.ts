@@ -26,7 +26,7 @@ export class EtcdWatch implements BackendWatch {
   #leave: (() => void) | undefined;
   #previous: WatchStream | undefined;
   #isClosed = false;
-  /** Progress that plain etcd has reported, with no event since. */
+  /** A progress revision from etcd that is not yet trusted, because events may still precede it. */
   #unconfirmed: { readonly revision: number; readonly tick: number } | undefined;
 
   constructor(source: WatchSource, range: WatchedRange, receiver: WatchReceiver) {
@@ -91,8 +91,9 @@ export class EtcdWatch implements BackendWatch {
   }
 
   /**
-   * Some etcd releases report requested progress ahead of unsent events. So it is only a hint, and
-   * is passed on once a later request has been answered with no event in between.
+   * Some etcd releases answer a progress request before they have sent all earlier events. So the
+   * revision is only a hint, and is passed on once a later progress request has been answered with
+   * no event in between.
    */
   #progressed({ header }: pb.WatchResponse, tick: number): void {
     const earlier = this.#unconfirmed;

@@ -24,7 +24,9 @@ export class LiveRegistry extends Registry {
     this.#read = read;
   }
 
-  /** Calls `listener` with the metrics of any registry, and with those that a live one gains later. */
+  /**
+   * Calls `listener` with a registry's metrics now and, for a `LiveRegistry`, with any added later.
+   */
   static follow(registry: Registry | undefined, listener: Listener): () => void {
     if (registry !== undefined) listener(registry.getMetricsAsArray() as unknown as Metric[]);
     if (!(registry instanceof LiveRegistry)) return () => {};

@@ -46,7 +46,8 @@ export class MemoryBackend implements Backend {
   }
 
   /**
-   * How long `close()` waits. 0 when disconnected, because the virtual clock would never time out.
+   * How long `close()` waits. 0 when disconnected, because no timeout fires on a stopped virtual
+   * clock.
    */
   get farewellMs(): number {
     return this.#connected ? 1_000 : 0;

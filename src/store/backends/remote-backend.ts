@@ -61,7 +61,10 @@ export class RemoteBackend implements Backend {
   readonly clock: Clock;
   readonly random: Random;
   readonly logger: Logger;
-  /** Short, because the client ends an attempt after two seconds. */
+  /**
+   * How long a long poll may wait. It is short because the client ends an attempt after two
+   * seconds.
+   */
   readonly pollMs = 1_000;
   readonly #client: Client;
   readonly #closed = new CancelController();

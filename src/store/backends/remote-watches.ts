@@ -30,8 +30,8 @@ interface Changes {
   readonly revision: number;
   readonly clusterId: bigint;
   /**
-   * Identifies the member's history: a new value means that it may have been restored. Undefined if
-   * that cannot be ruled out.
+   * An id that changes whenever the member may have restarted, and so may have been restored.
+   * Undefined if a restart cannot be ruled out.
    */
   readonly source: string | undefined;
   readonly isBehind: boolean;

@@ -1,4 +1,7 @@
-/** Serves the watches of remote stores. Each waits for its next changes, alone or in a session. */
+/**
+ * Serves the watches of remote stores. Each watch long-polls for its next changes, in its own
+ * request or multiplexed with others in a session.
+ */
 import { create, toBinary } from '@bufbuild/protobuf';
 import { QuorateError } from '../../base/errors.ts';
 import { eventOf, headerOf } from '../../etcd/convert/responses.ts';
@@ -66,7 +69,7 @@ export class WatchSource implements WaitSource {
     };
   }
 
-  /** Visits every watch, so only some responses include the position. */
+  /** The revision that all watches have reached. It scans them all, so most responses omit it. */
   position(): WatchPosition | undefined {
     const nowMs = this.#clock.monotonicMs();
     if (nowMs - this.#positionMs < quietMsMax / 2) return undefined;

@@ -1,5 +1,6 @@
 /**
- * Connects a removed member's store to the remaining members, so that it can release what it holds.
+ * Lets a store whose member was removed reach the remaining members, to release its locks and
+ * items.
  */
 import { Client } from '../../client/client.ts';
 import type { ClientPorts } from '../../client/connection.ts';

@@ -1,7 +1,8 @@
 /**
  * A backend that forwards to another one, which its owner can replace at any time. All of them must
- * have the same history, but their cluster ids may differ. Whatever a switch interrupts fails with
- * `connection-lost`, which the store retries. The owner closes the backends and listens to their ends.
+ * have the same history, but their cluster ids may differ. A call that a switch interrupts fails
+ * with `connection-lost`, which the store retries. The owner closes the backends and watches for
+ * their shutdown.
  */
 import { CancelController, whenFired } from '../../base/cancel-signal.ts';
 import { type ErrorCode, QuorateError } from '../../base/errors.ts';
@@ -41,14 +42,16 @@ const endings: ReadonlySet<ErrorCode> = new Set<ErrorCode>([
   'wrong-cluster',
 ]);
 
-/** Lets the last requests of a closing store outlast a switch. */
+/**
+ * How long a closing store waits for its last requests: long enough to outlast a backend switch.
+ */
 export const switchingFarewellMs = 3_000;
 
 export class SwitchingBackend implements Backend {
   readonly clock: Clock;
   readonly random: Random;
   readonly logger: Logger;
-  /** Short enough for every backend, because a switch may redirect a poll to a different one. */
+  /** A long-poll duration that suits every backend, because a switch may redirect the poll. */
   readonly pollMs = 1_000;
   /** Has the metrics of the current backend. The owner may register its own. */
   readonly metricsRegistry = new LiveRegistry(() => snapshotOf(this.#current?.metricsRegistry));
@@ -58,7 +61,7 @@ export class SwitchingBackend implements Backend {
   /** Fires when `#current` changes, or when no further backend will follow. */
   #switched = new CancelController();
   #obstacle = '';
-  /** Why no other backend will follow. */
+  /** The error that ended this backend. Once it is set, no further backend will be switched in. */
   #over: QuorateError | undefined;
   #closing: Promise<void> | undefined;
 
@@ -285,7 +288,8 @@ export class SwitchingBackend implements Backend {
         reject(error);
         signal.fire(error);
       });
-      // The backend answers a cancelled call itself, because it knows whether it may have been applied.
+      // Only forward the abort. The backend rejects the call itself, because it knows whether the
+      // call may have been applied.
       const unlisten = whenFired([limits.signal], (reason) => signal.fire(reason));
       const attempt = async (): Promise<void> => {
         try {

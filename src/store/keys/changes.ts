@@ -13,7 +13,7 @@ import { SeenHistory } from './seen-history.ts';
 
 /** Changes buffered for a slow reader. The rest stay in the cluster's history. */
 const bufferedMax = 1_000;
-/** Ends one watch, so that the next begins by checking for a restore. */
+/** The abort reason that ends a watch so that its replacement first checks for a restore. */
 const verifyFirst = Symbol('verify first');
 
 /** A range of keys, as in requests. */
@@ -24,7 +24,9 @@ export interface ByteRange {
 
 interface ChangesOptions extends Pick<Limits, 'signal'> {
   readonly after?: number | undefined;
-  /** `after` comes from the application, so the store may not have reached it yet. */
+  /**
+   * Whether `after` came from the application, and so may be a revision the store has not reached.
+   */
   readonly mayBeAhead?: boolean;
 }
 
@@ -68,7 +70,8 @@ export function changesOf(
   };
   const watchOnce = async (): Promise<void> => {
     if (delivered === undefined) {
-      // A member that has just restarted is behind, so "now" takes a linearizable read.
+      // Get the current revision with a linearizable read, because a just-restarted member is
+      // behind.
       const request = rangeRequest(range.key, { countOnly: true });
       delivered = (await client.range(request, { signal: stopped })).revision;
       history.reached(delivered);
@@ -103,7 +106,7 @@ export function changesOf(
   }
   deadline.signal.addEventListener('abort', end);
   if (delivered === undefined) client.hold(new Promise((resolve) => (started = resolve)));
-  // A watch that never started reports a wrong configuration instead of waiting for it to change.
+  // Before the watch has started, fail on any non-transient error, such as a wrong configuration.
   const isFinal = (error: unknown): boolean =>
     hasCode(error, 'compacted') ||
     isRejection(error) ||

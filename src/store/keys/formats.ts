@@ -61,7 +61,7 @@ export function json<Value = Json>(options: {
  * ```
  */
 export function json<Value = Json>(): Format<Value>;
-/** The option only affects types. */
+/** The `strict` option only affects types, so the implementation ignores it. */
 export function json(): Format<unknown> {
   return { encode: jsonBytes, decode: parseJson };
 }

@@ -113,7 +113,7 @@ const watchOptionNames: NamesOf<WatchOptions> = {
 
 const lifetimeBounds = { min: 1, max: durationMsMax };
 const listedAtOnce = 500;
-/** A larger deletion would block other requests for too long. */
+/** The most keys deleted in one batch. More would block other requests for too long. */
 const deletedAtOnce = 1_000;
 
 /** A set of keys that share a prefix and a value format. */
@@ -209,7 +209,8 @@ export class Keyspace<Value, Given = Value> {
       for (let { key, rangeEnd } of this.#ranges.writtenParts(options)) {
         const pager = new Pager(deletedAtOnce);
         for (let more = true; more; ) {
-          // Long keys take several pages to list, but the batch stays atomic.
+          // Find the end of the batch. Long keys may take several pages, but are deleted in one
+          // request.
           let end = key;
           let count = 0;
           while (more && count < deletedAtOnce) {

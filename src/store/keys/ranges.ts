@@ -26,7 +26,7 @@ export const keyRangeNames: NamesOf<KeyRange> = { key: true, prefix: true, from:
 /** The location of a keyspace. */
 export interface Place {
   readonly prefix: Uint8Array;
-  /** Whether it may contain the store's internal keys. */
+  /** Whether the keyspace may contain the store's internal keys. */
   readonly own: boolean;
 }
 

@@ -44,7 +44,7 @@ export class SeenHistory {
   /** @throws QuorateError `compacted` if the cluster no longer has the history that was seen */
   async verify(signal: CancelSignal): Promise<void> {
     if (this.#revision === 0 && !this.#isOtherCluster) return;
-    // One attempt, because the watch retries and reports an outage itself.
+    // Make only one attempt, because the watch itself retries and reports an outage.
     const request = rangeRequest(this.#key, { countOnly: true });
     const { backend, timeoutMs } = this.#client;
     const { revision } = await backend.range(request, { signal, timeoutMs });

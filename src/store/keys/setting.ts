@@ -97,7 +97,10 @@ export class Setting<Value, Given = Value> {
     this.#listeners.clear();
   }
 
-  /** Only warns, because a schema that transforms its input may reject its own output. */
+  /**
+   * Validates `initial`, but only warns: a schema that transforms its input may reject its own
+   * output.
+   */
   async #checkInitial(): Promise<void> {
     const initial: unknown = this.#initial;
     if (initial === undefined || initial === null) return;

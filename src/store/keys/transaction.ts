@@ -64,7 +64,7 @@ class Attempt {
   }
 }
 
-/** What must still hold at commit. */
+/** The commit conditions: every key and counter that the transaction read must be unchanged. */
 function conditionsOf(reads: Attempt['reads']) {
   const unchanged: { key: ByteString; revision: number }[] = [];
   const counters: { key: ByteString; value: number }[] = [];
@@ -78,7 +78,10 @@ function conditionsOf(reads: Attempt['reads']) {
   return { unchanged, counters };
 }
 
-/** Slow callbacks that keep conflicting would otherwise run thousands of times within the default timeout. */
+/**
+ * The most runs of a slow callback that keeps conflicting. The default timeout excludes callback
+ * time, so it would allow thousands.
+ */
 const slowRunsMax = 10;
 
 /**

@@ -99,7 +99,7 @@ const envelopeBytes = 2_048;
 export class WriteBuffer {
   readonly #core: Core;
   readonly #spareOperations: number;
-  /** Undefined stands for a deletion. */
+  /** The buffered value of each key; undefined for a deletion. */
   readonly #keys = new Map<ByteString, Encoding | undefined>();
   readonly #pushes: PreparedPush[] = [];
   readonly #ttls = new Map<ByteString, number>();
@@ -107,7 +107,7 @@ export class WriteBuffer {
   readonly #events: ItemEvent[] = [];
   #bytes = envelopeBytes;
 
-  /** @param ownOperations what the store itself writes in the same etcd transaction */
+  /** @param ownOperations how many operations the store itself adds to the same etcd transaction */
   constructor(core: Core, ownOperations = 1) {
     this.#core = core;
     this.#spareOperations = 1 - ownOperations;
@@ -122,7 +122,7 @@ export class WriteBuffer {
     return this.#keys.has(key) ? { value: this.#keys.get(key) } : undefined;
   }
 
-  /** Writes of text to any key of the store. */
+  /** A `Writes` object for text values, whose keys have no keyspace prefix. */
   root(): Writes<string> {
     return this.view(rootPart);
   }

@@ -10,7 +10,10 @@ import type { HeldLock } from './lock.ts';
 export interface Completion {
   /** The store's own records. The first is guarded by `revision` and expires after `keepMs`. */
   readonly puts: readonly (readonly [key: string, value: Uint8Array])[];
-  /** The first key's current revision, or 0. It keeps a retry from committing the writes twice. */
+  /**
+   * The first key's current revision, or 0. The write requires it, which keeps a retry from
+   * committing the writes twice.
+   */
   readonly revision: number;
   readonly keepMs?: number | undefined;
   readonly writes?: EncodedWrites | undefined;

@@ -1,4 +1,4 @@
-/** The keys of a lock and their tokens, oldest first. A change costs the same however many hold it. */
+/** The keys of a lock and their tokens, oldest first. A change takes constant time. */
 import type { ByteString } from '../../primitives/byte-string.ts';
 
 export class ContenderQueue {

@@ -12,7 +12,10 @@ import { hasCode } from '../runtime/failures.ts';
 import type { RetryingClient } from '../runtime/retrying-client.ts';
 import { ContenderQueue } from './contender-queue.ts';
 
-/** `gone`: the contender's key was deleted, or a signal fired. */
+/**
+ * How a wait for a lock ended. `taken`: others still hold it. `gone`: the waiter's key was deleted,
+ * or a signal fired.
+ */
 export type Turn = 'granted' | 'taken' | 'gone';
 
 export interface Contender {
@@ -23,7 +26,7 @@ export interface Contender {
 }
 
 interface Waiter extends Contender {
-  /** Its `waitMs` has passed. */
+  /** Whether the waiter's `waitMs` has passed. */
   expired: boolean;
   settle(turn: Turn | Promise<never>): void;
 }
@@ -109,7 +112,7 @@ class LockWatch {
     this.decide([waiter.key]);
   }
 
-  /** Returns whether that was the last waiter, which stops the watch. */
+  /** Removes a waiter. Returns whether it was the last one, which stops the watch. */
   remove({ key }: Waiter): boolean {
     this.#waiters.delete(key);
     if (this.#waiters.size === 0) this.#stopped.fire(undefined);
@@ -122,14 +125,14 @@ class LockWatch {
     this.decide([]);
   }
 
-  /** Grants the lock to the oldest contenders, and settles those of `keys` that cannot get it. */
+  /** Grants the lock to the oldest contenders, and ends the waits in `keys` that cannot get it. */
   decide(keys: Iterable<ByteString>): void {
     const contenders = this.#contenders;
     const admitted = contenders.admit(this.#permitsMax);
     const agree = this.#permitsMin === this.#permitsMax;
     if (agree) for (const key of admitted) this.#grant(key, 0);
     else {
-      // With different numbers of permits, each waiter's position matters.
+      // The waiters passed different `permits`, so compare each one's position with its own number.
       let position = 0;
       for (const key of contenders.admitted()) this.#grant(key, position++);
     }
@@ -180,7 +183,10 @@ class LockWatch {
     if (!this.#stopped.aborted && ended.reason !== readAgain) throw ended.reason;
   }
 
-  /** Decides only after all events: a revoked lease deletes a holder and its waiters together. */
+  /**
+   * Applies all events before granting the lock: a revoked lease deletes a holder and waiters
+   * together.
+   */
   #apply(events: readonly KeyEvent[]): true {
     const keys = events.map(({ type, kv }) => {
       const key = latin1(kv.key);

@@ -38,7 +38,7 @@ const onceOptionNames: NamesOf<OnceOptions> = { ...lockOptionNames, keepMs: true
 /** The stored record, whose layout must stay compatible. */
 interface Done {
   readonly value?: unknown;
-  /** The result was too large, or not JSON. */
+  /** Set if the result was not stored, because it was too large or not JSON. */
   readonly lost?: true;
   readonly by: string;
   readonly at: string;
@@ -62,7 +62,7 @@ export function once<Result>(
     const { signal, waitMs, keepMs } = options;
     const key = namedKey('once', name);
     checkNumber('keepMs', keepMs, { max: durationMsMax });
-    // A run whose completion was sent may have committed its writes.
+    // Set once a completion was sent, because the run's writes may then have committed.
     let maybeApplied = false;
     try {
       for (let runs = 0; ; runs++) {

@@ -14,7 +14,7 @@ const roundTripMsMax = 500;
 export class ContentionBackoff {
   readonly #client: RetryingClient;
   readonly #prefix: string;
-  /** How long the last attempt took if it lost; otherwise 0. */
+  /** How long the last attempt took if it lost to another writer; otherwise 0. */
   #roundTripMs = 0;
   #lease = 0n;
   #freeAtMs = 0;
@@ -24,7 +24,10 @@ export class ContentionBackoff {
     this.#prefix = `${ownPrefix}turn/${key.slice(ownPrefix.length)}/`;
   }
 
-  /** Deletes and returns other processes' yield requests. Part of every write's success branch. */
+  /**
+   * The operation that deletes and returns other processes' requests to pause. Every write has it
+   * in its success branch.
+   */
   get takeRequests(): DeleteRangeRequest {
     return deleteRequest(this.#prefix, { prefix: true, prevKv: true });
   }

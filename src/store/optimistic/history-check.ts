@@ -1,10 +1,15 @@
-/** Warns if etcd is never compacted: there every rate limit and queue operation adds history. */
+/**
+ * Warns if etcd is never compacted, because every rate-limit and queue operation adds history
+ * there.
+ */
 import { rangeRequest } from '../../mvcc/make-request.ts';
 import { ownPrefix } from '../key-layout.ts';
 import { hasCode } from '../runtime/failures.ts';
 import type { RetryingClient } from '../runtime/retrying-client.ts';
 
-/** About 1 % of what fits into etcd's default quota. */
+/**
+ * The revision of the first check: about 1 % of the history that fits into etcd's default quota.
+ */
 const firstCheckRevision = 50_000;
 
 export class HistoryCheck {
@@ -18,7 +23,8 @@ export class HistoryCheck {
   /** Checks each time the revision has doubled. */
   observe(revision: number): void {
     const { logger, metricsRegistry } = this.#client.backend;
-    // Only an embedded member has metrics, and it always compacts.
+    // Skip an embedded member (the only backend with a metrics registry), because it always
+    // compacts.
     if (revision < this.#nextRevision || metricsRegistry !== undefined) return;
     this.#nextRevision = 2 * revision;
     this.#client.range(rangeRequest(`${ownPrefix}receipt/`, { revision: 1 })).then(

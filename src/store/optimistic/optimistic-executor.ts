@@ -27,13 +27,13 @@ export interface OptimisticInit {
   readonly pending: PendingCalls;
   readonly cluster: ClusterMode;
   readonly sessions: SessionKeeper;
-  /** Takes back calls because the cluster has become native. */
+  /** Hands calls back to be sent as native commands, because the cluster has switched to them. */
   reroute(calls: readonly StoreCall[]): void;
 }
 
 interface Lane extends LaneSpec {
   queue: StoreCall[];
-  /** Calls that settled while they were queued. */
+  /** How many of the queued calls have already timed out or been aborted. */
   abandoned: number;
   running: boolean;
   hint?: Hint | undefined;
@@ -263,7 +263,10 @@ export class OptimisticExecutor {
   }
 }
 
-/** An operation that lacks a key throws {@link missing}, and lists its reads in `view.wanted`. */
+/**
+ * Runs an operation. If it needs an unfetched key, it throws {@link missing} and lists its reads in
+ * `view.wanted`.
+ */
 function runRule({ rule, args, blobs }: StoreCall, view: SnapshotView): Outcome {
   view.attached = [];
   try {

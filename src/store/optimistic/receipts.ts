@@ -16,7 +16,7 @@ export interface Receipt {
   version: number;
 }
 
-/** The receipt's value for a write that was withdrawn. */
+/** The value written to a deduplication key to stop a pending write from applying late. */
 export const withdrawn = 'withdrawn';
 
 /** The receipts of one session. */
@@ -35,8 +35,8 @@ export class Receipts {
   }
 
   /**
-   * Call it only if the write's outcome is known. Otherwise the next write could be mistaken for
-   * it.
+   * Frees a key for reuse. Call it only if its write's outcome is known, or the next write could be
+   * mistaken for that one.
    */
   release(receipt: Receipt): void {
     this.#free.push(receipt);

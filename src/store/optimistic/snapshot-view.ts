@@ -14,7 +14,7 @@ export const missing: unique symbol = Symbol('not fetched');
 
 /** Cached reads at one revision, keyed by request id. */
 export class Snapshot {
-  /** 0 until something has been fetched. */
+  /** The revision of all cached reads; 0 until something has been fetched. */
   revision = 0;
   readonly reads = new Map<string, Pick<RangeResponse, 'kvs' | 'count'>>();
 }
@@ -62,7 +62,7 @@ export class SnapshotView implements OptimisticView {
     return true;
   }
 
-  // etcd checks these three when the transaction commits.
+  // These three checks do nothing here, because etcd makes them when the transaction commits.
   authorize(): void {}
   requireLease(): void {}
   requireSpace(): void {}

@@ -22,7 +22,10 @@ export interface Draft {
 export interface Written {
   readonly succeeded: boolean;
   readonly revision: number;
-  /** The keys that each operation of the branch read or deleted. Empty if the response was lost. */
+  /**
+   * The keys that each operation of the executed branch read or deleted. Empty if the response was
+   * lost.
+   */
   readonly found: readonly (readonly KeyValue[])[];
 }
 

@@ -72,7 +72,7 @@ function detailsOf(error: unknown, path: Set<unknown>, budget: Budget): Stored {
 
 function innerOf(value: unknown, path: Set<unknown>, budget: Budget): unknown {
   if (value === undefined || path.has(value) || budget.left-- <= 0) return undefined;
-  // Errors of other realms fail `instanceof`.
+  // Detect errors by their `stack`, because those of other realms fail `instanceof`.
   const json = typeof fieldOf(value, 'stack') === 'string' ? undefined : jsonOf(value);
   if (json !== undefined && json.length <= budget.lengthMax) return JSON.parse(json);
   const message = clipText(describeError(value).error, budget.lengthMax);
@@ -84,7 +84,7 @@ function jsonOf(value: unknown): string | undefined {
   try {
     return stringifyJson(value);
   } catch {
-    // The caller describes it as an error instead.
+    // The value is not JSON, so the caller stores it as an error's name and message instead.
     return undefined;
   }
 }

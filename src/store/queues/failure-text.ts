@@ -60,7 +60,7 @@ export function fieldOf(error: unknown, name: string): unknown {
   try {
     return has(error, name) ? Reflect.get(error, name) : undefined;
   } catch {
-    // The failure must be recorded whatever a getter does.
+    // A getter threw. Use a placeholder, because the failure must still be recorded.
     return `(reading ${name} threw)`;
   }
 }

@@ -104,7 +104,7 @@ function hookWorker<Value>(
   const handle = async (notice: unknown, run: ItemRun): Promise<void> => {
     const { value, body } = decodeRecord(notice as Uint8Array);
     const described = { ...(value as Described), blob: body && 0 };
-    // The claim's response has just set the cluster's time.
+    // The cached cluster time is fresh, because the response to the claim has just updated it.
     const reply = { blobs: body ? [body] : [], nowMs: core.executor.cluster.nowMs };
     const item = await itemInfo(context, described, reply);
     await hook.run(item, { attempt: run.attempt, signal: run.signal, writes: run.writes });

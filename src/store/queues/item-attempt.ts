@@ -46,9 +46,9 @@ export type ItemHandler<Value> = (value: Value, run: ItemRun) => unknown;
 export interface AttemptOwner {
   readonly context: QueueContext;
   readonly handler: ItemHandler<unknown>;
-  /** It starts no more handlers. */
+  /** Whether the worker has stopped starting handlers. */
   readonly quitting: boolean;
-  /** It has aborted its handlers. */
+  /** Whether the worker has aborted its running handlers. */
   readonly stopping: boolean;
   readonly abandonAfterMs: number;
   /** The handler has settled, is suspended or was abandoned. */
@@ -68,7 +68,10 @@ export class ItemAttempt implements StepHost {
   readonly session: Session;
   readonly scopesBefore = lockScopes.latest;
   aborted = false;
-  /** The queue's count of cancellations when this claim was last known to be valid. */
+  /**
+   * The queue's total of cancelled items when this claim was last checked. A change prompts a
+   * recheck.
+   */
   cancellations = 0;
   readonly #owner: AttemptOwner;
   readonly #details: GrantDetails;
@@ -106,7 +109,7 @@ export class ItemAttempt implements StepHost {
     return attemptsMax === undefined ? policy : { ...policy, attempts: attemptsMax };
   }
 
-  /** Whether the outcome is still open. */
+  /** Whether no outcome (completion, failure or release) has been chosen for this attempt yet. */
   get undecided(): boolean {
     return this.#report === undefined;
   }
@@ -172,7 +175,10 @@ export class ItemAttempt implements StepHost {
     this.abort(reason);
   }
 
-  /** Returns the item at the end of the grace period, while its handler may still run. */
+  /**
+   * Releases the item to the queue when the shutdown grace period ends, though its handler may
+   * still run.
+   */
   handBack(): Promise<void> {
     return this.#decide(() => this.#release(0));
   }

@@ -27,10 +27,10 @@ export interface FailedItem<Value> extends ErrorDetails {
 export interface StepInfo {
   readonly name: string;
   readonly kind: 'step' | 'sleep' | 'wait';
-  /** The instance that ran the step. */
+  /** The name of the application instance that ran the step. */
   readonly by: string | undefined;
   readonly startedAt: Date;
-  /** Undefined while it sleeps or waits. */
+  /** When the step ended. Undefined while it sleeps or waits. */
   readonly endedAt: Date | undefined;
   /** When the sleep ends or the wait times out. */
   readonly wakeAt: Date | undefined;
@@ -39,7 +39,7 @@ export interface StepInfo {
   readonly error?: string;
   /** With `error`: how many attempts have failed. */
   readonly attempts?: number;
-  /** When its next attempt is due. */
+  /** When the step's next attempt is due. */
   readonly retryAt?: Date;
   /** The item that `run.invoke()` waits for. */
   readonly child?: { readonly queue: string; readonly id: string };
@@ -54,7 +54,7 @@ export interface ItemInfo<Value> extends ErrorDetails {
   readonly attempts: number;
   readonly priority: number;
   readonly group: string | undefined;
-  /** The instance that ran the latest attempt. */
+  /** The name of the application instance that ran the latest attempt. */
   readonly by: string | undefined;
   readonly progress: Json | undefined;
   readonly result: Json | undefined;
@@ -64,7 +64,7 @@ export interface ItemInfo<Value> extends ErrorDetails {
   /** The step whose error failed the item. */
   readonly failedStep?: string;
   readonly steps: readonly StepInfo[];
-  /** Undefined on plain etcd. */
+  /** When the item was pushed. Undefined on plain etcd. */
   readonly pushedAt: Date | undefined;
   readonly startedAt: Date | undefined;
   readonly finishedAt: Date | undefined;

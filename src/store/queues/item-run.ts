@@ -9,7 +9,10 @@ export type { Jsonified } from '../keys/jsonified.ts';
 export interface StepRun {
   /** The same on every attempt of this step. Use it as an idempotency key. */
   readonly id: string;
-  /** Fires with the run's signal, when the step times out, and when the handler returns before it. */
+  /**
+   * Fires with the run's signal, when the step times out, and if the handler returns before the
+   * step ends.
+   */
   readonly signal: AbortSignal;
   /** Committed together with the step's result. */
   readonly writes: Writes<string>;
@@ -45,7 +48,9 @@ export interface ItemRun extends Run {
   ): Promise<Jsonified<Event> | undefined>;
 }
 
-/** Shared by all copies of the package, as in a monorepo or a bundle. */
+/**
+ * Marks a `PermanentError`. A global symbol works across copies of the package, as in a monorepo.
+ */
 const permanent = Symbol.for('quorate.PermanentError');
 
 /** Throw this from a queue handler to dead-letter the item without using its remaining attempts. */

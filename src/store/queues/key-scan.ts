@@ -44,8 +44,8 @@ export class KeyScan {
   }
 
   /**
-   * Resolves when the queue has changed since the claim, an item is due, or the store has switched
-   * to native commands.
+   * Resolves when the queue has changed since the last claim, an item is due, or the store has
+   * switched to native commands.
    */
   async whenReady({ value, revision }: Reply<Claimed>): Promise<void> {
     // Claim again at once. A claim that wrote has a later revision than its scan, so a watch from

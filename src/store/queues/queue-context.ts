@@ -10,7 +10,7 @@ export interface QueueContext<Value = unknown> extends QueueConfig {
   readonly name: string;
   readonly isWorkflow: boolean;
   readonly stepTimeoutMs?: number | undefined;
-  /** The name as commands carry it. */
+  /** The queue's name, escaped and encoded as it appears in commands. */
   readonly queue: ByteString;
   readonly format: Format<Value, never>;
 }

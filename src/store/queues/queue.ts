@@ -215,8 +215,8 @@ export class Queue<Value, Given = Value> {
         };
         await core.client.supervise(task, () =>
           Promise.all([
-            // Register hooks first, because a new retention setting may remove the items that they
-            // need.
+            // Register hooks first, because a new retention setting may remove items before their
+            // hooks have run.
             ...hooks.map((hook) => subscribe(this.#context, hook, { signal: quit })),
             this.#settings.store({ signal: quit }),
           ]),
@@ -282,7 +282,8 @@ export class Queue<Value, Given = Value> {
         reverse: Boolean(options.reverse),
       };
       const reply: Reply<Page> = await core.executor.run(listItems, args, options);
-      // All dates of a page are computed now, before a slow consumer lets the clock move on.
+      // Convert the whole page now: its dates depend on the clock, which moves on under a slow
+      // consumer.
       yield* await Promise.all(
         reply.value.items.map((item) => itemInfo(this.#context, item, reply)),
       );

@@ -14,17 +14,17 @@ import type { StepRef } from '../../primitives/queue/journal.ts';
 /** A round: consecutive calls that began before any of them, or any other call, returned. */
 interface Round {
   readonly calls: Contender[];
-  /** The calls that have returned, in that order. */
+  /** The round's calls that have returned, in the order in which they did. */
   readonly ended: Contender[];
 }
 
 interface Race {
   size: number;
   winner?: Contender;
-  /** The `reject` callback passed to its first contender's `then`. */
+  /** The `reject` callback that the race passed to its first contender's `then`. */
   readonly reject: unknown;
   /**
-   * All contenders got the same `reject`, so a failure ends it: true of `Promise.race`, not of
+   * Whether a failure ends the race, shown by one shared `reject`: true of `Promise.race`, not
    * `any`.
    */
   endsOnFailure?: boolean;
@@ -34,15 +34,17 @@ export interface Contender {
   readonly ref: StepRef;
   readonly tracker: RaceTracker;
   readonly round: Round;
-  /** The call whose `await` had just resumed when this one began. No race lies between the two. */
+  /**
+   * The call that the handler awaited directly before it began this one, with no race in between.
+   */
   readonly follows: Contender | undefined;
   race?: Race | undefined;
-  /** The `reject` that it shares with the other members of a `Promise.all`. */
+  /** The `reject` callback that this call shares with the other members of a `Promise.all`. */
   group?: unknown;
   /** The tracker's `returned` count when this call was last awaited, and when it returned. */
   awaitedAt?: number;
   returnedAt?: number;
-  /** It has a `then` callback. */
+  /** Whether `then` was called with a callback on this call's promise. */
   hasCallback?: boolean;
   /** A `then` callback used its value, other than by wrapping it in an object or array. */
   hasReader?: boolean;
@@ -192,9 +194,9 @@ export class RaceTracker {
   }
 
   /**
-   * The earlier waits whose place this one takes. Call it once per wait, after the rest of its round has
-   * begun.
-   * @param repeatsEvents a loser whose event a `then` callback has seen may still pass it on
+   * Returns the earlier waits that this one replaces. Call it once per wait, after the calls that
+   * start with it have begun. With `repeatsEvents`, a wait that lost a race may hand its event to
+   * this one even if a `then` callback has seen it.
    */
   supersededBy(wait: Contender, repeatsEvents: boolean): Contender[] {
     const superseded: Contender[] = [];
@@ -221,7 +223,7 @@ function supersedes(wait: Contender, earlier: Contender, repeatsEvents: boolean)
     (call) => call !== wait && isAlike(call.ref, winner.ref, true),
   );
   if (earlier.returnedAt === undefined) return isRace || isNextRound;
-  // The earlier wait received its event after losing, before the loop began this wait.
+  // The earlier wait lost a race, but still received its event before the loop began this wait.
   if (!earlier.hasCallback) return isRace;
   return isRace && isNextRound && (repeatsEvents || !earlier.hasReader);
 }

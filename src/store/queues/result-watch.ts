@@ -138,7 +138,7 @@ class ResultWatch {
     });
   }
 
-  /** Returns whether that was the last waiter, which stops the watch. */
+  /** Removes a waiter. Returns whether it was the last one, which stops the watch. */
   remove(waiter: Waiter): boolean {
     this.#waiters.delete(waiter);
     this.#returns.add(waiter.ticket ?? 0);
@@ -172,7 +172,8 @@ class ResultWatch {
       if (known < 0) continue;
       const restMs = Math.min(restFactor * (core.clock.monotonicMs() - startedMs), restMsMax);
       const left = waiters.filter(({ isAnswered }) => !isAnswered).length;
-      // Rest only after a round that settled few waiters. A productive one is worth its cost.
+      // Pause only after a pass in which few waiters got a result. A productive pass is worth its
+      // cost.
       if (left > idsPerQuery && left > 0.9 * waiters.length && restMs > 0)
         await core.client.rest(restMs, this.#stopped);
       await core.executor.poll(whenFinished, { queue, known }, this.#stopped);

@@ -29,15 +29,18 @@ export interface StepHost {
   readonly id: string;
   readonly claim: ClaimRef;
   readonly signal: AbortSignal;
-  /** Whether the signal has fired, without creating it. */
+  /** Whether the run's signal has fired. Reading this does not create the lazy AbortSignal. */
   readonly aborted: boolean;
-  /** Lock scopes up to this number were opened before the handler started. */
+  /**
+   * The number of the last lock scope opened before the handler started. Later ones are the
+   * handler's.
+   */
   readonly scopesBefore: number;
-  /** The store has restarted the visibility timeout. */
+  /** Called when the store has restarted the item's visibility timeout. */
   renewed(): void;
   /** A step with its own timeout is starting, so the claim must not time out first. */
   keepClaim(): void;
-  /** The claim turned out to be gone. */
+  /** Called when the worker learns that it no longer holds the item. */
   lose(cancelled: boolean): void;
   /**
    * The handler can do nothing more in this attempt. An empty `pending` means that it was
@@ -67,9 +70,9 @@ export interface StepCall {
   resolve(result: unknown): void;
   reject(error: unknown): void;
   cancelWake?: Cancel;
-  /** Only for a wait: the occurrences that it supersedes. */
+  /** Only for a wait: the `occurrence` numbers of the earlier waits that it replaces. */
   supersedes?: readonly number[];
-  /** An event or a child can end it at any time. */
+  /** Whether an event or a child item can end this call at any time. */
   listens?: boolean;
   isSuperseded?: boolean;
 }
@@ -114,12 +117,14 @@ export class StepCalls {
     return this.#running.size > 0;
   }
 
-  /** The run's signal has fired. */
+  /** Called when the run's signal has fired. */
   interrupt(): void {
     for (const signal of this.#signals) signal.abort(() => this.#host.signal.reason);
   }
 
-  /** The handler has returned, so nothing that still runs can matter. */
+  /**
+   * Aborts all running steps, because the handler has returned and their results no longer matter.
+   */
   abandon(): void {
     this.#isOver = true;
     for (const { stop } of this.#running)
@@ -143,7 +148,7 @@ export class StepCalls {
     for (const { renew } of this.#running) renew?.();
   }
 
-  /** Returns the step if it must keep waiting. A replay then needs no command for it. */
+  /** Returns a recorded step if it is still waiting, so that replaying it needs no command. */
   stillPending(step: Step | undefined): Answer | undefined {
     if (step === undefined || step.endedMs !== undefined) return undefined;
     const dueMs = step.wakeMs ?? step.retryAtMs;

@@ -46,13 +46,11 @@ export class StepRunner {
   /** The open calls that are parked: waiting for a timer, event or child, or interrupted. */
   readonly #parked = new Set<StepCall>();
   readonly #returning: { readonly step: Step; readonly call: StepCall }[] = [];
-  /** What steps have thrown, with their names. */
+  /** The values that steps have thrown, each with the name of its step. */
   readonly #thrown = new Map<unknown, string>();
   readonly #finished = new CancelController();
   #count = 0;
-  /**
-   * Calls that are in progress: they have not returned, and are not parked (waiting for the store).
-   */
+  /** The number of calls in progress: not returned, and not waiting for a timer, event or child. */
   #active = 0;
   #lastOrder = 0;
   /** All ended steps with an `order` up to this one have been read from the journal. */
@@ -63,7 +61,7 @@ export class StepRunner {
   #overlapped = false;
   #lingerMs = 0;
   #cancelTimer: Cancel | undefined;
-  /** After a suspension: since when the handler has been idle. */
+  /** When the handler became idle. Set once the item has been suspended. */
   #idleSinceMs: number | undefined;
   #listening = false;
   #interrupted = false;
@@ -173,7 +171,7 @@ export class StepRunner {
     });
   }
 
-  /** The run's signal has fired. */
+  /** Called when the run's signal has fired. */
   interrupt(): void {
     this.calls.interrupt();
     this.#interrupted ||= this.#lingerMs > 0;
@@ -226,7 +224,7 @@ export class StepRunner {
       this.#open.set(contender, call);
       this.#advance(call);
     });
-    // A recorded failure can come before the handler awaits the step, and must not end the process.
+    // A replayed failure can reject before the handler awaits it. Avoid an unhandled rejection.
     if (host.context.isWorkflow || this.#recorded.get(keyOf(ref))?.failure) promise.catch(() => {});
     return track(promise, contender);
   }
@@ -281,8 +279,8 @@ export class StepRunner {
     const key = keyOf(call.ref);
     const wasClosed = this.#closed;
     if (call.ref.kind !== 'step') {
-      // Yield first: which earlier waits a wait replaces depends on the calls that begin with it.
-      // Sleeps yield too, so that they keep their order relative to waits.
+      // Yield so that the other calls of this tick begin first: they decide which earlier waits
+      // this wait replaces. Sleeps yield too, so that they keep their order relative to waits.
       await undefined;
       if (call.ref.kind === 'wait') call.supersedes ??= this.#supersede(call);
       if (!this.#open.has(call.contender)) return;
@@ -321,8 +319,8 @@ export class StepRunner {
   }
 
   /**
-   * Sets a call aside until it can continue. Its timer covers the case that it becomes due while
-   * other calls keep the run from suspending.
+   * Sets a call aside until it can continue. A local timer wakes it if it becomes due while other
+   * calls keep the run from suspending.
    */
   #park(call: StepCall, dueInMs?: number): void {
     this.#parked.add(call);
@@ -381,13 +379,16 @@ export class StepRunner {
     }
   }
 
-  /** Returns calls one per turn, in the order in which they ended, so races keep their winner. */
+  /**
+   * Settles one call per event-loop turn, in recorded order, so a replayed race has the same
+   * winner.
+   */
   #deliver(call: StepCall, step: Step): void {
     if (!this.#open.delete(call.contender)) return;
     this.#unpark(call);
     this.#lastOrder = Math.max(this.#lastOrder, step.order!);
     if (this.#returning.push({ step, call }) > 1) return;
-    // A new step that ran alone has nothing to be ordered with.
+    // A new step that ran alone can return at once: there is no other call to order it with.
     if (this.#active === 1 && !this.#recorded.has(keyOf(step))) this.#returnNext();
     else this.#host.context.core.clock.endOfTurn(() => this.#returnNext());
   }
@@ -442,7 +443,9 @@ export class StepRunner {
       .map(({ ref }) => ref);
   }
 
-  /** A plain queue's step has no timeout, so one that lost a race and hangs would time out the item. */
+  /**
+   * Aborts steps that lost a race and hang. In a plain queue they would time out the whole item.
+   */
   #watchLosers(): void {
     const { isWorkflow, core, policy } = this.#host.context;
     if (isWorkflow || (this.#parked.size === 0 && !this.#closed)) return;

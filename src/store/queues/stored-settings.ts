@@ -19,7 +19,9 @@ const nothing: Sized = { rule: configureQueue, args: undefined, blobs: [] };
 export class StoredSettings {
   areStored: boolean;
   readonly #context: QueueContext;
-  /** Oldest first, each with what it counts towards `pendingBytesMax`. */
+  /**
+   * The calls that wait for the settings, oldest first, each with its size for `pendingBytesMax`.
+   */
   readonly #waiting = new Map<Dependent, number>();
   /**
    * The calls of the current burst that have no signal or timeout. They share one request to store

@@ -4,9 +4,9 @@ import type { Core } from '../runtime/core.ts';
 import { aborted, after } from '../runtime/deadline.ts';
 
 export interface WorkerSignals {
-  /** The worker claims nothing new. */
+  /** Fires when the worker must stop claiming items. */
   readonly quit: CancelController;
-  /** The signals of its handlers fire. */
+  /** Fires when the worker must abort the signals of its running handlers. */
   readonly stop: CancelController;
 }
 
@@ -36,7 +36,7 @@ export function workerSignals(
   const dispose = (): void => {
     for (const unlisten of listeners) unlisten();
     cancelTimer();
-    // Ends the polls that a drained worker still has open.
+    // Fire `stop` even after a clean drain, to end the long polls that the worker still has open.
     if (quit.aborted) stop.fire(quit.reason);
   };
   return { quit, stop, dispose };

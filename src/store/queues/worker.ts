@@ -47,7 +47,7 @@ export class Worker implements AttemptOwner {
   #handlers = 0;
   /** How strictly the running item must run alone, because it may have caused a crash. */
   #isolation: number = isolations.none;
-  /** The isolation that the queue's next item needs. */
+  /** How strictly the queue's next item must run alone, as one of `isolations`. */
   #needed: number = isolations.none;
   #featureCheckAtMs: number;
   #session: Session | undefined;
@@ -188,7 +188,7 @@ export class Worker implements AttemptOwner {
     }
   }
 
-  /** The isolation that this worker can provide now. */
+  /** The strictest of `isolations` under which this worker could run an item now. */
   #offer(): number {
     if (this.#attempts.size > 0) return isolations.none;
     return this.#needed === isolations.process && !this.context.core.quarantine.taken

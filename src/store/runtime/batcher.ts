@@ -36,7 +36,10 @@ export interface BatcherInit {
   readonly pending: PendingCalls;
   /** What the client knows about the cluster. */
   readonly cluster: ClusterMode;
-  /** Takes back calls because the cluster is not native any more. */
+  /**
+   * Hands calls back to run as etcd transactions, because the cluster no longer has native
+   * commands.
+   */
   fallBack(calls: readonly StoreCall[]): void;
 }
 
@@ -59,13 +62,16 @@ interface Received {
 type Outcome = Received | { readonly header: undefined; readonly error: unknown };
 
 /**
- * With this many pending calls, or if callers only react to responses, a store waits for each batch
- * before it sends the next. A batch costs more than the calls in it, so small ones would lower the
- * throughput.
+ * With this many pending calls, or if callers only react to responses, the store stops pipelining
+ * and waits for each batch. The overhead of a batch exceeds the cost of its calls, so many small
+ * batches would lower the throughput.
  */
 export const busyCallsMin = 12;
 const batchBytesMax = 512 * 1024;
-/** Members without `store-guards` do not bound a response, and each claim can return megabytes. */
+/**
+ * The most claims per batch without `store-guards`, where responses are unbounded and a claim can
+ * return megabytes.
+ */
 const unguardedClaimsMax = 8;
 const attemptMsMax = 7_000;
 const noBlobs: readonly Uint8Array[] = [];
@@ -82,9 +88,12 @@ export class Batcher {
   readonly #window: Batch[] = [];
   #hasFailed = false;
   #isPipeliningDue = false;
-  /** The number of pending calls at recent responses, decaying. */
+  /** A decaying measure of how many calls were pending when recent responses arrived. */
   #load = 0;
-  /** Halved while members reject batches as too large, until the call at fault is alone. */
+  /**
+   * The most calls per batch. Halved while batches are rejected as too large, until one call is
+   * left.
+   */
   #callsMax = batchCallsMax;
 
   constructor(init: BatcherInit, kind: 'commands' | 'queries') {
@@ -109,8 +118,8 @@ export class Batcher {
       if (window[0]?.attempt === undefined) {
         await new Promise<void>((resolve) => this.#atEndOfTurn(resolve));
         while (this.#writes && client.held !== undefined) await client.held;
-        // Drop batches whose callers have all stopped waiting. Once a batch with a higher sequence
-        // number has applied, they no longer can.
+        // Drop batches whose callers have all stopped waiting. They cannot apply late once a batch
+        // with a higher sequence number has applied.
         if (window.every(({ calls }) => calls.every(({ settled }) => settled))) window.length = 0;
         if (window.length === 0 && this.#needsPreparation() && !(await this.#prepare())) {
           await client.rest(client.backoffMs(Math.min(++failures, 4)));
@@ -274,8 +283,9 @@ export class Batcher {
   }
 
   /**
-   * A batch with an old `sinceMs` cannot be retried, because its receipt might have expired. An empty
-   * batch gets the current time and also logs it, so that the next leader continues from there.
+   * A batch with an old `sinceMs` cannot be retried, because the record that deduplicates it might
+   * have expired. So send an empty batch, which returns the current cluster time and also logs it
+   * for the next leader.
    */
   async #refreshTime(): Promise<void> {
     const { header } = decodeMessage<Response>(await this.#send(this.#encodeCommands('', [])));
@@ -291,7 +301,7 @@ export class Batcher {
   /** Moves the next calls from the queue into a new batch of the window. */
   #take(): Batch | undefined {
     const { cluster } = this.#init;
-    // JSON is measured in characters, which take up to three bytes.
+    // Divide by three: JSON is measured in characters, and each can take three bytes.
     const sizeMax = Math.min(batchBytesMax, cluster.requestBytesMax / 4);
     const calls: StoreCall[] = [];
     const blobs: Uint8Array[] = [];

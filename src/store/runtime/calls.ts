@@ -58,7 +58,7 @@ export class StoreCall {
   /** Whether any attempt so far may have taken effect, or may still. */
   maybeApplied = false;
   onSettled: (() => void) | undefined;
-  /** What it counts towards `pendingBytesMax`. */
+  /** The size that this call counts towards `pendingBytesMax`. */
   bytes = 0;
   tracker: PendingCalls | undefined;
   timeoutMs = 0;
@@ -117,7 +117,7 @@ export class PendingCalls {
   readonly #bytes: PendingBytes;
   readonly #head: { next: StoreCall | undefined } = { next: undefined };
   #isResponding = false;
-  /** How many responses have arrived since a call was last made other than in reaction to one. */
+  /** Responses received since the last call that was not made in reaction to a response. */
   #responses = 0;
   #timerAtMs = Number.POSITIVE_INFINITY;
   #cancelTimer: Cancel = () => {};
@@ -141,7 +141,7 @@ export class PendingCalls {
         : closed.aborted
           ? storeClosed()
           : timedOut(timeoutMs);
-      // A caller that retries at once must not starve the event loop.
+      // Reject in a later turn, so that a caller that retries at once cannot starve the event loop.
       clock.endOfTurn(() => call.reject(error));
       return false;
     }

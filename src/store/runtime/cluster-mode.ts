@@ -1,6 +1,7 @@
 /**
- * Finds out whether the cluster runs store commands natively, and notices when it starts to. After
- * an upgrade, `finalize()` makes that switch, which is permanent.
+ * Finds out whether the cluster runs store commands natively (in its state machine, not as etcd
+ * transactions), and notices when it starts to. After an upgrade, `finalize()` makes that switch
+ * permanently.
  */
 import { QuorateError } from '../../base/errors.ts';
 import type { Feature } from '../../base/features.ts';
@@ -19,7 +20,7 @@ import type { Limits } from './deadline.ts';
 import { hasCode, isTransient, mayBeApplied, withOutcome } from './failures.ts';
 import type { RetryingClient } from './retrying-client.ts';
 
-/** How often a store on the optimistic path checks again while it is in use. */
+/** How often a store that uses etcd transactions checks for native commands while it is in use. */
 export const recheckMs = 3_000;
 const confirmedForMs = 250;
 /**
@@ -52,7 +53,10 @@ export class ClusterMode {
     return this.mode === 'native';
   }
 
-  /** The wall clock counts too, because the monotonic one may stop while the machine is suspended. */
+  /**
+   * Whether the known cluster time is too old. It checks the wall clock too, because the monotonic
+   * one may stop while the machine is suspended.
+   */
   get isTimeStale(): boolean {
     const { clock } = this.#client;
     const { monotonicMs, wallMs } = this.#timeSeenAt;

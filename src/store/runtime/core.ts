@@ -20,7 +20,7 @@ export interface CoreOptions {
 }
 
 export class Core {
-  /** The name by which other instances know this one. */
+  /** The name of this application instance, by which the others know it. */
   readonly instance: string;
   /** Whether an option that would be ignored with a warning is an error. */
   readonly isStrict: boolean;
@@ -35,8 +35,7 @@ export class Core {
   readonly lockWatches: LockWatches;
   readonly itemIds: ItemIds;
   /**
-   * Taken by the worker that retries an item after several crashes, so only one such item runs at
-   * once.
+   * A mutex for running an item that has crashed several times, so only one such item runs at once.
    */
   readonly quarantine = { taken: false };
   /** Failed attempts of this instance by queue, for the metrics. */

@@ -42,7 +42,7 @@ export class Deadline {
     limits: Limits = {},
   ) {
     const { signal, timeoutMs = Number.POSITIVE_INFINITY } = limits;
-    // The remainder of a longer timeout may be negative.
+    // Allow negative values, because callers pass what is left of a longer timeout.
     checkNumber('timeoutMs', timeoutMs, { min: Number.NEGATIVE_INFINITY });
     this.#clock = clock;
     this.#endsMs = clock.monotonicMs() + timeoutMs;

@@ -3,10 +3,15 @@
  * time as acquiring a lock.
  */
 
-/** Not a private field, which a proxy of the object could not reach. */
+/**
+ * A symbol instead of a private field, which would be unreachable through a Proxy of the object.
+ */
 const source = Symbol('signal');
 
-/** Shared, because V8 turns an object with its own getter function into a slow dictionary. */
+/**
+ * One descriptor for all objects: V8 makes an object with its own getter function a slow
+ * dictionary.
+ */
 const signalProperty: PropertyDescriptor = {
   enumerable: true,
   configurable: true,
@@ -36,7 +41,7 @@ export class LazySignal {
     return this.#controller.signal;
   }
 
-  /** The first call decides the reason. */
+  /** Aborts the signal. Only the first call's reason is used. */
   abort(reason: () => unknown): void {
     if (this.#reason !== undefined) return;
     this.#reason = reason;

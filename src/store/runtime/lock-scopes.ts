@@ -1,7 +1,7 @@
 /**
- * Finds the locks around a durable step. A suspended queue handler never returns, so it cannot release
- * them itself. Tracking async context slows every promise down before Node 24, so it is enabled only
- * while a lock that was taken during a queue handler is held.
+ * Finds the `lock()` calls that enclose a durable step. A suspended queue handler never returns, so
+ * it cannot release those locks itself. Tracking async context slows every promise down before Node
+ * 24, so it is enabled only while a lock that was taken during a queue handler is held.
  */
 
 export interface LockScope {
@@ -18,7 +18,7 @@ interface ScopeStorage {
   disable(): void;
 }
 
-/** Unwinds the store's own frames around an abandoned callback. The application never sees it. */
+/** Thrown to unwind `lock()` when the handler inside it suspends. The application never sees it. */
 export const abandoned: unique symbol = Symbol('abandoned');
 
 class LockScopes {
@@ -26,7 +26,7 @@ class LockScopes {
   storage: ScopeStorage | undefined;
   /** Queue handlers that are running in this process. */
   handlers = 0;
-  /** The number of the latest scope. */
+  /** The sequence number of the most recently opened lock scope. */
   latest = 0;
   #open = 0;
 

@@ -34,7 +34,9 @@ export const callOverheadBytes = 1_024;
 /** The same for a call that has a value to encode. */
 export const valueCallOverheadBytes = 1_408;
 
-/** Once this many calls are still encoding their values, a reset of that count is scheduled. */
+/**
+ * When this many calls are counted as still encoding their values, schedule a reset of that count.
+ */
 const enteringSoonReset = 4;
 /** A call has encoded its value after this many microtasks, unless its schema does I/O. */
 const enteringMicrotasks = 12;
@@ -51,7 +53,7 @@ const essentialRules: ReadonlySet<unknown> = new Set<unknown>([
   ...[claimItems, claimStatus, completeItem, failItem, releaseItem],
   ...[readSteps, recordStep, recordResult, suspendItem, resumeItem],
   ...[startStep, failStep, invokeChild],
-  // Pushes that were already accepted wait for these two.
+  // Pushes that were already accepted depend on these two operations.
   ...[configureQueue, checkWorkflows],
 ]);
 
@@ -120,7 +122,7 @@ export class PendingBytes {
       return undefined;
     }
     const overload = this.#overloaded(bytes);
-    // A caller that retries at once must not starve the event loop.
+    // Reject in a later turn, so that a caller that retries at once cannot starve the event loop.
     overload.rejection ??= new Promise((_, reject) =>
       this.#clock.endOfTurn(() => reject(overload.error)),
     );
@@ -149,7 +151,8 @@ export class PendingBytes {
 
 function isEssential(rule: Sized['rule'], args: unknown): boolean {
   if (essentialRules.has(rule)) return true;
-  // The worker renews a claim this way. A handler's `progress()` sets the field, even to undefined.
+  // Without a `progress` field, this is the worker renewing its claim. A handler's `progress()`
+  // always sets the field, even to undefined.
   if (rule === reportProgress) return !Object.hasOwn(args as object, 'progress');
   // Records the end of a `once` or a scheduled run.
   return rule.name === 'write' && (args as { completion?: boolean }).completion === true;

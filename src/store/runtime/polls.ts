@@ -21,7 +21,10 @@ type RunQuery = (rule: AnyRule, args: unknown, limits: Limits) => Promise<Reply<
 
 const attemptMsMax = 7_000;
 const pollMsDefault = 4_000;
-/** Members without `store-waits` need a request for each wait, and serve 256 per client. */
+/**
+ * The most separate long polls. Members without `store-waits` need one per wait, and allow 256 per
+ * client.
+ */
 export const singlePollsMax = 100;
 /** Waits beyond `singlePollsMax` repeat their queries together, at this interval. */
 export const queryEveryMs = 500;

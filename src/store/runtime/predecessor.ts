@@ -4,7 +4,10 @@ import type { SessionFile } from '../../ports/session-file.ts';
 import type { Core } from './core.ts';
 import { hasCode } from './failures.ts';
 
-/** Without a quorum, the request continues in the background. */
+/**
+ * How long opening waits for the old session to be revoked. The request then goes on in the
+ * background.
+ */
 const waitMsMax = 1_000;
 
 /** Never rejects: a failure only means that a session expires on its own. */

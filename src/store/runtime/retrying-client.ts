@@ -52,7 +52,7 @@ export class RetryingClient {
     void until.then(() => this.#held.delete(until));
   }
 
-  /** Usually undefined: writes need not wait. */
+  /** A promise that writes must await while a watch is starting; usually undefined. */
   get held(): Promise<unknown> | undefined {
     return this.#held.size === 0 ? undefined : Promise.all(this.#held);
   }

@@ -14,7 +14,7 @@ import { hasCode, mayBeApplied, withOutcome } from './failures.ts';
 import { KeyNumbers } from './key-numbers.ts';
 import type { RetryingClient } from './retrying-client.ts';
 
-/** Shares of the TTL. */
+/** Fractions of the TTL: how early the session counts as lost, and how often it is renewed. */
 const safetyMargin = 0.2;
 const renewalInterval = 0.25;
 
@@ -48,7 +48,10 @@ export class Session {
     void this.#keepAlive(sentMs, clusterId);
   }
 
-  /** Reads the clock, because the timers of a blocked process are late. */
+  /**
+   * Whether the session is still valid. Reads the clock, because a blocked process's timers are
+   * late.
+   */
   get alive(): boolean {
     if (this.#client.clock.monotonicMs() >= this.#reliableUntilMs) this.#expire();
     return !this.lost.aborted;
@@ -78,8 +81,8 @@ export class Session {
   }
 
   /**
-   * Handles the error of a lock or claim request. Anything that it may have acquired must not stay
-   * held.
+   * Handles the error of a lock or claim request. If the request may have succeeded, the session is
+   * ended, so that nothing stays held unnoticed.
    */
   failedToAcquire(error: unknown): void {
     if (hasCode(error, 'lease-not-found')) this.loseLease();

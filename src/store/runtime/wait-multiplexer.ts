@@ -1,6 +1,6 @@
 /**
- * Carries any number of waits over one long poll, and a second request while it reports changes.
- * The messages are described in primitives/native/wait-protocol.ts.
+ * Carries any number of waits over one long poll, plus a second request while waits are added or
+ * removed. The messages are described in primitives/native/wait-protocol.ts.
  */
 import { CancelController, type CancelSignal, whenFired } from '../../base/cancel-signal.ts';
 import type { Cancel } from '../../ports/callbacks.ts';
@@ -46,7 +46,7 @@ type OnProgress<Position> = (position: Position, session: string) => void;
 
 interface Wait<Position> {
   readonly subject: string;
-  /** The request that added it. */
+  /** The sequence number of the request that added this wait. */
   sequence: number;
   end(how: WaitEnd<Position>): void;
   readonly onProgress: OnProgress<Position> | undefined;
@@ -57,7 +57,7 @@ class Session<Position> {
   readonly ended = new CancelController();
   readonly waits = new Map<number, Wait<Position>>();
   readonly removed: number[] = [];
-  /** Sequence numbers, in ascending order. */
+  /** The sequence numbers of the requests in flight, in ascending order. */
   readonly inFlight: number[] = [];
   nextSequence = 0;
   #confirmed: { readonly sequence: number; readonly position: Position } | undefined;
@@ -67,8 +67,8 @@ class Session<Position> {
   }
 
   /**
-   * Records the member's progress, but only from the oldest request in flight: the response to an
-   * earlier one could still bring results from before that position.
+   * Records the member's progress, but only from the oldest request in flight. Otherwise the
+   * response to an older request could still bring results from before that position.
    */
   confirm(sequence: number, position: Position | undefined): void {
     if (position !== undefined && this.inFlight[0] === sequence)
@@ -123,7 +123,8 @@ export class WaitMultiplexer<Position> {
         if (this.#session?.waits.delete(id)) this.#session.removed.push(id);
         this.#schedule();
         const error = this.#init.closed.aborted ? storeClosed() : aborted(reason);
-        // A caller that retries at once must not starve the event loop.
+        // Reject in a later turn, so that a caller that retries at once cannot starve the event
+        // loop.
         this.#init.clock.endOfTurn(() => reject(error));
       });
       this.#schedule();
@@ -208,7 +209,7 @@ export class WaitMultiplexer<Position> {
     session.ended.fire(undefined);
     for (const wait of session.waits.values())
       wait.end({ session: session.id, position: session.positionOf(wait), isLost: true, error });
-    // A session that expired or whose leader changed is replaced at once.
+    // Skip the backoff the first time that a session merely expired or its leader changed.
     if (++this.#failures === 1 && error === undefined) return;
     this.#cancelBackoff = clock.after(backoffMs(this.#failures, random), () => {
       this.#cancelBackoff = undefined;

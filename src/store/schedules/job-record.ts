@@ -82,7 +82,7 @@ export class JobRecord {
   ): Promise<JobState> {
     const advances = !last.manual && last.time > after;
     const state = { cron, timeZone, after: advances ? last.time : after, last };
-    // A manual run can have the same time as another run.
+    // Add a suffix to a manual run's key, because it can have the same time as another run.
     const suffix = last.manual ? `-${String(this.#revision).padStart(16, '0')}` : '';
     const value = jsonBytes(state);
     const puts = [
@@ -98,7 +98,7 @@ export class JobRecord {
     return state;
   }
 
-  /** Deletes the oldest runs. After a failure, the call that follows the next run catches up. */
+  /** Deletes the oldest runs. If that fails, the call after the next run deletes them. */
   async trimHistory(): Promise<void> {
     const { client, executor } = this.#core;
     const { signal } = this.#held;

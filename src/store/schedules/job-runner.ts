@@ -144,7 +144,7 @@ export class JobRunner {
           throw err;
         }
         tasks.throwIfEnding();
-        // Not `time`: loggers use that field for the timestamp.
+        // The field is named `due` because loggers use `time` for the timestamp.
         logger.warn({ err, job: name, due: time, attempt }, 'a run of a job has failed');
         return { error: describeError(err).error };
       }

@@ -34,7 +34,7 @@ export interface Job {
   readonly name: string;
   readonly cron: string;
   readonly timeZone: string;
-  /** The current run and its instance. */
+  /** The run in progress, and (`by`) the name of the application instance that is running it. */
   readonly running?: {
     readonly time: string;
     readonly by: string;
@@ -42,7 +42,7 @@ export interface Job {
     readonly manual?: true;
   };
   readonly last?: RunRecord;
-  /** The next time; absent if there is none. */
+  /** The next scheduled time; absent if there is none. */
   readonly next?: string;
 }
 

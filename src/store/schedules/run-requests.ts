@@ -54,8 +54,8 @@ class RequestWatch {
   keys = new Set<string>();
 
   constructor({ client, logger }: Core) {
-    // A user's role may lack access to this prefix, which is newer than jobs. Scheduled runs
-    // continue.
+    // Stop if access is denied: roles from before run requests existed may lack this prefix.
+    // Scheduled runs continue.
     const isFinal = (error: unknown): boolean => hasCode(error, 'access-denied');
     const task = { action: 'watch for manual runs of jobs', signal: this.stop.signal, isFinal };
     client

@@ -59,11 +59,13 @@ interface WorkerApi {
   /** The signal given to `openStore` has fired. */
   abort(input: undefined): void;
   close(options: BackendCloseOptions): void;
-  /** With `share`, instead of `open`: resolves when the owner's backend is open. */
+  /**
+   * With `share`, instead of `open`: resolves when the process that runs the member has opened it.
+   */
   attach(input: undefined): void;
   /**
-   * With `share`: resolves unless the owner is closing. The owner then takes care of the final
-   * shutdown.
+   * With `share`: tells the process that runs the member that this one is leaving. Resolves unless
+   * that process is closing too, and so makes it responsible for the final shutdown.
    */
   leave(input: undefined): void;
   native(request: Uint8Array): Uint8Array;

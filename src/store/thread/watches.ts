@@ -15,7 +15,8 @@ export function serveWatches(channel: WorkerChannel, backend: Backend): void {
       const state = watches.set(id, { unacknowledged: 0 }).get(id)!;
       state.watch = backend.watch(range, {
         received: (lazy, revision) => {
-          // Cloning skips the getters of these events. The store never asks for `prevKv`.
+          // Copy the fields, because structured cloning skips getters. The store never asks for
+          // `prevKv`.
           const events = lazy.map(({ type, kv }) => ({ type, kv, prevKv: undefined }));
           channel.notify('watchEvents', { id, events, revision });
           return ++state.unacknowledged < unacknowledgedMax;

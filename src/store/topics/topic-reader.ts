@@ -11,7 +11,7 @@ type Page = Reply<TopicPage | null>;
 interface Poll {
   readonly seenMs: number | undefined;
   readonly page: Promise<Page>;
-  /** Fires when the last of its readers has stopped. */
+  /** Fires when the last subscriber that shares this long poll has stopped. */
   readonly unused: CancelController;
   readers: number;
 }
@@ -26,13 +26,13 @@ export function hasTopicRemoval(core: Core): boolean {
 }
 
 export class TopicReader {
-  /** Messages up to here have been read. */
+  /** The topic offset up to which messages have been read. */
   offset: number;
   readonly #core: Core;
   readonly #topic: string;
   readonly #stop: CancelSignal;
   #mark: string | undefined;
-  /** A cluster time at which no message followed `offset`. */
+  /** A cluster time at which the topic was known to have no message after `offset`. */
   #seenMs: number | undefined;
 
   constructor(core: Core, topic: string, stop: CancelSignal, offset: number, seenMs?: number) {

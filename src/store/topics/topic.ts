@@ -152,7 +152,7 @@ export class Topic<Value, Given = Value> {
       core.executor.run(lastOffset, this.#topic, limits),
     );
     const offset = after ?? last;
-    // Offset 0 is the start of the topic as it is now, not of one that was removed.
+    // An offset of 0 means the start of the current topic, so an earlier removal cannot be a gap.
     const seenMs = offset === 0 || offset === last ? nowMs : undefined;
     const reader = new TopicReader(core, this.#topic, signal, offset, seenMs);
     if (offset > 0 && hasTopicRemoval(core)) await this.#supervise(signal, () => reader.anchor());
@@ -183,8 +183,8 @@ export class Topic<Value, Given = Value> {
         } catch (error) {
           if (!isHistory || !hasCode(error, 'subscriber-behind')) throw error;
           const oldest = Number((error as QuorateError).details?.oldestOffset);
-          // A full topic keeps dropping its oldest messages, so a retry skips half of the remaining
-          // history.
+          // A full topic keeps dropping its oldest messages, so on a retry skip half of the
+          // remaining history to get ahead of that.
           const isRetry = after > Math.max(0, start - history);
           reader.skipTo(Math.min(start, isRetry ? Math.ceil((oldest + start) / 2) : oldest - 1));
         }

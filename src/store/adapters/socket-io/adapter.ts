@@ -43,8 +43,8 @@ interface AckRequest {
   counted(clients: number): void;
   acknowledged(response: unknown): void;
   /**
-   * The servers that Socket.IO waits for. Answers from servers that joined later are ignored,
-   * because Socket.IO counts the answers.
+   * The servers whose acknowledgements Socket.IO waits for. Servers that joined later are ignored,
+   * because Socket.IO only counts responses.
    */
   peers?: ReadonlySet<string>;
   cancelExpiry?: () => void;
@@ -59,7 +59,7 @@ interface ListRequest {
   readonly publicKey: Uint8Array;
 }
 
-/** The base class's record of a request. */
+/** A pending request, as Socket.IO's base adapter stores it. */
 interface PendingRequest {
   readonly timeout: { refresh?(): void };
 }
@@ -89,9 +89,12 @@ export class QuorateAdapter extends ClusterAdapterWithHeartbeat implements Route
   readonly #recovery: Recovery;
   readonly #acks = new Map<string, AckRequest>();
   readonly #outbox = new Outbox();
-  /** Keyed by a broadcast's flags, the only object that the base class passes on unchanged. */
+  /**
+   * Per-socket exceptions to a broadcast's recipients. Keyed by the broadcast's flags, the only
+   * object that the base class passes on unchanged.
+   */
   readonly #overrides = new WeakMap<object, Overrides>();
-  /** Set while the peers are unknown. Never rejects. */
+  /** Pending until this adapter has learned which other servers exist. Never rejects. */
   #discovering: Promise<void> | undefined;
   #isCountingLocally = false;
   #lastRequest = 0;
@@ -135,7 +138,8 @@ export class QuorateAdapter extends ClusterAdapterWithHeartbeat implements Route
       for (const { cancelExpiry } of this.#acks.values()) cancelExpiry?.();
     };
     const { bus } = this.#router;
-    // Socket.IO discards unwritten packets next. A second round trip lets the transports write them.
+    // Socket.IO discards unwritten packets once this resolves. A second round trip gives the
+    // transports time to write them.
     const flushed = this.#outbox.isDraining ? bus.sync().then(() => bus.sync()) : bus.sync();
     this.#closing = flushed.then(leave, () => {
       leave();
@@ -165,7 +169,7 @@ export class QuorateAdapter extends ClusterAdapterWithHeartbeat implements Route
   ): void {
     if (opts.flags?.local) {
       super.broadcastWithAck(packet, opts, counted, acknowledged);
-      // Socket.IO calls `serverCount()` next and waits for that many, even for a local broadcast.
+      // Socket.IO calls `serverCount()` next and waits for that many servers, so make it return 1.
       this.#isCountingLocally = true;
       return;
     }
@@ -185,7 +189,7 @@ export class QuorateAdapter extends ClusterAdapterWithHeartbeat implements Route
           isPublished ? counted : () => {},
           acknowledged,
         );
-        // Socket.IO removes unanswered callbacks by this id.
+        // Copy the packet id back, because Socket.IO uses it to remove unanswered callbacks.
         packet.id = sent.id;
       },
     };
@@ -221,8 +225,8 @@ export class QuorateAdapter extends ClusterAdapterWithHeartbeat implements Route
   }
 
   /**
-   * Syncs with the bus first, so that a disconnected instance fails instead of listing only its own
-   * sockets.
+   * Catches up with the shared topic first, so that a disconnected instance fails instead of
+   * listing only its own sockets.
    */
   override async fetchSockets(opts: BroadcastOptions): Promise<unknown[]> {
     if (opts.flags?.local) return Adapter.prototype.fetchSockets.call(this, opts);
@@ -309,7 +313,7 @@ export class QuorateAdapter extends ClusterAdapterWithHeartbeat implements Route
     const copy = { ...message, uid: isOwn ? anonymousUid : message.uid } as ClusterMessage;
     if (copy.type === MessageType.BROADCAST) {
       this.#recovery.hold(message, offset);
-      // Delivery modifies the packet, and several servers may share one bus.
+      // Work on a copy: delivery modifies the packet, and several servers may share the original.
       const shared = copy.data.packet as Packet;
       const packet = { ...shared, data: [...shared.data] };
       const { opts, outboxId } = copy.data as typeof copy.data & { outboxId: number };
@@ -348,12 +352,15 @@ export class QuorateAdapter extends ClusterAdapterWithHeartbeat implements Route
     if (this.#closing === undefined) this.#announce();
   }
 
-  /** The clients reconnect, and learn from `recovered` that they have missed events. */
+  /**
+   * Disconnects the clients after this instance missed messages. When they reconnect,
+   * `socket.recovered` tells them that they missed events.
+   */
   fellBehind(): void {
     this.#recovery.interrupt();
     for (const socket of this.nsp.sockets.values()) {
-      // Forget the socket's position now. The connection may close after this instance has skipped
-      // the gap, and its session must not record the missed events as received.
+      // Forget how far this socket has got now. The connection may close after this instance has
+      // skipped the missed messages, and its session must not record the missed events as received.
       this.#router.progress.forget(socket);
       socket.conn.close();
     }

@@ -31,7 +31,7 @@ export interface BusListener {
 export interface PastBatch {
   readonly messages: readonly BusMessage[];
   readonly sentMs: number;
-  /** The batches before it were not read. */
+  /** Whether the batches just before this one were skipped. */
   readonly followsGap: boolean;
 }
 
@@ -71,7 +71,7 @@ const housekeeping: ReadonlySet<MessageType> = new Set([
 ]);
 
 export class Bus {
-  /** The topic has been delivered up to here. */
+  /** The topic offset up to which messages have been delivered on this instance. */
   offset = 0;
   /** Like `offset`, but without a batch whose delivery is in progress. */
   deliveredUpTo = 0;
@@ -160,7 +160,7 @@ export class Bus {
   /**
    * Visits the broadcasts after the event `from`, up to the current offset.
    * @param completeUpTo a topic offset up to which the client is known to have missed nothing
-   * @returns false if `from` is invalid, or the start is no longer retained
+   * @returns false if `from` is invalid, or the first message needed is no longer retained
    */
   async replay(
     from: string,
@@ -315,7 +315,7 @@ export class Bus {
     this.#deliverStranded();
   }
 
-  /** Delivers, in order, the batches that will not come back from the topic. */
+  /** Delivers locally, in order, the batches that could not be published to the topic. */
   #deliverStranded(): void {
     for (const [sequence, { parts, offset, error }] of this.#pending) {
       const isExpected = offset === undefined || (this.#isReading && offset > this.offset);
@@ -326,7 +326,7 @@ export class Bus {
     }
   }
 
-  /** @returns whether the batch was pending */
+  /** Settles a pending batch. Returns false if it was no longer pending. */
   #finish(sequence: number, error?: unknown): boolean {
     const batch = this.#pending.get(sequence);
     if (batch === undefined) return false;

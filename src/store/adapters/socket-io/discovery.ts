@@ -18,10 +18,7 @@ export class Discovery {
   readonly #awaitsServer: () => boolean;
   readonly #expected = new Map<string, { readonly nsp: string; readonly untilMs: number }>();
   readonly #waiters = new Set<() => void>();
-  /**
-   * Until this time, unknown peers may exist: the part of the topic that was read may not name them
-   * all.
-   */
+  /** Until this time, there may be peers that the messages read from the topic did not reveal. */
   #incompleteUntilMs = 0;
 
   /** @param awaitsServer whether a server that sends no heartbeats has yet to answer */

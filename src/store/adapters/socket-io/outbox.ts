@@ -1,6 +1,7 @@
 /**
- * An adapter's broadcasts between `emit()` and their return from the bus. A local socket that changes rooms
- * or is disconnected in that time receives what was addressed to it at `emit()`.
+ * Tracks an adapter's broadcasts from `emit()` until they are read back from the shared topic. A
+ * local socket that changes rooms or is disconnected in that time receives what was addressed to it
+ * at `emit()`.
  */
 import type { BroadcastOptions } from 'socket.io-adapter';
 import { type Encoded, pack, unpack } from './codec.ts';
@@ -20,10 +21,14 @@ export interface LocalSocket {
 export type Overrides = Map<LocalSocket, boolean>;
 
 interface Broadcast {
-  /** Undefined if it needs acknowledgements, which a disconnected socket cannot send. */
+  /**
+   * The packet. Undefined if it needs acknowledgements, which a disconnected socket cannot send.
+   */
   readonly encoded: Encoded | undefined;
   readonly opts: BroadcastOptions;
-  /** Its recipients depend on an earlier `socketsJoin()` or `socketsLeave()`. */
+  /**
+   * Whether the recipients depend on a `socketsJoin()` or `socketsLeave()` that is still pending.
+   */
   readonly followsRoomChange: boolean;
   overrides?: Overrides;
 }
@@ -99,8 +104,8 @@ export class Outbox {
     const overrides: Overrides = new Map();
     for (const [socket, isRecipient] of own?.overrides ?? [])
       if (socket.connected) overrides.set(socket, isRecipient);
-    // Closing sockets get other servers' events too. Otherwise their last offset would be past
-    // those events, and recovery would skip them.
+    // Send other servers' events to closing sockets too. Otherwise a client's last offset could be
+    // past those events, and recovery would skip them.
     for (const [socket, { rooms, lastId }] of this.#draining) {
       if (!needsAck)
         overrides.set(socket, own ? isCertain(own, socket, rooms) : isAddressed(rooms, opts));

@@ -18,13 +18,13 @@ export interface PresenceListener {
 
 export class Presence {
   readonly id: string;
-  /** Whether the keys have been read, or never will be. */
+  /** Whether the servers' presence keys have been read, or reading them has failed permanently. */
   isKnown = false;
   readonly #core: Core;
   readonly #prefix: string;
   readonly #listener: PresenceListener;
   readonly #stopped = new CancelController();
-  /** The key of each server. A server has a new key after it has lost its session. */
+  /** The presence key of each server. A server gets a new key after it has lost its session. */
   #keys = new Map<string, string>();
 
   /** @param holdsKey false if this server only watches, and keeps sending heartbeats */

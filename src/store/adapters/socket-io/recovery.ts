@@ -29,14 +29,17 @@ export interface RecoveryInit {
   readonly nsp: string;
 }
 
-/** `points` says where a replay can start. Sessions saved by release 0.3 lack it. */
+/**
+ * A saved session. `points` are the offsets where a replay can start; release 0.3 did not save
+ * them.
+ */
 type StoredSession = SavedSession & { readonly points?: ResumePoints | undefined };
 
 interface Connecting {
   readonly rooms: string[];
   readonly held: unknown[][];
   lastSent: string;
-  /** Some events could not be held. */
+  /** Some events for this socket were missed or dropped while it was connecting. */
   hasGap?: true;
 }
 
@@ -48,7 +51,7 @@ interface Socket {
 
 const eventPacketType = 2;
 const heldEventsMax = 100_000;
-/** A client can reconnect here before another instance has finished saving its session. */
+/** How often to look for a session: a client can reconnect before another instance has saved it. */
 const sessionReadsMax = 4;
 
 export class Recovery {

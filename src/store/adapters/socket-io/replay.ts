@@ -43,7 +43,9 @@ export class Replays {
     this.#init = init;
   }
 
-  /** @returns false if the start is no longer retained, or is not the offset of a message */
+  /**
+   * @returns false if the request's start is no longer retained, or is not the offset of a message
+   */
   run(request: ReplayRequest): Promise<boolean> {
     return new Promise((resolve, reject) => {
       this.#waiting.push({ ...request, resolve, reject });

@@ -31,13 +31,13 @@ interface Progress {
   lastSent: string | undefined;
   readonly pings: Pings;
   /**
-   * The first ping sent after this socket connected. An answer to an earlier one does not prove
-   * that the client received the events replayed to this socket.
+   * The number of the first ping sent after this socket connected. An answer to an earlier one does
+   * not prove that the client received the events replayed to this socket.
    */
   readonly firstPing: number;
 }
 
-/** The progress of the connected sockets of all namespaces. */
+/** Tracks which events each connected socket, in any namespace, is known to have received. */
 export class SocketProgress {
   readonly #deliveredUpTo: () => number;
   readonly #pings = new WeakMap<Connection, Pings>();
@@ -72,7 +72,7 @@ export class SocketProgress {
     };
   }
 
-  /** The server sends a ping only after the previous one was answered. */
+  /** Tracks a connection's pings. The server sends one only after the previous one was answered. */
   #follow(connection: Connection): Pings {
     const none = { number: 0, offset: 0 };
     const pings = { sent: none, answered: none };

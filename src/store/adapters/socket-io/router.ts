@@ -18,7 +18,7 @@ export interface RoutedAdapter extends BusListener {
 interface Peer {
   readonly nsp: string;
   readonly seenMs: number;
-  /** The id under which its server holds a presence key. Servers of release 0.3 have none. */
+  /** The id under which the peer's server holds a key while it is alive. Absent in release 0.3. */
   readonly server: string | undefined;
 }
 
@@ -87,8 +87,8 @@ export class Router implements BusListener {
   }
 
   /**
-   * Starts over after messages may have been lost. Without heartbeats, an adapter whose closing was
-   * missed would otherwise be counted for as long as its server lives.
+   * Forgets and rediscovers the peers after messages may have been lost. Without heartbeats, an
+   * adapter whose closing was missed would otherwise be counted for as long as its server lives.
    */
   resumed(): void {
     if (this.#presence === undefined) return;
