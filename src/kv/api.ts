@@ -187,7 +187,7 @@ export interface ClusterMember {
 export interface MemberState {
   readonly id: bigint;
   readonly reachable: boolean;
-  /** Whether every group counts its vote. */
+  /** Whether the member is a voter in every Raft group. */
   readonly voter: boolean;
 }
 

@@ -1,4 +1,6 @@
-/** The calls for users, roles and tokens. The rules themselves are in `mvcc/auth-rules.ts`. */
+/**
+ * The calls for users, roles and tokens. The access checks themselves are in `mvcc/auth-rules.ts`.
+ */
 import { QuorateError } from '../base/errors.ts';
 import type { AuthCommand } from '../mvcc/auth-rules.ts';
 import type { Bcrypt } from '../ports/bcrypt.ts';
@@ -150,7 +152,7 @@ export class AuthService implements KvAuth {
   async userGet(name: string, options: CallOptions = {}): Promise<readonly string[]> {
     await this.#proposer.readIndex(options);
     const { rules } = this.#machine;
-    // Users may read their own roles.
+    // Users may read their own roles; reading another user's needs root.
     if (options.caller?.user === name) rules.checkUser(options.caller);
     else rules.checkAdmin(options.caller);
     const user = rules.user(name);
@@ -247,7 +249,7 @@ export class AuthService implements KvAuth {
 
   async #hash(request: Omit<UserAddRequest, 'noPassword' | 'name'>): Promise<Uint8Array> {
     if (request.hashedPassword === '') return this.#passwords.hash(request.password);
-    // Stored unchanged. Logins work only if this member supports the hash's algorithm.
+    // A supplied hash is stored unchanged. Logins work only if this member supports its algorithm.
     try {
       return Uint8Array.from(atob(request.hashedPassword), (character) => character.charCodeAt(0));
     } catch {

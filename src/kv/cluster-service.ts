@@ -1,7 +1,8 @@
 /**
- * The members as etcd presents them. The system group decides who is a member; this service adds
- * 64-bit ids and URLs. A member that was announced does not count for any quorum until it has
- * started and caught up, so adding one never endangers the cluster.
+ * Cluster membership as etcd's API presents it. The system group (the Raft group for cluster
+ * metadata) decides who is a member; this service adds 64-bit ids and URLs. A member added with
+ * `memberAdd` does not count for any quorum until it has started and caught up, so adding one never
+ * endangers the cluster.
  */
 
 import { ByteReader, ByteWriter } from '../base/binary.ts';
@@ -28,7 +29,7 @@ const IN_SYNC = 0.9;
 export class ClusterService implements KvCluster {
   readonly clusterId: bigint;
   readonly #member: Member;
-  /** Cached, so that it is still available after the member closes. */
+  /** This member's internal id, cached so that it is still available after the member closes. */
   readonly #self: number;
   readonly #proposer: Proposer;
   readonly #machine: KvMachine;
@@ -83,7 +84,8 @@ export class ClusterService implements KvCluster {
     }
     init.proposer.onLeaderCall(leaderRequestKinds.isInSync, (payload) => this.#isInSync(payload));
     this.clusterId = memberIdFor(0n, init.member.engine.system.state.clusterId);
-    // Every request reads this, so cache it and refresh it on membership changes.
+    // Every request reads whether this member is a learner, so cache that until the membership
+    // changes.
     const check = (): void => {
       this.#isLearner = this.#info(this.#self)?.awaitsPromotion === true;
     };
@@ -107,11 +109,15 @@ export class ClusterService implements KvCluster {
     return this.#rowOf(member)?.id ?? memberIdFor(this.clusterId, member);
   }
 
-  /** A member's row. Until it publishes its URLs, this is the row that `memberAdd` created. */
+  /**
+   * A member's row in the cluster table. Until it publishes its URLs, that is the row from
+   * `memberAdd`.
+   */
   #rowOf(member: number): ClusterRow | undefined {
     const known = this.#machine.cluster.ofMember(member);
     if (known !== undefined) return known;
-    // A removed member has no row, but callers still ask for its id while it closes.
+    // Skip the address lookup while closing: a removed member still asks for its id, but has no
+    // row.
     const address = this.#member.isClosing ? undefined : this.#info(member)?.address;
     const announced = this.#machine.cluster.rows.filter((row) => row.member === 0);
     return announced.find(({ peerUrls }) => peerUrls.some((url) => addressIn(url) === address));

@@ -44,7 +44,9 @@ export type ClusterCommand =
       readonly clientUrls: readonly string[];
     };
 
-/** Room for a cluster of maximum size, plus as many announced members. */
+/**
+ * Enough rows for a cluster of maximum size, plus as many members that were added but not started.
+ */
 const rowsMax = 128;
 const urlsMax = 16;
 /** The first byte of the keys of this table. */

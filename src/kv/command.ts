@@ -62,7 +62,9 @@ const kinds = {
 /** Set if an identity follows the kind byte, as in the model's commands. */
 const identityFlag = 0x80;
 
-/** Whether a command is a tick of the store or a checkpoint of leases. */
+/**
+ * Whether a command only advances time: a timer tick of the store, or a checkpoint of lease TTLs.
+ */
 export function onlyKeepsTime(bytes: Uint8Array): boolean {
   const [first = 0, second = 0] = bytes;
   if (first === kinds.store) return storeActions[second & 15] === 'tick';

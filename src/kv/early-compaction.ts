@@ -6,7 +6,7 @@
 const HALF_FROM = 0.8;
 /** At this fraction of the quota, all history is compacted. */
 const ALL_FROM = 0.9;
-/** Time for a compaction to show in the store's size. */
+/** The minimum time between early compactions, which lets one show in the store's size. */
 const EVERY_MS = 1_000;
 const WARN_EVERY_MS = 60_000;
 

@@ -147,7 +147,9 @@ export class Elections implements KvElections {
     return { revision };
   }
 
-  /** Options for a long wait, during which the access rules may change. */
+  /**
+   * The options for a long wait, with a caller that stays valid when unrelated access rules change.
+   */
   #lasting({ caller, signal, timeoutMs, requireLeader }: LastingOptions): LastingOptions {
     return { caller: this.#callers.lasting(caller), signal, timeoutMs, requireLeader };
   }

@@ -23,7 +23,7 @@ export interface AutoCompaction {
 }
 
 const POLL_EVERY_MS = 250;
-/** The number of polls, and their interval, while waiting for freed space to show. */
+/** How often, and at what interval, to poll until freed space shows in the store's size. */
 const STORE_TURNS_MAX = 20;
 const STORE_TURN_MS = 25;
 /** The number of polls while waiting for the store to flush: a few seconds in total. */
@@ -96,8 +96,8 @@ export class Housekeeping {
     const stopHearing = init.machine.onApplied(({ command, byMember }) => {
       if (command.type === 'compact') this.#sweep();
       else if (command.type === 'alarm' && command.memberId === this.#memberId()) {
-        // Read this from the log entry, because a restarted member replays alarms that it raised
-        // itself.
+        // Derive this from the log entry, not from memory: after a restart, the member replays its
+        // own alarms.
         this.#raisedByHand = command.action === 'activate' && !byMember;
       }
     });
@@ -129,7 +129,7 @@ export class Housekeeping {
     if (this.#machine.model.compacting && !this.#closed) {
       await new Promise<void>((resolve) => void this.#waiting.push(resolve));
     }
-    // The store flushes the removals a little later, in the group's next turns.
+    // Wait for the store to flush the removals, which happens shortly after.
     for (let turn = 0; turn < STORE_TURNS_MAX && !this.#closed; turn++) {
       this.#usedBytes = this.#machine.model.size().usedBytes;
       if (this.#usedBytes <= this.#quotaBytes * (1 - FREE_AGAIN)) return;
@@ -144,7 +144,8 @@ export class Housekeeping {
   async defragment(): Promise<void> {
     await this.compacted();
     const isWritten = this.#machine.writeSoon();
-    // Without a leader the store cannot flush, but space that was freed earlier is still reclaimed.
+    // Bound the wait for a flush. Without a leader the store cannot flush, but space that was freed
+    // earlier is still reclaimed.
     for (let turn = 0; turn < WRITING_TURNS_MAX && !this.#closed && !isWritten(); turn++) {
       if (this.#proposer.leadership.leader === 0) break;
       await this.#turn();
@@ -155,7 +156,8 @@ export class Housekeeping {
       !this.#closed &&
       this.#volume.releaseReserveFor(this.#machine.model.size().usedBytes)
     ) {
-      // Retry, because the log's reserve file is deleted in the background.
+      // Retry, because the log's ballast file, released to make space, is deleted in the
+      // background.
       for (let turn = 0; turn < STORE_TURNS_MAX && error?.code === 'disk-full'; turn++) {
         await this.#turn();
         error = await this.#shrink();
@@ -172,7 +174,7 @@ export class Housekeeping {
     return new Promise((resolve) => this.#machine.shrink(resolve));
   }
 
-  /** Triggers a turn of the group, which flushes its store, and gives the flush time to finish. */
+  /** Makes the Raft group run, which flushes its store, and gives the flush time to finish. */
   async #turn(): Promise<void> {
     await this.#proposer.readIndex().catch(() => {});
     await new Promise<void>((resolve) => void this.#clock.after(STORE_TURN_MS, resolve));
@@ -233,8 +235,8 @@ export class Housekeeping {
     );
     if (raised && !this.#raisedByHand) this.#checkSpace();
     else this.#freeSinceMs = undefined;
-    // Raise it without waiting for a local write: other members' writes are replicated to this disk
-    // too.
+    // Raise the alarm without waiting for a local write: other members' writes are replicated to
+    // this disk too.
     if (!raised && this.#volume.isFull) void this.#alarm('activate');
     this.#compactByItself();
     if (this.#early !== undefined) this.#compactEarly(this.#early);
@@ -243,7 +245,7 @@ export class Housekeeping {
   #checkSpace(): void {
     if (!this.#hasSpaceAgain) {
       this.#freeSinceMs = undefined;
-      // Trigger a turn of the group, which flushes its store.
+      // A read makes the Raft group run, which flushes its store.
       void this.#proposer.readIndex().catch(() => {});
       return;
     }

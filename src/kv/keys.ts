@@ -94,8 +94,9 @@ export class Keys implements KvKeys {
   }
 
   /**
-   * Writes keys for the locks in this range that are held without one, so that the read sees them.
-   * Undefined if there are none. A serializable read must work without a quorum, so it misses them.
+   * Fast-path locks are held without a key. Writes the keys of those in this range, so that the
+   * read sees them; undefined if there are none. A serializable read must work without a quorum, so
+   * it skips this and misses them.
    */
   #promoteLocks(
     request: RangeRequest | TxnRequest,

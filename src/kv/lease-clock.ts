@@ -11,7 +11,7 @@
 interface Term {
   ttlSeconds: number;
   endsMs: number;
-  /** The slot that currently holds this lease. */
+  /** The one-second expiry bucket that currently holds this lease. */
   slot: number;
 }
 
@@ -20,7 +20,7 @@ const SLOT_MS = 1000;
 export class LeaseClock {
   readonly #leases = new Map<bigint, Term>();
   readonly #slots = new Map<number, Set<bigint>>();
-  /** All earlier slots have been processed. */
+  /** The first expiry bucket that has not been processed yet. */
   #nextSlot = 0;
 
   get size(): number {
@@ -44,7 +44,7 @@ export class LeaseClock {
     const lease = this.#leases.get(id);
     if (lease === undefined) return;
     this.#leases.delete(id);
-    // Clean up now, since the slot may not be due for years.
+    // Remove the lease from its expiry bucket now, since that may not be due for years.
     const slot = this.#slots.get(lease.slot);
     slot?.delete(id);
     if (slot?.size === 0) this.#slots.delete(lease.slot);

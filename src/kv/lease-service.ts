@@ -102,7 +102,8 @@ export class LeaseService implements KvLeases {
   }
 
   async leaseRevoke(id: bigint, options: CallOptions = {}): Promise<{ revision: number }> {
-    // Until every member checks this when it applies the entry, sessions are protected here.
+    // Check access to a queue worker's lease before proposing: older members do not check it on
+    // apply.
     const machine = this.#machine;
     if (machine.isComplete && machine.store.sessionKeys(id, options.caller?.user).length > 0)
       machine.access(options.caller).lease(id);

@@ -17,8 +17,8 @@ export class LongLivedCallers {
   }
 
   /**
-   * Returns a caller that follows changes to the access rules. A stale or unknown caller is
-   * returned unchanged.
+   * Returns a caller whose auth revision is kept current, so that it stays valid when the access
+   * rules change. A stale or unknown caller is returned unchanged.
    */
   lasting(caller: Caller | undefined): Caller | undefined {
     const { revision } = this.#rules;

@@ -55,7 +55,8 @@ export class LongReads {
     } finally {
       this.#count--;
       long.close();
-      // A woken read may be canceled or no longer need a slot, so the last active read wakes all.
+      // A woken read may be canceled or no longer need a slot, and would then wake no other. So the
+      // last active read wakes all.
       const called = this.#waiting.splice(0, this.#count === 0 ? this.#waiting.length : 1);
       for (const call of called) call();
     }

@@ -43,7 +43,7 @@ import {
 /** A command that took effect. */
 export interface AppliedCommand {
   readonly command: Command;
-  /** A member proposed it on its own behalf. */
+  /** Whether a member proposed the command on its own behalf, not for a client. */
   readonly byMember: boolean;
   readonly index: number;
   /** The store's revision after the command. */
@@ -62,8 +62,8 @@ export interface KvMachineOptions extends ModelOptions {
 }
 
 /**
- * One log entry of the store can create several revisions. Listeners get each with this as its
- * command.
+ * A placeholder command. One log entry of the store can create several revisions, and listeners get
+ * each of them with this as its command.
  */
 const partOfBatch: StoreCommand = {
   type: 'store',
@@ -149,7 +149,7 @@ export class KvMachine implements Machine {
         for (const listener of this.#applied) listener(applied);
       });
     } catch (cause) {
-      // The command has taken effect, so this error must not look like a rejection.
+      // The command has taken effect, so this error must not look like the command's rejection.
       const text = `a listener failed while entry ${this.#appliedIndex} was applied: ${cause}`;
       throw new QuorateError('machine-failed', text, { cause });
     }
@@ -217,7 +217,10 @@ export class KvMachine implements Machine {
     return () => this.#replaced.delete(listener);
   }
 
-  /** What a caller may do. A session's queue work counts like keys of its lease. */
+  /**
+   * The permission checks for a caller. Using a queue worker's lease also needs access to its
+   * queues.
+   */
   access(identity: AuthIdentity | undefined, features = allFeatures): Access {
     return new Access(this.rules, identity, (lease) => {
       const keys = this.leaseKeys(lease);
@@ -234,8 +237,8 @@ export class KvMachine implements Machine {
   }
 
   /**
-   * A no-op transaction that writes the keys of the locks which a read covers and which are held
-   * without a key so far. Undefined if there are none.
+   * Fast-path locks are held without a key. Returns a no-op transaction that makes the machine
+   * write the keys of those that a read covers. Undefined if there are none.
    */
   promotionFor(request: RangeRequest | TxnRequest): TxnRequest | undefined {
     const holders = this.store.locks.within(lockRangesOf(request));
@@ -251,8 +254,8 @@ export class KvMachine implements Machine {
   }
 
   workAhead(bytes: Uint8Array, { index }: Pick<CommandContext, 'index'>): boolean {
-    // Not without persistence: each prepared command would leave a write layer that is never
-    // flushed.
+    // Only a persistent store prepares commands: each leaves a write layer that only a flush
+    // removes.
     if (this.kept === undefined || !mayTakeLong(bytes)) return false;
     return withoutAdditions(() => this.#prepare(bytes, index));
   }
@@ -264,7 +267,7 @@ export class KvMachine implements Machine {
       if (!isDeletion(command)) return false;
       return this.model.prepare(command);
     } catch (error) {
-      // `apply` will reject it.
+      // The command is invalid or denied, so leave it to `apply` to reject it.
       if (isRejection(error)) return false;
       throw error;
     }
@@ -278,7 +281,7 @@ export class KvMachine implements Machine {
     const { identity, command } = decoded;
     if (!isDeletion(command)) return decoded;
     this.#check(identity, command, allFeatures);
-    // Write the keys of locks that are held without one. `apply` would do so at the same revision.
+    // Write the keys of the fast-path locks in range now. `apply` would do so at the same revision.
     this.store.promoteLocks(lockRangesIn(command));
     this.model.checkCost(command);
     return decoded;

@@ -180,8 +180,8 @@ function watchSource(machine: KvMachine): ConstructorParameters<typeof WatchHub>
 }
 
 /**
- * Waits until a restarted member has replayed its system log. It can then find the group without
- * its peers, which may still be offline, and serve its local data.
+ * Waits until a restarted member has replayed the system group's log. It can then find the group
+ * without its peers, which may still be offline, and serve its local data.
  */
 async function recollected(
   member: Member,

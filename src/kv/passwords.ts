@@ -16,7 +16,7 @@ import type { Crypto } from '../ports/crypto.ts';
 const scryptCost = { cost: 2 ** 14, blockSize: 8, parallelization: 1, hashBytes: 32 };
 const FORMAT = 1;
 const saltBytes = 16;
-/** scrypt runs on the thread pool, which disk I/O also needs. */
+/** The most concurrent scrypt calls. They run on the thread pool, which disk I/O also needs. */
 const RUNNING_MAX = 2;
 const WAITING_MAX = 256;
 const REMEMBERED_MAX = 1000;

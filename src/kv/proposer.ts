@@ -236,7 +236,8 @@ export class Proposer {
   }
 
   #checkBacklog(): void {
-    // `status()` costs more than a proposal, so check it only when many are in flight.
+    // Check the apply backlog only when many proposals are in flight: `status()` costs more than
+    // one.
     if (this.figures.pending < PENDING_FEW) return;
     const { commit, applied } = this.group.status();
     if (commit - applied <= UNAPPLIED_ENTRIES_MAX) return;
@@ -298,7 +299,7 @@ function freesSpace(command: Command): boolean {
   switch (command.type) {
     case 'txn':
       return !consumesSpace(command);
-    // A batch may hold deletes and completions. Its other commands are rejected when it is applied.
+    // A store batch may hold deletes and completions. Its other commands are rejected when applied.
     case 'store':
     case 'delete-range':
     case 'compact':

@@ -1,7 +1,7 @@
 /**
  * Creates a member's directory from an etcd snapshot. The file is checked, and its state is written
- * to the store of the key-value service. Last of all the directory becomes that of a member of a
- * new cluster, whose founding members all restore the same file.
+ * to the store of the key-value service. Finally the directory is initialized as a member of a new
+ * cluster, whose initial members all restore the same file.
  */
 
 import { equalBytes } from '../base/compare-bytes.ts';

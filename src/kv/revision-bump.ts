@@ -53,7 +53,7 @@ async function loadState({ scratch, read }: RevisionBump): Promise<GroupState> {
 }
 
 async function replayLog({ scratch, read, group }: RevisionBump, state: GroupState): Promise<void> {
-  // The old cluster checked its own limit before it proposed a transaction.
+  // Replay without a limit on operations: the old cluster checked its own before proposing.
   const machine = new KvMachine(scratch, { transactionOperationsMax: Number.MAX_SAFE_INTEGER });
   const entries = entryFields((group.base ?? group).index);
   for await (const { kind, bytes } of read()) {
@@ -70,8 +70,8 @@ async function replayLog({ scratch, read, group }: RevisionBump, state: GroupSta
     }
   }
   entries.finish();
-  // A stopped member's backup may not name its machine. A key-value group always has rows for its
-  // members.
+  // A stopped member's backup may not name its machine, so recognize a key-value group by its
+  // member table, which is never empty.
   if ((group.machine?.kind ?? group.store) !== 'kv' && machine.cluster.rows.length === 0) {
     const text = `group ${group.name} is not a key-value store: restore it without --bump-revision`;
     throw new QuorateError('wrong-machine', text);

@@ -183,8 +183,8 @@ class KvService {
     const { machine, proposer, cluster } = this.parts;
     const { excludeAlarms: excluded = false } = options;
     if (excluded !== true) {
-      // A quarantine is not an alarm, so it cannot be excluded by name. Liveness checks exclude
-      // everything, because a restart would not help.
+      // A quarantine (a diverged replica) is not an alarm, so it cannot be excluded by name.
+      // Liveness checks exclude everything, because a restart would not help.
       if (cluster.quarantines.length > 0) return 'corrupt';
       const counts = (alarm: AlarmType): boolean => excluded === false || !excluded.includes(alarm);
       const raised = machine.model.alarms.find(({ alarm }) => counts(alarm));

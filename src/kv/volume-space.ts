@@ -3,9 +3,7 @@ import type { MemberLog } from '../engine/log/member-log.ts';
 import type { Space } from '../ports/disk.ts';
 
 const MIB = 2 ** 20;
-/**
- * Puts are rejected below this; the rest and the member's reserve are for deleting and compacting.
- */
+/** Puts are rejected below this much free space, which is left for deleting and compacting. */
 const FREE_BYTES_MIN = 16 * MIB;
 /** The same limit on a small volume, as a fraction of its size. */
 const FREE_FRACTION_MIN = 1 / 32;
@@ -16,7 +14,7 @@ const FREE_FRACTION_MIN = 1 / 32;
 const SAVE_BELOW_BYTES = 256 * MIB;
 /** The log stops saving space above this, which is enough for it to grow back to its usual size. */
 const SAVE_UNTIL_BYTES = 1024 * MIB;
-/** The space that releasing the log's reserve frees in space-saving mode. */
+/** The space gained by deleting the log's ballast file while the log is in space-saving mode. */
 const RESERVE_BYTES = 12 * MIB;
 
 export class VolumeSpace {
@@ -40,7 +38,9 @@ export class VolumeSpace {
     this.#log.savesSpace = freeBytes < (this.#log.savesSpace ? SAVE_UNTIL_BYTES : SAVE_BELOW_BYTES);
   }
 
-  /** Releases the log's reserve if that makes a copy of this size fit; returns whether it did. */
+  /**
+   * Deletes the log's ballast file if that makes a copy of this size fit; returns whether it did.
+   */
   releaseReserveFor(copyBytes: number): boolean {
     if (copyBytes > this.freeBytes + RESERVE_BYTES) return false;
     this.#log.releaseReserve();

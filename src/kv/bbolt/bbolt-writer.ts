@@ -52,7 +52,7 @@ export interface FileLayout {
 
 const ROOT_PAGE = 3;
 const FIRST_FREE_PAGE = 4;
-/** The number of entries between yields. */
+/** How many entries are processed before the writer yields to the event loop. */
 const ENTRIES_A_STEP = 1000;
 const usableBytes = pageBytes - pageHeaderBytes;
 /** A larger bucket, including its page header, is not inlined. The limit is bbolt's. */

@@ -77,8 +77,9 @@ function* keyEntries(snapshot: ModelSnapshot): Generator<Entry> {
     yield { key, value: etcdKeyValue(revision, record) };
   }
   if (latest >= snapshot.revision || !hasRecords(snapshot)) return;
-  // Record the current revision with a dummy deletion. A restore resumes from the last entry, and
-  // would otherwise reuse the revisions that locks took as tokens without writing a key.
+  // Record the current revision with a dummy deletion. A restore resumes from the last entry's
+  // revision. Fast-path locks use up revisions as fencing tokens without writing a key, and a
+  // restore must not issue those again.
   const revision = { main: snapshot.revision, sub: 0 };
   yield { key: etcdRevisionKey(revision, true), value: encodeFields([[1, text(lockPrefix)]]) };
 }

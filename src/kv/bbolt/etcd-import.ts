@@ -34,7 +34,7 @@ export interface ImportReport {
   readonly authEnabled: boolean;
 }
 
-/** The number of records between yields. */
+/** How many records are imported before the generator yields. */
 const RECORDS_A_STEP = 500;
 
 /**

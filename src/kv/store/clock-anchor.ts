@@ -1,9 +1,9 @@
 /**
  * The clock anchor: a file in which a member notes how far its wall clock is ahead of cluster time.
- * After a restart it gives the cluster time that would have been reached without a stop. Only
+ * After a restart, that offset tells what cluster time would be had the cluster never stopped. Only
  * differences on this member's own clock matter, so constant skew has no effect. Backups don't
  * contain it, so a restore counts no downtime, except after a clean shutdown of a self-managing
- * cluster, which passes the offset on through its bucket.
+ * cluster, which passes the offset on through its object-storage bucket.
  */
 import { QuorateError } from '../../base/errors.ts';
 import type { Clock } from '../../ports/clock.ts';
@@ -13,13 +13,13 @@ import type { Logger } from '../../ports/logger.ts';
 export interface AnchorInit {
   readonly disk: Pick<Disk, 'readWhole' | 'writeAtomically'>;
   readonly path: string;
-  /** Names the cluster and the member, whose directory may be reused. */
+  /** Identifies the cluster and member that wrote the file, because the directory may be reused. */
   readonly owner: string;
   readonly clock: Clock;
   readonly logger: Logger;
 }
 
-/** A smaller drift is not worth a synced write. */
+/** The offset is rewritten only after it drifts this far. Less is not worth a synced write. */
 const toleranceMs = 250;
 const fileBytesMax = 256;
 const anchorPattern = /^(\S+) (-?\d{1,15})\n$/;
@@ -28,7 +28,7 @@ const anyOwner = '*';
 /** The file that holds the store's offset between the wall clock and cluster time. */
 export const storeAnchorPath = 'kv-clock';
 
-/** The offset in a store's anchor; undefined if there is none to read. */
+/** Reads the saved offset between the wall clock and cluster time; undefined if there is none. */
 export function readAnchor(disk: AnchorInit['disk']): Promise<number | undefined> {
   return new Promise((resolve) =>
     disk.readWhole(storeAnchorPath, fileBytesMax, (result) => {

@@ -14,8 +14,8 @@ export class ClusterClock {
   }
 
   /**
-   * The cluster time. Before the first entry it is the wall clock, as are the due times of the
-   * items that a migration converts.
+   * The cluster time. Before the first entry it is the wall clock, to match the due times of queue
+   * items migrated from release 0.2.
    */
   get nowMs(): number {
     const nowMs = this.#clock.monotonicMs() + this.#offsetMs;

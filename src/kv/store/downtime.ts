@@ -1,7 +1,8 @@
 /**
  * Counts the downtime of a whole cluster. A leader that has just started does not know how long the
- * cluster was stopped, so it collects the voters' estimates before it stamps a command. It takes the
- * smallest of a majority: one wrong clock can then delay a timer, but never make it fire early.
+ * cluster was stopped, so it collects the voters' estimates before it puts a time on a command. It
+ * takes the smallest of a majority: one wrong clock can then delay a timer, but never make it fire
+ * early.
  *
  * Followers report to each new leader and once a minute, and record their wall clock's offset from
  * the time in its response.
@@ -28,7 +29,7 @@ export interface DowntimeHost {
   nowMs(): number;
   /** Resolves when this leader has applied all earlier entries. */
   catchUp(): Promise<void>;
-  /** Logs the new time. */
+  /** Appends the cluster time, with the downtime added, to the log. */
   resume(nowMs: number): Promise<void>;
   callLeader(report: Uint8Array): Promise<Uint8Array>;
 }
@@ -47,7 +48,9 @@ export class Downtime {
    */
   isCurrent = false;
   readonly #host: DowntimeHost;
-  /** By voter, while this member leads: its estimate minus our monotonic time, if it has one. */
+  /**
+   * On the leader, by voter: its estimate of cluster time minus our monotonic time, if it has one.
+   */
   readonly #reports = new Map<number, number | undefined>();
   #reported = new CancelController();
   #counting: Promise<void> | undefined;
@@ -72,7 +75,10 @@ export class Downtime {
     this.#sync();
   }
 
-  /** Resolves when this leader may stamp commands. Rejects if it has lost its leadership. */
+  /**
+   * Resolves once any downtime is counted, so that this leader may put a time on commands. Rejects
+   * if it has lost its leadership.
+   */
   counted(): Promise<void> {
     if (this.isCurrent) return Promise.resolve();
     this.#counting ??= this.#count().finally(() => {

@@ -13,11 +13,13 @@ import type { Clock } from '../../ports/clock.ts';
 export const holdMsMax = 4;
 /** A batch with this many calls shows that its client is busy. */
 export const busyCallsMin = 8;
-/** More batches in one round would save little, and leave the leader idle meanwhile. */
+/**
+ * The most batches held for one round. More would save little, and leave the leader idle meanwhile.
+ */
 export const heldMax = 8;
 /**
- * Decides whether holding batches pays. A hold that all expected batches join earns 1, and one that
- * times out costs `timeout`. Below zero, holding pauses.
+ * A score that decides whether to keep holding batches. It gains 1 if all expected batches arrive
+ * during a hold, and loses `timeout` if the hold times out. Below zero, holding pauses.
  */
 const credit = { initial: 4, max: 32, timeout: 2 };
 export const pausedBatches = 500;
@@ -27,7 +29,7 @@ export class GroupCommit {
   #held: (() => void)[] = [];
   #cancelTimer: Cancel | undefined;
   #inFlight = 0;
-  /** Busy clients that have their response and have not sent their next batch. */
+  /** The number of busy clients that have their response and have not sent their next batch. */
   #returning = 0;
   #respondedMs = 0;
   #isBusy = false;

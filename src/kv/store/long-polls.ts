@@ -25,7 +25,7 @@ export class LongPolls {
   readonly #clock: Clock;
   readonly #channels = new Map<string, Set<Waiter>>();
   readonly #handingOver = new Set<string>();
-  /** Ends each poll that has a request of its own. */
+  /** One function per non-multiplexed poll, which ends that poll. */
   readonly #requests = new Set<() => void>();
   #notified = new Set<string>();
 
@@ -41,7 +41,7 @@ export class LongPolls {
     return () => this.#remove(waiter);
   }
 
-  /** Serves a poll that has a request of its own. Resolves to undefined if it ends without a result. */
+  /** Serves a poll that is not multiplexed. Resolves to undefined if it ends without a result. */
   wait(poll: Poll, waitMs: number, signal?: CancelSignal): Promise<Uint8Array | undefined> {
     const cleanUp: Cancel[] = [];
     return new Promise<Uint8Array | undefined>((end, fail) => {

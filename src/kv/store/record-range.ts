@@ -16,7 +16,7 @@ import type { KvMachine } from '../machine.ts';
 
 const firstByte = 'q'.charCodeAt(0);
 const rowsPerTurn = 500;
-/** Counting a whole backlog for every page would make paging quadratic. */
+/** How many records beyond the limit are counted. Counting all on every page would be quadratic. */
 const countedBeyondLimit = 10_000;
 const nothing = new Uint8Array(0);
 
@@ -73,7 +73,7 @@ export async function withRecords(
 
 type Row = readonly [key: string, value: Uint8Array];
 
-/** Merges the records that have their own rows with the queue items that share one. */
+/** Merges the records stored one per row with the queue items that are packed several to a row. */
 function* documentedRows(
   store: StoreView,
   from: string,

@@ -41,8 +41,8 @@ export class StoreRouter {
   readonly #downtime: Downtime;
   readonly #stopListening: () => void;
   /**
-   * Fires when the leader changes. A paused leader would hold forwarded requests until they time
-   * out.
+   * Fires when the leader changes, to abort forwarded requests that a paused leader would leave
+   * hanging.
    */
   #leaderChanged = new CancelController();
   /** The term in which this member leads and has applied all earlier entries, with their times. */
@@ -131,7 +131,7 @@ export class StoreRouter {
       isLeader: () => proposer.leadership.isLeader,
       isEnabled: () =>
         !member.isClosing &&
-        // Just after a start, the saved clock offset may be the only proof that the feature is
+        // Just after a start, features may be unknown, but a saved clock offset proves this one
         // active.
         (member.engine.knows('store-downtime') || anchor.nowMs !== undefined) &&
         machine.isComplete &&
@@ -151,7 +151,8 @@ export class StoreRouter {
     command: StoreCommand,
     options: CallOptions,
   ): Promise<AppliedBatch | undefined> {
-    // If this batch releases held ones, yield first, so that it does not overtake its predecessor.
+    // If this batch ends a hold, yield first, so that it does not overtake the batches that were
+    // held.
     const followsHeld = this.#groupCommit.isHolding;
     const held = this.#groupCommit.admit();
     let applied: AppliedBatch | undefined;
@@ -207,7 +208,7 @@ export class StoreRouter {
       ) {
         return encodeResponse({ mode: 'upgrading', nowMs: 0, requestBytesMax, migrating: false });
       }
-      // The leader's service may still be starting.
+      // The leader has no handler yet, because its service is still starting.
       if (code === 'unknown-group' || isUnknownRequestKind(error)) throw notLeader();
       if (leaderChanged.aborted) {
         throw new QuorateError('leader-changed', 'the leader changed during the request', {

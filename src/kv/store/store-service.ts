@@ -55,10 +55,11 @@ const noBatch = new Uint8Array(0);
 const distantTickMs = 60_000;
 const retryMs = 250;
 /**
- * The members of a new cluster agree on their features a moment after the first election. A slow
- * member can delay that, so the wait lasts until `afterStartMs` unless some member runs an old
- * release. A store that is used before they agree stays in compatibility mode. The wait must end
- * well within the timeout of a first call.
+ * The members of a new cluster agree on their features a moment after the first election. A store
+ * that is used before then keeps using etcd transactions instead of native commands, so the first
+ * call waits. A slow member can delay the agreement, so it waits until `afterStartMs` after the
+ * start, unless some member runs an old release. The wait must end well within the timeout of a
+ * first call.
  */
 const featureWait = { times: 60, eachMs: 25, afterStartMs: 4_000 };
 
@@ -140,8 +141,8 @@ export class StoreService {
     machine.rules.checkUser(options.caller);
     if (batch.length > this.#host.requestBytesMax)
       throw tooLarge(batch.length, this.#host.requestBytesMax);
-    // The client may have been connected to an earlier cluster. This check also keeps the entry
-    // away from members that do not know store commands.
+    // Native commands are off; the client may have seen them on a cluster that was since replaced.
+    // Rejecting here also keeps the entry from members that do not know store commands.
     if (machine.store.format === undefined) return encodeResponse({ nowMs: 0, finalized: false });
     const applied = await this.#propose('commands', options, batch);
     this.#checkReadable(true);
@@ -171,7 +172,8 @@ export class StoreService {
     this.#checkReadable();
     machine.rules.checkUser(caller);
     return this.#sessions.handle(request, {
-      // A change of the access rules starts a new session, which checks every wait again.
+      // Include the auth revision, so that new access rules start a new session and recheck every
+      // wait.
       identity: caller === undefined ? '' : `${caller.revision}/${caller.user}`,
       signal,
       openSource: () => ({
@@ -278,16 +280,17 @@ export class StoreService {
     if (!isLeader || this.#tick === 'running') return;
     const dueMs = format.migrating === undefined ? machine.store.nextTimerMs : 0;
     if (dueMs === undefined) return;
-    // Regular ticks bound the time that a restart of the whole cluster can lose.
+    // Tick regularly, which bounds how much cluster time a restart of the whole cluster can lose.
     const leftMs = dueMs - format.nowMs;
     const regularMs = Math.max(tickMs.max, Math.min(Math.floor(leftMs / 100), distantTickMs));
-    // The last entry left overdue work, so the next step follows at once.
+    // If the last entry left overdue timers, the next tick follows at once.
     const pauseMs = leftMs < 0 ? 0 : Math.max(leftMs, tickMs.min);
     const atMs = format.nowMs + Math.min(pauseMs, regularMs);
     const delayMs = atMs - this.#time.nowMs;
     if (this.#tick !== undefined && this.#tick.atMs <= atMs) return;
     this.#tick?.cancel();
-    // The timer only checks again: under load, commands advance the time and no tick is needed.
+    // The timer rechecks instead of ticking: under load, commands advance the time and no tick is
+    // needed.
     const cancel = clock.after(Math.min(Math.max(0, delayMs), timerDelayMsMax), () => {
       this.#tick = undefined;
       if (delayMs > 0) this.#advance();

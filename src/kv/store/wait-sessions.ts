@@ -1,6 +1,6 @@
 /**
- * Holds the multiplexed waits of clients. A request and a result each cost the same however many
- * waits are idle. The messages are described in primitives/native/wait-protocol.ts.
+ * Holds the multiplexed waits of clients. Idle waits add nothing to the cost of a request or a
+ * result. The messages are described in primitives/native/wait-protocol.ts.
  */
 import { type CancelSignal, whenFired } from '../../base/cancel-signal.ts';
 import { QuorateError } from '../../base/errors.ts';
@@ -87,7 +87,7 @@ class WaitSession {
   readonly #clock: WaitClock;
   readonly #source: WaitSource;
   readonly #onEnd: () => void;
-  /** Added, but not started yet. */
+  /** Waits that the client has added, but that have not been started yet. */
   readonly #backlog = new Map<number, unknown>();
   readonly #running = new Map<number, Cancel>();
   #ended: number[] = [];

@@ -20,8 +20,8 @@ const COMPARISONS_PER_RANGE = 8;
 /** Unused ranges are purged once they exceed both this number and a third of all ranges. */
 const EMPTIED_MAX = 256;
 /**
- * Longer keys get a checksum: a range's two keys must stay below the 16,383 characters that V8
- * hashes.
+ * Longer keys are prefixed with a checksum (see `mapKey`), because V8 hashes only strings of up to
+ * 16,383 characters, and a range's map key holds two keys.
  */
 const PLAIN_KEY_BYTES_MAX = 8_000;
 

@@ -1,5 +1,5 @@
 /**
- * All watches of one member. Those that are up to date get each change as soon as it is applied.
+ * All watches of one member. Watches that are up to date get each change as soon as it is applied.
  * The others are *behind*: they read the store's history, a slice at a time, until they have caught
  * up.
  *
@@ -147,7 +147,7 @@ export class WatchHub implements StreamHost {
     for (const stream of [...this.#streams]) if (stream.requireLeader) stream.end(noLeader());
   }
 
-  /** There is a leader again. */
+  /** Called when there is a leader again. */
   led(): void {
     this.#leaderless = false;
   }
@@ -159,7 +159,7 @@ export class WatchHub implements StreamHost {
     for (const stream of [...this.#streams]) stream.end(error);
   }
 
-  // The StreamHost interface.
+  // The methods below implement `StreamHost`.
 
   check(caller: Caller | undefined, range: { key: Uint8Array; rangeEnd: Uint8Array }): void {
     this.#source.check(caller, range);
@@ -169,7 +169,8 @@ export class WatchHub implements StreamHost {
     const subscriber = { stream, watch };
     this.#subscribers.set(watch, subscriber);
     this.#index.add(watch.interval, watch.single, subscriber);
-    // The fan-out may already have passed some of this watch's events.
+    // Start from history: the revision being delivered may already have skipped this watch's
+    // events.
     if (this.#fanout !== undefined) stream.fallBehind(watch);
   }
 
@@ -230,7 +231,8 @@ export class WatchHub implements StreamHost {
       if (fanout === undefined || this.#closed) return;
       // The events belong to the old state. `replaced()` drops the fan-out after the installation.
       if (!this.#source.isComplete) return;
-      // Compaction may now remove these events, so watches that need them are canceled.
+      // Compaction may remove the events being delivered, so drop them and let the watches catch up
+      // from history, which cancels those that need them.
       if (this.#source.compactRevision > fanout.revision) return this.replaced();
       if (fanout.step(GATHERED_A_TURN)) return this.#continueFanout();
       this.#fanout = undefined;

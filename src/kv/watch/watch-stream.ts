@@ -115,7 +115,7 @@ export class Stream implements WatchStream {
     this.#sink.ended(error);
   }
 
-  // Called by the hub.
+  // The methods below are called by the watch hub.
 
   /** Marks a watch as lagging: it must catch up from history, starting at its next revision. */
   fallBehind(watch: Watch): void {
