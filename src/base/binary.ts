@@ -163,7 +163,7 @@ export class ByteReader {
     try {
       return textDecoder.decode(bytes);
     } catch (error) {
-      // A failed allocation says nothing about the input.
+      // Rethrow a failed allocation, which does not mean that the input is malformed.
       if ((error as Error).name !== 'TypeError') throw error;
       throw this.#fault('a string is not valid UTF-8');
     }

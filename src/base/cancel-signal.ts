@@ -6,7 +6,7 @@
 /** The listening side of a cancellation. An AbortSignal satisfies it. */
 export interface CancelSignal {
   readonly aborted: boolean;
-  /** Why it fired. */
+  /** The reason that the signal fired with. */
   readonly reason: unknown;
   addEventListener(
     type: 'abort',
@@ -47,7 +47,9 @@ export function whenFired(
 }
 
 export interface Subscription {
-  /** Another subscription of the same `whenFired` call. */
+  /**
+   * The next subscription made by the same `whenFired` call, so that they are cancelled together.
+   */
   sibling: Subscription | undefined;
   cancel(): void;
 }
@@ -59,7 +61,7 @@ interface Relay {
   subscriptions: number;
 }
 
-/** Node warns above ten listeners on a signal, and adding one takes time in proportion to their number. */
+/** One shared listener per AbortSignal: Node warns above ten, and adding one takes linear time. */
 const relays = new WeakMap<CancelSignal, Relay>();
 
 function listenTo(signal: CancelSignal, listener: (reason: unknown) => void): Subscription {
@@ -83,7 +85,10 @@ function addRelay(signal: CancelSignal): Relay {
   return relay;
 }
 
-/** A member of a circular list. A session's signal has a listener for each of its locks and calls. */
+/**
+ * A listener in a circular linked list, which allows removal in constant time. A session's signal
+ * has a listener for each of its locks and calls.
+ */
 class Link implements Subscription {
   readonly listener: (reason: unknown) => void;
   previous: Link = this;

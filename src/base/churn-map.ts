@@ -1,6 +1,7 @@
 /**
- * A map for short-lived entries with arbitrary keys. It moves them to a new Map now and then, so that
- * its tables die young; `recent-table.ts` explains what a long-lived Map would retain.
+ * A map for short-lived entries with arbitrary keys. It moves them to a new Map now and then, so
+ * that V8 frees its hash tables in minor collections; `recent-table.ts` explains what a long-lived
+ * Map would retain.
  */
 
 const deletionsMin = 256;

@@ -85,7 +85,7 @@ export const etcdErrorCodes = {
     meaning: 'request timed out, waiting for the applied index took too long',
   },
   'unhealthy-cluster': { retryable: true, meaning: 'unhealthy cluster' },
-  // These come from etcd's locks and elections, and have no prefix there.
+  // These come from etcd's locks and elections, whose messages have no `etcdserver:` prefix.
   'election-no-leader': { retryable: false, meaning: 'election: no leader' },
   'election-not-leader': { retryable: false, meaning: 'election: not leader' },
   'election-leader-missing': {
@@ -93,7 +93,7 @@ export const etcdErrorCodes = {
     meaning: '"leader" field must be provided',
   },
   'lock-session-expired': { retryable: false, meaning: 'mutex: session is expired' },
-  // These are our own.
+  // These have no equivalent in etcd.
   'negative-watch-revision': {
     retryable: false,
     meaning: 'A watch was to begin at a negative revision.',

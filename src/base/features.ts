@@ -9,7 +9,10 @@
 
 /** Oldest first. Only append, and never change the meaning of a name. */
 export const knownFeatures = [
-  /** A new version of a typed machine inherits plain values, as it does collections. */
+  /**
+   * When a typed machine's version is upgraded, it keeps its plain-value fields, as it does its
+   * collections.
+   */
   'plain-values-kept',
   /**
    * A member accepts a client's command only if its machine defines it: see
@@ -20,27 +23,42 @@ export const knownFeatures = [
   'store-commands',
   /** The store bounds each batch's errors, results and work, and authorizes session leases. */
   'store-guards',
-  /** Rate-limit windows with equal points that end together count as one. */
+  /** Rate-limit windows that allow the same points and end at the same time count as one. */
   'limit-windows-by-end',
   /** A topic can ask to be removed once it is empty and idle. */
   'topic-removal',
   /** Queue items without a group start in the order in which they became due. */
   'queue-due-order',
-  /** Members report their faults to each other, and a removal can name the membership that it checked. */
+  /**
+   * Members report their faults to each other, and a removal is rejected if another one happened
+   * since it was checked.
+   */
   'member-checks',
   /** Expiring hit counts for the rate-limit adapters. */
   'hit-counts',
-  /** Queues replace and purge items, run hooks, keep awaited results, and serve crash suspects in turns. */
+  /**
+   * Queues replace and purge items, run hooks, keep awaited results, and alternate regular items
+   * with those retried after a crash.
+   */
   'queue-controls',
   /** The leader multiplexes the waits of a store client over one long poll. */
   'store-waits',
-  /** Steps with their own attempts, recorded failures, child runs, superseded waits and paged journals. */
+  /**
+   * Workflows: steps with their own attempts, recorded failures, child runs, replaced waits and
+   * paged journals.
+   */
   'workflows',
   /** A store client may send a batch before the previous one is acknowledged. */
   'store-pipelining',
-  /** A log entry of the store fires fewer timers, converts fewer keys and changes smaller pages, to keep turns short. */
+  /**
+   * A log entry of the store fires fewer timers, converts fewer keys and changes smaller pages, so
+   * that it blocks the event loop only briefly.
+   */
   'short-steps',
-  /** A leader logs the downtime of the whole cluster, and the default retention includes its last instant. */
+  /**
+   * A leader logs the downtime of the whole cluster, and the default queue retention keeps an item
+   * for exactly a day, inclusive.
+   */
   'store-downtime',
   /** Writes that commit together can have TTLs, topic messages and events. */
   'full-writes',

@@ -26,6 +26,7 @@ export function writeWide(bytes: Uint8Array, at: number, value: number): void {
 export function readWide(bytes: Uint8Array, at: number): number {
   const low = readUint32(bytes, at);
   const high = readUint32(bytes, at + 4);
-  // V8 represents the sum as a double, which would change the layout of objects that store it.
+  // Skip the addition for small values: V8 would make the sum a double, which changes the layout of
+  // objects that store it.
   return high === 0 ? low : low + high * 2 ** 32;
 }

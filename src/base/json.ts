@@ -19,7 +19,10 @@ export function stringifyJson(value: unknown): string {
   return JSON.stringify('toJSON' in Array.prototype ? shielded(value, '', []) : value);
 }
 
-/** A copy with each `toJSON` applied, in which `JSON.stringify` finds no other. */
+/**
+ * Copies a value, applying its own `toJSON` methods, so that `JSON.stringify` finds no inherited
+ * one.
+ */
 function shielded(given: unknown, key: string, path: unknown[]): unknown {
   const toJson = toJsonOf(given);
   const value: unknown = typeof toJson === 'function' ? toJson.call(given, key) : given;

@@ -159,11 +159,14 @@ function shown(value: unknown): string {
 
 interface UnknownName {
   readonly warning: string;
-  /** The released options that it could be a misspelling of. */
+  /** The released option names that the unknown name could be a misspelling of. */
   readonly resembles: readonly string[];
 }
 
-/** Edit distances are too slow to compute on every call. */
+/**
+ * Caches the analysis of unknown names, because edit distances are too slow to compute on every
+ * call.
+ */
 const unknownNames = new WeakMap<OptionTable, Map<string, UnknownName>>();
 
 function describeUnknown(name: string, known: OptionTable): UnknownName {

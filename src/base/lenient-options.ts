@@ -26,7 +26,7 @@ export function readOptions<Options extends object>(
 ): Options {
   if (given === undefined || given === null) throw notOptions(given, known);
   if (typeof given !== 'object') {
-    // For example the index that `keys.map(group.queries.get)` passes.
+    // This happens, for example, when `keys.map(group.queries.get)` passes the index as options.
     warnOnce(`options must be an object: the ${typeof given} passed instead is ignored`);
     return {} as Options;
   }
@@ -48,16 +48,20 @@ export function readOptions<Options extends object>(
     if (strict.includes(name) || !isTolerated(value, known[name]))
       throw wrongValue(name, value, wanted);
     warnOnce(wrongValue(name, value, wanted).message, loggerOf(options, known));
-    // Other values keep the effect they always had, which replaying a log may depend on.
+    // Pass other invalid values on unchanged, because replaying a log may depend on their old
+    // effect.
     if (!droppedKinds.includes(known[name]) && !deadlines.includes(name)) result[name] = value;
   }
   return result as Options;
 }
 
-/** A wrong value of these kinds could only fail later, so the default is used. */
+/** Option kinds for which a wrong value could only fail later, so it is replaced by the default. */
 const droppedKinds: readonly unknown[] = ['function', 'logger', 'list'];
 
-/** So would a timeout that is not a number, such as `Number(process.env.UNSET)`. */
+/**
+ * Timeouts also fall back to the default if they are not numbers, as with
+ * `Number(process.env.UNSET)`.
+ */
 const deadlines = ['timeoutMs', 'requestTimeoutMs'];
 
 /** The value in the right type, if its meaning is unambiguous. */
@@ -71,7 +75,8 @@ function converted(value: unknown, kind: unknown): unknown {
 }
 
 function isTolerated(value: unknown, kind: unknown): boolean {
-  // `condition && list` is an absent list, but ignoring a single item would lose it.
+  // A falsy value, as from `condition && list`, means no list. Reject a single item: it would be
+  // lost.
   if (kind === 'list') return !value;
   return kind !== 'signal' && kind !== 'text';
 }

@@ -28,7 +28,7 @@ let isKnownClean = false;
 export function checkPrototypes(): boolean {
   if (isKnownClean) return false;
   const names = Object.getOwnPropertyNames(Object.prototype);
-  // Names are in order of creation, so an addition comes last.
+  // Property names are in order of creation, so a name added by the host comes last.
   isExtended = names.length > standardNames.size || !standardNames.has(names[names.length - 1]!);
   return isExtended;
 }
@@ -74,7 +74,10 @@ function replacePrototypes(root: unknown, from: object, to: object): void {
   }
 }
 
-/** Added by assertion libraries as getters. Redefining one would slow the host, and no field has these names. */
+/**
+ * Names that assertion libraries add as getters. They are left alone: redefining one would slow the
+ * host, and no field of ours has these names.
+ */
 const harmlessNames: ReadonlySet<string> = new Set(['should', 'must']);
 
 interface Addition {
@@ -117,7 +120,10 @@ export function withAdditions<Result>(run: () => Result): Result {
   }
 }
 
-/** Assigns where it can: deleting or redefining a property makes V8 discard optimized code. */
+/**
+ * Hides the host's additions to `Object.prototype`. It assigns where it can, because deleting or
+ * redefining a property makes V8 discard optimized code.
+ */
 function hide(): void {
   const additions: Addition[] = [];
   hidden = additions;
@@ -156,7 +162,7 @@ export function has<Value extends object, Name extends PropertyKey>(
   if (!(name in value)) return false;
   for (let at: object | null = value; at !== null; at = Object.getPrototypeOf(at))
     if (Object.hasOwn(at, name)) return !builtInPrototypes.has(at);
-  // A proxy.
+  // No object in the prototype chain owns the name, so a Proxy supplies it.
   return true;
 }
 

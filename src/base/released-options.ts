@@ -54,7 +54,10 @@ const releasedCalls = Object.values({
   .map((names) => names.split(' '))
   .sort((a, b) => b.length - a.length);
 
-/** Options are only ever added, so a call's released names are the largest set that it contains. */
+/**
+ * The options that a call had when it was released. Options are only ever added, so that is the
+ * largest released set whose names are all in `known`.
+ */
 export function releasedNames(known: object): readonly string[] {
   return releasedCalls.find((names) => names.every((name) => Object.hasOwn(known, name))) ?? [];
 }
