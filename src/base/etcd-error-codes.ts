@@ -93,7 +93,7 @@ export const etcdErrorCodes = {
     meaning: '"leader" field must be provided',
   },
   'lock-session-expired': { retryable: false, meaning: 'mutex: session is expired' },
-  // These have no equivalent in etcd.
+  // These have our own descriptions instead of etcd's messages.
   'negative-watch-revision': {
     retryable: false,
     meaning: 'A watch was to begin at a negative revision.',

@@ -21,7 +21,9 @@ export class Appends {
   readonly #messages: Messages;
   readonly #snapshots: SnapshotWork;
   #waiting: WaitingAppend[] = [];
-  /** Durable tasks queued, in order, after a task whose snapshot is still being installed. */
+  /**
+   * Appends that are durable, but wait in order behind one whose snapshot is still being installed.
+   */
   readonly #installing = new Map<Replica, AppendTask[]>();
 
   constructor(

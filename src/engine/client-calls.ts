@@ -29,7 +29,7 @@ export interface ClientCall {
   readonly timeoutMs: number;
   /** The command, query or payload. */
   readonly bytes: Uint8Array;
-  /** For proposals only. */
+  /** The client id and sequence that deduplicate a proposal. Absent for other calls. */
   readonly session?: SessionMark | undefined;
   /** For queries only: reads the receiving member's local state, which may be stale. */
   readonly local?: boolean;
@@ -53,7 +53,7 @@ const NAME_BYTES_MAX = 4096;
 
 export function encodeClientCall(type: ClientCallType, call: ClientCall): Uint8Array {
   const { group, timeoutMs, bytes, session, local = false } = call;
-  // These calls belong to no group and handle their own timeouts.
+  // These calls belong to no group and handle their own timeouts, so they need no header.
   if (type === 'backup' || type === 'operator') return bytes;
   const writer = new ByteWriter(bytes.length + 64).bytes(new TextEncoder().encode(group));
   writer.number(Math.max(0, Math.min(Math.ceil(timeoutMs), clientWaitMsMax)));

@@ -61,10 +61,11 @@ export class Context implements ContextInit {
   state: 'running' | 'closing' | 'closed' = 'running';
   #effects: Effect[] = [];
   /**
-   * A ticket is a request's id. The application's count up from 0, and the engine's down from -1.
+   * The next request id (ticket) for the engine's own requests. These count down from -1, and the
+   * application's count up from 0.
    */
   #nextOwnTicket: Ticket = -1;
-  /** Callbacks for the engine's own tickets. */
+  /** The callbacks of the engine's own requests, by request id. */
   readonly #own = new Map<Ticket, Done>();
 
   constructor(init: ContextInit) {

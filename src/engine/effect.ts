@@ -11,7 +11,7 @@ import type { PeerEffect } from './peers/peer-event.ts';
 export type Effect =
   | PeerEffect
   | { readonly type: 'disk'; readonly operation: DiskOperation }
-  /** A request's outcome, emitted once per ticket. */
+  /** A request's outcome, emitted once per request. `ticket` is the request's id. */
   | { readonly type: 'answer'; readonly ticket: Ticket; readonly outcome: Outcome }
   /** Work remains: the driver must deliver another `end-of-turn` soon, after other events. */
   | { readonly type: 'turn' }

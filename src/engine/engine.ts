@@ -302,7 +302,8 @@ export class Engine {
     this.#opening.tick();
     this.#hashes.tick();
     context.peers.tick(nowMs);
-    // A pending group open already logs the missing quorum.
+    // Skip the quorum warning while a group is waiting to open, which already logs the missing
+    // quorum.
     if (!this.#opening.isWaiting) this.#majority.tick();
     this.#splits.tick();
     this.#elections.tick();
@@ -370,7 +371,8 @@ export class Engine {
     const { replicas, nowMs, peers } = this.#context;
     const led = [...replicas.values()].filter(({ role }) => role === 'leader');
     for (const replica of led) handOver(replica, peers);
-    // A new leader has not heard from any follower yet, and transfers once one responds.
+    // Wait while another voter is connected: a new leader can transfer only once a follower
+    // responds.
     const isAwaited = led.some(({ configuration }) =>
       configuration.voters.some((voter) => peers.isUp(voter)),
     );

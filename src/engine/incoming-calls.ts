@@ -131,7 +131,8 @@ export class IncomingCalls {
   #join(payload: Uint8Array, answer: RespondToCall): void {
     const call = decodeJoin(payload);
     const { system, admits } = this.#parts;
-    // An admitted process retries if the response was lost.
+    // Skip the address check for a process that was already admitted and retries after a lost
+    // response.
     const isMember = system.state.members.some((each) => each.incarnation === call.incarnation);
     if (!isMember && !admits(call.address)) {
       throw new QuorateError(

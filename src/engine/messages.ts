@@ -34,7 +34,7 @@ export class Messages {
   readonly #keepBeginning: KeepBeginning;
   /** Whether the system group's initial state is being written. */
   #keepsBeginning = false;
-  /** Whether a reminder is pending. */
+  /** Whether the timer that releases held commit-index updates is running. */
   #isReminded = false;
 
   constructor(
@@ -70,7 +70,8 @@ export class Messages {
     if (this.#snapshots.send(group, message)) return;
     this.#context.peers.send(member, group, message);
     // A group's initial snapshot is sent like an append: it may be lost, and nothing reports its
-    // delivery. So probe the member next; its response shows whether the snapshot arrived.
+    // delivery. So tell Raft that it was sent, which makes it probe the member next; its response
+    // shows whether the snapshot arrived.
     replica.inform({ type: 'report-snapshot', member, failed: false });
   }
 
@@ -131,7 +132,10 @@ interface Note {
 
 interface HeldNote {
   readonly message: Append;
-  /** Whether this update, or one that it replaced, was already held at the last reminder. */
+  /**
+   * Whether this update, or one that it replaced, was already held when the release timer last
+   * fired.
+   */
   hasWaited: boolean;
 }
 

@@ -88,14 +88,15 @@ export class PeerEvents implements PeerHandler {
     this.#splits.rejected(error, origin);
     const { self, nowMs } = this.#context;
     const { code } = error;
-    // A starting member replays the membership history, so it dials members removed since.
+    // Not a warning: a starting member replays the membership history, so it dials members removed
+    // since.
     if (by === 'self' && code === 'removed-member') {
       this.#context.logLine('info', { peer, code }, 'closed a connection to a removed member');
       return;
     }
     const description = peer === NO_MEMBER ? address : `member ${peer}`;
     const isNew = this.#rejections.isNew(description, code, nowMs);
-    // Transient errors, which occur whenever a member starts, are not warnings.
+    // Do not warn about transient errors, which occur whenever a member starts.
     const isUsual = error.retryable || (this.#context.expectsChurn && churnCodes.has(code));
     const level = isNew ? (isUsual ? 'info' : 'warn') : 'debug';
     const fields = { peer, address, code, reason: error.message };

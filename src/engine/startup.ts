@@ -81,7 +81,10 @@ export interface StartupOptions {
    * as configured, without checking with the peers.
    */
   readonly isOperated: boolean;
-  /** Whether members come and go routinely, so that the effects of that are no warnings. */
+  /**
+   * Whether members come and go routinely, so that the resulting connection errors are not
+   * warnings.
+   */
   readonly expectsChurn?: boolean;
   readonly settings: EngineSettings;
   readonly log: LogOptions;
@@ -291,7 +294,8 @@ export class Startup {
     const { founder, state } = view;
     const system = new SystemMachine(state, () => this.engine?.systemChanged());
     const group = log.openGroup(SYSTEM_GROUP);
-    // The initial state sent to a joining member applies only once its log starts with it.
+    // A joining member uses the initial state from the leader only once its log has begun with that
+    // state.
     const beginning = founder ? state : group.lastIndex() > 0 ? view.beginning : undefined;
     if (beginning !== undefined) {
       const voters = beginning.members.map(({ id }) => id);
@@ -306,7 +310,7 @@ export class Startup {
       disk: this.#disk,
       log,
       repair: this.#options.log.repair ?? false,
-      // Nothing waits for a turn before the engine exists.
+      // Before the engine exists, there is no work that a turn could run.
       wake: () => {
         if (this.engine !== undefined) this.#options.wake();
       },

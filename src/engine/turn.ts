@@ -48,7 +48,8 @@ export class Turn {
     this.#offerProposals(replica);
     requestReads(replica);
     const hasAppended = this.#drain(replica);
-    // The leader waits for the follower's write, so start it first and apply while it is in flight.
+    // On a follower that has just appended, apply in the next turn. The leader waits for that
+    // write, so it starts first, and applying overlaps with it.
     replica.wasApplyDeferred =
       hasAppended && replica.role !== 'leader' && replica.hasUnapplied && !replica.wasApplyDeferred;
     if (replica.wasApplyDeferred) return true;

@@ -27,7 +27,7 @@ import {
 export type BackupFrame =
   | { readonly kind: 'backup'; readonly head: BackupHead }
   | { readonly kind: 'group'; readonly head: BackupGroupHead }
-  /** A view, not a copy. */
+  /** `content` is a view of the input, not a copy. */
   | { readonly kind: ContentKind; readonly content: Uint8Array }
   | { readonly kind: 'group-end'; readonly totals: BackupGroupTotals }
   | { readonly kind: 'end'; readonly end: BackupEnd };

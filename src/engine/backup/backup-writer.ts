@@ -18,7 +18,7 @@ export class BackupWriter {
   #checksum = 0;
   #groups = 0;
   #totals: Record<ContentKind, number> | undefined;
-  /** Set by {@link end}. */
+  /** The backup's hex digest. Set by {@link end}. */
   sha256 = '';
 
   constructor(sum: Sha256) {

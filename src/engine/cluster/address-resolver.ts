@@ -1,7 +1,7 @@
 /**
  * Finds peers when all addresses have changed at once, as with recreated containers, so that no
- * update could be replicated. It uses the addresses configured at startup: a named address is a
- * hint, and an unnamed one is identified by the member that responds.
+ * update could be replicated. It uses the addresses configured at startup: one configured with a
+ * member's name is tried for that member, and one without is probed to see which member responds.
  */
 import { emptyBytes, type MemberId } from '../../raft/entry.ts';
 import { callKinds } from '../call-kinds.ts';
@@ -26,7 +26,7 @@ const STRANGE_MS = 60_000;
 export class AddressResolver {
   readonly #context: Context;
   readonly #hints: Hints;
-  /** Receives the member list when a member is found at a new address. */
+  /** Called with a peer's member list when that peer is found at a new address. */
   readonly #found: (answer: Joined) => void;
   readonly #byId = new Map<MemberId, string>();
   /** When to retry addresses that reached this member itself or an unrelated process. */

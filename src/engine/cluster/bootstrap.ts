@@ -120,7 +120,10 @@ export class Bootstrap implements PeerHandler {
     this.#init.effects.push({ type: 'log', level: 'warn', facts: {}, message });
   }
 
-  /** Warns about an unlisted name, which often changes on every start, as a container's does. */
+  /**
+   * Warns if this member's name is not in the configured list, as when a container gets a new name
+   * on every start.
+   */
   #warnUnlisted(): void {
     const { own, founders, effects } = this.#init;
     const names = founders.map(({ name }) => name);
@@ -150,6 +153,6 @@ export class Bootstrap implements PeerHandler {
 
   dropped(): void {}
 
-  /** Nothing to do: the pending call fails with the same error. */
+  /** Does nothing on a rejected link, because the pending status call fails with the same error. */
   refused(): void {}
 }

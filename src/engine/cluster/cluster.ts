@@ -36,7 +36,10 @@ export interface ClusterInit {
   readonly system: SystemMachine;
   readonly presence: Presence;
   readonly removedGroups: RemovedGroups;
-  /** The member list received at join, which may be newer than the local state. */
+  /**
+   * The member list received when joining, which may be newer than the local copy of the system
+   * state.
+   */
   readonly membersAtJoin: readonly MemberRecord[];
   /** Alternative member addresses from the startup configuration. */
   readonly hints: Hints;

@@ -53,8 +53,8 @@ export class Failover {
   linkBroke(peer: MemberId, { code }: QuorateError): void {
     const { replicas, peers, state } = this.#context;
     if (state !== 'running') return;
-    // A member that cannot campaign does not forget its leader: an idle (quiesced) leader sends no
-    // heartbeats, so the member would not learn of it again.
+    // Skip groups in which this member cannot campaign. If it forgot a leader that is alive but
+    // idle (quiesced), no heartbeat would tell it of that leader again.
     const led = [...replicas.values()].filter(
       ({ leader, isHeld, raft }) => leader === peer && !isHeld && raft.core.promotable,
     );
@@ -74,7 +74,10 @@ export class Failover {
     peers.redial(peer);
   }
 
-  /** Takes a pre-vote if the group is failing over. Returns false if the caller must deliver it. */
+  /**
+   * Intercepts a pre-vote request if the group is failing over. Returns false if the caller must
+   * deliver it.
+   */
   takes(replica: Replica, request: Vote): boolean {
     const election = this.#electionOf(replica);
     if (election === undefined || request.term !== election.term + 1) return false;
@@ -110,7 +113,7 @@ export class Failover {
     replica.step({ type: 'campaign' });
   }
 
-  /** Undefined once there is a leader or a new term. */
+  /** The group's failover in progress. Undefined once there is a leader or a new term. */
   #electionOf({ id, leader, isHeld, raft }: Replica): Election | undefined {
     const election = this.#elections.get(id);
     return leader === NO_MEMBER && !isHeld && election?.term === raft.core.term
@@ -132,7 +135,10 @@ export class Failover {
   }
 }
 
-/** The most up-to-date log first. Ties go by id, in an order that alternates to spread leaders. */
+/**
+ * Orders candidates, the most up-to-date log first. Ties go by member id, in an order that varies
+ * by group to spread leaders.
+ */
 function compare(group: GroupId, a: Candidate, b: Candidate): number {
   const byId = group % 2 === 0 ? a.from - b.from : b.from - a.from;
   return b.lastTerm - a.lastTerm || b.lastIndex - a.lastIndex || byId;

@@ -1,11 +1,11 @@
 /**
  * Activates the features defined in base/features.ts.
  *
- * Members advertise their features in the handshake. Once the system group's leader has met every
- * member, it proposes the common features along with the member list. The entry takes effect only
- * if there are no other members when it is applied. Peers that lack an active feature are then
- * rejected. Every other group activates features with its own entry, which its leader appends
- * before new commands.
+ * Members advertise their features in the handshake. Once the system group's leader has completed a
+ * handshake with every member, it proposes the common features along with the member list. The
+ * entry takes effect only if no member outside that list exists when it is applied. Peers that lack
+ * an active feature are then rejected. Every other group activates features with its own entry,
+ * which its leader appends before new commands.
  *
  * A release that does not know this entry type stops before it, and resumes after an upgrade.
  */
@@ -25,7 +25,7 @@ export class FeatureSwitch {
   readonly #cluster: Cluster;
   readonly #slab = new ByteSlab();
   /**
-   * For each group, a key of the last features proposal and its term, so that it is not repeated.
+   * For each group, the features last proposed and the term, so that the proposal is not repeated.
    */
   readonly #offered = new WeakMap<Replica, string>();
 

@@ -50,8 +50,8 @@ export function judge(own: Own, statuses: readonly PeerStatus[]): Verdict {
   const isKnown = records.some((record) => record?.incarnation === own.incarnation);
   const isKnownAsOther = records.some((record) => record?.incarnation !== undefined);
   if (isKnownAsOther && !isKnown) return { type: 'lost-disk' };
-  // Older releases bootstrap without recording incarnations. An offline peer may know that this
-  // member has since run with a directory that is now lost.
+  // Wait for all peers if none has recorded our incarnation, as after a bootstrap by an older
+  // release. An offline peer may know that this member once ran with a directory that is now lost.
   const awaited = isKnown ? [] : statuses.filter(({ status }) => typeof status === 'string');
   if (awaited.length > 0) return { type: 'wait', for: awaited.map(described) };
   const beginning = clusters.map((cluster) => beginningFor(own, cluster)).find(Boolean);

@@ -133,8 +133,8 @@ export class GroupOpening {
     const { quarantine } = this.#parts;
     const { id: group } = record;
     const { kept } = request.machine;
-    // Repair without being asked if the store is empty: a repair was interrupted, and nothing can
-    // be lost.
+    // Repair even without the `repair` option if the store is empty: an earlier repair was
+    // interrupted, and nothing can be lost.
     const mayBegin = repair || (kept !== undefined && kept.mark() === undefined);
     const isDue = mayBegin && quarantine.index(group) !== undefined && !replicas.has(group);
     if (isDue && !this.#isAlone) this.#startOver(record, request);
@@ -177,12 +177,14 @@ export class GroupOpening {
     }
     const group = log.openGroup(id);
     if (restored !== undefined) {
-      // The restore should have placed its state here. Without it, the group would restart empty.
+      // A restored group must have its state in the log or a snapshot here, or it would restart
+      // empty.
       const isEmpty = group.lastIndex() === 0 && !snapshots.has(id);
       if (voters.includes(self) && isEmpty && !quarantine.isRepairing(id))
         return answer(ticket, { ok: false, error: unfinishedError(id) });
     } else if (voters.includes(self) || group.lastIndex() > 0) {
-      // A member that joined later may also have replicated the log from its very first entry.
+      // Besides initial voters, this covers a later member that replicated the log from its first
+      // entry.
       beginAtOrigin(log, group, voters);
     }
     const target = { machine, state: new GroupState() };

@@ -24,7 +24,7 @@ export interface JoiningInit {
   readonly token: string;
   /** The cluster to join, or 0 for any. */
   readonly clusterId: number;
-  /** Whether it may replace a member with the same name that lost its disk. */
+  /** Whether this process may replace a member with the same name that lost its disk. */
   readonly replaces: boolean;
   /** The currently known addresses to try. */
   readonly addresses: () => readonly string[];

@@ -36,7 +36,10 @@ export interface LostDisksInit {
   readonly hasSecret: boolean;
 }
 
-/** A replacement process seen within this time is assumed to be running or about to return. */
+/**
+ * How long a process that wants to replace a member is assumed to be running after it was last
+ * seen.
+ */
 const SEEN_MS_MAX = 60_000;
 
 export class LostDisks {
@@ -88,7 +91,7 @@ export class LostDisks {
     const old = this.#formerIncarnation(call);
     const { leader, role } = this.#context.system;
     if (old !== undefined) {
-      // A request forwarded by a member has already been checked.
+      // Authenticate only a direct request. One forwarded by a member was checked by that member.
       if (request.from === NO_MEMBER) this.#checkProof(request, old);
       this.#note(old);
     }

@@ -55,7 +55,7 @@ function append(
   const commit = last.index + entries.length;
   const hardState = { term, vote: identity.memberId, commit };
   log.append({ group: group.id, entries, hardState });
-  // No peer is left to repair lost entries from.
+  // Trust the log even if it lost entries, because no peer is left to supply them.
   log.clearSuspect(group.id);
   return { group: group.id, lastIndex: last.index, term };
 }

@@ -9,9 +9,11 @@ import type { Context } from '../context.ts';
 import type { Replica } from '../group/replica.ts';
 import type { SystemMachine } from './system-machine.ts';
 
-/** Long enough for a restarting member to return. */
+/**
+ * How long a voter is unreachable before a warning. Long enough for a restarting member to return.
+ */
 const GONE_AFTER_MS = 30_000;
-/** Long enough for a broken link to reconnect, if nothing else is wrong. */
+/** How long the quorum is lost before a warning. Long enough for a broken link to reconnect. */
 const WARN_AFTER_MS = 4000;
 
 export class Majority {

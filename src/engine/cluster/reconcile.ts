@@ -21,7 +21,10 @@ export type Step =
 
 /** How far a learner may lag behind the last index and still count as caught up. */
 const PROMOTE_LAG_ENTRIES_MAX = 1000;
-/** The same for committed bytes. Once it votes, writes may have to wait until it has them all. */
+/**
+ * How many committed bytes a learner may lack. Once it votes, writes may have to wait until it has
+ * them.
+ */
 const PROMOTE_LAG_BYTES_MAX = 4 * 2 ** 20;
 
 /** The desired membership. */

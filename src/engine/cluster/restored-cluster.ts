@@ -3,8 +3,9 @@
  * machine's store, and the group is created with the cluster, so all agree on the log position
  * without communicating.
  *
- * That position is one after the {@link origin}. The log starts after it, as after a snapshot, so
- * members that join later receive the restored state rather than the empty one.
+ * That position is one entry after the {@link origin}, where other groups start. The log starts
+ * after it, as after a snapshot, so members that join later receive the restored state rather than
+ * the empty one.
  *
  * The cluster id also depends on the restored state, so members with different or no state are
  * rejected.

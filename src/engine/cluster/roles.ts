@@ -4,13 +4,16 @@ import type { MemberId } from '../../raft/entry.ts';
 
 /** The assignment of votes. Needs the feature `assigned-voters`. */
 export interface Roles {
-  /** Grows with each assignment. */
+  /** The version of the assignment. It grows with each change. */
   readonly revision: number;
-  /** Ascending. If absent, every member votes, as in a cluster that does not manage itself. */
+  /**
+   * The voters' ids, ascending. If absent, every member votes, as in a cluster that does not manage
+   * itself.
+   */
   readonly voters?: readonly MemberId[];
   /**
-   * The id of the store's record in the bucket. Leaving a two-voter configuration must be recorded
-   * there.
+   * The id of the store's record in the object-storage bucket. A change away from two voters must
+   * be recorded there.
    */
   readonly store?: string;
 }
@@ -19,7 +22,8 @@ export interface Roles {
 export type RolesCommand =
   | ({ readonly type: 'assign-voters'; readonly after: number } & Omit<Roles, 'revision'> & {
         /**
-         * A voter that the other of two voters has taken over from. It is removed in the same step.
+         * With two voters: the one that failed, after the other took over. It is removed in the
+         * same step.
          */
         readonly evicted?: MemberId;
       })

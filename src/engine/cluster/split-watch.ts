@@ -21,15 +21,15 @@ const PROBE_FOREIGN_MS = 1_000;
 const PROBE_MS_MAX = 10_000;
 const RESPONSE_MS_MAX = 2_000;
 /**
- * How long a sighting of another cluster counts. Longer than two redials of a member, which
- * alternate between its two addresses.
+ * How long contact with another cluster counts as evidence of a split. Longer than two redials of a
+ * member, which alternate between its two addresses.
  */
 const EVIDENCE_MS = 6_000;
 const LOG_EVERY_MS = 60_000;
 const TICKS_PER_CHECK = 2;
 
 interface Target {
-  /** Undefined for an address in `join`. */
+  /** The configured member name; undefined for an address from the `join` option. */
   readonly name: string | undefined;
   probedMs: number;
   waitMs: number;
@@ -84,7 +84,8 @@ export class SplitWatch {
   /** Called for every rejected connection. */
   rejected(error: QuorateError, { dialed, address }: RejectionOrigin): void {
     const { nowMs, clusterId: own } = this.#context;
-    // Two one-member clusters whose members had the same name have the same cluster id.
+    // A peer with our own ids is another cluster too: one-member clusters with the same member name
+    // share a cluster id.
     const clusterId = isOwnIdClaimed(error) ? own : clustersIn(error).find((id) => id !== own);
     if (clusterId === undefined || clusterId === 0) return;
     if (dialed) {
@@ -96,7 +97,8 @@ export class SplitWatch {
     }
     for (const target of this.#targets.values()) {
       target.waitMs = Math.min(target.waitMs, PROBE_MS_MIN);
-      // A caller with this cluster's id may be a copy of a member, which will stop by itself.
+      // Ignore a caller with this cluster's id: it may be a copy of a member, which will stop by
+      // itself.
       if (target.foreign?.clusterId === clusterId && clusterId !== own)
         target.foreign.dialedMs = nowMs;
     }

@@ -15,7 +15,8 @@ import type { Replica } from '../group/replica.ts';
 export class StandIn {
   readonly #context: Context;
   /**
-   * Never cleared: leaders on this member believe that these members have entries which they lack.
+   * The evicted members. Never cleared, because leaders here believe that they hold entries which
+   * they never received.
    */
   readonly #evicted = new Set<MemberId>();
   #replies: { readonly replica: Replica; readonly reply: Message }[] = [];

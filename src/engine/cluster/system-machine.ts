@@ -39,7 +39,7 @@ export interface MemberRecord {
 export interface GroupRecord {
   readonly id: GroupId;
   readonly name: string;
-  /** Its initial voters, at index 1 with nothing applied. */
+  /** The group's initial voters: its configuration at log index 1, before any command. */
   readonly voters: readonly MemberId[];
   /**
    * Identifies the restore that created the group. The initial voters have the restored state in
@@ -69,7 +69,10 @@ export type SystemCommand =
   | {
       readonly type: 'remove-member';
       readonly id: MemberId;
-      /** Rejects the command unless this many members have been removed. Needs `member-checks`. */
+      /**
+       * Rejects the removal unless exactly this many members were removed before, which detects a
+       * concurrent removal. Needs the feature `member-checks`.
+       */
       readonly removedBefore?: number;
     }
   /** Sets or clears whether a member that joins from this address must wait for promotion. */

@@ -1,8 +1,8 @@
 /**
- * Proves that a group has moved to its assigned voters for good. After applying the configuration,
- * the leader appends an empty entry. Once that is applied, a majority of the new voters has all
- * earlier entries and knows of the change, and votes only for members that know of it too. So no
- * quorum of an earlier configuration can commit again.
+ * Proves that a group has moved to its assigned voters permanently. After applying the
+ * configuration, the leader appends an empty entry. Once that is applied, a majority of the new
+ * voters has all earlier entries and knows of the change, and votes only for members that know of
+ * it too. So no quorum of an earlier configuration can commit again.
  */
 import { QuorateError } from '../../base/errors.ts';
 import { emptyBytes } from '../../raft/entry.ts';

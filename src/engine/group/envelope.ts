@@ -18,8 +18,8 @@ import { emptyBytes, type MemberId } from '../../raft/entry.ts';
 /** A `command` goes to the machine. The engine handles the other kinds. */
 export type EntryKind = 'command' | 'hash-check' | 'features';
 
-// Wire identifiers. Only append to this list. An empty entry has no kind. 0 was a command without a
-// time, in a version that was never released.
+// Wire identifiers. Only append to this list. An empty entry has no kind. 0 is unused: an
+// unreleased version gave it to commands without a time.
 const HASH_CHECK = 1;
 const COMMAND = 2;
 const GUARDED_COMMAND = 3;
@@ -79,7 +79,8 @@ export function wrap(envelope: Envelope, slab: ByteSlab): Uint8Array {
     rest = Math.floor(rest / 128);
   }
   data[offset++] = rest;
-  // Six bytes each, little-endian. Both values are always large, so a varint would save nothing.
+  // Write the sequence and time as six bytes each, little-endian. Both are always large, so a
+  // varint would save nothing.
   offset = writeFixed(data, offset, sequence);
   offset = writeFixed(data, offset, timeMs);
   if (guardBytes.length > 0) data.set(guardBytes, offset);
@@ -115,7 +116,7 @@ export function unwrap(data: Uint8Array): Envelope {
   }
   let origin = data[1]!;
   let at = 2;
-  // An origin of one byte is the usual case.
+  // The origin's member id is a varint, which usually takes one byte.
   if (origin >= 128) {
     const reader = new ByteReader(data.subarray(1));
     origin = reader.number();

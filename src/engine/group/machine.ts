@@ -62,7 +62,9 @@ export interface KeptMark {
  * up to one log position and none after it.
  */
 export interface Kept {
-  /** The mark of the last synced flush, or undefined if the store holds no complete state. */
+  /**
+   * The metadata saved by the last synced flush, or undefined if the store holds no complete state.
+   */
   mark(): KeptMark | undefined;
   /**
    * Writes and syncs everything applied before this call, atomically with `mark`. Call `done` once
@@ -131,8 +133,9 @@ export interface Machine {
    */
   snapshot(): Iterator<Uint8Array, void>;
   /**
-   * Replaces the state. A {@link kept} machine has no durable mark until the flush after `finish`.
-   * If the process exits before then, the engine restores the same snapshot again.
+   * Replaces the state. A {@link kept} machine has no durable log position (`mark()`) until the
+   * flush after `finish`. If the process exits before then, the engine restores the same snapshot
+   * again.
    */
   restore(): MachineRestore;
   /**

@@ -27,15 +27,18 @@ export interface Pending extends Proposal {
   readonly deadlineMs: number;
   /** Whether its session deduplicates it, which makes it safe to offer again. */
   readonly repeatable: boolean;
-  /** A `queued` proposal is in no log, unless `mayBeBehind` is set. */
+  /**
+   * `queued`: waiting for a leader, and in no log unless `mayBeBehind` is set. `offered`: sent to a
+   * leader. `placed`: appended by it.
+   */
   state: 'queued' | 'offered' | 'placed';
-  /** An earlier attempt may have taken effect in a snapshot that was installed here. */
+  /** Whether an earlier attempt may already have been applied within a snapshot installed here. */
   mayBeBehind: boolean;
-  /** The only term in which it can have been appended. Meaningless while `queued`. */
+  /** The only term in which the proposal can have been appended. Meaningless while `queued`. */
   term: number;
 }
 
-/** Delivers a ticket's outcome. */
+/** Delivers the outcome of the request with this id. */
 export type Answer = (ticket: Ticket, outcome: Outcome) => void;
 
 export class Proposals {
@@ -123,7 +126,7 @@ export class Proposals {
     return offered;
   }
 
-  /** The leader appended these in `term`. */
+  /** Records that the leader appended these proposals in `term`. */
   placed(offered: readonly Pending[], term: number): void {
     for (const pending of offered) {
       if (pending.state !== 'offered' || pending.term !== term) continue;
@@ -155,7 +158,8 @@ export class Proposals {
     const pending = this.#pending.take(sequence);
     if (pending === undefined) return;
     if (pending.state === 'queued') {
-      // The first attempt committed after the snapshot. The session deduplicates the retry.
+      // The proposal was requeued after a snapshot, but its first attempt committed after all. That
+      // is only possible for one with a session, which deduplicates retries.
       assert(pending.repeatable, 'a proposal was applied without having been appended to a log');
       this.#queue = this.#queue.filter((queued) => queued !== pending);
     }

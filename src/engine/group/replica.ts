@@ -29,7 +29,10 @@ export class Replica {
   readonly reads: Reads;
   /** Set while the replica is quarantined and rejects requests; see guards/hash-checks.ts. */
   diverged: QuorateError | undefined;
-  /** While set, the replica gets no messages or ticks; see guards/lost-logs.ts. */
+  /**
+   * While set, the replica gets no messages or ticks, because its loss of log entries is not yet
+   * recorded on disk. See guards/lost-logs.ts.
+   */
   isHeld = false;
   /**
    * Set when the cluster's last member writes its final backup: the log takes no more proposals.
@@ -212,7 +215,7 @@ export class Replica {
     return this.append(entries, requiredTerm);
   }
 
-  /** An append task is durable; its replies to others have been sent. */
+  /** Called when an append task is durable and its replies to other members have been sent. */
   appended({ replies, done }: AppendTask, self: MemberId): void {
     for (const reply of replies) if (reply.to === self) this.raft.step(reply);
     if (done !== undefined) this.raft.step(done);

@@ -1,4 +1,4 @@
-/** Group request types. Each carries a ticket that identifies its response. */
+/** Group request types. Each carries a ticket: a request id that identifies its response. */
 import type { MemberId } from '../../raft/entry.ts';
 import type { GroupId, Ticket } from '../ids.ts';
 import type { SessionMark } from './envelope.ts';
@@ -6,7 +6,7 @@ import type { SessionMark } from './envelope.ts';
 /** A request that gets exactly one response, identified by its ticket. */
 export interface Ticketed {
   readonly ticket: Ticket;
-  /** On the engine's monotonic clock. After it, the request fails with `timeout`. */
+  /** The deadline on the engine's monotonic clock. After it, the request fails with `timeout`. */
   readonly deadlineMs: number;
 }
 
@@ -19,7 +19,7 @@ export interface Propose extends Ticketed {
   readonly timeMs: number;
   /** If not 0, the command takes effect only if its entry has this term. */
   readonly requiredTerm: number;
-  /** The command takes effect once, however often it is proposed. */
+  /** If set, the command takes effect only once, however often it is proposed. */
   readonly session?: SessionMark | undefined;
   /** The command frees space, so it is accepted even if the disk is nearly full. */
   readonly makesRoom?: boolean | undefined;

@@ -33,7 +33,7 @@ export interface SessionLimits {
   readonly answersPerSessionMax: number;
   /** Larger results are not cached, so a retry gets `answer-not-kept`. */
   readonly answerBytesMax: number;
-  /** Hashes of clients whose session was evicted. */
+  /** The most hashes kept of clients whose session was evicted. */
   readonly forgottenMax: number;
 }
 

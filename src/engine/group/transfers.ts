@@ -90,7 +90,8 @@ export function bestSuccessor(
 ): MemberId | undefined {
   const candidates = progress.filter(
     ({ member, active, wasActive, suspect }) =>
-      // A quorum check clears `active` for all members, until their next response.
+      // Accept `wasActive` too: a quorum check clears `active` for all members until they next
+      // respond.
       (active || wasActive) &&
       !suspect &&
       configuration.voters.includes(member) &&

@@ -16,12 +16,16 @@ export class Duplicates {
     this.#context = context;
   }
 
-  /** A peer is connected to another live process with this member's identity. */
+  /**
+   * Called when a peer rejects this process because it is connected to another with the same
+   * identity.
+   */
   rejected(error: QuorateError): void {
     const { nowMs } = this.#context;
     if (nowMs - this.#lastMs > GRACE_MS) this.#firstMs = nowMs;
     this.#lastMs = nowMs;
-    // Wait: this is probably the original. Its peers reject the copy, which then stops.
+    // An established process is probably the original, so wait: its peers reject the copy, which
+    // then stops.
     if (this.#isEstablished() && nowMs - this.#firstMs < GRACE_MS) return;
     if (!this.#isStopping) this.#stop(error);
   }

@@ -84,7 +84,7 @@ export class HashChecks {
       const due = replica.appliedIndex - index >= hashCheckEntries || nowMs - atMs >= hashCheckMs;
       if (!due) continue;
       group.atMs = nowMs;
-      // Count the check's own entry, so that it does not trigger another check.
+      // Record the check entry's own index, so that applying it does not trigger another check.
       group.index = replica.raft.core.log.lastIndex() + 1;
       this.#propose(replica);
     }
@@ -108,7 +108,8 @@ export class HashChecks {
     const hash = replica.machine.hash!(replica.state.features);
     if (leader === self) return this.#take(group, { index, from: self, hash }, () => {});
     group.index = index;
-    // Old entries are replayed at startup, when no leader is known.
+    // No leader is known while old entries are replayed at startup, so there is nobody to report
+    // to.
     if (leader === NO_MEMBER) return;
     this.#context.call(
       leader,

@@ -4,9 +4,9 @@
  *
  *     magic, 8 bytes · format version (4) · count (4) · for each: group (8), index (8) · CRC32C (4)
  *
- * A start with `repair` resets such a group to empty and suspect (raft/recovering.ts), and fetches
- * a snapshot or the full log from the leader. The record is removed once the replica has caught up,
- * so an earlier crash repeats the repair.
+ * A start with `repair` resets such a group to empty, bars it from voting (raft/recovering.ts), and
+ * fetches a snapshot or the full log from the leader. The record is removed once the replica has
+ * caught up, so an earlier crash repeats the repair.
  */
 import { crc32c } from '../../base/crc32c.ts';
 import { QuorateError } from '../../base/errors.ts';
@@ -24,7 +24,7 @@ const magic = new TextEncoder().encode('QuorQua\n');
 const newestFormat = 1;
 const headBytes = 16;
 const rowBytes = 16;
-/** Exceeds the maximum number of groups on a member. */
+/** A sanity limit on the file's rows, above the maximum number of groups on a member. */
 const rowsMax = 2 ** 17;
 
 /** The contents of the file. */

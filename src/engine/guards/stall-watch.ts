@@ -19,7 +19,7 @@ const namedGroupsMax = 10;
 export class StallWatch {
   readonly #context: Context;
   readonly #electionTimeoutMs: number;
-  /** Set for an election timeout after a stall. */
+  /** The latest stall. It stays set for an election timeout. */
   #stalled: { readonly facts: Lateness; readonly untilMs: number } | undefined;
 
   constructor(context: Context) {

@@ -43,7 +43,7 @@ export interface Part {
   readonly commit: number;
   readonly from: number;
   readonly to: number;
-  /** The write's ticket, if this is its last part. */
+  /** The write's sequence number (ticket), if this is its last part. */
   readonly ticket: Ticket | undefined;
 }
 
@@ -138,7 +138,7 @@ export class BatchAssembly {
   readonly #mover: Mover;
   /** Removed groups whose removal is not recorded in a batch yet. */
   #removed: GroupLog[] = [];
-  /** The active segment's seed and path, cached across batches. */
+  /** The active segment's checksum seed and path, cached across batches. */
   #seed = { sequence: -1, value: 0, path: '' };
 
   constructor(parts: AssemblyParts) {
@@ -191,7 +191,7 @@ export class BatchAssembly {
     }
     const fresh = segments.position === segmentHeaderBytes;
     encoder.begin();
-    // Earlier segments can be deleted only if this one records the state of every group.
+    // Start a segment with every group's state. Earlier segments could not be deleted otherwise.
     if (fresh) encoder.checkpoint(groups.values());
     // If the relocated entries do not fit after all, a later batch takes them.
     if (segments.fits(bytes + (fresh ? groups.size * recordBytesMax : 0))) {

@@ -108,7 +108,10 @@ export class BatchEncoder {
     group.written.hardState = hardState;
   }
 
-  /** Records the group's new base, if it has advanced and is within the written entries. */
+  /**
+   * Records the group's new compaction point (base), if it has advanced and is within the written
+   * entries.
+   */
   base(group: GroupLog): void {
     const { base, written } = group;
     if (base.index <= written.base.index || base.index > written.last.index) return;

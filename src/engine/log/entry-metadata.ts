@@ -35,7 +35,7 @@ export class EntryCache {
   #head = 0;
   /** The current size of the cached entries of all groups. */
   bytes = 0;
-  /** All writes up to this ticket are durable. */
+  /** All writes up to this sequence number are durable. */
   durableTicket: Ticket = 0;
 
   constructor(bytesMax: number) {
@@ -84,7 +84,7 @@ export class EntryPlaces {
   #start = 0;
   #count = 0;
   #positions = new Uint32Array(capacityMin);
-  /** Twice the length, plus one for a configuration. */
+  /** For each entry: twice its length, plus one if it is a configuration change. */
   #lengths = new Uint32Array(capacityMin);
   #checksums = new Uint32Array(capacityMin);
 
@@ -182,7 +182,10 @@ export class EntryPlaces {
 }
 
 export class RunList {
-  /** The first index of each run, ascending. A run ends where the next one starts. */
+  /**
+   * The first index of each run of entries with the same value, ascending. A run ends where the
+   * next starts.
+   */
   readonly #starts: number[] = [];
   readonly #values: number[] = [];
 

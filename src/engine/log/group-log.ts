@@ -29,7 +29,9 @@ import {
 } from './entry-metadata.ts';
 import type { Ticket } from './log-write.ts';
 
-/** How many released entries stay cached, because the next leader may have to resend them. */
+/**
+ * How many entries stay cached after `release`, because the next leader may have to resend them.
+ */
 const keptInMemory = 256;
 /** Limits the entries retained for a backup, because the location of each stays in memory. */
 const neededEntriesMax = 1_000_000;
@@ -41,7 +43,7 @@ export interface GroupHost {
    * Returns entries that include `from` if they were already read from disk, or starts the read.
    */
   readBack(group: GroupLog, from: number): readonly Entry[] | undefined;
-  /** Reports that the group's base has moved, which the next batch must record. */
+  /** Reports that the group's compaction point has moved, which the next batch must record. */
   changed(group: GroupLog): void;
 }
 
@@ -54,7 +56,7 @@ export class GroupLog implements LogStorage, CachedEntries {
   hardState: HardState = { term: 0, vote: NO_MEMBER, commit: 0 };
   /** Counts truncations, so that disk reads started before one can be discarded. */
   cuts = 0;
-  /** Writes that are not encoded into a batch yet. */
+  /** The number of this group's writes that are not encoded into a batch yet. */
   queued = 0;
   /** The group's state as of the batches encoded so far. */
   written: { base: Position; last: Position; hardState: HardState } = {
@@ -72,7 +74,7 @@ export class GroupLog implements LogStorage, CachedEntries {
   /** The last write that replaced entries, and the lowest index replaced by any pending write. */
   #replaced = { index: 0, ticket: 0 };
   /**
-   * The first index of each write that may not be durable yet, in ticket order. Each new write
+   * The first index of each write that may not be durable yet, in submission order. Each new write
    * prunes the durable ones, so the list is bounded by the writes in flight.
    */
   #pending: { readonly first: number; readonly ticket: Ticket }[] = [];
@@ -109,7 +111,7 @@ export class GroupLog implements LogStorage, CachedEntries {
     return this.#terms.at(index);
   }
 
-  /** The position of the last entry, or of the base. */
+  /** The position of the last entry or, if the log is empty, of the compaction point. */
   last(): Position {
     const index = this.lastIndex();
     return { index, term: this.term(index) };
@@ -285,7 +287,10 @@ export class GroupLog implements LogStorage, CachedEntries {
     this.#host.cache.added(this, next - 1, ticket, bytes);
   }
 
-  /** Truncates from `first`. The replacement entries must stay cached until `ticket` is durable. */
+  /**
+   * Truncates from `first`. The replacement entries must stay cached until the write `ticket` is
+   * durable.
+   */
   #replace(first: number, ticket: Ticket): void {
     const { index, ticket: before } = this.#replaced;
     const pending = before > this.#host.cache.durableTicket;
@@ -349,7 +354,7 @@ export class GroupLog implements LogStorage, CachedEntries {
   /** Empties the log, so that it continues after `position`. */
   reset(position: Position): void {
     this.cutFrom(this.firstIndex());
-    // Runs may begin before the log does.
+    // Clear these lists from 0, because their ranges may begin before the log's first index.
     this.#terms.cutFrom(0);
     this.segments.cutFrom(0);
     this.base = position;

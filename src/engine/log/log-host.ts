@@ -12,7 +12,7 @@ export class LogHost implements GroupHost {
   readonly #readBack: ReadBack;
   /** Groups whose requested entries have been read from disk. */
   readonly fetched: Set<GroupLog>;
-  /** Groups whose base has moved since it was written. */
+  /** Groups whose compaction point has moved since it was last written to the log. */
   readonly rebased = new Set<GroupLog>();
   /** The first error, which stopped the log. */
   fault: QuorateError | undefined;

@@ -52,15 +52,15 @@ export interface LogStatus {
 }
 
 /**
- * The maximum number of twin seals (markers that prove the last batch durable) written immediately
- * per tick. Under load, the next batch soon proves that too, so a short pause is not worth a write.
- * If no batch follows, the tick writes the seal.
+ * The most "twin seals" (end-of-segment markers that prove the last batch durable) written at once
+ * between two ticks. Under load the next batch soon gives the same proof, so a brief idle moment is
+ * not worth a write. If no batch follows, the next tick writes the marker.
  */
 const twinsPerTick = 4;
 /** With more batches than this per tick, the log counts as under load. */
 const batchesPerTickFew = 8;
 
-/** While segments are still small, the reserve is the size of this many segments. */
+/** While segments are still small, the ballast file for a full disk is the size of this many. */
 const reservedSegments = 8;
 
 const nothing: readonly never[] = [];
@@ -79,9 +79,11 @@ export class MemberLog {
   /** Invariant: all batches up to this one are durable, and the next one has the next number. */
   #lastNumber: number;
   #lastTicket: Ticket = 0;
-  /** All writes up to this ticket are durable. */
+  /** All writes up to this sequence number are durable. */
   durableTicket: Ticket = 0;
-  /** Taken from the queue, waiting for the votes or for a segment. */
+  /**
+   * Writes taken from the queue for the next batch, which wait for the vote file or for a segment.
+   */
   #taken: Taken | undefined;
   /** The disk write in flight. There is at most one. */
   #inFlight: 'nothing' | 'votes' | 'batch' | 'seal' = 'nothing';
@@ -179,17 +181,23 @@ export class MemberLog {
     return this.#votes.row(id)?.voteLost ?? this.#votes.unknownSuspect;
   }
 
-  /** Marks a group as suspect because the tail of its log was lost. See `votesSettled`. */
+  /**
+   * Bars a group from voting because the tail of its log was lost. Durable once `votesSettled` is
+   * true.
+   */
   markSuspect(id: GroupId): void {
     this.#votes.markSuspect(id);
   }
 
-  /** Whether all changes to votes and suspect marks so far are durable. */
+  /** Whether all changes to votes, and to the flags that bar groups from voting, are durable. */
   get votesSettled(): boolean {
     return !this.#votes.dirty && this.#inFlight !== 'votes';
   }
 
-  /** The group has caught up past an index that its leader confirmed; durable with the next batch. */
+  /**
+   * Lets a group vote again, as it has caught up to an index from its leader. Durable with the next
+   * batch.
+   */
   clearSuspect(id: GroupId): void {
     if (this.isSuspect(id)) this.#votes.clearSuspect(id);
   }
@@ -411,14 +419,15 @@ export class MemberLog {
   #keepReserve(): void {
     if (this.#segments.full) return;
     const { segmentBytes, reserveBytes } = this.#settings;
-    // Proposals resume with a small reserve, because the store's file may never free enough space
-    // for a full one.
+    // After a full disk, settle for a small ballast file. Proposals resume only once it exists, and
+    // the store's file may never free enough space for a full-size one.
     const isRecovering = this.savesSpace && this.#reserve.wasNeeded;
     const wanted = isRecovering
       ? 2 * lowSpaceBytes
       : reservedSegments * this.#segments.current.sizeBytes;
     const bytes = Math.min(reserveBytes, wanted);
-    // With the next segment already allocated, the log needs no more space for a while.
+    // The space that must stay free besides the ballast file: less if the next segment is already
+    // allocated.
     const besidesBytes = this.#segments.nextReady ? bytes / 2 : 2 * segmentBytes;
     this.#reserve.make(bytes, besidesBytes, (error) => {
       if (error !== null) this.#fail(error);

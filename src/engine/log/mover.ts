@@ -22,7 +22,7 @@ export interface Move {
 
 export interface Moves {
   readonly groups: readonly Move[];
-  /** An upper bound on their size in a batch. */
+  /** An upper bound on the size that the relocated entries take in a batch. */
   readonly bytes: number;
 }
 
@@ -34,7 +34,10 @@ export class Mover {
    * Relocation is skipped if the groups that pin the oldest segment hold more than this in total.
    */
   readonly #bytesMax: number;
-  /** The state key of the last failed attempt, to avoid retrying until something changes. */
+  /**
+   * A summary of the segments at the last failed attempt, to avoid retrying until something
+   * changes.
+   */
   #seen = '';
 
   constructor(segments: Segments, settings: LogSettings) {
@@ -79,7 +82,8 @@ export class Mover {
     const { oldest, current, savesSpace } = this.#segments;
     const chain = `${oldest.sequence} ${current.sequence}`;
     if (!savesSpace) return chain;
-    // On a full volume no further segment may ever begin, so each compaction is a reason to retry.
+    // On a full volume no new segment may ever begin, so include the compaction points: each
+    // compaction then allows a retry.
     const holders = [...this.#segments.holdersOfOldest(groups)];
     return `${chain} ${holders.map(({ written }) => written.base.index)}`;
   }

@@ -46,10 +46,10 @@ export class ReadBack {
   readonly #disk: DiskRequests;
   readonly #bytesMax: number;
   readonly #failed: (error: QuorateError) => void;
-  /** Newest last. */
+  /** The cached ranges of entries that were read from disk, newest last. */
   #windows: Window[] = [];
   #bytes = 0;
-  /** By group and first index. */
+  /** The reads in flight, by group and first index. */
   readonly #reading = new Map<string, Stretch>();
   /** Groups whose read was rejected because too many were in flight. */
   readonly #rejected = new Set<GroupLog>();

@@ -24,7 +24,7 @@ interface Place {
 export class RecoveredGroups implements TableVisitor {
   readonly groups = new Map<GroupId, GroupLog>();
   readonly #host: LogHost;
-  /** Each group's last recorded base. The entries recovered so far may start later. */
+  /** Each group's last recorded compaction point. The entries recovered so far may start later. */
   readonly #bases = new Map<GroupId, Position>();
   readonly #segments: Segment[] = [];
   #place: Place = { path: '', position: 0, dataPosition: 0 };
@@ -81,7 +81,8 @@ export class RecoveredGroups implements TableVisitor {
     }
     if (firstIndex <= group.lastIndex()) this.#cut(id, firstIndex);
     if (firstIndex < held) {
-      // The record starts before the recovered entries, so the previous term may be unknown.
+      // The record starts before the entries recovered so far, so restart the log there. The
+      // preceding term is known only if that is the compaction point.
       const base = this.#bases.get(id)!;
       const term = base.index === firstIndex - 1 ? base.term : 0;
       group.reset({ index: firstIndex - 1, term });

@@ -70,7 +70,7 @@ export function recoverLog(
   });
 }
 
-/** A location where the chain of batches ends. */
+/** The location where the sequence of intact, consecutive batches ends. */
 interface End extends ScanEnd {
   readonly file: FoundFile;
 }
@@ -79,7 +79,9 @@ interface End extends ScanEnd {
 interface VoteMarks {
   readonly suspect: boolean;
   readonly voteLost: boolean;
-  /** Whether groups that are missing from the table are suspect too. */
+  /**
+   * Whether groups that are missing from the table must also not vote until they have caught up.
+   */
   readonly unknown: boolean;
 }
 
@@ -92,7 +94,7 @@ class Recovery {
   readonly #host: LogHost;
   readonly #groups: RecoveredGroups;
   readonly #chain: Chain;
-  /** Where the chain ends, and the scan result of the following segment. */
+  /** Where the sequence of intact batches ends, and the scan result of the following segment. */
   #end: End | undefined;
   #behind: End | undefined;
   #cut: RecoveryReport['cut'];
@@ -246,7 +248,8 @@ class Recovery {
           ? 'neither of its two slots is intact'
           : `version ${this.#chain.voteSequence} was synced, but only version ${table.sequence} is intact`;
       if (!this.#settings.repair) return this.#answer(corruptVoteError(what));
-      // The log is intact, and it also records every vote that was ever sent.
+      // Repair needs no more than this: the log is intact, and also records every vote that was
+      // sent.
       this.#damage = corruptVoteError(what);
     }
     const live = this.#groups.segments.filter(({ sequence }) => sequence <= end.file.sequence);

@@ -1,8 +1,9 @@
 /**
  * Repairs a corrupt log whose lost entries are available from peers, by truncating it, or
- * recreating it if nothing is usable. First both vote slots are rewritten with every group marked
- * as suspect (an old slot would still claim that the truncated data is durable). Only then is the
- * log changed, so a crash in between leaves a log that is still rejected.
+ * recreating it if nothing is usable. First both vote slots are rewritten with every group barred
+ * from voting until it has caught up (an old slot would still claim that the truncated data is
+ * durable). Only then is the log changed, so a crash in between leaves a log that is still
+ * rejected.
  */
 import type { QuorateError } from '../../base/errors.ts';
 import type { DiskTask } from './disk-operation.ts';

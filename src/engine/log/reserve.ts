@@ -40,7 +40,7 @@ export class Reserve {
       const found = fields instanceof QuorateError ? 0 : fields.sizeBytes;
       if (found >= bytes) return end(found);
       this.#disk.space((space) => {
-        // A file that cannot grow to the wanted size is still a reserve.
+        // If the file cannot grow to the wanted size, keep it at its current size.
         if (space instanceof QuorateError) return end(found, space);
         if (space.freeBytes + found < bytes + besidesBytes) return end(found);
         const create = (): void =>

@@ -39,10 +39,10 @@ export interface Chain {
   bytes: number;
 }
 
-/** Where the chain ends in a segment, and what was found there. */
+/** Where the sequence of intact batches ends in a segment, and what was found there. */
 export interface ScanEnd {
   readonly position: number;
-  /** Batches of the chain in this segment. */
+  /** The number of intact, consecutive batches in this segment. */
   readonly batches: number;
   /** The header at `position`, if the next batch has an intact header but an invalid body. */
   readonly head: BatchHead | undefined;
@@ -81,7 +81,10 @@ class SegmentScan {
   #position = segmentHeaderBytes;
   #batches = 0;
   #anything = false;
-  /** The next offset to search for headers and seals; undefined until the chain has ended. */
+  /**
+   * The next offset to search for headers; undefined until the sequence of intact batches has
+   * ended.
+   */
   #tailAt: number | undefined;
   #end: Pick<ScanEnd, 'head' | 'dirty'> = { head: undefined, dirty: false };
 

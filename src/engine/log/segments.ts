@@ -86,7 +86,7 @@ export class Segments {
   #retireBelow = 0;
   /** Whether the last attempt to prepare a segment failed for lack of space. */
   full = false;
-  /** New segments are small, and no spares are kept. */
+  /** Set while the disk is nearly full: new segments are small, and no spares are kept. */
   savesSpace = false;
 
   constructor(
@@ -193,7 +193,9 @@ export class Segments {
     for (const { lastOf } of this.#live) lastOf.delete(group);
   }
 
-  /** The groups with entries in the oldest segment that are after their written base. */
+  /**
+   * The groups with entries in the oldest segment that are after their recorded compaction point.
+   */
   *holdersOfOldest(groups: ReadonlyMap<GroupId, GroupLog>): Generator<GroupLog> {
     for (const [id, last] of this.oldest.lastOf) {
       const group = groups.get(id);
@@ -329,7 +331,7 @@ export function prepareTasks(
   ];
 }
 
-/** The variable fields of a seal. */
+/** The variable fields of a seal, the marker that proves the last batch durable. */
 type SealFields = Pick<BatchHead, 'number' | 'voteSequence' | 'oldestSegment'>;
 
 export class Seals {
@@ -337,14 +339,14 @@ export class Seals {
   readonly #identity: Identity;
   readonly #segments: Segments;
   /**
-   * The last batch whose durability marker at the end of the segment (twin) was written, and
-   * synced.
+   * The last batch whose end-of-segment durability marker (twin) was written, and the last one for
+   * which it was synced.
    */
   #written = 0;
   #synced = 0;
-  /** The active segment's seed and path, cached across seals. */
+  /** The active segment's checksum seed and path, cached across markers. */
   #segment = { sequence: -1, seed: 0, path: '' };
-  /** Whether a twin is being written. At most one is in flight. */
+  /** Whether an end-of-segment marker (twin) is being written. At most one is in flight. */
   busy = false;
 
   constructor(disk: DiskRequests, identity: Identity, segments: Segments) {
@@ -353,19 +355,20 @@ export class Seals {
     this.#segments = segments;
   }
 
-  /** Whether the batch has no twin yet, and none is being written. */
+  /** Whether the batch has no end-of-segment durability marker yet, and none is being written. */
   lacking(number: number): boolean {
     return this.#written !== number && !this.busy;
   }
 
   /**
-   * Whether the batch has no synced twin, which would survive a power loss, and none is in flight.
+   * Whether the batch has no synced marker, which would survive a power loss, and none is in
+   * flight.
    */
   unsafe(number: number): boolean {
     return this.#synced !== number && !this.busy;
   }
 
-  /** Writes the twin; other batches may be written meanwhile. */
+  /** Writes the durability marker at the end of the segment. Batches may be written meanwhile. */
   twin(fields: SealFields, sync: boolean, then: (error: QuorateError | null) => void): void {
     const { number } = fields;
     this.busy = true;
@@ -380,7 +383,8 @@ export class Seals {
   }
 
   /**
-   * Writes the seal after the last batch. No batch may be in flight, as it would use that offset.
+   * Writes the durability marker (seal) directly after the last batch. No batch may be in flight,
+   * as it would use that offset.
    */
   behind(fields: SealFields, then: (error: QuorateError | null) => void): void {
     this.#disk.run(this.#task(fields, this.#segments.sealPositions()[0], false), then);

@@ -6,7 +6,10 @@ import { segmentHeaderBytes } from './segment-format.ts';
 const KIB = 2 ** 10;
 const MIB = 2 ** 20;
 
-/** While the log saves space: the size of new segments, of retained entries, and between flushes. */
+/**
+ * The size used while the disk is nearly full: for new segments, for retained entries, and for the
+ * data between flushes.
+ */
 export const lowSpaceBytes = 2 * MIB;
 
 /** Options of the write-ahead log. @inline */
@@ -43,8 +46,9 @@ export interface LogOptions {
   /** How many obsolete segments are retained for reuse. Default 2. */
   readonly spareSegmentsMax?: number;
   /**
-   * Starts even if durable data is corrupt, by truncating the log there and marking its groups as
-   * suspect. Use it only if peers can supply the lost entries. Default false.
+   * Starts even if durable data is corrupt, by truncating the log there and barring its groups from
+   * voting until they have caught up. Use it only if peers can supply the lost entries. Default
+   * false.
    */
   readonly repair?: boolean;
 }

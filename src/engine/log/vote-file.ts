@@ -1,10 +1,11 @@
 /**
  * Holds the votes in memory and persists them.
  *
- * A version is synced first, then the dependent batch, which records the version number. A vote is
- * sent only when both are durable. If its slot is lost later, the log reveals that, and the member
- * refuses to start rather than vote twice from the older slot. A version that no batch refers to
- * was never acted on, whether or not it is torn.
+ * A new version of the vote file is synced first, then the log batch that depends on it, which
+ * records the version number. A vote is sent only when both are durable. If that version's slot in
+ * the file is lost later, the log reveals that, and the member refuses to start rather than vote
+ * twice from the older slot. A version that no batch refers to was never acted on, whether or not
+ * it is torn.
  */
 import { assert } from '../../base/assert.ts';
 import type { QuorateError } from '../../base/errors.ts';

@@ -1,6 +1,6 @@
 /**
- * The vote file: for every group the term, the vote in it, and whether the group is suspect (see
- * repair in recovery.ts). Two slots of a fixed size, written in turn, so that a torn write leaves
+ * The vote file: for every group the term, the vote in it, and whether it lost entries and must not
+ * vote (see recovery.ts). Two slots of a fixed size, written in turn, so that a torn write leaves
  * the version before.
  *
  *     magic · checksum · format · flags · sequence · logSyncedThrough · count of rows
@@ -17,7 +17,7 @@ import { segmentSeed } from './segment-format.ts';
 
 export const votePath = 'vote';
 
-/** Enough for more than 20,000 groups. */
+/** The size of each of the file's two slots: enough for more than 20,000 groups. */
 export const slotBytes = 2 ** 20;
 
 export const voteFormat = 1;
@@ -32,7 +32,9 @@ export interface VoteRow {
   readonly vote: number;
   /** The group neither votes nor counts towards a quorum until it has caught up. */
   readonly suspect: boolean;
-  /** The group is suspect, and this term and vote may be older than ones it has already sent. */
+  /**
+   * The group lost log entries, and this term and vote may be older than ones it has already sent.
+   */
   readonly voteLost: boolean;
 }
 

@@ -36,7 +36,7 @@ export interface IncomingRequest {
   readonly certifiedNames?: readonly string[] | undefined;
 }
 
-/** A frame's parts. */
+/** The two parts of a frame: metadata and bulk payload. */
 interface Parts {
   readonly meta: Uint8Array;
   readonly bulk: Uint8Array;

@@ -42,7 +42,9 @@ const TYPE_OPTIONAL = 128;
 
 export interface Frame {
   readonly type: FrameType;
-  /** Verified against its checksum. Both parts are views of the receive buffer. */
+  /**
+   * The metadata part, verified against its checksum. Both parts are views of the receive buffer.
+   */
   readonly meta: Uint8Array;
   /** The bulk payload. It is not verified yet: its consumer checks it. */
   readonly bulk: Uint8Array;

@@ -68,7 +68,7 @@ export interface Greeted {
 
 export class Handshake {
   self: Self;
-  /** This process's session; see {@link Hello.session}. */
+  /** A random id of this process, which changes on restart; see {@link Hello.session}. */
   readonly session: number;
   readonly #random: Random;
   #records: ReadonlyMap<MemberId, PeerRecord> = new Map();
@@ -253,8 +253,8 @@ export class Handshake {
   #checkMember(link: Link, hello: Hello): void {
     const names = link.certifiedNames;
     const isNonMember = hello.member === NO_MEMBER || this.self.member === NO_MEMBER;
-    // A member that was offline may find only members that joined since at the addresses that it
-    // probes.
+    // An unknown member is acceptable on a link that we dialed, or on one for Raft. After being
+    // offline, we may find only members that joined since at the addresses that we probe.
     const mayBeNew = link.dialed || !hello.callsOnly;
     link.isUnverified =
       this.acceptsUnknownMembers && !isNonMember && mayBeNew && hello.member > this.#newest;

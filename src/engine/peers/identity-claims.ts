@@ -7,7 +7,10 @@ import type { Link } from './link.ts';
 
 interface Claim {
   readonly established: Link;
-  /** Only the pong to this ping counts: earlier bytes may come from a process that has since died. */
+  /**
+   * The number of the ping that must be answered. Earlier bytes may come from a process that has
+   * since died.
+   */
   readonly ping: number;
 }
 
@@ -27,7 +30,9 @@ export class IdentityClaims {
     this.#pending.set(link, { established, ping: established.pingsSent });
   }
 
-  /** Removes and yields the claims that can be decided, oldest first. */
+  /**
+   * Removes and yields the held links that are now known to be a restart or a copy, oldest first.
+   */
   *decided(): Generator<{ readonly link: Link; readonly isDuplicate: boolean }> {
     for (const [link, { established, ping }] of this.#pending) {
       const isDuplicate = established.pongsReceived >= ping;

@@ -55,7 +55,7 @@ export class Link {
 
   /** When the handshake began. Shifted forward by any time that this process was stalled. */
   openedMs: number;
-  /** When it came up; undefined if it never did. */
+  /** When the handshake completed; undefined if it never did. */
   upMs: number | undefined = undefined;
   /** When bytes were last received. */
   receivedMs: number;
@@ -78,7 +78,7 @@ export class Link {
   bytesOut = 0;
   /** The number of incoming calls that have no response yet. */
   callsIn = 0;
-  /** Why it was closed. */
+  /** Why the link was closed. */
   fault: QuorateError | undefined = undefined;
 
   constructor({ id, dialed, peer, address, nowMs }: LinkInit) {

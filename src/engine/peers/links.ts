@@ -74,7 +74,7 @@ export class Links {
     this.#settings = init.settings;
     this.#random = init.random;
     this.handshake = new Handshake(init.self, init.random);
-    // Odd, and random because links of an earlier instance in this process may still be closing.
+    // Dialed links get odd ids, from a random start: an earlier instance's may still be closing.
     this.#nextLink = 2 * init.random.uint32() + 1;
   }
 
@@ -223,7 +223,7 @@ export class Links {
   #reachOf(peer: MemberId): Reach {
     const known = this.#reach.get(peer);
     if (known !== undefined) return known;
-    // If both sides dial, the link of the lower id is kept, so the higher id waits before dialing.
+    // If both sides dial, the lower member id's link is kept, so the higher id waits to dial.
     const patient = this.self.member > peer;
     const made = new Reach(this.nowMs, patient, this.#settings);
     this.#reach.set(peer, made);

@@ -44,8 +44,8 @@ const types: readonly MessageType[] = [
 const numbers = new Map<MessageType, number>(types.map((type, number) => [type, number]));
 
 /**
- * Types with a second wire number, used by a member that must not count towards a quorum; see
- * raft/recovering.ts.
+ * Types with a second wire number, which tells that the sender lost log entries and must not count
+ * towards a quorum; see raft/recovering.ts.
  */
 const suspectTypes: readonly MessageType[] = [
   'append-reply',
@@ -333,7 +333,10 @@ function capacityFor(proposals: readonly Proposal[]): number {
   return bytes;
 }
 
-/** The flags are the lowest two bits, so this also works for numbers beyond 32 bits. */
+/**
+ * The entry type from its header. The flags are the lowest two bits, so this also works beyond 32
+ * bits.
+ */
 function typeOf(head: number): Proposal['type'] {
   return head & CONFIGURATION ? 'configuration' : 'normal';
 }

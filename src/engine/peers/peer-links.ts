@@ -12,7 +12,10 @@ import type { Link } from './link.ts';
 interface Spare {
   readonly link: Link;
   readonly sinceMs: number;
-  /** The active link's `bytesIn` when the spare came up. An increase shows that it is alive. */
+  /**
+   * The active link's `bytesIn` when a second link came up. An increase shows that the first is
+   * alive.
+   */
   readonly bytesIn: number;
 }
 

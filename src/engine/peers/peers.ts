@@ -292,7 +292,7 @@ export class Peers implements LinkOwner {
   }
 
   #messages(link: Link, frame: Frame): void {
-    // Safe to drop, because Raft retransmits.
+    // Drop Raft messages from a peer not yet confirmed as a member. Raft retransmits them.
     if (this.#isUnverified(link)) return;
     if (!link.carriesMessages) {
       throw new QuorateError('malformed-message', 'received Raft messages on a client connection');

@@ -17,7 +17,7 @@ const FIRST_DEFER_FACTOR = 2;
 
 export class Reach {
   nextDialMs: number;
-  /** Totals of closed links. */
+  /** The bytes received and sent on this peer's links that have since closed. */
   bytesIn = 0;
   bytesOut = 0;
   /** When data was last received on a link that has since closed. */
@@ -36,8 +36,8 @@ export class Reach {
   }
 
   /**
-   * The address to dial. Every second attempt uses the hint, if any: if all members move at once,
-   * none can announce its new address through the cluster.
+   * The address to dial. Every second attempt uses the alternative address (`hint`), if any: if all
+   * members move at once, none can announce its new address through the cluster.
    */
   choose(address: string, hint: string | undefined): string {
     return hint !== undefined && this.#attempts++ % 2 === 1 ? hint : address;

@@ -39,7 +39,8 @@ export function restoreFile(
       then(restore.finish());
     });
   };
-  // Wake the engine: a store calls back outside its events, so the next read would wait for a tick.
+  // Also wake the engine: the store calls back outside an engine event, so the next read would
+  // otherwise wait for a tick.
   const resume = (): void => {
     next();
     wake();

@@ -125,7 +125,8 @@ export class SnapshotWork {
         context.replicas.get(group)?.step({ type: 'report-snapshot', member, failed });
       },
     });
-    // Register it first, because `begin` ends it synchronously if the member is not connected.
+    // Register the transfer first, because `begin` ends it synchronously if the member is not
+    // connected.
     this.#sends.set(name, send);
     send.begin();
   }

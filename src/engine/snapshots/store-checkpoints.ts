@@ -34,7 +34,9 @@ export function savedIndex(kept: Kept): number {
   return kept.mark()?.position.index ?? 0;
 }
 
-/** A group with fewer turns per tick has time to spare, so a preparation runs without pauses. */
+/**
+ * A group with fewer turns per tick is not busy, so its machine prepares a flush without pausing.
+ */
 const busyTurnsPerTick = 8;
 /** A member that is catching up can make the log retain at most this multiple of `keptEntries`. */
 const catchUpFactorMax = 100;
@@ -140,7 +142,10 @@ export class StoreCheckpoints {
     }
   }
 
-  /** Releases the disk reserve for a later retry. Nothing is lost, as the log has the entries. */
+  /**
+   * Handles a flush that found the disk full: deletes the ballast file for a later retry. Nothing
+   * is lost, as the log has the entries.
+   */
   #onNoSpace(machine: Machine): void {
     this.#full.add(machine);
     this.#context.log.releaseReserve();
