@@ -17,6 +17,7 @@ import type { Ports } from '../ports/ports.ts';
 import { type MemberId, NO_MEMBER } from '../raft/entry.ts';
 import { Coordinator } from './coordinator.ts';
 import type { ReplicaDirectory } from './directory.ts';
+import { FirstBackup } from './first-backup.ts';
 import {
   type CoordinatorRequest,
   callMember,
@@ -28,7 +29,7 @@ import { registerMetrics } from './metrics.ts';
 import { messageOf, Notices, notLeftWarning } from './notices.ts';
 import type { ClusterSettings } from './options.ts';
 import { OwnState } from './own-state.ts';
-import { Pacer, sleep, withTimeout } from './pacer.ts';
+import { Pacer, sleep } from './pacer.ts';
 import type { ClusterRecord, RecordRepository } from './record.ts';
 import { RecordKeeper } from './record-keeper.ts';
 import { prepareSeal, reportUnsealed } from './sealing.ts';
@@ -78,7 +79,7 @@ export class Manager implements MemberManager {
   readonly #firstGroups: readonly GroupId[];
   #coordinator: Coordinator | undefined;
   #backup: { readonly id: string; readonly archiver: Archiver } | undefined;
-  #needsFirstBackup: boolean;
+  readonly #firstBackup: FirstBackup;
   /** When this member can no longer wait for a successor; undefined unless it is leaving. */
   #urgentAtMs: number | undefined;
   #trustsSilenceAtMs = 0;
@@ -87,7 +88,12 @@ export class Manager implements MemberManager {
     const { ports, member, records } = init;
     this.#init = init;
     this.#member = member;
-    this.#needsFirstBackup = init.hasClaimed || init.lacksBackup === true;
+    this.#firstBackup = new FirstBackup({
+      ...init,
+      stop: this.#stop,
+      archiver: () => this.#backup?.archiver,
+      markBackedUp: () => this.#markBackedUp(),
+    });
     this.#pacer = new Pacer(ports.clock, this.#stop);
     this.#own = new OwnState(member);
     this.#firstGroups = member.engine.system.state.groups.map(({ id }) => id);
@@ -98,6 +104,7 @@ export class Manager implements MemberManager {
         records,
         clusterId: member.engine.clusterId,
         stop: this.#stop,
+        lacksBackup: () => init.lacksBackup === true && this.#firstBackup.isDue,
         isBackedUp: () => this.#backup?.archiver.lagMs === 0 && this.#own.isCaughtUp,
       });
     member.manager = this;
@@ -169,7 +176,7 @@ export class Manager implements MemberManager {
       const votes = [...engine.replicas()].every(({ raft }) => raft.core.isVoter(engine.self));
       const staysLearner = engine.system.member(engine.self)?.awaitsPromotion === true;
       if (status === undefined && !staysLearner && !votes) return 'it does not vote yet';
-      return (await this.#firstBackup()) ?? pending;
+      return (await this.#firstBackup.complete()) ?? pending;
     });
   }
 
@@ -178,7 +185,7 @@ export class Manager implements MemberManager {
    * no other replica can become ready.
    */
   backedUp(): Promise<void> {
-    return this.#until({}, () => this.#firstBackup());
+    return this.#until({}, () => this.#firstBackup.complete());
   }
 
   async leave(): Promise<void> {
@@ -365,33 +372,10 @@ export class Manager implements MemberManager {
     this.#backup = { id, archiver };
   }
 
-  /**
-   * Uploads a new epoch's first backup, and returns why that is not done yet, if so. Without it, a
-   * restore could not keep the fencing tokens growing.
-   */
-  async #firstBackup(): Promise<string | undefined> {
-    const { leader } = this.#member.engine.replica(SYSTEM_GROUP)!;
-    // Another member has become the coordinator, and uploads the backup instead.
-    if (leader !== NO_MEMBER && leader !== this.#member.id) await this.#noteFirstBackup();
-    if (!this.#needsFirstBackup) return undefined;
-    const { ports, settings } = this.#init;
-    const archiver = this.#backup?.archiver;
-    if (archiver === undefined) return 'the first backup has not started';
-    const limits = { timeoutMs: settings.failAfterMs, parent: this.#stop };
-    await withTimeout(ports.clock, limits, (signal) => archiver.flush(signal)).catch((cause) => {
-      throw new Error(`the first backup is not complete (${messageOf(cause)})`, { cause });
-    });
-    await this.#noteFirstBackup();
-    return undefined;
-  }
-
-  async #noteFirstBackup(): Promise<void> {
-    const { directory, lacksBackup } = this.#init;
+  async #markBackedUp(): Promise<void> {
     const storeId = this.#keeper?.record?.storeId ?? this.storeId;
     // A member that is leaving or has stopped writes its own marker, which must not be overwritten.
-    const isRunning = !this.isLeaving && !this.#stop.aborted;
-    if (this.#needsFirstBackup && lacksBackup && isRunning) await directory.mark({ storeId });
-    this.#needsFirstBackup = false;
+    if (!this.isLeaving && !this.#stop.aborted) await this.#init.directory.mark({ storeId });
   }
 
   #report(confirm: number | undefined): Report {
@@ -423,9 +407,9 @@ export class Manager implements MemberManager {
       // This member's own `ready()` uploads the first backup. Until then, other replicas are not
       // ready.
       const isOwn = request.type === 'ask' && request.id.startsWith(`${member.id}-`);
-      const isUploading = this.#needsFirstBackup && !this.#init.mustStay && !isOwn;
-      // Admit nobody before any backup exists: as the next coordinator, it would not wait for one.
-      const isTooEarly = isUploading && this.#init.lacksBackup && request.type === 'apply';
+      const isUploading = this.#firstBackup.isDue && !isOwn;
+      if (isUploading && this.#init.mustStay) this.#firstBackup.uploadFor(request);
+      const isTooEarly = isUploading && this.#firstBackup.barsEntry && request.type === 'apply';
       const verdict = this.#coordinator.answer(
         isTooEarly ? { ...request, joins: 'never' } : request,
       );

@@ -20,6 +20,8 @@ export interface KeeperInit extends PairHost {
   readonly directory: ReplicaDirectory;
   /** Undefined for an existing member that is switching to `cluster`. */
   readonly storeId: string | undefined;
+  /** Whether the member must still wait for the store's first backup after a restart. */
+  lacksBackup(): boolean;
   /** Whether this member uploads the backup, and the backup is up to date. */
   isBackedUp(): boolean;
   /** Called with each record that names this member's cluster. */
@@ -117,7 +119,8 @@ export class RecordKeeper implements PairHost {
     this.#standIn();
     void this.#deleteExpired(record);
     if (this.storeId === record.storeId) return;
-    await this.#init.directory.mark({ storeId: record.storeId });
+    const { directory, lacksBackup } = this.#init;
+    await directory.mark({ storeId: record.storeId, lacksBackup: lacksBackup() });
     this.storeId = record.storeId;
   }
 

@@ -1,7 +1,9 @@
 /** Replicas that crash or are stopped before they have become ready. */
 import { expect, test } from 'vitest';
+import { openManagedMember } from '../../src/cluster/open-replica.ts';
 import { recordKey } from '../../src/cluster/record.ts';
-import { ClusterWorld } from './cluster-world.ts';
+import { machine } from '../../src/machine/definition.ts';
+import { ClusterWorld, secret, tuning } from './cluster-world.ts';
 
 const warnings = ({ lines }: ClusterWorld) => lines.filter((line) => !line.startsWith('info'));
 const keepDirectory = expect.stringMatching(/^warn r1: closing without having left .* Keep /);
@@ -30,6 +32,44 @@ test('a replica that crashed before the first backup does not serve after a rest
   cluster.kill(again);
   cluster.bucket.cutOff.add('*');
   await cluster.run(cluster.start({}, again).opened);
+});
+
+test("a replica still waits for the first backup after it has recreated the bucket's record", async () => {
+  const cluster = new ClusterWorld();
+  hangUploads(cluster);
+  let replica = cluster.start();
+  for (const _ of ['recreates the record', 'restarts']) {
+    await cluster.pass(1_000);
+    cluster.kill(replica);
+    cluster.bucket.memory.objects.delete(recordKey);
+    replica = cluster.start({}, replica);
+  }
+  await cluster.pass(3_000);
+  expect(replica.store).toBeUndefined();
+});
+
+test('a second member from openMember() waits for the first backup, but not for ready() on the first', async () => {
+  const cluster = new ClusterWorld();
+  const resumeUploads = hangUploads(cluster);
+  const counter = machine({ state: { count: 0 }, commands: { add: (state) => ++state.count } });
+  const open = async (name: string) => {
+    const { ports } = cluster.world.node(name);
+    const options = { dataDir: '', secret, cluster: cluster.clusterOf(name, ports) };
+    const member = await openManagedMember(ports, options, tuning);
+    await member.group('counter', counter);
+    return member;
+  };
+  await cluster.run(open('a'));
+  let isReady = false;
+  const second = open('b').then(async (member) => {
+    await member.ready();
+    isReady = true;
+  });
+  await cluster.pass(3_000);
+  expect(isReady).toBe(false);
+  resumeUploads();
+  await cluster.run(second);
+  expect(await cluster.run(cluster.restore({ force: true }))).toHaveProperty('backupTimeMs');
 });
 
 test('no other replica serves if the first one stalls before the first backup', async () => {

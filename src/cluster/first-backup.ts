@@ -1,0 +1,86 @@
+/**
+ * The first backup of an epoch. No replica is ready before it is complete, because a restore could
+ * not keep the fencing tokens growing without it.
+ */
+import type { CancelSignal } from '../base/cancel-signal.ts';
+import { SYSTEM_GROUP } from '../engine/ids.ts';
+import type { Archiver } from '../member/archive/archiver.ts';
+import type { Member } from '../member/member.ts';
+import type { Ports } from '../ports/ports.ts';
+import { NO_MEMBER } from '../raft/entry.ts';
+import type { CoordinatorRequest } from './messages.ts';
+import { messageOf } from './notices.ts';
+import type { ClusterSettings } from './options.ts';
+import { withTimeout } from './pacer.ts';
+
+export interface FirstBackupInit {
+  readonly ports: Ports;
+  readonly member: Member;
+  readonly settings: ClusterSettings;
+  readonly stop: CancelSignal;
+  readonly hasClaimed: boolean;
+  readonly lacksBackup?: boolean | undefined;
+  /** Undefined unless this member uploads the backup. */
+  archiver(): Archiver | undefined;
+  /** Records in the directory that the store has a backup. */
+  markBackedUp(): Promise<void>;
+}
+
+export class FirstBackup {
+  isDue: boolean;
+  /** Whether other replicas must stay out: as the next coordinator, they would not wait for it. */
+  barsEntry: boolean;
+  readonly #init: FirstBackupInit;
+  #isUploadingForOthers = false;
+
+  constructor(init: FirstBackupInit) {
+    this.#init = init;
+    this.barsEntry = init.lacksBackup === true;
+    this.isDue = init.hasClaimed || this.barsEntry;
+  }
+
+  /** Uploads the backup, and returns why that is not done yet, if so. */
+  async complete(): Promise<string | undefined> {
+    if (!this.isDue) return undefined;
+    const { member, lacksBackup, markBackedUp } = this.#init;
+    const { leader } = member.engine.replica(SYSTEM_GROUP)!;
+    // If another member has become the coordinator, it uploads the backup instead.
+    if (leader === NO_MEMBER || leader === member.id) {
+      const obstacle = await this.#upload();
+      if (obstacle !== undefined) return obstacle;
+    }
+    if (lacksBackup) await markBackedUp();
+    this.isDue = false;
+    return undefined;
+  }
+
+  /**
+   * Uploads for a replica that is waiting, because an application that uses `openMember` may call
+   * `ready()` late or never. An applicant has not opened its groups yet, so the upload that lets it
+   * in does not complete the first backup.
+   */
+  uploadFor({ type }: CoordinatorRequest): void {
+    const isWaiting = type === 'ask' || (type === 'apply' && this.barsEntry);
+    if (!isWaiting || this.#isUploadingForOthers) return;
+    this.#isUploadingForOthers = true;
+    void (type === 'ask' ? this.complete() : this.#upload())
+      .catch((err: unknown) => this.#init.member.logger.debug({ err }, 'the first backup failed'))
+      .finally(() => {
+        this.#isUploadingForOthers = false;
+      });
+  }
+
+  async #upload(): Promise<string | undefined> {
+    const { ports, settings, stop } = this.#init;
+    const archiver = this.#init.archiver();
+    if (archiver === undefined) return 'the first backup has not started';
+    const limits = { timeoutMs: settings.failAfterMs, parent: stop };
+    try {
+      await withTimeout(ports.clock, limits, (signal) => archiver.flush(signal));
+    } catch (error) {
+      return `the first backup is not complete (${messageOf(error)})`;
+    }
+    this.barsEntry = false;
+    return undefined;
+  }
+}
