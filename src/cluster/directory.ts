@@ -36,6 +36,12 @@ export interface Marker {
   readonly isObsolete?: boolean | undefined;
 }
 
+/** Identifies the data that an application has seen. It changes with each restore by an operator. */
+export interface History {
+  readonly storeId: string;
+  readonly restores: number;
+}
+
 export interface LocalState {
   readonly marker: Marker;
   /** Undefined unless the directory holds a member that may be opened. */
@@ -47,6 +53,7 @@ export interface LocalState {
 const folder = 'cluster';
 const markerPath = `${folder}/state.json`;
 const bootstrapPath = `${folder}/bootstrap`;
+const historyPath = `${folder}/history.json`;
 const markerBytesMax = 4096;
 /** Only these are ever deleted, because the directory may hold the application's files too. */
 const memberFiles = [
@@ -89,17 +96,29 @@ export class ReplicaDirectory {
   async read(): Promise<LocalState> {
     await this.#writing;
     const marked = await this.#readFile(markerPath, markerBytesMax);
-    const marker = marked === undefined ? {} : decodeMarker(marked);
+    const marker = marked === undefined ? {} : decodeFile<Marker>(markerPath, marked);
     const bytes = await this.#readFile(identityPath, identityBytesMax);
     const identity = bytes === undefined || marker.isObsolete ? undefined : decodeIdentity(bytes);
     return { marker, identity, hasData: bytes !== undefined };
   }
 
   mark(marker: Marker): Promise<unknown> {
+    return this.#write(markerPath, marker);
+  }
+
+  /** What the processes that share the directory were last served. It outlasts their members. */
+  async readHistory(): Promise<History | undefined> {
+    const bytes = await this.#readFile(historyPath, markerBytesMax);
+    return bytes && decodeFile<History>(historyPath, bytes);
+  }
+
+  writeHistory({ storeId, restores }: History): Promise<unknown> {
+    return this.#write(historyPath, { storeId, restores });
+  }
+
+  #write(path: string, content: Marker | History): Promise<unknown> {
     const written = this.#writing.then(() =>
-      settled<null>((done) =>
-        this.#ports.disk.writeAtomically(markerPath, encodeJson(marker), done),
-      ),
+      settled<null>((done) => this.#ports.disk.writeAtomically(path, encodeJson(content), done)),
     );
     // The caller gets the error. The next write only has to wait.
     this.#writing = Promise.allSettled([written]);
@@ -174,12 +193,12 @@ export async function readIdentity({ disk }: Pick<Ports, 'disk'>, path: string):
   throw new QuorateError('not-a-member', `${path} holds no member's data`);
 }
 
-function decodeMarker(bytes: Uint8Array): Marker {
+function decodeFile<Content>(path: string, bytes: Uint8Array): Content {
   try {
     return Object(parseJson(new TextDecoder().decode(bytes)));
   } catch (cause) {
-    const text = `the file ${markerPath} is corrupt: if the other replicas are running, start this one with an empty directory`;
-    throw new QuorateError('identity-damaged', text, { cause, details: { path: markerPath } });
+    const text = `the file ${path} is corrupt: if the other replicas are running, start this one with an empty directory`;
+    throw new QuorateError('identity-damaged', text, { cause, details: { path } });
   }
 }
 

@@ -27,7 +27,10 @@ export interface ClusterPorts extends Ports {
 export async function openReplica(
   ports: ClusterPorts,
   options: ClusterMemberOptions,
-  parts: Pick<ReplicaInit, 'tuning' | 'stop' | 'onConnection'>,
+  parts: Pick<ReplicaInit, 'tuning' | 'stop' | 'onConnection' | 'isShared'> & {
+    /** The application has used the store through the directory's previous owner. */
+    readonly isTakeover?: boolean | undefined;
+  },
 ): Promise<ClusterReplica> {
   const settings = clusterSettings(options, ports.hostName ?? 'replica');
   const [problem] = linkSecurityProblems(options);
@@ -43,6 +46,11 @@ export async function openReplica(
   const bucket = opened && new BucketAccess(opened, ports);
   const access = await accessOf(options, bucket, parts.stop);
   const directory = settings.isClient ? undefined : await ReplicaDirectory.open(ports);
+  const reading = parts.isTakeover && bucket ? directory?.readHistory() : undefined;
+  const history = await reading?.catch(async (error: unknown) => {
+    await directory!.close();
+    throw error;
+  });
   const records = bucket && new RecordRepository(bucket);
   return new ClusterReplica({
     ...parts,
@@ -53,6 +61,7 @@ export async function openReplica(
     access,
     directory,
     records,
+    history,
   });
 }
 

@@ -23,7 +23,7 @@ import {
   prepareBootstrap,
   prepareRestore,
 } from './claim.ts';
-import type { LocalState, Marker, ReplicaDirectory } from './directory.ts';
+import type { History, LocalState, Marker, ReplicaDirectory } from './directory.ts';
 import { Finder, type FinderInit } from './finder.ts';
 import { Manager, type ManagerInit } from './manager.ts';
 import type { Verdict } from './messages.ts';
@@ -37,6 +37,10 @@ export interface ReplicaInit extends FinderInit {
   readonly tuning: Tuning;
   /** Undefined for a replica that stays a client. */
   readonly directory: ReplicaDirectory | undefined;
+  /** Whether another process may take over the directory, and must learn what was served. */
+  readonly isShared?: boolean | undefined;
+  /** What the application was served before this process took over the directory. */
+  readonly history: History | undefined;
 }
 
 /** A running member and its manager. */
@@ -55,8 +59,8 @@ export class ClusterReplica {
   #recordReadMs = Number.NEGATIVE_INFINITY;
   #hasBootstrapRequest = false;
   /** Identifies the data that the application has seen, so that a later restore can be detected. */
-  #history: Pick<ClusterRecord, 'storeId' | 'restores'> | undefined;
-  #hasServed = false;
+  #history: History | undefined;
+  #hasServed: boolean;
   /** The Raft cluster that this replica was last in touch with. */
   #clusterId = 0;
   /** What the directory held at the last attempt, until a manager runs its member. */
@@ -67,6 +71,8 @@ export class ClusterReplica {
 
   constructor(init: ReplicaInit) {
     this.#init = init;
+    this.#history = init.history;
+    this.#hasServed = init.history !== undefined;
     this.#finder = new Finder(init);
     this.#notices = new Notices(init.ports.clock, init.logger, 2_000);
   }
@@ -241,7 +247,15 @@ export class ClusterReplica {
 
   /** A replica that has started during a bucket outage serves before it has seen a record. */
   #noteHistory(record: ClusterRecord | undefined): void {
-    if (this.#hasServed && record?.clusterId === this.#clusterId) this.#history ??= record;
+    if (!this.#hasServed || this.#history || record?.clusterId !== this.#clusterId) return;
+    this.#history = record;
+    const { directory, isShared, logger } = this.#init;
+    if (!isShared) return;
+    directory
+      ?.writeHistory(record)
+      .catch((err: unknown) =>
+        logger.warn({ err }, 'could not record which store is being served'),
+      );
   }
 
   async #bootstrap(

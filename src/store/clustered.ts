@@ -17,7 +17,11 @@ import { storeClosed } from './runtime/deadline.ts';
 
 export interface ClusteredInit {
   readonly ports: ClusterPorts;
-  readonly options: ClusterMemberOptions;
+  readonly options: ClusterMemberOptions & {
+    readonly share?: boolean;
+    /** Set by share/shared-backend.ts. */
+    readonly isTakeover?: boolean;
+  };
   readonly tuning: Tuning;
   /** Opens the store on a member, and serves other replicas from it. */
   serve(member: Member): Promise<Backend>;
@@ -67,7 +71,9 @@ class Clustered {
     try {
       const onConnection = (connection: ClusterConnection | undefined, isReady: boolean) =>
         this.#useConnection(connection, isReady);
-      this.#replica = await openReplica(ports, options, { tuning, stop: this.#stop, onConnection });
+      const { share: isShared, isTakeover } = options;
+      const parts = { tuning, stop: this.#stop, onConnection, isShared, isTakeover };
+      this.#replica = await openReplica(ports, options, parts);
       while (!this.#stop.aborted) await this.#serveOn(await this.#replica.nextMember());
     } catch (error) {
       if (this.#opened.aborted && !this.#stop.aborted) {

@@ -30,7 +30,13 @@ export interface SharedBackendInit {
    */
   readonly needsLastClose: boolean;
   readonly serveConsoles: ServeConsoles;
-  open(options: { name: string; signal: AbortSignal; directoryWaitMs: number }): Promise<Backend>;
+  open(options: {
+    name: string;
+    signal: AbortSignal;
+    directoryWaitMs: number;
+    /** The store is in use already, so the backend must not open a state that has been rewound. */
+    isTakeover: boolean;
+  }): Promise<Backend>;
 }
 
 const pollMs = 25;
@@ -165,6 +171,9 @@ class Participant {
       await fired(this.#left);
       unlisten();
       keepsPlace = await owner.dismiss();
+    } catch (error) {
+      if (isQuorateError(error) && error.code === 'cluster-restored') owner.announceEnd(error);
+      throw error;
     } finally {
       this.front.use(undefined);
       this.#released = owner.close(keepsPlace);
@@ -185,6 +194,7 @@ class Participant {
         name: ownership.memberName(name),
         signal: stop.signal,
         directoryWaitMs: Math.max(directoryWaitMs, directoryWaitMsMin),
+        isTakeover: this.#hasOpened && !this.#left.aborted,
       });
     } catch (cause) {
       if (stop.signal.aborted) return undefined;
