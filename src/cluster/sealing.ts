@@ -28,6 +28,8 @@ export interface SealInit {
 }
 
 const retryMs = 100;
+/** Doubles with each attempt. A request's own timeout could outlast the time that is left. */
+const firstAttemptMs = 3_000;
 
 /**
  * Finishes the backup and marks the directory (steps 1 and 2 above). The record is sealed in the
@@ -75,9 +77,10 @@ async function seal(init: SealInit, sealed: Seal | undefined): Promise<void> {
   };
   const timeoutMs = deadlineMs - member.nowMs();
   const record = await withTimeout(ports.clock, { timeoutMs }, async (signal) => {
-    for (;;) {
+    for (let attemptMs = firstAttemptMs; ; attemptMs *= 2) {
       try {
-        return await records.update(change, signal);
+        const limits = { timeoutMs: attemptMs, parent: signal };
+        return await withTimeout(ports.clock, limits, (attempt) => records.update(change, attempt));
       } catch (error) {
         await sleep(ports.clock, retryMs, [signal]);
         if (signal.aborted) throw error;

@@ -1,5 +1,6 @@
 /** A failure that overlaps with a planned change: leaving, sealing, or starting from the backup. */
 import { expect, test } from 'vitest';
+import { recordKey } from '../../src/cluster/record.ts';
 import { SYSTEM_GROUP } from '../../src/engine/ids.ts';
 import { ClusterWorld, type Replica, type ReplicaOptions } from './cluster-world.ts';
 
@@ -78,6 +79,59 @@ test.each(['swap', 'list'] as const)(
     expect([memory[name] === hang, cluster.record!.state]).toEqual([false, 'sealed']);
   },
 );
+
+/** Makes the next request for such a key hang, and returns whether there has been one. */
+function hangOnce({ bucket: { memory } }: ClusterWorld, name: 'get' | 'put', part: string) {
+  const original = memory[name].bind(memory);
+  memory[name] = ((key: string, bytes: Uint8Array) => {
+    if (!key.includes(part)) return original(key, bytes);
+    Reflect.deleteProperty(memory, name);
+    return new Promise(() => {});
+  }) as never;
+  return () => !Object.hasOwn(memory, name);
+}
+
+test.each([
+  ['get', '/log/'],
+  ['put', '/parts/'],
+  ['put', '/snapshots/'],
+] as const)('the last member seals the backup even if one %s of %s hangs', async (name, part) => {
+  const cluster = new ClusterWorld();
+  const last = await one(cluster);
+  await add(cluster, last);
+  // Without its manifest, the uploader must read the archive again and upload a snapshot.
+  const { objects } = cluster.bucket.memory;
+  for (const key of objects.keys()) if (key.includes('/snapshots/')) objects.delete(key);
+  const hasHung = hangOnce(cluster, name, part);
+  await cluster.run(cluster.stop(last));
+  expect([hasHung(), cluster.record!.state]).toEqual([true, 'sealed']);
+  expect(await add(cluster, await one(cluster))).toBe(2);
+});
+
+test('the last member seals the backup within 8 s even if one read of the record hangs', async () => {
+  const cluster = new ClusterWorld();
+  const last = await one(cluster, { cluster: { leaveTimeoutMs: 8_000 } });
+  const hasHung = hangOnce(cluster, 'get', recordKey);
+  await cluster.run(cluster.stop(last));
+  expect([hasHung(), cluster.record!.state]).toEqual([true, 'sealed']);
+});
+
+test.each([
+  ['stops after a restore', true],
+  ['continues after a clean restart', false],
+])('a process that takes over a shared directory %s', async (_, isRestored) => {
+  const cluster = new ClusterWorld();
+  const owner = await one(cluster, { share: true });
+  const other = await one(cluster);
+  await cluster.run(cluster.stop(owner));
+  if (isRestored) cluster.kill(other);
+  else await cluster.run(cluster.stop(other));
+  const successor = cluster.start({ isTakeover: true } as ReplicaOptions, owner);
+  await cluster.pass(1_000);
+  if (isRestored) await cluster.run(cluster.restore());
+  const error = await cluster.run(successor.opened).then(() => undefined, Object);
+  expect(error?.code).toBe(isRestored ? 'cluster-restored' : undefined);
+});
 
 test('a replica paused while restoring joins the one that restored first and deleted the old backup', async () => {
   const cluster = new ClusterWorld();

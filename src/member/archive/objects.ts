@@ -17,7 +17,7 @@ import {
 
 const requestTimeoutMs = 30_000;
 /**
- * The shorter timeout for the first attempt of a listing or log segment request, extended by size.
+ * The shorter timeout for the first attempt of a request, extended by the size that it sends.
  * Otherwise one dead connection would use up the time that the last member has for its final
  * upload.
  */
@@ -29,6 +29,8 @@ const deletesAtOnce = 8;
 export class Objects {
   readonly archive: Archive;
   readonly signal: CancelSignal | undefined;
+  /** Whether reads are large and share the bandwidth, so that a first attempt needs its full time. */
+  readsInBulk = false;
   readonly #root: string;
   readonly #onFailure: (error: unknown) => void;
 
@@ -60,7 +62,11 @@ export class Objects {
   /** Reads an object that must exist. @throws QuorateError `backup-damaged` if it does not */
   async read<Value>(key: string, decode: (opened: Opened) => Value): Promise<Value> {
     const path = this.#root + key;
-    const object = await this.#retried(path, (options) => this.archive.bucket.get(path, options));
+    const object = await this.#retried(
+      path,
+      (options) => this.archive.bucket.get(path, options),
+      this.readsInBulk ? requestTimeoutMs : firstTimeoutMs(0),
+    );
     if (object === undefined) throw this.corruptError(key, 'is missing');
     const opened = await decodeObject(this.archive, path, object.bytes);
     return parsed(path, () => decode(opened));
@@ -69,7 +75,11 @@ export class Objects {
   async put(key: string, content: Uint8Array): Promise<void> {
     const path = this.#root + key;
     const bytes = await encodeObject(this.archive, path, content);
-    await this.#retried(path, (options) => this.archive.bucket.put(path, bytes, options));
+    await this.#retried(
+      path,
+      (options) => this.archive.bucket.put(path, bytes, options),
+      firstTimeoutMs(bytes.length),
+    );
   }
 
   /** Returns false if the object exists, which may be the result of an earlier attempt. */
@@ -195,6 +205,7 @@ export async function* prefetched<Item, Value extends { readonly sizeBytes: numb
   load: (objects: Objects, item: Item) => Promise<Value>,
 ): AsyncGenerator<Value, void> {
   const { objects, end } = parent.scope();
+  objects.readsInBulk = true;
   const source = items[Symbol.iterator]();
   const pending: Promise<Value>[] = [];
   let recentBytes = prefetchBytes / prefetchMin;
