@@ -7,6 +7,7 @@ import { QuorateError } from '../base/errors.ts';
 import type { ClientPorts } from '../client/connection.ts';
 import type { ArchivedGroup } from '../member/archive/archive.ts';
 import { type ArchivedState, readArchive, writeSnapshot } from '../member/archive/read-archive.ts';
+import { inspectBackup } from '../member/backup/backup-source.ts';
 import { type Access, ClusterConnection } from './cluster-connection.ts';
 import type { Position } from './messages.ts';
 import { messageOf } from './notices.ts';
@@ -88,12 +89,20 @@ export async function planRestore(init: RestoreInit): Promise<RestorePlan> {
     );
   }
   const [best] = atMs === undefined ? survivors : [];
-  const found = await findBackup(init, record).catch((error: unknown) => {
+  const isNeeded = ({ groups }: ArchivedState) => !best || !reaches(best.position.groups, groups);
+  const verifiedBackup = async () => {
+    const backup = await findBackup(init, record);
+    // Read all of it first: a restore stops the survivors, which may have the last good copy.
+    if (backup !== undefined && isNeeded(backup.state))
+      await inspectBackup(backup.state.source, init.ports.crypto.createSha256());
+    return backup;
+  };
+  const found = await verifiedBackup().catch((error: unknown) => {
     const isCorrupt = error instanceof QuorateError && error.code === 'backup-damaged';
     if (best === undefined || !isCorrupt) throw error;
   });
   const time = found && { backupTimeMs: found.state.timeMs };
-  if (best !== undefined && reaches(best.position.groups, found?.state.groups ?? [])) {
+  if (best !== undefined && (found === undefined || !isNeeded(found.state))) {
     const loss = `Writes that ${best.name} had not applied when it lost the others are lost. ${repeats}`;
     const outcome = { source: 'replica', from: best.name, ...time, loss } as const;
     return plan(outcome, () => fromSurvivor(init, record, best, upload));

@@ -3,7 +3,7 @@
  */
 import { QuorateError } from '../../base/errors.ts';
 import type { Logger } from '../../ports/logger.ts';
-import { segmentKey, snapshotName } from './archive.ts';
+import { partKey, partsPrefix, segmentKey, snapshotName } from './archive.ts';
 import { findLogEnd, listSnapshots } from './listing.ts';
 import { readManifest, type Snapshot } from './manifest.ts';
 import { currentKeyId } from './object-format.ts';
@@ -20,6 +20,26 @@ export interface ArchiveView {
   newestKey: string;
   /** Whether a restore needs an encryption key other than the current one. */
   needsOldKey: boolean;
+}
+
+/** Whether objects that a restore needs have vanished since the view was read, as by a lifecycle rule. */
+export async function hasLostObjects(objects: Objects, view: ArchiveView): Promise<boolean> {
+  const { snapshot, head } = view;
+  if (snapshot === undefined) return false;
+  const [missing, { last, gap }] = await Promise.all([
+    missingPart(objects, snapshot),
+    findLogEnd(objects, snapshot),
+  ]);
+  return missing !== undefined || gap !== undefined || last < head.sequence;
+}
+
+async function missingPart(
+  objects: Objects,
+  { upload, parts }: Snapshot,
+): Promise<string | undefined> {
+  const stored = new Set(await objects.list(`${partsPrefix}${upload}/`));
+  const keys = Array.from({ length: parts }, (_, part) => partKey(upload, part));
+  return keys.find((key) => !stored.has(key));
 }
 
 /**
@@ -40,6 +60,8 @@ export async function readView(objects: Objects, logger: Logger): Promise<Archiv
   let snapshot = name && (await readManifest(objects, name).catch(report));
   if (snapshot !== undefined && gap !== undefined && gap >= snapshot.from)
     snapshot = report(objects.corruptError(segmentKey(gap), 'is missing'));
+  const missing = snapshot && (await missingPart(objects, snapshot));
+  if (missing !== undefined) snapshot = report(objects.corruptError(missing, 'is missing'));
   const keyId = await currentKeyId(objects.archive);
   const needsOldKey = [snapshot, segment].some((each) => (each?.keyId ?? keyId) !== keyId);
   return { head, snapshot, newestKey: name?.key ?? '', needsOldKey };

@@ -11,7 +11,7 @@ import type { GroupLog } from '../../engine/log/group-log.ts';
 import type { Logger } from '../../ports/logger.ts';
 import type { Member } from '../member.ts';
 import { type ArchivedGroup, snapshotName } from './archive.ts';
-import { type ArchiveView, readView } from './archive-view.ts';
+import { type ArchiveView, hasLostObjects, readView } from './archive-view.ts';
 import type { Backlog } from './backlog.ts';
 import { listSnapshots } from './listing.ts';
 import {
@@ -110,7 +110,11 @@ export class Uploader {
   async #currentView(isFlush: boolean): Promise<ArchiveView> {
     const { member, objects, logger } = this.#host;
     const known = this.#view;
-    if (known !== undefined && !(isFlush && (await this.#isOutdated(known)))) return known;
+    if (known !== undefined) {
+      // After a flush, the backup may become the only copy.
+      const checks = isFlush ? [this.#isOutdated(known), hasLostObjects(objects, known)] : [];
+      if (!(await Promise.all(checks)).includes(true)) return known;
+    }
     this.#view = undefined;
     this.#verified.clear();
     this.#viewedMs = member.nowMs();
