@@ -1,4 +1,7 @@
-/** One instance of the service: requests arrive at random, whether or not earlier ones have finished. */
+/**
+ * One instance of the benchmarked service. Requests arrive at random times, whether or not earlier
+ * ones have finished.
+ */
 import { monitorEventLoopDelay } from 'node:perf_hooks';
 import { setTimeout as sleep } from 'node:timers/promises';
 import {
@@ -18,7 +21,10 @@ export type WorkerCommand =
   | { readonly kind: 'fill'; readonly count: number }
   | { readonly kind: 'leads' };
 
-/** The monitor's timer costs CPU itself. Its period is part of each sample. */
+/**
+ * How often the event-loop delay is sampled. Sampling costs CPU, and each sample includes this
+ * period.
+ */
 const resolutionMs = 20;
 const sessionTtlMs = 600_000;
 const workers = 8;

@@ -1,4 +1,4 @@
-/** What the application processes of all workloads share. */
+/** Code shared by the application processes of all benchmark workloads. */
 import { createRequire } from 'node:module';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';

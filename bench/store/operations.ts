@@ -1,4 +1,4 @@
-/** The table of single operations against Redis. */
+/** The benchmark that compares single store operations with Redis. */
 
 import { durationMs, only } from './flags.ts';
 import { type Run, rateOf, withProcesses } from './processes.ts';
@@ -19,7 +19,9 @@ const targets: Record<Row, number> = {
 };
 
 const contenders = ['quorate', 'thread', 'synced', 'single'] as const;
-/** Contenders take turns in short rounds, so a machine that slows down affects them alike. */
+/**
+ * The compared systems take turns in short rounds, so a slowdown of the machine affects all alike.
+ */
 const rounds = 5;
 const roundMs = durationMs / 3;
 
@@ -38,7 +40,7 @@ function withContenders<Result>(
   );
 }
 
-/** Each contender's result in each round. */
+/** Runs the compared systems in turn, and returns each one's result for each round. */
 async function measureInterleaved(
   runs: readonly Run<WorkerCommand>[],
   measure: (run: Run<WorkerCommand>, round: number) => Promise<number>,
@@ -54,7 +56,7 @@ async function throughput(runs: readonly Run<WorkerCommand>[], row: Row): Promis
   for (const run of runs) {
     if (row === 'drain')
       await run(() => ({ row: 'push', lanes, durationMs: durationMs + rounds * roundMs }));
-    // The warm-up.
+    // Warm up, and discard the result.
     await run(() => ({ row, lanes, durationMs }));
   }
   const rates = await measureInterleaved(runs, async (run, round) =>

@@ -1,4 +1,4 @@
-/** Three application processes and their servers, on fresh data. */
+/** Runs three application processes and the servers that they use, on fresh data. */
 import { type ChildProcess, fork } from 'node:child_process';
 import { once } from 'node:events';
 import { mkdtempSync, readFileSync, rmSync } from 'node:fs';
@@ -18,7 +18,7 @@ export type Run<WorkerCommand> = (
 export type Subject = Pick<Setup, 'contender' | 'build'>;
 
 export interface Processes {
-  /** The CPU time that the contender's servers have used so far. */
+  /** The CPU time that the measured system's servers have used so far. */
   serverCpuMs(): number;
   /** Excludes an application from later commands, so that the caller can kill or pause it. */
   detach(at: number): ChildProcess;
@@ -52,7 +52,7 @@ export async function withProcesses<WorkerCommand, Result>(
   const processes: Processes = {
     serverCpuMs: () => servers.reduce((sum, { pid }) => sum + cpuMsOf(pid!), 0),
     detach(at) {
-      // Its exit no longer fails the run.
+      // Stop treating an exit of this process as a failure of the benchmark.
       void exits.splice(servers.length + at, 1);
       detached.push(...apps.splice(at, 1));
       return detached.at(-1)!;
@@ -80,7 +80,7 @@ export async function withProcesses<WorkerCommand, Result>(
     }, processes);
   } finally {
     for (const app of [...apps, ...detached]) app.kill('SIGKILL');
-    // Postgres has to stop its own children.
+    // SIGQUIT lets Postgres stop its child processes, which SIGKILL would leave running.
     for (const server of servers) server.kill(contender === 'dbos' ? 'SIGQUIT' : 'SIGKILL');
     await Promise.allSettled(exits);
     rmSync(directory, { recursive: true, force: true, maxRetries: 5 });

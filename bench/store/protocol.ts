@@ -10,7 +10,7 @@ export interface Setup {
   readonly ports: readonly number[];
   readonly directory: string;
   readonly libraries: string;
-  /** The URL of another build's `quorate/store`. */
+  /** The URL of the `quorate/store` module of another build, to measure instead of this one. */
   readonly build?: string | undefined;
 }
 

@@ -39,7 +39,7 @@ const actions = {
     repeat(() => queue!.push({ value }, itemOptions(grouped)), durationMs),
 
   async fill(count: number, grouped: boolean): Promise<void> {
-    // Released builds have no `pushMany`.
+    // Push single items for `etcd`, which may run a released build. Those have no `pushMany`.
     const chunk = contender === 'etcd' ? concurrency : 500;
     for (let left = count; left > 0; left -= chunk) {
       const items = Array.from({ length: Math.min(left, chunk) }, () => ({

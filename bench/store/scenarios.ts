@@ -1,4 +1,7 @@
-/** The table of scenarios. Each row has its own baseline, measured in the same run. */
+/**
+ * The benchmark of queue, workflow and broadcast scenarios. Each result is compared with its own
+ * baseline, measured in the same run.
+ */
 import assert from 'node:assert/strict';
 import { join } from 'node:path';
 import { pathToFileURL } from 'node:url';

@@ -1,4 +1,4 @@
-/** The servers that contenders need, on loopback and in a temporary directory. */
+/** Starts the servers of the compared systems, on loopback and in a temporary directory. */
 import { type ChildProcess, execFileSync, spawn, spawnSync } from 'node:child_process';
 import { chownSync, existsSync, mkdirSync, readdirSync } from 'node:fs';
 import { join } from 'node:path';
@@ -21,7 +21,10 @@ export async function serversReady({ contender, ports }: ServerSetup): Promise<v
   await until('Postgres', () => spawnSync(postgresTool('pg_isready'), flags).status === 0);
 }
 
-/** `synced` is a primary with two replicas and `appendfsync always`; `single` has Redis's defaults. */
+/**
+ * Starts Redis. The contender `synced` is a primary with two replicas and `appendfsync always`;
+ * `single` is one server with default settings.
+ */
 function startRedis({ contender, ports, directory }: ServerSetup): ChildProcess[] {
   const count = contender === 'synced' ? 3 : 1;
   return ports.slice(0, count).map((port, at) => {

@@ -29,7 +29,7 @@ describe('the table of error codes', () => {
     'has the code %s in kebab-case, with a description',
     (code, line) => {
       expect(code).toMatch(/^[a-z]+(-[a-z]+)*$/);
-      // The key-value service's meanings are etcd's own texts.
+      // Errors of the key-value service must have an explanation besides etcd's own error text.
       if (code in etcdErrorCodes) expect(line.meaning).not.toMatch(/^etcdserver|^$/);
       else expect(line.meaning).toMatch(/^[A-Z].*\.$/s);
     },

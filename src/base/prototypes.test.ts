@@ -2,7 +2,10 @@ import { expect, it, onTestFinished, vi } from 'vitest';
 import { parseJson, stringifyJson } from './json.ts';
 import { checkPrototypes, has, isolate, withAdditions, withoutAdditions } from './prototypes.ts';
 
-/** Synchronous, so that the test runner never sees the addition. */
+/**
+ * Runs `run` with a property added to a prototype. It is synchronous, so that the test runner never
+ * sees the property.
+ */
 function extended<Result>(prototype: object, name: string, value: unknown, run: () => Result) {
   Object.defineProperty(prototype, name, { value, configurable: true });
   try {

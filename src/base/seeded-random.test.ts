@@ -44,7 +44,7 @@ describe('SeededRandom', () => {
     const counts = new Array<number>(10).fill(0);
     for (let draws = 0; draws < 10_000; draws++) counts[random.below(10)]! += 1;
     const chiSquared = counts.reduce((sum, count) => sum + (count - 1000) ** 2 / 1000, 0);
-    // Nine degrees of freedom: above 27.9 in one sequence of a thousand.
+    // With nine degrees of freedom, a fair generator exceeds 27.9 for one seed in a thousand.
     expect(chiSquared).toBeLessThan(27.9);
   });
 

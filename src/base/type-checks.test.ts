@@ -1,4 +1,6 @@
-/** Values from another realm, as Jest's tests receive them from Node. */
+/**
+ * Type checks must accept values from another V8 realm: under Jest, Node's APIs return such values.
+ */
 import { runInNewContext } from 'node:vm';
 import { expect, test } from 'vitest';
 import { isDate, isError, isMap, isPlainObject, isSet } from './type-checks.ts';

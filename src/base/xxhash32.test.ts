@@ -4,7 +4,7 @@ import { viewOf, xxhash32, xxhash32Of } from './xxhash32.ts';
 
 const bytes = (text: string): Uint8Array => new TextEncoder().encode(text);
 
-/** Published with xxHash, with python-xxhash, and with LZ4's frame format. */
+/** Test vectors published with xxHash, python-xxhash and LZ4's frame format. */
 test.each([
   ['', 0x02cc5d05],
   ['a', 0x550d7456],

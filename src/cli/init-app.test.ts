@@ -8,7 +8,7 @@ afterEach(() => void vi.restoreAllMocks());
 
 const bucket = 's3://my-bucket/shop';
 const { leaveTimeoutMs } = clusterSettings({ dataDir: '.', cluster: { bucket } }, 'host');
-/** Requests, `drainMs`, `graceMs` and leaving. */
+/** The longest shutdown: finishing requests, `drainMs`, `graceMs` and leaving the cluster. */
 const shutdownSeconds = 10 + 10 + 5 + leaveTimeoutMs / 1000;
 
 async function printed(...args: string[]): Promise<string> {

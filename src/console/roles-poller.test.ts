@@ -1,4 +1,4 @@
-/** Updates get current roles or none, and never wait long for them. */
+/** Console updates include the members' current roles or no roles, and never wait long for them. */
 import { expect, test, vi } from 'vitest';
 import type { ManagedStatus } from '../member/cluster/manager.ts';
 import type { Clock } from '../ports/clock.ts';

@@ -13,7 +13,7 @@ const note = (to: number, commit: number): Append => ({
   commit,
 });
 
-/** Fake links, some of which have other messages to send in this turn. */
+/** Fake links to peers. Those in `spokenTo` have other messages to send in this event loop turn. */
 class Links {
   readonly sent: string[] = [];
   readonly spokenTo = new Set<number>();

@@ -1,4 +1,4 @@
-/** Agents on real loopback sockets: life cycle, errors, files, shared values and resource leaks. */
+/** Agents on real loopback sockets: lifecycle, errors, files, shared values and resource leaks. */
 import { mkdtemp, readFile, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import path from 'node:path';

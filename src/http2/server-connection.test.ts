@@ -101,7 +101,7 @@ class Client {
 const named = (reason: number): string =>
   Object.entries(reasons).find(([, number]) => number === reason)![0];
 
-/** POST, http, path `/`. */
+/** HPACK for `:method: POST`, `:scheme: http` and `:path: /`. */
 const post = '838684';
 const endStream = 1;
 const endHeaders = 4;

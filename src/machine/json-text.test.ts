@@ -1,4 +1,4 @@
-/** Values as JSON for other programs. */
+/** Conversion of machine values to JSON that other programs can read. */
 import { expect, it } from 'vitest';
 import { jsonText } from './json-text.ts';
 

@@ -12,7 +12,7 @@ test('detects state machine commands that call Date.now() or other nondeterminis
       // Neither of these is nondeterministic.
       given: (_state, at: number) => new Date(at).toISOString(),
       told(_state, _input: number, { timeMs, random }) {
-        // Not Date.now(), and not Math.random().
+        // A mention of Date.now() or Math.random() in a comment must not count.
         return timeMs + random.below(2);
       },
     },

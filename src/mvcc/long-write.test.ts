@@ -6,7 +6,10 @@ import type { KeyEvents } from './request.ts';
 
 const keyOf = (at: number): string => `k${String(at).padStart(5, '0')}`;
 
-/** Keys of several versions, some with leases, one deleted before, and one too long for the first layer. */
+/**
+ * Puts keys with several versions each. Some have leases, one is already deleted, and one is so
+ * long that the key index splits it into slices.
+ */
 function fill({ model }: ModelWorld): void {
   model.apply({ type: 'lease-grant', id: 7n, ttlSeconds: 9 });
   for (let version = 0; version < 3; version++) {

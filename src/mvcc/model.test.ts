@@ -129,7 +129,7 @@ describe('put', () => {
   test('a range deletion of thousands of keys reports each key once, in order, at one revision', () => {
     const model = fresh();
     const keys = Array.from({ length: 2_001 }, (_, i) => `k${String(i).padStart(4, '0')}`);
-    // One that was deleted before, and one too long for the first layer of the index.
+    // Also cover a key that the index must split because of its length, and a deleted one (`k`).
     keys.push(`k2001${'x'.repeat(2_000)}`);
     apply(model, ...keys.map((key) => put(key)), put('l'), put('k'), del('k'));
     const { outcome, events } = model.apply(txn([del('k', 'l', true), put('m')]));

@@ -1,4 +1,4 @@
-/** Ages that exclude the cluster's downtime. */
+/** The ages of records and attempts do not count time in which the whole cluster was stopped. */
 import { expect, it } from 'vitest';
 import { afterDowntime } from './downtime.ts';
 

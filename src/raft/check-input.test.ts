@@ -316,7 +316,7 @@ describe('invalid input is rejected with a code and changes nothing', () => {
 });
 
 describe('a Raft instance in which an assertion has failed', () => {
-  /** A host that reports as applied what it was never given. */
+  /** Makes Raft fail by reporting entries as applied that it never handed out. */
   function fail(raft: Raft): void {
     expect(() => raft.step({ type: 'applied', entries: [entry(99, 3)] })).toThrow(AssertionError);
   }
@@ -348,7 +348,7 @@ describe("a heartbeat whose commit index is past the end of the follower's log",
     const heartbeat = { type: 'heartbeat', from: 2, to: 1, term: 3, round: 0 } as const;
     expect(() => raft.step({ ...heartbeat, commit: 3 })).toThrow(/the end of the log is lost/);
     raft.step({ ...heartbeat, commit: 2 });
-    // A deposed leader may know of entries that were replaced since.
+    // No error for an earlier term: a deposed leader may know of entries that were since replaced.
     raft.step({ ...heartbeat, commit: 3, term: 2 });
   });
 });

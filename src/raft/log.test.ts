@@ -72,7 +72,8 @@ describe('the log as one sequence', () => {
 
 describe('appending after a position (\u00a75.3)', () => {
   test("follows the paper's AppendEntries rules for any pair of logs", () => {
-    // Two logs of leaders: terms ascend, and equal (index, term) mean an equal prefix.
+    // Generates the logs of two leaders: terms ascend, and an equal (index, term) implies an equal
+    // prefix.
     const tail = fc.array(fc.integer({ min: 0, max: 2 }), { maxLength: 5 });
     const scenario = fc.record({
       shared: tail,

@@ -40,7 +40,8 @@ describe("a member's replication progress", () => {
     expect(progress).toMatchObject({ match: 4, next: 9 });
   });
 
-  // match, next, rejected, hint, and the resulting next (undefined if the rejection is stale).
+  // Columns: match, next, rejected index, hint, and the new next (undefined if the rejection is
+  // stale).
   test.each([
     [0, 10, 9, 9, 9],
     [0, 10, 9, 4, 5],

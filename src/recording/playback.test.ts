@@ -109,7 +109,7 @@ describe('playing a recording', () => {
       { message: 1, fraction: 0.5, wayMs: 10, lost: false },
       { message: 2, fraction: 0.25, lost: true },
     ]);
-    // Events appended later are played too, even if a message's fate is still unknown.
+    // Events added during playback are played too, even a message not yet delivered or lost.
     events.push(
       { ...sent, message: 3, atMs: 40 },
       { type: 'said', kind: 'client', text: 'x', atMs: 50 },

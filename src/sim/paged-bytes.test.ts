@@ -37,7 +37,8 @@ test('behaves as an array does, also when pages are shared with a copy', () => {
           copies.push({ paged, expected: expected.slice() });
           paged = paged.clone();
         } else {
-          // Sharing equal pages changes no content, but neither side may then write to the other's.
+          // Sharing an equal page changes no content, and a later write must not affect the other
+          // copy.
           const copy = paged.clone();
           copy.sharePage(paged, step.page);
           copies.push({ paged: copy, expected: expected.slice() });

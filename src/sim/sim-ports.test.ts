@@ -1,4 +1,4 @@
-/** Runs the conformance suites that the real ports pass on a simulated node. */
+/** Runs the real ports' conformance suites against the ports of a simulated node. */
 import { clockSuite } from '../../test/ports/clock-suite.ts';
 import { cryptoSuite } from '../../test/ports/crypto-suite.ts';
 import { diskSuite } from '../../test/ports/disk-suite.ts';

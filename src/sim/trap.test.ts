@@ -43,7 +43,7 @@ describe('the guard against nondeterministic APIs', () => {
     release();
     expect(caught).toBeInstanceOf(AssertionError);
     expect(String(caught)).toMatch(/was used within a simulation/);
-    // Lifting the trap restores it.
+    // The API works again once the trap is released.
     const undo = use();
     if (typeof undo === 'object') clearTimeout(undo as NodeJS.Timeout);
   });

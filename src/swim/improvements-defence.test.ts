@@ -59,8 +59,8 @@ describe('a member that loses incoming packets', () => {
   };
 
   it('cannot convince the cluster that healthy members are dead', () => {
-    // In plain SWIM all believe it at once. The accused refutes, but only after they report a
-    // failure.
+    // In plain SWIM, all members believe a false death report at once. The accused member refutes
+    // it, but only after they have reported it as failed.
     expect(declaredDead(false)).toBeGreaterThan(4);
     expect(declaredDead(true)).toBe(0);
   });
@@ -124,7 +124,7 @@ describe('unknown senders', () => {
     const [member] = world.members;
     const ping = encodePing({ sequence: 7, node: 'm0', source });
     const [answer] = packetsOf(effectsOf(world, member!, ping));
-    // Memberlist sends it to the address that the ping claims.
+    // The ack goes to the packet's real sender. Memberlist sends it to the address in the ping.
     expect(answer?.to.host).toBe('192.0.2.1');
     const target = { host: '192.0.2.98', port: 9 };
     const request = { sequence: 7, target, node: 'x', nack: false, source };

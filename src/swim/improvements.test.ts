@@ -103,8 +103,9 @@ describe('incarnations', () => {
     world.run(20_000);
     expect(world.members[0]!.statuses().get('m4')).toBe('failed');
     world.start(restarted);
-    // It does not join: only its alive message, at incarnation 1, reaches one member. Memberlist
-    // ignores that as stale, so the cluster still considers the member dead.
+    // The restarted member does not join: only its alive message, at incarnation 1, reaches one
+    // member. Memberlist ignores that as stale, so its cluster would still consider the member
+    // dead.
     const alive = {
       incarnation: 1,
       node: 'm4',
@@ -148,7 +149,7 @@ describe('an incompatible cluster', () => {
     world.observe = (_, effect) => effects.push(effect);
     world.input(member!, { type: 'stream-accepted', stream: 1_001, from: node.address });
     world.input(member!, { type: 'stream-data', stream: 1_001, bytes });
-    // Memberlist responds to such a join as usual, then drops it without reporting an error.
+    // Memberlist would respond to such a join as usual, and then drop it without an error.
     const written = effects.find((effect) => effect.type === 'write-stream');
     expect(written?.bytes[0]).toBe(13);
     expect(Buffer.from(written!.bytes).toString('latin1')).toContain('incompatible');
@@ -216,7 +217,7 @@ describe('limits on events', () => {
     world.pause(world.members[1]!);
     world.pause(world.members[2]!);
     effectsOf(world, member!, event('quiet', 1));
-    // Serf has one queue for all names, and drops its oldest events unsent.
+    // Serf has one queue for all event names, and drops its oldest events unsent.
     for (let time = 2; time < 500; time++) effectsOf(world, member!, event('loud', time));
     expect(member!.core!.statistics().eventQueue).toBeLessThanOrEqual(101);
     expect(counter(member!, 'events-group-full')).toBeGreaterThan(300);
@@ -302,7 +303,7 @@ describe('join and leave intent messages', () => {
   it('that force a live member to leave expire even if it cannot refute (serf #359)', () => {
     const world = cluster(3);
     const [a, b, c] = world.members;
-    // c never receives the intent: it reaches only b, and b's gossip is lost.
+    // c never learns that it is said to be leaving: only b gets the intent, and b's gossip is lost.
     world.loss = 1;
     effectsOf(world, b!, leave('m2', 50));
     expect(b!.statuses().get('m2')).toBe('leaving');

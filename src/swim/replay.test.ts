@@ -20,7 +20,7 @@ describe('replayed packets', () => {
     const [teller, , , , suspect, crashed, leaver] = world.members;
     world.command(teller!, { type: 'user-event', name: 'once', payload: new Uint8Array(1) });
     world.command(leaver!, { type: 'leave', request: 1 });
-    // One is suspected and refutes; one dies.
+    // One member is suspected and refutes the suspicion. Another one dies.
     world.clog(suspect!);
     world.run(3_000);
     world.unclog(suspect!);

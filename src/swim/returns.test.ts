@@ -13,7 +13,10 @@ const forgetful = {
   deadNodeReclaimMs: 0,
 };
 
-/** A joined cluster: two members that forget the dead early, two that do not, and a guest. */
+/**
+ * A cluster of two members that forget dead members early, two that do not, and `guest`, the member
+ * that will leave and return.
+ */
 function mixedCluster(seed: number): { world: GossipWorld; guest: WorldMember } {
   const world = new GossipWorld({ seed });
   world.add('f0', { settings: forgetful });
@@ -37,7 +40,8 @@ function changesOfGuest(world: GossipWorld): string[] {
 }
 
 describe('a member that left and rejoins with a low incarnation', () => {
-  // While all remember it, about when the first forget it, and when only some still do.
+  // Rejoin while all members remember it, about when the first forget it, and when only some
+  // remember.
   it.each([2_000, 32_000, 60_000, 200_000])(
     'stays in the cluster when it was away for %d ms',
     (awayMs) => {
@@ -65,7 +69,8 @@ describe('a member that left and rejoins with a low incarnation', () => {
 });
 
 describe('a member that crashed and rejoins at another address', () => {
-  // Before detection, while it is suspect, once it is dead, and after some members have reaped it.
+  // Restart before the crash is detected, while the member is suspected, once it is declared dead,
+  // and after some members have forgotten it.
   it.each([100, 3_000, 12_000, 50_000])(
     'is accepted by all members within seconds when it was down for %d ms',
     (awayMs) => {

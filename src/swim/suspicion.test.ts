@@ -1,4 +1,4 @@
-/** Lifeguard, section IV-B. */
+/** The suspicion timeout, as specified in section IV-B of the Lifeguard paper. */
 import { describe, expect, it } from 'vitest';
 import { Suspicion, suspicionMinMs, suspicionTimeoutMs } from './suspicion.ts';
 

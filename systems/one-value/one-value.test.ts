@@ -62,7 +62,7 @@ describe('four members', () => {
     expect((await member(1).request('/set/6')).text).toBe('6');
     await member(2).end('SIGKILL');
     expect((await member(0).request('/set/-9223372036854775808')).status).toBe(200);
-    // A set on a restarted member must not lose because it started from generation 0.
+    // A restarted member's version counter starts at 0, but its next write must still win.
     const restarted = await start(3, addresses[0]);
     expect((await restarted.request('/set/7')).text).toBe('7');
     await start(2);

@@ -188,12 +188,12 @@ describe('a raft-kv cluster', () => {
     expect(await (await client(3)).call('KV.Get', { key: 'kept' })).toBe('yes');
   });
 
-  // Two of four members can elect nobody, so the stale one campaigns until it has been denied.
+  // Two of four members cannot elect a leader, so the stale one keeps campaigning and being denied.
   test('a candidate with a stale log is denied votes', async () => {
     const [stale, voter, ...others] = members as [Program, Program, ...Program[]];
     const kill = (some: Program[]) => Promise.all(some.map((member) => member.end('SIGKILL')));
     const restart = (some: Program[]) => Promise.all(some.map((member) => member.restart()));
-    // It misses a write, and the first entry of a new term in every group.
+    // The stale member misses a write, and the first entry of a new term in every Raft group.
     await kill(members);
     const restartedAt = voter.log.length;
     await restart([voter, ...others]);
@@ -201,7 +201,7 @@ describe('a raft-kv cluster', () => {
       /node2.* append-reply .*"rejected":false.*"group":0/.test(voter.log.slice(restartedAt)),
     );
     await (await servingClient(1)).call('KV.Put', { key: 'missed', value: 'x' });
-    // A voter that went on leading would update the stale log.
+    // Kill all members again: if the voter stayed leader, it would bring the stale log up to date.
     await kill(members);
     const from = voter.log.length;
     const votes = () =>

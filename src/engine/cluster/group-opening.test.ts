@@ -11,7 +11,10 @@ type Done = (outcome: Outcome) => void;
 class Around {
   readonly answers: Outcome[] = [];
   readonly proposed: string[] = [];
-  /** Callbacks waiting for the system group to catch up. */
+  /**
+   * Callbacks waiting for the system group, the Raft group that holds cluster metadata, to catch
+   * up.
+   */
   readonly waiting: Done[] = [];
   readonly system = { configuration: { voters: [1, 2] } };
   nowMs = 0;

@@ -29,7 +29,7 @@ describe('proposals of a member', () => {
     return pendings.map(({ ticket }) => ticket);
   }
 
-  /** Summarizes each ticket's outcome. */
+  /** Summarizes the outcome of each proposal, which is identified by a ticket number. */
   function ends(): string[] {
     return answers.map(([ticket, outcome]) => {
       if (outcome.ok) return `${ticket} ${outcome.value}`;

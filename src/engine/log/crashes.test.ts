@@ -70,7 +70,7 @@ class Life {
     const state = this.latest.get(id) ?? fresh;
     const last = state.base + state.entries.length;
     const durable = this.#durable().get(id) ?? fresh;
-    // Like Raft, never below what was committed.
+    // Like Raft, never overwrite committed entries.
     const { commit } = state.hardState;
     const floor = Math.max(state.base, this.bases.get(id) ?? 0, durable.base, commit);
     const back = this.draw(4) === 0 ? this.draw(Math.max(1, last - floor)) : 0;
@@ -96,7 +96,10 @@ class Life {
     this.#write(id, { ...state, hardState }, [], undefined);
   }
 
-  /** An entry that other members hold can be committed before it is durable here. */
+  /**
+   * Picks a commit index up to `last`. It may exceed the durable index, because other members can
+   * commit an entry before it is durable here.
+   */
   #commitFrom(commit: number, last: number): number {
     return commit + (this.draw(2) === 0 ? this.draw(last - commit + 1) : 0);
   }
@@ -143,7 +146,7 @@ class Life {
     const index = Math.min(last, group.base.index + this.draw(40));
     // Compact only entries that will not be replaced: the model never truncates below them.
     if (index <= group.base.index) return;
-    // The entry may be a replacement that is not durable yet, which no snapshot may cover.
+    // The entry may have overwritten another and not be durable yet. No snapshot may cover it then.
     const isDurable = durable.entries[index - durable.base - 1]?.term === group.term(index);
     expect(group.durableIndex() >= index).toBe(isDurable);
     if (!isDurable) {
@@ -184,8 +187,9 @@ class Life {
         // A compaction may be lost in a crash, but an installed snapshot may not.
         if (from - 1 !== base) return false;
       }
-      // The recovered base entry must exist in this state. A state that ends before it, or has a
-      // different entry there, does not match even if all later entries do.
+      // The last compacted entry (the base) of the recovered log must exist in this expected state.
+      // A state that ends before it, or has another entry there, does not match even if later
+      // entries do.
       const before = from - 1 === base ? undefined : entries[from - 2 - base];
       if (from - 1 !== base && before?.term !== group?.base.term) return false;
       const found = group === undefined ? [] : allEntries(this.opened, this.model, id);
@@ -236,8 +240,9 @@ describe('a log that crashes', () => {
     });
   });
 
-  // Regression seeds: the test once compacted a replacement that was not durable, which Raft never
-  // does. It then mistook a partial batch for a complete one, or missed the base entry's term.
+  // Regression seeds for a bug in this test. Unlike Raft, it compacted an overwriting entry that
+  // was not durable yet, and then mistook a partial batch for a complete one or missed the base's
+  // term.
   it.each([1811652328, 415027614, 1515049267])(
     'recovers a valid state in the crash sequence of regression seed %i',
     live,

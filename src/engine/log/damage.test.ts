@@ -27,7 +27,8 @@ const segment = 'log/0000000000000001.log';
 const named = ['log-damaged', 'vote-damaged'];
 
 /**
- * Builds a log of four batches with votes, optionally sealed. `ends` has each batch's end offset.
+ * Builds a log of four batches with votes. If `sealed`, end markers prove the last batch durable.
+ * `ends` has each batch's end offset.
  */
 function life(sealed: boolean): { model: DiskModel; ends: number[]; last: Opened } {
   const model = new DiskModel();
@@ -48,7 +49,7 @@ function life(sealed: boolean): { model: DiskModel; ends: number[]; last: Opened
     log.tick();
     model.settle(disk);
   } else {
-    // Simulate a crash before the twin seal of the last batch was written.
+    // Simulate a crash before the end marker was copied to the segment's last block.
     model.damage(segment, (content) => {
       content.fill(0, content.length - 64);
     });
@@ -128,7 +129,7 @@ describe('a corrupt log', () => {
       expect(result).not.toBeInstanceOf(QuorateError);
       const { entries, vote } = result as { entries: number; vote: string };
       expect([6, 8]).toContain(entries);
-      // Its vote is in the vote file, which was synced before it.
+      // The last batch's vote survives in the vote file, which was synced before the batch.
       expect(vote).toBe('4/2');
     }
   });
@@ -187,7 +188,7 @@ describe('a corrupt log', () => {
     const { model, ends } = life(true);
     const old = model.content(segment).slice();
     const copy = model.copy();
-    // Simulate a recycled file by copying old batches after the seal.
+    // Simulate a recycled file by copying old batches to after the log's end marker.
     copy.damage(segment, (content) => {
       content.set(old.subarray(4096, ends[3]!), ends[3]! + 64);
     });
@@ -251,7 +252,7 @@ describe('a corrupt vote file, which holds two alternately written copies of the
         if (result instanceof QuorateError) expect(result.code).toBe('vote-damaged');
         else expect(result).toEqual(whole);
         results.add(result instanceof QuorateError ? result.code : 'whole');
-        // Repair recovers the votes, because an intact log also records each one.
+        // Repair mode recovers the votes from the log, which also records each one.
         expect(verdict(copy, true)).toEqual(whole);
       }
       expect(results.size).toBe(1);

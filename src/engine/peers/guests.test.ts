@@ -1,4 +1,7 @@
-/** Calls-only links, used by joining processes and by members that dial an address. */
+/**
+ * Links that carry only RPCs and no Raft messages. Joining processes use them, as do members that
+ * dial an address instead of a known peer.
+ */
 import { describe, expect, test } from 'vitest';
 import { codes, hello, listener, nothing, say } from '../../../test/peers/scripted-handshake.ts';
 import {

@@ -12,7 +12,7 @@ import {
 import { knownFeatures } from '../../base/features.ts';
 import type { PeerRecord } from './handshake.ts';
 
-/** Connects members 1 and 2, given the options of 2 and the record that 1 has of it. */
+/** Connects members 1 and 2, given member 2's options and member 1's membership record for it. */
 function meet(
   two: ProcessOptions,
   known: Partial<PeerRecord> = {},
@@ -88,7 +88,7 @@ describe('handshake rejections', () => {
     network.run(1500);
     for (const { origin } of b.told.refusals)
       expect(origin).not.toMatchObject({ by: 'peer', proven: true });
-    // Nor does the impostor learn the membership.
+    // Member 2 rejects the impostor's secret without revealing the membership.
     expect(codes(impostor)).toEqual(['wrong-secret by self']);
     expect(codes(b)).toEqual(['wrong-secret by peer']);
   });

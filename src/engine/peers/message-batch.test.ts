@@ -102,7 +102,8 @@ test('detects any corruption in a frame of messages', () => {
         if (!(error instanceof QuorateError)) throw error;
         code = error.code;
       }
-      // Types from 128 are skipped, but their header is still verified.
+      // Receivers skip frame types of 128 and above, but still detect a type byte corrupted into
+      // one.
       expect(code).toBe('malformed-message');
       expect(arrived).toEqual([]);
     }),

@@ -1,4 +1,4 @@
-/** Members that joined while this one was offline, and are accepted once they are confirmed. */
+/** A member accepts peers that joined while it was offline, once their membership is confirmed. */
 import { describe, expect, test } from 'vitest';
 import { codes } from '../../../test/peers/scripted-handshake.ts';
 import {
@@ -11,7 +11,10 @@ import type { Message } from '../../raft/message.ts';
 
 const message = (from: number, to: number): Message => ({ type: 'timeout-now', term: 3, from, to });
 
-/** Member 1 knows only itself, and member 2 knows both. `asked` has member 1's `newcomer` calls. */
+/**
+ * Member 1 knows only itself, and member 2 knows both. `asked` records member 1's calls of its
+ * `newcomer` callback for unknown peers.
+ */
 function returning(options: ProcessOptions = {}, newcomer: ProcessOptions = {}) {
   const network = new WiredNetwork();
   const asked: { link: number; refuse: () => void }[] = [];

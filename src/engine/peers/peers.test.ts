@@ -78,7 +78,8 @@ describe('connecting', () => {
     const a = network.start('m1:1', { member: 1 });
     a.peers.setPeers(recordsOf([1, 2]));
     network.run(60_000);
-    // 50 ms, doubling to 2 s: five short waits, then about one dial in one to two seconds.
+    // The backoff doubles from 50 ms to 2 s: five short waits, then a dial every one to two
+    // seconds.
     expect(a.ends.size).toBeGreaterThan(60_000 / 2000);
     expect(a.ends.size).toBeLessThan(60_000 / 1000 + 8);
     const b = network.start('elsewhere:9', { member: 2 });
@@ -91,7 +92,7 @@ describe('connecting', () => {
 });
 
 describe('when two peers dial each other at the same time', () => {
-  /** Both dial in the same moment. */
+  /** Starts two members that dial each other at the same moment. */
   function both(seed: number): { network: WiredNetwork; a: WiredProcess; b: WiredProcess } {
     const network = new WiredNetwork(seed);
     network.pieceBytesMax = 1 + (seed % 60);
@@ -207,7 +208,7 @@ describe('links that fail', () => {
   test('a second link between two members takes over when the link in use dies silently', () => {
     const { network, a, b } = pair();
     network.halfOpen([...network.streams()][0]!);
-    // Only the member with the higher id notices, and redials.
+    // Only the member with the higher id notices that the link is dead, and redials.
     const end = [...b.ends.values()][0]!;
     end.over = true;
     b.peers.handle({ type: 'link-closed', link: end.link, error: null });

@@ -1,4 +1,7 @@
-/** How much of the log a flush retains for a member that was sent a snapshot. */
+/**
+ * How many log entries the leader retains, when it compacts after flushing its state, for a
+ * follower that is catching up from a snapshot.
+ */
 import { expect, it } from 'vitest';
 import { emptyConfiguration } from '../../raft/configuration.ts';
 import type { Context } from '../context.ts';

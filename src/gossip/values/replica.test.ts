@@ -103,7 +103,8 @@ const entries = fc.array(
       counter: fc.nat({ max: 2 }),
       writer: fc.constantFrom('a', 'b'),
     }),
-    // Equal stamps with different contents are deliberate: a writer may have lost its clock.
+    // Equal timestamps may have different values on purpose: a writer that lost its clock state can
+    // reuse one.
     value: fc.option(fc.uint8Array({ maxLength: 2 }), { nil: undefined }),
   }),
   { maxLength: 40 },
@@ -207,7 +208,7 @@ describe('a cluster', () => {
       world.gossipRound();
     }
     expect(rounds).toBeLessThan(10);
-    // Each member stops gossiping on its own.
+    // The writer eventually stops gossiping the value.
     while (world.get('member-7').spreading > 0 && rounds++ < 100) world.gossipRound();
     expect(world.get('member-7').spreading).toBe(0);
   });
@@ -269,7 +270,7 @@ describe('tombstones', () => {
     expect(world.read('c')).toBeUndefined();
     for (const name of world.replicas.keys()) world.wallMs.set(name, 1_070_000);
     expect(world.get('a').reap()).toBe(1);
-    // One member has reaped and another has not. They still agree, and no key is resurrected.
+    // Only `a` has removed the tombstone. Syncing must restore neither the tombstone nor the key.
     for (let round = 0; round < 10; round++) world.compareRound();
     expect(world.get('a').store.entryCount).toBe(0);
     for (const replica of world.replicas.values()) replica.reap();

@@ -59,7 +59,7 @@ it('delays a batch briefly to wait for a recently active client, but not for an 
 it('stops delaying write batches to wait for a client that never arrives in time, and tries delaying again later', async () => {
   const t = leader();
   void t.client(100, 0, 0, 4 * pausedBatches);
-  // A batch that never finishes stands for one with a slow round trip.
+  // Admit a batch that never finishes, to simulate a client with a slow round trip.
   t.group.admit();
   await t.clock.advance(10_000);
   const held = t.holds.flatMap((holdMs, at) => (holdMs > 0 ? [at] : []));

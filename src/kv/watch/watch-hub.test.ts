@@ -101,7 +101,8 @@ test('limits the events sent per event loop turn while a thousand watches catch 
   }
   expect(astray).toEqual([]);
   expect([...heard.values()]).toEqual(Array.from({ length: 1000 }, () => model.revision));
-  // A revision goes to all watches that share a scan, so it can exceed the limit by that many.
+  // A revision is sent at once to all watches that share a history scan, so a turn can exceed the
+  // event limit by the number of watches.
   expect(most).toBeLessThanOrEqual(1512);
   expect(hub.behindCount).toBe(0);
 });
@@ -130,7 +131,7 @@ test('queues nothing for a paused client, and delivers all events after it resum
     hub.applied(model.revision, events);
   }
   while (clock.turn());
-  // Only the response that paused the stream.
+  // Nothing was sent after the response that paused the stream.
   expect(responses).toHaveLength(1);
   open = true;
   stream.resume();

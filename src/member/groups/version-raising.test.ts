@@ -68,7 +68,8 @@ test("logs a failed proposal to announce the member's state machine version, and
   expect(proposed).toEqual(['announce', 'announce', 'announce', 'announce']);
   expect(warnings).toHaveLength(3);
   expect(warnings[0]).toMatch(/could not announce which machine version .* retrying/);
-  // The last timer checks whether the leader has activated the next version.
+  // The first three delays are retries. The last is the wait before checking whether the leader has
+  // activated the next version.
   expect(delays).toEqual([1000, 2000, 4000, 1000]);
   expect(timers).toEqual([]);
 });

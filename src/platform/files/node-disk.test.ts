@@ -64,7 +64,7 @@ describe('a real disk', () => {
     ]);
   });
 
-  // Such as /proc, where Node 20 would retry forever.
+  // Node 20's recursive mkdir would retry forever under /proc.
   test('fails if a directory cannot be created', async (context) => {
     context.skip(process.platform !== 'linux', 'needs /proc');
     const disk = new NodeDisk('/proc/quorate/a');
@@ -74,7 +74,7 @@ describe('a real disk', () => {
   test('does not leak the descriptors of a closed file', async () => {
     if (process.platform !== 'linux') return;
     const disk = new NodeDisk(root);
-    // Sockets of earlier test files may close meanwhile, so a count would not do.
+    // Compare descriptors, not their number: sockets of earlier test files may close meanwhile.
     const before = descriptors();
     const opened = (): string[] => descriptors().filter((each) => !before.includes(each));
     const file = await ask<DiskFile>(world, (answer) => disk.open('f', 'create', answer));

@@ -39,7 +39,7 @@ test('reports an invalid or truncated file as corrupt', async () => {
     fs.writeFileSync(file, content);
     expect(await failure(world, (end) => stores.open('kv', end))).toBe('store-damaged');
   }
-  // In both of its headers.
+  // Set an unknown format version in both of LMDB's meta pages.
   const pageBytes = good.readUInt32LE(0x30);
   for (const at of [0, pageBytes]) good[at + 0x1c] = 9;
   fs.writeFileSync(file, good);

@@ -15,7 +15,10 @@ import { RecordWriter } from './record-writer.ts';
 await loadLmdb();
 
 const world = { until: untilReal };
-/** A long batch of this size has two chunks, and is unpacked in two steps. */
+/**
+ * A batch of this many keys is too long for one transaction: it is staged in two chunks, which are
+ * then applied in two steps.
+ */
 const count = 1_100;
 const valueBytes = 200;
 const keyOf = (at: number): Uint8Array => Uint8Array.of(1, at >> 8, at);
@@ -77,7 +80,7 @@ afterEach(() => {
 class StoreInUse {
   readonly #root: string;
   #store!: OrderedStore;
-  /** The possible states: a failed long batch may or may not take effect. */
+  /** The states that the store may be in: a failed long batch may or may not take effect. */
   #possible: readonly Table[] = [nothing];
   #asked: Asked[] = [];
   #shrinking = 0;
@@ -144,7 +147,7 @@ class StoreInUse {
     const copy = `${this.#root}-crash`;
     fs.cpSync(this.#root, copy, { recursive: true });
     const store = await openAt(copy);
-    // It may differ from the running store, but must be one of the possible states.
+    // The copy may differ from the running store, but must be in one of the possible states.
     this.#rightOf(store);
     await act(world, (done) => store.close(done));
     fs.rmSync(copy, { recursive: true });
@@ -214,7 +217,7 @@ const steps = fc.oneof(
   { weight: 1, arbitrary: fc.constant<Step>('clear') },
 );
 
-/** Fills the disk when half of a long batch has been unpacked. */
+/** Fills the disk when half of a staged long batch has been applied. */
 const halfway: readonly Step[] = [{ fullIn: 4 }, { long: 1 }];
 /** Regression cases. */
 const known: [boolean, Step[]][] = [

@@ -65,7 +65,7 @@ test('after any bit flip, a store is either intact or rejected with a coded erro
   const refused = new Map<string, number>();
   for (let flip = 0; flip < 60; flip++) {
     const bad = Buffer.from(good);
-    // Headers are small, so make sure that they get their share of flips.
+    // The two header pages are a small part of the file, so aim every fifth bit flip at them.
     const at = random.below(flip % 5 === 0 ? 2 * 4096 : bad.length);
     bad[at]! ^= 1 << random.below(8);
     fs.writeFileSync(file, bad);

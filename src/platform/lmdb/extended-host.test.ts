@@ -15,7 +15,7 @@ it('writes and scans every record although Object.prototype has extra properties
     key: Uint8Array.of(1, at),
     value: new Uint8Array(10_000).fill(at),
   }));
-  // The additions exist only during each call, so that they cannot reach the test runner.
+  // The properties exist only during each call, so that the test runner never sees them.
   const extended = <Result>(call: () => Result): Result => {
     const additions = { address: 7, start: 7, end: 7, limit: 7, offset: 7 };
     Object.assign(Object.prototype, additions);

@@ -128,7 +128,7 @@ test('a multi-transaction batch reads a bounded number of small records per even
   }
   await act(world, (done) => store.writeLong!(counted(), done));
   await close(store);
-  // A staging write can complete before the turn ends, so one turn may build two chunks.
+  // Writing one chunk can complete within an event loop turn, so that turn may build two chunks.
   expect(taken.most).toBeLessThanOrEqual(1_001);
 });
 

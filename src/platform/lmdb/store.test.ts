@@ -39,7 +39,9 @@ async function putRaw(records: readonly (readonly [Uint8Array, Uint8Array])[]): 
   await database.close();
 }
 
-/** The progress of adding checksums. */
+/**
+ * Reads the store's format marker, which shows how far the migration to checksums has progressed.
+ */
 async function formOf(): Promise<unknown> {
   const database = openDatabase(directory);
   const form = new RecordReader({ database, name: 'kv' }).findForm();
@@ -113,7 +115,7 @@ test('a page that is corrupted while the store is open is reported like a corrup
   const pages = fs.readFileSync(path);
   const file = fs.openSync(path, 'r+');
   const pageBytes = pages.readUInt32LE(0x30);
-  // Branches have flag 1. The entry at their second offset starts with a page number.
+  // Corrupt the child page number in the second entry of each LMDB branch page (flag 1).
   for (let at = 2 * pageBytes; at < pages.length; at += pageBytes) {
     if ((pages.readUInt16LE(at + 18) & 1) === 0) continue;
     fs.writeSync(file, Uint8Array.of(255, 255, 255, 127), 0, 4, at + pages.readUInt16LE(at + 26));
@@ -127,7 +129,7 @@ test('a page that is corrupted while the store is open is reported like a corrup
 test('a store stays usable after a transient scrubbing error', async () => {
   vi.useFakeTimers({ toFake: ['setTimeout', 'clearTimeout'] });
   const opening = vi.spyOn(fs, 'openSync');
-  /** Runs a scrubbing step that fails with this error. */
+  /** Runs one step of the background corruption scan, and makes it fail with this error code. */
   const lookedThrough = (code: string): void => {
     opening.mockReset().mockImplementation(() => {
       throw Object.assign(new Error(code), { code });

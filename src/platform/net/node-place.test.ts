@@ -34,7 +34,7 @@ test('replaces the stale socket of a killed process, but not a live one', async 
   skipOnWindows(context, 'Unix sockets');
   const [first, path] = [join(folder, 'first'), join(folder, 'socket')];
   const killed = await listener(first);
-  // A name that closing the server does not remove.
+  // Closing the server removes `first` but not this hard link, which is left as a stale socket.
   linkSync(first, path);
   await close(killed);
   expect([existsSync(first), existsSync(path)]).toEqual([false, true]);

@@ -11,7 +11,7 @@ streamsSuite('Node', async () => ({
 }));
 
 test('times out while connecting', async () => {
-  // A listener whose queue of one is full answers no further SYN; the TLS side waits for a hello.
+  // The server accepts the TCP connection, but never responds to the TLS handshake.
   const silent = net.createServer(() => {});
   await new Promise<void>((resolve) => silent.listen(0, '127.0.0.1', resolve));
   const { port } = silent.address() as net.AddressInfo;

@@ -2,7 +2,9 @@ import { expect, it } from 'vitest';
 import { latin1 } from '../../base/latin1.ts';
 import { KeyCache } from './key-cache.ts';
 
-/** A key's name is the size of its value. Other keys do not exist. */
+/**
+ * Creates a cache over a fake store in which the key `N` has an N-byte value. No other keys exist.
+ */
 function setUp() {
   const cache = new KeyCache();
   const read: string[] = [];

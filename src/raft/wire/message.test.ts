@@ -283,7 +283,7 @@ it('decodes without copying entry data, and encodes each entry only once', () =>
   expect(writer.entries(read.entries).buffer).toBe(wire.buffer);
   expect(writer.entries(entries)).toBe(writer.entries([...entries]));
   expect(hex(writer.entries(entries))).toBe(hex(writer.entries(read.entries)));
-  // Entries of different origin in one section.
+  // Encode a decoded entry and a locally created one together.
   const mixed = [read.entries[0]!, entries[1]!];
   expect(hex(writer.entries(mixed))).toBe(hex(writer.entries(entries)));
 });

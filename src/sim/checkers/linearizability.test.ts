@@ -1,4 +1,6 @@
-/** Histories that are known to be good or bad, and a large one in seconds. */
+/**
+ * Tests the linearizability checker on known good and bad histories, and its speed on a large one.
+ */
 import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { SeededRandom } from '../../base/seeded-random.ts';
@@ -199,7 +201,8 @@ function largeHistory(wishes: { count: number; clients: number; keys: number; un
       if (!lost) operation.output = after;
     };
     if (lost) {
-      // It takes effect at once, late or never. A new client replaces the one that timed out.
+      // A timed-out operation takes effect at once, late or never. A new client replaces its
+      // caller.
       if (random.below(3) > 0) later(now + 1 + random.below(500), takesEffect);
       later(now + 50, () => begin(client + clients));
       return;

@@ -1,4 +1,7 @@
-/** Tests that each violation is reported where it occurs, even if it causes no visible harm. */
+/**
+ * Tests that the simulator reports an invariant violation when it occurs, even if no client
+ * notices.
+ */
 import { describe, expect, it } from 'vitest';
 import { SeededRandom } from '../../base/seeded-random.ts';
 import type { Replica } from '../../engine/group/replica.ts';
