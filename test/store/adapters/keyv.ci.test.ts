@@ -11,7 +11,7 @@ type Suite = (test: typeof vitest, Keyv: unknown, store: () => KeyvStorage) => v
 const project = new NewProject();
 vitest.afterAll(() => project.remove());
 project.npm('init', '-y');
-// Only what the suite imports. It also depends on Vitest and a database driver, in open ranges.
+// Install only what the suite imports. Its other dependencies (Vitest, a database) are unpinned.
 project.npm(
   ...['install', '--ignore-scripts', '--no-audit', '--no-fund', '--prefer-offline'],
   ...['keyv@5.6.0', 'keyv-6@npm:keyv@6.1.0'],
@@ -31,7 +31,7 @@ const suite = await load<{ default: Suite; keyvIteratorTests: Suite }>(
 const store = memoryStore();
 vitest.afterAll(() => store.close());
 
-/** Keyv 6 returns a result per key, which the suite does not expect. */
+/** For Keyv 6, omit the test that expects one result from `deleteMany`: it returns one per key. */
 const inSix = {
   ...vitest,
   it: (name: string, run: () => unknown) => {

@@ -182,7 +182,7 @@ test('node-cron: each scheduled time runs on one instance', async () => {
     [first, second, first].map((each) => each.shouldRun('x:1', 1000)),
   );
   expect(asked.filter(Boolean)).toHaveLength(1);
-  // An instance whose clock is an hour behind is too late.
+  // An instance whose clock is an hour behind asks an hour late, and must not run the job again.
   await a.advance(3_600_000);
   expect(await second.shouldRun('x:1', 1000)).toBe(false);
 });

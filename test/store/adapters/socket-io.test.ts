@@ -327,7 +327,7 @@ it('recovers a client whose last event is no longer retained', async () => {
   a.io.emit('event', 0);
   await a.received(1);
   let { remote, socket } = a;
-  // The second time, it has received nothing since it recovered.
+  // In the second round, the client has received no event since its previous recovery.
   for (const missed of [[], [1]]) {
     await a.store.advance(3_700_000);
     socket.io.engine.close();
@@ -345,7 +345,7 @@ it("replays events lost on a dead connection, starting from the client's last an
   a.io.emit('event', 0);
   await a.received(1);
   await a.store.advance(3_700_000);
-  // The first of these may answer a ping that is older than the event.
+  // Wait for two pongs: the first may answer a ping that was sent before the event.
   for (let pongs = 0; pongs < 2; pongs++) await once(a.remote.conn, 'heartbeat');
   // From here on the connection is dead, which the server has not noticed yet.
   a.remote.conn.transport.send = () => {};
@@ -454,7 +454,8 @@ it('writes nothing while idle, and still knows which servers are alive', async (
   await writesIn(15);
   expect([await writesIn(60), await count(a)]).toEqual([0, 2]);
 
-  // Its session outlasts its heartbeat timeout, so it has no key and needs everyone's heartbeats.
+  // This server's session TTL exceeds its heartbeat timeout, so a session key would not show its
+  // crash in time. All servers must send heartbeats instead.
   const c = start(2, { heartbeatTimeout: 9_000 });
   expect(await writesIn(30)).toBeGreaterThan(5);
   expect([await count(a), await count(c), await count(c, '/late')]).toEqual([3, 3, 2]);

@@ -1,4 +1,7 @@
-/** The backend of a store with `cluster` follows its replica's role. Small enough for the mutation tests. */
+/**
+ * A store with the `cluster` option switches its backend when its replica's role changes. This test
+ * is small enough to run in the mutation tests.
+ */
 import { expect, it } from 'vitest';
 import { ClusterWorld } from '../../cluster/cluster-world.ts';
 

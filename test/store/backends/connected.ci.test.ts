@@ -1,4 +1,6 @@
-/** The shared suite on a store that connects to an embedded member of another process. */
+/**
+ * Runs the common store suite on a store that connects to an embedded member of another process.
+ */
 
 import { connect } from '../../../src/client.ts';
 import { temporaryDirectory } from '../../../src/platform/files/temporary-directory.ts';

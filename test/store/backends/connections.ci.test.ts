@@ -112,7 +112,7 @@ test('an idle watch of a client-only store resumes from a recent revision after 
   const watch = kv.watch.bind(kv);
   vi.spyOn(kv, 'watch').mockImplementation((...args) => {
     const stream = watch(...args);
-    // Each watch breaks after the client has had time for a quiet response.
+    // Break each watch after the client has had time to get a progress notification.
     const timer = setTimeout(() => args[0].ended(new QuorateError('no-leader', 'injected')), 2_500);
     timer.unref();
     const create = stream.create.bind(stream);
@@ -157,7 +157,8 @@ test('an idle watch on plain etcd survives a compaction and a lost connection', 
   disconnect();
   await store.put('quiet', 'x');
   expect((await next).value).toMatchObject({ key: 'quiet' });
-  // The hint is used only after the exact revision has been tried.
+  // The watch first resumes where it stopped. Only when that revision turns out to be compacted
+  // does it use the revision from the progress notification.
   expect(starts).toEqual([after + 1, after + 1, revision + 1]);
 });
 

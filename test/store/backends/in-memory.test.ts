@@ -1,4 +1,4 @@
-/** The shared suite on virtual time, with both executors. */
+/** Runs the common store suite on virtual time, with native commands and with etcd's API only. */
 import { memoryStore } from '../../../src/store.ts';
 import { rig } from '../support/rig.ts';
 import { storeSuite } from '../support/suites/store-suite.ts';

@@ -1,4 +1,7 @@
-/** Native commands on real members: access control, etcd's tools, snapshots and the quota. */
+/**
+ * Native commands (store operations that run in the state machine) on real members: access control,
+ * etcd's tools, snapshots and the quota.
+ */
 import { join } from 'node:path';
 import { expect, it, onTestFinished } from 'vitest';
 import type { kvService } from '../../../src/kv/service.ts';
@@ -187,7 +190,7 @@ it('does not count the long polls that a follower forwards to the leader as requ
   );
   stores.forEach(closing);
   await stores[0]!.put('ready', '');
-  // A follower also calls the leader to compare clocks, at its start and after each election.
+  // Retry: a follower also calls the leader to sync clocks, at startup and after each election.
   await until('a delivery without a counted call', async () => {
     const [follower, publisher] = stores.filter(({ served }) => !served!.kv.isLeader);
     if (publisher === undefined) return false;
@@ -210,7 +213,7 @@ it('clears a no-space alarm that an earlier process raised, if there is space', 
     await openStore({ ...patientStore, name: 'a', dataDir: await directory(), logger }),
   );
   const { parts, memberId } = store.served!.kv as ReturnType<typeof kvService>;
-  // As in a replay of the log, this process is not waiting for the entry.
+  // Propose the alarm directly, so that this process applies it as it would in a log replay.
   await parts.proposer.propose(
     { type: 'alarm', action: 'activate', memberId, alarm: 'no-space' },
     { asMember: true },

@@ -1,4 +1,4 @@
-/** The shared suite on one member in this process. */
+/** Runs the common store suite on one member in this process. */
 
 import { temporaryDirectory } from '../../../src/platform/files/temporary-directory.ts';
 import { silentLogger } from '../../../src/ports/logger.ts';

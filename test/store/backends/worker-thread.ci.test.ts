@@ -45,7 +45,7 @@ storeSuite('on a worker thread', async ({ strict }) => {
 });
 
 it.each([
-  // The worker must renew in time, so the TTL leaves room for a pause of the whole process.
+  // The worker thread must renew the session in time, so this TTL allows for a process pause.
   [60_000, false, 10_000],
   [100, true, 3_000],
 ])(

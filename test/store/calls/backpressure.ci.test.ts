@@ -6,7 +6,10 @@ import { expect, it } from 'vitest';
 /** On four times this heap, release 0.3 completed 220,000 pushes and died of 250,000. */
 const heapMiB = 100;
 
-/** The rejected calls of a turn share one promise. */
+/**
+ * Calls rejected in one turn share a promise, so the last promise's first index counts admitted
+ * calls.
+ */
 const program = (call: string): string => `
   import { json, memoryStore } from 'quorate/store';
   const store = memoryStore();

@@ -23,7 +23,7 @@ function distant(backend: MemoryBackend, latencyMs: number): Backend {
     clock: backend.clock,
     random: backend.random,
     logger: backend.logger,
-    // As on plain etcd: native commands have no contention.
+    // Act like plain etcd, which lacks native commands. Those would never contend for a key.
     native: () => Promise.reject(nativeRequired('native commands')),
     transact: late((request) => backend.transact(request)),
     range: late((request) => backend.range(request)),

@@ -1,11 +1,16 @@
-/** Calls under faults: batching, deduplication, deadlines and `maybeApplied`, with both executors. */
+/**
+ * Calls under faults: batching, deduplication, deadlines and `maybeApplied`, with native commands
+ * and with etcd's API only.
+ */
 import { describe, expect, it, vi } from 'vitest';
 import { encodeResponse } from '../../../src/primitives/native/protocol.ts';
 import { bytes, type ErrorCode, memoryStore } from '../../../src/store.ts';
 import { failing, forever, losingReply, numbers, rejects, rig } from '../support/rig.ts';
 import { all, modes } from '../support/virtual-cluster.ts';
 
-/** After the first write, an addition is a single request with either executor. */
+/**
+ * Creates a counter and writes it once, after which each addition is one request in either mode.
+ */
 async function counting(mode: (typeof modes)[number]) {
   const t = rig(mode);
   const counter = t.store.counter('c');
@@ -187,7 +192,7 @@ describe('writes in native mode', () => {
     const t = await counting('native');
     await t.pass(600_001);
     expect(await t.counter.add()).toBe(1);
-    // The first write of another client removes expired receipts.
+    // Let the deduplication record expire. Another client's first write then removes it.
     const forgotten = () => t.sleep(600_001).then(() => t.other.put('k', ''));
     t.inject(t.write, () => forgotten().then(failing('connection-lost', true)));
     const error = await rejects(

@@ -91,7 +91,7 @@ it('waits for one backoff delay, not one per batch, when an outage fails all in-
   await t.add(batchesInFlightMax);
   for (const batch of t.sent) await batch.fail(true);
   t.release();
-  // The longest first backoff.
+  // Advance by the maximum delay of the first retry.
   await t.cluster.clock.advance(30);
   expect(await t.total()).toBe(batchesInFlightMax);
 });

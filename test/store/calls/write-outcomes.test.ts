@@ -1,4 +1,7 @@
-/** What a caller learns about a native write: when it is retried, and when it may have been applied. */
+/**
+ * What a caller learns about a write in native mode: when it is retried, and when it may have been
+ * applied.
+ */
 import { expect, it } from 'vitest';
 import { QuorateError } from '../../../src/base/errors.ts';
 import { text } from '../../../src/store.ts';
@@ -19,7 +22,7 @@ it.each([
       return forever();
     });
     await t.pass(11 * 60_000);
-    // Another client's first write removes the expired receipt.
+    // Another client's first write removes the expired deduplication record.
     await t.other.put('k', '');
     t.inject('lock', failing('connection-lost', true));
     t.inject('counter-add', losingReply);

@@ -132,7 +132,7 @@ it('reports that a member was removed, also after it restarts with its directory
   await until('the removal', async () => {
     const member = await listed();
     if (member === undefined) return true;
-    // An election or a pause leaves the outcome unknown, and the operator does not retry then.
+    // After an election or a pause the outcome can be unknown, and `remove` does not retry then.
     await operator.remove(member.id).catch((error: QuorateError) => {
       if (!error.maybeApplied) throw error;
     });

@@ -1,4 +1,7 @@
-/** No native batch stops a member, splits two replicas or costs far more than its size. */
+/**
+ * No batch of store commands may stop a member, make replicas diverge, or cost far more than its
+ * size.
+ */
 import path from 'node:path';
 import { pathToFileURL } from 'node:url';
 import { expect, it } from 'vitest';
@@ -33,8 +36,9 @@ it('bounds the cost of batches that repeat a large call many times', () => {
 
 it("control: run against release 0.3, the fuzzer finds that release's unbounded cost of applying a log entry", async (context) => {
   const options = { build: await releasedBuild(context), features: releasedFeatures };
-  // Each new command changes what a seed generates, so no single seed is certain to find them.
-  // A seed may also end on a long text that release 0.3 stores whole, and this build clips.
+  // Try many seeds: each new command changes what a seed generates, so no fixed seed is sure to
+  // find the bug. A seed may also fail on a long text that release 0.3 stores whole and this build
+  // clips.
   const failures: string[] = [];
   const unbounded = /the size of the results|the bytes written/;
   for (const seed of seeds(20)) {

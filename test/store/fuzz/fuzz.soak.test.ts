@@ -1,4 +1,7 @@
-/** Both fuzzers with new seeds, for as long as the soak lasts. A failure names its seed. */
+/**
+ * Runs the batch and parser fuzzers with new seeds for the soak's duration. A failure names its
+ * seed.
+ */
 import { setImmediate } from 'node:timers/promises';
 import { expect, it } from 'vitest';
 import { soakDurationMs } from '../../soak/duration.ts';

@@ -144,7 +144,7 @@ export class EntryGenerator {
         blobs.push(new Uint8Array(amplifies ? 1 : this.#pick([0, 3, 3, 40, 1_500])).fill(at + 10));
     }
     this.#longLength = 0;
-    // Most pipelined batches follow the previous one. Release 0.3 rejects them all.
+    // Pipelined batches mostly come from the previous batch's client. Release 0.3 rejects them all.
     const unacknowledged = this.#maybe(() => this.#pick([1, 1, 2, 7, 8]));
     if (unacknowledged === undefined || this.#chance(0.1))
       this.#client = this.#pick(['c', 'd', `once${this.#sequence}`]);
@@ -435,12 +435,12 @@ export class EntryGenerator {
     return prefix + 'k'.repeat(this.#chance(0.03) ? 2_500 : 0) + this.below(4);
   }
 
-  /** An optional argument that release 0.3 rejects. */
+  /** Maybe generates an optional argument, but never for release 0.3, which rejects it. */
   #recent<Value>(make: () => Value): Value | undefined {
     return this.#options.released ? undefined : this.#maybe(make);
   }
 
-  /** Tickets and claims are numbered by one counter. */
+  /** Picks a plausible id of a `result()` ticket. Tickets and item claims share a counter. */
   #ticket(): number {
     return this.below(this.#held().claim.token + 1);
   }
@@ -479,7 +479,7 @@ export class EntryGenerator {
     return this.#chance(0.3) ? make() : undefined;
   }
 
-  /** An argument that release 0.3 lacks. */
+  /** Maybe generates an argument that was added after release 0.3, but never for that release. */
   #newer<Value>(make: () => Value): Value | undefined {
     return this.#options.released ? undefined : this.#maybe(make);
   }

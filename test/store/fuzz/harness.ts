@@ -28,7 +28,10 @@ export interface FuzzOptions extends GeneratorOptions {
   /** The first machine's build. The second is always of this build, with tiny caches. */
   readonly build?: Build;
   readonly features?: Features;
-  /** Starts with keys of release 0.2 and this many entries of release 0.3, whose bugs stay in the state. */
+  /**
+   * Simulates an upgrade: starts from keys of release 0.2, and applies this many entries with
+   * release 0.3, whose bugs may leave traces in the state.
+   */
   readonly upgradeAfter?: number;
 }
 
@@ -36,7 +39,9 @@ export const releasedFeatures: Features = new Set(['store-commands']);
 
 const thisBuild: Build = { KvMachine, LayeredStore, MemoryOrderedStore };
 const tiny: KvMachineOptions = { records: { dirtyBytes: 0, generationBytes: 600 } };
-/** Far below what one amplified batch costs without a budget, which is 100 MB and more. */
+/**
+ * The cost limit per entry. Without a budget, a batch that repeats a large call costs over 100 MB.
+ */
 const entryBytesMax = 48 * 2 ** 20;
 
 class Replica {
@@ -67,7 +72,9 @@ class Replica {
     return next;
   }
 
-  /** A digest per record. The order of an object's fields depends on when it was last parsed. */
+  /**
+   * A digest per record, ignoring the order of fields, which depends on when it was last parsed.
+   */
   records(): Map<string, string> {
     const snapshot = this.machine.recordSnapshot();
     const digests = new Map<string, string>();
@@ -108,7 +115,7 @@ export function fuzz(seed: number, options: FuzzOptions): Map<string, number> {
     const batch =
       command.type === 'store' && outcome.ok ? (outcome.value as AppliedBatch) : undefined;
     expect(sizeOf(batch?.results), `the size of the results (${at})`).toBeLessThan(entryBytesMax);
-    // Only now and then, so that this replica also keeps changes in its cache.
+    // Save only after large entries, so that this replica also keeps unsaved changes in its cache.
     if (bytes.length > 50_000) first.machine.store.records.save();
     expect(first.written - writtenBefore, `the bytes written (${at})`).toBeLessThan(entryBytesMax);
     const other = second.machine.apply(bytes, context);

@@ -1,6 +1,6 @@
 /**
- * Makes the keys of a store that has not switched to native commands: as release 0.2 wrote them, or
- * as an operator edited them.
+ * Generates the keys of a store that still uses only etcd's API: as release 0.2 wrote them, or as
+ * an operator edited them.
  */
 import type { Command } from '../../../src/kv/command.ts';
 import { putRequest, txnRequest } from '../../../src/mvcc/make-request.ts';

@@ -20,7 +20,7 @@ export function wakeUpCheck({ store, rules }: KvMachine): (at: string) => void {
   };
   return (at) => {
     const { format } = store;
-    // Overdue timers notify when they fire.
+    // Skip the check during a migration, or while a timer is overdue: it will notify when it fires.
     if (format === undefined || format.migrating !== undefined) return;
     if ((store.nextTimerMs ?? Number.POSITIVE_INFINITY) <= format.nowMs) return;
     for (const wait of waits) {

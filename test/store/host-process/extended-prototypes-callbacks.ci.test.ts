@@ -1,4 +1,7 @@
-/** The host's own code sees its additions to `Object.prototype`, also when a store's member calls it. */
+/**
+ * The application's callbacks see its additions to `Object.prototype`, even when a member calls
+ * them.
+ */
 import { mkdtemp, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';

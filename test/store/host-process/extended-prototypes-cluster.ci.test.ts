@@ -1,4 +1,7 @@
-/** The shared suite on three members, one of them in a process whose built-in prototypes are extended. */
+/**
+ * Runs the common store suite on three members, one of them in a process whose built-in prototypes
+ * are extended.
+ */
 
 import { fork } from 'node:child_process';
 import { once } from 'node:events';
@@ -87,7 +90,7 @@ async function instancesLedByExtended(names: readonly string[]): Promise<Instanc
 const fieldNames = [
   ...optionalFields(['primitives', 'mvcc', 'storage', 'kv', 'engine', 'raft']),
   ...['code', 'value', 'id', 'type', 'key'],
-  // With this addition, Node itself throws for each new connection.
+  // With `Object.prototype.signal` set, Node itself throws for each new connection.
 ].filter((name) => name !== 'signal');
 
 beforeEach(() => lead());

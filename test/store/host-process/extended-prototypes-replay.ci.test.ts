@@ -1,4 +1,7 @@
-/** Replays the log of the shared suite while `Object.prototype` has the name of each optional field. */
+/**
+ * Replays the common store suite's log while `Object.prototype` has a property named like each
+ * optional field.
+ */
 import { createHash } from 'node:crypto';
 import { expect, it } from 'vitest';
 import { stringifyJson } from '../../../src/base/json.ts';

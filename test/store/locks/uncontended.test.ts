@@ -1,4 +1,6 @@
-/** Uncontended locks have no key at first. Nobody but a watcher may be able to tell. */
+/**
+ * An uncontended lock gets its key only after a delay. Only a watcher may be able to notice that.
+ */
 import { expect, it, vi } from 'vitest';
 import { latin1 } from '../../../src/base/latin1.ts';
 import { SeededRandom } from '../../../src/base/seeded-random.ts';
@@ -34,7 +36,7 @@ const createdAt = (key: string, createRevision: number) =>
 
 async function locks() {
   const t = rig();
-  // The first call finalizes the store.
+  // The first call switches the store to native commands.
   await t.store.get('k');
   const { memory } = t.cluster;
   const { machine } = memory;

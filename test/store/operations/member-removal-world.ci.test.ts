@@ -197,7 +197,7 @@ it('24 members in turn remove themselves, and each ends with removed-member and 
     const operator = round % 4 === 0 ? await w.operator(host) : undefined;
     const removal = operator?.remove(host) ?? member.removeMember(host);
     removal.catch(() => {});
-    // After a pause, the member applies its last entries together.
+    // Pause the member, so that it then applies its last entries in one batch.
     await w.pass(1 + (round % 8));
     w.world.node(host).pause();
     await w.pass(3 * round);

@@ -1,4 +1,7 @@
-/** Three instances of release 0.2 upgrade one by one under load, and the store is then finalized. */
+/**
+ * Three instances of release 0.2 upgrade one by one under load, and `finalize()` then switches the
+ * store to native commands.
+ */
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { pathToFileURL } from 'node:url';

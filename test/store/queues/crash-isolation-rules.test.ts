@@ -1,4 +1,7 @@
-/** Which claim gets a crash suspect, which gets regular items, and which is held back. */
+/**
+ * Which worker's claim gets a suspect (an item that was running during a crash), which gets regular
+ * items, and which must wait.
+ */
 import { describe, expect, it } from 'vitest';
 import { configureQueue } from '../../../src/primitives/queue/manage.ts';
 import type { QueueSettings } from '../../../src/primitives/queue/queue-state.ts';
@@ -9,7 +12,9 @@ import { dayMs, policy, RuleRig } from '../support/rule-rig.ts';
 const queue = 'q';
 const patient = { ...policy, visibilityMs: 1_000 * dayMs };
 
-/** Has the suspects `s0` to `s3`, and regular items `r0` onwards. */
+/**
+ * A queue with items `s0` to `s3` that were running during a crash, and regular items from `r0` on.
+ */
 function crashed(regular = 20, settings: QueueSettings = {}) {
   const t = new RuleRig();
   for (const at of numbers(4)) t.push(`s${at}`);

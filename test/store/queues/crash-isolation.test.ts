@@ -3,7 +3,7 @@ import { expect, it } from 'vitest';
 import { json, type QueueOptions } from '../../../src/store.ts';
 import { forever, numbers, rig } from '../support/rig.ts';
 
-/** A queue whose first items are suspects. A suspect's value is negative. */
+/** A queue whose first items were running during a crash. Those have negative values. */
 async function afterCrash(suspects: number, options: QueueOptions = {}, group?: string) {
   const t = rig('native', { visibilityMs: Number.POSITIVE_INFINITY, ...options });
   await t.queue.pushMany(

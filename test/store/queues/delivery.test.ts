@@ -1,4 +1,6 @@
-/** The order, timing and attempts of a queue's items, with both executors. */
+/**
+ * The order, timing and attempts of a queue's items, with native commands and with etcd's API only.
+ */
 import { beforeEach, describe, expect, it } from 'vitest';
 import { json, PermanentError, type Store } from '../../../src/store.ts';
 import { forever } from '../support/rig.ts';

@@ -1,4 +1,7 @@
-/** The notices behind `onFailed` and `onCancelled`: what they contain, the backlog, and their expiry. */
+/**
+ * The copies of items ("notices") that are queued for `onFailed` and `onCancelled`: their content,
+ * backlog and expiry.
+ */
 import { expect, it } from 'vitest';
 import { subscribeHook } from '../../../src/primitives/queue/hooks.ts';
 import { listQueues, queueStats } from '../../../src/primitives/queue/inspect.ts';

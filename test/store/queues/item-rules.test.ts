@@ -1,4 +1,7 @@
-/** Queue items at the edges of time and of an entry's budget: successors, timeouts, retention and purges. */
+/**
+ * Boundary cases of queue items in time and in a log entry's work budget: successors, timeouts,
+ * retention and purges.
+ */
 import { expect, it } from 'vitest';
 import { claimStatus, listItems, queueStats } from '../../../src/primitives/queue/inspect.ts';
 import { crashMessage } from '../../../src/primitives/queue/lifecycle.ts';

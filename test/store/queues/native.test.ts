@@ -277,7 +277,7 @@ it("an item completes when its result cannot be stored, but fails when its handl
   const ids = await t.queue.pushMany(items(5));
   void t.queue.work(async (at, { writes }) => {
     await t.sleep(1);
-    // The batch is rejected, and then the completion alone.
+    // Reject twice: the batch with this completion, and then the completion retried on its own.
     if (at === 0) t.inject('complete', failing('request-too-large'), 2);
     if (at === 1) t.inject('complete', failing('access-denied'));
     writes.put(`${at}`, '');

@@ -1,4 +1,7 @@
-/** Queues with both executors: options, order, failed items and workers under faults. */
+/**
+ * Queues, with native commands and with etcd's API only: options, order, failed items and workers
+ * under faults.
+ */
 import { describe, expect, it, onTestFinished, vi } from 'vitest';
 import { forgetWarnings } from '../../../src/base/warnings.ts';
 import { type Fence, PermanentError, text } from '../../../src/store.ts';

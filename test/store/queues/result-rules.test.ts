@@ -1,4 +1,7 @@
-/** The tickets that keep an outcome for `result()`: who shares one, and how long it lasts. */
+/**
+ * Tickets are records that keep an item's outcome for `result()`. Tests which callers share one,
+ * and how long it lasts.
+ */
 import { describe, expect, it } from 'vitest';
 import { awaitItems, stopAwaiting } from '../../../src/primitives/queue/awaiting.ts';
 import { itemOutcomes } from '../../../src/primitives/queue/inspect.ts';

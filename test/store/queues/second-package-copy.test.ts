@@ -1,4 +1,7 @@
-/** Errors from a second copy of the package. The mutation tests' bundler cannot load one. */
+/**
+ * Errors from a second copy of the package. This is a separate file because the bundler of the
+ * mutation tests cannot load a second copy.
+ */
 import { expect, it } from 'vitest';
 import { rig } from '../support/rig.ts';
 

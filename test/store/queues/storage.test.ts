@@ -1,4 +1,7 @@
-/** How a native queue stores items and claims: packs, the index of fresh items and shared timers. */
+/**
+ * How a native queue stores items and claims: several items per record ("packs"), the index of new
+ * items, and timers shared by claims.
+ */
 import { expect, it } from 'vitest';
 import { latin1 } from '../../../src/base/latin1.ts';
 import { SeededRandom } from '../../../src/base/seeded-random.ts';
@@ -151,7 +154,7 @@ it('a queue leaves no timer pending once all its items have finished', async () 
   const t = rig('native', { keepCompleted: { count: 0 } });
   await t.queue.pushMany(items(3));
   void t.queue.work(() => t.sleep(5), { concurrency: 2 });
-  // Unclaimed outcomes are kept for a second.
+  // Outcomes that no caller has read are kept for a second.
   await t.pass(1_010);
   expect([await t.queue.size(), t.cluster.memory.machine.store.nextTimerMs]).toEqual([
     0,

@@ -65,7 +65,7 @@ describe('choosing the window for a limit() call, whose perMs is either constant
   /** Whether a call with 5 points continues a window of `firstMs` that has `leftMs` left. */
   const continues = (firstMs: number, leftMs: number, perMs: number, more: Partial<Window>) => {
     const window = { used: 1, endsMs: dayMs + leftMs, perMs: firstMs, points: 5, ...more };
-    // A limit of the call's own length takes whatever is not a countdown.
+    // Add a window of length `perMs`, which gets the call unless it is recognized as a countdown.
     const fixed = 'points' in more ? [] : [{ used: 1, endsMs: dayMs + 1, perMs, points: 9 }];
     return windowsFor([window, ...fixed], { points: 5, perMs, nowMs: dayMs })[0] === 0;
   };

@@ -1,4 +1,7 @@
-/** Which calls share a rate-limit window: countdowns to a fixed end, and several limits on one key. */
+/**
+ * Which calls share a rate-limit window: calls that pass the time left until a fixed end as
+ * `perMs`, and several limits on one key.
+ */
 import { describe, expect, it } from 'vitest';
 import { rig } from '../support/rig.ts';
 import { modes } from '../support/virtual-cluster.ts';

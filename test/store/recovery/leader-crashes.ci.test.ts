@@ -12,7 +12,7 @@ import { until } from '../../processes/waiting.ts';
 const script = fileURLToPath(new URL('../support/programs/clients.mjs', import.meta.url));
 const kills = 10;
 const answersBetween = 100;
-/** A busy machine responds only about ten times a second. */
+/** A generous timeout: on a busy machine the cluster responds only about ten times a second. */
 const slowMs = 180_000;
 
 /** A client's final report: the revisions that it wrote, and those that it received. */

@@ -251,7 +251,7 @@ it('after a crash, another process retries the interrupted runSchedule() run, se
   const work = vi.fn();
   store.schedule('job', hourly, work);
   await Promise.all([first.crash(), store.advance(15_000)]);
-  // The last two requests share a run.
+  // The interrupted run, the scheduled run, and one run for both pending `runSchedule()` requests.
   expect(work).toHaveBeenCalledTimes(3);
   expect(await store.scheduleHistory('job')).toMatchObject([
     { manual: true, attempts: 1 },

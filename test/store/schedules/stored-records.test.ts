@@ -9,7 +9,10 @@ const run = { time, startedAt: time, endedAt: time, by: 'i', attempts: 1 };
 const invalid = (value: object, ...changes: object[]) =>
   changes.map((change) => JSON.stringify({ ...value, ...change }));
 
-/** A finalized store, whose own keys `put` writes as an operator does with etcd's tools. */
+/**
+ * A store that uses native commands. `put` writes its internal keys, as an operator could with
+ * etcdctl.
+ */
 async function operated() {
   const t = rig();
   await t.store.finalize();

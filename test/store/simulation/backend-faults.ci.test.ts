@@ -160,7 +160,7 @@ describe.each(['native', 'optimistic', 'finalized midway'] as const)(
                   if (holders[name].length > permits)
                     violations.push(`too many holders of ${name}`);
                   if (permits === 1) tokens.push(fencingToken);
-                  // Some holders leave before they get a key.
+                  // Some holders release the lock so soon that its key is never written.
                   await cluster.sleep(permits === 1 ? random.below(3) * 90 : 1_500);
                 },
                 { waitMs: timeoutMs, permits },

@@ -30,7 +30,8 @@ it.each(seeds)(
       };
     const start = (): Store => {
       const store = cluster.open((backend) => faultyBackend(backend, random, () => faulty));
-      // Only what the parent has copied is left of a completed child.
+      // Completed child runs are deleted at once, so only the parent's copy of their result
+      // remains.
       const keepCompleted = { count: 0 };
       const shipments = store.workflow('shipments', json<number>(), { ...options, keepCompleted });
       void shipments.work((order, run) => run.step('ship', effect(order, 'ship')), {

@@ -1,4 +1,7 @@
-/** How a member notes cluster time on disk, and how a new leader turns the notes into a downtime. */
+/**
+ * How a member records the cluster time on disk, and how a new leader computes the cluster's
+ * downtime from those records.
+ */
 import { describe, expect, it, vi } from 'vitest';
 import { ByteReader, ByteWriter } from '../../../src/base/binary.ts';
 import { QuorateError } from '../../../src/base/errors.ts';

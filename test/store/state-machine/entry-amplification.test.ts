@@ -164,7 +164,7 @@ it('bounds the deduplication records and sessions that a non-root user can add o
   };
   const holding = { key: 'app/'.repeat(300), token: 1 };
   const rejected = [['write', { changes: {}, holding }, 0], ...Array(999).fill(0)];
-  // A client's receipt replaces its previous one.
+  // A client's deduplication record replaces its previous one, so one client adds no more data.
   for (const _ of numbers(40)) expect(send('app', 'steady', 1, rejected).ok).toBe(true);
   const accepted = numbers(40).filter((at) => send('app', `new${at}`, 1, rejected).ok).length;
   expect(accepted).toBeGreaterThan(20);
@@ -184,7 +184,7 @@ it("scans a semaphore's keys once for all the lock calls in a batch", () => {
     numbers(50).map((at) => ['lock', [`quorate/lock/${name}/a-${at}`, '', 'a', permits], 0]);
   const applied = t.send([...join('wide', 50), ...join('narrow', 49)]);
   const scans = vi.spyOn(t.machine.model, 'keys');
-  // The first contender of each takes the fast path.
+  // The first caller of each semaphore needs no scan, because it is uncontended.
   expect(t.values(applied)).toEqual([...Array(51).fill(true), ...Array(49).fill(false)]);
   expect(scans).toHaveBeenCalledTimes(2);
   t.send([

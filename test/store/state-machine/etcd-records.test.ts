@@ -1,4 +1,7 @@
-/** Native records as etcd's API sees them, and the conversion of keys into records by a finalize step. */
+/**
+ * How etcd's API shows the records of native commands, and how `finalize()` converts keys to
+ * records.
+ */
 import { expect, it } from 'vitest';
 import { latin1 } from '../../../src/base/latin1.ts';
 import {

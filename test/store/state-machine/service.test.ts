@@ -1,4 +1,7 @@
-/** The member's side, driven by raw messages: validation, access control, receipts and cluster time. */
+/**
+ * A member's handling of raw store messages: validation, access control, deduplication and cluster
+ * time.
+ */
 import { expect, it, vi } from 'vitest';
 import { QuorateError } from '../../../src/base/errors.ts';
 import { allFeatures } from '../../../src/base/features.ts';

@@ -1,4 +1,7 @@
-/** A store on virtual time whose backend calls a test can count, delay and fail, and shared assertions. */
+/**
+ * A test fixture: a store on virtual time whose backend calls can be counted, delayed and failed.
+ * Also has shared assertions.
+ */
 import { expect } from 'vitest';
 import { type ErrorCode, QuorateError } from '../../../src/base/errors.ts';
 import { decodeMessage, type WireCall } from '../../../src/primitives/native/protocol.ts';

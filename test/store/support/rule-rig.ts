@@ -38,7 +38,7 @@ export class RuleRig {
   readonly features: Set<Feature>;
   /** The channels that the latest entry notified. */
   notified: string[] = [];
-  /** The attachments of the latest call. */
+  /** The binary attachments of the latest call. */
   blobs: readonly Uint8Array[] = [];
   nowMs = 100 * dayMs;
   space = 0;
@@ -96,7 +96,10 @@ export class RuleRig {
     this.pass(0);
   }
 
-  /** Returns the session's items to their queues. The session can claim again. */
+  /**
+   * Simulates a session's crash, which returns its claimed items to their queues. It can claim
+   * again.
+   */
   crash(lease = 'a'): void {
     this.machine.store.leaseEnded(BigInt(`0x${lease}`), this.features);
   }

@@ -1,5 +1,5 @@
 /**
- * The rig of `rule-rig.ts` with a running workflow item `a`, and shorthands for step operations.
+ * Extends the fixture of `rule-rig.ts` with a running workflow item `a` and shorthands for steps.
  */
 
 import type { StepRef } from '../../../src/primitives/queue/journal.ts';

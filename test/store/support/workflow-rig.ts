@@ -1,4 +1,4 @@
-/** The rig, with a workflow and a second one for its children. */
+/** The fixture of `rig.ts`, with a parent workflow and a child workflow. */
 import { json, type WorkflowOptions, type WorkflowRun } from '../../../src/store.ts';
 import { rig } from './rig.ts';
 

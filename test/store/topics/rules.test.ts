@@ -1,4 +1,7 @@
-/** A subscriber's position in a topic: marks, removals, and the history that precedes a subscription. */
+/**
+ * A subscriber's position in a topic: the fingerprint ("mark") of its last message, removals, and
+ * messages published before it subscribed.
+ */
 import { describe, expect, it } from 'vitest';
 import { followTopic, publish, type TopicMessage } from '../../../src/primitives/topic.ts';
 import { json } from '../../../src/store.ts';

@@ -113,7 +113,7 @@ it.each([false, true])(
     await t.respond(0, { position: 10 });
     t.wait('c');
     await t.pass();
-    // The request before it is still in flight, and may have earlier results.
+    // Respond out of order: request 1 is still in flight, and may have results before position 30.
     await t.respond(2, { position: 30 });
     const error = { code: 'access-denied', message: 'denied' } as const;
     await t.respond(1, { ended: [1], failed: [[2, error]] }, new Uint8Array());

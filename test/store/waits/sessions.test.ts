@@ -15,7 +15,10 @@ import { numbers, rejects } from '../support/rig.ts';
 
 const one = Uint8Array.of(1);
 
-/** A subject is the size of an immediate result, `throw`, or the name of a wait that stays open. */
+/**
+ * Creates wait sessions on a fake source. A wait's subject sets its behavior: a number ends it at
+ * once with a result of that size, `throw` throws, and any other name leaves it open.
+ */
 function sessions() {
   const clock = new ManualClock(0);
   const all = new WaitSessions(clock, 5_000);

@@ -23,7 +23,7 @@ const slowMs = 240_000;
 
 interface Line {
   readonly event: 'runs' | 'drains' | 'fails' | 'lost' | 'recorded';
-  /** The order and the name of the step. */
+  /** The id of the customer order, and the name of the step. */
   readonly step: string;
   /** Identifies one execution of the step. */
   readonly call: string;
@@ -145,7 +145,8 @@ it('an order workflow ships or refunds every order, and reruns no recorded step,
   ]);
   expect(numbers(100).filter((at) => !keys.has(`steps/${10 * at}/screen`))).toEqual([]);
 
-  // Each call in a drained process counts, unless it failed or a pause of the machine cost it its session.
+  // Every step that a draining process started must be committed, unless it failed or the process
+  // lost its session in a stall.
   const excused = new Set(
     trace.filter(({ event }) => event === 'fails' || event === 'lost').map(({ call }) => call),
   );

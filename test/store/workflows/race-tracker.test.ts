@@ -1,4 +1,7 @@
-/** How the use of a call's promise reveals lost races, superseded waits and caught failures. */
+/**
+ * How tracking the use of a step's or wait's promise reveals lost races, superseded waits and
+ * caught failures.
+ */
 import { describe, expect, it } from 'vitest';
 import type { StepRef } from '../../../src/primitives/queue/journal.ts';
 import { RaceTracker, track } from '../../../src/store/queues/race-tracker.ts';
@@ -38,7 +41,7 @@ function handler() {
 type Handler = ReturnType<typeof handler>;
 type Call = ReturnType<Handler['step']>;
 const race = (...calls: Call[]) => Promise.race(calls.map(({ promise }) => promise));
-/** An async function hides the race from the promise. */
+/** Wraps a call in an async function, so that its own promise cannot detect a race. */
 const wrapped = async ({ promise }: Call) => await promise;
 
 describe('a workflow step, sleep or waitFor() call in a promise race', () => {
@@ -108,7 +111,7 @@ describe('a workflow step, sleep or waitFor() call in a promise race', () => {
 });
 
 describe('a new waitFor() call, which takes over the events of earlier waitFor() calls that lost a race', () => {
-  /** A round of a loop, in which the wait loses to its rival. */
+  /** Runs one round of a loop in which a `waitFor()` loses a race against `rival`. */
   async function lostRound(
     t: Handler,
     rival: Call,

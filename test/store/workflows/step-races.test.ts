@@ -159,7 +159,7 @@ describe.each(['queue', 'workflow'] as const)('the worker of a %s', (kind) => {
       await t.pass(1_550);
       await t.send('ok');
       expect(await t.result()).toBe(15);
-      // Superseded waits cost no command on a replay.
+      // A replay sends no command for the waits of earlier rounds.
       expect(t.sent('step')).toBeLessThan(50);
     },
   );

@@ -1,4 +1,7 @@
-/** What the rules of steps record: attempts, crashes, waits, suspensions and the limits of a journal. */
+/**
+ * What the store operations for steps record: attempts, crashes, waits, suspensions, and the limits
+ * of a run's step journal.
+ */
 import { describe, expect, it } from 'vitest';
 import { write } from '../../../src/primitives/keys.ts';
 import { claimStatus } from '../../../src/primitives/queue/inspect.ts';

@@ -36,7 +36,7 @@ const logger = {
 };
 
 const store = await openStore({ ...options, logger });
-// Node's module loader does not survive all of these, so they come last.
+// Add these properties last, because some of them break Node's module loader.
 for (const name of names) Reflect.set(Object.prototype, name, 7);
 process.on('message', () => process.send?.(stateDigest(store)));
 process.on('disconnect', () => process.exit());

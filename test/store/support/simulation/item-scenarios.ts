@@ -24,7 +24,10 @@ export const reusedIds: Scenario = async (w) => {
     );
   });
   const queue = w.caller.queue('q');
-  /** By id: the versions that the queue has accepted. Each id has one caller, who knows if it is in use. */
+  /**
+   * The versions of each item id that the queue has accepted. Only one caller uses each id, so it
+   * knows whether the id is in use.
+   */
   const accepted = numbers(4).map((): number[] => []);
   for (const [at, versions] of accepted.entries()) {
     const id = `${at}`;

@@ -1,4 +1,4 @@
-/** The simulation's workload and checks for the features that need a native store. */
+/** The simulation's workload and checks for the features that plain etcd does not support. */
 import { expect } from 'vitest';
 import { latin1 } from '../../../../src/base/latin1.ts';
 import type { SeededRandom } from '../../../../src/base/seeded-random.ts';

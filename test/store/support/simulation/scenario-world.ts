@@ -14,9 +14,9 @@ export const patient = { timeoutMs: 600_000 };
 export class World {
   readonly cluster = new VirtualCluster('native');
   readonly random: SeededRandom;
-  /** Has a reliable connection. */
+  /** A store with a reliable connection. */
   readonly operator = this.cluster.open();
-  /** Has a faulty connection, and never crashes. */
+  /** A store that has a faulty connection, but never crashes. */
   readonly caller: Store;
   readonly instances: Store[] = [];
   isFaulty = true;

@@ -30,8 +30,8 @@ export const abandonedHandlers: Scenario = async (w) => {
   const queue = w.operator.queue('q');
   await queue.pushMany(items(30));
   await w.suffer();
-  // More of these items hang forever than the workers have slots, and the crashes that would free a
-  // slot have ended.
+  // More of these items hang forever than the workers have slots. Crashes have ended by now, so
+  // only abandoning a handler can free a slot.
   await queue.pushMany(items(54).slice(30));
   await w.settle('q');
   await w.cluster.clock.advance(8_000);
@@ -151,7 +151,7 @@ export const dueOrder: Scenario = async (w) => {
     dueMs.set(`${round}`, runAt);
     return queue.push(runAt, { id: `${round}`, runAt });
   });
-  // A slow push makes an item due later, so only the first check applies to these.
+  // These pushes may be retried for long, which delays their items, so their order is not checked.
   w.repeat(5_000, (round) => {
     const runAt = w.now() + w.random.below(20_000);
     return w.caller.queue('q').push(runAt, { id: `slow ${round}`, runAt, ...patient });
@@ -160,7 +160,7 @@ export const dueOrder: Scenario = async (w) => {
   await w.settle('q');
   const completed = new Map((await all(queue.list('completed'))).map((item) => [item.id, item]));
   expect([...dueMs.keys()].filter((id) => !completed.has(id))).toEqual([]);
-  // An item that was running during a crash waits apart from the others.
+  // Check only first attempts: an item that was running during a crash is retried out of order.
   const order = starts
     .filter(({ id }) => dueMs.has(id) && completed.get(id)!.attempts === 1)
     .sort((a, b) => a.token - b.token)
@@ -168,6 +168,6 @@ export const dueOrder: Scenario = async (w) => {
       isResumed ? +completed.get(id)!.steps[0]!.wakeAt! : dueMs.get(id)!,
     );
   expect(order.length).toBeGreaterThan(40);
-  // Cluster time is in whole milliseconds, and the clock is not.
+  // Allow 2 ms for rounding: cluster time is in whole milliseconds, and the test's clock is not.
   expect(order.filter((ms, at) => ms > order[at + 1]! + 2)).toEqual([]);
 };

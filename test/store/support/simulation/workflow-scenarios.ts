@@ -19,7 +19,7 @@ export const datesAndEvents: Scenario = async (w) => {
         await run.sleepUntil('date', new Date(dateOf(value)));
         w.require(w.now() >= dateOf(value) - 1, `item ${value} woke before its date`);
         const events: unknown[] = [];
-        // Each round that times out leaves a wait behind, which must not take a later event.
+        // When the sleep wins, its `waitFor` is left pending, and must not consume a later event.
         while (events.at(-1) !== 'end') {
           const event = await Promise.race([run.waitFor('event'), run.sleep('tick', 3_000)]);
           if (event !== undefined) events.push(event);

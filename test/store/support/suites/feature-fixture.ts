@@ -1,4 +1,4 @@
-/** What each test of the feature suites gets. */
+/** The fixture that each test of the feature suites receives. */
 import { onTestFinished } from 'vitest';
 import { type ItemRun, json, type QueueOptions } from '../../../../src/store.ts';
 import { Limit, patienceMs } from '../../../processes/waiting.ts';

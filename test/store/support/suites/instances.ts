@@ -1,4 +1,4 @@
-/** What the shared suites run on. */
+/** The store instances on which the suites common to all backends run. */
 import type { Store } from '../../../../src/store.ts';
 
 /** Two or more stores that share a backend, as the instances of a service do. */
