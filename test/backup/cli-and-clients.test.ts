@@ -188,7 +188,7 @@ test("an export waits until the requested log index is applied, and a client can
   const groups = await trio.group('ledger', ledger);
   await groups[0]!.commands.add('x');
   const { applied } = groups[0]!.status();
-  // Elections and new voters add entries too, but not this many.
+  // Elections and promotions also add log entries, but too few to reach this index on their own.
   const ahead = 30;
   let taken: number | undefined;
   const waiting = groups[2]!.export({ at: applied + ahead, consistency: 'local' });

@@ -1,4 +1,4 @@
-/** Fencing tokens keep growing across a restore with a bump. */
+/** Fencing tokens keep increasing across a restore that bumps the revision. */
 import { join } from 'node:path';
 import { expect, onTestFinished, test } from 'vitest';
 import {

@@ -149,7 +149,7 @@ test('the sample application from `quorate init kubernetes --app` becomes ready,
   writeFileSync(script, local);
   mkdirSync(join(directory.path, 'node_modules'));
   symlinkSync(path.resolve(program, '../../..'), join(directory.path, 'node_modules/quorate'));
-  // The second replica starts from what the first has sealed in the bucket.
+  // The second replica starts from the data that the first left in the bucket when it shut down.
   for (const port of await freePorts(2)) {
     const env = {
       ...{ PORT: String(port), POD_IP: '127.0.0.1', NODE_NAME: 'node-1', ZONE: '' },

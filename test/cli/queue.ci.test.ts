@@ -56,7 +56,7 @@ test.each(['embedded', 'server'] as const)(
     await text('queue cancel orders id/0');
     await text('queue discard orders id/1');
     await fails('queue show orders id/1', 'item-not-found');
-    // Items that fail again are retried only once.
+    // The retried items fail again, and `retry --all` must not pick them up a second time.
     void queue.work(() => Promise.reject(new Error('again')), { concurrency: 50 });
     expect(await json('queue retry orders --all failed')).toEqual({ changed: 118 });
 

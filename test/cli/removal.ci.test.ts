@@ -66,7 +66,10 @@ async function consoleOf(store: Store) {
     (await fetch(url, { method: 'POST', headers, body: JSON.stringify(fields) })).text();
 }
 
-/** The member's reason for rejecting a command. A stall can outlast the CLI's wait for it. */
+/**
+ * Returns the error with which the member rejects a command. Retries if the CLI times out or loses
+ * its connection, which a stall can cause.
+ */
 async function rejectionOf(args: readonly string[]): Promise<unknown> {
   let rejection: unknown;
   await until('a response', async () => {
@@ -145,7 +148,7 @@ it('operator.remove() on a server requires `force` when the removal would leave 
 it.each([false, true])(
   'a lock passes to the next holder only after its handler has stopped when the holding member is removed (store in a worker thread: %s)',
   async (thread) => {
-    // The test would time out if the lock waited for the session.
+    // With this TTL, the test times out if the lock is released only when the session expires.
     const { a, c } = await embedded({ thread, secret: 'shared', sessionTtlMs: 3_600_000 });
     const events: string[] = [];
     const held = c.lock('stock', async ({ signal }) => {

@@ -139,7 +139,7 @@ test('a joining member is listed as a voter only once it votes in every Raft gro
   await a.close();
   expect(await c.get('key')).toBe('kept');
 
-  // A restart still opens without a quorum.
+  // A member that has already joined can restart without a quorum.
   await Promise.all([b.close(), c.close()]);
   await open('c');
 });

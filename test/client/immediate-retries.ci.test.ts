@@ -59,7 +59,7 @@ it('closing a member or a client completes while a caller retries rejected calls
 });
 
 it('closing a store completes while a caller retries rejected calls in a tight loop', async () => {
-  // Closing waits for 200,000 turns of the retry loop, and stack traces add half to their cost.
+  // Closing waits for 200,000 rounds of the retry loop. Stack traces would make them 50 % slower.
   const { stackTraceLimit } = Error;
   Error.stackTraceLimit = 0;
   onTestFinished(() => {

@@ -1,4 +1,4 @@
-/** A store's renewals and batches never queue behind its other calls. */
+/** A store's lease renewals and command batches never queue behind its other calls. */
 import { expect, it, onTestFinished, vi } from 'vitest';
 import { CancelController } from '../../src/base/cancel-signal.ts';
 import { SeededRandom } from '../../src/base/seeded-random.ts';

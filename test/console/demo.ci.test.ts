@@ -21,7 +21,7 @@ test('in the demo shop, an order completes and is charged once although the inst
   const { demo, url, data, page } = await openDemo();
   await untilFaultTolerant(join(data, 'bucket'));
 
-  // Clicked from inside the page, because a slow driver could miss the step.
+  // Click from inside the page: a slow test driver could miss the order's packing step.
   const killed = page.waitForFunction(
     `(() => {
     const kill = document.querySelector('[data-status=packing] button:enabled');

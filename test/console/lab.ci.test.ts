@@ -1,4 +1,7 @@
-/** The laboratory in a browser, as one file without a server. */
+/**
+ * Browser tests of the laboratory, an interactive simulation that is one HTML file without a
+ * server.
+ */
 import { mkdtempSync, rmSync, statSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';

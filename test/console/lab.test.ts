@@ -1,4 +1,6 @@
-/** The laboratory's playback speed and member layout. */
+/**
+ * Playback speed and member layout in the laboratory, the interactive simulation in the browser.
+ */
 import { expect, it } from 'vitest';
 import {
   positionsOf,

@@ -84,7 +84,7 @@ test('can be mounted in Express before or after a body parser', async () => {
     expect(await page.text()).toContain('<div id="app">');
     const session = (await served.ask(`${path}/api/session`, {})).json();
     expect(await session).toMatchObject({ member: 'a', hasStore: true, rights: 'read' });
-    // The laboratory is one file, with a content security policy for its scripts.
+    // The simulation page is one file, with a content security policy for its scripts.
     const laboratory = await served.ask(`${path}/lab`);
     expect(await laboratory.text()).toContain('<title>Quorate laboratory</title>');
     const policy = laboratory.headers.get('content-security-policy');

@@ -1,4 +1,4 @@
-/** Stores in each deployment that has a console, and failed items to manage. */
+/** Starts a store in each kind of deployment that has a console, and creates failed queue items. */
 import { once } from 'node:events';
 import { createServer } from 'node:http';
 import type { AddressInfo } from 'node:net';
@@ -17,9 +17,12 @@ const logger: Logger = { debug() {}, info() {}, warn() {}, error() {}, child: ()
 
 export interface Deployment {
   readonly store: Store;
-  /** The console. A mounted one is read-only below `read-only/`. */
+  /**
+   * The console's URL. A console mounted in an application also has a read-only copy at
+   * `read-only/`.
+   */
   readonly url: string;
-  /** How the CLI connects. */
+  /** The CLI flags that connect to this store. */
   readonly flags: readonly string[];
 }
 

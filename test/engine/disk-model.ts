@@ -22,7 +22,7 @@ type NameChange =
   | { readonly type: 'rename'; readonly from: string; readonly to: string }
   | { readonly type: 'remove'; readonly path: string };
 
-/** Draws 0 ≤ n < bound. */
+/** Returns a random integer n with 0 ≤ n < bound. */
 export type Draw = (bound: number) => number;
 
 const sectorBytes = 512;

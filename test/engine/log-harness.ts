@@ -39,7 +39,7 @@ export function open(
   return result instanceof QuorateError ? result : { ...result, disk };
 }
 
-/** {@link open} where it must succeed. */
+/** Like {@link open}, but throws if the log cannot be opened. */
 export function opened(model: DiskModel, options: LogOptions = small, draw?: Draw): Opened {
   const result = open(model, options, draw);
   if (result instanceof QuorateError) throw result;

@@ -76,7 +76,7 @@ class Story {
   readonly node: SimNode;
   readonly random: SeededRandom;
   promised: Promised = { index: 0, term: 0, vote: 0 };
-  /** The previous acknowledged state, which a later write has proved durable. */
+  /** The acknowledged state before `promised`. The later write proves that it was durable. */
   vouched: Promised = { index: 0, term: 0, vote: 0 };
   readonly #must: 'promised' | 'vouched';
   process: Process | undefined;

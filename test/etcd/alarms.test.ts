@@ -28,13 +28,13 @@ test('rejects puts once the storage quota is exceeded, until space is freed', as
   await kv.compact({ type: 'compact', revision, physical: true });
   expect((await kv.status()).dbSizeBytes).toBeGreaterThan(2 ** 20);
   await kv.defragment();
-  // An alert that compares the size with the quota would now clear.
+  // The size is back below the quota, so a monitoring alert on it would clear.
   expect((await kv.status()).dbSizeBytes).toBeLessThan(2 ** 17);
   // Disarming the alarm right away returns the alarm that was active.
   const ended = await kv.alarm({ action: 'deactivate', memberId: 0n, alarm: 'no-space' });
   expect(ended).toHaveLength(1);
   await kv.put(putRequest('full', 'again'));
-  // The same again, without disarming the alarm manually.
+  // Exceed the quota again. This time the alarm must clear by itself.
   await expect(fill()).rejects.toMatchObject({ code: 'no-space' });
   const { revision: last } = await kv.deleteRange(deleteRequest('full'));
   await kv.compact({ type: 'compact', revision: last, physical: true });

@@ -16,7 +16,10 @@ const certificate = (name: string): string =>
 const suite = (): void => {
   let cluster: QuorateCluster;
   let ctl: Etcdctl;
-  /** Member lists and snapshots show local state, which is current only where it was changed. */
+  /**
+   * A client of one member only. Member lists and snapshots show a member's local state, which is
+   * certain to be current only on the member that made the change.
+   */
   let one: Etcdctl;
   beforeAll(async () => {
     // A leader that stalls for an election timeout hands over, and tests rely on a known leader.
@@ -117,7 +120,7 @@ const suite = (): void => {
     });
     expect(await one.run('member', 'list')).toContain(`${line}, false`);
     expect(await one.fail('member', 'promote', id!)).toContain('can only promote a learner member');
-    // This works immediately, even if some members have not applied the promotion yet.
+    // Moving leadership works at once, even if some members have not applied the promotion yet.
     const from = new Etcdctl([cluster.endpoints[await leader()]!]);
     expect(await from.run('move-leader', id!)).toContain('Leadership transferred');
     expect(await fourth.run('get', 'same', '--print-value-only')).toBe('everywhere\n');

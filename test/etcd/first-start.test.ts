@@ -1,4 +1,6 @@
-/** The first start fixes a member's cluster, so a failed first start must not persist anything. */
+/**
+ * The first start binds a member to its cluster, so a failed first start must not persist anything.
+ */
 import { readdirSync, rmSync } from 'node:fs';
 import { createServer } from 'node:net';
 import { join } from 'node:path';

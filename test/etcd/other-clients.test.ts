@@ -85,6 +85,6 @@ test("an election's winner receives the revision of its campaign", async () => {
   const { header } = await put('between', '1');
   const again = await campaign('b');
   expect(again.leader!.rev).toBe(first.leader!.rev);
-  // The new value is proclaimed by a separate write, after the reported revision.
+  // A repeated campaign writes its new value separately, after the revision that it reports.
   expect(again.header!.revision).toBe(header!.revision);
 });

@@ -60,7 +60,7 @@ test('a server can join only after its peer address has been added, and exits wi
   const again = new QuorateProcess(stranger.name, stranger.endpoint, stranger.args);
   try {
     await until('it to end again', () => !again.running);
-    // Exit code 0 keeps a supervisor from restarting them.
+    // A removed member exits with 0, so that a supervisor does not restart it.
     expect([await stranger.stop(), await again.stop()]).toEqual([0, 0]);
     expect(again.log).toMatch(/member \d+ was removed from the cluster/);
   } finally {

@@ -80,7 +80,7 @@ test('a member waiting for its peers reports its health and exits on SIGTERM', a
   expect((await ask('/livez'))?.status).toBe(200);
   expect((await ask('/readyz'))?.status).toBe(503);
   expect(await (await ask('/metrics'))?.text()).toContain('etcd_server_has_leader 0');
-  // As PID 1 in a container, it would ignore the signal without a handler.
+  // The server needs a SIGTERM handler: as PID 1 in a container, it would otherwise ignore it.
   child.kill('SIGTERM');
   expect(await once(child, 'exit')).toEqual([0, null]);
 });
@@ -106,7 +106,7 @@ test('after a power loss, the first member to restart serves its local data', as
       })
     ).json();
   await ask('kv/put', { key: 'YQ==', value: 'Yg==' });
-  // The commit index is persisted only with a later entry.
+  // Write more, because the first put's commit index is persisted only with a later entry.
   for (let i = 0; i < 3; i++) await ask('kv/put', { key: 'Yw==', value: 'ZA==' });
   await Promise.all([first!, ...others].map((member) => member.stop('SIGKILL')));
   await first!.restart();

@@ -20,7 +20,7 @@ test('ten agents with encryption converge despite bit flips', async () => {
 });
 
 test.each([
-  // A member that was given its own address joined itself and tried no other address.
+  // Regression: a member whose join list had its own address joined itself and tried no other.
   { seed: 677_594_985_998, members: 2 },
 ])('the cluster %j converges after random faults (regression)', async ({ seed, members }) => {
   const healing = await runHealing({ seed, members, steps: 40, config: {}, network: {} });

@@ -6,7 +6,9 @@ import { expect, test } from 'vitest';
 import { buildCurrentSerf, goMissing } from './current-serf.ts';
 import { MixedCluster } from './mixed-cluster.ts';
 
-/** A real agent on a local network forgets the dead after 15 s, once it has probed all others. */
+/**
+ * Long enough for a Serf agent to forget a dead member: 15 s, plus a round of probing all others.
+ */
 const forgottenMs = 22_000;
 
 test('current Serf and Quorate agents agree on membership after departures and returns', async (context) => {

@@ -33,7 +33,8 @@ test('current Serf and Quorate agents agree on membership throughout the soak', 
       steps.push(`${awayMs} ms`);
       await sleep(awayMs);
       for (const name of gone) {
-        // A Serf agent cannot announce a new address, and would lose its name for a while.
+        // Only our agents move: a Serf agent's new address would conflict with its old one for a
+        // while.
         await cluster.bring(name, { elsewhere: name.startsWith('q') && random.below(2) === 0 });
       }
       await cluster.agree();

@@ -105,7 +105,7 @@ class RealPlayer implements Player {
     const flags = [
       '-profile=local',
       `-encrypt=${key}`,
-      // The local profile gives a join one second, and the agent exits if a plain one fails.
+      // Retry the join: the `local` profile allows it one second, and a failed `-join` is fatal.
       '-retry-interval=1s',
       ...join.map((address) => `-retry-join=${address}`),
     ];

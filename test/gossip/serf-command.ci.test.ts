@@ -20,7 +20,7 @@ const open = (name: string, join: string[]): Promise<Gossip> =>
     key,
     tags: { role: name === 'a' ? 'web' : 'db' },
     join,
-    // Key operations and `serf reachability` get 8 s.
+    // Raises the timeout of key operations and `serf reachability` to 8 s.
     settings: { queryTimeoutMult: 40 },
     logger: silentLogger,
   });

@@ -281,7 +281,7 @@ test('an abandoned call with unread data does not keep the connection open', asy
   stream.send('3');
   stream.end();
   await until('an answer', () => isPaused);
-  // Responses are ordered on a connection, so after this call the server has ended its side.
+  // Responses on a connection are ordered, so after this call the server has ended the stream.
   await own.unary(echo.once, '');
   connection.close();
   stream.cancel();

@@ -152,7 +152,7 @@ describe.each(table)('access to the operation "%s"', (name, from, act) => {
     async (who) => {
       const caller = who === 'nobody' ? undefined : callers[who];
       const allowed = order.indexOf(who) >= order.indexOf(from);
-      // The "own" resources belong to `user`, so `stranger` has no access to them.
+      // The keys and leases that these calls use belong to `user`, so `stranger` is denied.
       if (allowed) return void (await act({ caller }));
       const code = who === 'nobody' ? 'user-name-empty' : 'access-denied';
       await expect(act({ caller }), name).rejects.toMatchObject({ code });

@@ -17,8 +17,8 @@ export interface KvCluster {
 }
 
 /**
- * Tests rely on a stable leader, which hands over if it stalls for this long. It also limits a
- * lease's keep-alive, and makes the minimum TTL 6 s.
+ * Tests rely on a stable leader, and a leader steps down if it stalls for this long. This timeout
+ * also bounds a lease keep-alive, and makes the minimum lease TTL 6 s.
  */
 const electionTimeoutMs = 4_000;
 const tickMs = 40;

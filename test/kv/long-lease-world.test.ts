@@ -48,7 +48,7 @@ async function entriesOfTenRenewals(kv: Kv): Promise<number> {
   await minutesLeft(kv);
   const before = await kv.status();
   for (let time = 0; time < 10; time++) await kv.leaseKeepAlive(id);
-  // Commits after anything that the renewals proposed.
+  // This grant commits after any entry that the renewals proposed, so the count includes them all.
   await kv.leaseGrant({ id: 0n, ttlSeconds });
   return (await kv.status()).raftIndex - before.raftIndex - 1;
 }

@@ -1,7 +1,7 @@
 /**
  * Checks the nine guarantees of a watch: it is filtered, ordered, unique, atomic, complete and
- * resumable, its bookmarks are true, `is-create` and `prev-kv` are right, and it works from past,
- * future and compacted revisions.
+ * resumable, its progress notifications are accurate, `is-create` and `prev-kv` are right, and it
+ * works from past, future and compacted revisions.
  */
 import type { Kv, WatchCreateRequest, WatchResponse, WatchStream } from '../../src/kv/api.ts';
 import type { Truth } from './ground-truth.ts';

@@ -56,7 +56,7 @@ describe('a typed group on three members', () => {
       code: expect.stringMatching(/^(stale-term|leadership-lost)$/),
       maybeApplied: false,
     });
-    // On a busy machine leadership may have moved before: then the job has run more than once.
+    // Not an exact count: on a busy machine leadership may have moved earlier and rerun the job.
     expect(await others[1]!.queries.get(1n)).toBeLessThan(100n);
   });
 

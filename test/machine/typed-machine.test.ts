@@ -83,7 +83,8 @@ describe('commands', () => {
     const driven = new Driven(everything);
     driven.run('add', 'a');
     const { hash } = { hash: driven.machine.hash() };
-    // Values that contain a date are copied, and other values are frozen.
+    // Mutating a value that was read has no effect: it is a copy if it contains a date, else
+    // frozen.
     expect(driven.outcome('careless', 'a')).toMatchObject({ ok: true });
     expect(driven.ask('of', 'a')).toMatchObject({ tags: ['a'] });
     const given = driven.ask('of', 'a') as { since: Date };

@@ -12,7 +12,7 @@ afterEach(() => cluster?.close());
 
 const places = ['memory', 'disk'] as const;
 
-/** Two versions of a seats machine, and version 2 without `from`. */
+/** Versions 1 and 2 of a seat-booking machine, and a version 2 without `from` (its predecessor). */
 function seatsIn(place: (typeof places)[number], { migrate = () => {}, next = 2 } = {}) {
   const state = { seats: map<string, number>(place === 'disk' ? { on: 'disk' } : {}) };
   const queries = { size: ({ seats }: { seats: { size: number } }) => seats.size };
@@ -89,8 +89,8 @@ test("a call to a new command fails with the migration's error when the migratio
   await expect(client.seats.commands.reserve('b')).rejects.toMatchObject(refused);
   await client.close();
 
-  // The fix gets a new version number, so that no member runs the failed one. Its `from` is the
-  // active version.
+  // The fixed machine gets a new version number, so that no member activates the failed version. It
+  // migrates `from` the version that is still active.
   const mended = await restartAll(seatsIn('memory', { next: 3 }).two);
   await until('version 3', () => mended.every(({ version }) => version.fromMayGo));
   for (const { commands } of mended) await commands.reserve('c');

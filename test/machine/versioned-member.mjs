@@ -1,4 +1,7 @@
-/** A member of the account book in a process of its own: `NAME PEERS DATA VERSION`. */
+/**
+ * Runs a member with the account book machine in its own process. Arguments: `NAME PEERS DATA
+ * VERSION`.
+ */
 import { cell, machine, map, openMember } from 'quorate';
 
 const [, , name = '', list = '', dataDir = '', version = '1'] = process.argv;

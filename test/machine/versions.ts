@@ -45,7 +45,7 @@ export const bookTwo = machine({
   },
 });
 
-/** Version 2 without `from`. */
+/** Version 2 without `from`, the definition of its predecessor. */
 export const bookTwoAlone = machine({
   version: 2,
   state: bookTwo.state,

@@ -95,7 +95,7 @@ describe('a process that crashes while it joins, and restarts', () => {
       expect(world.running('a')!.engine.system.state.nextMemberId, `call ${call}`).toBe(5);
       node.crash();
     }
-    // Some crash fell between being registered and writing its identity.
+    // At least one crash came after the cluster had added d, but before d wrote its identity file.
     expect([...died]).toContain('known, not');
   });
 });

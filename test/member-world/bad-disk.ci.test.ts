@@ -6,7 +6,7 @@ import { describe, expect, it } from 'vitest';
 import type { PlannedFailure } from '../../src/sim/disk-faults.ts';
 import { MemberWorld } from './member-world.ts';
 
-/** Which write or sync after startup fails. The first few cover each kind of file. */
+/** Which write or sync after startup fails, by position. The first few cover each kind of file. */
 const places = [0, 1, 2, 5, 20];
 
 /** The injected failures, as operation and error code. */
@@ -80,13 +80,13 @@ describe('a member whose disk is full', () => {
         world.history.operations.filter(({ node }) => node === victim).map(({ code }) => code),
       );
       const ended = world.life(victim)?.ended;
-      // Either way it reports an error code.
+      // The member reports an error code, whether it keeps running or stops.
       if (ended === undefined) expect([...codes]).toContain('disk-full');
       else expect(named).toContain(ended?.code);
       volume.capacityBytes = 2 ** 24;
       world.restart(victim);
       await world.allRunning();
-      // It polls for free space, and refills its reserve first.
+      // Let the member notice the free space and reserve its emergency disk space again.
       await world.pass(2000);
       await world.finish();
     },

@@ -35,7 +35,7 @@ it('a joining member is sent the snapshot again when the first snapshot message 
   expect(cluster.findings.all).toEqual([]);
 });
 
-// A member that it already knows must introduce the new ones.
+// The returning member can learn of the new ones only from a member that it already knows.
 it('a returning member learns of members added meanwhile, even if one of them leads', async () => {
   const cluster = await threeMembers(901);
   const takesPart = (name: string) => cluster.running(name) !== undefined;

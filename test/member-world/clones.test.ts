@@ -41,7 +41,7 @@ it.each(['a', 'c'])(
   "a second process on a copy of %s's disk is rejected, even once the original is down",
   async (name) => {
     const world = await cluster();
-    // A short stall of the original only delays the decision.
+    // Pausing the original briefly only delays the rejection of the copy.
     world.node(name).pause();
     const { node, ends } = copyOf(world, name);
     await world.pass(1_000);

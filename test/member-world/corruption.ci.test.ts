@@ -12,7 +12,7 @@ const victim = 'c';
 const refusals = ['log-damaged', 'vote-damaged', 'identity-damaged', 'snapshot-damaged'];
 /** The maximum size of the last two batches, including padding. */
 const lastBatchesBytes = 400;
-/** A copy of the seal is stored in the last block of a segment. */
+/** The size of a segment's last block, which holds a copy of the log's end marker (the seal). */
 const blockBytes = 64;
 /** The offset of a segment's first batch. Only the first bytes of the header are used. */
 const headerBytes = 4096;
@@ -23,7 +23,7 @@ async function worldOf(seed: number, operations: number): Promise<MemberWorld> {
   await world.allRunning();
   await world.until(() => world.history.count('done') > operations, 60_000);
   await world.finish();
-  // Once the log is idle, a seal proves all of it durable.
+  // An idle log writes an end marker, which proves all earlier entries durable.
   await world.pass(200);
   return world;
 }
@@ -36,7 +36,7 @@ function newestSegment(volume: SimVolume): string {
     .findLast((name) => endOf(volume.content(name)) > headerBytes)!;
 }
 
-/** The end of a segment's data, ignoring the copy of the seal. */
+/** The end of a segment's data, ignoring the copy of the end marker in its last block. */
 function endOf(content: Uint8Array): number {
   let end = content.length - blockBytes;
   while (end > 0 && content[end - 1] === 0) end--;
@@ -101,7 +101,7 @@ async function refusalsOf(
     damage(volume);
     if (await takesPart(world)) {
       if (tries++ % 40 === 0) await agree(world);
-      // Wait for a seal to prove the acknowledged entries durable.
+      // Wait for the log's end marker, which proves the acknowledged entries durable.
       await world.pass(200);
       world.crash(victim);
       continue;
@@ -136,13 +136,13 @@ describe('a member whose log is corrupted while it is down', () => {
     for (let at = 0; at < end; at++) {
       if (at === blockBytes) at = headerBytes;
       volume.flipBit(path, 8 * at + (at % 8));
-      // With no peers running it cannot promise anything, so its disk can always be restored.
+      // With no peers running the member cannot vote or acknowledge, so restoring its disk is safe.
       if (await opens(world)) expect(standing(world), `byte ${at}`).toEqual(before);
       else refused++;
       world.crash(victim, 'kept');
       volume.restore(backup);
     }
-    // Unused header bytes and batch padding carry no information.
+    // Not every flip is reported, because unused header bytes and padding carry no information.
     expect(refused).toBeGreaterThan((end - headerBytes) * 0.7);
     for (const name of world.names) world.restart(name);
     await world.allRunning();
@@ -176,7 +176,7 @@ describe('a member whose log is corrupted while it is down', () => {
       }
     }
     const refused = await refusalsOf(world, ends());
-    // The last bytes belong to the seal, which has a copy.
+    // Zeroing only the end marker is not reported, because the marker has a copy.
     expect(refused).toBeGreaterThan(kept - 2 * blockBytes);
   });
 });

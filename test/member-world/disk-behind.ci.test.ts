@@ -1,7 +1,7 @@
 /**
  * A member with a slow disk: the others form a quorum without it, so the commit index runs ahead of
  * its durable log. Its snapshots, store flushes and compactions must not depend on entries that a
- * power loss would take from its log. The power fails at many different port calls.
+ * power loss would take from its log. The power fails at many different I/O calls.
  */
 import { describe, expect, it } from 'vitest';
 import type { Engine } from '../../src/engine/engine.ts';
@@ -91,7 +91,7 @@ async function cutPower(
       world.world.network.heal();
       await world.until(() => stand(engine).state > engine.log.group(group)!.lastIndex(), 60_000);
     }
-    // Crash a few port calls later each time.
+    // Crash a few I/O calls later each time.
     world.node(victim).crashAtCall(1 + (aim === 'quorum ahead' ? 7 : 3) * loss);
     await world.until(() => {
       if (!world.node(victim).running) return true;
@@ -126,7 +126,7 @@ const cases = (['in memory', 'kept in a store'] as const).flatMap((kind) =>
 );
 
 describe('a member that loses power while its own log writes lag behind the commit index', () => {
-  // The others retain all entries, so it receives no snapshot and all its state is its own.
+  // The others retain all entries, so the member gets no snapshot and builds all its state itself.
   it.each(cases)(
     'restarts with a log that leaves no gap to its snapshot or on-disk state (%s, seed %i)',
     async (kind, seed) => {
@@ -140,7 +140,8 @@ describe('a member that loses power while its own log writes lag behind the comm
     },
   );
 
-  // Here it receives snapshots that are ahead of its log, which must then restart after them.
+  // Here the member receives snapshots that are ahead of its log, so its log must resume after
+  // them.
   it.each(cases)(
     'restarts with a consistent log when a snapshot that it had received is ahead of its log on disk (%s, seed %i)',
     async (kind, seed) => {

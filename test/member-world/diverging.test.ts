@@ -11,7 +11,7 @@ import { encodeWrite, Registers } from './registers.ts';
 const names = ['a', 'b', 'c'];
 const peers = names.map((name) => ({ name, address: `${name}:7000` }));
 
-/** From some index on it loses every third command. */
+/** A faulty machine that ignores every third command from the index `from` on. */
 class Forgetful extends Registers {
   from = Number.POSITIVE_INFINITY;
 
@@ -108,7 +108,7 @@ describe('the check for replicas whose state has diverged', () => {
         });
       await world.settleUntil(() => refusal !== undefined, { limitMs: 60_000 });
       expect(refusal).toMatchObject({ code: 'replica-diverged' });
-      // It never leads again, but still votes for others.
+      // The diverged member never leads again, but still votes for others.
       const others = names.filter((name) => name !== victim);
       const gone = others.find((name) => lives.get(name)!.group.leadership.isLeader)!;
       world.node(gone).crash();

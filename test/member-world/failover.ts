@@ -1,4 +1,7 @@
-/** A simulated cluster whose dials can fail on demand, and scenarios that planted bugs must break. */
+/**
+ * A simulated cluster whose dials can fail on demand, and scenarios that must fail when mutation
+ * tests inject a bug.
+ */
 import { QuorateError } from '../../src/base/errors.ts';
 import type { LogOptions } from '../../src/engine/log/settings.ts';
 import type { Group } from '../../src/member/groups/group.ts';
@@ -16,7 +19,7 @@ export async function start(seed: number, size = 3, log: LogOptions = {}) {
   const names = ['a', 'b', 'c', 'd', 'e'].slice(0, size);
   const peers = names.map((name) => ({ name, address: `${name}:7000` }));
   const groups = new Map<string, Group<Registers>>();
-  /** By `from>to`: the errors of the next dials. */
+  /** The errors with which the next dials fail, keyed by `from>to`. */
   const failures = new Map<string, ('connection-refused' | 'connection-reset')[]>();
   for (const name of names) {
     world.node(name).run(async (ports) => {

@@ -1,4 +1,4 @@
-/** Many seeds, for as long as the soak lasts. */
+/** Runs the fault simulation with successive seeds for the duration of the soak test. */
 import { expect, it } from 'vitest';
 import { soakDurationMs } from '../soak/duration.ts';
 import { runSeed } from './run.ts';

@@ -1,4 +1,4 @@
-/** Three members through crashes, partitions, bad networks, clocks and disks. */
+/** Runs three members through crashes, partitions, and network, clock and disk faults. */
 import { describe, expect, it } from 'vitest';
 import { runSeed, seedsOr } from './run.ts';
 

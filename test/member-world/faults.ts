@@ -7,14 +7,14 @@ import { healthyDisk } from '../../src/sim/disk-faults.ts';
 import { healthyLink } from '../../src/sim/network.ts';
 import type { MemberWorld } from './member-world.ts';
 
-/** The interface that faults need, which clusters of other machines also have. */
+/** The part of `MemberWorld` that fault injection needs. Other simulated clusters have it too. */
 export type FaultyWorld = Pick<MemberWorld, 'world' | 'names' | 'node' | 'crash' | 'restart'>;
 
 type Fault = (target: string) => void;
 
 /** The maximum duration of a fault or of the downtime that it causes. */
 const lastsMsMax = 4000;
-/** The maximum number of port calls before a scheduled crash. */
+/** The maximum number of I/O calls before a scheduled crash. */
 const crashCallsMax = 400;
 
 export class Faults {

@@ -37,7 +37,7 @@ test('a cluster feature activates once all members have reported support, at the
   const peers = names.map((name) => ({ name, address: `${name}:7000` }));
   const start = (name: string): void =>
     world.node(name).run(async (ports) => {
-      // Lets two members start without the third.
+      // With operator-managed membership, two members can start without the third.
       const isOperated = true;
       const tuning = { engine: { snapshotAfterBytes: 100, keptEntries: 2 }, isOperated };
       const member = await openMemberOn(ports, { name, dataDir: '', peers }, tuning);

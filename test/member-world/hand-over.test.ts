@@ -66,7 +66,7 @@ it('transferLeadership() finds a target right after check-quorum has reset every
       .raft.status()
       .progress.filter(({ active }) => active).length;
   await world.settleUntil(() => activeMembers() === 3, limits);
-  // Reads keep the group from going quiet, which would suspend the checks.
+  // Keep reading: an idle group would quiesce, which suspends check-quorum.
   const read = (): void => void group.read(() => {}).then(() => world.after(50, 'read', read));
   read();
   await world.settleUntil(() => activeMembers() === 1, limits);

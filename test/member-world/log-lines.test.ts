@@ -90,7 +90,7 @@ test('a peer with the wrong secret is logged once, with its address', async () =
   start('d');
   const refusals = (name: string) =>
     lines.get(name)!.filter(({ facts: { code } }) => code === 'wrong-secret');
-  // It keeps retrying.
+  // The peer keeps retrying, so each member rejects it many times.
   const often = (name: string): boolean => refusals(name).length > 20;
   await world.settleUntil(() => founders.every(often), { limitMs: 60_000 });
   for (const name of founders) {

@@ -7,7 +7,7 @@ import { Faults } from './faults.ts';
 import { MemberWorld } from './member-world.ts';
 import { seedsOr } from './run.ts';
 
-/** All members have one configuration. */
+/** Creates a cluster whose members all start with the same options. */
 function open(seed: number, options: Partial<MemberOptions> = {}): MemberWorld {
   const world = new MemberWorld({ seed, thinkMs: 150 });
   for (const name of world.names) {
@@ -81,7 +81,7 @@ describe('two of three members whose disks are lost', () => {
     world.crash('a');
     wipe(world, 'b');
     wipe(world, 'c');
-    // No running member knows that there was a cluster.
+    // Only b and c are running, and with wiped disks they cannot know that there was a cluster.
     await world.pass(30_000);
     expect(
       said.some((line) => /cannot bootstrap or join a cluster yet.*a at a:7000/.test(line)),

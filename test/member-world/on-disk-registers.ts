@@ -23,7 +23,9 @@ export class Shelf {
   restored = 0;
 }
 
-/** The counts of unflushed commands at which the engine should flush, and wait. */
+/**
+ * The numbers of unflushed commands at which the engine should flush, and should pause applying.
+ */
 const muchCommands = 25;
 const fullCommands = 60;
 

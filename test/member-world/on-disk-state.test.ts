@@ -59,7 +59,7 @@ describe('state machines with on-disk state', () => {
       await world.allRunning();
       await world.finish();
       expect(shelf('c').restored).toBeGreaterThan(0);
-      // After that it resumes from its own store again.
+      // After the snapshot, a restart resumes from the member's own store again.
       world.crash('c');
       world.clientsActive = true;
       world.restart('c');

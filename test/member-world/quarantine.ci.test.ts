@@ -170,7 +170,7 @@ describe('a replica that was quarantined because its state diverged', () => {
       expect(cluster.group(victim)!.quarantine).toBeUndefined();
       await cluster.rounds(30);
       expect(await cluster.answerOf(victim)).toBe(await cluster.answerOf('a'));
-      // Until it has caught up, a restart would repeat the repair.
+      // Wait until the repair is recorded as complete, or a restart would repeat it.
       const { volume } = cluster.world.node(victim);
       await cluster.until(() => volume.content('quarantine').length === 20);
       await cluster.rounds(5);

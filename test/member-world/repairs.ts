@@ -80,7 +80,7 @@ export async function runRepairs(seed: number): Promise<void> {
       await world.until(() => trusted(world), 60_000);
       await world.finish();
       world.clientsActive = true;
-      // It counts toward the quorum again, so another member may fail.
+      // The repaired member counts toward the quorum again, so another member may fail.
       const other = world.names.find((name) => name !== victim)!;
       world.crash(other);
       const done = world.history.count('done');
@@ -96,7 +96,7 @@ export async function runRepairs(seed: number): Promise<void> {
   }
 }
 
-/** Whether no replica of any member is suspect. */
+/** Whether all members are running and none has a log that is still under repair (`suspect`). */
 export function trusted(world: MemberWorld): boolean {
   return world.names.every((name) => {
     const there = world.running(name);
@@ -105,7 +105,10 @@ export function trusted(world: MemberWorld): boolean {
   });
 }
 
-/** c loses entries that only a and c acknowledged. Then a crashes and b reconnects. */
+/**
+ * c loses entries that only a and c acknowledged. Then a, which has the only copy, crashes, and b
+ * reconnects.
+ */
 export async function loseTheOtherCopy(
   world: MemberWorld,
 ): Promise<{ a: string; b: string; c: string }> {
@@ -140,7 +143,7 @@ export async function runLostCopy(seed: number): Promise<void> {
   await world.finish();
 }
 
-/** A run of this many printable bytes counts as a command. */
+/** A sequence of this many printable bytes in a log file is taken to be a command. */
 const commandBytes = 10;
 
 /**

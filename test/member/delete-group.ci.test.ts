@@ -76,7 +76,8 @@ test('a member that was offline deletes the group when it returns, and a new gro
   );
   await fresh[0]!.commands.set(2);
   const back = await opened.restart(2);
-  // A lagging member would open the old group and get `group-deleted`.
+  // Wait until the member knows the new group, or it would open the old one and get
+  // `group-deleted`.
   await until('the news', () => back.groups().some(({ id }) => id > before!.id));
   const group = await back.group('kept', kept);
   expect(await group.queries.get()).toBe(2);

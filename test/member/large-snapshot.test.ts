@@ -7,7 +7,10 @@ import { bytes } from './journal.ts';
 
 const chunks = 200;
 const chunkBytes = 64 * 2 ** 10;
-/** Small extra chunks keep the snapshot going while the next command waits for a slow sync. */
+/**
+ * Limits the one-byte chunks that prolong the snapshot until a command has been applied during it,
+ * which a slow fsync can delay.
+ */
 const extraChunksMax = 500_000;
 
 /** Counts turns of the event loop. */

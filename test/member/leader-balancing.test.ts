@@ -26,7 +26,7 @@ test('the leadership of thirty groups spreads evenly over three members, and no 
   const names = Array.from({ length: groupCount }, (_, at) => `group-${at}`);
   const groups = await Promise.all(names.map((name) => opened.group(name, () => new Journal())));
   await Promise.all(groups.map(([group]) => group!.propose(bytes('before'))));
-  // A closing member transfers all its groups, so it returns leading none.
+  // A closing member transfers all its leaderships, so after a restart it leads no group.
   const back = await opened.restart(2);
   await Promise.all(names.map((name) => back.group(name, new Journal())));
   await until('an even spread', () => {

@@ -69,7 +69,7 @@ test('proposals of a job are rejected after another member takes over', async ()
     // The job restarts if leadership changes spontaneously.
     told.splice(0);
     await tell(commands.inc('led'));
-    // The signal is not enough: it also fires when the peers are too busy to respond.
+    // Also wait for a new leader: the signal fires too when peers are merely too busy to respond.
     await until('another leader', async () => {
       const isOver = groups.some((group) => group !== leader && group.leadership.isLeader);
       if (!isOver) await leader.transferLeadership().catch(() => {});
@@ -81,7 +81,7 @@ test('proposals of a job are rejected after another member takes over', async ()
   late.catch(() => {});
   const other = groups.find((group) => group !== leader)!;
   await until('both refusals', () => told.length === 3);
-  // Rejected in the next term, or appended in the previous one and lost with it.
+  // A proposal is either rejected in the new term, or appended in the old one and overwritten.
   const refusal = expect.stringMatching(/^(stale-term|leadership-lost)$/);
   expect(told).toEqual([expect.any(Number), refusal, refusal]);
   expect(await other.queries.get('led')).toBe(told[0]);
@@ -134,7 +134,7 @@ test('an event loop stall during close ends jobs without crashing the process', 
   });
   await until('the job', () => begun);
   const closing = opened.close();
-  // Every timer of the job is due before the member has closed.
+  // Block the event loop, so that all of the job's timers are due before the member has closed.
   const untilMs = performance.now() + 300;
   while (performance.now() < untilMs);
   await expect(job).rejects.toMatchObject({ code: 'closing' });

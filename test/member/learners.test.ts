@@ -51,7 +51,7 @@ test('a member registered as a learner awaits promotion, while others are promot
   await founder.group.propose(bytes('one'));
   await until('the learner to follow', () => learner.group.machine.lines.length === 1);
 
-  // c joins later and further behind, so once it votes the learner has long been eligible.
+  // c joins after b, so once c is promoted, b would have been too if its promotion were automatic.
   await open('c', { join, listen: `127.0.0.1:${unused}` });
   await until('the other newcomer to vote', () => roles().c === 'voter');
   expect(roles()).toEqual({ a: 'voter', b: 'learner, to be promoted', c: 'voter' });

@@ -296,7 +296,7 @@ describe('a data directory', () => {
     const wiped = await open({ name: 'm2', peers, dataDir: `${dir}/wiped`, logger });
     await until('the refusal', () => JSON.stringify(refusals).includes('wrong-incarnation'));
     await groups[1]!.propose(bytes('without it'));
-    // It must not vote, because it has forgotten its earlier promises.
+    // The wiped member must not vote, because it has forgotten its votes and acknowledgements.
     expect(await wiped.closed).toMatchObject({ code: 'wrong-incarnation' });
     // Its original directory is still accepted.
     const back = await open({ name: 'm2', peers, dataDir: `${dir}/m2` });

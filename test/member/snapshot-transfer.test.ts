@@ -24,7 +24,7 @@ afterEach(async () => {
   for (const end of ends.splice(0).reverse()) await end();
 });
 
-/** Commands are counted; the state is large, and not compressible by accident. */
+/** A machine that counts commands, and whose state is large and incompressible. */
 class Large implements Machine {
   applied = 0;
   restoredChunks = 0;
@@ -137,7 +137,7 @@ async function trio() {
   const cut = async (): Promise<void> => {
     const connections = proxies.flatMap((proxy) => [...proxy.connections]);
     connections.sort(([, one], [, other]) => other.bytes - one.bytes);
-    // A follower redials at once, and could be back before the next chunk is sent.
+    // Block redials, or the follower could reconnect before the next chunk and nothing would fail.
     for (const proxy of proxies) proxy.isBlocked = true;
     connections[0]![0].destroy();
     await until('the transfer to fail', () => said.includes('sending a snapshot failed'));

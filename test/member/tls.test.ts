@@ -9,7 +9,7 @@ import { bytes, Journal } from './journal.ts';
 const pem = (name: string): string =>
   readFileSync(new URL(`../ports/certificates/${name}.pem`, import.meta.url), 'utf8');
 
-/** A certificate that names the host on which all members are. */
+/** A certificate that is valid for the host on which all members run. */
 const identity = (name: string) => ({
   certificate: pem(name),
   key: pem(`${name}-key`),

@@ -133,7 +133,7 @@ it.each(calls)(
   },
 );
 
-/** 0.1 accepted these, so they only warn. */
+/** Release 0.1 accepted these arguments, so they cause only a warning. */
 const tolerated: typeof calls = [
   [
     'mean `timeoutMs`',

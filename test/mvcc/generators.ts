@@ -19,7 +19,9 @@ const long = (ends: readonly number[]): Uint8Array => {
   return key;
 };
 
-/** Keys around the truncation length, and longer ones with a common prefix. */
+/**
+ * Keys around the length at which the key index splits them, and longer ones with a common prefix.
+ */
 export const keys: readonly Uint8Array[] = [
   ...[[0x61], [0x61, 0], [0x61, 0x61], [0x62], [0x63], [0x63, 0xff], [0xff], [0xff, 0xff]].map(
     (key) => Uint8Array.from(key),

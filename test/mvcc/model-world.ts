@@ -1,4 +1,4 @@
-/** A model on a store of a simulated node, which can crash. */
+/** The key-value model on the store of a simulated node, which can crash. */
 import { Model, type ModelOptions } from '../../src/mvcc/model.ts';
 import type { OrderedStore } from '../../src/ports/store.ts';
 import { World } from '../../src/sim/world.ts';
@@ -11,7 +11,7 @@ export class ModelWorld {
   model!: Model;
   readonly #options: ModelOptions;
 
-  // Such small pages are evicted constantly, and are used for every range.
+  // By default the page cache is tiny, so that every range read uses it and causes evictions.
   constructor(seed = 1, options: ModelOptions = { pages: { bytesMax: 4000, keysMin: 1 } }) {
     this.#options = options;
     this.world = new World({ seed });

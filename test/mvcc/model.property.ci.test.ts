@@ -1,4 +1,4 @@
-/** The model against the naive one, with crashes between the commands. */
+/** Compares the key-value model with a naive one, with crashes between the commands. */
 import fc from 'fast-check';
 import { expect, test } from 'vitest';
 import { equalBytes } from '../../src/base/compare-bytes.ts';
@@ -68,7 +68,7 @@ function applyNaively(naive: NaiveModel, does: KvCommand): unknown {
   }
 }
 
-/** The number of a generated key: comparing the keys themselves takes long. */
+/** Names a generated key by its index, which is faster to compare than its bytes. */
 const name = (bytes: Uint8Array): string => `key ${keys.findIndex((of) => equalBytes(of, bytes))}`;
 
 /** Replaces all byte arrays in a value with readable strings. */

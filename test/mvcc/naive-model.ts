@@ -78,7 +78,7 @@ export class NaiveModel {
     return { type: 'range', revision: present, kvs, more, count };
   }
 
-  /** A put, deletion or transaction that was found well-formed. */
+  /** Applies a put, deletion or transaction that has passed validation. */
   write(request: Exclude<TxnOperation, RangeRequest>): unknown {
     this.#main = this.revision + 1;
     this.#changed = false;
@@ -140,7 +140,7 @@ export class NaiveModel {
     return { succeeded, steps };
   }
 
-  /** Checks all puts before any range. */
+  /** Validates a transaction's operations: all puts first, and then the ranges. */
   #check(path: Path): void {
     const steps = leaves(path);
     for (const step of steps) {

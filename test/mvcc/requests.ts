@@ -21,7 +21,7 @@ import type {
 export const bytes = (text: string): Uint8Array => new TextEncoder().encode(text);
 export const text = (content: Uint8Array): string => new TextDecoder().decode(content);
 
-/** `end` as the request's `rangeEnd`; `'\0'` is all keys from `key` on. */
+/** Builds a range request. `end` becomes `rangeEnd`, where `'\0'` means all keys from `key` on. */
 export const get = rangeRequest;
 
 export const all = (fields: Parameters<typeof get>[1] = {}): RangeRequest =>
@@ -51,7 +51,7 @@ export function compare(
   return compareOf(key, result, operand, { end });
 }
 
-/** `key=value@modification.version`, `key` and `value` as texts. */
+/** Formats a record as `key=value@modRevision.version`. */
 export const show = ({ key, value, modRevision, version }: KeyValue): string =>
   `${text(key)}=${text(value)}@${modRevision}.${version}`;
 

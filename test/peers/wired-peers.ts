@@ -30,7 +30,10 @@ export interface ProcessOptions {
   readonly settings?: Partial<PeerSettings>;
   /** The names in its certificate; undefined without TLS. */
   readonly certificate?: readonly string[];
-  /** Handles members that are newer than any it knows. By default they are rejected. */
+  /**
+   * Handles a peer that joined after all members that this process knows. By default it is
+   * rejected.
+   */
   readonly newcomer?: (link: number, refuse: () => void) => void;
 }
 
@@ -39,7 +42,7 @@ export interface Told {
   readonly messages: { from: number; group: number; message: Message }[];
   readonly calls: { from: number; kind: number; payload: Uint8Array }[];
   readonly refusals: { peer: number; code: string; message: string; origin: RejectionOrigin }[];
-  /** `up 2`, `down 2` … */
+  /** Peer status changes, such as `up 2` and `down 2`. */
   readonly peers: string[];
   readonly dropped: { peer: number; groups: number[] }[];
 }

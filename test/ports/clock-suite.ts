@@ -4,7 +4,6 @@ import { AssertionError } from '../../src/base/assert.ts';
 import { type Clock, timerDelayMsMax } from '../../src/ports/clock.ts';
 import type { Harness, MakeHarness } from './harness.ts';
 
-/** Registers the suite. */
 export function clockSuite(name: string, make: MakeHarness<Clock>): void {
   describe(`clock port: ${name}`, () => {
     let world: Harness<Clock>;

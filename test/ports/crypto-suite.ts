@@ -10,7 +10,6 @@ import { ask, type Harness, isPlain, type MakeHarness } from './harness.ts';
 const bytes = (text: string): Uint8Array => new TextEncoder().encode(text);
 const hex = (content: Uint8Array): string => Buffer.from(content).toString('hex');
 
-/** Registers the suite. */
 export function cryptoSuite(name: string, make: MakeHarness<Crypto>): void {
   describe(`crypto port: ${name}`, () => {
     let world: Harness<Crypto>;

@@ -6,7 +6,7 @@ import { QuorateError } from '../../src/base/errors.ts';
 import type { Answer, Done } from '../../src/ports/callbacks.ts';
 import { Limit, patienceMs } from '../processes/waiting.ts';
 
-/** A world around the port under test. */
+/** The port under test and its real or simulated environment. */
 export interface Harness<Port> {
   readonly port: Port;
   /** Runs the world until `condition` holds. Fails after `limitMs` of the world's time. */

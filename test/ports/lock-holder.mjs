@@ -24,7 +24,7 @@ if (turns === undefined) {
     await new Promise((resolve) => setImmediate(resolve));
     fs.rmdirSync(`${directory}/inside`);
     turn++;
-    // Every other time it dies with the lock, as a killed process does.
+    // In the last round, keep the lock and die with it, as a killed process does.
     if (turn < Number(turns)) await new Promise((resolve) => answer.release(resolve));
   }
   process.kill(process.pid, 'SIGKILL');

@@ -9,7 +9,6 @@ const bytes = (text: string): Uint8Array => new TextEncoder().encode(text);
 const text = (content: Uint8Array): string => new TextDecoder().decode(content);
 const anyPort: Address = { host: '127.0.0.1', port: 0 };
 
-/** Registers the suite. */
 export function packetsSuite(name: string, make: MakeHarness<Packets>): void {
   describe(`packets port: ${name}`, () => {
     let world: Harness<Packets>;

@@ -5,7 +5,6 @@
 import { describe, expect, test } from 'vitest';
 import type { Random } from '../../src/ports/random.ts';
 
-/** Registers the suite. */
 export function randomSuite(name: string, make: () => Random): void {
   describe(`random port: ${name}`, () => {
     test('returns 32-bit integers in which every bit varies', () => {

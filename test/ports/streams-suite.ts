@@ -58,7 +58,6 @@ export function hear(stream: Stream): Heard {
   return heard;
 }
 
-/** Registers the suite. */
 export function streamsSuite(name: string, make: MakeHarness<Streams>): void {
   describe(`streams port: ${name}`, () => {
     let world: Harness<Streams>;

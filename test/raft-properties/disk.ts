@@ -34,7 +34,7 @@ export class Disk implements LogStorage {
     this.write({ hardState, entries: [], snapshot: foundation, mustSync: true });
   }
 
-  // Called by the Raft instance.
+  // Methods that the Raft instance calls.
 
   initialState(): { hardState: HardState; configuration: ConfigurationState } {
     const { hardState } = this.#memory.initialState();
@@ -61,7 +61,7 @@ export class Disk implements LogStorage {
     return this.#isAway() ? undefined : this.#memory.snapshot();
   }
 
-  // Called by the host.
+  // Methods that the host (the member's process) calls.
 
   write({ hardState, entries, snapshot, mustSync }: Write): void {
     if (snapshot !== undefined) {
@@ -111,7 +111,7 @@ export class Disk implements LogStorage {
     if (until >= this.#memory.firstIndex()) this.#memory.compact(until);
   }
 
-  // Used by the checks, and always available.
+  // Methods for the invariant checks. Their reads are never unavailable.
 
   peek(index: number): Entry | undefined {
     if (index < this.firstIndex() || index > this.lastIndex()) return undefined;

@@ -1,4 +1,4 @@
-/** What a host sees of the world around it. */
+/** The interface between a host (one member's process) and the simulated world. */
 import type { MemberId, Snapshot } from '../../src/raft/entry.ts';
 import type { Input } from '../../src/raft/input.ts';
 import type { Message } from '../../src/raft/message.ts';

@@ -25,7 +25,7 @@ export class Host {
   readonly disk: Disk;
   /** Undefined while the process is down. */
   raft: Raft | undefined;
-  /** Whether the world allows it to be started. */
+  /** Whether the simulation may start this process. */
   mayStart = true;
   /** The incarnation number. Callbacks scheduled by an earlier incarnation are ignored. */
   life = 0;
@@ -41,7 +41,7 @@ export class Host {
   #applies: ApplyTask[] = [];
   #appending = false;
   #applying = false;
-  /** In the middle of a Ready in simple mode. */
+  /** Whether a Ready is being processed in simple (synchronous) mode. */
   #busy = false;
   #workScheduled = false;
 
@@ -157,7 +157,7 @@ export class Host {
     this.#later(0, () => this.step(message));
   }
 
-  /** For reports that the host must deliver to its own Raft instance. */
+  /** Steps an input after a delay. The host uses it to report events to its own Raft instance. */
   stepLater(delay: number, input: Input): void {
     this.#later(delay, () => this.step(input));
   }
@@ -172,7 +172,7 @@ export class Host {
     }
   }
 
-  /** A crash point. */
+  /** A crash point: the process dies here if its `dieAt` countdown has run out. */
   #point(): void {
     if (this.dieAt !== undefined && this.dieAt-- <= 0) throw new Death();
   }
@@ -225,7 +225,7 @@ export class Host {
     this.#scheduleWork();
   }
 
-  // Simple mode.
+  // Simple mode: each Ready is processed completely before the next one.
 
   #doSimply(ready: Ready): void {
     this.#busy = true;
@@ -292,7 +292,7 @@ export class Host {
     }
   }
 
-  // Asynchronous mode: two workers, each in order, each at its own pace.
+  // Asynchronous mode: a disk worker and an apply worker each process their tasks in order.
 
   #handOut({ messages, append, apply }: Ready): void {
     this.#send(messages);

@@ -98,7 +98,7 @@ function possibleConfigurations(world: World): ConfigurationState[] {
         possible.push(leaveJoint(next).configuration);
       }
     } catch {
-      // A change that is invalid in that configuration has no effect.
+      // A change that is invalid in that configuration has no effect, so it adds no possibility.
     }
   }
   if (latest.configuration.votersOutgoing.length > 0) {

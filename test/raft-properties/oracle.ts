@@ -36,13 +36,13 @@ export interface Watched {
 interface Slot {
   readonly term: number;
   readonly hash: number;
-  /** The term in which it was found to be committed. */
+  /** The term in which the entry was first seen as committed. */
   readonly since: number;
 }
 
 /** What the oracle remembers about a host between checks. */
 interface Seen {
-  /** The log by index, as it was. */
+  /** The log at the previous check, by index. */
   readonly log: Entry[];
   lastIndex: number;
   /** The term that it led at the last check, or 0. */
@@ -72,7 +72,7 @@ export class Oracle {
   readonly #reads = new Map<number, number>();
   /** The highest index that any member knows to be committed. */
   committedMax = 0;
-  /** The configuration in force after the largest applied index that was seen, and that index. */
+  /** The highest index that any member has applied, and the configuration in force after it. */
   latest: { index: number; configuration: ConfigurationState };
   /** Every configuration so far, with the index at which it took effect. */
   readonly history: { readonly index: number; readonly configuration: ConfigurationState }[];
@@ -135,7 +135,7 @@ export class Oracle {
     this.written(host);
   }
 
-  /** The disk has changed. */
+  /** Call it after every write to a host's disk. */
   written(host: Watched): void {
     const seen = this.#seenOf(host);
     const { term, vote } = host.disk.initialState().hardState;
@@ -324,7 +324,9 @@ export class Oracle {
     this.hold(changes <= 1, () => `leader ${host.id} has ${changes} changes in flight`);
   }
 
-  /** The machine has applied an entry, or (undefined) a snapshot. */
+  /**
+   * Call it after a host has applied an entry, or with undefined after it has restored a snapshot.
+   */
   applied(host: Watched, entry: Entry | undefined): void {
     const { index, hash, configuration } = host.machine;
     const known = this.#states.get(index);

@@ -25,7 +25,7 @@ const weights = {
   transfer: { mixed: 2, elections: 3, members: 4, reads: 4, storage: 1, quiet: 1 },
   forgetLeader: { mixed: 1, elections: 2, members: 1, reads: 2, storage: 1, quiet: 1 },
   campaign: { mixed: 3, elections: 12, members: 5, reads: 6, storage: 4, quiet: 2 },
-  // The host.
+  // Maintenance by the member's process.
   snapshot: { mixed: 6, elections: 1, members: 8, reads: 1, storage: 40, quiet: 1 },
   unreachable: { mixed: 2, elections: 1, members: 1, reads: 1, storage: 4, quiet: 0 },
   wake: { mixed: 1, elections: 0, members: 0, reads: 1, storage: 0, quiet: 5 },
@@ -51,7 +51,7 @@ const weights = {
 export type StepKind = keyof typeof weights;
 
 export interface Step {
-  /** Units of time since the step before. */
+  /** Units of virtual time since the previous step. */
   readonly wait: number;
   readonly kind: StepKind;
   /** Integers in 0 … 2^32 − 1 that select a member, a count or a duration. */
@@ -62,14 +62,14 @@ export interface Step {
 export interface MemberPlan {
   readonly asyncStorageWrites: boolean;
   readonly priority: number;
-  /** How fast its clock and its ticks run, 1 … 1 + drift. */
+  /** The speed of the member's clock and ticks, from 1 to 1 + drift. */
   readonly rate: number;
 }
 
 export interface GroupPlan {
   readonly voters: number;
   readonly learners: number;
-  /** Enough for all that may ever be added. */
+  /** Settings for every member that the run may ever add. */
   readonly members: readonly MemberPlan[];
   readonly electionTicks: number;
   readonly preVote: boolean;
@@ -88,18 +88,18 @@ export interface GroupPlan {
   readonly loss: number;
   readonly duplication: number;
   readonly detour: number;
-  /** The maximum latency in units of a normal message, and of a delayed one. */
+  /** The maximum latency of a normal message and of a delayed one, in units of virtual time. */
   readonly delayMax: number;
   readonly detourMax: number;
   /** The longest time that a disk task takes, in units of virtual time. */
   readonly diskMax: number;
-  /** The chance that a read of the storage has to wait. */
+  /** The probability that a storage read is temporarily unavailable. */
   readonly away: number;
   /** The chance that an applied entry is saved with the machine's state. */
   readonly save: number;
-  /** The chance that a host works in simple mode with time passing in the middle of a Ready. */
+  /** The probability that time passes in the middle of a Ready that is processed in simple mode. */
   readonly slowReady: number;
-  /** All messages are encoded and decoded. */
+  /** Whether all messages pass through the wire encoding. */
   readonly wire: boolean;
 }
 

@@ -12,7 +12,7 @@ import type { World } from './world.ts';
 
 export type Play = (world: World, step: Step) => void;
 
-/** Usually long enough for one round trip. */
+/** The duration of one phase of a scenario, which is usually enough for one round trip. */
 function act(world: World): number {
   return 2 * world.delayMax + 4;
 }
@@ -28,7 +28,7 @@ function cue(world: World, acts: readonly (() => void)[]): void {
 /** The maximum number of phases in a scenario. */
 const actsMax = 7;
 
-/** In half of the cases, no other step runs until the scenario has ended. */
+/** Wraps a scenario so that, half of the time, no other step runs until it has ended. */
 function staged(play: Play): Play {
   return (world, step) => {
     play(world, step);
@@ -102,7 +102,8 @@ function figureEight(world: World, step: Step): void {
     () => write(world, leader),
     () => elect(world, second),
     () => {
-      // Deliver entries from earlier terms, but hold back the new term's entries that would match.
+      // Deliver entries of earlier terms, but drop appends that would add entries of the leader's
+      // term.
       passing = (message) =>
         !isAppend(message) ||
         (message.type === 'append' && message.to !== second.id && !addsOwnTerm(world, message));

@@ -33,7 +33,7 @@ if (replay !== undefined) {
       const property = fc.property(seeds, (planSeed) => {
         runOrExplain(planFrom(profile, planSeed));
       });
-      // A seed does not shrink, a schedule does: see `shrink`.
+      // Shrinking a seed is pointless, so stop at the first failure. `shrink` reduces its schedule.
       fc.assert(property, { numRuns: runs, seed, endOnFailure: true });
     },
     60_000 + runs * runMsMax,

@@ -116,7 +116,7 @@ it('a joining member accepts a snapshot whose configuration does not include it 
 });
 
 it('the last voter becomes leader after the previous leader, which has a longer log, has removed itself', () => {
-  // Member 2 removed itself in entry 1, which both have, and appended entry 2 before applying it.
+  // Entry 1, which both have, removes member 2. Member 2 appended entry 2 before applying it.
   const steps = [{ type: 'remove-member', member: 2 }] as const;
   const data = encodeChange({ transition: 'auto', steps, context: emptyBytes });
   const storage = new MemoryStorage();
@@ -129,7 +129,7 @@ it('the last voter becomes leader after the previous leader, which has a longer 
   expect(request).toMatchObject({ type: 'vote', to: 2, term: 2 });
   const refusal = { granted: false, incarnation: raft.core.incarnation };
   const refused = { type: 'vote-reply', from: 2, to: 1, term: 2, ...refusal } as const;
-  // A commit position from a log with a different term is ignored.
+  // The commit position in a vote reply counts only if the local entry there has the same term.
   raft.step({ ...refused, commit: noPosition });
   raft.step({ type: 'campaign' });
   raft.step({ ...refused, term: 3, commit: { term: 2, index: 1 } });
@@ -137,7 +137,8 @@ it('the last voter becomes leader after the previous leader, which has a longer 
   raft.step({ type: 'campaign' });
   raft.step({ ...refused, term: 4, commit: { term: 1, index: 1 } });
   expect(raft.status()).toMatchObject({ commit: 1, role: 'follower' });
-  // It may not campaign until it has applied the removal. Then it is the only voter, and leads.
+  // Member 1 cannot campaign until it has applied the removal. Then it is the only voter, and
+  // leads.
   raft.step({ type: 'campaign' });
   expect(raft.status().role).toBe('follower');
   expect(raft.ready().committed).toHaveLength(1);
@@ -171,7 +172,7 @@ it('a member replies with its higher term to a stale vote request only if the ca
   // Member 4 has replaced a member that is still in this configuration, and requests a vote.
   raft.step(voteRequest(4, 3));
   expect(said(raft)).toMatchObject([{ type: 'vote-reply', to: 4, term: 5, granted: false }]);
-  // A known candidate learns the term when this member campaigns.
+  // A known candidate gets no reply: it learns the higher term when this member campaigns.
   raft.step(voteRequest(3, 3));
   expect(said(raft)).toEqual([]);
 });

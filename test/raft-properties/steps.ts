@@ -61,7 +61,7 @@ const actions: Readonly<Record<StepKind, Action>> = {
     if (host !== undefined) isolate(world, host.id);
   },
   funnel(world, { a, b }) {
-    // This member's messages reach only the chosen one.
+    // Block one member's messages to all members but one.
     const host = somebody(world, a);
     const only = 1 + (b % world.hosts.size);
     for (const to of world.hosts.keys()) {

@@ -20,7 +20,7 @@ export class World implements Surroundings {
   readonly hosts = new Map<MemberId, Host>();
   readonly oracle: Oracle;
   readonly random: SeededRandom;
-  /** Pairs between which nothing passes: from × 1000 + to. */
+  /** The blocked directions between members, each encoded as from × 1000 + to. */
   readonly #blocked = new Set<number>();
   faulty = true;
   /** A scenario's message filter and extra delays. */

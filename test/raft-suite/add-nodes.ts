@@ -37,7 +37,7 @@ const optionOfKey: ReadonlyMap<string, (value: string) => MemberOptions> = new M
   ['disable-conf-change-validation', (value) => ({ disableChangeValidation: truth(value) })],
   ['step-down-on-removal', (value) => ({ stepDownOnRemoval: truth(value) })],
   ['read-only', readOnly],
-  // Our own extensions, for what the suite does not cover.
+  // Our own keys, for features that the conformance suite does not cover.
   ['inflight-bytes', (value) => byteWindow(wholeNumber(value))],
   ['message-bytes', (value) => ({ messageBytesMax: wholeNumber(value) })],
   ['quiesce-after', (value) => ({ quiesceAfterTicks: wholeNumber(value) })],

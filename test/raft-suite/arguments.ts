@@ -26,7 +26,7 @@ export function plainNumbers(command: Command): number[] {
   return command.arguments.filter(isPlain).map((argument) => wholeNumber(argument.key));
 }
 
-/** The plain argument at `position`, counted over all arguments. */
+/** The argument at `position` among all arguments, which must not be of the form `key=value`. */
 export function plainAt(command: Command, position: number): string {
   const argument = command.arguments[position];
   if (argument === undefined || !isPlain(argument)) {

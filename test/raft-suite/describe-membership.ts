@@ -18,7 +18,7 @@ const nameOfState: { readonly [S in MemberProgress['state']]: string } = {
   snapshot: 'StateSnapshot',
 };
 
-/** One member a line. */
+/** Formats the replication progress, one line per member. */
 export function formatProgress(progress: readonly MemberProgress[]): string {
   return progress.map((member) => `${formatMember(member)}\n`).join('');
 }

@@ -1,8 +1,8 @@
 /**
  * Formats entries, messages, snapshots and Ready as the Raft conformance scripts expect.
  *
- * The scripts use one shape for all messages: sender, receiver, type, term, a `Log:` position and
- * any other non-zero fields. This module maps each of our message types to that shape.
+ * The scripts print all message types in the same format: sender, receiver, type, term, a `Log:`
+ * position and any other non-zero fields. This module maps each of our message types to that shape.
  */
 import type { ConfigurationState } from '../../src/raft/configuration.ts';
 import type { Entry, HardState, Snapshot } from '../../src/raft/entry.ts';
@@ -29,7 +29,7 @@ export interface Drawn {
   readonly vote?: number;
   readonly entries?: readonly (Entry | ProposedEntry)[];
   readonly snapshot?: Snapshot | undefined;
-  /** An extra suffix, which the suite's own scripts do not use. */
+  /** An extra suffix that only our scripts in test/transcripts print. */
   readonly more?: string | undefined;
   readonly responses?: readonly Drawn[];
 }
@@ -68,9 +68,9 @@ export const messageTypeNames: ReadonlySet<string> = new Set([
   'MsgStorageApplyResp',
 ]);
 
-/** Optional details that the suite's own scripts do not show. */
+/** Optional details that only our scripts in test/transcripts print. */
 export interface Detail {
-  /** Rounds of confirmation, and the ids of reads. */
+  /** Whether to print read ids, and the numbers of the heartbeat rounds that confirm reads. */
   readonly rounds: boolean;
 }
 
@@ -170,7 +170,7 @@ export function formatEntry(entry: Entry | ProposedEntry): string {
   return steps === '' ? `${place} ${type}` : `${place} ${type} ${steps}`;
 }
 
-/** One entry a line. */
+/** Formats entries, one per line. */
 export function formatEntries(entries: readonly Entry[]): string {
   return entries.map((entry) => `${formatEntry(entry)}\n`).join('');
 }
@@ -209,7 +209,10 @@ function formatHardState({ term, vote, commit }: HardState): string {
     : `Term:${term} Vote:${vote} Commit:${commit}`;
 }
 
-/** A Ready as lines; `messages` are its own and, with asynchronous writes, the two tasks. */
+/**
+ * Formats a Ready. `messages` has its messages and, with asynchronous writes, its append and apply
+ * tasks.
+ */
 export function formatReady(ready: Ready, messages: readonly Drawn[]): string {
   let text = '';
   if (ready.softState !== undefined) text += `${formatSoftState(ready.softState)}\n`;

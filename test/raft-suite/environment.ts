@@ -198,8 +198,8 @@ export class Environment {
 }
 
 /**
- * The scripts expect one rejection that our core lacks: a member that is no longer in its own
- * configuration does not receive its replies to itself.
+ * The conformance scripts expect one rejection that our core lacks, so it is added here: a member
+ * that is no longer in its own configuration rejects the replies that it sends to itself.
  */
 function refuseFromOutside(member: Member, input: Input): void {
   const own = 'from' in input && input.from === member.id && input.type.endsWith('-reply');

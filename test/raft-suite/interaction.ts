@@ -25,7 +25,7 @@ export class InteractionScript {
         : directive.input.split('\n').map((line, i) => parseCommand(line, directive.line + i + 1));
     for (const command of [directive, ...below]) {
       const failure = this.#runOne(command, directive.input);
-      // Failures are printed at every log level. One in the directive's own command ends the block.
+      // Failures are printed at every log level. If the first command fails, the rest are skipped.
       if (failure === undefined) continue;
       if (output.quiet) return failure;
       output.write(failure);

@@ -18,7 +18,7 @@ import { APPEND_THREAD, APPLY_THREAD, type Detail, type Drawn } from './describe
 import { type Parcel, parcelOf } from './network.ts';
 import { ScriptStorage, StorageError } from './storage.ts';
 
-/** What a script may choose for a member; the rest is the same for all. */
+/** The Raft options that a script may set per member. The others are the same for all members. */
 export type MemberOptions = Omit<RaftOptions, 'id' | 'storage' | 'random' | 'applied'>;
 
 /** An append or apply task, with its printed form and the responses to send on completion. */
@@ -37,7 +37,7 @@ export class Member {
   readonly storage: ScriptStorage;
   readonly #options: MemberOptions;
   readonly #detail: Detail;
-  /** The states of the state machine. */
+  /** Every state that the state machine has had, the latest last. */
   readonly #history: Snapshot[];
   appendWork: Work<AppendTask>[] = [];
   applyWork: Work<ApplyTask>[] = [];
@@ -85,8 +85,8 @@ export class Member {
   }
 
   /**
-   * Discards all volatile state. If the state machine's own disk lags, `applied` is the index that
-   * it had reached, but no lower than its initial state.
+   * Discards all volatile state. If `applied` is set, the state machine rolls back to that index,
+   * as if its disk had lagged, but never past its initial state.
    */
   crash(loss: { readonly unsynced: boolean; readonly applied: number | undefined }): void {
     this.#raft = undefined;
@@ -193,7 +193,9 @@ export class Member {
     }
   }
 
-  /** Every host rejects an invalid change alike, so the entry has no effect. */
+  /**
+   * Applies a configuration change. All members reject an invalid one alike, so it has no effect.
+   */
   #changed(change: ConfigurationChange): ConfigurationState | undefined {
     try {
       return this.raft.applyChange(change);

@@ -18,11 +18,11 @@ import type { Directive } from './script.ts';
 
 interface Question {
   readonly voters: readonly MemberId[];
-  /** Undefined where no joint decision is asked for. */
+  /** The second voter set of a joint configuration; undefined if it is not joint. */
   readonly others: readonly MemberId[] | undefined;
   /** All voters, each once, in ascending order. */
   readonly all: readonly MemberId[];
-  /** What was given for each voter; a voter with `_` is absent. */
+  /** The index or vote that the script gave for each voter. A voter with `_` is absent. */
   readonly given: ReadonlyMap<MemberId, number>;
 }
 

@@ -55,7 +55,7 @@ export interface Progress {
 
 interface Context extends Progress {
   readonly random: Random;
-  /** A member that runs. */
+  /** A member that is running. */
   readonly member: Member;
   readonly other: number;
 }

@@ -32,7 +32,7 @@ export interface Directive extends Command {
   readonly expected: Expected | undefined;
 }
 
-/** An expected output: the lines `from` … `to` − 1 of the script, counted from 1. */
+/** An expected output, and its position in the script: lines `from` to `to` − 1, counted from 1. */
 export interface Expected {
   readonly lines: readonly string[];
   readonly from: number;

@@ -41,7 +41,9 @@ export interface ClusterOptions {
   /** Initial logs and hard states, by member. */
   readonly logs?: Readonly<Record<number, readonly Entry[]>>;
   readonly hardStates?: Readonly<Record<number, Partial<HardState>>>;
-  /** Members whose machine's state survives crashes by itself. Default false. */
+  /**
+   * Whether each state machine persists its own state, which then survives crashes. Default false.
+   */
   readonly durableMachines?: boolean;
   readonly seed?: number;
 }
@@ -146,7 +148,7 @@ export class Cluster {
     this.step(id, { type: 'campaign' });
   }
 
-  /** Has the member win an election, and settles. */
+  /** Makes the member win an election, and runs the cluster until it is idle. */
   elect(id: MemberId): void {
     this.campaign(id);
     this.settle();
@@ -177,7 +179,7 @@ export class Cluster {
     this.step(id, { type: 'transfer-leadership', target });
   }
 
-  /** Drops the instance: what it had not persisted is gone. */
+  /** Crashes the members, which lose whatever they had not persisted. */
   crash(...ids: MemberId[]): void {
     for (const id of ids) this.member(id).crash();
   }

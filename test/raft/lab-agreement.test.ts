@@ -138,7 +138,7 @@ test("a leader finds where a follower's long conflicting log matches its own wit
   const third = others.find((id) => id !== second)!;
   lab.disconnect(third);
   propose(second, 50);
-  // Reconnect only the first two, and one member with the up-to-date log.
+  // Reconnect only the first leader and its follower, and one member with the up-to-date log.
   for (const id of lab.ids) lab.disconnect(id);
   lab.connect(first, mate, third);
   lab.sent();

@@ -1,4 +1,4 @@
-/** MIT 6.824, Raft lab, part A: elections. Seeds take the place of real time. */
+/** MIT 6.824, Raft lab, part A: elections. Randomness comes from seeds instead of real timing. */
 import { expect, test } from 'vitest';
 import { Lab } from './lab.ts';
 

@@ -36,7 +36,7 @@ export class Member {
   raft: Raft | undefined;
   /** The machine's state is synced with each entry, and survives a crash. */
   durableMachine = false;
-  /** Asynchronous mode: the disk, or the applier, does nothing until released. */
+  /** In asynchronous mode, these flags pause the disk tasks and the apply tasks. */
   diskHeld = false;
   applierHeld = false;
   appends: AppendTask[] = [];
@@ -77,7 +77,9 @@ export class Member {
     this.storage.setHardState(this.#synced);
   }
 
-  /** The disk loses the end of the log, and perhaps the vote; the member is down. */
+  /**
+   * Simulates data loss on a stopped member: only the first `keep` entries and `hardState` remain.
+   */
   lose(keep: number, hardState: HardState = this.#synced): void {
     assert(this.raft === undefined, `member ${this.id} is running`);
     const kept = this.storage.entries(1, Math.min(keep, this.storage.lastIndex()) + 1, Infinity);

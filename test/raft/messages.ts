@@ -10,7 +10,7 @@ import type { Message, MessageType, Vote } from '../../src/raft/message.ts';
 const utf8 = new TextEncoder();
 const text = new TextDecoder();
 
-/** The message of a type; votes and pre-votes share one. */
+/** The message type for a `type` tag. Votes and pre-votes share one. */
 export type MessageOf<Type extends MessageType, Any = Message> = Any extends {
   readonly type: infer Types;
 }

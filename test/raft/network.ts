@@ -20,7 +20,7 @@ export const fairWeather: Weather = { lossRatio: 0, duplicationRatio: 0, delayTi
 
 export class Network {
   weather = fairWeather;
-  /** Messages that a hold keeps back, in the order in which they were sent. */
+  /** Messages that `hold()` has intercepted, in the order in which they were sent. */
   held: Message[] = [];
   #sent: Message[] = [];
   #queue: Message[] = [];

@@ -1,4 +1,7 @@
-/** The paper on elections: §5.1 (terms), §5.2 (leader election), §5.4.1 (election restriction), §5.6. */
+/**
+ * Tests of the Raft paper's §5.1 (terms), §5.2 (leader election), §5.4.1 (election restriction),
+ * §5.6.
+ */
 import { describe, expect, test } from 'vitest';
 import { Cluster } from './cluster.ts';
 import { logOf, type MessageOf, message } from './messages.ts';
@@ -7,7 +10,7 @@ import { Lone } from './single-member.ts';
 /** The paper has neither pre-vote nor check-quorum. */
 const plain = { preVote: false, checkQuorum: false };
 
-/** A follower, a candidate and a leader of term 1. */
+/** Creates a member that has this role in term 1. */
 function inRole(role: 'follower' | 'candidate' | 'leader'): Lone {
   const lone = new Lone({ settings: plain });
   if (role === 'follower') lone.tell(message('append', { term: 1 }));
@@ -83,7 +86,7 @@ describe('§5.2 leader election', () => {
     expect(lone.status).toMatchObject({ role: 'candidate', term: 2 });
   });
 
-  // Cluster size, peers that grant and reject the vote, and the resulting role.
+  // Columns: cluster size, peers that grant the vote, peers that reject it, resulting role.
   test.each([
     [1, [], [], 'leader'],
     [3, [2], [], 'leader'],
@@ -129,7 +132,7 @@ describe('§5.2 leader election', () => {
     expect(lone.status.role).toBe('candidate');
   });
 
-  // Vote given already, candidate, whether it is granted.
+  // Columns: the vote already cast, the candidate, whether the vote is granted.
   test.each([
     [0, 2, true],
     [0, 3, true],
@@ -196,7 +199,7 @@ describe('§5.2 leader election', () => {
       const shortest = Math.min(...drawn);
       if (drawn.filter((ticks) => ticks === shortest).length > 1) conflicts++;
     }
-    // The minimum of five draws out of ten is tied with a probability of about 0.39.
+    // Five members each draw one of ten timeouts. The shortest is tied with probability 0.39 or so.
     expect(conflicts).toBeGreaterThan(40);
     expect(conflicts).toBeLessThan(120);
   });
@@ -214,7 +217,7 @@ describe('§5.2 leader election', () => {
 });
 
 describe('§5.4.1 election restriction', () => {
-  // Own log, candidate's last entry (term, index), whether it gets the vote.
+  // Columns: own log, term and index of the candidate's last entry, whether the vote is granted.
   test.each([
     [[1], 1, 1, true],
     [[1], 1, 2, true],

@@ -1,4 +1,7 @@
-/** The paper on logs: §5.3 (replication, log matching), §5.5 (crashes of others), §8 (clients). */
+/**
+ * Tests of the Raft paper's §5.3 (replication, log matching), §5.5 (crashes of others), §8
+ * (clients).
+ */
 import { describe, expect, test } from 'vitest';
 import { Cluster } from './cluster.ts';
 import { logOf, message } from './messages.ts';
@@ -37,7 +40,7 @@ describe('§5.3 log replication', () => {
     ]);
   });
 
-  // Cluster size, how many others acknowledge, whether that commits.
+  // Columns: cluster size, how many followers acknowledge, whether the entry commits.
   test.each([
     [1, 0, true],
     [2, 0, false],
@@ -79,7 +82,7 @@ describe('§5.3 log replication', () => {
     expect(lone.member.machine.commands).toEqual(['1.1', '1.2', '1.3']);
   });
 
-  // Position before the append, whether a follower with the log [1, 2] takes it.
+  // Columns: the position before the append, whether a follower with the log [1, 2] accepts it.
   test.each([
     [0, 0, true],
     [1, 1, true],
@@ -96,7 +99,7 @@ describe('§5.3 log replication', () => {
     },
   );
 
-  // An append of term 3 to a follower with the log [1, 2]; its log afterwards (log matching).
+  // Columns: an append of term 3 (previous position, entries), and what becomes of the log [1, 2].
   test.each([
     [2, 2, [3], [1, 2, 3]],
     [1, 1, [3, 3], [1, 3, 3]],

@@ -1,4 +1,6 @@
-/** The paper on safety: figure 3, §5.4.2 (figure 8), what must be persistent (figure 2), §6, §7. */
+/**
+ * Tests of the Raft paper's figure 3, §5.4.2 (figure 8), persistent state (figure 2), §6 and §7.
+ */
 import { describe, expect, test } from 'vitest';
 import { Cluster } from './cluster.ts';
 import { logOf, message, snapshotAt, votersOf } from './messages.ts';
@@ -7,7 +9,7 @@ import { Lone } from './single-member.ts';
 const plain = { preVote: false, checkQuorum: false };
 
 describe('§5.4.2 entries of earlier terms', () => {
-  // Log of a leader elected in term 3, what a follower acknowledges, the commit index after it.
+  // Columns: log of a leader elected in term 3, index that a follower acknowledges, commit index.
   test.each([
     [[1, 2], 1, 0],
     [[1, 2], 2, 0],

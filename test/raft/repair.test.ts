@@ -3,7 +3,7 @@ import { describe, expect, test } from 'vitest';
 import { AssertionError } from '../../src/base/assert.ts';
 import { Cluster } from './cluster.ts';
 
-/** Three members, led by 1, in which only 1 and 3 have what was committed last. */
+/** Three members, led by 1. Member 2 lacks the latest committed entries. */
 function committedWithout2(): Cluster {
   const cluster = new Cluster({ members: [1, 2, 3] });
   cluster.elect(1);
@@ -29,7 +29,7 @@ describe('a member that lost a part of its log', () => {
     loseLog(cluster);
     cluster.crash(1);
     cluster.heal();
-    // Member 2 wins with the vote of 3: what the cluster had committed is gone.
+    // Member 2 wins with member 3's vote, and overwrites committed entries.
     expect(() => {
       cluster.runUntil('a leader', () => cluster.leader() === 2);
       cluster.propose(2, 'other');
@@ -50,7 +50,7 @@ describe('a member that lost a part of its log', () => {
     cluster.runUntil('a leader', () => cluster.leader() === 1);
     cluster.runUntil('repair', () => !cluster.status(3).suspect);
     expect(cluster.applied(3)).toEqual(['early', 'late']);
-    // Its vote counts again.
+    // The repaired member's vote counts again.
     cluster.crash(1);
     cluster.runUntil('another leader', () => cluster.leader() === 3);
     expect(cluster.applied(3)).toEqual(['early', 'late']);
@@ -59,7 +59,7 @@ describe('a member that lost a part of its log', () => {
   test('does not count toward commits until it is repaired, even once it has received the entries', () => {
     const cluster = committedWithout2();
     loseLog(cluster, { suspect: 'log' });
-    // No quorum confirms 1 as leader, so 3 receives entries but stays suspect.
+    // No quorum confirms 1 as leader, so 3 receives entries but its repair does not complete.
     cluster.settle();
     const { commit } = cluster.status(1);
     cluster.propose(1, 'x');
@@ -100,7 +100,7 @@ describe('a member that lost a part of its log', () => {
     expect(cluster.status(1).progress[2]?.match).toBe(2);
     expect(cluster.status(1).commit).toBe(1);
     loseLog(cluster, { suspect: 'log' });
-    // Its messages reach the leader, but no append reaches it.
+    // Member 3's messages reach the leader, but no append reaches member 3.
     const heal = cluster.drop((sent) => sent.type === 'append' && sent.to === 3);
     cluster.run(1);
     cluster.member(1).diskHeld = false;
@@ -179,7 +179,7 @@ describe('a member that may have lost votes as well', () => {
     cluster.member(3).running.settleVotes(term);
     cluster.run(2);
     expect(cluster.status(3)).toMatchObject({ suspect: false, term, vote: 3, leader: 1 });
-    // A new election uses a term above the settled one.
+    // The next election uses a term above the one passed to `settleVotes`.
     cluster.crash(1);
     cluster.runUntil('a new leader', () => cluster.leader() !== undefined);
     expect(cluster.status(cluster.leader()!).term).toBeGreaterThan(term);

@@ -1,4 +1,7 @@
-/** A change shrinks the quorum (thesis §4.1), which unblocks what waited for the larger one. */
+/**
+ * A membership change that shrinks the quorum (thesis §4.1) unblocks what waited for the larger
+ * one.
+ */
 import { expect, test } from 'vitest';
 import { emptyBytes } from '../../src/raft/entry.ts';
 import { encodeChange } from '../../src/raft/wire/change.ts';

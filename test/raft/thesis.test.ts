@@ -1,4 +1,4 @@
-/** Ongaro's thesis, beyond what the paper has: chapters 3, 4, 6, 9.6 and 10. */
+/** Tests of what Ongaro's thesis adds to the Raft paper: chapters 3, 4, 6, 9.6 and 10. */
 import { describe, expect, test } from 'vitest';
 import type { ChangeStep } from '../../src/raft/configuration.ts';
 import { Cluster } from './cluster.ts';

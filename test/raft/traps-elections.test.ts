@@ -94,7 +94,7 @@ describe('check-quorum and pre-vote must not deadlock', () => {
   test('a member stuck in a later term rejoins by making the leader step down', () => {
     const cluster = new Cluster({ members: [1, 2, 3] });
     cluster.elect(1);
-    // It voted for itself in a later term before it was partitioned.
+    // Member 3 restarts as if it had voted for itself in a later term while partitioned.
     cluster.crash(3);
     cluster.member(3).preload([], { term: 4, vote: 3 });
     cluster.restart(3);
@@ -164,7 +164,7 @@ describe('term and vote are durable before anything depends on them', () => {
     const settings = { preVote: false, checkQuorum: false };
     const cluster = new Cluster({ members: [1, 2, 3, 4, 5], storage: 'async', settings });
     cluster.elect(2);
-    // 1 gets an entry and campaigns with it, but neither reaches its disk.
+    // Member 1 gets an entry and campaigns, but neither the entry nor its vote reaches its disk.
     cluster.member(1).diskHeld = true;
     cluster.propose(2, 'x');
     cluster.settle();

@@ -84,7 +84,8 @@ describe('heartbeat rounds and read ids are never reused', () => {
     cluster.settle();
     cluster.read(1, 1);
     cluster.settle();
-    // During its pause the others elect and commit. The old responses then reach it first.
+    // While the leader is paused, the others elect a new one and commit. The old leader then gets
+    // the stale heartbeat responses before any newer message.
     cluster.partition([1], [2, 3]);
     for (let i = 0; cluster.leader() !== 2 && i < 40; i++) {
       for (const id of [2, 3]) cluster.tick(id);
@@ -212,7 +213,7 @@ describe('a leader’s read lease, which runs from when its heartbeats were sent
     lease: { tickMs, driftRatioMax: 0.1 },
     electionTicks: 10,
   };
-  // Nine ticks, less a tenth for drift.
+  // The lease's duration: nine ticks, minus 10 % for clock drift.
   const lastsMs = 810;
 
   /** A leader whose heartbeats left at 10,000 ms and were answered. */

@@ -55,7 +55,7 @@ export const mayImport: Readonly<Record<string, readonly string[]>> = {
   cli,
   // The program that a store's worker thread runs.
   worker: [...cores, 'console', 'store', 'platform'],
-  // It implements the ports, and does not depend on their users.
+  // `platform` implements the I/O interfaces in `ports`, and does not depend on their users.
   platform: [...cores, 'http2'],
   // Only its own entry point may import `sim`; the `direction` rule enforces that.
   'entry-points': [

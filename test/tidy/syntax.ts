@@ -19,11 +19,11 @@ export interface Use {
 
 /** A name that a module exports, and where it is declared. */
 export interface Export {
-  /** As importers see it; `*` for all of another module. */
+  /** The exported name, or `*` for a re-export of an entire module. */
   readonly name: string;
-  /** In the module that declares it; differs from `name` where it is renamed. */
+  /** The name in the declaring module, which differs from `name` if the export renames it. */
   readonly sourceName: string;
-  /** The module it is taken from, if that is another. */
+  /** For a re-export, the module that it comes from. */
   readonly from?: string;
   readonly line: number;
   /** Whether a docstring stands before the declaration; meaningless if `from` is set. */
@@ -180,7 +180,7 @@ class Walk {
     if (typeof value === 'string') this.imports.push({ specifier: value, line });
   }
 
-  /** `new URL('./worker.ts', import.meta.url)` leads to another file as an import does. */
+  /** Records `new URL('./worker.ts', import.meta.url)` as an import of that file. */
   #noteUrl(node: Node, line: number): void {
     const [first, second] = node.arguments as (Node | undefined)[];
     const value = first?.value;

@@ -13,7 +13,7 @@ import type { AnyRequest } from './requests.ts';
 export interface Known {
   /** The name used in the documentation's table. */
   readonly name: string;
-  /** Whether a difference found among generated requests is this one. */
+  /** Whether this known difference explains a mismatch found for a generated request. */
   readonly covers?: (
     request: AnyRequest,
     answers: { readonly theirs: Answer; readonly ours: Answer },

@@ -168,7 +168,7 @@ export class RequestMaker {
     if (roll < 13) return { request: { case: 'requestRange', value: this.#range() } };
     if (roll < 17) {
       const value = this.#delete();
-      // See `known`: an open-ended range would make the servers' states diverge.
+      // Avoid open-ended deletes, on which the two servers' states would diverge (see `known.ts`).
       const rangeEnd = value.rangeEnd?.[0] === 0 ? bytes('\xff\xff') : value.rangeEnd!;
       return { request: { case: 'requestDeleteRange', value: { ...value, rangeEnd } } };
     }
@@ -189,7 +189,7 @@ export class RequestMaker {
     return { ID: BigInt(1 + this.#random.below(5)), TTL };
   }
 
-  /** Users and roles, while access control is off. */
+  /** A request about users or roles. Authentication stays disabled. */
   #access(): AnyRequest {
     const { method } = pb.Auth;
     const name = this.#pick(names);
@@ -226,7 +226,8 @@ export class RequestMaker {
         return ask(method.roleDelete, pb.AuthRoleDeleteRequestSchema, { role });
       case 11: {
         const permType = this.#pick([0, 1, 2] as const);
-        // See `known`: etcd up to 3.4 accepts ranges that end before they begin.
+        // Only valid ranges: etcd up to 3.4 accepts those that end before they begin (see
+        // `known.ts`).
         const [from, to] = this.#pick([
           ['a', ''],
           ['a', 'b'],

@@ -76,7 +76,8 @@ async function compareWatches(
     method: methodOf(pb.KV.method.deleteRange) as never,
     request: create(pb.DeleteRangeRequestSchema, { key: new Uint8Array([255, 255]) }),
   };
-  // Produce both event types, so that every filter passes one after `until`.
+  // Put and delete the sentinel key, so that each watch gets an event after `until` despite
+  // filters.
   for (const each of [end, deletion]) await Promise.all([theirs.answer(each), ours.answer(each)]);
   maker.revision += 2;
   let events = 0;

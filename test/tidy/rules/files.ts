@@ -95,7 +95,7 @@ export function assertionTexts(project: Project): string[] {
 /** What must not be committed. The patterns are written so that they do not match themselves. */
 const words: readonly (readonly [RegExp, string])[] = [
   [/\b(TO[D]O|FIX[M]E|XX[X])\b/, 'unfinished work'],
-  // Only the two-word form: as one word with `un`, it is the name of a gRPC status.
+  // Match only the two-word form: the single word that starts with `un` names a gRPC status.
   [/\bnot[ -]imple[m]ented\b/i, 'unfinished work'],
   [/(^|["'`(\s=])\/(wor[k]|roo[t]|hom[e]|User[s])\/[\w.-]/, "a path of someone's machine"],
   [/\b[A-Z]:\\User[s]\\/, "a path of someone's machine"],
