@@ -153,6 +153,18 @@ test('a replica paused while restoring joins the one that restored first and del
   expect(await add(cluster, slow)).toBe(2);
 });
 
+test('a standby that restarts in an idle cluster becomes ready', async () => {
+  const cluster = new ClusterWorld();
+  const replicas = await cluster.scaleUp(4);
+  const isIdle = ({ member }: Replica) => member!.engine.replica(SYSTEM_GROUP)!.raft.core.quiet;
+  await cluster.until(() => replicas.every(isIdle));
+  const standby = replicas.find((replica) => !cluster.voters.includes(replica))!;
+  cluster.kill(standby);
+  const again = cluster.start({}, standby);
+  await cluster.run(again.opened, 5_000);
+  expect(await add(cluster, again)).toBe(1);
+});
+
 test('the reported backup age grows on a member that restarted during a bucket outage', async () => {
   const cluster = new ClusterWorld();
   const first = await one(cluster);
