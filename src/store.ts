@@ -5,6 +5,7 @@
 
 import { checkOptions, checkOptionValues, type NamesOf, wrongValue } from './base/known-options.ts';
 import { has } from './base/prototypes.ts';
+import { warnOnce } from './base/warnings.ts';
 import type { Client } from './client/client.ts';
 import { hasCluster } from './cluster/has-cluster.ts';
 import {
@@ -172,16 +173,27 @@ export async function openStore(
   // The cast is safe: if `name` is missing and `share` is off, opening the member rejects that.
   const options = (waits ? { ...given, directoryWaitMs: 60_000 } : given) as OpenStoreOptions;
   const isManaged = hasCluster(options);
-  const { thread = false, share = false } = options;
+  const { thread = false } = options;
   if (typeof thread !== 'boolean') throw wrongValue('thread', thread, 'true or false');
-  if (typeof share !== 'boolean') throw wrongValue('share', share, 'true or false');
-  if (share) return openShared(options, isManaged);
+  if (isShared(options)) return openShared({ ...options, share: true }, isManaged);
   const name = isManaged ? instanceName(options.name) : options.name;
   const store = await storeOn(await openEmbedded(options), { ...options, name });
   // End the session of this directory's previous process. A client has no directory of its own.
   if (!isManaged || options.cluster.role !== 'client')
     await store.replacePredecessor(sessionFile(options.dataDir));
   return store;
+}
+
+/** Release 0.3 ignored `share`, so only `strict` rejects a value of another type. */
+function isShared(options: OpenStoreOptions): boolean {
+  const { share, strict, logger } = options;
+  if (!share || share === true) return share === true;
+  if (strict === true) throw wrongValue('share', share, 'true or false');
+  warnOnce(
+    'the option `share` is ignored, because it is neither true nor false',
+    logger ?? undefined,
+  );
+  return hasCluster(options);
 }
 
 /**
