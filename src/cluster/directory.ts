@@ -22,6 +22,7 @@ import { storeAnchorPath } from '../kv/store/clock-anchor.ts';
 import type { Answer } from '../ports/callbacks.ts';
 import type { DirectoryLock, FileInfo } from '../ports/disk.ts';
 import type { Ports } from '../ports/ports.ts';
+import type { History } from './history.ts';
 
 /** What is known about the member in the directory. Empty for one that has only just adopted `cluster`. */
 export interface Marker {
@@ -34,12 +35,6 @@ export interface Marker {
   readonly lacksBackup?: boolean | undefined;
   /** The files are incomplete, or belong to a member that has left. They are never opened again. */
   readonly isObsolete?: boolean | undefined;
-}
-
-/** Identifies the data that an application has seen. It changes with each restore by an operator. */
-export interface History {
-  readonly storeId: string;
-  readonly restores: number;
 }
 
 export interface LocalState {

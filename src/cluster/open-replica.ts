@@ -12,6 +12,7 @@ import { isAuthenticated } from './addresses.ts';
 import { BucketAccess } from './bucket-access.ts';
 import type { Access } from './cluster-connection.ts';
 import { ReplicaDirectory } from './directory.ts';
+import { type History, isSameHistory, restoredError } from './history.ts';
 import { type ClusterMemberOptions, clusterSettings } from './options.ts';
 import { RecordRepository } from './record.ts';
 import { ClusterReplica, type ReplicaInit } from './replica.ts';
@@ -27,9 +28,11 @@ export interface ClusterPorts extends Ports {
 export async function openReplica(
   ports: ClusterPorts,
   options: ClusterMemberOptions,
-  parts: Pick<ReplicaInit, 'tuning' | 'stop' | 'onConnection' | 'isShared'> & {
+  parts: Pick<ReplicaInit, 'tuning' | 'stop' | 'onConnection' | 'onHistory'> & {
     /** The application has used the store through the directory's previous owner. */
     readonly isTakeover?: boolean | undefined;
+    /** What it was served there, if that owner knew. */
+    readonly history?: History | undefined;
   },
 ): Promise<ClusterReplica> {
   const settings = clusterSettings(options, ports.hostName ?? 'replica');
@@ -46,11 +49,13 @@ export async function openReplica(
   const bucket = opened && new BucketAccess(opened, ports);
   const access = await accessOf(options, bucket, parts.stop);
   const directory = settings.isClient ? undefined : await ReplicaDirectory.open(ports);
-  const reading = parts.isTakeover && bucket ? directory?.readHistory() : undefined;
+  const isTakeover = parts.isTakeover && bucket !== undefined && directory !== undefined;
+  const reading = isTakeover ? servedHistory(directory, parts.history) : undefined;
   const history = await reading?.catch(async (error: unknown) => {
     await directory!.close();
     throw error;
   });
+  if (history !== undefined) parts.onHistory?.(history);
   const records = bucket && new RecordRepository(bucket);
   return new ClusterReplica({
     ...parts,
@@ -63,6 +68,16 @@ export async function openReplica(
     records,
     history,
   });
+}
+
+/** @throws QuorateError `cluster-restored` if another owner has served a restored store since */
+async function servedHistory(
+  directory: ReplicaDirectory,
+  known: History | undefined,
+): Promise<History | undefined> {
+  const latest = await directory.readHistory();
+  if (known && latest && !isSameHistory(known, latest)) throw restoredError();
+  return known ?? latest;
 }
 
 async function accessOf(

@@ -23,8 +23,9 @@ import {
   prepareBootstrap,
   prepareRestore,
 } from './claim.ts';
-import type { History, LocalState, Marker, ReplicaDirectory } from './directory.ts';
+import type { LocalState, Marker, ReplicaDirectory } from './directory.ts';
 import { Finder, type FinderInit } from './finder.ts';
+import { type History, isSameHistory, restoredError } from './history.ts';
 import { Manager, type ManagerInit } from './manager.ts';
 import type { Verdict } from './messages.ts';
 import { messageOf, Notices, notLeftWarning, restoreAdvice, shellWord } from './notices.ts';
@@ -37,10 +38,10 @@ export interface ReplicaInit extends FinderInit {
   readonly tuning: Tuning;
   /** Undefined for a replica that stays a client. */
   readonly directory: ReplicaDirectory | undefined;
-  /** Whether another process may take over the directory, and must learn what was served. */
-  readonly isShared?: boolean | undefined;
   /** What the application was served before this process took over the directory. */
   readonly history: History | undefined;
+  /** Set if other processes share the directory. Called once it is known what they are served. */
+  readonly onHistory?: ((history: History) => void) | undefined;
 }
 
 /** A running member and its manager. */
@@ -239,18 +240,17 @@ export class ClusterReplica {
     const record = inBackground ? records.latest : await read();
     if (!this.#hasServed || record === undefined) return record;
     this.#noteHistory(record);
-    if (record.storeId === this.#history?.storeId && record.restores === this.#history.restores)
-      return record;
-    const text = `the store in ${records.access.opened.location} was restored or replaced, so what this process has read may no longer be true: restart it`;
-    throw new QuorateError('cluster-restored', text);
+    if (this.#history !== undefined && isSameHistory(record, this.#history)) return record;
+    throw restoredError(`the store in ${records.access.opened.location}`);
   }
 
   /** A replica that has started during a bucket outage serves before it has seen a record. */
   #noteHistory(record: ClusterRecord | undefined): void {
     if (!this.#hasServed || this.#history || record?.clusterId !== this.#clusterId) return;
     this.#history = record;
-    const { directory, isShared, logger } = this.#init;
-    if (!isShared) return;
+    const { directory, onHistory, logger } = this.#init;
+    if (onHistory === undefined) return;
+    onHistory({ storeId: record.storeId, restores: record.restores });
     directory
       ?.writeHistory(record)
       .catch((err: unknown) =>

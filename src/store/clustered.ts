@@ -5,6 +5,7 @@
 import { CancelController, whenFired } from '../base/cancel-signal.ts';
 import { QuorateError } from '../base/errors.ts';
 import type { ClusterConnection } from '../cluster/cluster-connection.ts';
+import type { History } from '../cluster/history.ts';
 import { type ClusterPorts, openReplica } from '../cluster/open-replica.ts';
 import type { ClusterMemberOptions } from '../cluster/options.ts';
 import type { ClusterReplica, ManagedMember } from '../cluster/replica.ts';
@@ -14,6 +15,7 @@ import type { Backend, BackendCloseOptions } from './backends/backend.ts';
 import { RemoteBackend } from './backends/remote-backend.ts';
 import { SwitchingBackend } from './backends/switching-backend.ts';
 import { storeClosed } from './runtime/deadline.ts';
+import type { HasHistory } from './thread/protocol.ts';
 
 export interface ClusteredInit {
   readonly ports: ClusterPorts;
@@ -21,6 +23,7 @@ export interface ClusteredInit {
     readonly share?: boolean;
     /** Set by share/shared-backend.ts. */
     readonly isTakeover?: boolean;
+    readonly history?: History | undefined;
   };
   readonly tuning: Tuning;
   /** Opens the store on a member, and serves other replicas from it. */
@@ -28,14 +31,15 @@ export interface ClusteredInit {
 }
 
 /** Resolves when the replica is ready. @throws QuorateError as documented for `openStore` */
-export async function openClusteredBackend(init: ClusteredInit): Promise<Backend> {
+export async function openClusteredBackend(init: ClusteredInit): Promise<Backend & HasHistory> {
   const clustered = new Clustered(init);
   await clustered.open();
-  return clustered.backend;
+  return Object.assign(clustered.backend, { history: clustered.history });
 }
 
 class Clustered {
   readonly backend: SwitchingBackend;
+  readonly history = new CancelController();
   readonly #init: ClusteredInit;
   readonly #stop = new CancelController();
   /** Fires once, when the replica is ready or has failed. */
@@ -71,8 +75,9 @@ class Clustered {
     try {
       const onConnection = (connection: ClusterConnection | undefined, isReady: boolean) =>
         this.#useConnection(connection, isReady);
-      const { share: isShared, isTakeover } = options;
-      const parts = { tuning, stop: this.#stop, onConnection, isShared, isTakeover };
+      const { share, isTakeover, history } = options;
+      const onHistory = share ? (served: History) => this.history.fire(served) : undefined;
+      const parts = { tuning, stop: this.#stop, onConnection, onHistory, isTakeover, history };
       this.#replica = await openReplica(ports, options, parts);
       while (!this.#stop.aborted) await this.#serveOn(await this.#replica.nextMember());
     } catch (error) {

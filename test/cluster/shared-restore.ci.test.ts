@@ -1,13 +1,14 @@
 /** Stores that share a replica's data directory, on real files. */
 import { join } from 'node:path';
-import { expect, onTestFinished, test } from 'vitest';
+import { expect, onTestFinished, test, vi } from 'vitest';
 import { restoreCluster } from '../../src/cluster.ts';
+import { NodeSharedDirectory } from '../../src/platform/files/node-shared-directory.ts';
 import { temporaryDirectory } from '../../src/platform/files/temporary-directory.ts';
 import { type Logger, silentLogger } from '../../src/ports/logger.ts';
 import { openStore } from '../../src/store.ts';
-import { patienceMs } from '../processes/waiting.ts';
+import { patienceMs, until } from '../processes/waiting.ts';
 
-test('stores stop if their owner closes before it has noticed a restore, and a new one starts', async () => {
+async function sharing(thread = false) {
   const folder = await temporaryDirectory();
   onTestFinished(() => folder.remove());
   const bucket = join(folder.path, 'bucket');
@@ -19,10 +20,15 @@ test('stores stop if their owner closes before it has noticed a restore, and a n
   };
   const open = async () => {
     const options = { dataDir: join(folder.path, 'data'), logger, timeoutMs: patienceMs };
-    const store = await openStore({ ...options, thread: false, cluster: { bucket } });
+    const store = await openStore({ ...options, thread, cluster: { bucket } });
     onTestFinished(() => store.close());
     return store;
   };
+  return { bucket, codes, open };
+}
+
+test('stores stop if their owner closes before it has noticed a restore, and a new one starts', async () => {
+  const { bucket, codes, open } = await sharing();
   const [owner, ...others] = [await open(), await open(), await open()];
   await owner.put('key', 'value');
   await restoreCluster({ bucket, force: true });
@@ -33,4 +39,57 @@ test('stores stop if their owner closes before it has noticed a restore, and a n
   }
   expect(codes).toContain('cluster-restored');
   expect(await (await open()).get('key')).toBe('value');
+});
+
+/** Holds up the next store that competes for a directory, as a blocked event loop would. */
+function blockNextStore() {
+  const { tryOwn } = NodeSharedDirectory.prototype;
+  let unblock = (): void => {};
+  const unblocked = new Promise<void>((resolve) => {
+    unblock = resolve;
+  });
+  const spy = vi.spyOn(NodeSharedDirectory.prototype, 'tryOwn');
+  spy.mockImplementationOnce(function (this: NodeSharedDirectory) {
+    return unblocked.then(() => tryOwn.call(this));
+  });
+  onTestFinished(() => {
+    unblock();
+    spy.mockRestore();
+  });
+  return { unblock, blocked: () => until('a blocked store', () => spy.mock.calls.length > 0) };
+}
+
+test.each([
+  ['runs the member', false, false],
+  ['runs the member on a worker thread', true, false],
+  ['has come and gone', false, true],
+])(
+  'a store that was blocked during a restore stops although a newer one %s',
+  async (_, thread, isGone) => {
+    const { bucket, codes, open } = await sharing(thread);
+    const [owner, guest] = [await open(), await open()];
+    const { blocked, unblock } = blockNextStore();
+    await owner.close();
+    await blocked();
+    await restoreCluster({ bucket, force: true });
+    const newer = await open();
+    await newer.put('key', 'restored');
+    if (isGone) await newer.close();
+    unblock();
+    await expect(guest.get('key')).rejects.toThrow(/was restored|is closed/);
+    expect(codes).toContain('cluster-restored');
+    await guest.close();
+    expect(await (isGone ? await open() : newer).get('key')).toBe('restored');
+  },
+);
+
+test('a blocked store continues with a newer owner if nothing was restored', async () => {
+  const { open } = await sharing();
+  const [owner, guest] = [await open(), await open()];
+  const { blocked, unblock } = blockNextStore();
+  await owner.close();
+  await blocked();
+  await (await open()).put('key', 'value');
+  unblock();
+  expect(await guest.get('key')).toBe('value');
 });

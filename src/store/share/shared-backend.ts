@@ -7,6 +7,7 @@
  */
 import { CancelController, type CancelSignal, whenFired } from '../../base/cancel-signal.ts';
 import { QuorateError } from '../../base/errors.ts';
+import { type History, isSameHistory, restoredError } from '../../cluster/history.ts';
 import type { LocalLink, Ownership, SharedDirectory } from '../../ports/shared-directory.ts';
 import type { Backend } from '../backends/backend.ts';
 import { SwitchingBackend, switchingFarewellMs } from '../backends/switching-backend.ts';
@@ -14,7 +15,7 @@ import { aborted, after } from '../runtime/deadline.ts';
 import { hasCode, isQuorateError } from '../runtime/failures.ts';
 import { proxyBackend } from '../thread/backend-calls.ts';
 import { Channel } from '../thread/channel.ts';
-import type { MainChannel } from '../thread/protocol.ts';
+import type { HasHistory, MainChannel } from '../thread/protocol.ts';
 import { disconnect, Owner, type ServeConsoles } from './owner.ts';
 
 export interface SharedBackendInit {
@@ -36,7 +37,9 @@ export interface SharedBackendInit {
     directoryWaitMs: number;
     /** The store is in use already, so the backend must not open a state that has been rewound. */
     isTakeover: boolean;
-  }): Promise<Backend>;
+    /** In a takeover, what the store has been served, if that is known. */
+    history: History | undefined;
+  }): Promise<Backend & HasHistory>;
 }
 
 const pollMs = 25;
@@ -80,6 +83,7 @@ class Participant {
   /** The outcome of closing the real backend, which `close()` reports. */
   #released: Promise<void> | undefined;
   #hasOpened = false;
+  #history: History | undefined;
   #failure: unknown;
   #lastObstacle: unknown;
 
@@ -172,7 +176,9 @@ class Participant {
       unlisten();
       keepsPlace = await owner.dismiss();
     } catch (error) {
-      if (isQuorateError(error) && error.code === 'cluster-restored') owner.announceEnd(error);
+      // Stores that know their history check it themselves: some may have opened after the restore.
+      const isRestored = isQuorateError(error) && error.code === 'cluster-restored';
+      if (isRestored && this.#history === undefined) owner.announceEnd(error);
       throw error;
     } finally {
       this.front.use(undefined);
@@ -189,12 +195,14 @@ class Participant {
     // member.
     const signals = [this.#abandoned, this.#left.aborted ? undefined : this.#init.signal];
     const unlisten = whenFired(signals, () => stop.abort());
+    const isTakeover = this.#hasOpened && !this.#left.aborted;
     try {
       return await open({
         name: ownership.memberName(name),
         signal: stop.signal,
         directoryWaitMs: Math.max(directoryWaitMs, directoryWaitMsMin),
-        isTakeover: this.#hasOpened && !this.#left.aborted,
+        isTakeover,
+        history: isTakeover ? this.#history : undefined,
       });
     } catch (cause) {
       if (stop.signal.aborted) return undefined;
@@ -206,10 +214,22 @@ class Participant {
     }
   }
 
-  #use(backend: Backend): void {
+  #use(backend: Backend & HasHistory): void {
+    whenFired([backend.history], (history) => this.#checkHistory(history as History));
+    if (hasCode(this.#failure, 'cluster-restored')) return;
     this.front.use(backend);
     this.#hasOpened = true;
     this.#settle.resolve();
+  }
+
+  /** An owner that started after a restore serves a rewound state, and cannot know that it does. */
+  #checkHistory(history: History): void {
+    this.#history ??= history;
+    if (isSameHistory(history, this.#history)) return;
+    const err = restoredError();
+    this.front.logger.error({ err }, 'the store has stopped');
+    this.front.use(undefined);
+    this.#fail(err);
   }
 
   #fail(error: unknown): void {

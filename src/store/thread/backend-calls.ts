@@ -1,17 +1,18 @@
 /** Both ends of a backend that is used over a channel, from another thread or process. */
-import { type CancelSignal, whenFired } from '../../base/cancel-signal.ts';
+import { CancelController, type CancelSignal, whenFired } from '../../base/cancel-signal.ts';
+import type { History } from '../../cluster/history.ts';
 import type { Cancel } from '../../ports/callbacks.ts';
 import type { Backend } from '../backends/backend.ts';
 import { describeMetrics, LiveRegistry, snapshotOf } from '../backends/live-registry.ts';
 import { proxyBackup, serveBackups } from './backups.ts';
 import { ConsoleProxy } from './console-proxy.ts';
-import type { MainChannel, WorkerChannel } from './protocol.ts';
+import type { HasHistory, MainChannel, WorkerChannel } from './protocol.ts';
 import { proxyWatches, serveWatches } from './watches.ts';
 
 const obstacleEveryMs = 250;
 
 /** Serves the calls of {@link proxyBackend}, and releases their resources when the channel ends. */
-export function serveBackend(channel: WorkerChannel, backend: Backend): void {
+export function serveBackend(channel: WorkerChannel, backend: Backend & HasHistory): void {
   channel.serve({
     native: (request, limits) => backend.native(request, limits),
     transact: (request, limits) => backend.transact(request, limits),
@@ -28,6 +29,9 @@ export function serveBackend(channel: WorkerChannel, backend: Backend): void {
   const unfollow = LiveRegistry.follow(backend.metricsRegistry, (metrics) =>
     channel.notify('metricsAdded', describeMetrics(metrics)),
   );
+  const unlisten = whenFired([backend.history], (history) =>
+    channel.notify('history', history as History),
+  );
   let cancel: Cancel;
   const reportObstacle = (reported: string): void => {
     const { obstacle = '', clock } = backend;
@@ -37,6 +41,7 @@ export function serveBackend(channel: WorkerChannel, backend: Backend): void {
   reportObstacle('');
   whenFired([channel.ended], () => {
     unfollow();
+    unlisten();
     cancel();
   });
 }
@@ -46,8 +51,9 @@ export function proxyBackend(
   channel: MainChannel,
   { clock, random, logger }: Pick<Backend, 'clock' | 'random' | 'logger'>,
   ended: CancelSignal,
-): Omit<Backend, 'onEnd' | 'close'> {
+): Omit<Backend, 'onEnd' | 'close'> & HasHistory {
   let obstacle = '';
+  const history = new CancelController();
   const metricsRegistry = new LiveRegistry(() =>
     channel.call('metrics', undefined).catch((err: unknown) => {
       // The registry may be merged into the application's, whose scrape must not fail.
@@ -56,6 +62,7 @@ export function proxyBackend(
     }),
   );
   channel.serve({
+    history: (served) => history.fire(served),
     metricsAdded: (metrics) => metricsRegistry.include(metrics),
     obstacle: (text) => {
       obstacle = text;
@@ -66,6 +73,7 @@ export function proxyBackend(
     random,
     logger,
     metricsRegistry,
+    history,
     consoleHost: new ConsoleProxy(channel, ended, logger),
     get obstacle() {
       return obstacle;

@@ -2,7 +2,9 @@
  * The calls between the main thread and the member's worker thread. Stores with `share` use them
  * too.
  */
+import type { CancelSignal } from '../../base/cancel-signal.ts';
 import type { QuorateError } from '../../base/errors.ts';
+import type { History } from '../../cluster/history.ts';
 import type {
   KeyEvent,
   RangeRequest,
@@ -26,6 +28,12 @@ import type { OpenStoreOptions } from '../open.ts';
 import type { Channel } from './channel.ts';
 
 export type LogLevel = 'debug' | 'info' | 'warn' | 'error';
+
+/** A backend whose store an operator may restore while processes share its directory. */
+export interface HasHistory {
+  /** Fires with the {@link History} that the backend serves, once that is known. */
+  readonly history?: CancelSignal | undefined;
+}
 
 /** The parts of `cluster.bucket` that stay on the main thread. */
 export interface HostedBucket {
@@ -96,6 +104,8 @@ interface WorkerApi {
 interface MainApi {
   log(line: { level: LogLevel; facts: LogFacts; message: string }): void;
   obstacle(text: string): void;
+  /** If it is known by then, it arrives before the response to `open` or `attach`. */
+  history(history: History): void;
   metricsAdded(metrics: readonly MetricSnapshot[]): void;
   ended(error: QuorateError): void;
   watchEvents(batch: { id: number; events: readonly KeyEvent[]; revision: number }): void;
