@@ -2,7 +2,6 @@
 import { CancelController } from '../../base/cancel-signal.ts';
 import { QuorateError } from '../../base/errors.ts';
 import { warnOnce } from '../../base/warnings.ts';
-import type { Cancel } from '../../ports/callbacks.ts';
 import { toText } from '../../primitives/byte-string.ts';
 import { tooLarge } from '../../primitives/native/protocol.ts';
 import { progressLengthMax } from '../../primitives/queue/item-texts.ts';
@@ -25,7 +24,6 @@ import { checkNumber, durationMsMax, wireDuration } from '../check-number.ts';
 import { nameOfWire } from '../key-layout.ts';
 import { decoded, jsonText } from '../keys/formats.ts';
 import { type EncodedWrites, WriteBuffer } from '../keys/write-buffer.ts';
-import { after } from '../runtime/deadline.ts';
 import { hasCode, isRejection } from '../runtime/failures.ts';
 import { LazySignal, withSignal } from '../runtime/lazy-signal.ts';
 import { lockScopes } from '../runtime/lock-scopes.ts';
@@ -33,6 +31,7 @@ import type { Session } from '../runtime/session.ts';
 import { type OpenSpan, startItemSpan } from '../tracing.ts';
 import { recordFailure } from '../workflows/recorded-failure.ts';
 import type { StepOptions } from '../workflows/step-policy.ts';
+import { ClaimTimer } from './claim-timer.ts';
 import { encodeDetails } from './error-details.ts';
 import { describeFailure } from './failure-text.ts';
 import { type ItemRun, isPermanent } from './item-run.ts';
@@ -80,9 +79,7 @@ export class ItemAttempt implements StepHost {
   readonly #span: OpenSpan | undefined;
   #steps: StepRunner | undefined;
   #postponeMs: number | undefined;
-  #cancelTimeout: Cancel | undefined;
-  /** In a workflow: half of the visibility timeout has passed, and no renewal has been sent. */
-  #isHalfway = false;
+  #timer: ClaimTimer | undefined;
   #handlerEnded = false;
   /** Created when the handler's signal aborts, and fired when the handler ends. */
   #stopped: CancelController | undefined;
@@ -149,7 +146,7 @@ export class ItemAttempt implements StepHost {
 
   /** Starts the timer of the visibility timeout, unless the handler was quick enough to need none. */
   watchTimeout(elapsedMs: number): void {
-    if (this.undecided && this.#cancelTimeout === undefined)
+    if (this.undecided && this.#timer === undefined)
       this.#armTimeout(this.#details.leftMs - elapsedMs);
   }
 
@@ -188,8 +185,8 @@ export class ItemAttempt implements StepHost {
   }
 
   keepClaim(): void {
-    if (!this.#isHalfway || !this.undecided || !this.#steps?.calls.isBusy) return;
-    this.#isHalfway = false;
+    if (!this.#timer?.needsRenewal || !this.undecided || !this.#steps?.calls.isBusy) return;
+    this.#timer.needsRenewal = false;
     const { core, queue } = this.context;
     const renew = () => core.executor.run(reportProgress, { queue, claim: this.claim });
     this.#steps.calls.request('renew the claim of a running step', renew).then(
@@ -274,21 +271,15 @@ export class ItemAttempt implements StepHost {
 
   #armTimeout(delayMs: number): void {
     const { core, policy, isWorkflow } = this.context;
-    const timeOut = (): void => {
-      const error = new QuorateError('timeout', timeoutMessage(policy));
-      void this.#decide(() => this.#fail(error));
-      this.abort(error);
-    };
-    const halfway = (): void => {
-      this.#cancelTimeout = after(core.clock, delayMs / 2, timeOut);
-      this.#isHalfway = true;
-      this.keepClaim();
-    };
-    this.#cancelTimeout?.();
-    this.#isHalfway = false;
-    this.#cancelTimeout = isWorkflow
-      ? after(core.clock, delayMs / 2, halfway)
-      : after(core.clock, delayMs, timeOut);
+    this.#timer ??= new ClaimTimer(core.clock, {
+      onHalfway: isWorkflow ? () => this.keepClaim() : undefined,
+      onTimeout: () => {
+        const error = new QuorateError('timeout', timeoutMessage(policy));
+        void this.#decide(() => this.#fail(error));
+        this.abort(error);
+      },
+    });
+    this.#timer.restart(delayMs);
   }
 
   /**
@@ -333,7 +324,7 @@ export class ItemAttempt implements StepHost {
 
   /** Only the first outcome counts. */
   #decide(report: () => Promise<unknown>): Promise<void> {
-    this.#cancelTimeout?.();
+    this.#timer?.cancel();
     this.#report ??= report().then(() => {
       this.#span?.end();
       this.#owner.reported(this);
