@@ -52,14 +52,38 @@ export interface Contender {
   isHandled?: boolean;
 }
 
-const contenders = new WeakMap<object, Contender>();
+/** Returns its argument, so that a subclass adds its private fields to that object. */
+class Existing {
+  constructor(target: object) {
+    // biome-ignore lint/correctness/noConstructorReturn: that is the purpose of this class
+    return target;
+  }
+}
+
+/**
+ * Links a promise to its call with a private field. A WeakMap would keep each run's calls alive
+ * through young-generation collections, and so double their cost.
+ */
+class CallOfPromise extends Existing {
+  readonly #call: Contender;
+
+  constructor(promise: object, call: Contender) {
+    super(promise);
+    this.#call = call;
+  }
+
+  static get(promise: object): Contender | undefined {
+    return #call in promise ? promise.#call : undefined;
+  }
+}
+
 const races = new WeakMap<object, Race>();
 let isDeriving = false;
 
 const tracked: object = Object.create(Promise.prototype, {
   constructor: {
     get(this: object) {
-      const call = contenders.get(this);
+      const call = CallOfPromise.get(this);
       if (call !== undefined && !isDeriving) {
         call.awaitedAt = call.tracker.returned;
         call.race = undefined;
@@ -77,7 +101,7 @@ function trackedThen(
   onValue?: (value: unknown) => unknown,
   onError?: (error: unknown) => unknown,
 ): Promise<unknown> {
-  const call = contenders.get(this)!;
+  const call = CallOfPromise.get(this)!;
   let observe = onValue;
   let observeError = onError;
   if (typeof onError === 'function') call.isHandled = true;
@@ -129,8 +153,7 @@ export function track<Value>(promise: Promise<Value>, call: Contender): Promise<
     call.isHandled = true;
     return promise;
   }
-  contenders.set(promise, call);
-  return Object.setPrototypeOf(promise, tracked);
+  return Object.setPrototypeOf(new CallOfPromise(promise, call), tracked);
 }
 
 export class RaceTracker {

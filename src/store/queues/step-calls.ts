@@ -13,7 +13,7 @@ import { type PreparedPush, WriteBuffer } from '../keys/write-buffer.ts';
 import type { Reply } from '../runtime/calls.ts';
 import { after } from '../runtime/deadline.ts';
 import { hasCode, isRejection } from '../runtime/failures.ts';
-import { LazySignal } from '../runtime/lazy-signal.ts';
+import { LazySignal, withSignal } from '../runtime/lazy-signal.ts';
 import type { LockScope } from '../runtime/lock-scopes.ts';
 import { traceStep } from '../tracing.ts';
 import { recordFailure } from '../workflows/recorded-failure.ts';
@@ -104,6 +104,7 @@ export class StepCalls {
   readonly #signals: LazySignal[] = [];
   /** Cluster time minus this process's monotonic time, as of the latest response. */
   #offsetMs = 0;
+  #idPrefix: string | undefined;
   #isOver = false;
   readonly #dismissed = new Set<StepRef>();
 
@@ -372,13 +373,9 @@ export class StepCalls {
       }
       this.#onCallback();
       try {
-        const outcome = work({
-          id: `${escaped(context.name)}/${escaped(id)}/${escaped(ref.name)}/${ref.occurrence}`,
-          get signal() {
-            return signal.signal;
-          },
-          writes: buffer.root(),
-        });
+        this.#idPrefix ??= `${escaped(context.name)}/${escaped(id)}`;
+        const stepId = `${this.#idPrefix}/${escaped(ref.name)}/${ref.occurrence}`;
+        const outcome = work(withSignal({ id: stepId, writes: buffer.root() }, signal));
         Promise.resolve(outcome).then(
           (value) => settle(resolve, value),
           (error: unknown) => settle(reject, error),
