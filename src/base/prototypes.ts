@@ -17,7 +17,8 @@ for (const name of standardNames) {
     Object.defineProperty(standardPrototype, name, Object.setPrototypeOf(descriptor, null));
 }
 
-let isExtended = false;
+/** The result of the latest {@link checkPrototypes}. */
+export let isExtended = false;
 /** Set while only our code has run since a check that found no additions. */
 let isKnownClean = false;
 
@@ -32,9 +33,6 @@ export function checkPrototypes(): boolean {
   isExtended = names.length > standardNames.size || !standardNames.has(names[names.length - 1]!);
   return isExtended;
 }
-
-/** The result of the latest {@link checkPrototypes}. */
-export const arePrototypesExtended = (): boolean => isExtended;
 
 /** Makes the plain objects in `value` inherit no additions. It changes them, so they must be ours. */
 export function isolate<Value>(value: Value): Value {

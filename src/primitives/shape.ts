@@ -28,14 +28,15 @@ export const finite = (value: unknown): value is number => Number.isFinite(value
 export const integer = (value: unknown): value is number => Number.isSafeInteger(value);
 
 export function between(min: number, max: number): Shape<number> {
-  return (value): value is number => integer(value) && value >= min && value <= max;
+  return (value): value is number =>
+    Number.isSafeInteger(value) && (value as number) >= min && (value as number) <= max;
 }
 
 export const count: Shape<number> = between(0, Number.MAX_SAFE_INTEGER);
 export const duration: Shape<number> = between(0, durationMsMax);
 
 function matching(pattern: RegExp): Shape<string> {
-  return (value): value is string => text(value) && pattern.test(value);
+  return (value): value is string => typeof value === 'string' && pattern.test(value);
 }
 
 export const byteString: Shape<string> = matching(/^[^\u0100-\uffff]*$/);

@@ -151,7 +151,7 @@ export class BatchRunner {
       // full size.
       repeatedSize = call === previous ? (repeatedSize ?? sizeOf(call)) : undefined;
       previous = call;
-      view.charge(repeatedSize ?? 0);
+      if (repeatedSize !== undefined) view.charge(repeatedSize);
       if (view.isOverBudget) break;
       const own = call[2] === 0 ? noBlobs : blobs.slice(blob, blob + call[2]);
       blob += call[2];

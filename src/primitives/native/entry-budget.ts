@@ -45,7 +45,9 @@ export function sizeOf(value: unknown): number {
   // Objects still to visit. Allocated lazily, because most results are flat.
   let open: object[] | undefined;
   for (let next: object | undefined = value; next !== undefined; next = open?.pop()) {
-    for (const inner of Array.isArray(next) ? next : Object.values(next)) {
+    const values: readonly unknown[] = Array.isArray(next) ? next : Object.values(next);
+    for (let at = 0; at < values.length; at++) {
+      const inner = values[at];
       size += sizeOfScalar(inner);
       if (typeof inner !== 'object' || inner === null) continue;
       open ??= [];

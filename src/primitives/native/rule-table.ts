@@ -3,7 +3,7 @@
  * cluster feature.
  */
 import { QuorateError } from '../../base/errors.ts';
-import { allFeatures, type Feature, type Features } from '../../base/features.ts';
+import { allFeatures, type Features } from '../../base/features.ts';
 import { sortableLength } from '../byte-string.ts';
 import { addToCounter, getCounter, setCounter } from '../counter.ts';
 import { countHits } from '../hit-count.ts';
@@ -96,12 +96,15 @@ export function ruleFor(
   features: Features = allFeatures,
 ): AnyRule {
   const rule = rulesByName.get(name);
-  const isActive = (feature?: Feature): boolean => feature === undefined || features.has(feature);
-  if (rule === undefined || (rule.query === true) !== query || !isActive(rule.since)) {
+  const isActive = rule !== undefined && (rule.since === undefined || features.has(rule.since));
+  if (!isActive || (rule.query === true) !== query) {
     const text = `this member has no store operation "${name.slice(0, 64)}": upgrade the members`;
     throw new QuorateError('unknown-command', text);
   }
-  if (rule.args(args) && isActive(rule.needs?.(args))) return rule;
+  if (rule.args(args)) {
+    const needed = rule.needs?.(args);
+    if (needed === undefined || features.has(needed)) return rule;
+  }
   throw new QuorateError(
     'malformed-message',
     `the store operation "${name}" has invalid arguments`,

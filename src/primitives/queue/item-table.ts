@@ -7,9 +7,11 @@
  */
 import { ByteSlab } from '../../base/byte-slab.ts';
 import type { ByteString } from '../byte-string.ts';
+import { queuePrefix } from '../record-keys.ts';
 import { decodeRecord, encodeRecord } from '../records/record-codec.ts';
 import type { Records } from '../records/records.ts';
 import { isItem, Pack, type Slot, type StoredPack } from './item-pack.ts';
+import type { ItemState } from './lifecycle.ts';
 import type { RecordItem } from './queue-state.ts';
 
 /** A pack's key is this mark, followed by its items' key without the final digit. */
@@ -34,6 +36,8 @@ export class ItemTable {
    * The id used last within that pack, cached because one command looks the same id up many times.
    */
   #packedId: ByteString | undefined;
+  /** The position of that id in its pack. */
+  #digit = 0;
   /** The id used last among those that are not packed, and its key, cached for the same reason. */
   #ownId: ByteString | undefined;
   #ownKey = '';
@@ -51,7 +55,7 @@ export class ItemTable {
   /** The item must exist. */
   body(id: ByteString): Uint8Array | undefined {
     if (this.#slot(id) === 'apart') return this.#records.body(this.#keyOf(id));
-    return this.#pack()!.parts[digitOf(id)];
+    return this.#pack()!.parts[this.#digit];
   }
 
   /** Marks an existing item as modified. */
@@ -71,8 +75,8 @@ export class ItemTable {
     if (!isPacked) return;
     const pack = this.#pack() ?? this.#records.set(this.#packKey, new Pack(this.#stem!));
     this.#records.edit(this.#packKey, isApart ? 0 : itemBytes + bytes);
-    pack.slots[digitOf(id)] = isApart ? 'apart' : item;
-    if (!isApart) pack.parts[digitOf(id)] = isBorrowed && body ? slab.copy(body) : body;
+    pack.slots[this.#digit] = isApart ? 'apart' : item;
+    if (!isApart) pack.parts[this.#digit] = isBorrowed && body ? slab.copy(body) : body;
   }
 
   /** The item must exist. */
@@ -80,8 +84,8 @@ export class ItemTable {
     if (this.#slot(id) === 'apart') this.#records.delete(this.#keyOf(id));
     if (!this.#select(id)) return;
     const pack = this.#records.edit<Pack>(this.#packKey);
-    pack.slots[digitOf(id)] = null;
-    pack.parts[digitOf(id)] = undefined;
+    pack.slots[this.#digit] = null;
+    pack.parts[this.#digit] = undefined;
     if (pack.isEmpty) this.#records.delete(this.#packKey);
   }
 
@@ -90,16 +94,19 @@ export class ItemTable {
   }
 
   #slot(id: ByteString): Slot {
-    return this.#select(id) ? (this.#pack()?.slots[digitOf(id)] ?? null) : 'apart';
+    if (id !== this.#packedId && !this.#select(id)) return 'apart';
+    return this.#pack()?.slots[this.#digit] ?? null;
   }
 
-  /** Returns whether the id is packed, and then points `#packKey` at its pack. */
+  /** Returns whether the id is packed, and then points `#packKey` and `#digit` at it. */
   #select(id: ByteString): boolean {
     if (id === this.#packedId) return true;
     const stem = this.#stem;
     if (stem?.length === id.length - 1 && id.startsWith(stem)) {
-      if (digitOf(id) < 0) return false;
+      const digit = digitOf(id);
+      if (digit < 0) return false;
       this.#packedId = id;
+      this.#digit = digit;
       return true;
     }
     if (id === this.#ownId) return false;
@@ -109,6 +116,7 @@ export class ItemTable {
       return false;
     }
     this.#packedId = id;
+    this.#digit = digitOf(id);
     this.#stem = id.slice(0, -1);
     this.#packKey = packMark + this.#prefix + this.#stem;
     return true;
@@ -120,6 +128,14 @@ export class ItemTable {
     const pack = new Pack(this.#stem!, stored, this.#records.body(this.#packKey));
     return this.#records.revive(this.#packKey, pack);
   }
+}
+
+/** A queue's table for each state. All unfinished states share one. */
+export function itemTables(records: Records, queue: ByteString): Record<ItemState, ItemTable> {
+  const table = (folder: string) => new ItemTable(records, `${queuePrefix}${queue}/${folder}/`);
+  const [waiting, done] = [table('waiting'), table('done')];
+  const unfinished = { waiting, delayed: waiting, running: waiting, sleeping: waiting };
+  return { ...unfinished, completed: done, cancelled: done, failed: table('failed') };
 }
 
 /** The keys of the packs that can hold items of a range, which may start inside a pack. */

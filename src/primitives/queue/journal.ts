@@ -193,12 +193,20 @@ export function editJournal(items: Items, item: RecordItem, addedSize = 0): Jour
   // Charge for the scan: pending steps never move to pages, and a wide `Promise.all` makes many.
   if (journal.steps.length > pageSteps && items.view.has('workflows'))
     items.view.charge(journal.steps.length * scannedStepBytes);
-  const due = journal.steps.filter(
-    ({ endedMs, wakeMs }) => endedMs === undefined && wakeMs !== undefined && wakeMs <= nowMs,
-  );
+  endDueSteps(journal, nowMs);
+  return journal;
+}
+
+function endDueSteps(journal: Journal, nowMs: number): void {
+  const { steps } = journal;
+  const due: Step[] = [];
+  for (let at = 0; at < steps.length; at++) {
+    const { endedMs, wakeMs } = steps[at]!;
+    if (endedMs === undefined && wakeMs !== undefined && wakeMs <= nowMs) due.push(steps[at]!);
+  }
+  if (due.length === 0) return;
   for (const step of due.sort((a, b) => a.wakeMs! - b.wakeMs!))
     endStep(journal, step, step.wakeMs!, undefined);
-  return journal;
 }
 
 export function endStep(
@@ -227,7 +235,8 @@ export function wakeHandler(items: Items, item: RecordItem, { backoffMs }: Journ
 export function pageOut(items: Items, item: RecordItem, journal: Journal): void {
   const { view } = items;
   const { steps } = journal;
-  const isSmall = steps.length < pageSteps && steps.reduce(addSize, 0) < pageSize;
+  const isSmall =
+    steps.length < pageSteps && (journal.size < pageSize || steps.reduce(addSize, 0) < pageSize);
   if (isSmall || !view.has('workflows')) return;
   let page: Step[] = [];
   let size = 0;

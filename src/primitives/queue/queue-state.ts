@@ -168,6 +168,7 @@ export function newItem(
 
 /** The approximate size of an item's payload and steps, and of the texts that a claim returns. */
 export function weightOf({ bytes, trace, error }: RecordItem): number {
+  if (trace === undefined && error === undefined) return bytes;
   // Count the clipped lengths: a replica that ran release 0.3 may hold longer texts than the
   // others.
   return bytes + (storedTrace(trace)?.length ?? 0) + (storedError(error)?.length ?? 0);

@@ -3,14 +3,13 @@
  * `move`, which keeps counts, indexes, timers and claims consistent.
  */
 import { type ByteString, leadingNumber, sortable } from '../byte-string.ts';
-import { queuePrefix } from '../record-keys.ts';
 import { SortedSet } from '../records/sorted-set.ts';
 import { timerKinds } from '../records/timers.ts';
 import { durationMsMax } from '../shape.ts';
 import type { NativeView } from '../view.ts';
 import { onItemFinished, onItemRemoved } from './child-links.ts';
 import { addClaim, removeClaim, takeUntimed } from './claims.ts';
-import { ItemTable } from './item-table.ts';
+import { type ItemTable, itemTables } from './item-table.ts';
 import { storedInstance } from './item-texts.ts';
 import { deleteJournal } from './journal.ts';
 import {
@@ -62,7 +61,7 @@ export class RecordLayout implements QueueLayout<RecordItem> {
   readonly view: NativeView;
   readonly name: ByteString;
   readonly #stateKey: ByteString;
-  readonly #tables: Readonly<Record<'waiting' | 'done' | 'failed', ItemTable>>;
+  readonly #tables: Readonly<Record<ItemState, ItemTable>>;
   readonly #channels: { readonly ready: string; readonly finished: string };
   readonly #order: StartOrder;
   readonly #indexes = new Map<ItemState, SortedSet>();
@@ -71,9 +70,7 @@ export class RecordLayout implements QueueLayout<RecordItem> {
     this.view = view;
     this.name = name;
     this.#stateKey = `#queue/${name}`;
-    const table = (folder: string) =>
-      new ItemTable(view.records, `${queuePrefix}${name}/${folder}/`);
-    this.#tables = { waiting: table('waiting'), done: table('done'), failed: table('failed') };
+    this.#tables = itemTables(view.records, name);
     this.#channels = { ready: `ready/${name}`, finished: `finished/${name}` };
     this.#order = new StartOrder(view, name);
   }
@@ -128,7 +125,7 @@ export class RecordLayout implements QueueLayout<RecordItem> {
 
   /** Finds an item in the table for `state`. All unfinished states share one table. */
   get(state: ItemState, id: ByteString): RecordItem | undefined {
-    const item = this.#table(state).get(id);
+    const item = this.#tables[state].get(id);
     if (item !== undefined)
       this.view.charge(id.length + Math.max(0, weightOf(item) - (item.pagedBytes ?? 0)));
     return item;
@@ -136,12 +133,12 @@ export class RecordLayout implements QueueLayout<RecordItem> {
 
   /** The item's payload. Absent if the item finished while the store was full. */
   bodyOf({ state, id }: RecordItem): Uint8Array | undefined {
-    return this.#table(state).body(id);
+    return this.#tables[state].body(id);
   }
 
   /** Marks an item as modified without changing its state. */
   touch({ state, id }: RecordItem, addedBytes = 0): void {
-    this.#table(state).touch(id, addedBytes);
+    this.#tables[state].touch(id, addedBytes);
   }
 
   /** The running items, from an entry of their index on. */
@@ -333,7 +330,7 @@ export class RecordLayout implements QueueLayout<RecordItem> {
       this.#order.refresh(queue, item.group);
     } else if (item.tickets !== undefined) saveOutcome(this.view, this.name, item);
     onItemRemoved(this, item);
-    this.#table(item.state).delete(item.id);
+    this.#tables[item.state].delete(item.id);
     deleteJournal(this, item);
   }
 
@@ -341,7 +338,7 @@ export class RecordLayout implements QueueLayout<RecordItem> {
   move(item: RecordItem, state: ItemState, timeoutMs?: number, takesNewTurn = false): void {
     const { nowMs, isFull } = this.view;
     const queue = this.#edit();
-    const from = this.#table(item.state);
+    const from = this.#tables[item.state];
     if (state === 'cancelled' && item.claim !== undefined && this.view.has('queue-controls')) {
       const tokens = [...(queue.cancelledTokens ?? []), item.claim.token];
       queue.cancelledTokens = tokens.slice(-cancelledTokensMax);
@@ -354,7 +351,7 @@ export class RecordLayout implements QueueLayout<RecordItem> {
     if (isFinished(item.state) || isFinished(state)) {
       // Draining a queue must free space in a full store. Failed items still need their payload.
       const dropsBody = isFull && (state === 'completed' || state === 'cancelled');
-      this.#table(state).add(item, dropsBody ? undefined : body);
+      this.#tables[state].add(item, dropsBody ? undefined : body);
       from.delete(item.id);
     } else from.touch(item.id);
     item.state = state;
@@ -491,10 +488,5 @@ export class RecordLayout implements QueueLayout<RecordItem> {
     if (known !== undefined) return known;
     queueNames(this.view).add(this.name);
     return this.view.records.set(this.#stateKey, emptyQueue());
-  }
-
-  #table(state: ItemState): ItemTable {
-    const tables = this.#tables;
-    return state === 'failed' ? tables.failed : isFinished(state) ? tables.done : tables.waiting;
   }
 }

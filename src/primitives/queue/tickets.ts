@@ -49,10 +49,14 @@ const unclaimedKey = (queue: ByteString, id: ByteString): ByteString => `#outcom
  */
 export function issueTicket({ records }: NativeView, queue: ByteString, holder: Holder): number {
   const open = holder.tickets?.filter((each) => records.get(keyOf(queue, each)) !== undefined);
-  holder.tickets = open?.length ? open : [records.increment('#tokens')];
-  const ticket = holder.tickets.at(-1)!;
-  const key = keyOf(queue, ticket);
-  (records.edit<Ticket | undefined>(key) ?? records.set<Ticket>(key, { waiters: 0 })).waiters++;
+  if (open?.length) {
+    holder.tickets = open;
+    records.edit<Ticket>(keyOf(queue, open.at(-1)!)).waiters++;
+    return open.at(-1)!;
+  }
+  const ticket = records.increment('#tokens');
+  holder.tickets = [ticket];
+  records.create<Ticket>(keyOf(queue, ticket), { waiters: 1 });
   return ticket;
 }
 

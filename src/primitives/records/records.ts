@@ -8,7 +8,7 @@
  * Write-back runs in slices, oldest change first. The store may hold any mix of old and new records
  * in between, so it may be flushed or snapshotted only right after `save`.
  */
-import { arePrototypesExtended, isolate } from '../../base/prototypes.ts';
+import { isExtended, isolate } from '../../base/prototypes.ts';
 import type { LayeredStore } from '../../storage/layered-store.ts';
 import type { ByteString } from '../byte-string.ts';
 import { decodeRecord, encodeRecord } from './record-codec.ts';
@@ -60,7 +60,7 @@ export abstract class Composite {
  * may have come after the record was cached.
  */
 function isolated<Value>(value: Value): Value {
-  if (!arePrototypesExtended()) return value;
+  if (!isExtended) return value;
   if (value instanceof Composite) value.isolate();
   return isolate(value);
 }
@@ -90,7 +90,10 @@ export class Records {
 
   /** Do not modify the result without calling {@link Records.edit}. */
   get<Value>(key: ByteString): Value | undefined {
-    return isolated(this.#load(key).value) as Value | undefined;
+    // A command reads dozens of records, so a cache hit makes no further calls. In a process that
+    // V8 has not optimized yet, those calls would be a fifth of all that a workflow makes.
+    const { value } = this.#young.get(key) ?? this.#load(key);
+    return (isExtended ? isolated(value) : value) as Value | undefined;
   }
 
   body(key: ByteString): Uint8Array | undefined {
@@ -99,9 +102,10 @@ export class Records {
 
   /** Returns an existing record for modification in place. */
   edit<Value>(key: ByteString, addedBytes = 0): Value {
-    const cached = this.#load(key);
-    this.#changed(cached, addedBytes);
-    return isolated(cached.value) as Value;
+    const cached = this.#young.get(key) ?? this.#load(key);
+    if (cached.dirty && addedBytes === 0) this.changes++;
+    else this.#changed(cached, addedBytes);
+    return (isExtended ? isolated(cached.value) : cached.value) as Value;
   }
 
   /** Takes ownership of `value` and `body`. */
