@@ -44,7 +44,7 @@ export async function withProcesses<WorkerCommand, Result>(
 ): Promise<Result> {
   const directory = mkdtempSync(join(tmpdir(), 'quorate-bench-'));
   const setup = { contender, build, directory, libraries, ports: await freePorts(3) };
-  const isOurs = contender === 'quorate' || (contender === 'etcd' && build === undefined);
+  const isOurs = (contender === 'quorate' || contender === 'etcd') && build === undefined;
   const servers = startServers(setup);
   const exits = servers.map((server) => once(server, 'exit'));
   const apps: ChildProcess[] = [];

@@ -125,7 +125,8 @@ const actions = {
 };
 
 function quorateSteps(): () => Promise<unknown> {
-  const workflow = store!.workflow('w');
+  // Release 0.3 has steps only on queues.
+  const workflow = (store!.workflow ?? store!.queue).call(store, 'w');
   void workflow.work(
     async (_, run) => {
       for (const name of stepNames) await run.step(name, async () => name);

@@ -11,6 +11,7 @@ import { type Run, rateOf, type Subject, total, withProcesses } from './processe
 import type { WorkerCommand } from './scenario-worker.ts';
 
 const quorate: Subject = { contender: 'quorate' };
+const rounds = 5;
 const backlogTargets: Record<string, string> = {
   'CPU µs per item': '≤ 1.5',
   'heap MiB per member': '< 256 MiB',
@@ -26,6 +27,22 @@ function on<Result>(
   use: (run: Run<WorkerCommand>) => Promise<Result>,
 ): Promise<Result> {
   return withProcesses(new URL('./scenario-worker.js', import.meta.url), subject, use);
+}
+
+/** The median result of each subject. They take turns, so that a slow minute affects them alike. */
+async function inTurns(
+  subjects: readonly Subject[],
+  use: (run: Run<WorkerCommand>) => Promise<number>,
+): Promise<number[]> {
+  const results = subjects.map((): number[] => []);
+  for (let round = 0; round < rounds; round++)
+    for (const [at, subject] of subjects.entries()) results[at]!.push(await on(subject, use));
+  return results.map((each) => each.sort((a, b) => a - b)[rounds >> 1]!);
+}
+
+async function releasedBuild(commit: '350120c' | 'e5ad7aa'): Promise<string> {
+  const context = { skip: (missing: boolean, reason?: string) => assert(!missing, reason) };
+  return pathToFileURL(join(await releasedCheckout(context, commit), 'dist/src/store.js')).href;
 }
 
 /** Warms up, then measures. */
@@ -78,13 +95,11 @@ async function steps(): Promise<void> {
     for (const instance of [0, 1, 2]) await run(() => ['startSteps', instance]);
     return rateOf(await measure(run, 'steps', (ms) => ['steps', ms]));
   };
-  print(
-    'three-step runs/s, from start to result',
-    await on(quorate, rate),
-    'DBOS on one Postgres',
-    await on({ contender: 'dbos' }, rate),
-    '≥ 2',
-  );
+  const released = { ...quorate, build: await releasedBuild('e5ad7aa') };
+  const [ours, before, dbos] = await inTurns([quorate, released, { contender: 'dbos' }], rate);
+  const row = 'three-step runs/s, from start to result';
+  print(row, ours!, 'DBOS on one Postgres', dbos!, '≥ 2');
+  print(row, ours!, 'a queue with steps in release 0.3', before!, '≥ 1');
 }
 
 async function broadcasts(): Promise<void> {
@@ -151,11 +166,7 @@ function backlog(): Promise<void> {
 }
 
 async function etcd(): Promise<void> {
-  const checkout = await releasedCheckout(
-    { skip: (missing, reason) => assert(!missing, reason) },
-    '350120c',
-  );
-  const build = pathToFileURL(join(checkout, 'dist/src/store.js')).href;
+  const build = await releasedBuild('350120c');
   const rate = async (run: Run<WorkerCommand>): Promise<number> => {
     await fill(run, scaled(10_000));
     return drainRate(run, 'drain on etcd');
