@@ -1,4 +1,6 @@
+import { join } from 'node:path';
 import { defineConfig, type TestProjectInlineConfiguration } from 'vitest/config';
+import { constantExports } from './scripts/test-runner/constant-exports.mjs';
 
 /**
  * The runner selects the tier: `test` by default, `ci` to add the longer tests, or `soak` for
@@ -44,6 +46,21 @@ const left = tier === 'soak' ? [] : tier === 'ci' ? [soak] : [soak, ci];
 const sharing = { isolate: false, setupFiles: ['test/soak/property-seed.ts'] };
 const soakMinutes = Number(process.env.QUORATE_SOAK_MINUTES ?? '10');
 
+/**
+ * If `NODE_EXTRA_CA_CERTS` is set, Node 20 parses every root certificate at startup, which triples
+ * the startup time. Only npm needs them, so they are passed under another name (see `NewProject`).
+ */
+const { NODE_EXTRA_CA_CERTS: certificates } = process.env;
+const env = certificates ? { NODE_EXTRA_CA_CERTS: '', QUORATE_NPM_CA_CERTS: certificates } : {};
+/**
+ * The groups share the transformed modules. The runner makes a new folder for each run, so nothing
+ * in it can be stale.
+ */
+const { QUORATE_TEST_SHARED: shared } = process.env;
+const experimental = shared
+  ? { fsModuleCache: true, fsModuleCachePath: join(shared, 'modules') }
+  : {};
+
 function project(
   name: string,
   test: TestProjectInlineConfiguration['test'],
@@ -52,6 +69,7 @@ function project(
 }
 
 export default defineConfig({
+  plugins: [constantExports],
   test: {
     projects:
       tier === 'soak'
@@ -66,6 +84,8 @@ export default defineConfig({
             project('others', { include: [all], exclude: [...left, ...computing, ...serving] }),
           ],
     pool: 'forks',
+    env,
+    experimental,
     // Built releases are loaded as users load them.
     server: { deps: { external: [/\.cache[\\/]released/] } },
     // Many tests wait for processes and clocks: one worker more than the two cores leaves none idle.

@@ -33,13 +33,9 @@ afterAll(() => project.remove());
 function run(node: string, results: string) {
   const script = join(root, 'node_modules', 'vitest', 'vitest.mjs');
   const reporter = join(root, 'scripts', 'test-runner', 'vitest-reporter.mjs');
-  // The runs share the transformed modules, which do not depend on the version of Node.
-  const cache = [
-    '--experimental.fsModuleCache',
-    `--experimental.fsModuleCachePath=${join(project.folder, 'modules')}`,
-  ];
-  const args = [script, 'run', ...files, ...cache, `--reporter=${reporter}`, '--maxWorkers=2'];
+  const args = [script, 'run', ...files, `--reporter=${reporter}`, '--maxWorkers=2'];
   const env = {
+    QUORATE_TEST_SHARED: project.folder,
     ...process.env,
     PATH: `${dirname(node)}${delimiter}${process.env.PATH}`,
     QUORATE_TIER: 'test',
