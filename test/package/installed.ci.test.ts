@@ -96,7 +96,9 @@ function testWithTools(project: NewProject): void {
     const how = ['--module', module, '--moduleResolution', moduleResolution, '--types', 'node'];
     const strict = ['--strict', '--noEmit', '--target', 'es2022', '--skipLibCheck', 'false'];
     const tsc = project.tool('typescript', 'bin', 'tsc');
-    project.run(process.execPath, [tsc, 'entry-points.mts', ...strict, ...how]);
+    // The compiler's own declarations are large, and not under test.
+    const args = ['entry-points.mts', '--skipDefaultLibCheck', ...strict, ...how];
+    project.run(process.execPath, [tsc, ...args]);
   });
 
   it.each(['esm', 'cjs'])('is bundled by esbuild as %s', async (format) => {
