@@ -16,19 +16,19 @@ export const clusterBugs: readonly PlantedBug[] = [
     replace:
       "if (claim.claimsAfter === 0) found = undefined;\nif (claimState(found, claim) !== 'open')",
   }),
-  bug('restore a record that was not sealed', 1, {
+  bug('restore a record that was not sealed', 4, {
     module: 'cluster/replica',
     find: 'return this.#wait(`the cluster of epoch',
     replace:
       "await records.update((found) => ({ ...found, state: 'sealed', sealed: { groups: [] } }));\n" +
       'return this.#wait(`the cluster of epoch',
   }),
-  bug('seal without uploading the tail', 1, {
+  bug('seal without uploading the tail', 8, {
     module: 'cluster/manager',
     find: 'groups: await archiver.flush(signal),',
     replace: 'groups: [],',
   }),
-  bug('take over without winning the record', 1, {
+  bug('take over without winning the record', 10, {
     module: 'cluster/record-keeper',
     find: 'await claimTakeover(this, this.#partner);',
     replace:

@@ -28,7 +28,7 @@ export const storageBugs: readonly PlantedBug[] = [
         replace: 'if (false)',
       },
     ],
-    firstSeed: 11,
+    firstSeed: 12,
     seedsMax: 20,
     faults: ['bit-rot'],
   },
@@ -55,7 +55,7 @@ export const storageBugs: readonly PlantedBug[] = [
     name: 'count at once after the tail of the log was cut',
     plants: [{ module: 'raft/core', find: 'if (suspect !== undefined)', replace: 'if (false)' }],
     // Other members must crash at just the right moment, which needs a dedicated world.
-    firstSeed: 521,
+    firstSeed: 522,
     seedsMax: 3,
     subject: 'lost copy',
   },
