@@ -11,6 +11,8 @@ export interface Place {
   readonly bit: number;
 }
 
+const zeros = Buffer.alloc(64);
+
 /** The offsets in use in each file, without preallocated empty regions. */
 function usedPlaces(directory: string): ReadonlyMap<string, readonly number[]> {
   const used = new Map<string, readonly number[]>();
@@ -20,7 +22,8 @@ function usedPlaces(directory: string): ReadonlyMap<string, readonly number[]> {
     const content = readFileSync(file);
     const blocks: number[] = [];
     for (let at = 0; at < content.length; at += 64) {
-      if (content.subarray(at, at + 64).some((byte) => byte !== 0)) blocks.push(at);
+      const length = Math.min(64, content.length - at);
+      if (content.compare(zeros, 0, length, at, at + length) !== 0) blocks.push(at);
     }
     if (blocks.length > 0) used.set(path, blocks);
   }
