@@ -28,7 +28,7 @@ import {
 import { registerMetrics } from './metrics.ts';
 import { messageOf, Notices, notLeftWarning } from './notices.ts';
 import type { ClusterSettings } from './options.ts';
-import { OwnState } from './own-state.ts';
+import { OwnState, readBarrier } from './own-state.ts';
 import { Pacer, sleep } from './pacer.ts';
 import type { ClusterRecord, RecordRepository } from './record.ts';
 import { RecordKeeper } from './record-keeper.ts';
@@ -418,6 +418,9 @@ export class Manager implements MemberManager {
         : verdict;
     }
     if (leader === NO_MEMBER || isForwarded) throw noLeaderError(SYSTEM_GROUP, leader);
+    // A member that is still joining may only be behind, and must not admit others on that basis.
+    if (request.type === 'apply' && !engine.knows('assigned-voters'))
+      await readBarrier(member, SYSTEM_GROUP, forwardMsMax);
     if (!engine.knows('assigned-voters')) return this.#unmanagedVerdict(request);
     try {
       return await callMember(member, leader, { ...request, isForwarded: true }, forwardMsMax);

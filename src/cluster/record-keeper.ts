@@ -7,7 +7,7 @@ import { QuorateError } from '../base/errors.ts';
 import { SYSTEM_GROUP } from '../engine/ids.ts';
 import { deleteArchive } from '../member/archive/read-archive.ts';
 import type { Member } from '../member/member.ts';
-import { type MemberId, NO_MEMBER } from '../raft/entry.ts';
+import type { MemberId } from '../raft/entry.ts';
 import type { ReplicaDirectory } from './directory.ts';
 import { messageOf, Notices, restoreAdvice } from './notices.ts';
 import type { ClusterSettings } from './options.ts';
@@ -104,8 +104,11 @@ export class RecordKeeper implements PairHost {
     }
   }
 
+  /** A standby never campaigns, so it goes on naming a leader that is gone. */
   get #hasLeader(): boolean {
-    return this.member.engine.replica(SYSTEM_GROUP)!.leader !== NO_MEMBER;
+    const { engine, id: self } = this.member;
+    const { leader } = engine.replica(SYSTEM_GROUP)!;
+    return leader === self || engine.peers.isUp(leader);
   }
 
   async #synchronize(): Promise<void> {

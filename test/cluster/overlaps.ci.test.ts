@@ -165,6 +165,33 @@ test('a standby that restarts in an idle cluster becomes ready', async () => {
   expect(await add(cluster, again)).toBe(1);
 });
 
+test('a standby that outlives the voters prints the command to restore', async () => {
+  const cluster = new ClusterWorld();
+  const options = { cluster: { voters: 1 } };
+  const [voter, standby] = [await one(cluster, options), await one(cluster, options)];
+  cluster.kill(voter);
+  await cluster.pass(15_000);
+  const advice = new RegExp(`^warn ${standby.name}: .*quorate restore --bucket`);
+  expect(cluster.lines).toContainEqual(expect.stringMatching(advice));
+});
+
+test('a member that was cut off while it joined does not admit other replicas', async () => {
+  const cluster = new ClusterWorld();
+  const first = await one(cluster);
+  const joiner = cluster.start();
+  const hasLeader = (line: string) =>
+    line.startsWith(`info ${joiner.name}:`) && line.endsWith('leader of group system');
+  await cluster.until(() => cluster.lines.some(hasLeader));
+  cluster.world.network.partition([first.name], [joiner.name]);
+  await cluster.pass(300);
+  const late = cluster.start();
+  cluster.world.network.partition([first.name], [joiner.name, late.name]);
+  await cluster.pass(3_000);
+  expect(cluster.lines.filter((line) => line.includes('waiting to join'))).toEqual([]);
+  cluster.world.network.heal();
+  await cluster.run(late.opened, 10_000);
+});
+
 test('the reported backup age grows on a member that restarted during a bucket outage', async () => {
   const cluster = new ClusterWorld();
   const first = await one(cluster);
