@@ -7,18 +7,19 @@ import { constantExports } from './scripts/test-runner/constant-exports.mjs';
  * tests that run for a configured duration.
  */
 const tier = process.env.QUORATE_TIER ?? 'test';
-/** A last resort that slow machines must not reach. Waits time out earlier, with a reason. */
+/**
+ * The timeout for hung tests, too long for even a slow machine to reach. The tests' own waits time
+ * out earlier, and say what they waited for.
+ */
 const hangingMs = tier === 'ci' ? 1_200_000 : 600_000;
 const folders = '{src,test,systems}';
 const soak = `${folders}/**/*.soak.test.ts`;
 const ci = `${folders}/**/*.ci.test.ts`;
 
 /**
- * An isolated test file loads up to 500 modules and runs them cold, so most files share processes
- * and clean up after themselves.
- *
- * Pure tests, including simulated clusters, get separate processes, because nothing may read the
- * real clock while a simulation runs.
+ * An isolated test file loads up to 500 modules and runs them without JIT warm-up, so most files
+ * share processes and clean up after themselves. These tests do no I/O. They share processes only
+ * with each other, because nothing may read the real clock while a simulation runs.
  */
 const computing = [
   'src/{base,engine,http2,kv,lab,mvcc,primitives,raft,recording,sim,swim}/**/*.test.ts',
@@ -32,8 +33,8 @@ const computing = [
   'test/cluster/{deploys,edges,failures,overlaps,seeds}.ci.test.ts',
 ];
 /**
- * Tests that open members and servers with real sockets and files. One checks the first line that a
- * process logs.
+ * Tests that open members and servers with real sockets and files. standard-error.test.ts is
+ * excluded: it checks the first line that a process logs, so it cannot share one.
  */
 const serving = [
   'src/{cli,client,console,gossip,machine,member,platform,server,storage,store}/**/!(standard-error).test.ts',
@@ -42,7 +43,9 @@ const serving = [
 /** The remaining tests start programs or measure the resource usage of their process. */
 const all = `${folders}/**/*.test.ts`;
 const left = tier === 'soak' ? [] : tier === 'ci' ? [soak] : [soak, ci];
-/** All property tests are in these groups, so the other processes need not load fast-check. */
+/**
+ * Settings for tests that share processes. All property tests do, so only these load fast-check.
+ */
 const sharing = { isolate: false, setupFiles: ['test/soak/property-seed.ts'] };
 const soakMinutes = Number(process.env.QUORATE_SOAK_MINUTES ?? '10');
 
@@ -53,8 +56,8 @@ const soakMinutes = Number(process.env.QUORATE_SOAK_MINUTES ?? '10');
 const { NODE_EXTRA_CA_CERTS: certificates } = process.env;
 const env = certificates ? { NODE_EXTRA_CA_CERTS: '', QUORATE_NPM_CA_CERTS: certificates } : {};
 /**
- * The groups share the transformed modules. The runner makes a new folder for each run, so nothing
- * in it can be stale.
+ * The vitest projects share a cache of transformed modules in this folder. scripts/test.mjs creates
+ * a new folder for each run, so nothing in it can be stale.
  */
 const { QUORATE_TEST_SHARED: shared } = process.env;
 const experimental = shared
@@ -86,13 +89,13 @@ export default defineConfig({
     pool: 'forks',
     env,
     experimental,
-    // Built releases are loaded as users load them.
+    // Let Node load the builds of earlier releases directly, without vitest's transforms.
     server: { deps: { external: [/\.cache[\\/]released/] } },
     // Many tests wait for processes and clocks: one worker more than the two cores leaves none idle.
     maxWorkers: 3,
     // Show output only for failing tests.
     silent: 'passed-only',
-    // A test narrowed by `only` hides the others, and must not pass for all of them.
+    // Under scripts/test.mjs, a forgotten `.only` must fail, because it skips the other tests.
     allowOnly: !process.env.QUORATE_TEST_RESULTS,
     testTimeout: tier === 'soak' ? 2 * soakMinutes * 60_000 : hangingMs,
     hookTimeout: hangingMs,

@@ -45,7 +45,7 @@ async function writeCliReference() {
  */
 function linkedPages(page) {
   const text = readFileSync(page, 'utf8');
-  // The README's table has the reading order.
+  // In the README, start at the Documentation table, which lists the guides in reading order.
   const links = text.slice(text.indexOf('\n## Documentation') + 1).matchAll(/\]\(([\w./-]+\.md)/g);
   return Array.from(links, ([, path = '']) => resolve(page, '..', path));
 }

@@ -1,6 +1,7 @@
 /**
- * `npm run lab [-- RECORDING]`: sets up the checkout and serves the laboratory locally until
- * Ctrl-C. It can replay a recording, such as one from a failed simulation.
+ * `npm run lab [-- RECORDING]`: sets up the checkout and serves the laboratory, a web page that
+ * simulates a cluster, until Ctrl-C. The page can replay a recording, such as one from a failed
+ * simulation.
  */
 import { existsSync, readFileSync } from 'node:fs';
 import { createServer } from 'node:http';

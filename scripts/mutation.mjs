@@ -85,8 +85,8 @@ const results = await new Stryker({
 const withStatus = (/** @type {string[]} */ ...wanted) =>
   results.filter(({ status }) => wanted.includes(status));
 const timeouts = withStatus('Timeout');
-// Stryker gives a reason if a mutant ran 100 times as often as the original. Otherwise wall-clock time
-// ran out, which also happens to a survivor on a busy machine.
+// A timeout counts as a kill only if Stryker saw the mutated code run 100 times as often as the
+// original ("Hit limit"). Any other timeout is undecided: a busy machine could have caused it.
 const loops = timeouts.filter(({ statusReason }) => statusReason?.startsWith('Hit limit'));
 const undecided = timeouts.filter((mutant) => !loops.includes(mutant));
 const survivors = withStatus('Survived', 'NoCoverage');

@@ -1,4 +1,7 @@
-/** Everything around the demo shop: a load balancer, a fake bank and the platform's controls. */
+/**
+ * Serves what the demo shop needs around it: a load balancer, a fake bank, and controls to scale,
+ * deploy and crash its instances.
+ */
 import { request as httpRequest } from 'node:http';
 import { pipeline } from 'node:stream';
 import { setTimeout as delay } from 'node:timers/promises';
@@ -46,7 +49,7 @@ export function gateway(platform) {
     return response.json({});
   });
 
-  // The operation is in the JSON body, which another site's page cannot send here.
+  // To prevent CSRF, the operation is named in a JSON body, which other origins cannot send.
   app.post('/demo/operations', (request, response) => {
     const operation = operations.find((each) => each === request.body?.operation);
     if (operation === undefined) return response.status(404).json({ error: 'No such operation.' });
@@ -72,7 +75,8 @@ function loadBalancer(platform) {
     // EventSource reconnects after a dropped connection, but not after an error status.
     const drop = () => void response.destroy();
     const { method, url: path, headers } = request;
-    // Route the console to the oldest instance. A newer one may be a client, which shows less.
+    // Route the web console to the oldest instance. A newer one may only be a client of the
+    // cluster, and its console shows less.
     const port = live()[path?.startsWith('/console') ? 0 : turn++ % live().length]?.port;
     if (port === undefined || request.socket.destroyed) return drop();
     const upstream = httpRequest({ host: '127.0.0.1', port, method, path, headers }, (reply) => {

@@ -4,13 +4,13 @@ import { closeSync, openSync, readFileSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { root } from '../set-up/root.mjs';
 
-/** Longer than the store's `cluster.leaveTimeoutMs`. */
+/** Longer than the store's `cluster.leaveTimeoutMs`, so that a graceful shutdown can finish. */
 const stopMsMax = 30_000;
 
 export class Instance {
   /** @type {'starting' | 'up' | 'stopping' | 'down'} */
   state = 'starting';
-  /** The HTTP port, once it is up. */
+  /** The instance's HTTP port, or 0 until it listens. */
   port = 0;
   /** Whether it was asked to stop, in which case its exit is not a crash. */
   wasStopped = false;
@@ -66,7 +66,7 @@ export class Instance {
       console.error(`Instance ${this.name} did not stop in time; killing it.`);
       this.kill();
     }, stopMsMax);
-    // Unlike SIGTERM, this also shuts down gracefully on Windows.
+    // Closing the IPC channel stops the shop gracefully, even on Windows, where SIGTERM kills it.
     if (this.#child.connected) this.#child.disconnect();
     // Until its store is open, the process does not handle `disconnect`.
     if (this.port === 0) this.#child.kill('SIGTERM');

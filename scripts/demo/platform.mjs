@@ -5,7 +5,7 @@
 import { setTimeout as delay } from 'node:timers/promises';
 import { Instance } from './instance.mjs';
 
-/** Three voters, two standbys and a client. */
+/** Enough to show every role: three voters, two standbys and a client. */
 const instancesMax = 6;
 /** Longer than a failover, so that another instance takes over the orders. */
 const replaceAfterMs = 10_000;
@@ -132,7 +132,7 @@ export class Platform {
     const { name } = instance;
     console.log(`Instance ${name} exited (${reason}); replacing it in ${replaceAfterMs / 1000} s.`);
     this.#run(`Replacing instance ${name}`, async () => {
-      // A deploy or restart has replaced it meanwhile.
+      // A deploy or restart may have replaced the crashed instance while this operation was queued.
       if (instance.wasStopped) return;
       await delay(replaceAfterMs, undefined, { signal: this.#closed.signal });
       this.#forget(instance);

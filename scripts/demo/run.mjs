@@ -1,4 +1,4 @@
-/** Runs the shop behind the gateway until Ctrl-C, then deletes their data. */
+/** Runs the shop's instances behind the gateway until Ctrl-C, then deletes their data. */
 import { once } from 'node:events';
 import { mkdirSync, mkdtempSync, rmSync } from 'node:fs';
 import { createServer } from 'node:http';

@@ -7,7 +7,7 @@ import { fileURLToPath } from 'node:url';
 import { build } from 'rolldown';
 import { testFiles } from './scope.mjs';
 
-// Stryker sees only failed tests, so a module that throws while loading has to become one.
+// Stryker counts only failed tests, so an error while loading a module must fail a test.
 const suites = testFiles().map(
   (file) =>
     `describe('${file}', () => import('./${file}').catch((error) => it('loads', () => { throw error; })));`,

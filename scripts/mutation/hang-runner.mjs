@@ -5,7 +5,9 @@
 import { TestRunner } from 'vitest';
 
 const checkEveryMs = 100;
-/** A test on virtual time never leaves the event loop idle. */
+/**
+ * A test on virtual time never leaves the event loop idle, so this many idle checks mean a hang.
+ */
 const idleChecksMax = 10;
 /** Several times what the slowest test needs, because sharing a core also raises CPU time. */
 const cpuMicrosecondsMax = 15_000_000;

@@ -25,7 +25,7 @@ const slowest = [
   'test/store/rate-limits/windows.test.ts',
 ];
 
-/** Quick tests of the store that need real time, sockets or disks, or that the bundler cannot load. */
+/** Store tests that are left out: they need real time, sockets or disks, or cannot be bundled. */
 const unsuitable = [
   'test/store/adapters/libraries.test.ts',
   'test/store/adapters/options.test.ts',
@@ -38,7 +38,7 @@ const unsuitable = [
 ];
 const isQuickTest = (/** @type {string} */ file) => isTest(file) && !/\.(ci|soak)\./.test(file);
 
-/** The slowest come last, because a run stops at the first failure. */
+/** The slowest test files come last, because a mutant's run stops at the first failure. */
 export const testFiles = () => [
   ...[
     ...sources().filter((file) => isTest(file) && !transports.test(file)),

@@ -21,7 +21,7 @@ const sourceFolders = ['src', 'bench', 'systems', 'test', 'web'];
 /** Each web page's folder, and the sources it depends on besides `package-lock.json`. */
 const pages = [
   { folder: 'web', sources: ['web', join('src', 'console')] },
-  // The laboratory runs complete members in the browser.
+  // The laboratory page runs cluster members in the browser, so it depends on src/ too.
   { folder: join('web', 'lab'), sources: ['web', 'src'] },
 ];
 const bundlers = ['bundle.mjs', 'licences.mjs'].map((name) => join('scripts', 'set-up', name));
@@ -46,7 +46,7 @@ export function buildIsCurrent(root) {
  */
 export async function runBuild(root) {
   const dist = join(root, 'dist');
-  // Without a stamp, the last build did not finish, so dist/ cannot be trusted.
+  // A finished build writes a stamp file. Without one, dist/ may be incomplete.
   if (!existsSync(stampPath(root))) rmSync(dist, { recursive: true, force: true });
   mkdirSync(dist, { recursive: true });
   // Fingerprint first, so that a source that changes while tsc runs is rebuilt next time.

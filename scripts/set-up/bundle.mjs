@@ -7,7 +7,10 @@ import { licencesOf } from './licences.mjs';
 /** Not bundled: packages that contain native code or are located by their path. */
 const leftOut = /^(?:node:|lmdb$|koffi$|bcryptjs$)/;
 
-/** Decodes base64 protobuf descriptors with `Buffer`, so V8 need not compile a decoding loop. */
+/**
+ * A bundler plugin that makes the protobuf runtime decode its base64 descriptors with `Buffer`.
+ * That starts faster than the runtime's own decoder, which V8 must compile first.
+ */
 const quickDescriptors = {
   name: 'quick-descriptors',
   /** @param {string} code @param {string} id */
@@ -17,7 +20,10 @@ const quickDescriptors = {
   },
 };
 
-/** Rolldown lists a module's exports with `for…in`, which throws if the host extends `Object.prototype`. */
+/**
+ * A bundler plugin that patches how Rolldown lists a module's exports. Its `for…in` loop throws if
+ * the application has added properties to `Object.prototype`.
+ */
 const ownExports = {
   name: 'own-exports',
   /** @param {string} code */
@@ -48,7 +54,7 @@ export async function bundleProgram(root, program, into) {
     dir: into,
     entryFileNames: '[name].js',
     chunkFileNames: '[name].js',
-    // Comments would be parsed on every start.
+    // Strip comments, because Node would parse them on every start.
     comments: { jsdoc: false, annotation: false },
   });
   await bundle.close();
@@ -61,7 +67,7 @@ export async function bundleProgram(root, program, into) {
  * @param {string} root
  */
 export async function bundleLibrary(root) {
-  // The error class is an entry too, so that unbundled modules throw the same one.
+  // `base/errors` is a bundle entry too, so that bundled and unbundled code share one error class.
   const shared = ['worker/main', 'base/errors'].filter((name) =>
     existsSync(join(root, 'src', `${name}.ts`)),
   );
@@ -70,7 +76,7 @@ export async function bundleLibrary(root) {
       [...entryNames(root), ...shared].map((name) => [name, join(root, 'src', `${name}.ts`)]),
     ),
     platform: 'node',
-    // The protobuf runtime alone is some seventy modules.
+    // Bundle the protobuf runtime too, because it would load some seventy modules.
     external: (id) => isPackage(id) && !id.startsWith('@bufbuild/protobuf'),
     preserveEntrySignatures: 'strict',
     plugins: [quickDescriptors, ownExports],
@@ -114,7 +120,7 @@ export async function bundleCommonJs(root, into) {
     keepNames: true,
     entryFileNames: '[name].cjs',
     chunkFileNames: 'chunks/[name].cjs',
-    // Jest supports `import()` only behind a Node flag.
+    // Turn `import()` into `require()`, because Jest supports `import()` only with a Node flag.
     dynamicImportInCjs: false,
     comments: { jsdoc: false, annotation: false },
   });

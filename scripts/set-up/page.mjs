@@ -12,7 +12,10 @@ import { join } from 'node:path';
  * @property {string} fingerprint of its sources
  */
 
-/** Builds each given configuration. Runs in a child process, because tsc blocks this one. */
+/**
+ * A script that runs Vite on each given config file. It runs in a child process, because this
+ * process blocks while it waits for tsc.
+ */
 const program = `
   import { build } from 'vite';
   for (const configFile of process.argv.slice(1)) await build({ configFile });`;

@@ -49,7 +49,8 @@ export function shellOf(platform, env) {
   }
   // Git Bash's `kill` does not know Windows process ids.
   if (env.MSYSTEM !== undefined) return { ...posix, kill: (pid) => `taskkill -F -PID ${pid}` };
-  // npm runs scripts through cmd.exe, but only PowerShell adds the user's modules to this path.
+  // Detect PowerShell, although npm runs scripts through cmd.exe: only PowerShell adds a folder in
+  // the user's home to PSModulePath.
   const home = env.USERPROFILE?.toLowerCase();
   return home !== undefined && env.PSModulePath?.toLowerCase().includes(home) ? powerShell : cmd;
 }

@@ -14,7 +14,7 @@ export const constantExports = {
     const names = Array.from(code.matchAll(declaration), ([, name]) => name);
     if (names.length === 0) return null;
     const call = `(${replaceGetters})(__vite_ssr_exports__, ${JSON.stringify(names)});`;
-    // Appending leaves the source map valid.
+    // The code is only appended to, so the existing source map stays valid.
     return { code: `${code}\n;${call}\n`, map: null };
   },
 };

@@ -56,6 +56,6 @@ function endGroup(child) {
     if (process.platform === 'win32') child.kill('SIGKILL');
     else process.kill(-child.pid, 'SIGKILL');
   } catch {
-    // It has already exited.
+    // The program has already exited.
   }
 }

@@ -23,8 +23,8 @@ import { resultOfProgram } from './sum-line.mjs';
 const minuteMs = 60_000;
 
 /**
- * Only meant to catch hangs: a machine three times slower still finishes. The limit for soak tests
- * depends on their configured duration.
+ * These limits only catch hangs: a machine three times slower still finishes. The limit for soak
+ * tests depends on their configured duration.
  */
 const timeLimitMs = { test: 20 * minuteMs, ci: 75 * minuteMs };
 
@@ -119,7 +119,8 @@ export function resultOfVitest(suite, resultsPath, ending) {
   /** @type {SuiteResult} */
   const result = { suite, passed, failures, skips };
   const ran = passed + failures.length + skips.length > 0;
-  // Vitest exits with an error if it finds no test file. The verdict handles that case itself.
+  // The exit code must match the results, unless no test ran: vitest then exits with an error, and
+  // verdict.mjs decides whether an empty run is a failure.
   const agrees = ending.endsWith(' code 0') === (failures.length === 0) || !ran;
   if (interrupted || !agrees) return { ...result, crash: `vitest ${ending}` };
   return result;

@@ -1,4 +1,4 @@
-/** Runs two commands on a single member of any release: `CHECKOUT OPTIONS`. */
+/** Runs two commands on a single member of any release. Arguments: `CHECKOUT OPTIONS`. */
 import path from 'node:path';
 import { pathToFileURL } from 'node:url';
 

@@ -61,7 +61,8 @@ async function expectWhole(
   expect(await tickets.queries.sold()).toBe(7);
   expect(tickets.machine.activeVersion).toBe(2);
   expect(await tickets.queries.doubled()).toBe(14);
-  // It was reset to 0 when version 2 became active, and a logged upgrade replays unchanged.
+  // Release 0.1 reset `seats` to its initial 100 when it activated version 2. An upgrade that it
+  // logged must replay with the same result.
   expect(await tickets.queries.seats()).toBe(release === '0.1' ? 100 : 0);
   expect(tickets.machine.hash()).toBe(facts.embedded.groups.tickets!.hash);
   const session = { client: 'adder', sequence: 3 };
@@ -69,10 +70,10 @@ async function expectWhole(
   expect(await sum.read(({ total }) => total)).toBe(6);
 }
 
-describe.each(fixtures)('$release', (fixture) => {
+describe.each(fixtures)('data written by release $release', (fixture) => {
   const { unpacked } = fixture;
 
-  test('opens a cluster with all its groups at new addresses', async () => {
+  test('opens as a cluster with all its groups, at new addresses', async () => {
     const folder = unpacked('embedded');
     const names = ['a', 'b', 'c'];
     const ports = await freePorts(names.length);
@@ -88,7 +89,7 @@ describe.each(fixtures)('$release', (fixture) => {
   });
 
   test.each(['member', 'directory'])(
-    'restores the backup of a %s as a new cluster',
+    'restores as a new cluster from the backup of a %s',
     async (kind) => {
       const from = quorate.backupFile(path.join(unpacked('backups'), `${kind}.backup`));
       const dataDir = path.join(unpacked('gossip'), 'restored');
@@ -97,7 +98,7 @@ describe.each(fixtures)('$release', (fixture) => {
     },
   );
 
-  test("restores a group's backup, and exports it as JSON lines", async () => {
+  test('includes a group backup that can be restored and exported as JSON lines', async () => {
     const folder = unpacked('backups');
     const from = quorate.backupFile(path.join(folder, 'group.backup'));
     const member = await open({ name: 'new', dataDir: path.join(folder, 'new') });

@@ -56,7 +56,7 @@ function inventory({ machine, map, orderedMap, set, list, cell }, on) {
   });
 }
 
-/** A machine with two versions. The first release reset `seats` when it activated the second. */
+/** A machine with two versions. Release 0.1 reset `seats` to 100 when it activated version 2. */
 function tickets(/** @type {Quorate} */ { machine, cell }) {
   const first = machine({
     state: { seats: 100, sold: cell(0) },

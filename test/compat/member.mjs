@@ -1,6 +1,6 @@
 /**
- * Runs a member of any release with the machines of machines.mjs: `CHECKOUT VERSION OPTIONS`. VERSION
- * is the version of the tickets machine.
+ * Runs a member of any release with the state machines of machines.mjs. Arguments: `CHECKOUT
+ * VERSION OPTIONS`, where VERSION is the version of the `tickets` machine.
  */
 import path from 'node:path';
 import { pathToFileURL } from 'node:url';

@@ -40,7 +40,7 @@ async function writtenBy(context: TestContext, release: Release, more: object = 
   return { open, warnings, logger };
 }
 
-test('a 0.1 directory with an empty secret and a dropped command keeps opening', async (context) => {
+test('a 0.1 data directory opens with warnings despite an empty secret and a logged command that the machine no longer defines', async (context) => {
   const { open, warnings, logger } = await writtenBy(context, 'b2e5ee1', { secret: '', tls: {} });
   for (const expected of [2, 3]) {
     warnings.length = 0;
@@ -67,7 +67,7 @@ test('a 0.1 directory with an empty secret and a dropped command keeps opening',
   }
 });
 
-test('a member with two secrets joins an older release that has only the second', async (context) => {
+test('a member with `secret: [new, old]` joins a member of an earlier release that has only the old secret', async (context) => {
   const checkout = await releasedCheckout(context, 'e5ad7aa');
   const listen = `127.0.0.1:${(await freePorts(1))[0]}`;
   const options = { name: 'a', dataDir: setUp().dataDir, listen, secret: 'old' };
@@ -83,7 +83,7 @@ test('a member with two secrets joins an older release that has only the second'
   expect(member.members().map(({ name }) => name)).toEqual(['a', 'b']);
 });
 
-test('a directory newer than 0.1 rejects an empty secret and a dropped command', async (context) => {
+test('a data directory newer than 0.1 rejects an empty secret, and a machine that no longer defines a logged command', async (context) => {
   const { open } = await writtenBy(context, '350120c', { secret: 'shared' });
   await expect(open({ secret: '' })).rejects.toThrow('`secret` must not be empty');
   await expect(open({ secret: '', dataDir: setUp().dataDir })).rejects.toThrow(

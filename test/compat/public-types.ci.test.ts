@@ -16,12 +16,15 @@ test('every released declaration is still in the public types', () => {
 
 test.each([
   ['quorate#gone ->', 'quorate#gone'],
-  // Exported only as a type.
+  // `Member` is exported only as a type, so the value counts as missing.
   ['quorate#Member ->', 'quorate#Member'],
   ['quorate#type:Member -> .close .gone', 'quorate#type:Member .gone'],
   ['quorate#openMember -> (0) (1)', 'quorate#openMember (1)'],
   ['quorate#openMember (0) -> .name .gone', 'quorate#openMember (0) .gone'],
   ['quorate#type:ErrorCode -> :"timeout" :"gone"', 'quorate#type:ErrorCode :"gone"'],
-])('the check reports only what is missing, given the released declaration %s', (line, missing) => {
-  expect(missingFrom(graph, parseReport(line))).toEqual([missing]);
-});
+])(
+  'the compatibility check reports only the missing parts of the released declaration %s',
+  (line, missing) => {
+    expect(missingFrom(graph, parseReport(line))).toEqual([missing]);
+  },
+);

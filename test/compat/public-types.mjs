@@ -15,15 +15,15 @@ import { constituents, TypeGraph } from './type-graph.mjs';
 export const reportFile = path.join(import.meta.dirname, 'public-types.txt');
 
 const omitted = [
-  // Reachable only because other modules of the package need them.
+  // Internal members, which are visible only because other modules of the package need them.
   /:Member \.(engine|dispatch|deliver|requests|backups|jobs|learners|onStoreCall|open)$/,
   /:Client \.requests$/,
   /Group \.(taking|deleted|answerLeaderCall|leadershipChanged)$/,
   /^quorate\/store#.* \.(part|served)$/,
   /#Listening new/,
-  // Listed once, under quorate#type:ErrorCode.
+  // The error codes are listed only once, under quorate#type:ErrorCode.
   /(QuorateError (new\(0\)|\.code)|\/\w+#type:ErrorCode) :/,
-  // Changes with every release.
+  // The literal type of a version changes with every release.
   /#\w*[vV]ersion :/,
 ];
 
@@ -73,7 +73,7 @@ function extend(graph, report) {
       ([step]) => !omitted.some((rule) => rule.test(`${at} ${step}`)),
     );
     const steps = edges.map(([step]) => step);
-    // A property's primitive type would double the report's length.
+    // Leave out paths that only end in a primitive type: they would double the report's length.
     const isTrivial =
       steps.every((step) => /^(:\w+|<0>)$/.test(step)) && at.includes(' ') && steps.length < 2;
     if (!isTrivial) report.set(at, [...new Set([...(report.get(at) ?? []), ...steps])].sort());
@@ -86,7 +86,8 @@ function extend(graph, report) {
         .filter(isNew)
         .flatMap((type) => constituents(type).filter((part) => part === type || isNew(part)));
       if (fresh.length > 0) queue.push([`${at} ${step}`, fresh]);
-      // Options are listed at every call, in case one call's parameter gets a narrower type.
+      // List an options type again for every function that takes it, so that the check notices if
+      // one of them later accepts fewer options.
       const options = targets
         .flatMap(constituents)
         .filter((type) => identity(type)?.name.endsWith('Options'));

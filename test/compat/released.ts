@@ -29,8 +29,9 @@ const buildScript = `
   if (failure !== undefined) throw new Error(failure);`;
 
 /**
- * Returns the checkout's directory, or skips the test in a shallow clone. Safe to call in parallel:
- * a caller waits for a build in progress. Each has a private directory, and the first rename wins.
+ * Returns the directory of the release's built checkout, or skips the test in a shallow clone. Safe
+ * to call in parallel: a caller waits for a build in progress. If two still build at once, each
+ * uses a private directory, and the first to rename it into place wins.
  */
 export async function releasedCheckout(
   context: { skip(condition: boolean, reason: string): void },
@@ -57,7 +58,7 @@ export async function releasedCheckout(
   return cached;
 }
 
-/** A killed run leaves its directory behind, so the process in the name must still exist. */
+/** A killed run leaves its build directory behind, so check that the PID in its name is alive. */
 function isBeingBuilt(prefix: string): boolean {
   const start = path.basename(prefix);
   return readdirSync(path.dirname(prefix)).some((name) => {

@@ -4,7 +4,10 @@ import type { Release } from './released.ts';
 
 const current = path.resolve(import.meta.dirname, '../..');
 
-/** A full upgrade, preceded by two upgrades and their rollback if the release supports that. */
+/**
+ * The restarts of a rolling upgrade of three members. If the release supports rollback, two members
+ * are first upgraded and rolled back.
+ */
 export function rollout(
   release: Release,
   released: string,

@@ -49,7 +49,7 @@ const kv = (key: string, value: string, [create, mod, version]: readonly number[
   ...more,
 });
 
-/** Checks everything except the ids, which a snapshot does not contain. */
+/** Checks all of the server's data except cluster and member ids, which a snapshot lacks. */
 async function expectWhole(revision: string, as: Awaited<ReturnType<typeof serve>>): Promise<void> {
   const root = await as('root', 'top');
   expect(await root('/v3/kv/range', { key: 'AA==', range_end: 'AA==' })).toMatchObject({

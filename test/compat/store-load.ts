@@ -52,7 +52,7 @@ export class StoreLoad {
       store.queue('sleeping', undefined, { attempts: 20 }).work(async (id, run) => {
         await run.step('first', ({ writes }) => void writes.put(key('first'), String(id)));
         await run.sleep('nap', 200);
-        // Only the audit sends this, so the run stays suspended through every restart.
+        // Only `audit()` sends `wake`, so these workflow runs stay suspended through every restart.
         if (Number(id) % 5 === 1) await run.waitFor('wake');
         run.writes.put(key('last'), String(id));
       }),

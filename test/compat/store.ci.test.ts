@@ -51,7 +51,7 @@ async function startReleased(context: TestContext) {
   return { released, folder, stores, open, connect };
 }
 
-test('an upgrade with a rollback midway loses and repeats nothing', async (context) => {
+test('a rolling upgrade with a rollback midway neither loses nor duplicates any store operation', async (context) => {
   const { released, stores, open, connect } = await startReleased(context);
   const load = new StoreLoad();
   // Both clients run against released, mixed and upgraded members.
@@ -78,7 +78,7 @@ test('an upgrade with a rollback midway loses and repeats nothing', async (conte
   await expectSameState(stores);
 });
 
-test('a released log replays to the same hash and records', async (context) => {
+test('a log written by a release replays to the same state hash and records in the current build', async (context) => {
   const { folder, stores, open } = await startReleased(context);
   const load = new StoreLoad();
   for (const store of stores) load.work(store);
@@ -116,7 +116,7 @@ function stateOf(machine: KvMachine) {
   for (let key = reader.bytes(); key.length > 0; key = reader.bytes()) {
     const row = [key, reader.bytes()].map((bytes) => Buffer.from(bytes).toString('latin1'));
     if (key[0] === recordPrefix) records++;
-    // Each member chooses its own bucket borders.
+    // Skip the rows that hold key counts: each member splits them into key ranges differently.
     if (key[0] !== countPrefix) rows.push(row.join(' = '));
   }
   return { hash: machine.hash(), records, rows };

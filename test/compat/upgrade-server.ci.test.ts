@@ -102,101 +102,104 @@ function storeBytes(dataDir: string): number {
   return files.reduce((sum, file) => sum + (sizeOf(file) ?? 0), 0);
 }
 
-test.for(releases)('servers of %s are upgraded one by one', async (release, context) => {
-  const released = await releasedCheckout(context, release);
-  const folder = mkdtempSync(path.join(tmpdir(), 'quorate-upgrade-'));
-  onTestFinished(() => rmSync(folder, { recursive: true, force: true }));
-  const ports = await freePorts(2 * names.length);
-  const [urls, peers] = [0, 3].map((from) =>
-    names.map((_, i) => `http://127.0.0.1:${ports[from + i]}`),
-  ) as [string[], string[]];
-  const start = (i: number, checkout: string): Program => {
-    const [name, url, peer] = [names[i]!, urls[i]!, peers[i]!];
-    const flags = [
-      ...['serve', '--name', name, '--data-dir', path.join(folder, name), '--bcrypt-cost', '4'],
-      ...['--listen-client-urls', url, '--advertise-client-urls', url],
-      ...['--listen-peer-urls', peer, '--initial-advertise-peer-urls', peer],
-      ...['--initial-cluster', names.map((each, at) => `${each}=${peers[at]}`).join()],
-      // A stall must not cause an election: adding a lease, role or user cannot be retried.
-      '--election-timeout=5000',
-    ];
-    const program = path.join(checkout, 'dist/cli/main.js');
-    const server = new Program(name, program, flags, 'ready to serve client requests');
-    onTestFinished(async () => void (await server.end('SIGKILL')));
-    return server;
-  };
-  const servers = names.map((_, i) => start(i, released));
-  await Promise.all(servers.map((server) => server.ready()));
+test.for(releases)(
+  'servers of release %s survive a rolling upgrade under load with their data intact',
+  async (release, context) => {
+    const released = await releasedCheckout(context, release);
+    const folder = mkdtempSync(path.join(tmpdir(), 'quorate-upgrade-'));
+    onTestFinished(() => rmSync(folder, { recursive: true, force: true }));
+    const ports = await freePorts(2 * names.length);
+    const [urls, peers] = [0, 3].map((from) =>
+      names.map((_, i) => `http://127.0.0.1:${ports[from + i]}`),
+    ) as [string[], string[]];
+    const start = (i: number, checkout: string): Program => {
+      const [name, url, peer] = [names[i]!, urls[i]!, peers[i]!];
+      const flags = [
+        ...['serve', '--name', name, '--data-dir', path.join(folder, name), '--bcrypt-cost', '4'],
+        ...['--listen-client-urls', url, '--advertise-client-urls', url],
+        ...['--listen-peer-urls', peer, '--initial-advertise-peer-urls', peer],
+        ...['--initial-cluster', names.map((each, at) => `${each}=${peers[at]}`).join()],
+        // A stall must not cause an election: adding a lease, role or user cannot be retried.
+        '--election-timeout=5000',
+      ];
+      const program = path.join(checkout, 'dist/cli/main.js');
+      const server = new Program(name, program, flags, 'ready to serve client requests');
+      onTestFinished(async () => void (await server.end('SIGKILL')));
+      return server;
+    };
+    const servers = names.map((_, i) => start(i, released));
+    await Promise.all(servers.map((server) => server.ready()));
 
-  const all = new Asking(urls);
-  const put = (key: string, value: string, lease = '0') =>
-    all.post('kv/put', { key: base64(key), value: base64(value), lease });
-  for (let n = 1; n <= 6; n++) await put('state/counter', `${n}`);
-  await put('state/deleted', 'was here');
-  await all.post('kv/deleterange', { key: base64('state/deleted') });
-  await all.post('lease/grant', { TTL: '40000000', ID: '77' });
-  const { header } = await put('state/leased', 'lives long', '77');
-  const { revision } = header as { revision: string };
-  const perm = { permType: 'READ', key: base64('state/counter') };
-  for (const name of ['root', 'reads']) await all.post('auth/role/add', { name });
-  await all.post('auth/role/grant', { name: 'reads', perm });
-  await all.post('auth/user/add', root);
-  await all.post('auth/user/add', { name: 'reader', password: 'r' });
-  await all.post('auth/user/grant', { user: 'root', role: 'root' });
-  await all.post('auth/user/grant', { user: 'reader', role: 'reads' });
-  await all.post('auth/enable', {});
-  all.authorized = true;
+    const all = new Asking(urls);
+    const put = (key: string, value: string, lease = '0') =>
+      all.post('kv/put', { key: base64(key), value: base64(value), lease });
+    for (let n = 1; n <= 6; n++) await put('state/counter', `${n}`);
+    await put('state/deleted', 'was here');
+    await all.post('kv/deleterange', { key: base64('state/deleted') });
+    await all.post('lease/grant', { TTL: '40000000', ID: '77' });
+    const { header } = await put('state/leased', 'lives long', '77');
+    const { revision } = header as { revision: string };
+    const perm = { permType: 'READ', key: base64('state/counter') };
+    for (const name of ['root', 'reads']) await all.post('auth/role/add', { name });
+    await all.post('auth/role/grant', { name: 'reads', perm });
+    await all.post('auth/user/add', root);
+    await all.post('auth/user/add', { name: 'reader', password: 'r' });
+    await all.post('auth/user/grant', { user: 'root', role: 'root' });
+    await all.post('auth/user/grant', { user: 'reader', role: 'reads' });
+    await all.post('auth/enable', {});
+    all.authorized = true;
 
-  const stateOf = async (asking: Asking): Promise<unknown> => {
-    const keys = { key: base64('state/'), range_end: base64('state0') };
-    const past = Number(revision) - 2;
-    const answers = [
-      await asking.post('kv/range', keys),
-      await asking.post('kv/range', { ...keys, revision: `${past}` }),
-      await asking.post('kv/range', { ...keys, revision: '4' }),
-      await asking.post('lease/timetolive', { ID: '77', keys: true }),
-      await asking.post('auth/user/list', {}),
-      await asking.post('auth/user/get', { name: 'reader' }),
-      await asking.post('auth/role/get', { role: 'reads' }),
-      await asking.post('maintenance/hashkv', { revision }),
-    ];
-    return answers.map(({ header: _header, TTL: _left, ...rest }) => rest);
-  };
-  const before = await stateOf(all);
-  let bulkRevision: string | undefined;
-  const bulkHash = async (i: number): Promise<unknown> =>
-    (await new Asking([urls[i]!], true).post('maintenance/hashkv', { revision: bulkRevision }))
-      .hash;
-  const load = new Load((n) => put('load', `${n}`));
-  const seen: number[] = [];
-  const stop = new AbortController();
-  onTestFinished(() => stop.abort());
-  const watching = watch(new Asking(urls.toReversed(), true), seen, stop.signal);
-  for (const [i, checkout] of rollout(release, released)) {
-    if (checkout === released && bulkRevision === undefined) {
-      // Enough for the upgraded members to flush to their stores, not only to their logs.
-      for (let n = 0; n < 40; n++) await put(`bulk/${n}`, `${n}`.padEnd(2 ** 20, `${n} `));
-      bulkRevision = ((await put('bulk/end', '')).header as { revision: string }).revision;
-      await until('the stores to be written', () =>
-        ['a', 'b'].every((name) => storeBytes(path.join(folder, name)) > 2 ** 23),
-      );
+    const stateOf = async (asking: Asking): Promise<unknown> => {
+      const keys = { key: base64('state/'), range_end: base64('state0') };
+      const past = Number(revision) - 2;
+      const answers = [
+        await asking.post('kv/range', keys),
+        await asking.post('kv/range', { ...keys, revision: `${past}` }),
+        await asking.post('kv/range', { ...keys, revision: '4' }),
+        await asking.post('lease/timetolive', { ID: '77', keys: true }),
+        await asking.post('auth/user/list', {}),
+        await asking.post('auth/user/get', { name: 'reader' }),
+        await asking.post('auth/role/get', { role: 'reads' }),
+        await asking.post('maintenance/hashkv', { revision }),
+      ];
+      return answers.map(({ header: _header, TTL: _left, ...rest }) => rest);
+    };
+    const before = await stateOf(all);
+    let bulkRevision: string | undefined;
+    const bulkHash = async (i: number): Promise<unknown> =>
+      (await new Asking([urls[i]!], true).post('maintenance/hashkv', { revision: bulkRevision }))
+        .hash;
+    const load = new Load((n) => put('load', `${n}`));
+    const seen: number[] = [];
+    const stop = new AbortController();
+    onTestFinished(() => stop.abort());
+    const watching = watch(new Asking(urls.toReversed(), true), seen, stop.signal);
+    for (const [i, checkout] of rollout(release, released)) {
+      if (checkout === released && bulkRevision === undefined) {
+        // Enough for the upgraded members to flush to their stores, not only to their logs.
+        for (let n = 0; n < 40; n++) await put(`bulk/${n}`, `${n}`.padEnd(2 ** 20, `${n} `));
+        bulkRevision = ((await put('bulk/end', '')).header as { revision: string }).revision;
+        await until('the stores to be written', () =>
+          ['a', 'b'].every((name) => storeBytes(path.join(folder, name)) > 2 ** 23),
+        );
+      }
+      await load.more(20);
+      expect(await servers[i]!.end('SIGTERM')).toBe(0);
+      await load.more(20);
+      servers[i] = await start(i, checkout).ready();
+      if (checkout !== released) continue;
+      expect(await stateOf(new Asking([urls[i]!], true))).toEqual(before);
+      expect(await bulkHash(i)).toBe(await bulkHash(2));
     }
     await load.more(20);
-    expect(await servers[i]!.end('SIGTERM')).toBe(0);
-    await load.more(20);
-    servers[i] = await start(i, checkout).ready();
-    if (checkout !== released) continue;
-    expect(await stateOf(new Asking([urls[i]!], true))).toEqual(before);
-    expect(await bulkHash(i)).toBe(await bulkHash(2));
-  }
-  await load.more(20);
-  await load.stop();
-  await until('the watch to tell all', () => seen.includes(load.done));
-  stop.abort();
-  await watching;
-  // A put whose response was lost is retried, so values may repeat.
-  expect(new Set(seen)).toEqual(new Set(Array.from({ length: load.done }, (_, i) => i + 1)));
-  for (const url of urls) {
-    expect(await stateOf(new Asking([url], true))).toEqual(before);
-  }
-});
+    await load.stop();
+    await until('the watch to tell all', () => seen.includes(load.done));
+    stop.abort();
+    await watching;
+    // A put whose response was lost is retried, so values may repeat.
+    expect(new Set(seen)).toEqual(new Set(Array.from({ length: load.done }, (_, i) => i + 1)));
+    for (const url of urls) {
+      expect(await stateOf(new Asking([url], true))).toEqual(before);
+    }
+  },
+);

@@ -70,7 +70,9 @@ async function fill({ commands }) {
   await commands.drop('gone', { idempotencyKey: 'drop gone' });
 }
 
-/** Version 1 sells and closes; then version 2 becomes active, and the first release resets `seats`. */
+/**
+ * Runs `sell` and `close` on version 1, then activates version 2. Release 0.1 resets `seats` then.
+ */
 async function sellOut(
   /** @type {import('quorate').TypedGroup<ReturnType<typeof defineMachines>['tickets']['second']>} */ group,
 ) {

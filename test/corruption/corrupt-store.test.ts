@@ -57,12 +57,12 @@ test('a corrupt store is refetched from the other members', async () => {
   const all = await groups[0]!.queries.all();
   expect(all).toHaveLength(100);
   expect(await group.queries.all()).toEqual(all);
-  // Its own log did not reach back far enough. The corrupt files are retained for a while.
+  // The member's log was too short to rebuild the store. It keeps the corrupt files for a while.
   expect(readdirSync(dataDir)).toEqual(expect.arrayContaining(['quarantine', 'damaged']));
   await cluster.close();
 });
 
-test('the only member of a cluster rejects a corrupt store', async () => {
+test('the only member of a cluster fails to open its corrupt store', async () => {
   const cluster = await testCluster({ members: 1, options });
   const [group] = await cluster.group('registers', registers);
   for (let at = 0; at < 20; at++) await group!.commands.set([`key ${at}`, `value ${at}`]);
@@ -76,7 +76,7 @@ test('the only member of a cluster rejects a corrupt store', async () => {
   await cluster.close();
 });
 
-test('a member stopped by a machine error reports whether the machine or its store failed', async () => {
+test('a member whose apply() throws reports whether the state machine or the disk was at fault', async () => {
   const unreadable = new QuorateError('disk-failed', 'reading the store: EIO');
   const bug = new TypeError('no such field');
   const ends = [unreadable, bug].map(async (error) => {

@@ -39,7 +39,7 @@ async function outcomeOf(
   } catch (error) {
     const code = /\(([a-z]+-damaged)\)\s*$/.exec(member.log)?.[1];
     if (code === undefined || (await member.stop()) !== 1) throw new Error(what, { cause: error });
-    // Nothing was written, so flipping the bit back restores the directory.
+    // The member exited without writing, so flipping the bit back restores the directory.
     flip(directory, place);
     return code;
   }

@@ -3,13 +3,13 @@ import { expect, test } from 'vitest';
 import { flipBits } from './flipped-bits.ts';
 import { flipBitsServed } from './flipped-bits-served.ts';
 
-test('a single member keeps its data or fails with an error code', async () => {
+test('after a bit flips on disk, a single member keeps its data or fails with an error code', async () => {
   const outcomes = await flipBits(1, 294);
   expect([...outcomes.keys()]).toEqual(
     expect.arrayContaining(['whole', 'log-damaged', 'store-damaged']),
   );
 });
 
-test('a cluster member serves the same data as the others, or exits with the reason', async () => {
+test('after a bit flips on disk, a cluster member serves the same data as the others, or exits with the reason', async () => {
   expect(await flipBitsServed(1, 6)).toHaveLength(6);
 });

@@ -11,7 +11,7 @@ it('the generated error reference matches docs/errors.md (npm run generate updat
   expect(page.replaceAll('\r\n', '\n')).toContain(reference);
 });
 
-it('lists every code once', () => {
+it('lists every error code exactly once', () => {
   const listed = Array.from(reference.matchAll(/^\| `([\w-]+)`/gm), ([, code]) => code);
   expect(listed.sort()).toEqual(Object.keys(documentedErrors.codes).sort());
 });

@@ -10,13 +10,16 @@ const finished = 'end of example';
 const library = "(await import('quorate'))";
 const member = `(await ${library}.openMember({ name: 'a', dataDir: 'a' }))`;
 
-/** Values for what the examples `declare`. */
+/** Values for the variables that the examples only `declare`. */
 const declared: Readonly<Record<string, string>> = {
   store: "await (await import('quorate/store')).openStore({ name: 'a', dataDir: 'a' })",
   member,
 };
 
-/** The clusters that examples connect to. Each is started just before the text that is its key. */
+/**
+ * Code that starts the cluster which an example connects to. It is inserted into the example just
+ * before the text in its key.
+ */
 const clusters: Readonly<Record<string, string>> = {
   'const store = connectStore({\n  client': `await (await import('quorate/store')).openStore({
     name: 'a', dataDir: 'a', listen: 'service-a:7400', secret: process.env.STORE_SECRET,
@@ -43,36 +46,39 @@ function withFixtures(example: string): string {
 // The package tests run the getting-started example, from an installed tarball.
 const examples = guideExamples.filter(({ place }) => !place.startsWith('docs/getting-started.md'));
 
-it.each(examples)('runs $place', async ({ code }) => {
-  // Inside the checkout, `quorate` resolves to this build.
-  mkdirSync(join(root, '.cache'), { recursive: true });
-  const folder = mkdtempSync(join(root, '.cache', 'guide-'));
-  const env = { STORE_SECRET: 'a secret for the examples' };
-  const processes = new RuntimeProcesses({ command: process.execPath, args: [], env }, folder);
-  onTestFinished(async () => {
-    await processes.close();
-    rmSync(folder, { recursive: true, force: true });
-  });
-  writeFileSync(join(folder, 'example.mjs'), await runnable(withFixtures(code)));
+it.each(examples)(
+  'the example at $place runs and prints its documented output',
+  async ({ code }) => {
+    // Inside the checkout, `quorate` resolves to this build.
+    mkdirSync(join(root, '.cache'), { recursive: true });
+    const folder = mkdtempSync(join(root, '.cache', 'guide-'));
+    const env = { STORE_SECRET: 'a secret for the examples' };
+    const processes = new RuntimeProcesses({ command: process.execPath, args: [], env }, folder);
+    onTestFinished(async () => {
+      await processes.close();
+      rmSync(folder, { recursive: true, force: true });
+    });
+    writeFileSync(join(folder, 'example.mjs'), await runnable(withFixtures(code)));
 
-  const expected = Array.from(code.matchAll(/\/\/ => (.*)/g), ([, line]) => line!);
-  if (!code.includes('while (!signal.aborted)')) expected.push(finished);
-  const names = code.includes('process.env.INSTANCE') ? ['a', 'b', 'c'] : ['a'];
-  await Promise.all(
-    names.map(async (name) => {
-      const { exited, output } = processes.start(...asInstance(name, 'example.mjs'));
-      let status: unknown;
-      void exited.then(([exitCode]) => {
-        status = exitCode;
-      });
-      const lines = (): string[] => output().split('\n');
-      await until(
-        'the output',
-        () => status !== undefined || lines().includes(expected.at(-1)!),
-        240_000,
-      );
-      expect(lines()).toEqual(expect.arrayContaining(expected));
-      expect([undefined, 0]).toContain(status);
-    }),
-  );
-});
+    const expected = Array.from(code.matchAll(/\/\/ => (.*)/g), ([, line]) => line!);
+    if (!code.includes('while (!signal.aborted)')) expected.push(finished);
+    const names = code.includes('process.env.INSTANCE') ? ['a', 'b', 'c'] : ['a'];
+    await Promise.all(
+      names.map(async (name) => {
+        const { exited, output } = processes.start(...asInstance(name, 'example.mjs'));
+        let status: unknown;
+        void exited.then(([exitCode]) => {
+          status = exitCode;
+        });
+        const lines = (): string[] => output().split('\n');
+        await until(
+          'the output',
+          () => status !== undefined || lines().includes(expected.at(-1)!),
+          240_000,
+        );
+        expect(lines()).toEqual(expect.arrayContaining(expected));
+        expect([undefined, 0]).toContain(status);
+      }),
+    );
+  },
+);

@@ -52,7 +52,7 @@ it('a rate-limit window keeps elapsing while the whole cluster is down', async (
   expect(600_000 - (await session()).retryAfterMs).toBeGreaterThan(1_000);
 });
 
-it('lets a transaction read a raw rate-limit or queue key only if it writes nothing', async () => {
+it('lets a transaction read a reserved rate-limit or queue key only if the transaction writes nothing', async () => {
   const { store, queue } = rig();
   await store.limit('k', { points: 1, perMs: 60_000 });
   await queue.push(1);

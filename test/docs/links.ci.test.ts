@@ -30,14 +30,14 @@ function brokenLinks(page: string, text: string): string[] {
   });
 }
 
-it('has no broken link', () => {
+it('the Markdown files have no broken relative links', () => {
   const broken = [...pages].flatMap(([page, text]) =>
     brokenLinks(page, text).map((link) => `${page}: ${link}`),
   );
   expect(broken).toEqual([]);
 });
 
-it('detects a missing file or anchor', () => {
+it('the link checker detects a missing file or anchor', () => {
   const text = '[a](gone.md) [b](#gone) [c](../README.md#limits)';
   expect(brokenLinks('docs/keys.md', text)).toEqual(['gone.md', '#gone']);
 });

@@ -15,7 +15,7 @@ afterAll(() => project.remove());
 /** Frameworks are large: on a busy machine it takes minutes to install and build them. */
 const timeoutMs = 600_000;
 
-/** One installation serves all of them. */
+/** Install the dependencies once for all examples. */
 beforeAll(() => {
   // Disable Next.js telemetry.
   vi.stubEnv('NEXT_TELEMETRY_DISABLED', '1');

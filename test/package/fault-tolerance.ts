@@ -1,4 +1,7 @@
-/** A replica serves before it votes, so a test that kills one must first wait for the promotions. */
+/**
+ * A replica serves before it becomes a voter, so a test that kills one must first wait until the
+ * others have been promoted.
+ */
 import { execFile } from 'node:child_process';
 import { fileURLToPath } from 'node:url';
 import { promisify } from 'node:util';

@@ -48,7 +48,7 @@ function installedFrom(sourceFor: (project: NewProject) => string): NewProject {
     project.npm(...install, sourceFor(project));
   }, runMsMax);
 
-  it.each(firstExamples)('runs the example at $place', async ({ code }) => {
+  it.each(firstExamples)('runs the documentation example at $place', async ({ code }) => {
     const plain = (await transformWithOxc(code, 'example.ts')).code;
     const printed = project.runFile('example.mjs', plain);
     expect(printed).not.toBe('');
@@ -88,18 +88,21 @@ function testWithTools(project: NewProject): void {
     for (const count of counts) expect(Number(count)).toBeGreaterThan(0);
   });
 
-  it.each(settings)('has types for an old compiler with module %s', (module, moduleResolution) => {
-    const uses = entryPoints().map(
-      (entryPoint, at) => `import * as d${at} from '${entryPoint}'; console.log(d${at});`,
-    );
-    writeFileSync(join(project.folder, 'entry-points.mts'), uses.join('\n'));
-    const how = ['--module', module, '--moduleResolution', moduleResolution, '--types', 'node'];
-    const strict = ['--strict', '--noEmit', '--target', 'es2022', '--skipLibCheck', 'false'];
-    const tsc = project.tool('typescript', 'bin', 'tsc');
-    // The compiler's own declarations are large, and not under test.
-    const args = ['entry-points.mts', '--skipDefaultLibCheck', ...strict, ...how];
-    project.run(process.execPath, [tsc, ...args]);
-  });
+  it.each(settings)(
+    'has types that the oldest supported TypeScript accepts with module %s',
+    (module, moduleResolution) => {
+      const uses = entryPoints().map(
+        (entryPoint, at) => `import * as d${at} from '${entryPoint}'; console.log(d${at});`,
+      );
+      writeFileSync(join(project.folder, 'entry-points.mts'), uses.join('\n'));
+      const how = ['--module', module, '--moduleResolution', moduleResolution, '--types', 'node'];
+      const strict = ['--strict', '--noEmit', '--target', 'es2022', '--skipLibCheck', 'false'];
+      const tsc = project.tool('typescript', 'bin', 'tsc');
+      // The compiler's own declarations are large, and not under test.
+      const args = ['entry-points.mts', '--skipDefaultLibCheck', ...strict, ...how];
+      project.run(process.execPath, [tsc, ...args]);
+    },
+  );
 
   it.each(['esm', 'cjs'])('is bundled by esbuild as %s', async (format) => {
     const code = `
@@ -119,8 +122,8 @@ function testWithTools(project: NewProject): void {
     expect(project.run(process.execPath, [bundle])).toContain('now 1');
   });
 
-  // The example uses a topic, which works only on the native path.
-  it("runs the guide's three instances, and continues after a kill", async () => {
+  // The example uses a topic, which needs Quorate's own store commands, not just the etcd API.
+  it('runs the getting-started example as three instances, which continue after one is killed', async () => {
     const example = guideExamples.find(({ place }) => place.startsWith('docs/getting-started.md'))!;
     writeFileSync(join(project.folder, 'guide.mjs'), await runnable(example.code));
     const processes = new RuntimeProcesses({ command: process.execPath, args: [] }, project.folder);

@@ -23,9 +23,9 @@ it('`npm test` passes for an ordinary user', { timeout }, () => {
   const temporary = join(project.folder, 'tmp');
   mkdirSync(temporary);
   project.run('git', ['clone', '--quiet', '--no-local', root, clone]);
-  // As the current user, who has the registry's configuration.
+  // Install as the current user, because only that user has the npm registry configured.
   project.run('npm', ['ci', '--ignore-scripts', '--prefer-offline', '--no-audit'], { cwd: clone });
-  // The run's shared downloads are readable only by the current user.
+  // Copy Node into the project: the shared downloads are readable only by the current user.
   const bin = join(project.folder, 'bin');
   cpSync(dirname(node(project, '22').command), bin, { recursive: true });
   const PATH = `${bin}${delimiter}${process.env.PATH}`;

@@ -55,13 +55,16 @@ test.each([
   ['@nestjs/throttler', nest, '/'],
   ['@fastify/rate-limit', fastify, '/fastify'],
   ['rate-limiter-flexible', fastify, '/flexible'],
-])('%s allows exactly ten requests over all instances', async (_, urls, path) => {
-  const sent = Array.from({ length: 30 }, (_, at) => fetch(urls[at % 3] + path));
-  const statuses = (await Promise.all(sent)).map(({ status }) => status).sort();
-  expect(statuses).toEqual([...Array(10).fill(200), ...Array(20).fill(429)]);
-  const { headers } = await fetch(urls[0] + path);
-  expect(Number(headers.get('retry-after')) / 3_600).toBeCloseTo(5, 0);
-});
+])(
+  'the rate limiter for %s allows exactly ten requests in total across three instances',
+  async (_, urls, path) => {
+    const sent = Array.from({ length: 30 }, (_, at) => fetch(urls[at % 3] + path));
+    const statuses = (await Promise.all(sent)).map(({ status }) => status).sort();
+    expect(statuses).toEqual([...Array(10).fill(200), ...Array(20).fill(429)]);
+    const { headers } = await fetch(urls[0] + path);
+    expect(Number(headers.get('retry-after')) / 3_600).toBeCloseTo(5, 0);
+  },
+);
 
 test("the rate-limiter-flexible adapter gives the same results as that library's own limiter", async () => {
   const [ours, theirs] = (await (await fetch(`${fastify[0]}/methods`)).json()) as unknown[][];

@@ -65,7 +65,7 @@ export class NewProject {
   run(command: string, args: readonly string[], { cwd = this.folder, shell = false } = {}): string {
     // npm passes its command to child processes, but a user's shell would not have it set.
     const { npm_command: _, ...env } = process.env;
-    // vitest.config.ts hides the registry's certificates from all other programs.
+    // vitest.config.ts renames NODE_EXTRA_CA_CERTS to speed up startup. npm needs it back.
     if (env.QUORATE_NPM_CA_CERTS) env.NODE_EXTRA_CA_CERTS = env.QUORATE_NPM_CA_CERTS;
     const options = { cwd, shell, env, encoding: 'utf8', timeout: runMsMax } as const;
     const { stdout, stderr, status, signal } = spawnSync(command, args, options);

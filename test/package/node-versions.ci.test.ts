@@ -49,8 +49,8 @@ function run(node: string, results: string) {
   });
 }
 
-describe('the tests that depend on Node', () => {
-  it('are found', () => {
+describe("the test files that exercise Node's own APIs", () => {
+  it('are found by the file search', () => {
     expect(files.length).toBeGreaterThan(20);
   });
 

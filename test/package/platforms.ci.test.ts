@@ -27,7 +27,7 @@ describe.each([
 
   it('passes the smoke test', () => smoke(project, runtime));
 
-  it('enforces each TLS option or rejects it', async () => {
+  it('enforces each TLS option, or rejects it as unsupported', async () => {
     const output = await new RuntimeProcesses(runtime, project.folder).run(
       fileURLToPath(new URL('./programs/tls-options.mjs', import.meta.url)),
       project.tool('quorate'),

@@ -33,7 +33,7 @@ it.each(['20.19.0', '22.0.0', '22.12.0', '24.0.0', '24.4.0', '26.0.0'])(
   },
 );
 
-it('passes on Windows under Wine', long, async (context) => {
+it('passes the smoke test on Windows under Wine', long, async (context) => {
   needPackages(context, 'wine', 'wine64');
   project.installPackage('--os=win32', '--cpu=x64');
   // Node 24 does not start under Wine 8.
@@ -55,12 +55,12 @@ it('passes on Windows under Wine', long, async (context) => {
     execFileSync('winecfg', ['-v', 'win10'], options);
     await smoke(project, { command: 'wine', args: [program, '--import', '../preload.mjs'], env });
   } finally {
-    // Stops the server of this prefix only.
+    // Stops only the wineserver of this test's WINEPREFIX.
     execFileSync('wineserver', ['--kill'], options);
   }
 });
 
-it('passes on arm64 under QEMU', long, async (context) => {
+it('passes the smoke test on arm64 under QEMU', long, async (context) => {
   const libraries = ['libc6', 'libstdc++6', 'libatomic1'].map((name) => `${name}-arm64-cross`);
   needPackages(context, 'qemu-user', ...libraries);
   project.installPackage('--os=linux', '--cpu=arm64');

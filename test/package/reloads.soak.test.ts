@@ -37,12 +37,12 @@ function request(port: number): Promise<string> {
   }).catch(String);
 }
 
-it('fails no request during ten reloads by PM2', async () => {
+it('no request fails during ten reloads by PM2', async () => {
   const port = await freePort();
   const env = {
     ...process.env,
     PM2_HOME: join(project.folder, '.pm2'),
-    // Both keep PM2 from checking for updates.
+    // Both variables keep PM2 from checking for updates.
     PM2_DISCRETE_MODE: 'true',
     PM2_DISABLE_VERSION_CHECK: 'true',
     HOST: '127.0.0.1',
@@ -74,7 +74,7 @@ it('fails no request during ten reloads by PM2', async () => {
   expect(await request(port)).toBe(`visits: ${responses.length + 2}\n`);
 });
 
-it("keeps one store through Next's hot reloads", async () => {
+it("an application keeps the same open store through Next's hot reloads", async () => {
   const [cwd, port] = [join(project.folder, 'next'), await freePort()];
   const args = ['dev', '-H', '127.0.0.1', '-p', String(port)];
   // The dev server would check the registry for a newer version.
@@ -97,7 +97,7 @@ it("keeps one store through Next's hot reloads", async () => {
   }
 });
 
-it('gets its lock back after each save under node --watch', async () => {
+it('an application reacquires its lock after each restart by node --watch', async () => {
   const script = join(project.folder, 'watched.mjs');
   cpSync(new URL('../store/support/programs/restarted-instance.mjs', import.meta.url), script);
   const child = spawn(process.execPath, ['--watch', script, join(project.folder, 'watched')]);

@@ -20,7 +20,7 @@ await store.advance(1_000);
 await store.another().lock('l', () => console.log('released'), { waitMs: 0 });
 await store.close();`;
 
-it('releases the lock around a suspended step in a tree-shaken bundle', async () => {
+it('in a tree-shaken bundle, a queue handler still releases its lock while it is suspended', async () => {
   const cwd = mkdtempSync(join(tmpdir(), 'quorate-bundle-'));
   onTestFinished(() => rmSync(cwd, { recursive: true, force: true }));
   mkdirSync(join(cwd, 'node_modules'));

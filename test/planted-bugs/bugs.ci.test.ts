@@ -7,9 +7,9 @@ import { plantedBugs } from './catalogue.ts';
 
 const program = fileURLToPath(new URL('../../dist/test/planted-bugs/main.js', import.meta.url));
 
-describe('planted bugs', () => {
-  // The hunts take six minutes while other tests run, which is too close to the default timeout.
-  it('are all caught', { timeout: 1_200_000 }, () => {
+describe('bugs injected into the built code', () => {
+  // Finding all bugs takes six minutes while other tests run, too close to the default timeout.
+  it('are all caught by the simulator', { timeout: 1_200_000 }, () => {
     expect(existsSync(program)).toBe(true);
     const { stdout, status } = spawnSync(process.execPath, [program], { encoding: 'utf8' });
     expect(stdout).toMatch(new RegExp(`\\n${plantedBugs.length} passed, 0 failed\\n$`));

@@ -15,13 +15,16 @@ describe('the catalogue of planted bugs', () => {
     expect(plantedBugs.length).toBeGreaterThanOrEqual(24);
   });
 
-  it.each(plantedBugs)('$name: each patch matches exactly once', ({ plants }) => {
-    for (const { module, find, replace } of plants) {
-      const text = readFileSync(built(`src/${module}.js`), 'utf8');
-      expect(text.split(find).length - 1).toBe(1);
-      expect(text.replace(find, () => replace)).not.toBe(text);
-    }
-  });
+  it.each(plantedBugs)(
+    'each source patch of the bug "$name" matches the built code exactly once',
+    ({ plants }) => {
+      for (const { module, find, replace } of plants) {
+        const text = readFileSync(built(`src/${module}.js`), 'utf8');
+        expect(text.split(find).length - 1).toBe(1);
+        expect(text.replace(find, () => replace)).not.toBe(text);
+      }
+    },
+  );
 
   it.each(['commit with a minority', 'apply a command twice', 'forget to persist the vote'])(
     'the simulator finds the injected bug "%s"',

@@ -13,8 +13,8 @@ const network: readonly FaultKind[] = ['isolate-leader', 'partition', 'bad-netwo
 const elections: readonly FaultKind[] = ['crash', 'isolate-leader', 'pause', 'partition', 'clog'];
 
 /**
- * Busy clients of a partitioned leader soon all block on a write. Infrequent ones may still read
- * from it.
+ * When clients send requests often, all clients of a partitioned leader soon block on a write. With
+ * infrequent requests, some are still free to attempt a stale read.
  */
 const rareRequests = { clientsPerMember: 12, thinkMs: 400 };
 

@@ -1,4 +1,4 @@
-/** Bugs in the bootstrap, sealing and takeover of self-managing clusters. */
+/** Bugs in the bootstrap, final backup and two-voter failover of self-managing clusters. */
 import type { Plant, PlantedBug } from './planted-bug.ts';
 
 const bug = (name: string, firstSeed: number, ...plants: Plant[]): PlantedBug => ({

@@ -23,9 +23,7 @@ interface Cost {
   readonly cpuMs: number;
 }
 
-/**
- * Whether ordinary runs can hit the bug, without a dedicated world or subject-specific commands.
- */
+/** Whether generic simulator runs can hit the bug, without a special scenario or workload. */
 function isOrdinary({ subject, name }: PlantedBug): boolean {
   return subject !== 'lost copy' && subject !== 'turned bit' && !name.includes('fencing');
 }

@@ -5,9 +5,9 @@ import type { RunResult } from '../../src/sim/run/run.ts';
 import { plantedBugs } from './catalogue.ts';
 import type { SubjectName } from './planted-bug.ts';
 
-/** The result of a hunt. */
+/** The result of searching for one planted bug. */
 export interface Hunt {
-  /** The seed that has found it. */
+  /** The seed that exposed the bug, if any. */
   readonly seed: number | undefined;
   readonly rule: string | undefined;
   /** A human-readable description of the violation. */
@@ -35,9 +35,9 @@ const runWith = (plan: Plan): Promise<RunResult> => {
   return run(plan, registerRun().subject);
 };
 let found: Hunt = { seed: undefined, rule: undefined, message: undefined };
-/** Worlds from the member tests, which throw on a violation. */
+/** Hand-written scenarios from the member tests. Each throws on a violation. */
 const worlds: Partial<Record<SubjectName, (seed: number) => Promise<unknown>>> = {
-  // Loaded only if needed, because it takes the whole store.
+  // Imported only if needed, because it loads all of the store's modules.
   ...(subject === 'deploys' && {
     deploys: (await import('../cluster/random-deploys.ts')).runForViolations,
   }),
@@ -55,7 +55,8 @@ const hunted = async (seed: number, runs: (seed: number) => Promise<unknown>) =>
   }
 };
 for (let seed = firstSeed; seed < firstSeed + seedsMax && found.seed === undefined; seed++) {
-  // Fast hardware does more per virtual second, and keeps the seeds that find each bug stable.
+  // Fast simulated hardware completes more operations per virtual second. Fixing the hardware also
+  // keeps the seeds that find each bug stable.
   const hardware = quickHardware;
   const plan = drawPlan(seed, { faultyMs: 8_000, thinkMs: 30, hardware, ...wishes, faults });
   const world = worlds[subject ?? 'registers'];

@@ -1,5 +1,6 @@
 /**
- * `npm run sim -- --bugs` plants and hunts each bug, and prints a table. A word filters the bugs.
+ * `npm run sim -- --bugs [WORD]` injects each known bug, runs the simulator until it finds the bug,
+ * and prints a table. WORD filters the bugs by name.
  */
 import { availableParallelism } from 'node:os';
 import { fileURLToPath } from 'node:url';

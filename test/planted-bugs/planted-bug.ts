@@ -3,9 +3,9 @@ import type { FaultKind, PlanOptions } from '../../src/sim/run/plan.ts';
 
 /**
  * The workload: registers, commands in sessions, or a machine with on-disk state. There are also
- * register worlds in which a member loses entries that only it and a dead leader have, or has a bit
- * flipped in its log (`member-world/repairs.ts`), and in which a healthy leader loses connections
- * or has no entry cache (`member-world/failover.ts`).
+ * hand-written scenarios. In `member-world/repairs.ts`, a member loses entries that only it and a
+ * dead leader have, or has a bit flipped in its log. In `member-world/failover.ts`, a healthy
+ * leader loses connections or has no entry cache.
  */
 export type SubjectName =
   | 'registers'
@@ -30,7 +30,7 @@ export interface Plant {
 /** A bug, and how to plant it. */
 export interface PlantedBug {
   readonly name: string;
-  /** Usually one. More if another safeguard would mask the bug, or if it spans two places. */
+  /** Usually one patch. More if another safeguard would mask the bug, or if it spans two places. */
   readonly plants: readonly Plant[];
   /** The first seed to try, which is the first one known to find the bug. Default 1. */
   readonly firstSeed?: number;

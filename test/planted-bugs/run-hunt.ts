@@ -1,6 +1,6 @@
 /**
- * A bug must be planted before any module loads, so each hunt runs in its own process and reports
- * JSON.
+ * A bug must be planted before any module loads, so the search for each bug runs in its own process
+ * and reports JSON.
  */
 import { spawn } from 'node:child_process';
 

@@ -54,7 +54,7 @@ export const storageBugs: readonly PlantedBug[] = [
   {
     name: 'count at once after the tail of the log was cut',
     plants: [{ module: 'raft/core', find: 'if (suspect !== undefined)', replace: 'if (false)' }],
-    // Other members must crash at just the right moment, which needs a dedicated world.
+    // Other members must crash at just the right moment, so this bug needs a hand-written scenario.
     firstSeed: 522,
     seedsMax: 3,
     subject: 'lost copy',

@@ -33,7 +33,8 @@ export function storedSubject(): Subject<TypedGroup<typeof counters>> {
         told.set(key, Math.max(value, told.get(key) ?? 0));
       },
     },
-    // On-disk state is compared between members, because a fresh replica would need its own store.
+    // Do not replay into a fresh machine, which would need its own store. The simulator compares
+    // the members' on-disk state with each other instead.
     fresh: undefined,
     check({ machine: replica }) {
       for (const [key, value] of told) {

@@ -22,7 +22,7 @@ export async function request(url: string, method = 'GET', body?: unknown): Prom
   const headers = {
     // curl's default content type, which is not JSON.
     'content-type': 'application/x-www-form-urlencoded',
-    // After a stall, the server may close an idle connection just as it is reused.
+    // Do not reuse connections: after a stall, the server may close an idle one as it is reused.
     connection: 'close',
   };
   const text = typeof body === 'string' ? body : JSON.stringify(body);

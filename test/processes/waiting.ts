@@ -18,7 +18,7 @@ export async function until(
   const limit = new Limit(limitMs);
   for (let polls = 0; !(await condition()); polls++) {
     if (limit.isOver()) throw new Error(`waited ${limitMs} ms in vain for ${what}`);
-    // Many conditions make requests, which would take the CPU from what they wait for.
+    // Poll less often over time: many conditions send requests, which slow down the awaited work.
     await new Promise((resolve) => setTimeout(resolve, Math.min(20 + polls, 100)));
   }
 }

@@ -26,7 +26,7 @@ const failures: readonly (readonly [string, string, string, readonly string[]])[
   ['syncs', syncs, 'signal=SIGKILL', []],
 ];
 
-/** Low counts fail while the directory is opened, and higher ones during normal operation. */
+/** Which call fails: the first few happen at startup, and later ones during normal operation. */
 const writeCounts = [1, 2, 3, 6, 20, 60];
 const syncCounts = [1, 2, 3];
 
@@ -90,7 +90,7 @@ describe('a member whose system calls fail', () => {
   });
 
   it.for(failures)(
-    '%s (%s) with %s: it stops with a code, the others continue, and it rejoins',
+    'stops with an error code when %s (%s) get the fault %s, and rejoins after the others have continued',
     { timeout: 8 * limitMs },
     async ([what, calls, how, codes], context) => {
       context.skip(reason !== undefined, reason);
@@ -126,11 +126,11 @@ describe('a member whose system calls fail', () => {
     context.skip(reason !== undefined, reason);
     await members.get(victim)!.kill();
     const directory = path.join(root, victim, 'log');
-    // Every segment, because the oldest may be obsolete, and recovery then rightly ignores it.
+    // Corrupt every segment: the oldest may be obsolete, and recovery then rightly ignores it.
     for (const segment of readdirSync(directory).filter((name) => name.endsWith('.log'))) {
       const file = path.join(directory, segment);
       const content = readFileSync(file);
-      // The table of the first batch. A later offset could be padding, which has no checksum.
+      // Flip a bit in the first batch's entry table. A later offset could be unchecksummed padding.
       content[4096 + 65]! ^= 4;
       writeFileSync(file, content);
     }

@@ -62,7 +62,7 @@ test('a full volume accepts puts again after deleting and compacting', async (co
     for (let more = 0; more < 50; more++) await put();
   };
 
-  // Half of the data stays, so there is no space for a copy.
+  // Delete only half of the data, so that the volume has no space to copy the rest.
   await fill();
   await dropBelow(count >> 1);
   await recovered();

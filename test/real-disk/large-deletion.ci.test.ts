@@ -48,7 +48,8 @@ it(
         ...['--listen-client-urls', client!, '--advertise-client-urls', client!],
         ...['--listen-peer-urls', peer!, '--initial-advertise-peer-urls', peer!],
         ...['--initial-cluster', `own=${peer}`, '--max-txn-ops', `${keys}`],
-        // The election timeout also sets the request timeout, which a large transaction needs.
+        // The request timeout derives from the election timeout, and must cover a large
+        // transaction.
         ...['--max-request-bytes', '100000000', '--election-timeout', '5000'],
       ],
       'ready to serve',

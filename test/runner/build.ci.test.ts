@@ -64,7 +64,7 @@ it('builds changed files, skips current ones, and removes outputs without a sour
   const { words } = await import(pathToFileURL(join(root, 'dist', 'cli', 'main.js')).href);
   expect(words).toBe('bundled');
 
-  // A test is no part of the build.
+  // A new test file does not make the build stale.
   write('src/raft/log.test.ts', 'export const tested = true;');
   expect(buildIsCurrent(root)).toBe(true);
 

@@ -39,7 +39,7 @@ describe('the result of an external test program', () => {
     ['no failures, but a nonzero exit code', '2 passed, 0 failed', failed],
     ['no failures, but killed by a signal', '2 passed, 0 failed', killed],
     ['failures, but a clean exit', '2 passed, 1 failed', clean],
-  ])('counts as a crash if the run has %s', (_, output, run) => {
+  ])('is a crash if the program ends with %s', (_, output, run) => {
     expect(resultOfProgram('raft', { output, ...run }).crash).toBeDefined();
   });
 });

@@ -79,7 +79,7 @@ describe('resultOfVitest', () => {
 
   it('names the failed and running tests when a run is killed', () => {
     const result = run('ended', {
-      // Larger files run first.
+      // Padded so that this file runs first: vitest starts with the largest.
       'a.test.mjs': `${opening} it('errs', () => expect(1).toBe(2)); // ${'-'.repeat(5000)}`,
       'b.test.mjs': `${opening}
       import { readFileSync } from 'node:fs';

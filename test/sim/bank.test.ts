@@ -59,8 +59,8 @@ async function failureOf(run: Promise<unknown>): Promise<SimulationFailure> {
   return error as SimulationFailure;
 }
 
-describe('a bank', () => {
-  it('keeps its total through all faults, for clients and on every member', async () => {
+describe('a simulated bank', () => {
+  it('keeps its total balance through all faults, as seen by clients and on every member', async () => {
     const { seeds, operations, faults } = await simulate(
       bankWith(() => 0n),
       options,
@@ -91,7 +91,7 @@ describe('a bank', () => {
     );
     expect(unseen.report.rule).toBe('check');
     expect(unseen.report.message).toContain('the total is 2');
-    // No fault is to blame, and the first command that broke the rule is shown with its state.
+    // The report blames no fault, and shows the first command that broke the check, with its state.
     expect(unseen.report.plan.faults).toEqual([]);
     expect(unseen.message).toContain('without any fault');
     expect(unseen.message).toMatch(

@@ -67,7 +67,7 @@ function writePlan(name: string): void {
 }
 
 describe('quorate sim', () => {
-  it('a failing seed is repeated by the one command that its failure prints', () => {
+  it('prints a command that reproduces a failing seed', () => {
     const first = run('npx quorate sim --seeds 1 --seed 2 --processes 1', { planted: true });
     expect(first.stderr).toBe('');
     expect(first.status).toBe(1);
@@ -84,7 +84,7 @@ describe('quorate sim', () => {
     expect(run(command).status).toBe(0);
   });
 
-  it('writes a self-contained HTML page', () => {
+  it('writes a failed run as a self-contained HTML page', () => {
     writePlan('page.plan');
     const command = 'npx quorate sim --replay page.plan --page told.html';
     const { status, stdout } = run(command, { planted: true });

@@ -38,7 +38,7 @@ it.each([
   ['a RangeError', 'count', 0.5, /count\(0.5\) failed .* RangeError: /],
   ['real randomness', 'draw', undefined, /draw\(\) failed .* Math.random was used within a simul/],
 ] as const)(
-  '%s of a command fails the run, and is reported with its input and location',
+  "%s in a command fails the simulation, and is reported with the command's input and location",
   async (_, name, input, says) => {
     const run = simulate(tickets, {
       ...options,
@@ -58,7 +58,7 @@ it.each([
   },
 );
 
-it('counts rejections by code, whatever type was thrown', async () => {
+it("counts a command's deliberate rejections by error code, whatever type was thrown", async () => {
   const ways = ['refusal', 'range', 'type', '{}'];
   const { refusals, operations } = await simulate(tickets, {
     ...options,

@@ -53,7 +53,7 @@ async function failureWith(readPlayer: () => Promise<string | undefined>): Promi
 }
 
 let first: Promise<FailureReport> | undefined;
-/** The same failure for all tests, with a player. */
+/** Runs the failing simulation once for all tests, with a stub of the replay page's player. */
 function played(): Promise<FailureReport> {
   first ??= failureWith(async () => player);
   return first;
@@ -66,7 +66,7 @@ function recordingIn(html: string): Recording {
   return decodeRecording(found![1]!);
 }
 
-describe('a failed run', () => {
+describe('a failed simulation', () => {
   it('produces a replay page with commands, results and states up to the failure', async () => {
     const failure = await played();
     expect(failure.html).toContain('<body>$& player</body>');
@@ -90,7 +90,7 @@ describe('a failed run', () => {
     expect(arrived.length).toBeGreaterThan(10);
   });
 
-  it('falls back to a static page if the player cannot be loaded', async () => {
+  it('produces a static page instead if the replay player cannot be loaded', async () => {
     const { html, text } = await failureWith(() => Promise.reject(new Error('no such file')));
     expect(html).toContain('<svg');
     expect(text).toBe((await played()).text);
@@ -99,7 +99,7 @@ describe('a failed run', () => {
     );
   });
 
-  it('is not changed by being recorded', async () => {
+  it('behaves the same with and without recording', async () => {
     const plan = drawPlan(5, { members: 3, faultyMs: 6_000 });
     const { group } = subject().application;
     const recorder = new Recorder({ group, describer: {}, eventsMax: 100, untilViolation: false });

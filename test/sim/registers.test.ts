@@ -20,8 +20,8 @@ const seedOf = (isOnDisk: boolean, hasSessions: boolean): number => {
   }
 };
 
-describe('the kinds of groups', () => {
-  it('are all generated, deterministically per seed', () => {
+describe('register workloads, in memory or on disk and with or without client sessions', () => {
+  it('are generated in every combination, deterministically per seed', () => {
     const drawn = Array.from({ length: 100 }, (_, seed) => JSON.stringify(kindOf(seed)));
     expect(new Set(drawn).size).toBe(4);
     expect(Array.from({ length: 100 }, (_, seed) => JSON.stringify(kindOf(seed)))).toEqual(drawn);
@@ -31,7 +31,7 @@ describe('the kinds of groups', () => {
     [true, true],
     [true, false],
     [false, true],
-  ])('on disk: %s, with sessions: %s: passes a run with faults', async (kept, withSessions) => {
+  ])('pass a run with faults (on disk: %s, with sessions: %s)', async (kept, withSessions) => {
     const seed = seedOf(kept, withSessions);
     const { subject, sessions } = registerRun(seed);
     const plan = drawPlan(seed, { members: 3, faults, faultyMs: 4_000, thinkMs: 30 });

@@ -11,8 +11,8 @@ import { run } from '../../src/sim/run/run.ts';
 /**
  * Regression seeds. 13: members forgot that a membership change was committed, and waited for a
  * removed member. 1795246211086: a wiped member was readmitted before it was stopped permanently,
- * and was then waited for. 830000006: a member without its group kept voting, unnoticed by the
- * checkers.
+ * and the others then waited for it. 830000006: a member that had not opened its group kept voting,
+ * and the checkers did not notice.
  */
 const found = [13, 1795246211086, 830000006];
 
@@ -43,26 +43,26 @@ const changes: readonly FaultKind[] = [
   'transfer',
 ];
 
-describe('seeds', () => {
+describe('the simulator', () => {
   // Regression seeds run on fast hardware, as they did when they failed.
   const plans = [
     ...[2, 20, ...foundOnSlow].map((seed) => drawPlan(seed)),
     ...found.map((seed) => drawPlan(seed, { hardware: quickHardware })),
   ];
-  it.each(plans)('with faults of all kinds: $seed passes', async (plan) => {
+  it.each(plans)('finds no violation with faults of all kinds, seed $seed', async (plan) => {
     const { findings, operations } = await run(plan, registerRun().subject);
     expect(findings).toEqual([]);
     expect(operations.done).toBeGreaterThan(10);
-    // Nearly every result is checked against its log position.
+    // The result of every completed operation was checked against its log position.
     expect(operations.placed).toBe(operations.done);
   });
 
-  it('does not wait for the version of a group that received no command', async () => {
+  it('does not wait for a machine version to become active in a group that received no command', async () => {
     const { findings } = await run(drawPlan(1795255126086), registerRun().subject);
     expect(findings).toEqual([]);
   });
 
-  it.each(foundInChanges)('with membership changes: %i passes', async (seed) => {
+  it.each(foundInChanges)('finds no violation with membership changes, seed %i', async (seed) => {
     const plan = drawPlan(seed, { faults: changes, faultyMs: 5_000, hardware: quickHardware });
     const { findings } = await run(plan, registerRun().subject);
     expect(findings).toEqual([]);
@@ -80,7 +80,7 @@ describe('repairs', () => {
 });
 
 describe('a member whose log has lost its tail', () => {
-  it('repairs it from the others', async () => {
+  it('fetches the missing entries from the other members', async () => {
     const wishes = { members: 3, thinkMs: 20, faultyMs: 6_000, hardware: quickHardware };
     const plan = drawPlan(2, { ...wishes, faults: ['lost-tail'] });
     const { findings, faults, story } = await run(plan, registerRun().subject);
@@ -89,7 +89,7 @@ describe('a member whose log has lost its tail', () => {
     expect(story.some(({ text }) => text.endsWith('has repaired its log'))).toBe(true);
   });
 
-  it('does not count towards the remaining majority until its repair is durable', async () => {
+  it('does not count towards a majority until its log has been durably repaired', async () => {
     const plan = planOf(1798163271131);
     const two = plan.faults.filter(({ id }) => id === 3 || id === 9);
     expect(two.map(({ kind }) => kind)).toEqual(['lost-tail', 'power-cut']);
@@ -98,8 +98,8 @@ describe('a member whose log has lost its tail', () => {
   });
 });
 
-describe('a copy of a running member', () => {
-  it('is rejected', async () => {
+describe("a process started from a copy of a running member's data", () => {
+  it('is rejected by the cluster', async () => {
     const plan = drawPlan(2, { members: 3, thinkMs: 200, faultyMs: 4_000, faults: ['clone'] });
     const { findings, story } = await run(plan, registerRun().subject);
     expect(findings).toEqual([]);

@@ -101,7 +101,7 @@ describe('simulate', () => {
     expect(report.html).toMatch(/<svg|id="recording"/);
   });
 
-  it('traps a call to Math.random', async () => {
+  it('fails the run if the code under test calls Math.random', async () => {
     const { message } = await failureOf(
       simulate(() => new Adder((total) => total + Math.random()), {
         ...options,

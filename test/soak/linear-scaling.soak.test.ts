@@ -108,13 +108,13 @@ async function groups(count: number): Promise<void> {
   }
 }
 
-describe('ten times as many items take at most ten times the CPU time', () => {
+describe('scaling: ten times the count takes at most ten times the CPU time', () => {
   test.each([
     { what: 'keys', few: 10_000, work: keys },
     { what: 'watches', few: 2000, work: watches },
     { what: 'leases', few: 1000, work: leases },
     { what: 'groups', few: 200, work: groups },
-  ])('$what', async ({ what, few, work }) => {
+  ])('for $what', async ({ what, few, work }) => {
     // Warm up, so that JIT compilation does not inflate the first run.
     await work(few);
     let [fewMs, manyMs] = [Number.POSITIVE_INFINITY, Number.POSITIVE_INFINITY];

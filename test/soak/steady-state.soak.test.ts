@@ -22,14 +22,14 @@ const roundMs = 1_500;
 const samples = 120;
 const historyMs = soakDurationMs / 20;
 const keep = { count: 100, ageMs: historyMs };
-/** At this rate, segments of the default size would take hours to reach their first reuse. */
+/** Small log segments: at this write rate, default ones would not be recycled for hours. */
 const log = { segmentBytes: 2 * 2 ** 20 };
 const value = 'x'.repeat(256);
 const mebibyte = 2 ** 20;
 /** Names a file that receives each sample as a line of JSON. */
 const samplesFile = process.env.QUORATE_SOAK_SAMPLES;
 
-// The default record cache would take over an hour to fill, which looks like a leak.
+// Shrink the record cache. The default one takes over an hour to fill, which looks like a leak.
 vi.mock(import('../../src/primitives/records/records.ts'), async (original) => {
   const module = await original();
   class Records extends module.Records {
@@ -45,7 +45,7 @@ const collectGarbage = runInNewContext('gc') as () => void;
 
 type Call = (name: string) => Promise<unknown>;
 
-/** Starts the instance's workers and readers, and returns one call of each kind. */
+/** Starts the store's workers and readers, and returns one function per kind of request. */
 function traffic(store: Store, signal: AbortSignal, background: Promise<unknown>[]): Call[] {
   const retention = { keepCompleted: keep, keepFailed: keep };
   const queue = store.queue('jobs', json<string>(), { ...retention, attempts: 2, retryMs: 50 });
@@ -104,7 +104,7 @@ test('memory and disk use stay flat under mixed traffic', async () => {
     name: `m${at}`,
     address: `127.0.0.1:${port}`,
   }));
-  // Failed items are logged, and the test runner would retain every line.
+  // Use a minimal logger: failed queue items are logged, and vitest would retain every line.
   const logger: Logger = {
     debug() {},
     info() {},

@@ -1,6 +1,6 @@
 /**
- * Runs the script of each example system twenty times from scratch, with real processes. The count
- * is fixed, regardless of the soak's duration.
+ * Runs the end-to-end test script of each example system twenty times from scratch, with real
+ * processes. The count is fixed, regardless of the soak's duration.
  */
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
@@ -23,7 +23,7 @@ interface Results {
   readonly numFailedTests: number;
 }
 
-/** Runs the script as `npm run systems` does, as a quick test in a runner of its own. */
+/** Runs the system's test script in a separate vitest process, as `npm run systems` does. */
 async function runScript(name: string): Promise<void> {
   const folder = mkdtempSync(join(tmpdir(), 'quorate-soak-'));
   const outputFile = join(folder, 'results.json');
@@ -54,7 +54,7 @@ async function runScript(name: string): Promise<void> {
 }
 
 describe.each(['kv-rest', 'counters', 'raft-kv', 'one-value', 'ha-worker'])(
-  'the script of %s',
+  'the end-to-end test script of the example system %s',
   (name) => {
     test.each(Array.from({ length: timesInARow }, (_, i) => i + 1))(
       'passes in run %i',

@@ -120,7 +120,7 @@ describe('npm start', () => {
     for (const pid of pids) expect(isAlive(pid)).toBe(false);
   });
 
-  test('finds the data of the last run again, at the same addresses', async (context) => {
+  test('keeps its data and addresses when it is stopped and started again', async (context) => {
     skipOnWindows(context, 'signals');
     const again = await start();
     expect(again.addresses).toEqual(runs[0]!.addresses);
@@ -159,7 +159,7 @@ test('npm start without arguments runs a three-member etcd-compatible server', a
   }
 });
 
-test('npm start with a name: timeline runs, and an unknown name lists the choices', async () => {
+test('`npm start -- timeline` runs, and an unknown program name lists the valid names', async () => {
   const timeline = new Started(['timeline']);
   expect(await timeline.ended()).toBe(0);
   expect(timeline.output).toContain('leader');

@@ -18,7 +18,7 @@ else {
   await store.close();
 }
 
-/** Two agents outlive a third, to whose closed port they keep sending. */
+/** Two gossip agents must keep running while they send to the closed port of a third. */
 async function gossip() {
   const { openGossip } = await import('quorate/gossip');
   const bind = '127.0.0.1:0';
