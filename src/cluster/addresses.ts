@@ -6,7 +6,7 @@ import type { Streams } from '../ports/streams.ts';
 import type { ClusterMemberOptions, ClusterSettings } from './options.ts';
 import type { Endpoint } from './record.ts';
 
-/** Whether peers authenticate, so that the member may listen for other machines. */
+/** Whether peers must authenticate. Only then may the member listen beyond loopback. */
 export function isAuthenticated({ secret, tls }: Pick<MemberOptions, 'secret' | 'tls'>): boolean {
   return secret !== undefined || tls !== undefined;
 }
@@ -48,8 +48,8 @@ function withPort(address: string): string {
 }
 
 /**
- * This machine's address with the longest prefix in common with a peer's, if any shares the first
- * part.
+ * The local IP address that shares the longest prefix with a peer's address. Undefined if none
+ * shares even the first octet or group.
  */
 function nearestHost(streams: Streams, peers: readonly Endpoint[]): string | undefined {
   const others = peers.map(({ address }) => parseAddress(address).host.toLowerCase().split(/[.:]/));
@@ -66,7 +66,7 @@ function nearestHost(streams: Streams, peers: readonly Endpoint[]): string | und
   return best?.host;
 }
 
-/** Every address of the name. None if it does not resolve, as before the first replica is ready. */
+/** All addresses of the DNS name. Empty if it does not resolve, as before any replica is ready. */
 export function resolveDns(
   streams: Streams,
   dns: ClusterSettings['dns'],
@@ -89,7 +89,7 @@ export function configuredEndpoints({ peers = [], join = [] }: ClusterMemberOpti
   return [...peers, ...joined.map((address) => ({ name: '', address }))];
 }
 
-/** One entry for each address. Earlier lists win. */
+/** Merges the lists, keeping the first entry for each address. */
 export function mergeEndpoints(...lists: readonly (readonly Endpoint[])[]): Endpoint[] {
   const all = lists.flat();
   return all.filter((each, at) => all.findIndex(({ address }) => address === each.address) === at);

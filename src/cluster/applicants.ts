@@ -13,13 +13,13 @@ const applicantsMax = 10_000;
 
 export interface Applicant {
   /**
-   * When it first applied. Older member reports do not count for it, since they may hide a later
-   * failure.
+   * When the replica first contacted the coordinator. Its readiness is judged only by member
+   * reports requested since then, because a member may have failed after an older report.
    */
   readonly sinceMs: number;
   seenMs: number;
   application: Application | undefined;
-  /** The name reserved for it, once it may join. */
+  /** The member name reserved for the replica, once it is allowed to join. */
   admittedAs: string | undefined;
 }
 

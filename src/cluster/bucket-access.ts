@@ -73,13 +73,15 @@ export class BucketAccess {
     this.#isProbed = true;
   }
 
-  /** The key that authenticates replicas on one machine, if there is one. */
+  /**
+   * The generated secret with which replicas on one machine authenticate, if the bucket has one.
+   */
   async readSecret(signal?: CancelSignal): Promise<string | undefined> {
     const found = await this.request(signal, (bucket, options) => bucket.get(secretKey, options));
     return found && new TextDecoder().decode(found.bytes).trim();
   }
 
-  /** Like {@link readSecret}, but creates the key if needed. */
+  /** Like {@link readSecret}, but creates the secret if needed. */
   async sharedSecret(signal?: CancelSignal): Promise<string> {
     for (;;) {
       const known = await this.readSecret(signal);

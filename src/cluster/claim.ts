@@ -25,7 +25,10 @@ export interface ClaimHost {
   readonly stop: CancelSignal;
 }
 
-/** Each restore by an operator raises the fencing tokens by more than a store can issue in between. */
+/**
+ * Each restore by an operator raises the revision by this much, which is more than a store can
+ * issue between restores. Fencing tokens therefore keep growing even if writes were lost.
+ */
 const revisionsPerRestore = 1e10;
 const termsPerRestore = 1e6;
 
@@ -72,7 +75,8 @@ export async function prepareRestore(
     await restoreSealed(host, record, target);
   } catch (error) {
     if (!(error instanceof QuorateError) || error.code !== 'backup-damaged') throw error;
-    // A rival that has won deletes expired objects, even while they are being read here.
+    // If the epoch has changed, the backup is not corrupt: another replica restored it first, and
+    // deleted expired objects while this one was reading them.
     if ((await host.records.read(host.stop))?.epoch === record.epoch) throw error;
   }
 }
@@ -107,7 +111,7 @@ async function restoreSealed(
   await directory.mark({ storeId, claimsAfter: epoch, archive: record.archive, lacksBackup });
 }
 
-/** The state to start from; undefined if an operator has restored a store that had no backup. */
+/** The backup to restore; undefined if an operator has restored a store that had no backup. */
 async function sealedBackup({ records, keys, stop: signal }: ClaimHost, record: ClusterRecord) {
   const { sealed, recovery } = record;
   const id = sealed === undefined ? recovery?.archive : record.archive;
@@ -124,8 +128,8 @@ async function sealedBackup({ records, keys, stop: signal }: ClaimHost, record: 
 }
 
 /**
- * A member's bid to run the epoch after `claimsAfter`. Made after it has prepared a directory, or
- * has begun to seal (write the final backup).
+ * A member's attempt to start the epoch after `claimsAfter`, by compare-and-swap on the bucket's
+ * record. It follows a bootstrap, a restore, or a restart after the member's final backup.
  */
 export interface Claim {
   readonly storeId: string;
@@ -134,10 +138,7 @@ export interface Claim {
   readonly archive: string | undefined;
 }
 
-/**
- * Whether a claim can still be made (`open`), has succeeded, or has been beaten, going by the
- * record.
- */
+/** Whether, according to the record, the claim to the next epoch is still open, won or lost. */
 export function claimState(
   record: ClusterRecord | undefined,
   { storeId, clusterId, claimsAfter, archive }: Claim,
@@ -153,9 +154,9 @@ export function claimState(
 }
 
 /**
- * Resolves to whether this member has won. If it rejects, the outcome is unknown. It cannot be
- * cancelled: a winner that stopped without knowing would leave the record `running`, and other
- * replicas would wait for it.
+ * Tries to start the next epoch by compare-and-swap on the bucket's record, and resolves to whether
+ * this member won. If it rejects, the outcome is unknown. It cannot be cancelled: a winner that
+ * stopped without knowing would leave the record `running`, and other replicas would wait for it.
  */
 export async function claimEpoch(
   { records }: ClaimHost,

@@ -16,12 +16,14 @@ import type { Endpoint } from './record.ts';
 /** What a replica needs to authenticate. */
 export type Access = Pick<MemberOptions, 'secret' | 'tls'>;
 
-/** Longer than one attempt, so that a member that hangs is skipped. */
+/**
+ * Longer than the timeout of one attempt, so that there is time to try another member if one hangs.
+ */
 const requestMsMax = 2_500;
 
 export class ClusterConnection {
   readonly client: Client;
-  /** 0 until the first response, if any cluster will do. */
+  /** The cluster to connect to. 0 accepts any cluster, and is replaced at the first response. */
   clusterId: number;
 
   /** @param endpoints at least one. A name is empty if it is unknown. */
@@ -57,9 +59,7 @@ export class ClusterConnection {
     return verdict;
   }
 
-  /**
-   * How far the connected member itself has got. This request is not forwarded to the coordinator.
-   */
+  /** The connected member's own log position. This request is not forwarded to the coordinator. */
   position(): Promise<Position> {
     return this.#send({ type: 'position' }, {});
   }

@@ -31,28 +31,28 @@ export interface CoordinatorHost {
   wake(): void;
 }
 
-/** The facts behind one decision. */
+/** A snapshot of the cluster's state, from which the coordinator makes one decision. */
 interface Situation {
   readonly revision: number;
-  /** Undefined until roles are managed. */
+  /** The assigned voters. Undefined until a coordinator has assigned any. */
   readonly voters: readonly MemberId[] | undefined;
   readonly members: readonly Watched[];
   /** The voters that the cluster should have. */
   readonly next: readonly MemberId[];
-  /** Whether a replica is about to become ready, or could be asked to. */
+  /** Whether a new member is catching up, or a client replica could be asked to join. */
   readonly expectsMember: boolean;
   /** Whether all remaining members want to leave, and no successor is worth waiting for. */
   readonly isEnding: boolean;
 }
 
-/** The first reports of a new coordinator usually arrive within this time. */
+/** A new coordinator usually has a report from every live member within this time. */
 const firstRoundMs = 250;
 const retryMs = 250;
-/** A removed member learns of it when it connects again, usually within this time. */
+/** A removed member learns of its removal when it reconnects, usually within this time. */
 const redialMs = 250;
 /**
- * Beyond this many silent non-voters, one is removed at once. Otherwise fast deploys that kill
- * replicas could reach the limit on members.
+ * With more unresponsive non-voters than this, one is removed without waiting `forgetAfterMs`.
+ * Otherwise fast deploys that kill replicas could reach the limit on members.
  */
 const silentMembersMax = 8;
 
@@ -127,8 +127,8 @@ export class Coordinator {
     if (request.type === 'apply') this.#consider(applicant!, request);
     const situation = this.#situation();
     const pending = applicant && this.#pending(situation, applicant.sinceMs);
-    // Poll the members now: a new applicant needs up-to-date reports, and one that asks may be
-    // leaving.
+    // Poll the members now: a new applicant needs up-to-date reports, and a member that sends `ask`
+    // may be waiting to leave.
     if (request.type === 'ask' || applicant?.sinceMs === applicant?.seenMs) this.#host.wake();
     const isSettled = this.#settled === situation.revision;
     const released = situation.members.filter(
@@ -145,7 +145,9 @@ export class Coordinator {
     };
   }
 
-  /** The members that a replica should try. Each dead one would cost it a timeout. */
+  /**
+   * The addresses that a replica should try. Dead members are left out: each would cost a timeout.
+   */
   #endpoints({ members }: Situation): Endpoint[] {
     const { id: self, advertise } = this.#host.member;
     const live = members.filter(
@@ -172,8 +174,8 @@ export class Coordinator {
       voters: settings.voters,
       mayShrink: bucket?.records.access.isHealthy === true && this.#host.record() !== undefined,
     });
-    // A new coordinator first waits for clients to apply again, unless the cluster has only ever
-    // had one member.
+    // A new coordinator knows the client replicas only once they have had time to announce
+    // themselves again. It skips that wait if the cluster has only ever had one member.
     const knowsClients =
       state.nextMemberId === 2 || member.nowMs() - this.#sinceMs > 1.5 * applyEveryMs;
     const leaving = members.filter(({ state }) => state === 'leaving');
@@ -233,8 +235,9 @@ export class Coordinator {
       return voters && (() => this.#assign(situation, undefined));
     const isKnown = ({ report, state }: Watched) => report !== undefined || state === 'silent';
     if (voters === undefined) {
-      // Assign voters without waiting for dead members. Until then every new member votes, and a
-      // dead one raises the quorum. If it returns without `cluster`, the assignment is undone.
+      // Do not wait for dead members: until voters are assigned, every new member votes, and dead
+      // ones raise the quorum. If one returns without the `cluster` option, the assignment is
+      // undone.
       return members.every(isKnown) ? () => this.#assign(situation, next) : undefined;
     }
     const isFirstRound = member.nowMs() - this.#sinceMs < firstRoundMs;
@@ -388,8 +391,8 @@ export class Coordinator {
 }
 
 /**
- * The members that must be alive before a responding voter gives up its vote. A hung one counts as
- * ready for a while, and could end up as part of every quorum.
+ * The future voters that must answer a ping before a healthy voter is demoted. A hung member still
+ * counts as ready for a while, and the new quorum could depend on it.
  */
 function heirs(members: readonly Watched[], next: readonly MemberId[] | undefined): Watched[] {
   if (next === undefined) return [];

@@ -24,10 +24,13 @@ import type { DirectoryLock, FileInfo } from '../ports/disk.ts';
 import type { Ports } from '../ports/ports.ts';
 import type { History } from './history.ts';
 
-/** What is known about the member in the directory. Empty for one that has only just adopted `cluster`. */
+/** The state of the directory's member. Empty if it has only just switched to `cluster`. */
 export interface Marker {
   readonly storeId?: string | undefined;
-  /** The member must not serve until it has claimed the epoch after this one. */
+  /**
+   * An epoch (cluster generation). The member must not serve until it has started the next one in
+   * the bucket's record.
+   */
   readonly claimsAfter?: number | undefined;
   /** The id of the backup that the cluster's record named in the epoch `claimsAfter`. */
   readonly archive?: string | undefined;
@@ -101,7 +104,10 @@ export class ReplicaDirectory {
     return this.#write(markerPath, marker);
   }
 
-  /** What the processes that share the directory were last served. It outlasts their members. */
+  /**
+   * The store id and restore count that the processes sharing this directory last saw. The file is
+   * kept when the directory's member is replaced.
+   */
   async readHistory(): Promise<History | undefined> {
     const bytes = await this.#readFile(historyPath, markerBytesMax);
     return bytes && decodeFile<History>(historyPath, bytes);
@@ -115,7 +121,7 @@ export class ReplicaDirectory {
     const written = this.#writing.then(() =>
       settled<null>((done) => this.#ports.disk.writeAtomically(path, encodeJson(content), done)),
     );
-    // The caller gets the error. The next write only has to wait.
+    // The caller gets any error. The next write only needs to wait for this one to settle.
     this.#writing = Promise.allSettled([written]);
     return written;
   }
@@ -140,8 +146,8 @@ export class ReplicaDirectory {
   }
 
   /**
-   * Removes the request of `quorate bootstrap`. It is good for one start, so that a later loss of
-   * the cluster does not start an empty one.
+   * Removes the request file that `quorate bootstrap` wrote. A request is valid for one start, so
+   * that a replica which later loses its cluster does not start an empty one.
    */
   async clearBootstrapRequest(): Promise<void> {
     if (!(await this.isBootstrapRequested())) return;

@@ -23,7 +23,7 @@ export interface FinderInit {
   readonly access: Access;
   /** Undefined without a bucket. */
   readonly records: RecordRepository | undefined;
-  /** Ends the search, but doesn't close a member that it has led to. */
+  /** Stops the search for the cluster. It does not close a member that has already been opened. */
   readonly stop: CancelSignal;
   /**
    * Set if the replica can work as a client. Called with each response of the coordinator, and when
@@ -65,7 +65,7 @@ export class Finder {
     return mergeEndpoints(this.reported, recorded, configuredEndpoints(options), this.#resolved);
   }
 
-  /** The preferred name of this replica's next member, and one that no other member has. */
+  /** The preferred name for this replica's next member, and a unique fallback. */
   get names(): [string, string] {
     const { options, settings } = this.#init;
     const base = (options.name ?? settings.host).slice(0, 60);
@@ -148,7 +148,7 @@ export class Finder {
   }
 
   async close(): Promise<void> {
-    // Withdraw, or a last member that is leaving would wait for this replica to take over.
+    // Withdraw the offer to join, or the last member would delay its shutdown to hand over to us.
     if (this.isConnected) {
       const { logger } = this.#init;
       await this.connection

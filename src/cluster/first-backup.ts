@@ -1,6 +1,6 @@
 /**
- * The first backup of an epoch. No replica is ready before it is complete, because a restore could
- * not keep the fencing tokens growing without it.
+ * The first backup of an epoch (cluster generation). No replica is ready before it is complete,
+ * because a restore needs a backup to keep fencing tokens growing.
  */
 import type { CancelSignal } from '../base/cancel-signal.ts';
 import { SYSTEM_GROUP } from '../engine/ids.ts';
@@ -28,7 +28,10 @@ export interface FirstBackupInit {
 
 export class FirstBackup {
   isDue: boolean;
-  /** Whether other replicas must stay out: as the next coordinator, they would not wait for it. */
+  /**
+   * Whether other replicas must not join yet. One of them could become the coordinator, and would
+   * not know that it has to wait for the first backup.
+   */
   barsEntry: boolean;
   readonly #init: FirstBackupInit;
   #isUploadingForOthers = false;
@@ -55,9 +58,9 @@ export class FirstBackup {
   }
 
   /**
-   * Uploads for a replica that is waiting, because an application that uses `openMember` may call
-   * `ready()` late or never. An applicant has not opened its groups yet, so the upload that lets it
-   * in does not complete the first backup.
+   * Uploads the first backup when another replica is waiting for it. Normally `ready()` uploads it,
+   * but an `openMember` application may call that late or never. A replica that asks to join has
+   * not opened its groups yet, so an upload for it lets it in but leaves the backup due.
    */
   uploadFor({ type }: CoordinatorRequest): void {
     const isWaiting = type === 'ask' || (type === 'apply' && this.barsEntry);

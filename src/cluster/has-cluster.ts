@@ -2,8 +2,8 @@
 import type { ClusterOptions } from './options.ts';
 
 /**
- * Earlier releases ignored an option of that name, so a named member opts in only with one of the
- * keys that locate the cluster, even if its value is missing.
+ * Earlier releases ignored an option called `cluster`. So a member with a `name` opts in only if
+ * `cluster` has a key that locates the cluster, even one whose value is undefined.
  */
 export function hasCluster<Options>(
   options: Options,

@@ -48,7 +48,8 @@ export interface ManagerInit {
    */
   readonly mustStay: boolean;
   /**
-   * This replica has just started a new epoch, and is ready only once the backup can restore it.
+   * This replica has just started a new epoch (cluster generation), and is not ready until that
+   * epoch has a backup.
    */
   readonly hasClaimed: boolean;
   /** The bucket has no backup of this store at all. Unlike `hasClaimed`, it outlasts a restart. */
@@ -62,7 +63,7 @@ export interface ManagerInit {
   onRecord(record: ClusterRecord): void;
 }
 
-/** The interval of the loop while roles are changing, and otherwise. */
+/** The polling interval while roles are changing; `calmMs` applies otherwise. */
 const busyMs = 20;
 const calmMs = 250;
 const forwardMsMax = 1_000;
@@ -213,11 +214,11 @@ export class Manager implements MemberManager {
       } catch (error) {
         if (this.#stop.aborted) return;
         obstacle = messageOf(error);
-        // Cap each round: a longer one means that this process was paused, not that the others are
-        // silent.
+        // Cap the time counted per attempt: more means that this process was paused, not the
+        // others.
         unansweredMs += Math.min(member.nowMs() - checkedMs, busyMs + forwardMsMax);
-        // Stop waiting for the removal notice: it never comes if the last voter shut down right
-        // after it.
+        // Stop waiting to be told of the removal: the last voter may have shut down before sending
+        // it.
         if (isReleased && unansweredMs > calmMs && !this.#reachesVoter) break;
         // Without a bucket or a quorum, the vote cannot be handed over. It stays with this member's
         // volume.
@@ -343,7 +344,7 @@ export class Manager implements MemberManager {
   }
 
   #newCoordinator(): Coordinator {
-    // The record may have changed under the previous coordinator.
+    // Reread the bucket's record, which the previous coordinator may have changed.
     this.#keeper?.wake();
     const sinceMs = this.#member.nowMs();
     return new Coordinator({
@@ -351,7 +352,7 @@ export class Manager implements MemberManager {
       bucket: this.#keeper,
       stop: this.#stop,
       record: () => this.#keeper?.record,
-      // Without the record, nothing is uploaded.
+      // No uploader runs until the record has been read, so count from this coordinator's start.
       backupAgeMs: () => this.#backup?.archiver.lagMs ?? this.#member.nowMs() - sinceMs,
       report: (confirm) => this.#report(confirm),
       wake: () => this.#pacer.wake(),
@@ -374,7 +375,7 @@ export class Manager implements MemberManager {
 
   async #markBackedUp(): Promise<void> {
     const storeId = this.#keeper?.record?.storeId ?? this.storeId;
-    // A member that is leaving or has stopped writes its own marker, which must not be overwritten.
+    // Leaving or stopping writes the directory's state file too, and that must not be overwritten.
     if (!this.isLeaving && !this.#stop.aborted) await this.#init.directory.mark({ storeId });
   }
 
@@ -440,7 +441,7 @@ export class Manager implements MemberManager {
     return { clusterId, endpoints, admittedAs };
   }
 
-  /** Polls until `obstacle` finds none. Its errors count as obstacles too. */
+  /** Polls until `obstacle` returns no reason to wait. An error from it also means waiting. */
   async #until(
     { signal, timeoutMs = Number.POSITIVE_INFINITY }: RequestOptions,
     obstacle: () => Promise<string | undefined>,

@@ -43,7 +43,7 @@ export class MemberWatch {
     this.#init = init;
   }
 
-  /** Asks each member that is not being asked already. */
+  /** Requests a report from each member that has no such request in flight. */
   poll(confirm: number | undefined): void {
     const { member } = this.#init;
     const { members } = member.engine.system.state;
@@ -80,7 +80,7 @@ export class MemberWatch {
       const { report, requestedMs, respondedMs, isUnmanaged } = this.#entry(id);
       const isVoter = voters.includes(id);
       const silentMs = id === member.id ? 0 : member.nowMs() - respondedMs;
-      // A new member has had no connection yet, which is no sign of failure.
+      // A new member that has not reported yet may never have connected, so it is not disconnected.
       const isDisconnected =
         id !== member.id &&
         (isVoter || report !== undefined) &&

@@ -16,7 +16,9 @@ import type { MemberId } from '../raft/entry.ts';
 import type { Place } from './plan.ts';
 import type { Endpoint } from './record.ts';
 
-/** A replica that is not a member announces itself, again and again. */
+/**
+ * The request that a non-member replica sends periodically, to offer to join or to stay a client.
+ */
 export interface Application extends Place {
   readonly type: 'apply';
   /** Random, and new for each attempt to join. */
@@ -58,7 +60,7 @@ export interface Report extends Place {
   readonly leaving: 'no' | 'yes' | 'urgent';
 }
 
-/** How far a member has got, which an operator's restore asks. */
+/** A member's log position. An operator's restore uses it to find the most up-to-date survivor. */
 export interface Position {
   readonly groups: readonly ArchivedGroup[];
   /** Whether every group is open and intact, so that the member can be backed up. */

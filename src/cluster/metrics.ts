@@ -1,4 +1,4 @@
-/** The metrics of a self-managing cluster. Every member reports the coordinator's figures. */
+/** The metrics of a self-managing cluster. Every member gets their values from the coordinator. */
 import type { ManagedStatus } from '../member/cluster/manager.ts';
 import type { Member } from '../member/member.ts';
 import { Gauge } from '../member/monitoring/prometheus.ts';

@@ -22,7 +22,7 @@ export class Notices {
     if (this.#notice.isDue(nowMs)) this.#logger.warn({}, message);
   }
 
-  /** The wait is over. */
+  /** Call it when the replica has stopped waiting. */
   reset(): void {
     this.#notice = undefined;
   }

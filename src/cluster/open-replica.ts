@@ -17,7 +17,7 @@ import { type ClusterMemberOptions, clusterSettings } from './options.ts';
 import { RecordRepository } from './record.ts';
 import { ClusterReplica, type ReplicaInit } from './replica.ts';
 
-/** The ports, and what a replica needs of its platform besides. */
+/** The platform interfaces of a member, plus those that only a self-managing replica needs. */
 export interface ClusterPorts extends Ports {
   readonly hostName?: string;
   /** @throws QuorateError `invalid-config` */
@@ -29,9 +29,11 @@ export async function openReplica(
   ports: ClusterPorts,
   options: ClusterMemberOptions,
   parts: Pick<ReplicaInit, 'tuning' | 'stop' | 'onConnection' | 'onHistory'> & {
-    /** The application has used the store through the directory's previous owner. */
+    /**
+     * This process takes over a shared directory, and has used the store through its last owner.
+     */
     readonly isTakeover?: boolean | undefined;
-    /** What it was served there, if that owner knew. */
+    /** The store id and restore count that this process saw then, if the last owner knew them. */
     readonly history?: History | undefined;
   },
 ): Promise<ClusterReplica> {
@@ -97,7 +99,7 @@ async function accessOf(
       '`cluster` needs the same `secret`, or `tls`, on all replicas. Without them, it works only on loopback, with a directory as its bucket';
     throw new QuorateError('insecure-listener', text);
   }
-  // Members that are still on `peers` or `join` have no secret, and would reject one.
+  // Use no generated secret: members that still run with only `peers` or `join` would reject it.
   if (peers !== undefined || options.join !== undefined) return {};
   return { secret: await bucket.sharedSecret(stop) };
 }

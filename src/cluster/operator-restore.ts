@@ -36,7 +36,10 @@ export interface RestoreInit {
 
 /** What a restore starts from, and what that loses. */
 export interface ClusterRestore {
-  /** `sealed` if no restore is needed, and `empty` if the store never had a backup. */
+  /**
+   * `sealed` if the cluster shut down cleanly and needs no restore. `empty` if the store never had
+   * a backup.
+   */
   readonly source: 'sealed' | 'backup' | 'replica' | 'directory' | 'empty';
   /** The surviving replica's name, or the directory. */
   readonly from?: string;
@@ -92,7 +95,8 @@ export async function planRestore(init: RestoreInit): Promise<RestorePlan> {
   const isNeeded = ({ groups }: ArchivedState) => !best || !reaches(best.position.groups, groups);
   const verifiedBackup = async () => {
     const backup = await findBackup(init, record);
-    // Read all of it first: a restore stops the survivors, which may have the last good copy.
+    // Verify the whole backup first: a restore stops the survivors, which may have the last good
+    // copy.
     if (backup !== undefined && isNeeded(backup.state))
       await inspectBackup(backup.state.source, init.ports.crypto.createSha256());
     return backup;
@@ -163,7 +167,7 @@ async function findBackup(
   const candidates: Recovery[] = [
     { archive: record.archive, restores: record.restores, atMs },
     ...former.reverse().map(({ id, restores }) => ({ archive: id, restores, atMs })),
-    // The previous restore, if its cluster did not get as far as a backup of its own.
+    // Fall back to the previous restore's source, in case the restored cluster never made a backup.
     ...(atMs === undefined && record.recovery !== undefined ? [record.recovery] : []),
   ];
   let tooEarly: QuorateError | undefined;

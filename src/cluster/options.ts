@@ -40,15 +40,17 @@ export interface ClusterOptions {
   /** How long an unresponsive member without a vote stays in the cluster. Default 60,000. */
   readonly forgetAfterMs?: number | undefined;
   /**
-   * How long `close()` may take to hand over this replica's vote, or to seal the backup. Keep it
-   * below the platform's grace period. Default 20,000.
+   * How long `close()` may take to hand over this replica's vote, or to upload the final backup.
+   * Keep it below the platform's grace period. Default 20,000.
    */
   readonly leaveTimeoutMs?: number | undefined;
 }
 
 /** Options of `openMember()` for a cluster that manages its own membership. */
 export interface ClusterMemberOptions extends Omit<MemberOptions, 'name'> {
-  /** Gets a suffix if another member has it. Default: the host name and a random suffix. */
+  /**
+   * The member's name. It gets a suffix if it is taken. Default: the host name and a random suffix.
+   */
   readonly name?: string | undefined;
   /** Makes identical replicas form a cluster and keep it through deploys. */
   readonly cluster: ClusterOptions;

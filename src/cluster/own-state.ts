@@ -50,7 +50,9 @@ export class OwnState {
     return this.#hasCaughtUp;
   }
 
-  /** Whether another member would be a better voter. */
+  /**
+   * Whether this member has a quarantined group or is low on disk space, and so should not vote.
+   */
   get isFaulty(): boolean {
     const { quarantines, log } = this.#member.engine;
     return quarantines.length > 0 || log.space !== 'enough';

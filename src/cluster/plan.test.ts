@@ -10,7 +10,10 @@ const states = {
   '!': 'faulty',
 } as const;
 
-/** One word for each member: `V` or `s`, a state sign, and optionally `@ZONE/HOST`. Ids count from 1. */
+/**
+ * Parses one word per member: `V` (voter) or `s` (standby), a symbol for its state, and optionally
+ * `@ZONE/HOST`. Ids count from 1.
+ */
 function members(text: string): MemberView[] {
   return text.split(' ').map((word, at) => {
     const [, role, sign, zone = '', host = `host${at}`] =

@@ -17,8 +17,8 @@ export interface MemberView extends Place {
 export interface VoterRules {
   readonly voters: number;
   /**
-   * Whether a failed voter may be dropped without a successor. That can leave two voters, which is
-   * safe only with a bucket through which one can take over.
+   * Whether a failed voter may be dropped without a replacement. That can leave two voters, which
+   * is safe only with a bucket: it decides which of the two continues if they lose contact.
    */
   readonly mayShrink: boolean;
 }
@@ -75,7 +75,7 @@ function isLive({ state }: MemberView): boolean {
   return state === 'ready' || state === 'starting';
 }
 
-/** Keeps the current voters unless other members are spread better. */
+/** Picks `count` voters, keeping the current ones unless others cover more zones or hosts. */
 function bestSpread(members: readonly MemberView[], count: number): MemberView[] {
   const voters = members.filter(({ isVoter }) => isVoter);
   const steady = fill(fill([], voters, count), members, count);
@@ -104,7 +104,7 @@ function seniority({ isVoter, state }: MemberView): number {
   return isVoter ? 2 : state === 'ready' ? 1 : 0;
 }
 
-/** A further zone outweighs any number of hosts. A replica without a zone adds none. */
+/** Scores the distinct zones and hosts. One more zone outweighs any number of hosts. */
 function spread(places: readonly Place[]): number {
   const distinct = (labels: readonly string[]) => new Set(labels.filter(Boolean)).size;
   return 100 * distinct(places.map(({ zone }) => zone)) + distinct(places.map(({ host }) => host));

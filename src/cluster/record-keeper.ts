@@ -1,6 +1,7 @@
 /**
- * A member's ties to the bucket. It watches the record, publishes its address there, takes over if
- * the other of two voters fails, and stops when the record has moved on to another cluster.
+ * Keeps a member in sync with the cluster's record in the bucket. It polls the record, publishes
+ * the member's address there, takes over if the other of two voters fails, and stops the member
+ * when the record names another cluster.
  */
 import type { CancelSignal } from '../base/cancel-signal.ts';
 import { QuorateError } from '../base/errors.ts';
@@ -20,7 +21,7 @@ export interface KeeperInit extends PairHost {
   readonly directory: ReplicaDirectory;
   /** Undefined for an existing member that is switching to `cluster`. */
   readonly storeId: string | undefined;
-  /** Whether the member must still wait for the store's first backup after a restart. */
+  /** Whether the store's first backup is still missing. Saved in the directory for restarts. */
   lacksBackup(): boolean;
   /** Whether this member uploads the backup, and the backup is up to date. */
   isBackedUp(): boolean;
@@ -28,7 +29,9 @@ export interface KeeperInit extends PairHost {
   onRecord(record: ClusterRecord): void;
 }
 
-/** Bounds how long a member of an old epoch runs on, while it can reach the bucket. */
+/**
+ * Bounds how long a member keeps running after its cluster was replaced, if it can read the record.
+ */
 export const readEveryMs = 5_000;
 const retryMs = 500;
 
@@ -78,7 +81,7 @@ export class RecordKeeper implements PairHost {
     const { member, record } = this;
     const before = this.#partner;
     this.#partner = record && failedPartner(member, record, this.#init.settings.failAfterMs);
-    // The lost leader may have recorded a pair since the last read.
+    // Reread the record if the leader is gone: it may have just enabled two-voter takeover there.
     if (this.#partner !== before || (this.#hadLeader && !this.#hasLeader)) this.wake();
     this.#hadLeader = this.#hasLeader;
     this.#standIn();
@@ -146,10 +149,10 @@ export class RecordKeeper implements PairHost {
   }
 
   /**
-   * Creates a missing record. If it was deleted while this process ran, it keeps its ids, so that
-   * other replicas do not see a restore. Otherwise the store may still have a record in another
-   * bucket, so it gets a new id. With the same id, each of two voters could take over through its
-   * own bucket.
+   * Builds a replacement for a missing record. If this process has seen the old one, it reuses the
+   * ids, so that other replicas do not suspect a restore. Otherwise the old record may be in
+   * another bucket, so the store gets a new id: with the same id, each of two voters could take
+   * over through its own bucket.
    */
   #newRecord(): ClusterRecord {
     const { access } = this.records;
@@ -177,12 +180,12 @@ export class RecordKeeper implements PairHost {
       return this.member.stop(new QuorateError('removed-member', text));
     }
     const error = foreignRecordError(location);
-    // A member that has been serving only logs this: losing its backup is better than stopping it.
+    // A member that has been serving only logs the error: running without a backup beats stopping.
     if (this.storeId !== undefined) throw error;
     this.member.stop(error);
   }
 
-  /** Deletes one backup that a restore replaced longer ago than the retention. */
+  /** Deletes one backup that a restore has replaced, once its retention period is over. */
   async #deleteExpired({ formerArchives }: ClusterRecord): Promise<void> {
     const { settings } = this.#init;
     const { member, records, stop } = this;

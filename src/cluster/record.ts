@@ -19,7 +19,7 @@ export interface Endpoint {
 /** A backup that an operator's restore has replaced. It is kept until its retention ends. */
 export interface FormerArchive {
   readonly id: string;
-  /** The record's `restores` while it was written. */
+  /** The value of the record's `restores` when this backup was current. */
   readonly restores: number;
   readonly replacedMs: number;
 }
@@ -34,7 +34,7 @@ export interface Recovery {
 
 /** What the last member records at a clean shutdown, when the backup is complete (sealed). */
 export interface Seal {
-  /** What the last member had applied. */
+  /** The last member's applied index in each group. The backup must reach these. */
   readonly groups: readonly ArchivedGroup[];
   /** Lets the next member count the downtime; see kv/store/clock-anchor.ts. */
   readonly clockOffsetMs?: number | undefined;
@@ -44,18 +44,18 @@ export interface ClusterRecord {
   /** Identifies the store. It stays the same through every shutdown and restore. */
   readonly storeId: string;
   /**
-   * Grows whenever a replica claims the store: at bootstrap, restart from the backup, takeover and
-   * restore.
+   * The cluster's generation. It grows at each bootstrap, restart from the backup, two-voter
+   * takeover and restore.
    */
   readonly epoch: number;
-  /** The Raft cluster of this epoch; 0 between an operator's restore and the next claim. */
+  /** The Raft cluster of this epoch; 0 after an operator's restore, until a replica starts one. */
   readonly clusterId: number;
   /** While `sealed`, no cluster accepts writes, and any replica may restore the backup. */
   readonly state: 'running' | 'sealed';
   readonly members: readonly (Endpoint & { readonly id: MemberId })[];
   /** The id of the continuous backup. */
   readonly archive: string;
-  /** Set if the last member sealed the backup, rather than an operator. */
+  /** Set if a clean shutdown made the state `sealed`, rather than an operator's restore. */
   readonly sealed?: Seal | undefined;
   /** The number of restores by an operator. Each may have lost writes. */
   readonly restores: number;
@@ -69,7 +69,9 @@ export interface ClusterRecord {
   readonly revision: number;
   /** Two voters, each of which has every committed entry and may take over. */
   readonly pair?: readonly MemberId[] | undefined;
-  /** Set until the evicted voter has left every group. */
+  /**
+   * Set from when one of two voters takes over until the other has been removed from every group.
+   */
   readonly takeover?: { readonly by: MemberId; readonly evicted: MemberId } | undefined;
 }
 

@@ -38,9 +38,9 @@ export interface ReplicaInit extends FinderInit {
   readonly tuning: Tuning;
   /** Undefined for a replica that stays a client. */
   readonly directory: ReplicaDirectory | undefined;
-  /** What the application was served before this process took over the directory. */
+  /** The store id and restore count that this process saw before taking over the directory. */
   readonly history: History | undefined;
-  /** Set if other processes share the directory. Called once it is known what they are served. */
+  /** Set if other processes share the directory. Passes them the store id and restore count. */
   readonly onHistory?: ((history: History) => void) | undefined;
 }
 
@@ -64,10 +64,10 @@ export class ClusterReplica {
   #hasServed: boolean;
   /** The Raft cluster that this replica was last in touch with. */
   #clusterId = 0;
-  /** What the directory held at the last attempt, until a manager runs its member. */
+  /** The directory's contents at the last attempt to start; reset once its member is running. */
   #unopened = noDirectory;
   #hasReadRecord = false;
-  /** A claim whose response was lost may still have taken effect. */
+  /** A write to the bucket to start a new epoch got no response, and may have taken effect. */
   #isClaimInDoubt = false;
 
   constructor(init: ReplicaInit) {
@@ -130,7 +130,7 @@ export class ClusterReplica {
     await directory?.close();
   }
 
-  /** Whether the cluster may need the member in the directory, which has had no chance to leave. */
+  /** Whether the directory holds a member that is not running but may still be a voter. */
   get #mayHoldVote(): boolean {
     const { identity, marker } = this.#unopened;
     const { records } = this.#init;
@@ -244,7 +244,7 @@ export class ClusterReplica {
     throw restoredError(`the store in ${records.access.opened.location}`);
   }
 
-  /** A replica that has started during a bucket outage serves before it has seen a record. */
+  /** Saves the store id and restore count, which a bucket outage can delay past startup. */
   #noteHistory(record: ClusterRecord | undefined): void {
     if (!this.#hasServed || this.#history || record?.clusterId !== this.#clusterId) return;
     this.#history = record;
@@ -357,8 +357,8 @@ export class ClusterReplica {
   }
 
   /**
-   * Opens the member and claims the record for it, in that order, so that a failure to listen
-   * leaves the record unchanged.
+   * Opens the member, and only then starts the new epoch in the bucket's record, so that a failure
+   * to listen leaves the record unchanged.
    */
   async #claim(
     { name, clusterId }: Identity,
@@ -403,7 +403,7 @@ export class ClusterReplica {
     const finder = this.#finder;
     const opening = new AbortController();
     const unlisten = whenFired([stop, joining], () => opening.abort());
-    // The record may list hosts that are gone, and each would cost a joiner a timeout.
+    // To join, use the coordinator's list: the record may list dead hosts, each costing a timeout.
     const endpoints = () => (joining?.aborted === false ? finder.reported : finder.endpoints);
     const addresses = () => endpoints().flatMap((each) => (each.name === name ? [] : each.address));
     const where = listening(options, settings, ports.streams, finder.endpoints);

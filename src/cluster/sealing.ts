@@ -21,14 +21,17 @@ export interface SealInit {
   readonly record: ClusterRecord;
   readonly directory: ReplicaDirectory;
   readonly deadlineMs: number;
-  /** The store will still have no backup after the upload. */
+  /** Whether the store will still lack its first backup, because `upload` uploads nothing. */
   readonly lacksBackup?: boolean | undefined;
   /** Fires if the member stops. */
   readonly stop: CancelSignal;
 }
 
 const retryMs = 100;
-/** Doubles with each attempt. A request's own timeout could outlast the time that is left. */
+/**
+ * The first attempt's timeout, which doubles on each retry. The bucket's default timeout could use
+ * up all the time that is left for the shutdown.
+ */
 const firstAttemptMs = 3_000;
 
 /**
@@ -71,7 +74,7 @@ async function seal(init: SealInit, sealed: Seal | undefined): Promise<void> {
   const change = (record: ClusterRecord | undefined): ClusterRecord | undefined => {
     if (!isRunning(record, own.clusterId) || record.epoch !== own.epoch) return undefined;
     if (record.archive !== own.archive) return undefined;
-    // The next cluster numbers its members anew, so no member id may outlive this one.
+    // Clear all member ids from the record, because the next cluster reuses the same numbers.
     const noMembers = { members: [], pair: undefined, takeover: undefined };
     return { ...record, state: 'sealed', sealed, ...noMembers };
   };
@@ -87,8 +90,8 @@ async function seal(init: SealInit, sealed: Seal | undefined): Promise<void> {
       }
     }
   });
-  // A later epoch counts as success: if the response was lost, the next replica may have claimed it
-  // already.
+  // A later epoch also counts as success: our write may have succeeded without a response, and the
+  // next replica may already have restarted the store from the backup.
   const isSealed =
     record?.storeId === own.storeId &&
     record.restores === own.restores &&

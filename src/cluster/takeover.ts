@@ -94,7 +94,10 @@ export function failedPartner(
   return isIntact ? partner : undefined;
 }
 
-/** Claims the next epoch, unless the two recorded voters have changed. The result shows who won. */
+/**
+ * Tries to take over from the other voter by compare-and-swap on the record, which starts a new
+ * epoch. It does nothing if the recorded voters have changed. The resulting record shows who won.
+ */
 export function claimTakeover(
   { member, records, clusterId, stop }: PairHost,
   evicted: MemberId,

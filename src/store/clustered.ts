@@ -21,7 +21,7 @@ export interface ClusteredInit {
   readonly ports: ClusterPorts;
   readonly options: ClusterMemberOptions & {
     readonly share?: boolean;
-    /** Set by share/shared-backend.ts. */
+    /** Set by share/shared-backend.ts when this process takes over a shared directory. */
     readonly isTakeover?: boolean;
     readonly history?: History | undefined;
   };
@@ -118,7 +118,7 @@ class Clustered {
 
   #useConnection(connection: ClusterConnection | undefined, isReady: boolean): void {
     if (connection !== this.#remote?.connection) {
-      // The replica closes the connection itself, so there is no need to wait for this.
+      // Do not await the old backend's close: the replica closes the underlying connection itself.
       void this.#remote?.backend.close();
       const { clock, random, logger } = this.backend;
       const backend =

@@ -1,4 +1,4 @@
-/** Stores of release 0.3 beside the current build, over real connections. */
+/** Upgrades stores of release 0.3 to the current build, over real connections. */
 import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import path from 'node:path';

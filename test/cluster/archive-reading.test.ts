@@ -1,4 +1,7 @@
-/** Reading an archive: earlier times, damage, encryption and formats. */
+/**
+ * Reading the continuous backup (archive): point-in-time restores, corruption, encryption and
+ * formats.
+ */
 import { expect } from 'vitest';
 import { CancelController } from '../../src/base/cancel-signal.ts';
 import { writeUint32 } from '../../src/base/fixed-numbers.ts';
@@ -90,7 +93,7 @@ test('reports every missing, truncated, corrupt or misplaced object', async (wor
       flipped,
       objects.get(first!)!.bytes,
     ];
-    // Only something outside of the archive can tell that its last segment is gone.
+    // Deleting the last segment is not tested: the archive alone cannot reveal that loss.
     for (const bytes of key === segments.at(-1) ? harmed : [...harmed, undefined]) {
       if (bytes === undefined) objects.delete(key);
       else objects.set(key, { ...object, bytes });

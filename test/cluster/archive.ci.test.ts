@@ -15,7 +15,7 @@ test('keeps appending to the log of one snapshot across uploader changes and clu
   for (let life = 0; life < 3; life++) {
     const hosts = await world.trio(life > 0);
     expect(hosts[0]!.ledger.machine.effects).toEqual(effects);
-    // A configuration entry of one cluster must not affect the next.
+    // Log a membership change, which must not affect the next cluster restored from the archive.
     await hosts[0]!.member.removeMember(hosts.pop()!.name);
     for (const host of hosts) {
       const archiver = world.archiver(host);
@@ -37,7 +37,7 @@ test('keeps uploading log segments while a slow snapshot upload is in progress',
   await archiver.flush(never);
   world.latencyMs = ({ method, key }) => (method === 'put' && key.includes('parts/') ? 10_000 : 1);
   const parts = () => world.calls.filter(({ key }) => key.includes('parts/')).length;
-  // Many small segments make a restore slow, and a snapshot due.
+  // Upload small segments until a snapshot starts: the uploader takes one when there are many.
   for (let count = 0; parts() < 2; count++) {
     expect(count).toBeLessThan(600);
     await world.write(a);
@@ -117,7 +117,7 @@ test('a delayed uploader keeps the archive restorable after another has deleted 
   const a = await world.single();
   const away = world.archiver({ ...a, archive: { ...a.archive } }, 0);
   await away.flush(never);
-  // Its next write is delayed until the other uploader is done.
+  // Delay this uploader's next write until the other uploader is done.
   let isFirst = true;
   world.latencyMs = ({ method }) => {
     const isDelayed = method === 'swap' && isFirst;

@@ -75,7 +75,7 @@ test('restores typed state machines, and tracks groups that are created and dele
   const snapshots = world.keys('snapshots/');
   for (const on of ['memory', 'disk'] as const)
     expect(await (await restored.group(on, counts(on))).queries.get()).toBe(3);
-  // The groups have other ids now.
+  // The restored groups have different ids, which must not trigger a new snapshot.
   await next.flush(never);
   expect(world.keys('snapshots/')).toEqual(snapshots);
 });
@@ -117,7 +117,7 @@ test('uploads nothing for an idle store, and restores it with or without raising
 
 test('supersedes late uploads from an older cluster, and rejects its further uploads', async (world) => {
   await world.archiver(await world.single()).flush(never);
-  // Both have the same terms at the same indexes.
+  // Two clusters restored from one archive, so their logs have the same terms at the same indexes.
   const [old, next] = [await world.restored(), await world.restored()];
   await world.write(old, 2);
   await world.write(next, 2);
@@ -175,7 +175,7 @@ for (const kind of ['running', 'stopped'] as const) {
   });
 }
 
-test('takes a snapshot after a migration, so that the old version can be dropped', async (world) => {
+test('takes a snapshot after a state machine migration, so that a restore does not need the old version', async (world) => {
   const first = machine({ state: { n: 0 }, commands: { old: (state) => ++state.n } });
   const add = (state: { total: number }) => ++state.total;
   const a = await world.host();

@@ -1,7 +1,7 @@
 /**
- * A workload that shows lost writes and split clusters. Every replica increments one counter, reads it
- * and takes one lock. Each result must exceed, or for a read reach, all that were acknowledged before
- * its call began, and no two increments may return the same value.
+ * A workload that detects lost writes and split brain. Every replica increments one counter, reads
+ * it and takes a lock. Each increment and fencing token must exceed all those acknowledged before
+ * its call began, and a read must be at least as high. No two increments may return the same value.
  */
 import type { Store } from '../../src/store/store.ts';
 import type { ClusterWorld, Replica } from './cluster-world.ts';

@@ -78,7 +78,7 @@ it('a directory bucket never lets two compare-and-swaps win while processes are 
   expect(new Set(wins()).size).toBe(wins().length);
   const { bucket } = await openBucket(join(cwd, 'bucket'));
   const count = Number(await textAt(bucket, 'counter'));
-  // Each kill can fall between a swap and its report.
+  // A process may be killed after a successful swap but before it prints the value.
   const unreported = () => count - wins().length;
   await until('the last output', () => unreported() <= kills + racers.length);
   expect(unreported()).toBeGreaterThanOrEqual(0);

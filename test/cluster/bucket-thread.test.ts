@@ -1,4 +1,6 @@
-/** The parts of a bucket that stay on the main thread, reached over a real message port. */
+/**
+ * Bucket code that must stay on the main thread, called from a store's worker over a message port.
+ */
 import { MessageChannel, type MessagePort } from 'node:worker_threads';
 import { expect, it, onTestFinished, vi } from 'vitest';
 import { QuorateError } from '../../src/base/errors.ts';

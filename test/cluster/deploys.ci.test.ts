@@ -27,7 +27,7 @@ test('scales to 1, 3, 8, 2, 0 and 3 replicas in turn without a failed call', asy
   expect(await cluster.roles()).toBe('3+0+0');
   await cluster.scaleUp(5);
   expect(await cluster.roles()).toBe('3+2+3');
-  // The two that stay are clients.
+  // Stop all but two client replicas, which must then become the voters.
   const clients = cluster.running.filter(({ member }) => member === undefined).slice(0, 2);
   await stopAll(
     cluster,

@@ -60,7 +60,7 @@ bucketSuite('in memory', async () => new MemoryBucket());
 bucketSuite('in a directory', async () => (await open()).bucket);
 
 it.each(['create', 'replace'])(
-  'exactly one of two racing swaps wins, at whichever file operation the %s is paused',
+  'exactly one of two racing compare-and-swaps wins, wherever the %s is paused',
   async (kind) => {
     const { bucket } = await open();
     const winners = new Set<string>();

@@ -34,7 +34,7 @@ test('a stale data directory cannot take over a bucket whose cluster record was 
   expect(await add(cluster, await one(cluster))).toBe(2);
 });
 
-test("a replica's claim to restart a stopped cluster is valid only for the backup that it restored", () => {
+test('a replica may restart a stopped cluster only while the bucket names the backup that it restored', () => {
   const record = { ...firstRecord('store', 1, 'new'), state: 'sealed' } as const;
   const claim = { storeId: 'store', clusterId: 2, claimsAfter: 1 };
   const states = ['old', 'new'].map((archive) => claimState(record, { ...claim, archive }));
@@ -110,7 +110,7 @@ test.each(['a new bucket', 'a request'])(
   },
 );
 
-test('the deletion of the only Raft group survives scaling to zero', async () => {
+test('a deleted Raft group stays deleted after scaling to zero, even if it was the only one', async () => {
   const cluster = new ClusterWorld();
   const counter = machine({ state: { count: 0 }, commands: { add: (state) => ++state.count } });
   const start = (name: string) => {
@@ -200,7 +200,7 @@ test('a standby that is shutting down stays a member if an in-flight change make
   const member = last.member!;
   const propose = member.proposeSystem.bind(member);
   const stops = cluster.voters.filter((each) => each !== last).map((each) => cluster.stop(each));
-  // As on a busy host, each assignment takes a while. The standby begins to leave during its own.
+  // Delay each assignment of voters, and stop the standby during the one that promotes it.
   member.proposeSystem = async (command, options) => {
     const isPair = command.type === 'assign-voters' && command.voters?.length === 2;
     if (isPair && !standby.isStopping) stops.push(cluster.stop(standby));

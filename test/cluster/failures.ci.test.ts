@@ -97,7 +97,7 @@ describe('two replicas', () => {
     expect([await add(cluster, pair[0]!), await add(cluster, pair[1]!)]).toEqual([3, 4]);
   });
 
-  test('neither fail over to one nor add a third during a bucket outage, but keep serving', async () => {
+  test('keep serving during a bucket outage, but neither fail over to one nor add a third', async () => {
     const cluster = new ClusterWorld();
     const [first, second] = (await cluster.scaleUp(2)) as [Replica, Replica];
     cluster.bucket.cutOff.add('r1').add('r2');

@@ -14,7 +14,7 @@ function hangUploads({ bucket: { memory } }: ClusterWorld): () => void {
   return () => void Reflect.deleteProperty(memory, 'put');
 }
 
-test('a replica that crashed before the first backup does not serve after a restart until it has made one', async () => {
+test('a replica that crashed before the first backup serves after a restart only once it has made one', async () => {
   const cluster = new ClusterWorld();
   const resumeUploads = hangUploads(cluster);
   const first = cluster.start();
@@ -48,7 +48,7 @@ test("a replica still waits for the first backup after it has recreated the buck
   expect(replica.store).toBeUndefined();
 });
 
-test('a second member from openMember() waits for the first backup, but not for ready() on the first', async () => {
+test('a second member from openMember() waits for the first backup, which is made even if the first member never calls ready()', async () => {
   const cluster = new ClusterWorld();
   const resumeUploads = hangUploads(cluster);
   const counter = machine({ state: { count: 0 }, commands: { add: (state) => ++state.count } });
@@ -105,7 +105,7 @@ test('a voter that is stopped while it restarts warns that its directory is stil
   expect(warnings(cluster)).toEqual([keepDirectory]);
 });
 
-test('a replica that is stopped while the outcome of its claim is unknown warns that its directory is needed', async () => {
+test('a replica that is stopped before it learns whether it has started the cluster warns that its directory is needed', async () => {
   const cluster = new ClusterWorld();
   const first = cluster.start();
   cluster.bucket.onRequest = (_, method, key) => {

@@ -21,7 +21,7 @@ function deleteObjects({ bucket: { memory } }: ClusterWorld, part: string): void
 }
 
 // rqlite/rqlite#818
-test('all replicas lose power, and return with their volumes at new addresses', async () => {
+test('the cluster recovers when all replicas lose power and return with their volumes at new addresses', async () => {
   const cluster = await started(3);
   const old = cluster.running;
   for (const replica of old) cluster.kill(replica, 'lost');
@@ -34,7 +34,7 @@ test('all replicas lose power, and return with their volumes at new addresses', 
 });
 
 // rqlite/rqlite#2778, hashicorp/consul#4118
-test('a voter returns at once with its name and address, but an empty directory', async () => {
+test('a voter can rejoin right after a crash with the same name and address but an empty directory', async () => {
   const cluster = await started(3, { name: 'web', listen: '0.0.0.0:7400' });
   for (const old of cluster.running) {
     cluster.kill(old);
@@ -68,7 +68,7 @@ test('a rolling reboot that waits only for readiness keeps the quorum', async ()
 });
 
 // hashicorp/consul#3472
-test('scaling from six replicas to three may stop exactly the voters', async () => {
+test('the cluster survives scaling from six replicas to three when the three stopped are the voters', async () => {
   const cluster = await started(6);
   await stopAll(cluster, cluster.voters);
   await cluster.until(() => cluster.voters.length === 3);

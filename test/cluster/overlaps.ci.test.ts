@@ -1,4 +1,6 @@
-/** A failure that overlaps with a planned change: leaving, sealing, or starting from the backup. */
+/**
+ * Failures during a planned change: a member leaving, the final backup, or a start from the backup.
+ */
 import { expect, test } from 'vitest';
 import { recordKey } from '../../src/cluster/record.ts';
 import { SYSTEM_GROUP } from '../../src/engine/ids.ts';
@@ -95,20 +97,23 @@ test.each([
   ['get', '/log/'],
   ['put', '/parts/'],
   ['put', '/snapshots/'],
-] as const)('the last member seals the backup even if one %s of %s hangs', async (name, part) => {
-  const cluster = new ClusterWorld();
-  const last = await one(cluster);
-  await add(cluster, last);
-  // Without its manifest, the uploader must read the archive again and upload a snapshot.
-  const { objects } = cluster.bucket.memory;
-  for (const key of objects.keys()) if (key.includes('/snapshots/')) objects.delete(key);
-  const hasHung = hangOnce(cluster, name, part);
-  await cluster.run(cluster.stop(last));
-  expect([hasHung(), cluster.record!.state]).toEqual([true, 'sealed']);
-  expect(await add(cluster, await one(cluster))).toBe(2);
-});
+] as const)(
+  'the last member completes the final backup even if one %s of %s hangs',
+  async (name, part) => {
+    const cluster = new ClusterWorld();
+    const last = await one(cluster);
+    await add(cluster, last);
+    // Without its manifest, the uploader must read the archive again and upload a snapshot.
+    const { objects } = cluster.bucket.memory;
+    for (const key of objects.keys()) if (key.includes('/snapshots/')) objects.delete(key);
+    const hasHung = hangOnce(cluster, name, part);
+    await cluster.run(cluster.stop(last));
+    expect([hasHung(), cluster.record!.state]).toEqual([true, 'sealed']);
+    expect(await add(cluster, await one(cluster))).toBe(2);
+  },
+);
 
-test('the last member seals the backup within 8 s even if one read of the record hangs', async () => {
+test("the last member records a clean shutdown within 8 s even if one read of the bucket's record hangs", async () => {
   const cluster = new ClusterWorld();
   const last = await one(cluster, { cluster: { leaveTimeoutMs: 8_000 } });
   const hasHung = hangOnce(cluster, 'get', recordKey);
@@ -133,7 +138,7 @@ test.each([
   expect(error?.code).toBe(isRestored ? 'cluster-restored' : undefined);
 });
 
-test('a replica paused while restoring joins the one that restored first and deleted the old backup', async () => {
+test('a replica that pauses while restoring joins another that finished first and deleted the old backup', async () => {
   const cluster = new ClusterWorld();
   const options = { cluster: { retentionMs: 1_000 } };
   cluster.kill(await one(cluster, options));

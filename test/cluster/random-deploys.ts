@@ -265,7 +265,7 @@ class Run {
     if (!cluster.lines.some((line) => line.includes('quorate restore --bucket')))
       throw new Error('nobody printed the command to restore');
     this.#tell(`restored from: ${(await cluster.run(cluster.restore())).source}`);
-    // Replicas that have served the old history end, and the platform replaces them.
+    // Replicas that served data from before the restore must stop, and the platform replaces them.
     await cluster.until(() =>
       cluster.running.every(
         ({ store, error }) => !store || error !== undefined || cluster.record!.state === 'running',

@@ -1,4 +1,4 @@
-/** The S3 bucket against a mock, and the settings that lead to it. */
+/** The S3 bucket against a mock server, and how its settings are resolved. */
 import { afterEach, beforeEach, expect, it, onTestFinished, vi } from 'vitest';
 import { openBucket } from '../../src/platform/bucket/open-bucket.ts';
 import { s3Settings } from '../../src/platform/bucket/s3-settings.ts';
@@ -111,7 +111,7 @@ it.each<[unknown, string]>([
   await expect(opening).rejects.toMatchObject({ code: 'invalid-config', message });
 });
 
-it("uses the application's own bucket as it is", async () => {
+it('uses a Bucket object from the application unchanged', async () => {
   const own = new MemoryBucket();
   expect((await openBucket(own)).bucket).toBe(own);
 });

@@ -1,4 +1,4 @@
-/** Values of `share` that are not booleans, which release 0.3 ignored. */
+/** Values of `share` that are not booleans. Release 0.3 ignored the option. */
 import { existsSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, onTestFinished, test } from 'vitest';
@@ -25,11 +25,11 @@ async function open(share: unknown, strict = false) {
   };
 }
 
-test.each([null, 0, ''])('`share: %j` is off', async (share) => {
+test.each([null, 0, ''])('`share: %j` turns sharing off without a warning', async (share) => {
   expect(await open(share)).toEqual({ isShared: false, hasWarned: false });
 });
 
-test('another value of `share` is ignored with a warning, and rejected with `strict`', async () => {
+test('a truthy non-boolean `share` is ignored with a warning, and rejected with `strict`', async () => {
   expect(await open('yes')).toEqual({ isShared: false, hasWarned: true });
   await expect(open('yes', true)).rejects.toMatchObject({ code: 'invalid-config' });
 });

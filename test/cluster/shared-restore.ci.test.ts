@@ -27,7 +27,7 @@ async function sharing(thread = false) {
   return { bucket, codes, open };
 }
 
-test('stores stop if their owner closes before it has noticed a restore, and a new one starts', async () => {
+test('stores sharing a directory stop after a restore, even if its owner closes without noticing, and a newly opened store works', async () => {
   const { bucket, codes, open } = await sharing();
   const [owner, ...others] = [await open(), await open(), await open()];
   await owner.put('key', 'value');
@@ -64,7 +64,7 @@ test.each([
   ['runs the member on a worker thread', true, false],
   ['has come and gone', false, true],
 ])(
-  'a store that was blocked during a restore stops although a newer one %s',
+  'a store whose event loop was blocked during a restore stops, even if a newer owner of the shared directory %s',
   async (_, thread, isGone) => {
     const { bucket, codes, open } = await sharing(thread);
     const [owner, guest] = [await open(), await open()];
@@ -83,7 +83,7 @@ test.each([
   },
 );
 
-test('a blocked store continues with a newer owner if nothing was restored', async () => {
+test("a store whose event loop was blocked continues with the shared directory's new owner if nothing was restored", async () => {
   const { open } = await sharing();
   const [owner, guest] = [await open(), await open()];
   const { blocked, unblock } = blockNextStore();

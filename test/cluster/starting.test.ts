@@ -86,7 +86,7 @@ test('a cluster with fixed peers switches to the `cluster` option in a rolling d
   expect(await cluster.roles()).toBe('3+0+0');
   expect(await add(cluster, cluster.running[0]!)).toBe(4);
 
-  // A member without `cluster` ends the management, so that it can be rolled back.
+  // Adding a member without `cluster` turns role management off, so the switch can be rolled back.
   const join = [cluster.voters[0]!.member!.advertise];
   const [plain] = await cluster.scaleUp(1, {
     name: 'plain',
@@ -142,7 +142,7 @@ test.each<[ReplicaOptions, string, RegExp]>([
   expect(error).toMatchObject({ code, message: expect.stringMatching(message) });
 });
 
-test('a replica with the wrong secret is rejected, and an aborted one stops waiting', async () => {
+test('a replica with the wrong secret is rejected, and one whose signal aborts stops waiting to start', async () => {
   const cluster = new ClusterWorld();
   const [first] = await cluster.scaleUp(1);
   const wrong = cluster.start({ secret: 'other' });

@@ -1,4 +1,7 @@
-/** The store that holds a shared directory: serves its backend to the others, and ends their sessions. */
+/**
+ * The store that owns a shared data directory. It serves its backend to the other stores that share
+ * the directory, and ends their sessions when they exit.
+ */
 import { CancelController } from '../../base/cancel-signal.ts';
 import { QuorateError } from '../../base/errors.ts';
 import type { Logger } from '../../ports/logger.ts';
@@ -12,11 +15,17 @@ import type { WorkerChannel } from '../thread/protocol.ts';
 
 export type ServeConsoles = (channel: WorkerChannel, backend: Backend) => void;
 
-/** The interval of the sweep for stores that died while disconnected. */
+/** How often to end the sessions of stores that died while they were not connected to the owner. */
 const sweepEveryMs = 5_000;
-/** A dying process does not close its connection and release its lock at the same instant. */
+/**
+ * Delays the check for dead stores after a disconnect: a dying process may release its file lock
+ * slightly after it closes its connection.
+ */
 const sweepDelayMs = 50;
-/** Without a quorum, opening and closing do not wait for a sweep. */
+/**
+ * Opening and closing wait at most this long for dead stores' sessions to end, which needs a
+ * quorum.
+ */
 const sweepWaitMs = 1_000;
 
 export class Owner {
@@ -39,7 +48,7 @@ export class Owner {
     });
   }
 
-  /** Others can connect and leave while the backend is still opening. */
+  /** Accepts connections from the other stores, even while the backend is still opening. */
   listen(): Promise<void> {
     return this.#ownership.listen((link) => this.#accept(link));
   }
@@ -54,15 +63,15 @@ export class Owner {
     await client.rest(sweepWaitMs, swept);
   }
 
-  /** The other stores end too, because they must not open the directory again. */
+  /** Makes the other stores fail with `error` too, so that they do not reopen the directory. */
   announceEnd(error: QuorateError): void {
     for (const channel of this.#clients.values()) channel.notify('ended', error);
   }
 
   /**
    * Disconnects the other stores, and returns whether any is still open. A closing store marks
-   * itself as gone before it asks to leave. So a store that is counted here cannot have been
-   * allowed to leave, and will take over or find the next owner.
+   * itself as gone before it asks the owner for permission to leave. So any store that counts as
+   * open here has no such permission, and will take over or connect to the next owner.
    */
   async dismiss(): Promise<boolean> {
     this.#isClosing = true;
@@ -104,7 +113,7 @@ export class Owner {
         serveBackend(channel, backend);
         this.#serveConsoles(channel, backend);
       },
-      // Responding is the permission to leave. After `dismiss()`, no response is sent.
+      // The response itself permits the calling store to close. After `dismiss()`, none is sent.
       leave: () => {},
     });
     void link.closed.then((err) => {
@@ -125,7 +134,10 @@ export class Owner {
     }
   }
 
-  /** Frees the locks and items of departed stores. Never rejects: their sessions also expire. */
+  /**
+   * Releases the locks and queue items of stores that have exited. Never rejects: if it fails,
+   * their sessions still expire.
+   */
   async #sweep(client: RetryingClient): Promise<void> {
     try {
       for (const { lease, forget } of (await this.#ownership.survey()).departed) {

@@ -37,7 +37,7 @@ export interface SharedBackendInit {
     directoryWaitMs: number;
     /** The store is in use already, so the backend must not open a state that has been rewound. */
     isTakeover: boolean;
-    /** In a takeover, what the store has been served, if that is known. */
+    /** In a takeover, the store id and restore count that this store has seen, if known. */
     history: History | undefined;
   }): Promise<Backend & HasHistory>;
 }
@@ -74,7 +74,7 @@ class Participant {
   readonly #init: SharedBackendInit;
   readonly #entered: Promise<void>;
   readonly #running: Promise<void>;
-  /** Fires when the store is closing, and no longer counts as alive. */
+  /** Fires when this store is closing, and the directory's owner no longer counts it as alive. */
   readonly #left = new CancelController();
   /** Fires when a closing store stops waiting for anything. */
   readonly #abandoned = new CancelController();
@@ -176,7 +176,8 @@ class Participant {
       unlisten();
       keepsPlace = await owner.dismiss();
     } catch (error) {
-      // Stores that know their history check it themselves: some may have opened after the restore.
+      // Stop the other stores only if they cannot detect the restore from their own `History`.
+      // Otherwise each decides for itself, because some may have opened after the restore.
       const isRestored = isQuorateError(error) && error.code === 'cluster-restored';
       if (isRestored && this.#history === undefined) owner.announceEnd(error);
       throw error;
@@ -222,7 +223,10 @@ class Participant {
     this.#settle.resolve();
   }
 
-  /** An owner that started after a restore serves a rewound state, and cannot know that it does. */
+  /**
+   * Fails this store if an operator has restored the data since it began to use it. A new owner
+   * that started after the restore cannot know that it serves older data, so each store checks.
+   */
   #checkHistory(history: History): void {
     this.#history ??= history;
     if (isSameHistory(history, this.#history)) return;
@@ -244,7 +248,7 @@ class Participant {
   async #close(): Promise<void> {
     const { directory, ports, needsLastClose } = this.#init;
     this.#unlisten();
-    // After the member's removal, the session stays open, because handlers may still hold locks.
+    // If the member was removed, let the session expire instead: handlers may still hold locks.
     const isRemoved = hasCode(this.#failure, 'removed-member');
     const cancel = after(ports.clock, lastCloseMsMax, () => {
       if (this.#released === undefined) ports.logger.warn({ waitedMs: lastCloseMsMax }, mayStay);
@@ -262,7 +266,10 @@ class Participant {
   }
 }
 
-/** Opening the directory again fails after a removal, and rewinds the state after a restore. */
+/**
+ * Whether the error ends every store that shares the directory. Reopening it would fail after the
+ * member's removal, and would serve older data after a restore.
+ */
 function endsAll(error: unknown): boolean {
   return hasCode(error, 'removed-member') || hasCode(error, 'cluster-restored');
 }
