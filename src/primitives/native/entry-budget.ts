@@ -10,6 +10,8 @@ import type { Records } from '../records/records.ts';
 /** The work allowed per log entry, in bytes. Other work counts as the bytes that take as long. */
 const budgetBytes = 8 * 2 ** 20;
 const recordChangeBytes = 200;
+/** What {@link sizeOf} counts for a value, apart from its text or contents. */
+const valueBytes = 8;
 export const keyChangeBytes = 400;
 /** The flat charge for a range scan, which may have to skip any number of deleted keys. */
 export const rangeScanBytes = 256 * 1024;
@@ -48,7 +50,8 @@ export function sizeOf(value: unknown): number {
     const values: readonly unknown[] = Array.isArray(next) ? next : Object.values(next);
     for (let at = 0; at < values.length; at++) {
       const inner = values[at];
-      size += sizeOfScalar(inner);
+      if (typeof inner === 'string') size += inner.length;
+      if (inner !== undefined) size += valueBytes;
       if (typeof inner !== 'object' || inner === null) continue;
       open ??= [];
       open.push(inner);
@@ -59,5 +62,5 @@ export function sizeOf(value: unknown): number {
 
 function sizeOfScalar(value: unknown): number {
   // Undefined counts as 0, because a replica that read the record back from JSON lacks such fields.
-  return value === undefined ? 0 : 8 + (typeof value === 'string' ? value.length : 0);
+  return value === undefined ? 0 : valueBytes + (typeof value === 'string' ? value.length : 0);
 }

@@ -67,6 +67,7 @@ export const isItem = (slot: Slot): slot is RecordItem => slot !== null && slot 
 const isBrief = (slot: Slot | Brief): slot is Brief => Array.isArray(slot);
 
 function abbreviate(item: RecordItem, baseMs: number): RecordItem | Brief {
+  if (item.hasSteps) return item;
   const { attempts, sequence, bytes, startedMs, by } = item;
   let fields = 0;
   for (const value of Object.values(item)) if (value !== undefined) fields++;

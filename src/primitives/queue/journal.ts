@@ -162,14 +162,13 @@ export function checkRoom(
   size: number,
 ): void {
   const journal = journalOf(items, item);
-  const id = toText(item.id);
   const paged = list === 'steps' ? pagedCount(journal) : 0;
   if (list !== undefined && paged + (journal?.[list].length ?? 0) >= stepsMax) {
-    const text = `item "${id}" already has the maximum of ${stepsMax} ${list}: continue in a new item`;
+    const text = `item "${toText(item.id)}" already has the maximum of ${stepsMax} ${list}: continue in a new item`;
     throw new QuorateError('step-limit', text);
   }
-  if (!hasRoom(items, item, size)) {
-    const text = `the step results and events of item "${id}" would exceed ${journalSizeMax} characters of JSON: store large data under a key and pass the key`;
+  if ((journal?.size ?? 0) + size > journalSizeMax) {
+    const text = `the step results and events of item "${toText(item.id)}" would exceed ${journalSizeMax} characters of JSON: store large data under a key and pass the key`;
     throw new QuorateError('step-limit', text);
   }
 }
