@@ -337,7 +337,7 @@ export class Engine {
     for (const operation of disk.take()) this.#context.emit({ type: 'disk', operation });
     notes.join(peers);
     for (const effect of peers.flush()) this.#context.emit(effect);
-    const isWorkLeft = busy.size > 0 || notes.isDue || this.#snapshots.making.size > 0;
+    const isWorkLeft = busy.size > 0 || notes.isDue || this.#snapshots.canWrite;
     if (isWorkLeft) this.#context.emit({ type: 'turn' });
     this.messages.remind();
     if (log.fault !== undefined) this.#context.stop(log.fault);

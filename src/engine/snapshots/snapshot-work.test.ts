@@ -8,6 +8,20 @@ import type { Replica } from '../group/replica.ts';
 import { snapshotDirectory } from '../log/format.ts';
 import { SnapshotWork } from './snapshot-work.ts';
 
+/** A replica that is due for a snapshot of these chunks. */
+function replicaWith(chunks: readonly Uint8Array[]): Replica {
+  return {
+    id: 4,
+    machine: { snapshot: () => chunks.values() },
+    state: { encode: () => [].values() },
+    configuration: emptyConfiguration,
+    appliedIndex: 9,
+    appliedTerm: 2,
+    bytesSinceSnapshot: 2 ** 30,
+    snapshotBegun: () => {},
+  } as unknown as Replica;
+}
+
 describe('a snapshot for a disconnected member', () => {
   it('fails at once, and does not block a second attempt to send it', () => {
     const context = contextOf(new DiskModel());
@@ -45,6 +59,23 @@ describe('a machine that is installing a snapshot', () => {
   });
 });
 
+describe('a snapshot that is being created', () => {
+  it('requests no event-loop turns while it waits for the disk', () => {
+    const model = new DiskModel();
+    const context = contextOf(model);
+    const work = new SnapshotWork(context);
+    const chunks = Array.from({ length: 20 }, () => new Uint8Array(2 ** 18));
+    work.endOfTurn([replicaWith(chunks)]);
+    let turns = 1;
+    while (work.making.size > 0) {
+      for (; work.canWrite && turns < 1_000; turns++) work.endOfTurn([]);
+      expect(turns).toBeLessThanOrEqual(chunks.length + 1);
+      model.settle(context.disk);
+    }
+    expect(model.perform({ type: 'list', path: snapshotDirectory })).toHaveLength(1);
+  });
+});
+
 describe('a group that is removed during a snapshot', () => {
   it.each([
     ['being written', 1],
@@ -53,16 +84,7 @@ describe('a group that is removed during a snapshot', () => {
     const model = new DiskModel();
     const context = contextOf(model);
     const work = new SnapshotWork(context);
-    const replica = {
-      id: 4,
-      machine: { snapshot: () => [Uint8Array.of(1)].values() },
-      state: { encode: () => [].values() },
-      configuration: emptyConfiguration,
-      appliedIndex: 9,
-      appliedTerm: 2,
-      bytesSinceSnapshot: 2 ** 30,
-      snapshotBegun: () => {},
-    } as unknown as Replica;
+    const replica = replicaWith([Uint8Array.of(1)]);
     for (let turn = 0; turn < turns; turn++) work.endOfTurn([replica]);
     expect(work.making.get(replica)?.finishing).toBe(turns === 2);
     work.remove(4, replica, () => {});

@@ -247,10 +247,16 @@ export class SnapshotWork {
     this.making.set(replica, { replica, writer, engine, chunks, finishing: false });
   }
 
+  /** Whether another turn would advance a snapshot. One that waits for the disk needs none. */
+  get canWrite(): boolean {
+    if (this.making.size === 0) return false;
+    return [...this.making.values()].some(canAdvance);
+  }
+
   /** Writes one more chunk per turn, as long as the disk keeps up. */
   #writeNext(making: Making): void {
-    const { writer, engine, chunks, finishing } = making;
-    if (finishing || (!writer.ready && writer.failed === undefined)) return;
+    if (!canAdvance(making)) return;
+    const { writer, engine, chunks } = making;
     if (writer.failed === undefined) {
       const part = engine.next();
       if (part.done !== true) return writer.writeEngine(part.value);
@@ -361,6 +367,10 @@ export interface Making {
   readonly engine: Iterator<Uint8Array, void>;
   readonly chunks: Iterator<Uint8Array, void>;
   finishing: boolean;
+}
+
+function canAdvance({ writer, finishing }: Making): boolean {
+  return !finishing && (writer.ready || writer.failed !== undefined);
 }
 
 /** Loads a group without a snapshot file: it has its initial state, or no local data yet. */
