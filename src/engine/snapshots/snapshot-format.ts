@@ -84,6 +84,13 @@ export function frameChecksum(frame: Uint8Array): number {
   return readUint32(frame, 16);
 }
 
+/** The size that the frame at `offset` declares, unverified, or the largest if its header is missing. */
+export function declaredFrameBytes(bytes: Uint8Array, offset: number): number {
+  const hasHeader = offset + frameHeaderBytes <= bytes.length;
+  const length = hasHeader ? readUint32(bytes, offset + 8) : frameBytesMax;
+  return frameHeaderBytes + Math.min(length, frameBytesMax);
+}
+
 /** Decodes the frame at the start of `bytes`. Returns undefined if it is truncated or corrupt. */
 export function decodeFrame(bytes: Uint8Array): SnapshotFrame | undefined {
   if (bytes.length < frameHeaderBytes || readUint32(bytes, 0) !== magic) return undefined;

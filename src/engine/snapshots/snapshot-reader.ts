@@ -5,6 +5,7 @@ import type { DiskRequests } from '../log/disk-requests.ts';
 import { SnapshotChain } from './snapshot-chain.ts';
 import {
   corruptSnapshotError,
+  declaredFrameBytes,
   decodeFrame,
   type FrameKind,
   frameBytesMax,
@@ -28,6 +29,8 @@ export class SnapshotReader {
   /** Undefined if reading started mid-file, in which case each frame is verified on its own. */
   readonly #chain: SnapshotChain | undefined;
   #offset: number;
+  /** An upper bound for the size of the frame at `#offset`. */
+  #frameBytes = frameHeaderBytes + frameBytesMax;
   #reading = false;
   /** Whether the end frame was read. */
   ended = false;
@@ -53,7 +56,8 @@ export class SnapshotReader {
     assert(!this.#reading && !this.ended, 'the snapshot reader is busy or has ended');
     this.#reading = true;
     const offset = this.#offset;
-    const lengthBytes = frameHeaderBytes + frameBytesMax;
+    // Read the following header too. Most frames are far smaller than the maximum.
+    const lengthBytes = this.#frameBytes + frameHeaderBytes;
     const read = { type: 'read' as const, path: this.#path, position: offset, lengthBytes };
     this.#disk.bytes(read, (bytes) => {
       this.#reading = false;
@@ -64,6 +68,7 @@ export class SnapshotReader {
       }
       if (frame instanceof QuorateError) return then(frame);
       this.#offset += frame.totalBytes;
+      this.#frameBytes = declaredFrameBytes(bytes, frame.totalBytes);
       this.ended = frame.kind === 'end';
       const { kind, content, totalBytes } = frame;
       then({ kind, offset, content, bytes: bytes.subarray(0, totalBytes) });

@@ -1,9 +1,11 @@
 import { expect, it } from 'vitest';
 import { DiskModel } from '../../../test/engine/disk-model.ts';
+import { QuorateError } from '../../base/errors.ts';
 import { emptyConfiguration } from '../../raft/configuration.ts';
 import { emptyBytes } from '../../raft/entry.ts';
 import { callKinds } from '../call-kinds.ts';
 import { DiskRequests } from '../log/disk-requests.ts';
+import type { CallResult } from '../peers/calls.ts';
 import { type SnapshotMetadata, snapshotPath } from './snapshot-format.ts';
 import { SnapshotReceive, SnapshotSend } from './snapshot-transfer.ts';
 import { SnapshotWriter } from './snapshot-writer.ts';
@@ -60,4 +62,30 @@ it('a received snapshot file stays intact when the leader starts resending it wh
   expect(received).toEqual([facts.group]);
   expect(Buffer.compare(model.content(path), theirs.content(path))).toBe(0);
   expect([...model.names.keys()].sort()).toEqual([path, `${path}.part`]);
+});
+
+it('a transfer reads one frame ahead, and ends once if it fails during that read', () => {
+  const { model, disk } = leader();
+  const { term, index } = facts;
+  const snapshot = { term, index, configuration, data: emptyBytes };
+  const responders: ((result: CallResult) => void)[] = [];
+  const ends: unknown[] = [];
+  const transfer = new SnapshotSend({
+    disk,
+    group: facts.group,
+    message: { type: 'snapshot', from: 1, to: 2, term, snapshot },
+    call: (_kind, _payload, respond) => void responders.push(respond),
+    ended: (error) => void ends.push(error),
+  });
+  transfer.begin();
+  responders[0]!({ ok: true, value: Uint8Array.of(0) });
+  model.settle(disk);
+  expect(responders).toHaveLength(2);
+  // The second frame goes out without a disk read in between.
+  responders[1]!({ ok: true, value: emptyBytes });
+  const error = new QuorateError('timeout', 'no response');
+  responders[2]!({ ok: false, error });
+  model.settle(disk);
+  transfer.refill(2 ** 30);
+  expect([responders.length, ends]).toEqual([3, [error]]);
 });

@@ -36,8 +36,11 @@ export class SnapshotSend {
   readonly #ended: (error: QuorateError | null) => void;
   readonly #key: TransferKey;
   #reader: SnapshotReader | undefined;
+  /** The next frame, which is read while its predecessor is in flight. */
+  #ahead: ReadFrame | QuorateError | undefined;
   /** The bytes that the rate limit allows now. It may go negative by up to one frame. */
   #allowance = frameBytesMax;
+  /** A request is in flight, or the transfer has ended. */
   #waiting = true;
 
   constructor(init: {
@@ -59,7 +62,7 @@ export class SnapshotSend {
   /** Adds `bytes` to the allowance, capped at that amount or one frame, whichever is larger. */
   refill(bytes: number): void {
     this.#allowance = Math.min(this.#allowance + bytes, Math.max(bytes, frameBytesMax));
-    if (!this.#waiting) this.#next();
+    this.#next();
   }
 
   /** Asks the follower for its offset, and resumes from there. May call `ended` synchronously. */
@@ -70,17 +73,25 @@ export class SnapshotSend {
       const path = snapshotPath(this.#key.group, this.#key.index);
       this.#reader = new SnapshotReader(this.#disk, path, offset);
       this.#waiting = false;
+      this.#read();
+    });
+  }
+
+  #read(): void {
+    this.#reader!.next((frame) => {
+      this.#ahead = frame;
       this.#next();
     });
   }
 
   #next(): void {
-    if (this.#allowance <= 0) return;
+    const frame = this.#ahead;
+    if (this.#waiting || this.#allowance <= 0 || frame === undefined) return;
     this.#waiting = true;
-    this.#reader!.next((chunk) => {
-      if (chunk instanceof QuorateError) this.#end(chunk);
-      else this.#send(chunk);
-    });
+    this.#ahead = undefined;
+    if (frame instanceof QuorateError) return this.#end(frame);
+    if (frame.kind !== 'end') this.#read();
+    this.#send(frame);
   }
 
   #send({ offset, bytes, kind }: ReadFrame): void {
