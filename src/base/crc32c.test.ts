@@ -33,6 +33,17 @@ describe('CRC32C', () => {
     );
   });
 
+  test('agrees with the definition for long inputs at any alignment and length', () => {
+    const buffer = Uint8Array.from({ length: 1_100 }, (_, at) => (at * at) % 251);
+    for (let offset = 0; offset < 9; offset++) {
+      const bytes = buffer.subarray(offset);
+      for (let end = 1_020; end < 1_040; end++) {
+        const expected = crc32cByBits(bytes.slice(0, end));
+        expect(crc32c(bytes, 3, end, crc32c(bytes, 0, 3))).toBe(expected);
+      }
+    }
+  });
+
   test('checksums any byte range, either in one call or continued from the checksum of its first half', () => {
     fc.assert(
       fc.property(fc.uint8Array({ maxLength: 100 }), fc.nat(), fc.nat(), (bytes, x, y) => {

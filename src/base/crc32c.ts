@@ -14,6 +14,9 @@ const polynomial = 0x82f63b78;
 /** Table k occupies indexes 256 · k … 256 · k + 255. */
 const tables = makeTables();
 
+/** From this length on, reading words repays the cost of a DataView: it saves a third. */
+const wordsFromBytes = 1_024;
+
 function makeTables(): Int32Array {
   const made = new Int32Array(8 * 256);
   for (let byte = 0; byte < 256; byte++) {
@@ -33,7 +36,6 @@ function makeTables(): Int32Array {
 /**
  * The CRC32C of `bytes[start … end − 1]`: 0 … 2^32 − 1.
  *
- *
  * @param before the checksum of the preceding bytes, or 0 at the start.
  * `crc32c(b, 0, b.length, crc32c(a))` is the checksum of `a` followed by `b`.
  */
@@ -41,6 +43,10 @@ export function crc32c(bytes: Uint8Array, start = 0, end = bytes.length, before 
   const table = tables;
   let crc = ~before;
   let at = start;
+  if (end - start >= wordsFromBytes && end <= bytes.length) {
+    at = end - ((end - start) & 7);
+    crc = byWords(new DataView(bytes.buffer, bytes.byteOffset + start, at - start), crc);
+  }
   for (const last = end - 8; at <= last; at += 8) {
     crc ^= bytes[at]! | (bytes[at + 1]! << 8) | (bytes[at + 2]! << 16) | (bytes[at + 3]! << 24);
     crc =
@@ -55,4 +61,24 @@ export function crc32c(bytes: Uint8Array, start = 0, end = bytes.length, before 
   }
   for (; at < end; at++) crc = table[(crc ^ bytes[at]!) & 0xff]! ^ (crc >>> 8);
   return ~crc >>> 0;
+}
+
+/** @param view its length is a multiple of 8 */
+function byWords(view: DataView, before: number): number {
+  const table = tables;
+  let crc = before;
+  for (let at = 0, end = view.byteLength; at < end; at += 8) {
+    const low = crc ^ view.getInt32(at, true);
+    const high = view.getInt32(at + 4, true);
+    crc =
+      table[1792 + (low & 0xff)]! ^
+      table[1536 + ((low >>> 8) & 0xff)]! ^
+      table[1280 + ((low >>> 16) & 0xff)]! ^
+      table[1024 + (low >>> 24)]! ^
+      table[768 + (high & 0xff)]! ^
+      table[512 + ((high >>> 8) & 0xff)]! ^
+      table[256 + ((high >>> 16) & 0xff)]! ^
+      table[high >>> 24]!;
+  }
+  return crc;
 }
