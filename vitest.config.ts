@@ -23,7 +23,7 @@ const ci = `${folders}/**/*.ci.test.ts`;
  */
 const computing = [
   'src/{base,engine,http2,kv,lab,mvcc,primitives,raft,recording,sim,swim}/**/*.test.ts',
-  'src/machine/{json-text,page-tree,value-codec}.test.ts',
+  'src/machine/{json-text,key-tree,value-codec}.test.ts',
   'src/{etcd/convert,server/settings}/**/*.test.ts',
   'test/{engine,member-world,mvcc,raft,raft-properties,raft-suite,sim,transcripts}/**/*.test.ts',
   'test/{store,gossip,kv}/**/{*-world,healing}{,.ci}.test.ts',

@@ -5,7 +5,7 @@
  * commands may write.
  */
 import type { Key } from './key.ts';
-import { absent } from './page-tree.ts';
+import { absent } from './key-tree.ts';
 import type { Table } from './table.ts';
 
 /** A range bound. For array keys it may be a prefix, which sorts before all keys that extend it. */

@@ -6,7 +6,7 @@
 import { assert } from '../base/assert.ts';
 import { QuorateError } from '../base/errors.ts';
 import { type Key, thawKey } from './key.ts';
-import { absent } from './page-tree.ts';
+import { absent } from './key-tree.ts';
 import { encodeValue } from './value-writer.ts';
 
 /** The key under which the journal records that a whole table was cleared. */

@@ -3,12 +3,12 @@ import { QuorateError } from '../base/errors.ts';
 import { freezeValue, peekValue, thawValue } from './frozen-value.ts';
 import { everything, type Journal, type Recorder } from './journal.ts';
 import { freezeKey, type Key, thawKey } from './key.ts';
-import { type Absent, absent, PageTree, type ScanRange, type TreeView } from './page-tree.ts';
+import { type Absent, absent, type KeyTreeView, keyTree, type ScanRange } from './key-tree.ts';
 import type { FrozenTable, Table, TableInit } from './table.ts';
 import { addHash, entryHash, subtractHash, textHash } from './value-hash.ts';
 
 interface Emptied {
-  readonly view: TreeView<unknown>;
+  readonly view: KeyTreeView<unknown>;
   readonly hash: number;
 }
 
@@ -16,7 +16,7 @@ export class MemoryTable implements Table, Recorder {
   readonly name: string;
   readonly #journal: Journal;
   readonly #entriesMax: number;
-  readonly #tree = new PageTree<unknown>();
+  readonly #tree = keyTree<unknown>();
   readonly #seed: number;
   #hash = 0;
 
@@ -68,7 +68,7 @@ export class MemoryTable implements Table, Recorder {
   clear(): void {
     this.#journal.check();
     if (this.#tree.size === 0) return;
-    const before: Emptied = { view: this.#tree.freeze(), hash: this.#hash };
+    const before: Emptied = { view: this.#tree.snapshot(), hash: this.#hash };
     this.reset();
     this.#journal.record(this, everything, before, absent);
   }
@@ -83,7 +83,7 @@ export class MemoryTable implements Table, Recorder {
   }
 
   freeze(): FrozenTable {
-    const view = this.#tree.freeze();
+    const view = this.#tree.snapshot();
     return {
       size: view.size,
       *entries() {

@@ -5,7 +5,7 @@
  */
 import type { Journal } from './journal.ts';
 import type { Key } from './key.ts';
-import type { Absent, ScanRange } from './page-tree.ts';
+import type { Absent, ScanRange } from './key-tree.ts';
 
 /** An immutable view of a table. */
 export interface FrozenTable {

@@ -18,7 +18,7 @@ import {
   type StoreWrite,
   storeKeyBytesMax,
 } from '../ports/store.ts';
-import { SortedTable, type SortedView } from '../storage/sorted-table.ts';
+import { type SortedTable, type SortedView, sortedTable } from '../storage/sorted-table.ts';
 import type { SimProcess } from './sim-process.ts';
 import type { SimVolume } from './sim-volume.ts';
 
@@ -44,7 +44,7 @@ export class SimStores implements Stores {
       if (failed !== null) return callback(failure('opening', path));
       let content = this.#volume.stores.get(path);
       if (content === undefined) {
-        content = new SortedTable();
+        content = sortedTable();
         this.#volume.stores.set(path, content);
       }
       callback(new SimStore(path, content, this.#volume, this.#process));
@@ -161,12 +161,12 @@ class SimStore implements OrderedStore {
     if (change === 'clear') {
       const view = this.#content.snapshot();
       for (const cursor = view.cursor(); cursor.valid; cursor.advance()) {
-        this.#content.remove(cursor.key);
+        this.#content.delete(cursor.key);
       }
       return;
     }
     for (const { key, value } of change) {
-      if (value === undefined) this.#content.remove(key);
+      if (value === undefined) this.#content.delete(key);
       else this.#content.set(key, value);
     }
   }

@@ -7,7 +7,7 @@
 import { assert } from '../base/assert.ts';
 import { QuorateError } from '../base/errors.ts';
 import type { Random } from '../ports/random.ts';
-import { SortedTable } from '../storage/sorted-table.ts';
+import { type SortedTable, sortedTable } from '../storage/sorted-table.ts';
 import {
   type DiskFaults,
   type DiskOperation,
@@ -292,7 +292,7 @@ function copyStores(
 ): Map<string, SortedTable<Uint8Array>> {
   return new Map(
     [...stores].map(([path, content]) => {
-      const copy = new SortedTable<Uint8Array>();
+      const copy = sortedTable<Uint8Array>();
       for (const cursor = content.snapshot().cursor(); cursor.valid; cursor.advance()) {
         copy.set(cursor.key, cursor.value);
       }

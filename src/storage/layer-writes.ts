@@ -1,7 +1,8 @@
 /** Writes in-memory layers to the underlying store. */
+import { PageTree } from '../base/page-tree.ts';
 import type { StoreWrite } from '../ports/store.ts';
 import { type Layered, type LayerView, MergedCursor } from './merged-iterator.ts';
-import { SortedTable, SortedView } from './sorted-table.ts';
+import { type SortedView, sortedTable } from './sorted-table.ts';
 
 /** Yields the writes of one batch: `head`, then the merged layers in key order. */
 export function* writesOf(
@@ -23,7 +24,7 @@ export function joined(layers: readonly LayerView[]): readonly LayerView[] {
   const all: LayerView[] = [];
   for (const layer of layers) {
     const above = all.at(-1);
-    if (above instanceof SortedView && layer instanceof SortedView) {
+    if (above instanceof PageTree && layer instanceof PageTree) {
       all[all.length - 1] = together(above, layer);
     } else all.push(layer);
   }
@@ -31,7 +32,7 @@ export function joined(layers: readonly LayerView[]): readonly LayerView[] {
 }
 
 function together(above: SortedView<Layered>, below: SortedView<Layered>): SortedView<Layered> {
-  const table = new SortedTable<Layered>();
+  const table = sortedTable<Layered>();
   for (const layer of [below, above]) {
     for (const cursor = layer.cursor(); cursor.valid; cursor.advance()) {
       table.set(cursor.key, cursor.value);

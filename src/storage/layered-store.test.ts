@@ -1,10 +1,10 @@
 import fc from 'fast-check';
 import { describe, expect, onTestFinished, test, vi } from 'vitest';
 import { AssertionError } from '../base/assert.ts';
+import { PageTree } from '../base/page-tree.ts';
 import type { OrderedStore } from '../ports/store.ts';
 import { World } from '../sim/world.ts';
 import { LayeredStore } from './layered-store.ts';
-import { SortedView } from './sorted-table.ts';
 import { StagedLayer } from './staged-layer.ts';
 
 const bytes = (text: string): Uint8Array => new TextEncoder().encode(text);
@@ -98,7 +98,7 @@ test('a lookup of an absent key rarely searches the in-memory write buffers', ()
   place.layer.flush(markAt(1), () => {});
   for (const key of keys.slice(1_000)) place.put(key, key);
   expect(keys.map((key) => text(place.layer.get(bytes(key))))).toEqual(keys);
-  const searches = vi.spyOn(SortedView.prototype, 'get');
+  const searches = vi.spyOn(PageTree.prototype, 'get');
   onTestFinished(() => searches.mockRestore());
   for (const key of keys) expect(place.layer.get(bytes(`no ${key}`))).toBeUndefined();
   const ofLayers = searches.mock.contexts.filter((table) => Object(table).size === 1_000);

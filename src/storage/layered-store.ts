@@ -29,7 +29,7 @@ import { joined, writesOf } from './layer-writes.ts';
 import { LayeredSnapshot, withoutMark } from './layered-snapshot.ts';
 import { type Layered, type LayerView, MergedIterator } from './merged-iterator.ts';
 import type { PackedTable } from './packed-table.ts';
-import { SortedTable } from './sorted-table.ts';
+import { sortedTable } from './sorted-table.ts';
 import { decodeMark, encodeMark, type StoreMark } from './store-mark.ts';
 import { UndoList } from './undo-list.ts';
 
@@ -68,7 +68,7 @@ const markKey = Uint8Array.of(0);
 export class LayeredStore implements StoreView {
   readonly #store: OrderedStore;
   readonly #limits: LayerLimits;
-  #active = new SortedTable<Layered>();
+  #active = sortedTable<Layered>();
   #activeBytes = 0;
   /** Unflushed layers committed before the active table was created, newest first. */
   #below: readonly LayerView[] = [];
@@ -155,7 +155,7 @@ export class LayeredStore implements StoreView {
     this.#gatheredKeys.addAll();
     this.#below = [written, ...this.#settled()];
     this.#belowBytes += this.#activeBytes + written.bytes;
-    this.#active = new SortedTable();
+    this.#active = sortedTable();
     this.#activeBytes = 0;
   }
 
@@ -167,7 +167,7 @@ export class LayeredStore implements StoreView {
   /** Reverts all changes since the last commit, after a command was rejected. */
   rollback(): void {
     this.#undo.takeBack((key, before) => {
-      const after = before === undefined ? this.#active.remove(key) : this.#active.set(key, before);
+      const after = before === undefined ? this.#active.delete(key) : this.#active.set(key, before);
       this.#activeBytes += entryBytes(key, before) - entryBytes(key, after);
     });
     this.#changes++;
@@ -253,7 +253,7 @@ export class LayeredStore implements StoreView {
    */
   beginRestore(): void {
     this.#generation++;
-    this.#active = new SortedTable();
+    this.#active = sortedTable();
     this.#activeBytes = 0;
     this.#below = [];
     this.#belowBytes = 0;
@@ -385,7 +385,7 @@ export class LayeredStore implements StoreView {
     this.#frozenBytes += this.#activeBytes + this.#belowBytes;
     this.#below = [];
     this.#belowBytes = 0;
-    this.#active = new SortedTable();
+    this.#active = sortedTable();
     this.#activeBytes = 0;
   }
 

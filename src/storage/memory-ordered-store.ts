@@ -11,10 +11,10 @@ import type {
   StoreSnapshot,
   StoreWrite,
 } from '../ports/store.ts';
-import { SortedTable, type SortedView } from './sorted-table.ts';
+import { type SortedView, sortedTable } from './sorted-table.ts';
 
 export class MemoryOrderedStore implements OrderedStore {
-  #table = new SortedTable<Uint8Array>();
+  #table = sortedTable<Uint8Array>();
   readonly #later: (callback: () => void) => void;
 
   /** @param later defers a callback until after the current turn, as ports require */
@@ -32,14 +32,14 @@ export class MemoryOrderedStore implements OrderedStore {
 
   write(batch: readonly StoreWrite[], done: Done): void {
     for (const { key, value } of batch) {
-      if (value === undefined) this.#table.remove(key);
+      if (value === undefined) this.#table.delete(key);
       else this.#table.set(key, value);
     }
     this.#later(() => done(null));
   }
 
   clear(done: Done): void {
-    this.#table = new SortedTable();
+    this.#table = sortedTable();
     this.#later(() => done(null));
   }
 

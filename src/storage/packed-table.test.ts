@@ -2,7 +2,7 @@ import fc from 'fast-check';
 import { expect, test } from 'vitest';
 import type { Layered } from './merged-iterator.ts';
 import { PackedTable } from './packed-table.ts';
-import { SortedTable, type TableCursor, type TableRange } from './sorted-table.ts';
+import { sortedTable, type TableCursor, type TableRange } from './sorted-table.ts';
 
 const keyOf = (at: number): Uint8Array => Uint8Array.of(1 + (at % 3), at >> 8, at);
 
@@ -23,7 +23,7 @@ test('matches a sorted table in contents and iteration order', () => {
   const key = fc.option(fc.nat({ max: 1_500 }), { nil: undefined });
   const property = fc.property(fc.array(step, { maxLength: 12 }), key, key, (steps, from, to) => {
     const packed = new PackedTable();
-    const model = new SortedTable<Layered>();
+    const model = sortedTable<Layered>();
     const set = (at: number, value: Layered): void => {
       packed.set(keyOf(at), value);
       model.set(keyOf(at), value);
