@@ -18,6 +18,7 @@ import { type MemberId, NO_MEMBER } from '../raft/entry.ts';
 import { Coordinator } from './coordinator.ts';
 import type { ReplicaDirectory } from './directory.ts';
 import { FirstBackup } from './first-backup.ts';
+import { LeaderSearch } from './leader-search.ts';
 import {
   type CoordinatorRequest,
   callMember,
@@ -76,6 +77,7 @@ export class Manager implements MemberManager {
   readonly #stop = new CancelController();
   readonly #pacer: Pacer;
   readonly #own: OwnState;
+  readonly #search: LeaderSearch;
   readonly #keeper: RecordKeeper | undefined;
   readonly #firstGroups: readonly GroupId[];
   #coordinator: Coordinator | undefined;
@@ -97,6 +99,7 @@ export class Manager implements MemberManager {
     });
     this.#pacer = new Pacer(ports.clock, this.#stop);
     this.#own = new OwnState(member);
+    this.#search = new LeaderSearch(member);
     this.#firstGroups = member.engine.system.state.groups.map(({ id }) => id);
     this.#keeper =
       records &&
@@ -336,6 +339,7 @@ export class Manager implements MemberManager {
     // After a pause, read the messages that arrived meanwhile before treating any member as silent.
     if (blockedMs > 0) this.#trustsSilenceAtMs = member.nowMs() + calmMs / 2;
     if (member.nowMs() >= this.#trustsSilenceAtMs) this.#keeper?.check();
+    this.#search.step();
     const leads = system.role === 'leader';
     this.#keepBackup(leads);
     this.#coordinator = leads ? (this.#coordinator ?? this.#newCoordinator()) : undefined;

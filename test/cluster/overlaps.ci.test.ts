@@ -2,6 +2,7 @@
  * Failures during a planned change: a member leaving, the final backup, or a start from the backup.
  */
 import { expect, test } from 'vitest';
+import { requestBootstrap } from '../../src/cluster/directory.ts';
 import { recordKey } from '../../src/cluster/record.ts';
 import { SYSTEM_GROUP } from '../../src/engine/ids.ts';
 import { ClusterWorld, type Replica, type ReplicaOptions } from './cluster-world.ts';
@@ -195,6 +196,25 @@ test('a member that was cut off while it joined does not admit other replicas', 
   expect(cluster.lines.filter((line) => line.includes('waiting to join'))).toEqual([]);
   cluster.world.network.heal();
   await cluster.run(late.opened, 10_000);
+});
+
+test('a member that returns at a new address finds a leader that joined in its absence', async () => {
+  const cluster = new ClusterWorld(1, { hasBucket: false });
+  const first = cluster.start();
+  await cluster.pass(100);
+  await cluster.run(requestBootstrap(first.ports!));
+  await cluster.run(first.opened);
+  const [, absent] = await cluster.scaleUp(2);
+  cluster.kill(absent!);
+  const newest = await one(cluster);
+  const target = newest.member!.id;
+  const { member } = cluster.running.find(leads)!;
+  member!.engine.replica(SYSTEM_GROUP)!.step({ type: 'transfer-leadership', target });
+  member!.wake();
+  await cluster.until(() => leads(newest));
+  absent!.node.readdress();
+  cluster.dns = () => [];
+  await cluster.run(cluster.start({}, absent).opened, 10_000);
 });
 
 test('the reported backup age grows on a member that restarted during a bucket outage', async () => {
