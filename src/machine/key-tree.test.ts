@@ -217,3 +217,12 @@ describe('a page tree', () => {
     expect(tree.get(new Uint8Array([1, 0]))).toBe(12);
   });
 });
+
+test('a lookup of NaN finds no entry, also inside an array key', () => {
+  const tree = keyTree<number>();
+  for (let at = 0; at < 200; at++) {
+    tree.set(at, at);
+    tree.set([at], at);
+  }
+  expect([tree.get(Number.NaN), tree.get([Number.NaN])]).toEqual([absent, absent]);
+});

@@ -15,7 +15,8 @@ export const keyDepthMax = 8;
 
 /** Returns a negative number if `a` sorts first, a positive one if `b` does, or 0. */
 export function compareKeys(a: Key, b: Key): number {
-  if (typeof a === typeof b && typeof a !== 'object') return a < b ? -1 : a > b ? 1 : 0;
+  // NaN cannot be stored, but a lookup may pass it. It must equal no key.
+  if (typeof a === typeof b && typeof a !== 'object') return a === b ? 0 : a < b ? -1 : 1;
   const rank = rankOf(a) - rankOf(b);
   if (rank !== 0) return rank;
   const [left, right] = [a as readonly Key[] | Uint8Array, b as readonly Key[] | Uint8Array];
