@@ -12,7 +12,7 @@ import { type Applicant, Applicants, applyEveryMs } from './applicants.ts';
 import { MemberWatch, type Watched } from './member-watch.ts';
 import type { Application, CoordinatorRequest, Report, Verdict } from './messages.ts';
 import type { ClusterSettings } from './options.ts';
-import { readBarrier, wakeIdleGroups } from './own-state.ts';
+import { readBarrier } from './own-state.ts';
 import { chooseVoters, isNeeded, surplusMembers } from './plan.ts';
 import type { ClusterRecord, Endpoint } from './record.ts';
 import { finishTakeover, type PairHost, recordPair, releasePair } from './takeover.ts';
@@ -97,7 +97,6 @@ export class Coordinator {
     );
     const situation = this.#situation();
     if (this.#isSettled(situation)) this.#settled = revision;
-    if (situation.members.some(isCatchingUp)) wakeIdleGroups(member);
     if (!this.#isActing && member.nowMs() >= this.#retryAtMs) void this.#act(situation);
     if (situation.voters === undefined) return member.nowMs() - this.#sinceMs < firstRoundMs;
     return (
@@ -399,10 +398,6 @@ function heirs(members: readonly Watched[], next: readonly MemberId[] | undefine
   const responding = members.filter(({ state }) => state !== 'silent');
   const dropsVoter = responding.some(({ id, isVoter }) => isVoter && !next.includes(id));
   return dropsVoter ? responding.filter(({ id }) => next.includes(id)) : [];
-}
-
-function isCatchingUp({ state, report }: Watched): boolean {
-  return state !== 'silent' && report?.isCaughtUp === false;
 }
 
 function roleOf({ isVoter, state }: Watched): ManagedStatus['roles'][number]['role'] {

@@ -21,19 +21,6 @@ export function readBarrier(
   );
 }
 
-/**
- * Makes the leaders of idle (quiesced) groups send heartbeats again. A restarted standby needs them
- * to learn who leads, because it never campaigns.
- */
-export function wakeIdleGroups(member: Member): void {
-  for (const { id: group, raft } of member.engine.replicas()) {
-    if (!raft.core.quiet) continue;
-    readBarrier(member, group).catch((err: unknown) =>
-      member.logger.debug({ err, group }, 'could not wake an idle group'),
-    );
-  }
-}
-
 export class OwnState {
   readonly #member: Member;
   #hasCaughtUp = false;

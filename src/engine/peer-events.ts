@@ -58,6 +58,12 @@ export class PeerEvents implements PeerHandler {
   peerUp(peer: MemberId): void {
     this.#rejections.forget(`member ${peer}`);
     this.#context.logLine('info', { peer }, 'connected to a member');
+    // The peer may have restarted. An idle leader sends nothing and a learner never campaigns, so
+    // it would not learn who leads.
+    for (const replica of this.#context.replicas.values()) {
+      const isIdle = replica.role === 'leader' && replica.raft.core.progressOf(peer)?.quiet;
+      if (isIdle) replica.inform({ type: 'wake' });
+    }
   }
 
   /** Notifies every group that follows or sends to this peer, since messages may have been lost. */
