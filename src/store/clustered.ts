@@ -5,7 +5,7 @@
 import { CancelController, whenFired } from '../base/cancel-signal.ts';
 import { QuorateError } from '../base/errors.ts';
 import type { ClusterConnection } from '../cluster/cluster-connection.ts';
-import type { History } from '../cluster/history.ts';
+import type { HasHistory, History } from '../cluster/history.ts';
 import { type ClusterPorts, openReplica } from '../cluster/open-replica.ts';
 import type { ClusterMemberOptions } from '../cluster/options.ts';
 import type { ClusterReplica, ManagedMember } from '../cluster/replica.ts';
@@ -15,7 +15,6 @@ import type { Backend, BackendCloseOptions } from './backends/backend.ts';
 import { RemoteBackend } from './backends/remote-backend.ts';
 import { SwitchingBackend } from './backends/switching-backend.ts';
 import { storeClosed } from './runtime/deadline.ts';
-import type { HasHistory } from './thread/protocol.ts';
 
 export interface ClusteredInit {
   readonly ports: ClusterPorts;

@@ -7,7 +7,12 @@
  */
 import { CancelController, type CancelSignal, whenFired } from '../../base/cancel-signal.ts';
 import { QuorateError } from '../../base/errors.ts';
-import { type History, isSameHistory, restoredError } from '../../cluster/history.ts';
+import {
+  type HasHistory,
+  type History,
+  isSameHistory,
+  restoredError,
+} from '../../cluster/history.ts';
 import type { LocalLink, Ownership, SharedDirectory } from '../../ports/shared-directory.ts';
 import type { Backend } from '../backends/backend.ts';
 import { SwitchingBackend, switchingFarewellMs } from '../backends/switching-backend.ts';
@@ -15,7 +20,7 @@ import { aborted, after } from '../runtime/deadline.ts';
 import { hasCode, isQuorateError } from '../runtime/failures.ts';
 import { proxyBackend } from '../thread/backend-calls.ts';
 import { Channel } from '../thread/channel.ts';
-import type { HasHistory, MainChannel } from '../thread/protocol.ts';
+import type { MainChannel } from '../thread/protocol.ts';
 import { disconnect, Owner, type ServeConsoles } from './owner.ts';
 
 export interface SharedBackendInit {

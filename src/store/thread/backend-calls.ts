@@ -1,12 +1,12 @@
 /** Both ends of a backend that is used over a channel, from another thread or process. */
 import { CancelController, type CancelSignal, whenFired } from '../../base/cancel-signal.ts';
-import type { History } from '../../cluster/history.ts';
+import type { HasHistory, History } from '../../cluster/history.ts';
 import type { Cancel } from '../../ports/callbacks.ts';
 import type { Backend } from '../backends/backend.ts';
 import { describeMetrics, LiveRegistry, snapshotOf } from '../backends/live-registry.ts';
 import { proxyBackup, serveBackups } from './backups.ts';
 import { ConsoleProxy } from './console-proxy.ts';
-import type { HasHistory, MainChannel, WorkerChannel } from './protocol.ts';
+import type { MainChannel, WorkerChannel } from './protocol.ts';
 import { proxyWatches, serveWatches } from './watches.ts';
 
 const obstacleEveryMs = 250;

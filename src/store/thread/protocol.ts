@@ -2,7 +2,6 @@
  * The calls between the main thread and the member's worker thread. Stores with `share` use them
  * too.
  */
-import type { CancelSignal } from '../../base/cancel-signal.ts';
 import type { QuorateError } from '../../base/errors.ts';
 import type { History } from '../../cluster/history.ts';
 import type {
@@ -28,12 +27,6 @@ import type { OpenStoreOptions } from '../open.ts';
 import type { Channel } from './channel.ts';
 
 export type LogLevel = 'debug' | 'info' | 'warn' | 'error';
-
-/** A backend whose store an operator may restore while processes share its directory. */
-export interface HasHistory {
-  /** Fires with the {@link History} that the backend serves, once that is known. */
-  readonly history?: CancelSignal | undefined;
-}
 
 /** The parts of `cluster.bucket` that stay on the main thread. */
 export interface HostedBucket {
