@@ -87,7 +87,8 @@ export function rateLimitStore(
 }
 
 /**
- * A limiter's key prefix, the same on every instance: its route, or its limit if it has no route.
+ * A limiter's key prefix, the same on every instance: `*` for the global limiter, otherwise its
+ * route, or its limit if it has no route.
  */
 function scopeOf({ routeInfo, max, timeWindow }: LimiterOptions): string {
   if (routeInfo === undefined) return '* ';

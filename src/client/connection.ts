@@ -57,9 +57,8 @@ interface Slots {
 const TICK_MS = 100;
 const FIND_POLL_MS = 5;
 /**
- * The limit on concurrent calls in each lane; further calls are queued. A `poll` call also takes an
- * `ordinary` slot, so the other three limits add up to less than the 256 that a member allows a
- * client.
+ * The limit on concurrent calls in each lane; further calls are queued. The total stays below the
+ * 256 that a member allows a client, because a `poll` call also takes an `ordinary` slot.
  */
 const CALLS_MAX: Readonly<Record<Lane, number>> = { ordinary: 200, poll: 180, batch: 40, lease: 8 };
 /** Extra time, so that a member's own timeout error arrives before the client's deadline. */

@@ -18,8 +18,8 @@ import type { Compare, PutRequest, RangeRequest, TxnOperation, TxnRequest } from
  */
 const freeReads = 4;
 /**
- * The limit on bytes read repeatedly. It admits any transaction without nesting that is within
- * etcd's default limits, which can read one key 128 times.
+ * The limit on bytes read repeatedly. It is large enough to read one key 128 times, which etcd's
+ * default limits allow a transaction without nesting.
  */
 const repeatedBytesMax = 256 * 2 ** 20;
 /**

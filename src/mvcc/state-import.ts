@@ -75,8 +75,8 @@ export class StateImport {
   }
 
   /**
-   * Imports a row of `quorate/store` state, which has no history. @throws QuorateError
-   * `snapshot-damaged`
+   * Imports a row of `quorate/store` state, which has no history.
+   * @throws QuorateError `snapshot-damaged`
    */
   record(key: Uint8Array, value: Uint8Array): void {
     if (key[0] !== recordPrefix || key.length > storeKeyBytesMax)

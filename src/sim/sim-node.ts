@@ -144,8 +144,8 @@ export class SimNode implements PacketHost, StreamEndpoint {
   }
 
   /**
-   * Kills the process at its `count`-th clock, disk or network call from now, where 1 is the next
-   * call. Further calls in the same callback have no effect.
+   * Kills the process at its `count`-th call to a port (clock, disk, network and so on) from now,
+   * where 1 is the next call. Further calls in the same callback have no effect.
    */
   crashAtCall(count: number, options: CrashOptions = {}): void {
     assert(this.#process !== null, () => `${this.name} is not running`);

@@ -85,7 +85,7 @@ async function expectWhole(revision: string, as: Awaited<ReturnType<typeof serve
 describe.each(fixtures)('the data of a $release server', ({ facts, unpacked }) => {
   const { revision, hash, clusterId, memberId } = facts.server;
 
-  test('opens from its log', async () => {
+  test('opens when all keys, users and leases must be replayed from the Raft log', async () => {
     const as = await serve(path.join(unpacked('server'), 'data'));
     const root = await as('root', 'top');
     expect(await root('/v3/maintenance/status', {})).toMatchObject({
@@ -95,11 +95,11 @@ describe.each(fixtures)('the data of a $release server', ({ facts, unpacked }) =
     await expectWhole(revision, as);
   });
 
-  test('opens from its store', async () => {
+  test('opens when all keys, users and leases are already in the on-disk database', async () => {
     await expectWhole(revision, await serve(path.join(unpacked('server'), 'restored')));
   });
 
-  test('restores from an etcd-format snapshot', async () => {
+  test('can be restored into a new directory from an etcd-format snapshot', async () => {
     const folder = unpacked('server');
     const settings = await settingsFor(path.join(folder, 'anew'));
     await restoreSnapshot(path.join(folder, 'etcd.snapshot'), settings);

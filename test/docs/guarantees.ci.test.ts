@@ -19,7 +19,7 @@ it('records the result of a handler that returns during a shutdown', async () =>
   expect(await other.once('import', () => 'again')).toBe('early');
 });
 
-it('times calls out after 10 seconds without a quorum, while settings keep their value', async () => {
+it('without a quorum, calls time out after 10 s but setting().value stays readable', async () => {
   const { cluster, store, other, now, pass, within } = rig();
   const setting = await store.setting('s', json<number>(), { initial: 0 });
   await setting.set(1);

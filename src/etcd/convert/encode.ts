@@ -224,7 +224,7 @@ export function pairsIn(response: object): Iterable<KeyValue> | undefined {
   return bytes && eachPair(bytes, paddingBytes, bytes.length - paddingBytes);
 }
 
-/** The size of a range response's pre-encoded key-value pairs, or 0 if it has none. */
+/** The size of the pre-encoded pairs in a range or transaction response, or 0 if it has none. */
 export function largeBytesOf(response: object): number {
   if (!has(response, 'responses')) {
     return pairsOf.get(response)?.length ?? 0;

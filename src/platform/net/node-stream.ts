@@ -16,7 +16,7 @@ import { tls } from '../node-modules.ts';
 import { plainBytes } from '../plain-bytes.ts';
 import { socketError } from '../system-errors.ts';
 
-/** The TCP keep-alive delay, for connections on which no higher layer sends heartbeats. */
+/** The TCP keep-alive delay. It detects dead peers where no higher layer sends heartbeats. */
 const keepAliveMs = 60_000;
 
 /** See {@link Stream}. */

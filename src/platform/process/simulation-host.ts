@@ -24,7 +24,7 @@ export function runSelf(args: readonly string[], onMessage: (message: unknown) =
   child.on('message', onMessage);
   const ended = new Promise<number | null>((resolve, reject) => {
     child.once('error', reject);
-    // Wait for `close`, not `exit`, when messages may still be in flight.
+    // Wait for `close`, because messages may still be in flight at `exit`.
     child.once('close', (code) => resolve(code));
   });
   return { ended, end: () => void child.kill('SIGKILL') };

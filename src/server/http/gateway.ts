@@ -234,8 +234,7 @@ class GatewayCall implements ServerCall<AnyMessage>, BudgetHolder {
     try {
       this.#handler ??= served.handler(this);
       for (const request of requests) this.#handler.received(request);
-      // After the request body ends, only a keep-alive call finishes: a watch keeps streaming
-      // responses.
+      // The end of the body ends a keep-alive's request stream, but a watch keeps streaming.
       const isOver = !this.#host.isSocket && this.path.endsWith('/LeaseKeepAlive');
       if (takesOne || isOver) this.#handler.ended();
     } catch (error) {

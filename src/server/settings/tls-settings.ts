@@ -76,9 +76,9 @@ export function peerTls(flags: Flags, ineffective: OnIneffective): TlsFiles | un
 }
 
 /**
- * Decides how to report incomplete TLS flags. If none of the listeners that they apply to uses TLS,
- * the server starts anyway, like etcd. Otherwise they are rejected, because they suggest a check
- * that would not happen.
+ * Decides how to report incomplete TLS flags. With a TLS listener they suggest a check that would
+ * not happen, so they are rejected, as they are with `strict-security`. Otherwise the server starts
+ * anyway, like etcd.
  */
 export function ineffectiveTls(
   flags: Flags,

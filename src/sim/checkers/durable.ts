@@ -50,7 +50,7 @@ export class DurableLedger {
   tooEarly(group: number, message: Message): string | undefined {
     const { lastIndex, lastTerm, term, vote } = this.#group(group);
     if (message.type === 'append-reply' && !message.rejected && message.index > lastIndex) {
-      // The acknowledged entry is missing only because a later leader has since replaced it.
+      // A later leader has since replaced the acknowledged entry, so it was never committed.
       if (lastTerm > message.term) return undefined;
       return `acknowledged entry ${message.index}, but the durable log ends at ${lastIndex}`;
     }

@@ -15,8 +15,8 @@ type InjectFault = (context: FaultContext, name: string, fault: PlannedFault) =>
 /** A scheduled crash happens within this many of the process's clock, disk and network calls. */
 const crashCallsMax = 400;
 /**
- * How many bytes at the log's end are never corrupted. Recovery treats damage there as a torn
- * write, because no later data proves that those bytes were durable.
+ * How many bytes at the log's end are never corrupted. There may be no later data yet to prove that
+ * they were durable, so recovery could mistake the corruption for a torn write.
  */
 const protectedTailBytes = 4096;
 /** The maximum cluster size. */

@@ -11,8 +11,8 @@ import type { PlannedFault } from './plan.ts';
 import type { FaultContext } from './repairs.ts';
 
 /**
- * How many bytes at the log's end are never corrupted. Recovery treats damage there as a torn
- * write, because no later data proves that those bytes were durable.
+ * How many bytes at the log's end are never corrupted. There may be no later data yet to prove that
+ * they were durable, so recovery could mistake the corruption for a torn write.
  */
 const protectedTailBytes = 4096;
 const lostBytesMax = 2_000;
