@@ -20,8 +20,8 @@ export function stringifyJson(value: unknown): string {
 }
 
 /**
- * Copies a value, applying its own `toJSON` methods, so that `JSON.stringify` finds no inherited
- * one.
+ * Copies a value, applying each `toJSON` except one on `Object.prototype` or `Array.prototype`.
+ * `JSON.stringify` finds none in the copy.
  */
 function shielded(given: unknown, key: string, path: unknown[]): unknown {
   const toJson = toJsonOf(given);

@@ -217,8 +217,8 @@ export class Manager implements MemberManager {
       } catch (error) {
         if (this.#stop.aborted) return;
         obstacle = messageOf(error);
-        // Cap the time counted per attempt: more means that this process was paused, not the
-        // others.
+        // Cap the time counted per attempt: more means that this process was paused, not that the
+        // others are silent.
         unansweredMs += Math.min(member.nowMs() - checkedMs, busyMs + forwardMsMax);
         // Stop waiting to be told of the removal: the last voter may have shut down before sending
         // it.

@@ -263,7 +263,7 @@ function trim(view: NativeView, topic: ByteString, state: TopicState): void {
   removeIfIdle(view, topic, state);
 }
 
-/** Removes an empty topic, or schedules its removal, if it has `removeAfterMs`. */
+/** Removes a topic that has `removeAfterMs`, or schedules that. The topic must be empty. */
 function removeIfIdle(view: NativeView, topic: ByteString, state: TopicState): void {
   const { removal } = state;
   if (removal === undefined) return;

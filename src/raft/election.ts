@@ -95,7 +95,8 @@ export function handleVote(core: Core, request: Vote): void {
 /** Whether this member's priority overrides a candidate whose log is at least as up to date. */
 function outranks(core: Core, request: Vote): boolean {
   const last = core.log.last();
-  // Priority applies only to equal logs: with an older log this member could not win either.
+  // Priority applies only to equal logs. With an older log this member could not win, so rejecting
+  // would only block the election.
   const equal = request.lastIndex === last.index && request.lastTerm === last.term;
   const above = core.settings.priority > request.priority;
   return equal && above && !request.transfer && core.promotable;

@@ -52,8 +52,8 @@ export interface LogStatus {
 }
 
 /**
- * The most "twin seals" (end-of-segment markers that prove the last batch durable) written at once
- * between two ticks. Under load the next batch soon gives the same proof, so a brief idle moment is
+ * The most "twin seals" (end-of-segment markers that prove the last batch durable) written without
+ * delay per tick. Under load the next batch soon gives the same proof, so a brief idle moment is
  * not worth a write. If no batch follows, the next tick writes the marker.
  */
 const twinsPerTick = 4;

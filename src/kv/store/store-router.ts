@@ -208,7 +208,7 @@ export class StoreRouter {
       ) {
         return encodeResponse({ mode: 'upgrading', nowMs: 0, requestBytesMax, migrating: false });
       }
-      // The leader has no handler yet, because its service is still starting.
+      // The leader has no handler for the request. Its service may still be starting.
       if (code === 'unknown-group' || isUnknownRequestKind(error)) throw notLeader();
       if (leaderChanged.aborted) {
         throw new QuorateError('leader-changed', 'the leader changed during the request', {

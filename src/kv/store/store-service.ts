@@ -283,7 +283,7 @@ export class StoreService {
     // Tick regularly, which bounds how much cluster time a restart of the whole cluster can lose.
     const leftMs = dueMs - format.nowMs;
     const regularMs = Math.max(tickMs.max, Math.min(Math.floor(leftMs / 100), distantTickMs));
-    // If the last entry left overdue timers, the next tick follows at once.
+    // If the last entry left overdue timers or a migration, the next tick follows at once.
     const pauseMs = leftMs < 0 ? 0 : Math.max(leftMs, tickMs.min);
     const atMs = format.nowMs + Math.min(pauseMs, regularMs);
     const delayMs = atMs - this.#time.nowMs;

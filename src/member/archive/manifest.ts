@@ -36,7 +36,7 @@ export interface Snapshot extends SnapshotName, Manifest {
 const partBytes = 4 * 2 ** 20;
 const uploadsAtOnce = 3;
 
-/** Returns the bucket name for a new snapshot, whose state is captured after segment `head`. */
+/** Names the upload of a new snapshot, whose state is captured after segment `head` was written. */
 export function newUpload({ archive }: Objects, head: SegmentHead): string {
   const { clock, crypto } = archive.ports;
   return uploadName(head.sequence + 1, clock.wallMs(), hexOf(crypto.randomBytes(6)));

@@ -21,9 +21,8 @@ export function checkLength(view: View, json: string | undefined, lengthMax: num
   throw new QuorateError('request-too-large', text);
 }
 
-// This function and the next two clip texts without checking a cluster feature. That is safe
-// because no store operation depends on these texts, and needed so that logs with longer ones
-// replay.
+// This function and the next two need no cluster feature, because no store operation depends on
+// these texts. They do not reject longer ones, because a log that has them must still replay.
 
 export function storedError(text: string | undefined): string | undefined {
   return text && clipText(text, diagnosticLengthMax);

@@ -39,7 +39,10 @@ const dueDigits = 15;
 /** etcd allows 128 operations in a transaction, and a claim takes two. */
 const claimsMax = 48;
 const errorLengthMax = 1_000;
-/** Space reserved for the item's header, mainly error text at six bytes per escaped character. */
+/**
+ * Space reserved for the error text, at six bytes per escaped character, and for a claim's other
+ * operations.
+ */
 const headerBytesMax = 7 * errorLengthMax;
 const largeBodyBytes = 32 * 1024;
 
@@ -134,8 +137,8 @@ export class KeyLayout implements QueueLayout<KeyItem> {
   }
 
   claimed({ key: workerKey, token, place }: ClaimRef): KeyItem | undefined {
-    // A claim from a native store has no worker key. This happens if plain etcd replaced that
-    // cluster.
+    // A claim from a native store has no worker key. One arrives here if a cluster without native
+    // commands has replaced that store.
     if (workerKey === undefined) return undefined;
     const stored = this.#view.get(`${this.#prefix}waiting/${place}`);
     if (!this.#view.matches(workerKey, 'create', token)) return undefined;

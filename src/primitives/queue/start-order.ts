@@ -1,7 +1,7 @@
 /**
  * Which waiting item starts next: the lowest priority number first, round-robin among groups of
  * equal priority, and push order within a group. Items without a group form one more group. It has
- * no concurrency limit, and its items go to the back when its delay, backoff or sleep ends.
+ * no concurrency limit, and an item in it goes to the back when its delay, backoff or sleep ends.
  *
  * Only groups that may start an item are in the rotation, so a claim never skips over blocked ones.
  * Suspects (items that were running during a crash) wait in a separate index: see

@@ -306,7 +306,8 @@ export function onSessionEnd(view: NativeView, lease: string): void {
 
 /**
  * Records a crash in the item's journal. The next run counts it against the step that was running.
- * It uses an attempt of the item only if no step ended since the previous crash.
+ * It uses an attempt of the item only if it follows another crash with no progress in between (see
+ * `noteProgress`).
  */
 function noteLostRun(layout: RecordLayout, item: RecordItem): void {
   const journal = editJournal(layout, item);

@@ -30,8 +30,8 @@ interface Changes {
   readonly revision: number;
   readonly clusterId: bigint;
   /**
-   * An id that changes whenever the member may have restarted, and so may have been restored.
-   * Undefined if a restart cannot be ruled out.
+   * Identifies the member's history. A new value means that it may have been restored. Undefined if
+   * a restore cannot be ruled out.
    */
   readonly source: string | undefined;
   readonly isBehind: boolean;

@@ -79,8 +79,8 @@ function conditionsOf(reads: Attempt['reads']) {
 }
 
 /**
- * The most runs of a slow callback that keeps conflicting. The default timeout excludes callback
- * time, so it would allow thousands.
+ * After this many runs, the default timeout counts the callback's time too. Otherwise a slow
+ * callback that keeps conflicting could run thousands of times.
  */
 const slowRunsMax = 10;
 

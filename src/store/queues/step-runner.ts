@@ -443,9 +443,7 @@ export class StepRunner {
       .map(({ ref }) => ref);
   }
 
-  /**
-   * Aborts steps that lost a race and hang. In a plain queue they would time out the whole item.
-   */
+  /** Aborts hung race losers. A plain queue has no step timeout, so the item would time out. */
   #watchLosers(): void {
     const { isWorkflow, core, policy } = this.#host.context;
     if (isWorkflow || (this.#parked.size === 0 && !this.#closed)) return;

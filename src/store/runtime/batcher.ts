@@ -301,7 +301,7 @@ export class Batcher {
   /** Moves the next calls from the queue into a new batch of the window. */
   #take(): Batch | undefined {
     const { cluster } = this.#init;
-    // Divide by three: JSON is measured in characters, and each can take three bytes.
+    // Use a quarter of the limit: JSON is measured in characters, which take up to three bytes.
     const sizeMax = Math.min(batchBytesMax, cluster.requestBytesMax / 4);
     const calls: StoreCall[] = [];
     const blobs: Uint8Array[] = [];

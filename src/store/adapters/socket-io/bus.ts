@@ -315,7 +315,10 @@ export class Bus {
     this.#deliverStranded();
   }
 
-  /** Delivers locally, in order, the batches that could not be published to the topic. */
+  /**
+   * Delivers locally, in order, the batches that will not be read back from the topic: publishing
+   * failed, or the reader has stopped or is already past them.
+   */
   #deliverStranded(): void {
     for (const [sequence, { parts, offset, error }] of this.#pending) {
       const isExpected = offset === undefined || (this.#isReading && offset > this.offset);

@@ -18,7 +18,7 @@ export interface PresenceListener {
 
 export class Presence {
   readonly id: string;
-  /** Whether the servers' presence keys have been read, or reading them has failed permanently. */
+  /** Whether the servers' presence keys have been read, or the watch has ended without them. */
   isKnown = false;
   readonly #core: Core;
   readonly #prefix: string;
