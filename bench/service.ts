@@ -17,11 +17,13 @@ const durationMs = Number(flags.ms ?? 15_000);
 const stored = Number(flags.stored);
 const worker = new URL('./service/worker.js', import.meta.url);
 
-const traffic = (perSecond: number, durationMs: number) => (): WorkerCommand => ({
-  kind: 'traffic',
-  perSecond: perSecond / 3,
-  durationMs,
-});
+const traffic =
+  (perSecond: number, durationMs: number, instances = 3) =>
+  (): WorkerCommand => ({
+    kind: 'traffic',
+    perSecond: perSecond / instances,
+    durationMs,
+  });
 
 function warmedUp<Result>(
   contender: Contender,
@@ -34,19 +36,54 @@ function warmedUp<Result>(
   });
 }
 
-function measure(contender: Contender, perSecond: number) {
-  return warmedUp(contender, async (run, { serverCpuMs }) => {
-    const beforeMs = serverCpuMs();
-    const replies = await run(traffic(perSecond, durationMs), `${perSecond} requests/s`);
-    const cpuMs = total(replies, 'cpuMs') + serverCpuMs() - beforeMs;
-    const sorted = replies.flatMap(({ latenciesMs = [] }) => latenciesMs).sort((a, b) => a - b);
-    return {
-      'longest event-loop block, ms': Math.max(...replies.map(({ blockMs = 0 }) => blockMs)),
-      'p99, ms': sorted[Math.floor(sorted.length * 0.99)]!,
-      'median, ms': sorted[sorted.length >> 1]!,
-      'CPU, % of a core': (100 * cpuMs) / durationMs,
-    };
+async function figuresOf(
+  run: Run<WorkerCommand>,
+  { serverCpuMs }: Processes,
+  command: () => WorkerCommand,
+  row: string,
+) {
+  const beforeMs = serverCpuMs();
+  const replies = await run(command, row);
+  const cpuMs = total(replies, 'cpuMs') + serverCpuMs() - beforeMs;
+  const sorted = replies.flatMap(({ latenciesMs = [] }) => latenciesMs).sort((a, b) => a - b);
+  return {
+    'longest event-loop block, ms': Math.max(...replies.map(({ blockMs = 0 }) => blockMs)),
+    'p99, ms': sorted[Math.floor(sorted.length * 0.99)]!,
+    'median, ms': sorted[sorted.length >> 1]!,
+    'CPU, % of a core': (100 * cpuMs) / durationMs,
+  };
+}
+
+type Figures = Awaited<ReturnType<typeof figuresOf>>;
+
+function measure(contender: Contender, perSecond: number): Promise<Figures> {
+  return warmedUp(contender, (run, processes) =>
+    figuresOf(run, processes, traffic(perSecond, durationMs), `${perSecond} requests/s`),
+  );
+}
+
+/**
+ * Pauses a follower while the data is stored, and resumes it when the measurement starts. The other
+ * two instances serve all requests, and only they are measured.
+ */
+function measureCatchUp(perSecond: number): Promise<Figures> {
+  return withProcesses(worker, { contender: 'quorate' }, async (run: Run<WorkerCommand>, all) => {
+    const leads = await run(() => ({ kind: 'leads' }));
+    const follower = all.detach(leads.findIndex(({ count }) => !count));
+    follower.kill('SIGSTOP');
+    await run((at) => ({ kind: 'fill', count: Math.floor((stored + at) / 2) }));
+    await run(traffic(1_800, 6_000, 2));
+    follower.kill('SIGCONT');
+    return figuresOf(run, all, traffic(perSecond, durationMs, 2), 'catching up');
   });
+}
+
+function printRows(load: string, ours: Figures, peers: readonly Figures[]): void {
+  for (const row of Object.keys(ours) as (keyof Figures)[]) {
+    const cells = [ours, ...peers].map((each) => each[row].toFixed(1));
+    const ratio = (ours[row] / peers[0]![row]).toFixed(2);
+    console.log(`| ${load}: ${[row, ...cells, ratio].join(' | ')} |`);
+  }
 }
 
 /** Kills or pauses the leader, and returns the highest request latency on the other instances. */
@@ -66,11 +103,9 @@ console.log('| | Quorate | Synced Redis | Default Redis | × synced |\n|---|--:|
 for (const perSecond of [900, 90].filter((rate) => only.test(`${rate}`))) {
   const ours = await measure('quorate', perSecond);
   const peers = [await measure('synced', perSecond), await measure('single', perSecond)];
-  for (const row of Object.keys(ours) as (keyof typeof ours)[]) {
-    const cells = [ours, ...peers].map((each) => each[row].toFixed(1));
-    const ratio = (ours[row] / peers[0]![row]).toFixed(2);
-    console.log(`| ${perSecond} requests/s: ${[row, ...cells, ratio].join(' | ')} |`);
-  }
+  printRows(`${perSecond} requests/s`, ours, peers);
+  if (perSecond === 900)
+    printRows('900 requests/s, a follower catching up', await measureCatchUp(perSecond), peers);
 }
 if (only.test('failover')) {
   const [killed, paused] = [await failoverMs('SIGKILL'), await failoverMs('SIGSTOP')];
