@@ -31,7 +31,7 @@ interface OpenPart {
 
 export class MachineState {
   readonly definition: DefinitionFacts;
-  readonly #store: LayeredStore | undefined;
+  readonly #storage: LayeredStore | undefined;
   readonly #parts = new Map<string, OpenPart>();
   readonly #plainNames: readonly string[];
   /** The encoded plain values (non-collection fields), as the last command left them. */
@@ -45,11 +45,11 @@ export class MachineState {
    */
   constructor(
     definition: DefinitionFacts,
-    { journal, store }: { readonly journal: Journal; readonly store: LayeredStore | undefined },
+    { journal, storage }: { readonly journal: Journal; readonly storage: LayeredStore | undefined },
     before?: MachineState,
   ) {
     this.definition = definition;
-    this.#store = store;
+    this.#storage = storage;
     const entries = Object.entries(definition.state);
     const generation = before === undefined ? 0 : definition.version;
     for (const [name, part] of entries) {
@@ -59,9 +59,9 @@ export class MachineState {
       const { entriesMax } = part;
       const init = { name, journal, entriesMax };
       const made = () =>
-        store === undefined
+        storage === undefined
           ? new MemoryTable(init)
-          : new StoredTable(init, store, { kind: part.kind, generation });
+          : new StoredTable(init, storage, { kind: part.kind, generation });
       const table = same ? known.table : made();
       const collection: unknown = part.over(table);
       this.#parts.set(name, { part, table, collection });
@@ -156,7 +156,7 @@ export class MachineState {
 
   freeze(): FrozenState {
     const plain = this.#plainNames.map((name, i) => ({ name, bytes: this.#plain[i]! }));
-    const snapshot = this.#store?.snapshot();
+    const snapshot = this.#storage?.snapshot();
     const tables = this.tables.map((table) => {
       const frozen =
         table instanceof StoredTable && snapshot !== undefined

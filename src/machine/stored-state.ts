@@ -25,7 +25,7 @@ export interface StoredFacts extends SnapshotHead {
 const sweptEntriesMax = 2000;
 
 export class StoredState implements Kept {
-  readonly store: LayeredStore;
+  readonly storage: LayeredStore;
   readonly #facts: () => StoredFacts;
   readonly #emptied: () => void;
   #dropped: readonly StoreRange[] = [];
@@ -34,15 +34,15 @@ export class StoredState implements Kept {
    * @param facts called on each flush
    * @param emptied called when the store has been cleared
    */
-  constructor(store: LayeredStore, facts: () => StoredFacts, emptied: () => void) {
-    this.store = store;
+  constructor(storage: LayeredStore, facts: () => StoredFacts, emptied: () => void) {
+    this.storage = storage;
     this.#facts = facts;
     this.#emptied = emptied;
   }
 
   /** Returns the metadata written by the last flush, or undefined if there is no complete state. */
   read(): StoredFacts | undefined {
-    const bytes = this.store.get(factsKey);
+    const bytes = this.storage.get(factsKey);
     if (bytes === undefined || this.mark() === undefined) return undefined;
     const facts = new ValueReader(bytes).value() as StoredFacts;
     this.#dropped = facts.dropped ?? [];
@@ -54,8 +54,8 @@ export class StoredState implements Kept {
    * @throws QuorateError `store-damaged`, in which case the command's correct outcome is unknown
    */
   endCommand(): void {
-    this.store.checkHealth();
-    this.store.commit();
+    this.storage.checkHealth();
+    this.storage.commit();
   }
 
   /** Schedules key ranges that the state no longer uses for incremental removal. */
@@ -66,23 +66,23 @@ export class StoredState implements Kept {
   /** Discards this state to restore another. */
   beginRestore(): void {
     this.#dropped = [];
-    this.store.beginRestore();
+    this.storage.beginRestore();
   }
 
   mark(): KeptMark | undefined {
-    return this.store.mark();
+    return this.storage.mark();
   }
 
   flush(mark: KeptMark, done: Done): void {
     this.#sweep();
     const facts = { ...this.#facts(), dropped: this.#dropped };
-    this.store.put(factsKey, encodeValue(facts));
-    this.store.commit();
-    this.store.flush(mark, done);
+    this.storage.put(factsKey, encodeValue(facts));
+    this.storage.commit();
+    this.storage.flush(mark, done);
   }
 
   clear(done: Done): void {
-    this.store.clear(done);
+    this.storage.clear(done);
     this.#dropped = [];
     this.#emptied();
   }
@@ -92,7 +92,7 @@ export class StoredState implements Kept {
    * each flush removes some.
    */
   pressure(): 'little' | 'much' | 'full' {
-    const pressure = this.store.pressure();
+    const pressure = this.storage.pressure();
     return pressure === 'little' && this.#dropped.length > 0 ? 'much' : pressure;
   }
 
@@ -100,11 +100,11 @@ export class StoredState implements Kept {
     const [range, ...rest] = this.#dropped;
     if (range === undefined) return;
     const keys: Uint8Array[] = [];
-    for (const { key } of this.store.range(range)) {
+    for (const { key } of this.storage.range(range)) {
       keys.push(key);
       if (keys.length >= sweptEntriesMax) break;
     }
-    for (const key of keys) this.store.remove(key);
+    for (const key of keys) this.storage.remove(key);
     if (keys.length < sweptEntriesMax) this.#dropped = rest;
   }
 }

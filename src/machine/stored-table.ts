@@ -40,7 +40,7 @@ export interface TableFacts {
 
 export class StoredTable implements Table, Recorder {
   readonly name: string;
-  readonly #store: LayeredStore;
+  readonly #storage: LayeredStore;
   readonly #journal: Journal;
   readonly #entriesMax: number;
   readonly #kind: string;
@@ -52,13 +52,13 @@ export class StoredTable implements Table, Recorder {
 
   constructor(
     { name, journal, entriesMax }: TableInit,
-    store: LayeredStore,
+    storage: LayeredStore,
     { kind, generation }: { readonly kind: string; readonly generation: number },
   ) {
     this.name = name;
     this.#kind = kind;
     this.#generation = generation;
-    this.#store = store;
+    this.#storage = storage;
     this.#journal = journal;
     this.#entriesMax = entriesMax;
     this.#seed = textHash(name) >>> 0;
@@ -96,19 +96,19 @@ export class StoredTable implements Table, Recorder {
   }
 
   get(key: Key): unknown | Absent {
-    const bytes = readOne(this.#store, this.#keyBytes(key));
+    const bytes = readOne(this.#storage, this.#keyBytes(key));
     return bytes === undefined ? absent : decodeValue(bytes);
   }
 
   has(key: Key): boolean {
-    return readOne(this.#store, this.#keyBytes(key)) !== undefined;
+    return readOne(this.#storage, this.#keyBytes(key)) !== undefined;
   }
 
   set(key: Key, value: unknown): void {
     this.#journal.check();
     const at = this.#keyBytes(key);
     const bytes = encodeValue(value);
-    const before = readOne(this.#store, at);
+    const before = readOne(this.#storage, at);
     if (before === undefined && this.#size >= this.#entriesMax) {
       const message = `${this.name} holds at most ${this.#entriesMax} entries`;
       throw new QuorateError('over-quota', message, { details: { part: this.name } });
@@ -120,7 +120,7 @@ export class StoredTable implements Table, Recorder {
   delete(key: Key): boolean {
     this.#journal.check();
     const at = this.#keyBytes(key);
-    const before = readOne(this.#store, at);
+    const before = readOne(this.#storage, at);
     if (before === undefined) return false;
     this.#put(at, before, undefined);
     this.#journal.record(this, thawKey(key), before, absent);
@@ -135,7 +135,7 @@ export class StoredTable implements Table, Recorder {
   *entries(range: ScanRange = {}): IterableIterator<[Key, unknown]> {
     let bounds = this.#bounds(range);
     for (let ahead = 8; ; ahead = Math.min(2 * ahead, READ_AHEAD_MAX)) {
-      const pairs = read(this.#store, bounds, ahead);
+      const pairs = read(this.#storage, bounds, ahead);
       for (const { key, value } of pairs) yield [this.#key(key), decodeValue(value)];
       const last = pairs.at(-1)?.key;
       if (last === undefined || pairs.length < ahead) return;
@@ -144,7 +144,7 @@ export class StoredTable implements Table, Recorder {
   }
 
   end(reverse: boolean): [Key, unknown] | undefined {
-    const [pair] = read(this.#store, this.#bounds({ reverse }), 1);
+    const [pair] = read(this.#storage, this.#bounds({ reverse }), 1);
     return pair === undefined ? undefined : [this.#key(pair.key), decodeValue(pair.value)];
   }
 
@@ -180,7 +180,7 @@ export class StoredTable implements Table, Recorder {
   undo(key: Key | typeof everything, before: unknown): void {
     assert(key !== everything, 'a table in a store is emptied entry by entry');
     const at = this.#keyBytes(key);
-    this.#put(at, readOne(this.#store, at), before as Uint8Array | undefined);
+    this.#put(at, readOne(this.#storage, at), before as Uint8Array | undefined);
   }
 
   give(after: unknown): unknown {
@@ -192,9 +192,9 @@ export class StoredTable implements Table, Recorder {
       this.#hash = subtractHash(this.#hash, entryHash(this.#seed, this.#hashed(at), before));
       this.#size--;
     }
-    if (value === undefined) this.#store.remove(at);
+    if (value === undefined) this.#storage.remove(at);
     else {
-      this.#store.put(at, value);
+      this.#storage.put(at, value);
       this.#hash = addHash(this.#hash, entryHash(this.#seed, this.#hashed(at), value));
       this.#size++;
     }

@@ -294,13 +294,13 @@ export class TypedMachine<
     for (const table of this.#state.tables) table.reset();
     const take = (frame: SnapshotFrame): boolean => this.#restoreFrame(frame);
     const restore = restoreFrames(take, () => {
-      this.kept?.store.endRestore();
+      this.kept?.storage.endRestore();
       this.history.restart(this.#lastIndex);
       this.#versions.changed();
     });
     if (this.kept === undefined) return restore;
-    const { store } = this.kept;
-    return { ...restore, drain: (done) => store.drain(done) };
+    const { storage } = this.kept;
+    return { ...restore, drain: (done) => storage.drain(done) };
   }
 
   #head(): SnapshotHead {
@@ -324,7 +324,7 @@ export class TypedMachine<
   }
 
   readonly #make = (definition: DefinitionFacts, before?: MachineState): MachineState => {
-    const parts = { journal: this.#journal, store: this.kept?.store };
+    const parts = { journal: this.#journal, storage: this.kept?.storage };
     return new MachineState(definition, parts, before);
   };
 

@@ -15,14 +15,14 @@ import { decodeRecord } from './record.ts';
 
 /** The background sweep and its progress. */
 export class Compaction {
-  readonly #parts: Pick<PresentParts, 'store' | 'metadata' | 'index'>;
+  readonly #parts: Pick<PresentParts, 'storage' | 'metadata' | 'index'>;
   /**
    * The cleanup in progress: its target revision, which later compactions do not move, and its next
    * record.
    */
   #sweep: { readonly target: number; readonly next: Revision } | undefined;
 
-  constructor(parts: Pick<PresentParts, 'store' | 'metadata' | 'index'>) {
+  constructor(parts: Pick<PresentParts, 'storage' | 'metadata' | 'index'>) {
     this.#parts = parts;
   }
 
@@ -38,7 +38,7 @@ export class Compaction {
    */
   step(recordsMax: number): boolean {
     if (!this.pending) return false;
-    const { store, metadata, index } = this.#parts;
+    const { storage, metadata, index } = this.#parts;
     const target = this.#sweep?.target ?? metadata.compactRevision;
     // Start at the previous compaction's revision, not after it: its tombstones were kept until
     // now.
@@ -47,7 +47,7 @@ export class Compaction {
     const deleted: { readonly key: Uint8Array; readonly at: Uint8Array }[] = [];
     let scanned = 0;
     let last: Revision | undefined;
-    for (const { key: at, value } of store.range({
+    for (const { key: at, value } of storage.range({
       from: revisionKey(from.main, from.sub),
       to: revisionKey(target + 1, 0),
     })) {
@@ -62,17 +62,17 @@ export class Compaction {
       scanned += 1 + Math.floor(record.key.length / sliceBytes);
       if (scanned >= recordsMax) break;
     }
-    for (const at of obsolete) store.remove(at);
+    for (const at of obsolete) storage.remove(at);
     for (const { key, at } of deleted) {
-      store.remove(at);
-      const { latest, deleted: gone } = readEntry(store, key) ?? { latest: undefined };
+      storage.remove(at);
+      const { latest, deleted: gone } = readEntry(storage, key) ?? { latest: undefined };
       if (gone && latest && equalBytes(revisionKey(latest.main, latest.sub), at)) index.remove(key);
     }
     if (scanned < recordsMax || last === undefined) {
       metadata.compactedThrough = target;
       this.#sweep = undefined;
     } else this.#sweep = { target, next: { main: last.main, sub: last.sub + 1 } };
-    store.commit();
+    storage.commit();
     return this.pending;
   }
 }

@@ -29,11 +29,11 @@ export interface HistoryPart {
   readonly next: number;
 }
 
-type HistoryParts = Pick<ModelParts, 'store' | 'metadata'>;
+type HistoryParts = Pick<ModelParts, 'storage' | 'metadata'>;
 
 /** @throws QuorateError `compacted` */
 export function readHistory(parts: HistoryParts, request: HistoryRequest): HistoryPart {
-  const { store, metadata } = parts;
+  const { storage, metadata } = parts;
   if (request.from < metadata.compactRevision) {
     throw new QuorateError('compacted', `revision ${request.from} has been compacted`, {
       details: { compactRevision: metadata.compactRevision },
@@ -45,7 +45,7 @@ export function readHistory(parts: HistoryParts, request: HistoryRequest): Histo
   let delivered = 0;
   let bytes = 0;
   let present = request.from;
-  const iterator = store.range({
+  const iterator = storage.range({
     from: revisionKey(Math.max(request.from, 0), 0),
     to: revisionKey(to + 1, 0),
   });
@@ -98,6 +98,6 @@ export class RevisionEvents implements KeyEvents {
   at(sub: number): KeyEvent | undefined {
     if (sub < 0 || sub >= this.length) return undefined;
     const at = { main: this.#revision, sub };
-    return eventOf(this.#parts, at, recordAt(this.#parts.store, at));
+    return eventOf(this.#parts, at, recordAt(this.#parts.storage, at));
   }
 }

@@ -37,15 +37,15 @@ export interface Bucket {
 
 /** Counts live keys only, not deleted ones. */
 export class KeyCounts {
-  #store: StoreEditor;
+  #storage: StoreEditor;
   #buckets: Bucket[] = [];
   #unsaved = new Set<Bucket>();
   #removed: Bucket[] = [];
   #total = 0;
 
   /** @param like the counts to copy; by default they are loaded from the store */
-  constructor(store: StoreEditor, like?: KeyCounts) {
-    this.#store = store;
+  constructor(storage: StoreEditor, like?: KeyCounts) {
+    this.#storage = storage;
     if (like !== undefined) {
       const copies = new Map(like.#buckets.map((bucket) => [bucket, { ...bucket }]));
       this.#buckets = [...copies.values()];
@@ -54,7 +54,7 @@ export class KeyCounts {
       this.#total = like.#total;
       return;
     }
-    for (const { key, value } of store.range({
+    for (const { key, value } of storage.range({
       from: Uint8Array.of(countPrefix),
       to: Uint8Array.of(countPrefix + 1),
     })) {
@@ -104,8 +104,8 @@ export class KeyCounts {
   }
 
   /** Switches to another store, which must hold the same keys. */
-  moveTo(store: StoreEditor): void {
-    this.#store = store;
+  moveTo(storage: StoreEditor): void {
+    this.#storage = storage;
   }
 
   /** Whether the buckets entirely inside a range hold at least `many` keys. Stops early. */
@@ -131,9 +131,9 @@ export class KeyCounts {
 
   /** Writes what has changed to the store. */
   save(): void {
-    for (const { from } of this.#removed) this.#store.remove(prefixed(countPrefix, from));
+    for (const { from } of this.#removed) this.#storage.remove(prefixed(countPrefix, from));
     for (const { from, count } of this.#unsaved) {
-      this.#store.put(prefixed(countPrefix, from), new ByteWriter(8).number(count).finish());
+      this.#storage.put(prefixed(countPrefix, from), new ByteWriter(8).number(count).finish());
     }
     this.#removed.length = 0;
     this.#unsaved.clear();
@@ -150,7 +150,7 @@ export class KeyCounts {
     if (bucket.count === 0 || (wholeEnd && compareBytes(bucket.from, from) === 0)) {
       return bucket.count;
     }
-    return countLive(this.#store, from, to);
+    return countLive(this.#storage, from, to);
   }
 
   get buckets(): number {
@@ -176,7 +176,7 @@ export class KeyCounts {
   #split(at: number): void {
     const bucket = this.#buckets[at]!;
     const to = this.#buckets[at + 1]?.from;
-    const found = findBorder(this.#store, bucket, to);
+    const found = findBorder(this.#storage, bucket, to);
     if (found === undefined) {
       // No split point exists. Retry at twice the count, so that the scans cost constant time per
       // key.

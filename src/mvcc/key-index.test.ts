@@ -37,14 +37,14 @@ const entry = {
 };
 
 function setUp() {
-  const store = new CountingStore(new MemoryOrderedStore(() => {}));
-  const index = new KeyIndex(store, 0);
-  const counts = new KeyCounts(store);
+  const storage = new CountingStore(new MemoryOrderedStore(() => {}));
+  const index = new KeyIndex(storage, 0);
+  const counts = new KeyCounts(storage);
   const add = (key: string): void => {
     index.set(bytes(key), entry);
     counts.added(bytes(key));
   };
-  return { store, counts, add };
+  return { storage, counts, add };
 }
 
 const slice = (letter: string): string => letter.repeat(sliceBytes);
@@ -61,14 +61,14 @@ test('range scans and counts agree with a sorted list for long keys that the ind
   const bounds = fc.array(fc.tuple(anyKey, fc.option(anyKey), fc.boolean()), { minLength: 8 });
   fc.assert(
     fc.property(keySets, bounds, (all, ranges) => {
-      const { store, counts, add } = setUp();
+      const { storage, counts, add } = setUp();
       const keys = all.filter((key) => key !== '');
       keys.forEach(add);
       for (const [first, end, reverse] of ranges) {
         const expected = keys.filter((key) => key >= first && (end === null || key < end)).sort();
         if (reverse) expected.reverse();
         const [from, to] = [bytes(first), end === null ? undefined : bytes(end)];
-        const found = Array.from(scanIndex(store, { from, to, reverse }), ({ key }) => text(key));
+        const found = Array.from(scanIndex(storage, { from, to, reverse }), ({ key }) => text(key));
         expect(found).toEqual(expected);
         expect(counts.count(from, to)).toBe(expected.length);
       }
@@ -78,35 +78,35 @@ test('range scans and counts agree with a sorted list for long keys that the ind
 });
 
 test('scanning a 6 MB key allocates a small multiple of its size, and an early exit closes all scans', () => {
-  const { store, add } = setUp();
+  const { storage, add } = setUp();
   const key = 'x'.repeat(6_000_000);
   add(key);
   const before = process.memoryUsage().arrayBuffers;
-  for (const pair of scanIndex(store, { from: bytes('a'), to: undefined })) {
+  for (const pair of scanIndex(storage, { from: bytes('a'), to: undefined })) {
     expect(text(pair.key) === key).toBe(true);
     expect(process.memoryUsage().arrayBuffers - before).toBeLessThan(8 * key.length);
     break;
   }
-  expect(store.openScans).toBe(0);
+  expect(storage.openScans).toBe(0);
 });
 
 test('a small put does not scan all the long keys before it', () => {
-  const { store, add } = setUp();
+  const { storage, add } = setUp();
   const slices = 300;
   for (let n = 0; n < 20; n++) add(`a${padded(n)}${'x'.repeat(slices * sliceBytes)}`);
   for (let n = 0; n < 400; n++) {
-    store.rows = 0;
+    storage.rows = 0;
     add(`b${padded(n)}`);
-    expect(store.rows).toBeLessThan(3 * slices);
+    expect(storage.rows).toBeLessThan(3 * slices);
   }
 });
 
 test('500 keys with a very long shared prefix do not make adding and counting other keys read many more rows', () => {
-  const { store, counts, add } = setUp();
+  const { storage, counts, add } = setUp();
   for (let n = 0; n < 500; n++) add(slice('a') + padded(n));
   for (let n = 0; n < 5_000; n++) add(`b${padded(n)}`);
-  expect(store.rows).toBeLessThan(3 * 5_500);
-  store.rows = 0;
+  expect(storage.rows).toBeLessThan(3 * 5_500);
+  storage.rows = 0;
   expect(counts.count(bytes('b01000'), bytes('b04999'))).toBe(3_999);
-  expect(store.rows).toBeLessThan(260);
+  expect(storage.rows).toBeLessThan(260);
 });

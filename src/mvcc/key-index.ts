@@ -110,12 +110,12 @@ export function findPlace(view: StoreView, key: Uint8Array): Uint8Array | undefi
 
 /** Writes to the index. */
 export class KeyIndex {
-  readonly #store: StoreEditor;
+  readonly #storage: StoreEditor;
   /** The highest layer number allocated so far. */
   layers: number;
 
-  constructor(store: StoreEditor, layers: number) {
-    this.#store = store;
+  constructor(storage: StoreEditor, layers: number) {
+    this.#storage = storage;
     this.layers = layers;
   }
 
@@ -124,7 +124,7 @@ export class KeyIndex {
    */
   set(key: Uint8Array, entry: IndexEntry, found?: Uint8Array): Uint8Array {
     const place = found ?? this.#makePlace(key);
-    this.#store.put(place, encodeEntry(entry));
+    this.#storage.put(place, encodeEntry(entry));
     return place;
   }
 
@@ -135,20 +135,20 @@ export class KeyIndex {
     let rest = key;
     while (rest.length > sliceBytes) {
       const link = linkKey(layer, rest.subarray(0, sliceBytes));
-      const found = this.#store.get(link);
+      const found = this.#storage.get(link);
       if (found === undefined) return;
       layer = readLayer(found);
       links.push({ link, layer });
       rest = rest.subarray(sliceBytes);
     }
-    this.#store.remove(layerKey(layer, rest));
+    this.#storage.remove(layerKey(layer, rest));
     for (const { link, layer: below } of links.reverse()) {
       const from = layerKey(below, new Uint8Array(0));
-      const iterator = this.#store.range({ from, to: prefixEnd(from)! });
+      const iterator = this.#storage.range({ from, to: prefixEnd(from)! });
       const empty = iterator.next().done === true;
       iterator.return?.();
       if (!empty) return;
-      this.#store.remove(link);
+      this.#storage.remove(link);
     }
   }
 
@@ -157,10 +157,10 @@ export class KeyIndex {
     let rest = key;
     while (rest.length > sliceBytes) {
       const link = linkKey(layer, rest.subarray(0, sliceBytes));
-      const found = this.#store.get(link);
+      const found = this.#storage.get(link);
       if (found === undefined) {
         layer = ++this.layers;
-        this.#store.put(link, new ByteWriter(8).number(layer).finish());
+        this.#storage.put(link, new ByteWriter(8).number(layer).finish());
       } else layer = readLayer(found);
       rest = rest.subarray(sliceBytes);
     }

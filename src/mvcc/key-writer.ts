@@ -28,7 +28,7 @@ import { keyValue, recordAt } from './states.ts';
 
 /** The components of the key-value model that a transaction reads and writes. */
 export interface ModelParts {
-  readonly store: StoreEditor;
+  readonly storage: StoreEditor;
   readonly metadata: WriteMetadata;
   readonly index: KeyIndex;
   readonly counts: KeyCounts;
@@ -81,13 +81,13 @@ export class KeyWriter {
 
   /** Reads an entry's key-value pair, including the value. */
   read(entry: IndexEntry): KeyValue {
-    return keyValue(entry.latest, recordAt(this.#parts.store, entry.latest));
+    return keyValue(entry.latest, recordAt(this.#parts.storage, entry.latest));
   }
 
   /** @param createRevision used if the key is new */
   put(key: Uint8Array, value: Uint8Array, lease: bigint, createRevision = this.#main): void {
-    const { counts, leases, store } = this.#parts;
-    const found = findPlace(store, key);
+    const { counts, leases, storage } = this.#parts;
+    const found = findPlace(storage, key);
     const entry = found && entryAt(this.#parts, found);
     const before = entry === undefined || entry.deleted ? undefined : entry;
     const state: KeyState = {
@@ -106,7 +106,7 @@ export class KeyWriter {
 
   /** Deletes a key, which must exist. */
   remove(key: Uint8Array): void {
-    const place = findPlace(this.#parts.store, key);
+    const place = findPlace(this.#parts.storage, key);
     const entry = place && entryAt(this.#parts, place);
     assert(entry?.deleted === false, 'attempted to delete a key that does not exist');
     this.removeFound({ key, place: place!, entry });
@@ -144,7 +144,7 @@ export class KeyWriter {
  * key.
  */
 export function writeState(
-  parts: Pick<ModelParts, 'store' | 'index' | 'metadata'>,
+  parts: Pick<ModelParts, 'storage' | 'index' | 'metadata'>,
   change: {
     readonly key: Uint8Array;
     readonly value: Uint8Array;
@@ -156,7 +156,7 @@ export function writeState(
     readonly found?: Uint8Array | undefined;
   },
 ): { readonly place: Uint8Array; readonly record: Uint8Array } {
-  const { store, index, metadata } = parts;
+  const { storage, index, metadata } = parts;
   const { key, value, before, latest } = change;
   const { jump, nextJump, depth } = jumpsAfter(parts, before);
   // The fields are listed because spreading `state` would cost more than the rest of this function.
@@ -173,7 +173,7 @@ export function writeState(
     jump,
   });
   const at = revisionKey(latest.main, latest.sub);
-  store.put(at, record);
+  storage.put(at, record);
   metadata.hash = crc32c(record, 0, record.length, crc32c(at, 0, at.length, metadata.hash));
   const place = index.set(
     key,
@@ -194,19 +194,19 @@ export function writeState(
 
 /** What the index holds for a key, as commands see it. */
 export function entryOf(
-  parts: Pick<ModelParts, 'store' | 'metadata'>,
+  parts: Pick<ModelParts, 'storage' | 'metadata'>,
   key: Uint8Array,
 ): IndexEntry | undefined {
-  const place = findPlace(parts.store, key);
+  const place = findPlace(parts.storage, key);
   return place && entryAt(parts, place);
 }
 
 /** Like {@link entryOf}, if the store key of the index entry is known. */
 function entryAt(
-  { store, metadata }: Pick<ModelParts, 'store' | 'metadata'>,
+  { storage, metadata }: Pick<ModelParts, 'storage' | 'metadata'>,
   place: Uint8Array,
 ): IndexEntry | undefined {
-  const bytes = store.get(place);
+  const bytes = storage.get(place);
   if (bytes === undefined) return undefined;
   const entry = decodeEntry(bytes);
   // Treat a compacted tombstone as absent: replicas remove it at different times, but must agree.
@@ -220,7 +220,7 @@ function entryAt(
  * step.
  */
 function jumpsAfter(
-  parts: Pick<ModelParts, 'store' | 'metadata'>,
+  parts: Pick<ModelParts, 'storage' | 'metadata'>,
   before: IndexEntry | undefined,
 ): {
   readonly jump: Jump | undefined;
@@ -242,11 +242,11 @@ function jumpsAfter(
  * replica has removed it yet.
  */
 function jumpOf(
-  { store, metadata }: Pick<ModelParts, 'store' | 'metadata'>,
+  { storage, metadata }: Pick<ModelParts, 'storage' | 'metadata'>,
   at: Revision | undefined,
 ): Jump | undefined {
   if (at === undefined || at.main < metadata.compactRevision) return undefined;
-  const bytes = store.get(revisionKey(at.main, at.sub));
+  const bytes = storage.get(revisionKey(at.main, at.sub));
   return bytes && recordJump(bytes);
 }
 
@@ -259,13 +259,13 @@ const deletedState: KeyState = { deleted: true, createRevision: 0, version: 0, l
  * store, on demand.
  */
 class Change implements KeyEvent {
-  readonly #parts: Pick<ModelParts, 'store' | 'metadata'>;
+  readonly #parts: Pick<ModelParts, 'storage' | 'metadata'>;
   readonly #main: number;
   readonly #record: Uint8Array;
   #kv: KeyValue | undefined;
   #previous: KeyValue | 'not asked' | undefined = 'not asked';
 
-  constructor(parts: Pick<ModelParts, 'store' | 'metadata'>, main: number, record: Uint8Array) {
+  constructor(parts: Pick<ModelParts, 'storage' | 'metadata'>, main: number, record: Uint8Array) {
     this.#parts = parts;
     this.#main = main;
     this.#record = record;
@@ -297,14 +297,14 @@ class Change implements KeyEvent {
  * @param before the `previous` pointer of the change's record.
  */
 export function readPrevious(
-  { store, metadata }: Pick<ModelParts, 'store' | 'metadata'>,
+  { storage, metadata }: Pick<ModelParts, 'storage' | 'metadata'>,
   main: number,
   before: Revision | undefined,
 ): KeyValue | undefined {
   if (main - 1 < metadata.compactRevision) return undefined;
   let at = before;
   while (at !== undefined) {
-    const bytes = store.get(revisionKey(at.main, at.sub));
+    const bytes = storage.get(revisionKey(at.main, at.sub));
     if (bytes === undefined) return undefined;
     const record = decodeRecord(bytes);
     if (at.main < main) return record.deleted ? undefined : keyValue(at, record);

@@ -26,19 +26,19 @@ export interface Lease {
 }
 
 export class Leases {
-  readonly #store: StoreEditor;
+  readonly #storage: StoreEditor;
   /**
    * The keys that the next revocation deletes, cached. Cleared when any key is attached or
    * detached.
    */
   #found: { readonly request: LeaseRevokeRequest; readonly keys: Uint8Array[] } | undefined;
 
-  constructor(store: StoreEditor) {
-    this.#store = store;
+  constructor(storage: StoreEditor) {
+    this.#storage = storage;
   }
 
   find(id: bigint): Lease | undefined {
-    const bytes = this.#store.get(leaseKey(id));
+    const bytes = this.#storage.get(leaseKey(id));
     return bytes && decodeLease(id, bytes);
   }
 
@@ -54,7 +54,7 @@ export class Leases {
 
   /** All leases, ordered by encoded id. The store must not change during iteration. */
   all(): IterableIterator<Lease> {
-    return allLeases(this.#store);
+    return allLeases(this.#storage);
   }
 
   /** @throws QuorateError `lease-exists`; `lease-not-found` for id 0, which means none. */
@@ -99,7 +99,7 @@ export class Leases {
     if (more) {
       keys.length = keysMax;
       this.#set({ ...lease, revoking: true });
-    } else this.#store.remove(leaseKey(id));
+    } else this.#storage.remove(leaseKey(id));
     return { keys: keys.sort(compareBytes), more };
   }
 
@@ -110,7 +110,7 @@ export class Leases {
     const from = attachmentKey(id, new Uint8Array(0));
     const to = attachmentKey(id, Uint8Array.of(0xff));
     const keys: Uint8Array[] = [];
-    for (const { key, value } of this.#store.range({ from, to })) {
+    for (const { key, value } of this.#storage.range({ from, to })) {
       if (keys.length >= keysMax) break;
       keys.push(key[from.length] === indexPrefix ? key.subarray(from.length + 1) : value);
     }
@@ -122,17 +122,17 @@ export class Leases {
    */
   attach(id: bigint, key: Uint8Array, place: Uint8Array): void {
     this.#found = undefined;
-    this.#store.put(attachmentKey(id, place), place[0] === indexPrefix ? nothing : key);
+    this.#storage.put(attachmentKey(id, place), place[0] === indexPrefix ? nothing : key);
   }
 
   detach(id: bigint, place: Uint8Array): void {
     this.#found = undefined;
-    this.#store.remove(attachmentKey(id, place));
+    this.#storage.remove(attachmentKey(id, place));
   }
 
   #set({ id, ttlSeconds, remainingSeconds, revoking }: Lease): void {
     const writer = new ByteWriter(20).number(ttlSeconds).number(remainingSeconds).flag(revoking);
-    this.#store.put(leaseKey(id), writer.finish());
+    this.#storage.put(leaseKey(id), writer.finish());
   }
 }
 

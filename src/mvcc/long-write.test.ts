@@ -24,8 +24,8 @@ function fill({ model }: ModelWorld): void {
 }
 
 /** The store's contents as one string, which is much faster to compare. */
-const dump = ({ store }: ModelWorld): string =>
-  Array.from(store.range({}), ({ key, value }) =>
+const dump = ({ store: storage }: ModelWorld): string =>
+  Array.from(storage.range({}), ({ key, value }) =>
     Buffer.concat([key, value]).toString('hex'),
   ).join();
 

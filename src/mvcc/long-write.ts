@@ -51,17 +51,17 @@ export class LongWrite {
   private constructor(present: PresentParts, command: Deletion) {
     this.command = command;
     this.#present = present;
-    const store = new StagedLayer(present.store);
-    this.#staged = store;
+    const storage = new StagedLayer(present.storage);
+    this.#staged = storage;
     const { revision, compactRevision, hash } = present.metadata;
-    const counts = new KeyCounts(store, present.counts);
+    const counts = new KeyCounts(storage, present.counts);
     this.#parts = {
-      store,
+      storage,
       metadata: { revision, compactRevision, hash },
-      index: new KeyIndex(store, present.index.layers),
+      index: new KeyIndex(storage, present.index.layers),
       counts,
-      leases: new Leases(store),
-      pages: new KeyPages(store, counts, noPages),
+      leases: new Leases(storage),
+      pages: new KeyPages(storage, counts, noPages),
     };
     this.#writer = new KeyWriter(this.#parts, false);
     this.#work = deletion(this.#parts, this.#writer, command);
@@ -96,18 +96,18 @@ export class LongWrite {
       readonly events: KeyEvents;
     };
   } {
-    const { store, metadata, index } = this.#present;
+    const { storage, metadata, index } = this.#present;
     const { counts } = this.#parts;
     this.#writer.finish();
-    store.adopt(this.#staged.written);
+    storage.adopt(this.#staged.written);
     metadata.revision = this.#parts.metadata.revision;
     metadata.hash = this.#parts.metadata.hash;
     index.layers = this.#parts.index.layers;
-    counts.moveTo(store);
-    const pages = new KeyPages(store, counts, pageLimits);
+    counts.moveTo(storage);
+    const pages = new KeyPages(storage, counts, pageLimits);
     const events = new RevisionEvents(this.#present, metadata.revision, this.#writer.changes);
     return {
-      parts: { ...this.#present, counts, pages, leases: new Leases(store) },
+      parts: { ...this.#present, counts, pages, leases: new Leases(storage) },
       applied: { outcome: this.#outcome!, events },
     };
   }

@@ -41,13 +41,13 @@ export class Metadata implements WriteMetadata {
   hash = 0;
   /** In the order in which they were raised. */
   alarms: readonly Alarm[] = [];
-  readonly #store: LayeredStore;
+  readonly #storage: LayeredStore;
   #saved: Uint8Array | undefined;
 
   /** @throws QuorateError `format-too-new` */
-  constructor(store: LayeredStore) {
-    this.#store = store;
-    const bytes = store.get(metadataKey);
+  constructor(storage: LayeredStore) {
+    this.#storage = storage;
+    const bytes = storage.get(metadataKey);
     if (bytes === undefined) return;
     const reader = new ByteReader(bytes);
     const found = reader.byte();
@@ -98,6 +98,6 @@ export class Metadata implements WriteMetadata {
     const bytes = writer.finish();
     if (this.#saved !== undefined && equalBytes(this.#saved, bytes)) return;
     this.#saved = bytes;
-    this.#store.put(metadataKey, bytes);
+    this.#storage.put(metadataKey, bytes);
   }
 }

@@ -9,20 +9,20 @@ import { Metadata } from './metadata.ts';
 
 /** The components of the model's committed state, as opposed to those of a staged write. */
 export interface PresentParts extends ModelParts {
-  readonly store: LayeredStore;
+  readonly storage: LayeredStore;
   readonly metadata: Metadata;
 }
 
 /** Loads a model's parts from a store. */
-export function partsOf(store: LayeredStore, pageLimits = defaultPageLimits): PresentParts {
-  const metadata = new Metadata(store);
-  const counts = new KeyCounts(store);
+export function partsOf(storage: LayeredStore, pageLimits = defaultPageLimits): PresentParts {
+  const metadata = new Metadata(storage);
+  const counts = new KeyCounts(storage);
   return {
-    store,
+    storage,
     metadata,
-    index: new KeyIndex(store, metadata.layers),
+    index: new KeyIndex(storage, metadata.layers),
     counts,
-    leases: new Leases(store),
-    pages: new KeyPages(store, counts, pageLimits),
+    leases: new Leases(storage),
+    pages: new KeyPages(storage, counts, pageLimits),
   };
 }

@@ -219,9 +219,9 @@ test('counting a range does not scan it', () => {
     apply(model, del(`${key(from)}x`));
   }
   let walked = 0;
-  const { store } = world;
-  const { range } = store;
-  store.range = function* counted(of) {
+  const storage = world.store;
+  const { range } = storage;
+  storage.range = function* counted(of) {
     for (const pair of range.call(this, of)) {
       walked++;
       yield pair;

@@ -91,7 +91,7 @@ export interface ModelOptions {
 }
 
 export class Model {
-  readonly #store: LayeredStore;
+  readonly #storage: LayeredStore;
   readonly #operationsMax: number;
   readonly #pageLimits: PageLimits;
   #parts: PresentParts;
@@ -104,19 +104,19 @@ export class Model {
    */
   memberId: (() => bigint) | undefined;
 
-  /** @param store an open store. The model owns all keys but those starting with 0x40 or 0xe0. */
-  constructor(store: LayeredStore, options: ModelOptions = {}) {
-    this.#store = store;
+  /** @param storage an open store. The model owns all keys but those starting with 0x40 or 0xe0. */
+  constructor(storage: LayeredStore, options: ModelOptions = {}) {
+    this.#storage = storage;
     this.#operationsMax = options.transactionOperationsMax ?? transactionOperationsMax;
     this.#pageLimits = options.pages ?? defaultPageLimits;
-    this.#parts = partsOf(store, this.#pageLimits);
+    this.#parts = partsOf(storage, this.#pageLimits);
     this.#compaction = new Compaction(this.#parts);
   }
 
   /** Discards in-memory state after the store's contents were replaced. */
   reload(): void {
     this.#ahead = undefined;
-    this.#parts = partsOf(this.#store, this.#pageLimits);
+    this.#parts = partsOf(this.#storage, this.#pageLimits);
     this.#compaction = new Compaction(this.#parts);
   }
 
@@ -220,10 +220,10 @@ export class Model {
   apply(command: KvCommand): Applied {
     try {
       const applied = this.#ahead === undefined ? this.#apply(command) : this.#applyAhead(command);
-      this.#store.commit();
+      this.#storage.commit();
       return applied;
     } catch (error) {
-      this.#store.rollback();
+      this.#storage.rollback();
       throw error;
     }
   }
@@ -236,13 +236,13 @@ export class Model {
 
   /** The index entry of a key that exists. */
   entry(key: Uint8Array): IndexEntry | undefined {
-    const entry = readEntry(this.#store, key);
+    const entry = readEntry(this.#storage, key);
     return entry?.deleted === false ? entry : undefined;
   }
 
   /** The current state of one key. */
   get(key: Uint8Array): KeyValue | undefined {
-    return valueAt(this.#store, key, this.revision);
+    return valueAt(this.#storage, key, this.revision);
   }
 
   /** The first existing keys of a range. */
@@ -262,7 +262,7 @@ export class Model {
   keysOfShortRange(from: Uint8Array, to: Uint8Array, limit: number): Uint8Array[] | undefined {
     const keys: Uint8Array[] = [];
     let left = limit;
-    for (const pair of scanIndex(this.#store, { from, to })) {
+    for (const pair of scanIndex(this.#storage, { from, to })) {
       if (left-- === 0) return undefined;
       if (isLive(pair.entry)) keys.push(pair.key);
     }
@@ -271,7 +271,7 @@ export class Model {
 
   /** Whether a key with this prefix exists, or was deleted and not yet removed by compaction. */
   hasTraceOf(prefix: Uint8Array): boolean {
-    for (const _ of scanIndex(this.#store, { from: prefix, to: prefixEnd(prefix) })) return true;
+    for (const _ of scanIndex(this.#storage, { from: prefix, to: prefixEnd(prefix) })) return true;
     return false;
   }
 
@@ -286,7 +286,7 @@ export class Model {
           writer.removeFound(found);
     }
     writer.finish();
-    this.#store.commit();
+    this.#storage.commit();
     return writer.events;
   }
 
@@ -298,7 +298,7 @@ export class Model {
   /** Grants a lease even under a NOSPACE alarm. @throws QuorateError `lease-exists` */
   grantLease(id: bigint, ttlSeconds: number): void {
     this.#parts.leases.grant(id, ttlSeconds);
-    this.#store.commit();
+    this.#storage.commit();
   }
 
   /** Whether a NOSPACE alarm is active. */
@@ -317,7 +317,7 @@ export class Model {
   /** Reads a key's history since the last compaction. */
   keyHistory(request: KeyHistoryRequest): KeyHistoryPart {
     this.rejectIfCorrupt();
-    return readKeyHistory(this.#store, this.compactRevision, request);
+    return readKeyHistory(this.#storage, this.compactRevision, request);
   }
 
   /** The lease, unless it does not exist or is being revoked. */
@@ -370,13 +370,13 @@ export class Model {
     metadata.layers = index.layers;
     metadata.save();
     counts.save();
-    this.#store.commit();
+    this.#storage.commit();
   }
 
   /** The bytes on disk and the bytes in use. The memory layer counts as in use. */
   size(): StoreSize {
-    const { fileBytes, usedBytes } = this.#store.size();
-    return { fileBytes, usedBytes: usedBytes + this.#store.layerBytes };
+    const { fileBytes, usedBytes } = this.#storage.size();
+    return { fileBytes, usedBytes: usedBytes + this.#storage.layerBytes };
   }
 
   #apply(command: KvCommand): Applied {
@@ -476,12 +476,12 @@ export class Model {
   #readable(): Readable {
     const { metadata, counts, pages } = this.#parts;
     const { revision, compactRevision } = metadata;
-    return { view: this.#store, revision, compactRevision, counts, pages };
+    return { view: this.#storage, revision, compactRevision, counts, pages };
   }
 
   #snapshot(): StoreSnapshot {
-    this.#store.commit();
-    return this.#store.snapshot();
+    this.#storage.commit();
+    return this.#storage.snapshot();
   }
 }
 

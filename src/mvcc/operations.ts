@@ -218,7 +218,7 @@ function* execute(parts: ModelParts, writer: KeyWriter, path: Path): Steps<TxnOp
 
 /** A readable view of the state, including the transaction's writes so far. */
 function readable(parts: ModelParts, { revision }: KeyWriter): Readable {
-  const { store: view, metadata, counts, pages } = parts;
+  const { storage: view, metadata, counts, pages } = parts;
   return { view, revision, compactRevision: metadata.compactRevision, counts, pages };
 }
 
@@ -291,7 +291,7 @@ function verdict({ result }: Compare, difference: number): boolean {
 
 /** The live keys of a range, in order; at most `keysMax`. */
 export function liveEntries(
-  { store }: ModelParts,
+  { storage }: ModelParts,
   key: Uint8Array,
   rangeEnd: Uint8Array,
   keysMax = Number.POSITIVE_INFINITY,
@@ -299,8 +299,8 @@ export function liveEntries(
   const end = rangeEndOf(rangeEnd);
   const entries: FoundKey[] = [];
   if (end === 'one key') {
-    const place = findPlace(store, key);
-    const bytes = place && store.get(place);
+    const place = findPlace(storage, key);
+    const bytes = place && storage.get(place);
     const entry = bytes && decodeEntry(bytes);
     if (entry?.deleted === false) entries.push({ key, place: place!, entry });
     return entries;
@@ -308,7 +308,7 @@ export function liveEntries(
   const to = end === 'no end' ? undefined : end;
   if (to !== undefined && compareBytes(key, to) >= 0) return entries;
   const bounds = { from: key, to };
-  for (const pair of scanIndex(store, bounds)) {
+  for (const pair of scanIndex(storage, bounds)) {
     const entry = decodeEntry(pair.entry);
     if (entry.deleted) continue;
     entries.push({ key: pair.key, place: pair.place.slice(), entry });

@@ -24,14 +24,14 @@ import { type PresentParts, partsOf } from './model-parts.ts';
 import type { KeyState } from './record.ts';
 
 export class StateImport {
-  readonly #store: LayeredStore;
+  readonly #storage: LayeredStore;
   readonly #parts: PresentParts;
   #last: Revision = { main: 0, sub: -1 };
 
   /** @param compactRevision −1 if nothing was compacted */
-  constructor(store: LayeredStore, compactRevision: number) {
-    this.#store = store;
-    this.#parts = partsOf(store);
+  constructor(storage: LayeredStore, compactRevision: number) {
+    this.#storage = storage;
+    this.#parts = partsOf(storage);
     // Leave `compactedThrough` alone, so that the background cleanup still removes obsolete
     // records.
     this.#parts.metadata.compactRevision = compactRevision;
@@ -81,7 +81,7 @@ export class StateImport {
   record(key: Uint8Array, value: Uint8Array): void {
     if (key[0] !== recordPrefix || key.length > storeKeyBytesMax)
       throw damaged('a store record has an invalid key');
-    this.#store.put(key.slice(), value.slice());
+    this.#storage.put(key.slice(), value.slice());
   }
 
   rules(rules: {
@@ -91,15 +91,15 @@ export class StateImport {
     readonly roles: readonly AuthRole[];
   }): void {
     for (const user of rules.users) {
-      this.#store.put(authRowKey(authRows.user, user.name), encodeUser(user));
+      this.#storage.put(authRowKey(authRows.user, user.name), encodeUser(user));
     }
     for (const role of rules.roles) {
       const permissions = [...role.permissions].sort(
         (a, b) => compareBytes(a.key, b.key) || compareBytes(a.rangeEnd, b.rangeEnd),
       );
-      this.#store.put(authRowKey(authRows.role, role.name), encodeRole({ ...role, permissions }));
+      this.#storage.put(authRowKey(authRows.role, role.name), encodeRole({ ...role, permissions }));
     }
-    this.#store.put(authRowKey(authRows.facts, ''), encodeAuthMetadata(rules));
+    this.#storage.put(authRowKey(authRows.facts, ''), encodeAuthMetadata(rules));
   }
 
   /**
@@ -120,7 +120,7 @@ export class StateImport {
     metadata.layers = index.layers;
     metadata.save();
     counts.save();
-    this.#store.commit();
+    this.#storage.commit();
     return { revision: metadata.revision, keys: counts.total };
   }
 }

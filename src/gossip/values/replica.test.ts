@@ -54,7 +54,7 @@ class World {
   }
 
   read(name: string, from = key): unknown {
-    const entry = this.get(name).store.get(from);
+    const entry = this.get(name).table.get(from);
     return entry?.value === undefined ? undefined : decodeValue(entry.value);
   }
 
@@ -88,7 +88,7 @@ class World {
   /** Whether all stores have the same contents. */
   agree(): boolean {
     const views = [...this.replicas.values()].map((replica) =>
-      replica.store.bucketHashes(1_000_000).join(),
+      replica.table.bucketHashes(1_000_000).join(),
     );
     return new Set(views).size === 1;
   }
@@ -249,7 +249,7 @@ describe('a cluster', () => {
     }
     world.send('new', world.get('new').compare('old'));
     world.deliver();
-    expect(world.get('new').store.entryCount).toBe(500);
+    expect(world.get('new').table.entryCount).toBe(500);
     expect(world.compared).toContain('new');
     // Entries received in a bulk catch-up are not gossiped again.
     expect(world.get('new').spreading).toBe(0);
@@ -272,9 +272,9 @@ describe('tombstones', () => {
     expect(world.get('a').reap()).toBe(1);
     // Only `a` has removed the tombstone. Syncing must restore neither the tombstone nor the key.
     for (let round = 0; round < 10; round++) world.compareRound();
-    expect(world.get('a').store.entryCount).toBe(0);
+    expect(world.get('a').table.entryCount).toBe(0);
     for (const replica of world.replicas.values()) replica.reap();
-    expect([...world.replicas.values()].map((replica) => replica.store.entryCount)).toEqual([
+    expect([...world.replicas.values()].map((replica) => replica.table.entryCount)).toEqual([
       0, 0, 0,
     ]);
   });
@@ -295,10 +295,10 @@ describe('bounds', () => {
     );
     world.send('a', world.get('a').compare('b'));
     world.deliver();
-    expect(world.get('a').store.entryCount).toBe(125);
+    expect(world.get('a').table.entryCount).toBe(125);
     expect(world.get('a').counts.overLimit).toBeGreaterThanOrEqual(75);
     world.get('a').write({ ...key, key: 'a-0' }, undefined);
-    expect(world.get('a').store.get({ ...key, key: 'a-0' })?.value).toBeUndefined();
+    expect(world.get('a').table.get({ ...key, key: 'a-0' })?.value).toBeUndefined();
   });
 
   test('arbitrary bytes are processed or counted as malformed, and change nothing', () => {

@@ -71,7 +71,7 @@ export interface ReplicaCounts {
 
 /** One member's replica of the shared values. */
 export class ValuesReplica {
-  readonly store: ValueTable;
+  readonly table: ValueTable;
   readonly counts: ReplicaCounts = { malformed: 0, fromTheFuture: 0, overLimit: 0 };
   readonly #options: ReplicaOptions;
   readonly #clock: HybridClock;
@@ -81,7 +81,7 @@ export class ValuesReplica {
 
   constructor(options: ReplicaOptions) {
     this.#options = options;
-    this.store = new ValueTable(options);
+    this.table = new ValueTable(options);
     this.#clock = new HybridClock({
       writer: options.name,
       wallMs: options.wallMs,
@@ -101,14 +101,14 @@ export class ValuesReplica {
    * `gossip-values-full` without changing anything.
    */
   write(key: EntryKey, value: Uint8Array | undefined): void {
-    const previous = this.store.get(key);
+    const previous = this.table.get(key);
     const { collection, key: name } = key;
     const entry = { collection, key: name, stamp: this.#clock.next(), value };
     assert(
       previous === undefined || compareStamps(previous.stamp, entry.stamp) < 0,
       'a write must be newer than the entry it replaces',
     );
-    this.store.put(entry);
+    this.table.put(entry);
     this.#broadcasts.add(entry);
     this.#options.onChange(entry, previous);
   }
@@ -146,13 +146,13 @@ export class ValuesReplica {
     const chosen = peer ?? this.#sample(this.#options.peers(), 1)[0];
     if (chosen === undefined) return [];
     this.#round = (this.#round + 1) % 2 ** 32;
-    const hash = hashOf(this.store.bucketHashes(this.#clock.nowMs()));
+    const hash = hashOf(this.table.bucketHashes(this.#clock.nowMs()));
     return [this.#to(chosen, { type: 'summary', round: this.#round, hash })];
   }
 
   /** Removes expired tombstones and returns their number. Call it periodically. */
   reap(): number {
-    return this.store.reap(this.#clock.nowMs());
+    return this.table.reap(this.#clock.nowMs());
   }
 
   #answer({ from, message }: Signed): Outgoing[] {
@@ -161,7 +161,7 @@ export class ValuesReplica {
         this.#learn(message.entries);
         return [];
       case 'summary': {
-        const hashes = this.store.bucketHashes(this.#clock.nowMs());
+        const hashes = this.table.bucketHashes(this.#clock.nowMs());
         const { round } = message;
         if (hashOf(hashes) === message.hash) return [this.#to(from, { type: 'same', round })];
         return [this.#to(from, { type: 'buckets', round, hashes })];
@@ -178,7 +178,7 @@ export class ValuesReplica {
         if (message.round === this.#round) this.#options.onCompared(from);
         const entries: Entry[] = [];
         for (const key of message.wanted) {
-          const entry = this.store.get(key);
+          const entry = this.table.get(key);
           if (entry !== undefined) entries.push(entry);
         }
         return entries.length === 0 ? [] : [this.#to(from, { type: 'delta', entries })];
@@ -189,16 +189,16 @@ export class ValuesReplica {
   /** Replies to `buckets` with the local keys and versions in the buckets that differ. */
   #listKeys(from: string, round: number, theirs: Uint32Array): Outgoing[] {
     const nowMs = this.#clock.nowMs();
-    const ours = this.store.bucketHashes(nowMs);
+    const ours = this.table.bucketHashes(nowMs);
     const buckets: number[] = [];
     for (let bucket = 0; bucket < bucketCount; bucket++) {
       const at = bucket * 2;
       if (ours[at] !== theirs[at] || ours[at + 1] !== theirs[at + 1]) buckets.push(bucket);
     }
     const keys: VersionedKey[] = [];
-    for (const entry of this.store.entriesIn(new Set(buckets), nowMs)) {
+    for (const entry of this.table.entriesIn(new Set(buckets), nowMs)) {
       const { collection, key, stamp } = entry;
-      keys.push({ collection, key, stamp, hash: this.store.hashOf(entry) });
+      keys.push({ collection, key, stamp, hash: this.table.hashOf(entry) });
     }
     return [this.#to(from, { type: 'keys', round, buckets, keys })];
   }
@@ -209,14 +209,14 @@ export class ValuesReplica {
     for (const key of message.keys) theirs.set(`${key.collection}\u0000${key.key}`, key);
     const entries: Entry[] = [];
     const wanted: EntryKey[] = [];
-    for (const entry of this.store.entriesIn(new Set(message.buckets), this.#clock.nowMs())) {
+    for (const entry of this.table.entriesIn(new Set(message.buckets), this.#clock.nowMs())) {
       const id = `${entry.collection}\u0000${entry.key}`;
       const their = theirs.get(id);
       theirs.delete(id);
       const order = their === undefined ? 1 : compareStamps(entry.stamp, their.stamp);
       // In the rare case that different entries have equal timestamps, each side sends its own, and
       // both pick the same winner.
-      const torn = order === 0 && their?.hash !== this.store.hashOf(entry);
+      const torn = order === 0 && their?.hash !== this.table.hashOf(entry);
       if (order > 0 || torn) entries.push(entry);
       if (order < 0 || torn) wanted.push({ collection: entry.collection, key: entry.key });
     }
@@ -231,8 +231,8 @@ export class ValuesReplica {
         this.counts.fromTheFuture++;
         continue;
       }
-      const previous = this.store.get(entry);
-      const result = this.store.merge(entry, this.#clock.nowMs());
+      const previous = this.table.get(entry);
+      const result = this.table.merge(entry, this.#clock.nowMs());
       if (result === 'full') this.counts.overLimit++;
       if (result !== 'applied') continue;
       assert(

@@ -100,7 +100,7 @@ export class SharedValues {
     const shared = this;
     return {
       get: (key) => this.#get<T>(collection, key),
-      has: (key) => this.#replica().store.get({ collection, key })?.value !== undefined,
+      has: (key) => this.#replica().table.get({ collection, key })?.value !== undefined,
       get size() {
         let size = 0;
         for (const _ of shared.#living(collection)) size++;
@@ -128,7 +128,7 @@ export class SharedValues {
   }
 
   #get<T>(collection: string, key: string): T | undefined {
-    return decoded<T>(this.#replica().store.get({ collection, key }));
+    return decoded<T>(this.#replica().table.get({ collection, key }));
   }
 
   #set(collection: string, key: string, value: unknown): void {
@@ -144,13 +144,13 @@ export class SharedValues {
   }
 
   #delete(collection: string, key: string): boolean {
-    if (this.#replica().store.get({ collection, key })?.value === undefined) return false;
+    if (this.#replica().table.get({ collection, key })?.value === undefined) return false;
     this.#replica().write({ collection, key }, undefined);
     return true;
   }
 
   *#living(collection: string): IterableIterator<Entry> {
-    for (const entry of this.#replica().store.entriesOf(collection)) {
+    for (const entry of this.#replica().table.entriesOf(collection)) {
       if (entry.value !== undefined) yield entry;
     }
   }

@@ -47,7 +47,7 @@ export class MissedWrites {
 }
 
 export class StoreCopy {
-  readonly #store: string;
+  readonly #storeDirectory: string;
   readonly #directory: string;
   readonly #fileName: string;
   readonly #name: string;
@@ -62,7 +62,7 @@ export class StoreCopy {
     readonly name: string;
     readonly check: () => void;
   }) {
-    this.#store = init.directory;
+    this.#storeDirectory = init.directory;
     this.#directory = copyDirectory(init.directory);
     this.#fileName = init.fileName;
     this.#name = init.name;
@@ -71,7 +71,7 @@ export class StoreCopy {
 
   /** Copies all records, yielding to the event loop between batches. */
   async fill(snapshot: StoreSnapshot): Promise<void> {
-    removeCopy(this.#store);
+    removeCopy(this.#storeDirectory);
     fs.mkdirSync(this.#directory, { mode: 0o700 });
     // LMDB would create the file readable by other users.
     fs.writeFileSync(path.join(this.#directory, this.#fileName), '', { mode: 0o600 });
@@ -116,7 +116,10 @@ export class StoreCopy {
 
   /** Moves the copy over the store's file. On Windows both must be closed. */
   rename(): void {
-    renameNow(path.join(this.#directory, this.#fileName), path.join(this.#store, this.#fileName));
+    renameNow(
+      path.join(this.#directory, this.#fileName),
+      path.join(this.#storeDirectory, this.#fileName),
+    );
   }
 
   async close(): Promise<void> {
@@ -132,13 +135,13 @@ export class StoreCopy {
   }
 }
 
-/** Removes a partial copy left by a crash. @param store the store's directory */
-export function removeCopy(store: string): void {
-  fs.rmSync(copyDirectory(store), { recursive: true, force: true });
+/** Removes a partial copy left by a crash. */
+export function removeCopy(storeDirectory: string): void {
+  fs.rmSync(copyDirectory(storeDirectory), { recursive: true, force: true });
 }
 
-function copyDirectory(store: string): string {
-  return path.join(store, 'copy');
+function copyDirectory(storeDirectory: string): string {
+  return path.join(storeDirectory, 'copy');
 }
 
 /** Splits records into batches that are each read and written in one step. */

@@ -22,32 +22,36 @@ const shortKeyBytesMax = 1_800;
  */
 const slab = new ByteSlab();
 
-export function readRow(store: StoreView, key: ByteString): Uint8Array | undefined {
-  const row = store.get(rowKey(key));
+export function readRow(storage: StoreView, key: ByteString): Uint8Array | undefined {
+  const row = storage.get(rowKey(key));
   return key.length <= shortKeyBytesMax ? row : pairsOf(row).get(key.slice(shortKeyBytesMax));
 }
 
 /** @param value undefined deletes the record */
-export function writeRow(store: StoreEditor, key: ByteString, value: Uint8Array | undefined): void {
+export function writeRow(
+  storage: StoreEditor,
+  key: ByteString,
+  value: Uint8Array | undefined,
+): void {
   const place = rowKey(key);
   const row =
     key.length <= shortKeyBytesMax
       ? value
-      : withPair(store.get(place), key.slice(shortKeyBytesMax), value);
-  if (row === undefined) store.remove(place);
-  else store.put(place, row);
+      : withPair(storage.get(place), key.slice(shortKeyBytesMax), value);
+  if (row === undefined) storage.remove(place);
+  else storage.put(place, row);
 }
 
 /** The records from `from` up to but excluding `to`, ordered by the first 1,800 bytes of their keys. */
 export function* scanRows(
-  store: StoreView,
+  storage: StoreView,
   from: ByteString,
   to: ByteString,
   reverse: boolean,
 ): Generator<readonly [ByteString, Uint8Array]> {
   const end = to.length > shortKeyBytesMax ? `${to.slice(0, shortKeyBytesMax)}\xff` : to;
   const range = { from: prefixed(from.slice(0, shortKeyBytesMax)), to: prefixed(end), reverse };
-  for (const row of store.range(range)) {
+  for (const row of storage.range(range)) {
     const stored = latin1(row.key, 1);
     const pairs =
       stored.length > shortKeyBytesMax ? pairsOf(row.value) : [['', row.value] as const];

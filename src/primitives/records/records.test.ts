@@ -7,14 +7,14 @@ import { scanRows } from './record-table.ts';
 import { Records } from './records.ts';
 
 function open(dirtyBytes: number, generationBytes: number) {
-  const store = new LayeredStore(new MemoryOrderedStore(() => {}));
+  const storage = new LayeredStore(new MemoryOrderedStore(() => {}));
   const stored = (from = '', to = '\xff') =>
-    Array.from(scanRows(store, from, to, false), ([key]) => key).sort();
-  return { store, stored, records: new Records(store, { dirtyBytes, generationBytes }) };
+    Array.from(scanRows(storage, from, to, false), ([key]) => key).sort();
+  return { storage, stored, records: new Records(storage, { dirtyBytes, generationBytes }) };
 }
 
 it('the record cache behaves like a map through evictions and restarts, also with very long keys', () => {
-  const { store, records, stored } = open(4_000, 6_000);
+  const { storage, records, stored } = open(4_000, 6_000);
   const random = new SeededRandom(1);
   const keys = [
     'a',
@@ -41,15 +41,15 @@ it('the record cache behaves like a map through evictions and restarts, also wit
     );
     expect(stored()).toEqual(keys.filter((each) => model.has(each)));
     expect(stored(keys[3], keys[5])).toEqual(keys.slice(3, 5).filter((each) => model.has(each)));
-    expect([...store.range({ from: Uint8Array.of(0), to: Uint8Array.of(255) })]).toHaveLength(
+    expect([...storage.range({ from: Uint8Array.of(0), to: Uint8Array.of(255) })]).toHaveLength(
       model.size,
     );
   }
 });
 
 it('flushes changed records to storage once their size reaches the limit, except a record created and deleted since the last flush', () => {
-  const { store, records, stored } = open(2_000, 1e6);
-  const [put, remove] = [vi.spyOn(store, 'put'), vi.spyOn(store, 'remove')];
+  const { storage, records, stored } = open(2_000, 1e6);
+  const [put, remove] = [vi.spyOn(storage, 'put'), vi.spyOn(storage, 'remove')];
   records.create('brief', 1);
   records.delete('brief');
   for (let round = 0; round < 20; round++) records.set('k', round, new Uint8Array(1_000));
@@ -89,8 +89,8 @@ it.each([
 ])(
   'writes records to storage in small batches that keep up with new writes (trigger: %s)',
   (_, dirtyBytes, generationBytes) => {
-    const { store, records } = open(dirtyBytes, generationBytes);
-    const put = vi.spyOn(store, 'put');
+    const { storage, records } = open(dirtyBytes, generationBytes);
+    const put = vi.spyOn(storage, 'put');
     let most = 0;
     for (let round = 0; round < 1_000; round++) {
       for (let at = 0; at < 10; at++) records.set(`${round}/${at}`, round);

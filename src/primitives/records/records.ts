@@ -70,7 +70,7 @@ export class Records {
   changes = 0;
   /** Counts the records written back. It differs between replicas. */
   writes = 0;
-  readonly #store: LayeredStore;
+  readonly #storage: LayeredStore;
   readonly #limits: RecordLimits;
   #young = new Map<ByteString, Cached>();
   #old = new Map<ByteString, Cached>();
@@ -83,8 +83,8 @@ export class Records {
   #grownBytes = 0;
   #isTrimming = false;
 
-  constructor(store: LayeredStore, limits: RecordLimits = defaultLimits) {
-    this.#store = store;
+  constructor(storage: LayeredStore, limits: RecordLimits = defaultLimits) {
+    this.#storage = storage;
     this.#limits = limits;
   }
 
@@ -196,7 +196,7 @@ export class Records {
       bytes += this.#write(dirty[this.#written++]!);
     this.#grownBytes = 0;
     if (this.#written === dirty.length) this.#markClean();
-    this.#store.commit();
+    this.#storage.commit();
   }
 
   /** Returns the record's size. */
@@ -204,7 +204,7 @@ export class Records {
     const { key, value } = cached;
     const body = value instanceof Composite ? value.parts : cached.body;
     const bytes = value === undefined ? undefined : encodeRecord(value, body);
-    if (bytes !== undefined || cached.maybeStored) writeRow(this.#store, key, bytes);
+    if (bytes !== undefined || cached.maybeStored) writeRow(this.#storage, key, bytes);
     if (bytes === undefined) this.#young.delete(key);
     this.writes++;
     cached.dirty = false;
@@ -259,7 +259,7 @@ export class Records {
   #load(key: ByteString): Cached {
     const known = this.#cached(key);
     if (known !== undefined) return known;
-    const bytes = readRow(this.#store, key);
+    const bytes = readRow(this.#storage, key);
     const cached = this.#add(key, bytes !== undefined, bytes?.length);
     if (bytes === undefined) return cached;
     const { value, body } = decodeRecord(bytes);

@@ -10,8 +10,8 @@ import { SortedSet } from './sorted-set.ts';
 const newStore = (): LayeredStore => new LayeredStore(new MemoryOrderedStore(() => {}));
 
 it('matches a sorted array through page splits and evictions, and deletes all pages when emptied', () => {
-  const store = newStore();
-  const records = new Records(store, { dirtyBytes: 20_000, generationBytes: 60_000 });
+  const storage = newStore();
+  const records = new Records(storage, { dirtyBytes: 20_000, generationBytes: 60_000 });
   const set = new SortedSet(records, '#set');
   const random = new SeededRandom(1);
   const model = new Set<string>();
@@ -31,5 +31,5 @@ it('matches a sorted array through page splits and evictions, and deletes all pa
     records.trim();
   }
   records.save();
-  expect(Array.from(scanRows(store, '', '\xff', false), ([key]) => key)).toEqual(['#pages']);
+  expect(Array.from(scanRows(storage, '', '\xff', false), ([key]) => key)).toEqual(['#pages']);
 });

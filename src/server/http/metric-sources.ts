@@ -15,21 +15,21 @@ export interface MetricSources {
 /** Disk latency histograms, under etcd's metric names for its WAL and backend. */
 export class DiskTimes implements DiskWatch {
   readonly #log = Histogram.doubling(1, 14);
-  readonly #store = Histogram.doubling(1, 14);
+  readonly #commitTimes = Histogram.doubling(1, 14);
 
   readonly logSynced = (tookMs: number): void => this.#log.add(tookMs);
-  readonly storeCommitted = (tookMs: number): void => this.#store.add(tookMs);
+  readonly storeCommitted = (tookMs: number): void => this.#commitTimes.add(tookMs);
 
   lines(): string[] {
-    const [log, store] = [
+    const [log, commitMetric] = [
       'etcd_disk_wal_fsync_duration_seconds',
       'etcd_disk_backend_commit_duration_seconds',
     ] as const;
     return [
       ...headLines(log, 'histogram', 'Time to write and sync a log batch, in seconds.'),
       ...this.#log.lines(log),
-      ...headLines(store, 'histogram', 'Time to commit store changes to disk, in seconds.'),
-      ...this.#store.lines(store),
+      ...headLines(commitMetric, 'histogram', 'Time to commit store changes to disk, in seconds.'),
+      ...this.#commitTimes.lines(commitMetric),
     ];
   }
 }
