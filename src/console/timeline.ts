@@ -71,7 +71,7 @@ export class Timeline {
     };
   }
 
-  #add(kind: TimelineEvent['kind'], text: string, facts: TimelineEvent['facts']): void {
+  #add(kind: TimelineEvent['kind'], text: string, fields: TimelineEvent['facts']): void {
     const atMs = Math.floor(this.#clock.wallMs());
     const isRepeat = (event: TimelineEvent): boolean =>
       event.kind === kind && event.text === text && atMs - event.atMs < mergeWindowMs;
@@ -80,7 +80,7 @@ export class Timeline {
     const times = 1 + (this.#events[repeatIndex]?.times ?? 0);
     if (repeatIndex >= 0) this.#events.splice(repeatIndex, 1);
     else if (this.#events.length >= eventsMax) this.#events.shift();
-    this.#events.push({ atMs, kind, text, facts, times });
+    this.#events.push({ atMs, kind, text, facts: fields, times });
   }
 }
 

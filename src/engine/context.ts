@@ -91,8 +91,8 @@ export class Context implements ContextInit {
     return effects;
   }
 
-  logLine(level: 'debug' | 'info' | 'warn' | 'error', facts: LogFacts, message: string): void {
-    this.#effects.push({ type: 'log', level, facts, message });
+  logLine(level: 'debug' | 'info' | 'warn' | 'error', fields: LogFacts, message: string): void {
+    this.#effects.push({ type: 'log', level, facts: fields, message });
   }
 
   /** Allocates an id for a request made by the engine or on behalf of a remote client. */

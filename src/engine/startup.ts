@@ -374,8 +374,8 @@ export class Startup {
     return 1 + random.below(2 ** 20) * 2 ** 32 + random.uint32();
   }
 
-  #log(level: 'info' | 'warn', facts: Record<string, unknown>, message: string): void {
-    this.#effects.push({ type: 'log', level, facts, message });
+  #log(level: 'info' | 'warn', fields: Record<string, unknown>, message: string): void {
+    this.#effects.push({ type: 'log', level, facts: fields, message });
   }
 
   /** Fails the startup because it is not allowed as configured, and logs why. */

@@ -23,7 +23,7 @@ interface Line {
   readonly level: LogLevel;
   readonly wallMs: number;
   readonly message: string;
-  readonly facts: Readonly<Record<string, unknown>>;
+  readonly fields: Readonly<Record<string, unknown>>;
 }
 
 /** Writes to a log and retains its most recent lines. */
@@ -38,9 +38,9 @@ export class LogTail {
     this.#logger = logger;
   }
 
-  write(level: LogLevel, message: string, facts: Readonly<Record<string, unknown>> = {}): void {
-    this.#logger[level](facts, message);
-    const line = { level, wallMs: this.#clock.wallMs(), message, facts };
+  write(level: LogLevel, message: string, fields: Readonly<Record<string, unknown>> = {}): void {
+    this.#logger[level](fields, message);
+    const line = { level, wallMs: this.#clock.wallMs(), message, fields };
     this.#lines.push(line);
     if (this.#lines.length > linesMax) this.#lines.shift();
     for (const listener of this.#listeners) listener(line);
@@ -60,9 +60,9 @@ export class LogTail {
 }
 
 /** Lines are formatted on demand, because most are never read by a follower. */
-function format({ level, wallMs, message, facts }: Line): string {
+function format({ level, wallMs, message, fields }: Line): string {
   const time = new Date(wallMs).toISOString().slice(0, 19);
   const stamp = time.replaceAll('-', '/').replace('T', ' ');
-  const rest = Object.entries(facts).map(([name, fact]) => ` ${name}=${String(fact)}`);
+  const rest = Object.entries(fields).map(([name, value]) => ` ${name}=${String(value)}`);
   return `${stamp} [${labels[level]}] gossip: ${printable(`${message}${rest.join('')}`)}`;
 }

@@ -14,7 +14,7 @@ import {
   type Journal,
   type Recorded,
   type Recorder,
-  told,
+  toChange,
 } from './journal.ts';
 import type { Key } from './key.ts';
 
@@ -148,5 +148,5 @@ export class ChangeHistory {
 
 function changesOf(slot: Slot): Changes {
   const { index, term, timeMs, command, changes } = slot;
-  return { index, term, timeMs, command, changes: changes === none ? [told(slot)] : changes };
+  return { index, term, timeMs, command, changes: changes === none ? [toChange(slot)] : changes };
 }

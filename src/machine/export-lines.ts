@@ -23,14 +23,14 @@ export interface ExportFacts {
 const FORMAT = 1;
 
 export class ExportLines {
-  readonly #facts: ExportFacts;
+  readonly #metadata: ExportFacts;
   readonly #frames = new FrameReader();
   #kinds: ReadonlyMap<string, string> = new Map();
   #entries = 0;
   #ended = false;
 
-  constructor(facts: ExportFacts) {
-    this.#facts = facts;
+  constructor(metadata: ExportFacts) {
+    this.#metadata = metadata;
   }
 
   /**
@@ -72,7 +72,7 @@ export class ExportLines {
   #head(version: number, parts: readonly PartFacts[]): string {
     this.#kinds = new Map(parts.map(({ name, kind }) => [name, kind]));
     const kinds = Object.fromEntries(this.#kinds);
-    return line({ quorate: 'export', format: FORMAT, ...this.#facts, version, parts: kinds });
+    return line({ quorate: 'export', format: FORMAT, ...this.#metadata, version, parts: kinds });
   }
 
   #entry(part: string, key: unknown, value: unknown): string {

@@ -128,12 +128,14 @@ export class Journal {
     const places = [...last.values()].flatMap((places) => [...places.values()]);
     return places
       .sort((a, b) => a - b)
-      .map((i) => told({ table: this.#tables[i]!, key: this.#keys[i]!, after: this.#afters[i] }));
+      .map((i) =>
+        toChange({ table: this.#tables[i]!, key: this.#keys[i]!, after: this.#afters[i] }),
+      );
   }
 }
 
 /** Converts a recorded change to its public form. */
-export function told({ table, key, after }: Recorded): Change {
+export function toChange({ table, key, after }: Recorded): Change {
   assert(table !== undefined, 'a change that was written down');
   const part = table.name;
   if (key === everything) return { part, key: undefined, value: undefined, removed: true };

@@ -26,8 +26,8 @@ export function knownVersion(definition: DefinitionFacts, version: number): Defi
 }
 
 /** @throws QuorateError `wrong-machine`, and as {@link knownVersion} */
-export function checkFacts(definition: DefinitionFacts, facts: MachineFacts): void {
-  const { kind, version, parts } = facts;
+export function checkFacts(definition: DefinitionFacts, metadata: MachineFacts): void {
+  const { kind, version, parts } = metadata;
   if (kind !== 'typed') {
     throw new QuorateError(
       'wrong-machine',

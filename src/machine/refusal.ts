@@ -30,9 +30,9 @@ export class Refusal extends Error {
   readonly code: string;
   readonly details: Readonly<Record<string, unknown>>;
 
-  constructor(code: string, message: string, facts: RefusalFacts = {}) {
-    super(message, has(facts, 'cause') ? { cause: facts.cause } : undefined);
+  constructor(code: string, message: string, info: RefusalFacts = {}) {
+    super(message, has(info, 'cause') ? { cause: info.cause } : undefined);
     this.code = code;
-    this.details = (has(facts, 'details') ? facts.details : undefined) ?? {};
+    this.details = (has(info, 'details') ? info.details : undefined) ?? {};
   }
 }

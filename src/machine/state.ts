@@ -180,16 +180,16 @@ export class MachineState {
     const stored = this.tables.filter((table) => table instanceof StoredTable);
     return {
       plain: new Map(this.#plainNames.map((name, i) => [name, this.#plain[i]!])),
-      tables: new Map(stored.map(({ name, facts }) => [name, facts])),
+      tables: new Map(stored.map((table) => [table.name, table.facts])),
     };
   }
 
   /** Restores the metadata that {@link facts} returned, when a store is opened. */
   setFacts({ plain, tables }: Pick<StoredFacts, 'plain' | 'tables'>): void {
     for (const [name, bytes] of plain) this.loadPlain(name, bytes);
-    for (const [name, facts] of tables) {
+    for (const [name, metadata] of tables) {
       const table = this.table(name);
-      if (table instanceof StoredTable) table.setFacts(facts);
+      if (table instanceof StoredTable) table.setFacts(metadata);
     }
   }
 

@@ -26,17 +26,17 @@ const sweptEntriesMax = 2000;
 
 export class StoredState implements Kept {
   readonly storage: LayeredStore;
-  readonly #facts: () => StoredFacts;
+  readonly #metadata: () => StoredFacts;
   readonly #emptied: () => void;
   #dropped: readonly StoreRange[] = [];
 
   /**
-   * @param facts called on each flush
+   * @param metadata called on each flush
    * @param emptied called when the store has been cleared
    */
-  constructor(storage: LayeredStore, facts: () => StoredFacts, emptied: () => void) {
+  constructor(storage: LayeredStore, metadata: () => StoredFacts, emptied: () => void) {
     this.storage = storage;
-    this.#facts = facts;
+    this.#metadata = metadata;
     this.#emptied = emptied;
   }
 
@@ -44,9 +44,9 @@ export class StoredState implements Kept {
   read(): StoredFacts | undefined {
     const bytes = this.storage.get(factsKey);
     if (bytes === undefined || this.mark() === undefined) return undefined;
-    const facts = new ValueReader(bytes).value() as StoredFacts;
-    this.#dropped = facts.dropped ?? [];
-    return facts;
+    const metadata = new ValueReader(bytes).value() as StoredFacts;
+    this.#dropped = metadata.dropped ?? [];
+    return metadata;
   }
 
   /**
@@ -75,8 +75,8 @@ export class StoredState implements Kept {
 
   flush(mark: KeptMark, done: Done): void {
     this.#sweep();
-    const facts = { ...this.#facts(), dropped: this.#dropped };
-    this.storage.put(factsKey, encodeValue(facts));
+    const metadata = { ...this.#metadata(), dropped: this.#dropped };
+    this.storage.put(factsKey, encodeValue(metadata));
     this.storage.commit();
     this.storage.flush(mark, done);
   }

@@ -107,12 +107,12 @@ export class TypedMachine<
       'a store must be given exactly when the state is on disk',
     );
     if (store !== undefined) {
-      const facts = () => ({ ...this.#head(), ...this.#state.facts() });
-      this.kept = new StoredState(new LayeredStore(store), facts, () => this.#empty());
+      const metadata = () => ({ ...this.#head(), ...this.#state.facts() });
+      this.kept = new StoredState(new LayeredStore(store), metadata, () => this.#empty());
     }
-    const facts = this.kept?.read();
-    this.#state = this.#open(facts);
-    if (facts !== undefined) this.#state.setFacts(facts);
+    const metadata = this.kept?.read();
+    this.#state = this.#open(metadata);
+    if (metadata !== undefined) this.#state.setFacts(metadata);
     this.history.restart(this.#lastIndex);
   }
 
@@ -285,8 +285,8 @@ export class TypedMachine<
    * Checks that a state with this metadata can be restored, before its data arrives.
    * @throws QuorateError `wrong-machine`, `machine-too-old`, `machine-too-new`
    */
-  check(facts: MachineFacts): void {
-    checkFacts(this.definition, facts);
+  check(metadata: MachineFacts): void {
+    checkFacts(this.definition, metadata);
   }
 
   restore(): MachineRestore {

@@ -13,16 +13,16 @@ function watched(slowRequestMs: number) {
   const logger: Logger = {
     debug: nobody,
     info: nobody,
-    warn: (facts) => void lines.push(facts),
+    warn: (fields) => void lines.push(fields),
     error: nobody,
     child: () => logger,
   };
   const options = { slowRequestMs, linesPerSecondMax: 2 };
   const watch = new RequestWatch({ nowMs: () => nowMs, logger, options });
   const ask = (tookMs: number, outcome: Outcome = done): void => {
-    const facts = { kind: 'propose', group: 3, beganMs: nowMs } as const;
+    const info = { kind: 'propose', group: 3, beganMs: nowMs } as const;
     nowMs += tookMs;
-    watch.ended(facts, outcome);
+    watch.ended(info, outcome);
   };
   return { watch, lines, ask };
 }

@@ -53,13 +53,13 @@ export class Requests {
 
   /**
    * @param begin submits the request to the engine; `cancel` withdraws it
-   * @param facts set for a group's request, so that it is counted and timed
+   * @param info set for a group's request, so that it is counted and timed
    */
   ask<Value>(
     options: RequestOptions,
     begin: (ticket: number) => void,
     cancel: (ticket: number) => void,
-    facts?: RequestInfo,
+    info?: RequestInfo,
   ): Promise<Value> {
     const signal = options.signal ?? undefined;
     return new Promise((resolve, reject) => {
@@ -82,7 +82,7 @@ export class Requests {
         reject,
         signal,
         onAbort,
-        facts,
+        facts: info,
       });
       this.#beginning = ticket;
       try {

@@ -26,14 +26,14 @@ export class SimulationError extends Error {
 
   constructor(
     message: string,
-    facts: { seed: number; timeMs: number; step: number; cause?: unknown; timedOut?: boolean },
+    info: { seed: number; timeMs: number; step: number; cause?: unknown; timedOut?: boolean },
   ) {
-    const where = `seed ${facts.seed}, step ${facts.step}, ${facts.timeMs.toFixed(3)} ms`;
-    super(`${message} (${where})`, { cause: facts.cause });
-    this.seed = facts.seed;
-    this.timeMs = facts.timeMs;
-    this.step = facts.step;
-    this.timedOut = facts.timedOut ?? false;
+    const where = `seed ${info.seed}, step ${info.step}, ${info.timeMs.toFixed(3)} ms`;
+    super(`${message} (${where})`, { cause: info.cause });
+    this.seed = info.seed;
+    this.timeMs = info.timeMs;
+    this.step = info.step;
+    this.timedOut = info.timedOut ?? false;
   }
 }
 

@@ -20,7 +20,7 @@ export class StallWatch {
   readonly #context: Context;
   readonly #electionTimeoutMs: number;
   /** The latest stall. It stays set for an election timeout. */
-  #stalled: { readonly facts: Lateness; readonly untilMs: number } | undefined;
+  #stalled: { readonly info: Lateness; readonly untilMs: number } | undefined;
 
   constructor(context: Context) {
     this.#context = context;
@@ -37,11 +37,11 @@ export class StallWatch {
   tick({ lateMs, diskStalledMs }: Lateness): void {
     const { nowMs, replicas, peers } = this.#context;
     if (Math.max(lateMs, diskStalledMs) >= this.#electionTimeoutMs) {
-      const facts = { lateMs: Math.round(lateMs), diskStalledMs: Math.round(diskStalledMs) };
-      this.#stalled = { facts, untilMs: nowMs + this.#electionTimeoutMs };
+      const info = { lateMs: Math.round(lateMs), diskStalledMs: Math.round(diskStalledMs) };
+      this.#stalled = { info, untilMs: nowMs + this.#electionTimeoutMs };
     }
     if (this.#stalled === undefined) return;
-    const { facts, untilMs } = this.#stalled;
+    const { info, untilMs } = this.#stalled;
     if (nowMs > untilMs) this.#stalled = undefined;
     const groups: GroupId[] = [];
     for (const replica of replicas.values()) {
@@ -49,7 +49,7 @@ export class StallWatch {
       if (isLeading && handOver(replica, peers)) groups.push(replica.id);
     }
     if (groups.length === 0) return;
-    const given = { ...facts, groupCount: groups.length, groups: groups.slice(0, namedGroupsMax) };
+    const given = { ...info, groupCount: groups.length, groups: groups.slice(0, namedGroupsMax) };
     this.#context.logLine('warn', given, 'this member is stalled; transferring leadership');
   }
 }

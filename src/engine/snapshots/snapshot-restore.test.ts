@@ -9,7 +9,7 @@ import { DiskRequests } from '../log/disk-requests.ts';
 import { restoreFile } from './snapshot-restore.ts';
 import { SnapshotWriter } from './snapshot-writer.ts';
 
-const facts = { clusterId: 7, group: 3, index: 20, term: 2, configuration: emptyConfiguration };
+const metadata = { clusterId: 7, group: 3, index: 20, term: 2, configuration: emptyConfiguration };
 
 const sound: Required<MachineRestore> = {
   chunk: () => {},
@@ -24,14 +24,14 @@ function restoring(
 ): QuorateError | undefined {
   const model = new DiskModel();
   const disk = new DiskRequests();
-  const writer = new SnapshotWriter(disk, facts);
+  const writer = new SnapshotWriter(disk, metadata);
   writer.write(Uint8Array.of(1, 2, 3));
   writer.finish((error) => expect(error).toBeNull());
   model.settle(disk);
   const machine = { restore: () => ({ ...sound, ...restore }) } as Partial<Machine> as Machine;
   const ends: (QuorateError | undefined)[] = [];
   const context = { disk, wake: () => void turns.push(() => model.settle(disk)) };
-  restoreFile(context, facts, { machine, state: new GroupState() }, (error) => ends.push(error));
+  restoreFile(context, metadata, { machine, state: new GroupState() }, (error) => ends.push(error));
   model.settle(disk);
   while (turns.length > 0) turns.shift()!();
   expect(ends).toHaveLength(1);

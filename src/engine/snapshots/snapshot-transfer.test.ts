@@ -11,13 +11,19 @@ import { SnapshotReceive, SnapshotSend } from './snapshot-transfer.ts';
 import { SnapshotWriter } from './snapshot-writer.ts';
 
 const configuration = { ...emptyConfiguration, voters: [1, 2] };
-const facts: SnapshotMetadata = { clusterId: 77, group: 3, index: 1000, term: 12, configuration };
-const path = snapshotPath(facts.group, facts.index);
+const metadata: SnapshotMetadata = {
+  clusterId: 77,
+  group: 3,
+  index: 1000,
+  term: 12,
+  configuration,
+};
+const path = snapshotPath(metadata.group, metadata.index);
 
 /** A leader's disk with a snapshot on it. */
 function leader(): { model: DiskModel; disk: DiskRequests } {
   const [model, disk] = [new DiskModel(), new DiskRequests()];
-  const writer = new SnapshotWriter(disk, facts);
+  const writer = new SnapshotWriter(disk, metadata);
   writer.write(new Uint8Array(300_000).fill(7));
   writer.finish(() => {});
   model.settle(disk);
@@ -27,16 +33,16 @@ function leader(): { model: DiskModel; disk: DiskRequests } {
 it('a received snapshot file stays intact when the leader starts resending it while it is being synced and renamed', () => {
   const { model: theirs, disk: sending } = leader();
   const [model, disk] = [new DiskModel(), new DiskRequests()];
-  const receive = new SnapshotReceive(disk, facts.clusterId);
+  const receive = new SnapshotReceive(disk, metadata.clusterId);
   const received: number[] = [];
   /** Sends the snapshot. The second attempt delivers only `begin` and the first frame. */
   const send = (time: number): void => {
     let pieces = 0;
-    const { term, index } = facts;
+    const { term, index } = metadata;
     const snapshot = { term, index, configuration, data: emptyBytes };
     const transfer = new SnapshotSend({
       disk: sending,
-      group: facts.group,
+      group: metadata.group,
       message: { type: 'snapshot', from: 1, to: 2, term, snapshot },
       call(kind, payload, answer) {
         if (kind === callKinds.snapshotBegin) receive.begin(payload, answer);
@@ -59,20 +65,20 @@ it('a received snapshot file stays intact when the leader starts resending it wh
     model.settle(disk);
     receive.releaseHeld();
   }
-  expect(received).toEqual([facts.group]);
+  expect(received).toEqual([metadata.group]);
   expect(Buffer.compare(model.content(path), theirs.content(path))).toBe(0);
   expect([...model.names.keys()].sort()).toEqual([path, `${path}.part`]);
 });
 
 it('a transfer reads one frame ahead, and ends once if it fails during that read', () => {
   const { model, disk } = leader();
-  const { term, index } = facts;
+  const { term, index } = metadata;
   const snapshot = { term, index, configuration, data: emptyBytes };
   const responders: ((result: CallResult) => void)[] = [];
   const ends: unknown[] = [];
   const transfer = new SnapshotSend({
     disk,
-    group: facts.group,
+    group: metadata.group,
     message: { type: 'snapshot', from: 1, to: 2, term, snapshot },
     call: (_kind, _payload, respond) => void responders.push(respond),
     ended: (error) => void ends.push(error),

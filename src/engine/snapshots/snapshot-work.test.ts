@@ -52,8 +52,8 @@ describe('a machine that is installing a snapshot', () => {
     };
     const work = new SnapshotWork(contextOf(new DiskModel()));
     for (const machine of [{ kept, snapshot }, { snapshot }]) {
-      const facts = { id: 4, machine, appliedIndex: 0, bytesSinceSnapshot: 2 ** 30 };
-      work.endOfTurn([{ ...facts, isInstalling: true } as unknown as Replica]);
+      const info = { id: 4, machine, appliedIndex: 0, bytesSinceSnapshot: 2 ** 30 };
+      work.endOfTurn([{ ...info, isInstalling: true } as unknown as Replica]);
       expect(saved).toEqual([]);
     }
   });

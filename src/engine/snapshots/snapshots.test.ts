@@ -10,7 +10,7 @@ import { type ReadFrame, SnapshotReader } from './snapshot-reader.ts';
 import { SnapshotReceiver } from './snapshot-receiver.ts';
 import { SnapshotWriter } from './snapshot-writer.ts';
 
-const facts: SnapshotMetadata = {
+const metadata: SnapshotMetadata = {
   clusterId: 77,
   group: 3,
   index: 1000,
@@ -23,7 +23,7 @@ const facts: SnapshotMetadata = {
     autoLeave: true,
   },
 };
-const path = snapshotPath(facts.group, facts.index);
+const path = snapshotPath(metadata.group, metadata.index);
 
 function state(bytes: number): Uint8Array {
   const made = new Uint8Array(bytes);
@@ -35,7 +35,7 @@ function state(bytes: number): Uint8Array {
 function write(
   model: DiskModel,
   content: Uint8Array,
-  of: SnapshotMetadata = facts,
+  of: SnapshotMetadata = metadata,
 ): QuorateError | null {
   const disk = new DiskRequests();
   const writer = new SnapshotWriter(disk, of);
@@ -100,7 +100,7 @@ describe('a snapshot', () => {
     expect(sameBytes(stateOf(read(model)), content)).toBe(true);
     const found = find(model) as FoundSnapshots;
     expect(found.newest.get(3)).toMatchObject({
-      metadata: facts,
+      metadata,
       stateBytes: content.length,
       path,
     });
@@ -159,9 +159,9 @@ describe('a snapshot', () => {
       for (let seed = 0; seed < 3; seed++) {
         const random = new SeededRandom(seed);
         const model = new DiskModel();
-        write(model, state(10), { ...facts, index: 900 });
+        write(model, state(10), { ...metadata, index: 900 });
         const disk = new DiskRequests();
-        const writer = new SnapshotWriter(disk, facts);
+        const writer = new SnapshotWriter(disk, metadata);
         writer.write(content);
         let done = false;
         writer.finish((error) => {
@@ -200,8 +200,8 @@ describe('a snapshot', () => {
   // A snapshot from the leader is stored before anything depends on it.
   it('is deleted by removeSnapshots() only if it belongs to the given group and is older than the given index', () => {
     const model = new DiskModel();
-    for (const index of [10, 30, 20, 40]) write(model, state(10), { ...facts, index });
-    write(model, state(10), { ...facts, group: 4, index: 5 });
+    for (const index of [10, 30, 20, 40]) write(model, state(10), { ...metadata, index });
+    write(model, state(10), { ...metadata, group: 4, index: 5 });
     const disk = new DiskRequests();
     removeSnapshots(disk, 3, 30, (error) => expect(error).toBeNull());
     model.settle(disk);
@@ -218,7 +218,7 @@ describe('receiving a snapshot', () => {
   const content = state(4 * frameBytesMax + 5);
   write(sender, content);
   const pieces = read(sender) as ReadFrame[];
-  const { clusterId, group, index, term } = facts;
+  const { clusterId, group, index, term } = metadata;
   const expected = { clusterId, group, index, term };
 
   it('resumes after a broken connection, and never accepts a wrong frame', () => {
@@ -252,7 +252,7 @@ describe('receiving a snapshot', () => {
     model.settle(disk);
     expect(done).toBe(true);
     expect(sameBytes(stateOf(read(model)), content)).toBe(true);
-    expect(receiver.metadata).toEqual(facts);
+    expect(receiver.metadata).toEqual(metadata);
   });
 
   it('rejects the header of a different snapshot', () => {

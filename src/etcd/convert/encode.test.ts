@@ -52,7 +52,7 @@ const event = fc
   );
 
 const pair = fc.tuple(fc.nat(500), fc.string({ maxLength: 40 }));
-const facts = fc.record({
+const headerFields = fc.record({
   clusterId: fc.bigInt(0n, 2n ** 64n - 1n),
   memberId: fc.bigInt(0n, 2n ** 64n - 1n),
   raftTerm: fc.maxSafeNat(),
@@ -144,7 +144,7 @@ test('the protobuf library decodes hand-encoded transaction responses, including
 test('a range response built from cached, pre-encoded key-value pairs equals one built from objects', () => {
   fc.assert(
     fc.property(
-      facts,
+      headerFields,
       fc.array(pair, { minLength: 1, maxLength: 60 }),
       fc.nat(70),
       (of, puts, limit) => {

@@ -33,7 +33,7 @@ const response: fc.Arbitrary<WatchResponse> = fc.record({
   fragment: fc.boolean(),
   events: fc.array(event, { maxLength: 4 }),
 });
-const facts = fc.record({
+const headerFields = fc.record({
   clusterId: fc.bigInt(0n, 2n ** 64n - 1n),
   memberId: fc.bigInt(0n, 2n ** 64n - 1n),
   raftTerm: fc.nat(3),
@@ -41,10 +41,10 @@ const facts = fc.record({
 });
 
 test('watch responses that reuse the encoded header and events of an earlier response decode correctly', () => {
-  const step = fc.record({ response, facts, again: fc.boolean() });
+  const step = fc.record({ response, headerFields, again: fc.boolean() });
   fc.assert(
     fc.property(fc.array(step, { maxLength: 6 }), (steps) => {
-      let present = steps[0]?.facts;
+      let present = steps[0]?.headerFields;
       const answers = new WatchAnswers({ header: () => present! });
       let before: WatchResponse | undefined;
       for (const each of steps) {
@@ -54,7 +54,7 @@ test('watch responses that reuse the encoded header and events of an earlier res
             ? { ...before, watchId: each.response.watchId }
             : each.response;
         before = told;
-        present = each.again ? present : each.facts;
+        present = each.again ? present : each.headerFields;
         const { clusterId, memberId, raftTerm } = present!;
         const whole = create(pb.WatchResponseSchema, {
           header: create(pb.ResponseHeaderSchema, {

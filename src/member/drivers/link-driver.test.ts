@@ -73,7 +73,7 @@ class Running {
   }
 
   #logger(): Logger {
-    const note = (facts: LogFacts): void => void this.logged.push(facts);
+    const note = (fields: LogFacts): void => void this.logged.push(fields);
     return { debug: note, info: note, warn: note, error: note, child: () => this.#logger() };
   }
 

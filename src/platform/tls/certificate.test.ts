@@ -61,9 +61,9 @@ describe('a certificate', () => {
     try {
       const key = keyFromSecret('token', 'test');
       const files = ['authority', 'leaf'].map((name) => path.join(directory, `${name}.pem`));
-      const facts = { fromMs, untilMs };
-      const authority = makeCertificate({ ...facts, name: 'top', key, isAuthority: true });
-      const leaf = makeCertificate({ ...facts, name: 'a', hosts, issuer: { name: 'top', key } });
+      const fields = { fromMs, untilMs };
+      const authority = makeCertificate({ ...fields, name: 'top', key, isAuthority: true });
+      const leaf = makeCertificate({ ...fields, name: 'a', hosts, issuer: { name: 'top', key } });
       writeFileSync(files[0]!, authority.certificate);
       writeFileSync(files[1]!, leaf.certificate);
       for (const purpose of ['sslserver', 'sslclient']) {

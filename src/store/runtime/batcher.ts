@@ -216,13 +216,13 @@ export class Batcher {
   /** Handles the failure of the oldest batch. Returns whether to back off. */
   #fail(batch: Batch, error: unknown): boolean {
     const { calls, isUnsure, isPipelined } = batch;
-    const isPassing = isTransient(error);
+    const isRetryable = isTransient(error);
     if (!isUnsure) this.#takeBack(0);
     if (!isUnsure && isTooLarge(error) && calls.length > 1) this.#callsMax = calls.length >> 1;
-    else if (isPassing) this.#init.pending.lastFailure = error;
+    else if (isRetryable) this.#init.pending.lastFailure = error;
     // A rejected pipelined batch is sent again alone, because the cluster may lack pipelining.
     else if (isUnsure || !isPipelined) this.#reject(batch, error);
-    return isPassing;
+    return isRetryable;
   }
 
   #reject(batch: Batch, error: unknown): void {

@@ -28,7 +28,7 @@ export async function openThreadedBackend(
   const member = new MemberThread(thread);
   const { sharedNowMs } = thread;
   const { channel } = member;
-  channel.serve({ log: ({ level, facts, message }) => logger[level](facts, message) });
+  channel.serve({ log: ({ level, facts: fields, message }) => logger[level](fields, message) });
   if (request.hostedBucket) serveBucket(channel, options.cluster?.bucket, clock);
   const unlisten = whenFired([signal], () => channel.notify('abort', undefined));
   member.ended.addEventListener('abort', unlisten);
