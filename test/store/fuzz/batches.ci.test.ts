@@ -7,7 +7,7 @@ import { pathToFileURL } from 'node:url';
 import { expect, it } from 'vitest';
 import { rulesByName } from '../../../src/primitives/native/rule-table.ts';
 import { releasedCheckout } from '../../compat/released.ts';
-import { type Build, fuzz, releasedFeatures } from './harness.ts';
+import { type Build, fuzz, releasedFeatures } from '../support/fuzz/harness.ts';
 
 const seeds = (count: number): number[] => Array.from({ length: count }, (_, at) => at + 1);
 

@@ -5,8 +5,8 @@
 import { setImmediate } from 'node:timers/promises';
 import { expect, it } from 'vitest';
 import { soakDurationMs } from '../../soak/duration.ts';
-import { fuzz } from './harness.ts';
-import { fuzzParser, parsers } from './parsers.ts';
+import { fuzz } from '../support/fuzz/harness.ts';
+import { fuzzParser, parsers } from '../support/fuzz/parsers.ts';
 
 it('fuzzing keeps replicas identical and the cost of log entries bounded, and parsers reject bad input', async () => {
   const names = Object.keys(parsers);

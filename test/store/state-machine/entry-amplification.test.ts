@@ -16,7 +16,7 @@ import {
 import type { StoreCommand } from '../../../src/primitives/native/store-machine.ts';
 import { LayeredStore } from '../../../src/storage/layered-store.ts';
 import { MemoryOrderedStore } from '../../../src/storage/memory-ordered-store.ts';
-import { accessRules } from '../fuzz/harness.ts';
+import { accessRules } from '../support/fuzz/harness.ts';
 import { numbers } from '../support/rig.ts';
 
 const released: Features = new Set(['store-commands']);

@@ -11,7 +11,7 @@ import { encodeMessage, messageKinds } from '../../../src/primitives/native/prot
 import { scanRows } from '../../../src/primitives/records/record-table.ts';
 import { LayeredStore } from '../../../src/storage/layered-store.ts';
 import { MemoryOrderedStore } from '../../../src/storage/memory-ordered-store.ts';
-import { accessRules } from '../fuzz/harness.ts';
+import { accessRules } from '../support/fuzz/harness.ts';
 import { numbers } from '../support/rig.ts';
 
 const released: Features = new Set(['store-commands']);

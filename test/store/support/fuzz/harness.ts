@@ -1,17 +1,17 @@
 /** Applies generated entries to two state machines, and checks that they agree and stay cheap. */
 import { createHash } from 'node:crypto';
 import { expect } from 'vitest';
-import { allFeatures, type Features } from '../../../src/base/features.ts';
-import type { Outcome } from '../../../src/engine/group/machine.ts';
-import { type Command, encodeCommand } from '../../../src/kv/command.ts';
-import { KvMachine, type KvMachineOptions } from '../../../src/kv/machine.ts';
-import type { AuthCommand, AuthIdentity } from '../../../src/mvcc/auth-rules.ts';
-import { toBytes } from '../../../src/primitives/byte-string.ts';
-import type { AppliedBatch } from '../../../src/primitives/native/batch-runner.ts';
-import { sizeOf } from '../../../src/primitives/native/entry-budget.ts';
-import { scanRows } from '../../../src/primitives/records/record-table.ts';
-import { LayeredStore } from '../../../src/storage/layered-store.ts';
-import { MemoryOrderedStore } from '../../../src/storage/memory-ordered-store.ts';
+import { allFeatures, type Features } from '../../../../src/base/features.ts';
+import type { Outcome } from '../../../../src/engine/group/machine.ts';
+import { type Command, encodeCommand } from '../../../../src/kv/command.ts';
+import { KvMachine, type KvMachineOptions } from '../../../../src/kv/machine.ts';
+import type { AuthCommand, AuthIdentity } from '../../../../src/mvcc/auth-rules.ts';
+import { toBytes } from '../../../../src/primitives/byte-string.ts';
+import type { AppliedBatch } from '../../../../src/primitives/native/batch-runner.ts';
+import { sizeOf } from '../../../../src/primitives/native/entry-budget.ts';
+import { scanRows } from '../../../../src/primitives/records/record-table.ts';
+import { LayeredStore } from '../../../../src/storage/layered-store.ts';
+import { MemoryOrderedStore } from '../../../../src/storage/memory-ordered-store.ts';
 import { EntryGenerator, type GeneratorOptions } from './generator.ts';
 import { legacyKeys } from './legacy-keys.ts';
 import { wakeUpCheck } from './wake-ups.ts';

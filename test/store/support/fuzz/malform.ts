@@ -1,5 +1,5 @@
 /** Makes well-formed arguments malformed. */
-import type { SeededRandom } from '../../../src/base/seeded-random.ts';
+import type { SeededRandom } from '../../../../src/base/seeded-random.ts';
 
 const junk: readonly unknown[] = [
   ...[null, true, -1, -0, 0.5, 1e308, 2 ** 53, '', '/', '\u0100', '\ud800', '__proto__', [], {}],

@@ -3,8 +3,8 @@
  * so it would otherwise hang forever.
  */
 import { expect } from 'vitest';
-import type { KvMachine } from '../../../src/kv/machine.ts';
-import { whenReady, whenRegularReady } from '../../../src/primitives/queue/work.ts';
+import type { KvMachine } from '../../../../src/kv/machine.ts';
+import { whenReady, whenRegularReady } from '../../../../src/primitives/queue/work.ts';
 
 const waits = [whenReady, whenRegularReady].flatMap((rule) =>
   ['p', 'q'].map((queue) => ({ rule, queue })),

@@ -2,8 +2,8 @@
  * Generates the keys of a store that still uses only etcd's API: as release 0.2 wrote them, or as
  * an operator edited them.
  */
-import type { Command } from '../../../src/kv/command.ts';
-import { putRequest, txnRequest } from '../../../src/mvcc/make-request.ts';
+import type { Command } from '../../../../src/kv/command.ts';
+import { putRequest, txnRequest } from '../../../../src/mvcc/make-request.ts';
 import type { EntryGenerator } from './generator.ts';
 
 export function* legacyKeys(generator: EntryGenerator): Generator<Command> {

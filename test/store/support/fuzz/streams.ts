@@ -3,23 +3,23 @@
  * whole and in small chunks, and must give the same result both ways.
  */
 import { deepStrictEqual } from 'node:assert';
-import { QuorateError } from '../../../src/base/errors.ts';
-import { joinBytes } from '../../../src/base/join-bytes.ts';
-import * as peer from '../../../src/engine/peers/frame.ts';
-import { readMessages } from '../../../src/engine/peers/message-batch.ts';
-import * as pb from '../../../src/etcd/proto/gen/etcdserverpb/rpc_pb.ts';
-import { readRequest } from '../../../src/gossip/rpc/request.ts';
-import * as grpc from '../../../src/grpc/frame.ts';
-import { FieldDecoder } from '../../../src/http2/field-decoder.ts';
-import { frameTypes, preface } from '../../../src/http2/frame.ts';
-import { ServerConnection } from '../../../src/http2/server-connection.ts';
-import { httpLimitDefaults } from '../../../src/ports/http.ts';
-import { messageFromText } from '../../../src/server/http/json-request.ts';
-import { Keyring } from '../../../src/swim/wire/keyring.ts';
-import { MsgpackReader } from '../../../src/swim/wire/msgpack-reader.ts';
-import { MsgpackWriter } from '../../../src/swim/wire/msgpack-writer.ts';
-import { compressMessage } from '../../../src/swim/wire/packet.ts';
-import { StreamReader } from '../../../src/swim/wire/stream.ts';
+import { QuorateError } from '../../../../src/base/errors.ts';
+import { joinBytes } from '../../../../src/base/join-bytes.ts';
+import * as peer from '../../../../src/engine/peers/frame.ts';
+import { readMessages } from '../../../../src/engine/peers/message-batch.ts';
+import * as pb from '../../../../src/etcd/proto/gen/etcdserverpb/rpc_pb.ts';
+import { readRequest } from '../../../../src/gossip/rpc/request.ts';
+import * as grpc from '../../../../src/grpc/frame.ts';
+import { FieldDecoder } from '../../../../src/http2/field-decoder.ts';
+import { frameTypes, preface } from '../../../../src/http2/frame.ts';
+import { ServerConnection } from '../../../../src/http2/server-connection.ts';
+import { httpLimitDefaults } from '../../../../src/ports/http.ts';
+import { messageFromText } from '../../../../src/server/http/json-request.ts';
+import { Keyring } from '../../../../src/swim/wire/keyring.ts';
+import { MsgpackReader } from '../../../../src/swim/wire/msgpack-reader.ts';
+import { MsgpackWriter } from '../../../../src/swim/wire/msgpack-writer.ts';
+import { compressMessage } from '../../../../src/swim/wire/packet.ts';
+import { StreamReader } from '../../../../src/swim/wire/stream.ts';
 
 export type Parser = readonly [parse: (bytes: Uint8Array) => unknown, ...samples: Uint8Array[]];
 
