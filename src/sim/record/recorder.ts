@@ -3,6 +3,7 @@
  * Recording does not alter the run.
  */
 import type { Engine } from '../../engine/engine.ts';
+import { SYSTEM_GROUP } from '../../engine/ids.ts';
 import { lastPart } from '../../recording/last-part.ts';
 import type { Fact, Recorded, Recording } from '../../recording/recording.ts';
 import type { AppliedHere } from '../checkers/states.ts';
@@ -65,9 +66,9 @@ export class Recorder {
     this.#push(fact);
   }
 
-  recordStoryEvent({ who, kind, text }: StoryEvent): void {
-    // Omit elections of the internal membership group (0): only the application's group is shown.
-    if (kind === 'leader' && text.includes('group 0')) return;
+  recordStoryEvent({ who, kind, text, group }: StoryEvent): void {
+    // Omit elections of the internal membership group: only the application's group is shown.
+    if (kind === 'leader' && group === SYSTEM_GROUP) return;
     this.add({ type: 'said', kind, text, ...(who === undefined ? {} : { member: who }) });
     if (kind === 'violation' && this.#options.untilViolation) this.#stopped = true;
   }

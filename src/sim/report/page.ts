@@ -2,6 +2,7 @@
  * Renders a failed run as self-contained HTML: one lane per member with leadership, faults and
  * violations, followed by a text timeline. All text is escaped, and there is no script.
  */
+import { SYSTEM_GROUP } from '../../engine/ids.ts';
 import type { RunResult } from '../run/run.ts';
 import type { StoryEvent } from '../run/story.ts';
 
@@ -110,9 +111,7 @@ interface LeadershipSpan {
 /** The leadership spans of the application's group, each from one election to the next. */
 function leadership(story: readonly StoryEvent[], endMs: number): LeadershipSpan[] {
   const spans: LeadershipSpan[] = [];
-  const elections = story.filter(
-    ({ kind, text }) => kind === 'leader' && !text.includes('group 0'),
-  );
+  const elections = story.filter(({ kind, group }) => kind === 'leader' && group !== SYSTEM_GROUP);
   for (const [at, { who, atMs, text }] of elections.entries()) {
     const toMs = elections[at + 1]?.atMs ?? endMs;
     if (who !== undefined) spans.push({ who, fromMs: atMs, toMs, text });

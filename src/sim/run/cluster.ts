@@ -155,7 +155,7 @@ export class SimCluster<Service> {
     );
     this.findings = new Findings((headline) => this.story.record('violation', undefined, headline));
     const onLeader = (name: string, group: number, term: number): void =>
-      this.story.record('leader', name, `${name} leads group ${group} in term ${term}`);
+      this.story.record('leader', name, `${name} leads group ${group} in term ${term}`, group);
     this.checkers = {
       consensus: new ConsensusChecker(this.findings, onLeader),
       states: new StateChecker(this.findings),

@@ -3,6 +3,7 @@
  * and data loss. The full event trace is separate.
  */
 
+import type { GroupId } from '../../engine/ids.ts';
 import type { SaidFact } from '../../recording/recording.ts';
 
 /** The kind of an event, which sets its colour in the HTML report. */
@@ -14,6 +15,8 @@ export interface StoryEvent {
   readonly who: string | undefined;
   readonly kind: StoryKind;
   readonly text: string;
+  /** The group of a `leader` event. */
+  readonly group: GroupId | undefined;
 }
 
 /** The maximum number of events per run. Later ones are only counted, except for violations. */
@@ -35,8 +38,8 @@ export class Story {
     return this.#omitted;
   }
 
-  record(kind: StoryKind, who: string | undefined, text: string): void {
-    const event = { atMs: this.#nowMs(), who, kind, text };
+  record(kind: StoryKind, who: string | undefined, text: string, group?: GroupId): void {
+    const event = { atMs: this.#nowMs(), who, kind, text, group };
     this.#onEvent?.(event);
     if (this.events.length >= eventsMax && kind !== 'violation') {
       this.#omitted++;
