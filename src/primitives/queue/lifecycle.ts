@@ -68,6 +68,18 @@ export interface GrantDetails {
   readonly trace?: string | undefined;
 }
 
+/**
+ * How far an item that may crash its worker is isolated from other items. The numbers are part of
+ * the claim command, and higher means stricter.
+ */
+export const isolations = {
+  none: 0,
+  /** The item runs alone in its worker. */
+  worker: 1,
+  /** The item also never overlaps with isolated items of other queues in the same process. */
+  process: 2,
+} as const;
+
 export const claimShape = is.object({
   queue: is.name,
   lease: is.lease,
@@ -75,7 +87,7 @@ export const claimShape = is.object({
   max: is.between(1, 1_000),
   policy: policyShape,
   /** The strictest of {@link isolations} under which the worker can run an item now. */
-  isolation: is.between(0, 2),
+  isolation: is.between(isolations.none, isolations.process),
   /**
    * The worker alternates between regular items and suspects (items that were running during a
    * crash). Otherwise suspects go first.
@@ -125,18 +137,6 @@ export interface Failure {
 
 export const crashMessage = 'the worker process died or lost its session while running this item';
 const backoffMsMax = 3_600_000;
-
-/**
- * How far an item that may crash its worker is isolated from other items. The numbers are part of
- * the claim command, and higher means stricter.
- */
-export const isolations = {
-  none: 0,
-  /** The item runs alone in its worker. */
-  worker: 1,
-  /** The item also never overlaps with isolated items of other queues in the same process. */
-  process: 2,
-} as const;
 
 /** An item that was running during a crash may have caused it, so each crash isolates it further. */
 export function isolationOf({ crashes = 0 }: Item): number {
