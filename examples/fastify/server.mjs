@@ -8,6 +8,11 @@ const store = await openStore({
   ...JSON.parse(process.env.FLEET ?? '{}'),
 });
 
+/** Replace this stub with a call to your payment provider. */
+async function chargeAtBank(order, { idempotencyKey }) {
+  console.log(`charging order ${order} with idempotency key ${idempotencyKey}`);
+}
+
 const app = Fastify();
 app.addHook('onRequest', async (request, reply) => {
   const limit = { points: 100, perMs: 60_000 };
@@ -20,8 +25,8 @@ app.addHook('onClose', () => store.close());
 
 app.post('/orders/:id/charge', ({ params: { id } }) =>
   store.once(`charge/${id}`, async () => {
-    // After a crash here the handler runs again, so give the bank `charge/${id}` as its idempotency
-    // key.
+    // After a crash here the handler runs again. The key lets the bank recognize the repeat.
+    await chargeAtBank(id, { idempotencyKey: `charge/${id}` });
     const receipt = await store.counter('receipts').add();
     return { order: id, receipt };
   }),
