@@ -25,7 +25,8 @@ export interface StoredFacts extends SnapshotHead {
 const sweptEntriesMax = 2000;
 
 export class StoredState implements Kept {
-  readonly storage: LayeredStore;
+  /** Released under this name, as `TypedMachine.kept.store`. */
+  readonly store: LayeredStore;
   readonly #metadata: () => StoredFacts;
   readonly #emptied: () => void;
   #dropped: readonly StoreRange[] = [];
@@ -35,14 +36,14 @@ export class StoredState implements Kept {
    * @param emptied called when the store has been cleared
    */
   constructor(storage: LayeredStore, metadata: () => StoredFacts, emptied: () => void) {
-    this.storage = storage;
+    this.store = storage;
     this.#metadata = metadata;
     this.#emptied = emptied;
   }
 
   /** Returns the metadata written by the last flush, or undefined if there is no complete state. */
   read(): StoredFacts | undefined {
-    const bytes = this.storage.get(factsKey);
+    const bytes = this.store.get(factsKey);
     if (bytes === undefined || this.mark() === undefined) return undefined;
     const metadata = new ValueReader(bytes).value() as StoredFacts;
     this.#dropped = metadata.dropped ?? [];
@@ -54,8 +55,8 @@ export class StoredState implements Kept {
    * @throws QuorateError `store-damaged`, in which case the command's correct outcome is unknown
    */
   endCommand(): void {
-    this.storage.checkHealth();
-    this.storage.commit();
+    this.store.checkHealth();
+    this.store.commit();
   }
 
   /** Schedules key ranges that the state no longer uses for incremental removal. */
@@ -66,23 +67,23 @@ export class StoredState implements Kept {
   /** Discards this state to restore another. */
   beginRestore(): void {
     this.#dropped = [];
-    this.storage.beginRestore();
+    this.store.beginRestore();
   }
 
   mark(): KeptMark | undefined {
-    return this.storage.mark();
+    return this.store.mark();
   }
 
   flush(mark: KeptMark, done: Done): void {
     this.#sweep();
     const metadata = { ...this.#metadata(), dropped: this.#dropped };
-    this.storage.put(factsKey, encodeValue(metadata));
-    this.storage.commit();
-    this.storage.flush(mark, done);
+    this.store.put(factsKey, encodeValue(metadata));
+    this.store.commit();
+    this.store.flush(mark, done);
   }
 
   clear(done: Done): void {
-    this.storage.clear(done);
+    this.store.clear(done);
     this.#dropped = [];
     this.#emptied();
   }
@@ -92,7 +93,7 @@ export class StoredState implements Kept {
    * each flush removes some.
    */
   pressure(): 'little' | 'much' | 'full' {
-    const pressure = this.storage.pressure();
+    const pressure = this.store.pressure();
     return pressure === 'little' && this.#dropped.length > 0 ? 'much' : pressure;
   }
 
@@ -100,11 +101,11 @@ export class StoredState implements Kept {
     const [range, ...rest] = this.#dropped;
     if (range === undefined) return;
     const keys: Uint8Array[] = [];
-    for (const { key } of this.storage.range(range)) {
+    for (const { key } of this.store.range(range)) {
       keys.push(key);
       if (keys.length >= sweptEntriesMax) break;
     }
-    for (const key of keys) this.storage.remove(key);
+    for (const key of keys) this.store.remove(key);
     if (keys.length < sweptEntriesMax) this.#dropped = rest;
   }
 }

@@ -294,12 +294,12 @@ export class TypedMachine<
     for (const table of this.#state.tables) table.reset();
     const take = (frame: SnapshotFrame): boolean => this.#restoreFrame(frame);
     const restore = restoreFrames(take, () => {
-      this.kept?.storage.endRestore();
+      this.kept?.store.endRestore();
       this.history.restart(this.#lastIndex);
       this.#versions.changed();
     });
     if (this.kept === undefined) return restore;
-    const { storage } = this.kept;
+    const { store: storage } = this.kept;
     return { ...restore, drain: (done) => storage.drain(done) };
   }
 
@@ -324,7 +324,7 @@ export class TypedMachine<
   }
 
   readonly #make = (definition: DefinitionFacts, before?: MachineState): MachineState => {
-    const parts = { journal: this.#journal, storage: this.kept?.storage };
+    const parts = { journal: this.#journal, storage: this.kept?.store };
     return new MachineState(definition, parts, before);
   };
 
