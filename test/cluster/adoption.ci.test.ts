@@ -50,8 +50,12 @@ test('a released cluster whose `secret` is a list can be upgraded in a rolling d
 
 test('a released cluster adopts `cluster` in the deploy that upgrades it, and then scales to zero', async (context) => {
   const { folder, stores, open, deploy } = await startReleased(context, 'shared');
-  const options = { thread: false, cluster: { bucket: path.join(folder, 'bucket') } };
+  const patient = { leaveTimeoutMs: patienceMs, failAfterMs: patienceMs };
+  const options = { thread: false, cluster: { bucket: path.join(folder, 'bucket'), ...patient } };
   await deploy(options);
+  await until('managed voters', async () => {
+    return /^quorate_cluster_replicas\{role="voter"\} 3$/m.test(await stores[0]!.metrics());
+  });
   await Promise.all(stores.map((store) => store.close()));
   const fresh = await open('fresh', { ...options, listen: '127.0.0.1:0' });
   expect(await fresh.counter('n').get()).toBe(9);
