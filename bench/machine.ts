@@ -257,7 +257,7 @@ async function onDisk(): Promise<void> {
     for (let key = 0; key < count; key++) {
       put(key);
       // Flush in large batches, only to finish loading quickly.
-      if (typed.kept!.storage.layerBytes >= LOAD_BATCH_BYTES) await flush();
+      if (typed.kept!.store.layerBytes >= LOAD_BATCH_BYTES) await flush();
     }
     await flush();
     const loadUs = ((performance.now() - startMs) * 1000) / count;

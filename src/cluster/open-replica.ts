@@ -78,8 +78,11 @@ async function servedHistory(
   known: History | undefined,
 ): Promise<History | undefined> {
   const latest = await directory.readHistory();
-  if (known && latest && !isSameHistory(known, latest)) throw restoredError();
-  return known ?? latest;
+  if (known === undefined || latest === undefined) return known ?? latest;
+  // The previous owner may have stopped before it could update the file.
+  const isStale = latest.storeId === known.storeId && latest.restores < known.restores;
+  if (!isStale && !isSameHistory(known, latest)) throw restoredError();
+  return known;
 }
 
 async function accessOf(

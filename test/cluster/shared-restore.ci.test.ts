@@ -1,4 +1,5 @@
 /** Stores that share a replica's data directory, on real files. */
+import { existsSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, onTestFinished, test, vi } from 'vitest';
 import { restoreCluster } from '../../src/cluster.ts';
@@ -24,13 +25,17 @@ async function sharing(thread = false) {
     onTestFinished(() => store.close());
     return store;
   };
-  return { bucket, codes, open };
+  return { bucket, codes, open, historyFile: join(folder.path, 'data/cluster/history.json') };
 }
 
 test('stores sharing a directory stop after a restore, even if its owner closes without noticing, and a newly opened store works', async () => {
   const { bucket, codes, open } = await sharing();
   const [owner, ...others] = [await open(), await open(), await open()];
   await owner.put('key', 'value');
+  // The restore uses the backup if the owner is slow to respond.
+  await until('the backup', async () =>
+    /^quorate_backup_age_seconds 0$/m.test(await owner.metrics()),
+  );
   await restoreCluster({ bucket, force: true });
   await owner.close();
   for (const store of others) {
@@ -91,5 +96,20 @@ test("a store whose event loop was blocked continues with the shared directory's
   await blocked();
   await (await open()).put('key', 'value');
   unblock();
+  expect(await guest.get('key')).toBe('value');
+});
+
+test('a store takes over a shared directory whose owner had not yet recorded an earlier restore', async () => {
+  const { bucket, open, historyFile } = await sharing();
+  const first = await open();
+  await until('the history file', () => existsSync(historyFile));
+  const stale = readFileSync(historyFile, 'utf8');
+  await first.close();
+  await restoreCluster({ bucket, force: true });
+  const [owner, guest] = [await open(), await open()];
+  await guest.put('key', 'value');
+  await until('a newer history', () => readFileSync(historyFile, 'utf8') !== stale);
+  writeFileSync(historyFile, stale);
+  await owner.close();
   expect(await guest.get('key')).toBe('value');
 });

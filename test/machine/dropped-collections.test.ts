@@ -166,5 +166,5 @@ test('a member deletes the entries of an on-disk collection when it upgrades to 
   const group = await member.group('g', two);
   await until('version 2', () => group.machine.activeVersion === 2);
   await until('the old entries to go', () => group.machine.kept!.pressure() === 'little');
-  expect(entriesOf(group.machine.kept!.storage as unknown as OrderedStore)).toBe(1);
+  expect(entriesOf(group.machine.kept!.store as unknown as OrderedStore)).toBe(1);
 });
