@@ -104,8 +104,8 @@ test('a store takes over a shared directory whose owner had not yet recorded an 
   const first = await open();
   await until('the history file', () => existsSync(historyFile));
   const stale = readFileSync(historyFile, 'utf8');
-  await first.close();
   await restoreCluster({ bucket, force: true });
+  await first.close();
   const [owner, guest] = [await open(), await open()];
   await guest.put('key', 'value');
   await until('a newer history', () => readFileSync(historyFile, 'utf8') !== stale);
