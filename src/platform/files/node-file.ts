@@ -19,6 +19,11 @@ import { diskError, type Place, syncError } from '../system-errors.ts';
  */
 const chunkBytes = { small: 128 * 1024, large: 1024 * 1024 };
 const slowChunkMs = 4;
+/**
+ * Preallocation syncs at multiples of this. One sync of a whole segment would occupy the disk for
+ * hundreds of milliseconds, and every commit would queue behind it.
+ */
+const fillSyncBytes = chunkBytes.large;
 
 let zeros: Uint8Array | undefined;
 
@@ -142,8 +147,11 @@ export class NodeFile implements DiskFile {
     const startMs = performance.now();
     this.write([zeros.subarray(0, length)], position, (error) => {
       const next = performance.now() - startMs > slowChunkMs ? chunkBytes.large : chunkBytes.small;
-      if (error === null) this.#fill(position + length, end, done, next);
-      else done(error);
+      const reached = position + length;
+      const proceed: Done = (failed) =>
+        failed === null ? this.#fill(reached, end, done, next) : done(failed);
+      if (error === null && reached < end && reached % fillSyncBytes === 0) this.sync(proceed);
+      else proceed(error);
     });
   }
 
