@@ -27,19 +27,26 @@ export interface FirstBackupInit {
 }
 
 export class FirstBackup {
-  isDue: boolean;
-  /**
-   * Whether other replicas must not join yet. One of them could become the coordinator, and would
-   * not know that it has to wait for the first backup.
-   */
-  barsEntry: boolean;
   readonly #init: FirstBackupInit;
+  /** `missing` while the store has no backup at all, and `due` while only this epoch has none. */
+  #state: 'missing' | 'due' | 'complete';
   #isUploadingForOthers = false;
 
   constructor(init: FirstBackupInit) {
     this.#init = init;
-    this.barsEntry = init.lacksBackup === true;
-    this.isDue = init.hasClaimed || this.barsEntry;
+    this.#state = init.lacksBackup ? 'missing' : init.hasClaimed ? 'due' : 'complete';
+  }
+
+  get isDue(): boolean {
+    return this.#state !== 'complete';
+  }
+
+  /**
+   * Whether other replicas must not join yet. One of them could become the coordinator, and would
+   * not know that it has to wait for the first backup.
+   */
+  get barsEntry(): boolean {
+    return this.#state === 'missing';
   }
 
   /** Uploads the backup, and returns why that is not done yet, if so. */
@@ -53,7 +60,7 @@ export class FirstBackup {
       if (obstacle !== undefined) return obstacle;
     }
     if (lacksBackup) await markBackedUp();
-    this.isDue = false;
+    this.#state = 'complete';
     return undefined;
   }
 
@@ -83,7 +90,7 @@ export class FirstBackup {
     } catch (error) {
       return `the first backup is not complete (${messageOf(error)})`;
     }
-    this.barsEntry = false;
+    if (this.#state === 'missing') this.#state = 'due';
     return undefined;
   }
 }

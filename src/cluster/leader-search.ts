@@ -31,6 +31,8 @@ export class LeaderSearch {
       if (!engine.peers.isUp(id)) continue;
       engine.peers.call(id, request, (result) => {
         if (result.ok) engine.cluster.mergeMembers(decodeJoined(result.value).members);
+        else
+          member.logger.debug({ member: id, err: result.error }, 'a member did not list its peers');
       });
     }
     member.wake();
