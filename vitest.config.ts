@@ -29,8 +29,8 @@ const computing = [
   'test/{store,gossip,kv}/**/{*-world,healing}{,.ci}.test.ts',
   'test/machine/world-upgrade.test.ts',
   'src/cluster/*.test.ts',
-  'test/cluster/{archive*,starting,interrupted-starts}.test.ts',
-  'test/cluster/{deploys,edges,failures,overlaps,seeds}.ci.test.ts',
+  'test/cluster/{archive*,directory-takeover,starting,interrupted-starts}.test.ts',
+  'test/cluster/{closing,deploys,edges,failures,overlaps,seeds}.ci.test.ts',
 ];
 /**
  * Tests that open members and servers with real sockets and files. standard-error.test.ts is

@@ -22,7 +22,6 @@ import { storeAnchorPath } from '../kv/store/clock-anchor.ts';
 import type { Answer } from '../ports/callbacks.ts';
 import type { DirectoryLock, FileInfo } from '../ports/disk.ts';
 import type { Ports } from '../ports/ports.ts';
-import type { History } from './history.ts';
 
 /** The state of the directory's member. Empty if it has only just switched to `cluster`. */
 export interface Marker {
@@ -51,7 +50,6 @@ export interface LocalState {
 const folder = 'cluster';
 const markerPath = `${folder}/state.json`;
 const bootstrapPath = `${folder}/bootstrap`;
-const historyPath = `${folder}/history.json`;
 const markerBytesMax = 4096;
 /** Only these are ever deleted, because the directory may hold the application's files too. */
 const memberFiles = [
@@ -94,32 +92,17 @@ export class ReplicaDirectory {
   async read(): Promise<LocalState> {
     await this.#writing;
     const marked = await this.#readFile(markerPath, markerBytesMax);
-    const marker = marked === undefined ? {} : decodeFile<Marker>(markerPath, marked);
+    const marker = marked === undefined ? {} : decodeMarker(marked);
     const bytes = await this.#readFile(identityPath, identityBytesMax);
     const identity = bytes === undefined || marker.isObsolete ? undefined : decodeIdentity(bytes);
     return { marker, identity, hasData: bytes !== undefined };
   }
 
   mark(marker: Marker): Promise<unknown> {
-    return this.#write(markerPath, marker);
-  }
-
-  /**
-   * The store id and restore count that the processes sharing this directory last saw. The file is
-   * kept when the directory's member is replaced.
-   */
-  async readHistory(): Promise<History | undefined> {
-    const bytes = await this.#readFile(historyPath, markerBytesMax);
-    return bytes && decodeFile<History>(historyPath, bytes);
-  }
-
-  writeHistory({ storeId, restores }: History): Promise<unknown> {
-    return this.#write(historyPath, { storeId, restores });
-  }
-
-  #write(path: string, content: Marker | History): Promise<unknown> {
     const written = this.#writing.then(() =>
-      settled<null>((done) => this.#ports.disk.writeAtomically(path, encodeJson(content), done)),
+      settled<null>((done) =>
+        this.#ports.disk.writeAtomically(markerPath, encodeJson(marker), done),
+      ),
     );
     // The caller gets any error. The next write only needs to wait for this one to settle.
     this.#writing = Promise.allSettled([written]);
@@ -194,12 +177,12 @@ export async function readIdentity({ disk }: Pick<Ports, 'disk'>, path: string):
   throw new QuorateError('not-a-member', `${path} holds no member's data`);
 }
 
-function decodeFile<Content>(path: string, bytes: Uint8Array): Content {
+function decodeMarker(bytes: Uint8Array): Marker {
   try {
     return Object(parseJson(new TextDecoder().decode(bytes)));
   } catch (cause) {
-    const text = `the file ${path} is corrupt: if the other replicas are running, start this one with an empty directory`;
-    throw new QuorateError('identity-damaged', text, { cause, details: { path } });
+    const text = `the file ${markerPath} is corrupt: if the other replicas are running, start this one with an empty directory`;
+    throw new QuorateError('identity-damaged', text, { cause, details: { path: markerPath } });
   }
 }
 

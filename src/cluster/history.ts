@@ -1,21 +1,62 @@
 /** Lets a process detect that an operator has restored the store since it began to use it. */
-import type { CancelSignal } from '../base/cancel-signal.ts';
 import { QuorateError } from '../base/errors.ts';
 
-/** Identifies the data that an application has seen. It changes with each restore by an operator. */
+/** Identifies the data that an application has seen. The cluster's record is one. */
 export interface History {
-  readonly storeId: string;
-  readonly restores: number;
+  /** The Raft cluster that holds the data. It also changes when a sealed store starts again. */
+  readonly clusterId: number;
+  /** Absent without a bucket, and while an outage has kept the record from being read. */
+  readonly storeId?: string | undefined;
+  /** The number of restores by an operator. Present if `storeId` is. */
+  readonly restores?: number | undefined;
 }
 
 /** A backend whose store an operator may restore while processes share its directory. */
 export interface HasHistory {
-  /** Fires with the {@link History} that the backend serves, once that is known. */
-  readonly history?: CancelSignal | undefined;
+  /** Known by the time that the backend has opened. */
+  readonly history?: KnownHistory | undefined;
 }
 
-export function isSameHistory(a: History, b: History): boolean {
-  return a.storeId === b.storeId && a.restores === b.restores;
+/** The latest history of the data that a process uses. */
+export class KnownHistory {
+  #current: History | undefined;
+  readonly #listeners = new Set<(history: History) => void>();
+
+  constructor(initial?: History) {
+    this.#current = initial;
+  }
+
+  /** Undefined until the process uses the store. */
+  get current(): History | undefined {
+    return this.#current;
+  }
+
+  /**
+   * Moves on to `next` if that certainly has every write seen so far, and returns whether it has.
+   * A Raft cluster never loses one, even if its record is deleted and recreated with a new store id.
+   */
+  advance({ clusterId, storeId, restores }: History): boolean {
+    const seen = this.#current;
+    const isSameCluster = clusterId === seen?.clusterId;
+    const isSameStore =
+      storeId !== undefined && storeId === seen?.storeId && restores === seen.restores;
+    if (seen !== undefined && !isSameCluster && !isSameStore) return false;
+    // A record has no cluster id between an operator's restore and the next start.
+    const addsNothing =
+      clusterId === 0 || (isSameCluster && (isSameStore || storeId === undefined));
+    if (addsNothing) return true;
+    const next = { clusterId, storeId, restores };
+    this.#current = next;
+    for (const listener of this.#listeners) listener(next);
+    return true;
+  }
+
+  /** Calls `listener` with the current history, if any, and each later one. Returns how to stop. */
+  follow(listener: (history: History) => void): () => void {
+    this.#listeners.add(listener);
+    if (this.#current !== undefined) listener(this.#current);
+    return () => void this.#listeners.delete(listener);
+  }
 }
 
 export function restoredError(subject = 'the store'): QuorateError {

@@ -12,7 +12,7 @@ import { isAuthenticated } from './addresses.ts';
 import { BucketAccess } from './bucket-access.ts';
 import type { Access } from './cluster-connection.ts';
 import { ReplicaDirectory } from './directory.ts';
-import { type History, isSameHistory, restoredError } from './history.ts';
+import { KnownHistory } from './history.ts';
 import { type ClusterMemberOptions, clusterSettings } from './options.ts';
 import { RecordRepository } from './record.ts';
 import { ClusterReplica, type ReplicaInit } from './replica.ts';
@@ -28,14 +28,7 @@ export interface ClusterPorts extends Ports {
 export async function openReplica(
   ports: ClusterPorts,
   options: ClusterMemberOptions,
-  parts: Pick<ReplicaInit, 'tuning' | 'stop' | 'onConnection' | 'onHistory'> & {
-    /**
-     * This process takes over a shared directory, and has used the store through its last owner.
-     */
-    readonly isTakeover?: boolean | undefined;
-    /** The store id and restore count that this process saw then, if the last owner knew them. */
-    readonly history?: History | undefined;
-  },
+  parts: Pick<ReplicaInit, 'tuning' | 'stop' | 'onConnection' | 'history'>,
 ): Promise<ClusterReplica> {
   const settings = clusterSettings(options, ports.hostName ?? 'replica');
   const [problem] = linkSecurityProblems(options);
@@ -51,13 +44,6 @@ export async function openReplica(
   const bucket = opened && new BucketAccess(opened, ports);
   const access = await accessOf(options, bucket, parts.stop);
   const directory = settings.isClient ? undefined : await ReplicaDirectory.open(ports);
-  const isTakeover = parts.isTakeover && bucket !== undefined && directory !== undefined;
-  const reading = isTakeover ? servedHistory(directory, parts.history) : undefined;
-  const history = await reading?.catch(async (error: unknown) => {
-    await directory!.close();
-    throw error;
-  });
-  if (history !== undefined) parts.onHistory?.(history);
   const records = bucket && new RecordRepository(bucket);
   return new ClusterReplica({
     ...parts,
@@ -68,21 +54,7 @@ export async function openReplica(
     access,
     directory,
     records,
-    history,
   });
-}
-
-/** @throws QuorateError `cluster-restored` if another owner has served a restored store since */
-async function servedHistory(
-  directory: ReplicaDirectory,
-  known: History | undefined,
-): Promise<History | undefined> {
-  const latest = await directory.readHistory();
-  if (known === undefined || latest === undefined) return known ?? latest;
-  // The previous owner may have stopped before it could update the file.
-  const isStale = latest.storeId === known.storeId && latest.restores < known.restores;
-  if (!isStale && !isSameHistory(known, latest)) throw restoredError();
-  return known;
 }
 
 async function accessOf(
@@ -124,7 +96,12 @@ export async function openManagedMember(
   const unlisten = whenFired([signal], (reason) => stop.fire(reason));
   let replica: ClusterReplica | undefined;
   try {
-    replica = await openReplica(ports, options, { tuning, stop, onConnection: undefined });
+    replica = await openReplica(ports, options, {
+      tuning,
+      stop,
+      onConnection: undefined,
+      history: new KnownHistory(),
+    });
     const member = await contactedMember(replica, stop);
     const opened = replica;
     member.addCleanup(() => opened.close(), { isLast: true });

@@ -25,7 +25,7 @@ import {
 } from './claim.ts';
 import type { LocalState, Marker, ReplicaDirectory } from './directory.ts';
 import { Finder, type FinderInit } from './finder.ts';
-import { type History, isSameHistory, restoredError } from './history.ts';
+import { type History, type KnownHistory, restoredError } from './history.ts';
 import { Manager, type ManagerInit } from './manager.ts';
 import type { Verdict } from './messages.ts';
 import { messageOf, Notices, notLeftWarning, restoreAdvice, shellWord } from './notices.ts';
@@ -38,10 +38,8 @@ export interface ReplicaInit extends FinderInit {
   readonly tuning: Tuning;
   /** Undefined for a replica that stays a client. */
   readonly directory: ReplicaDirectory | undefined;
-  /** The store id and restore count that this process saw before taking over the directory. */
-  readonly history: History | undefined;
-  /** Set if other processes share the directory. Passes them the store id and restore count. */
-  readonly onHistory?: ((history: History) => void) | undefined;
+  /** What the application has seen, also through the previous owner of a shared directory. */
+  readonly history: KnownHistory;
 }
 
 /** A running member and its manager. */
@@ -59,9 +57,6 @@ export class ClusterReplica {
   #isReady = false;
   #recordReadMs = Number.NEGATIVE_INFINITY;
   #hasBootstrapRequest = false;
-  /** Identifies the data that the application has seen, so that a later restore can be detected. */
-  #history: History | undefined;
-  #hasServed: boolean;
   /** The Raft cluster that this replica was last in touch with. */
   #clusterId = 0;
   /** The directory's contents at the last attempt to start; reset once its member is running. */
@@ -72,8 +67,6 @@ export class ClusterReplica {
 
   constructor(init: ReplicaInit) {
     this.#init = init;
-    this.#history = init.history;
-    this.#hasServed = init.history !== undefined;
     this.#finder = new Finder(init);
     this.#notices = new Notices(init.ports.clock, init.logger, 2_000);
   }
@@ -83,8 +76,9 @@ export class ClusterReplica {
    * replica, because it would rewind the state.
    */
   serve(): void {
-    this.#hasServed = true;
-    this.#noteHistory(this.#init.records?.latest);
+    const { history, records } = this.#init;
+    const clusterId = this.#clusterId;
+    history.advance(records?.latest?.clusterId === clusterId ? records.latest : { clusterId });
   }
 
   /**
@@ -185,6 +179,8 @@ export class ClusterReplica {
       // Raft alone keeps an existing member safe, so it needs no bucket to restart.
       const mayResume = identity !== undefined && marker.claimsAfter === undefined;
       if (stop.aborted || !mayResume || !isTransient(err)) throw err;
+      // Only the record can tell whether another cluster than the one seen so far was restored.
+      if (!this.#continuesWith({ clusterId: identity.clusterId })) throw err;
       logger.warn({ err }, "starting without the cluster's record, which cannot be read");
       return this.#resume(identity, marker);
     }
@@ -238,24 +234,17 @@ export class ClusterReplica {
     if (inBackground && nowMs - this.#recordReadMs >= (isConnected ? readEveryMs : applyEveryMs))
       read().catch((err: unknown) => logger.debug({ err }, "could not read the cluster's record"));
     const record = inBackground ? records.latest : await read();
-    if (!this.#hasServed || record === undefined) return record;
-    this.#noteHistory(record);
-    if (this.#history !== undefined && isSameHistory(record, this.#history)) return record;
+    if (record === undefined || this.#continuesWith(record)) return record;
     throw restoredError(`the store in ${records.access.opened.location}`);
   }
 
-  /** Saves the store id and restore count, which a bucket outage can delay past startup. */
-  #noteHistory(record: ClusterRecord | undefined): void {
-    if (!this.#hasServed || this.#history || record?.clusterId !== this.#clusterId) return;
-    this.#history = record;
-    const { directory, onHistory, logger } = this.#init;
-    if (onHistory === undefined) return;
-    onHistory({ storeId: record.storeId, restores: record.restores });
-    directory
-      ?.writeHistory(record)
-      .catch((err: unknown) =>
-        logger.warn({ err }, 'could not record which store is being served'),
-      );
+  get #hasServed(): boolean {
+    return this.#init.history.current !== undefined;
+  }
+
+  /** Whether the application may go on with this data. If so, it counts as seen from now on. */
+  #continuesWith(next: History): boolean {
+    return !this.#hasServed || this.#init.history.advance(next);
   }
 
   async #bootstrap(
@@ -303,7 +292,7 @@ export class ClusterReplica {
    * @param recorded the cluster that the bucket names, if any
    */
   async #apply(recorded: number | undefined): Promise<Verdict | string> {
-    const known = this.#hasServed ? this.#clusterId : (this.#finder.connection?.clusterId ?? 0);
+    const known = (this.#init.history.current ?? this.#finder.connection)?.clusterId ?? 0;
     const verdict = await this.#finder.apply(recorded ?? known);
     if (this.#init.stop.aborted) throw this.#init.stop.reason;
     if (!(verdict instanceof QuorateError)) return verdict;
@@ -342,6 +331,7 @@ export class ClusterReplica {
   }
 
   async #resume(identity: Identity, { storeId, lacksBackup }: Marker): Promise<ManagedMember> {
+    if (!this.#continuesWith({ clusterId: identity.clusterId })) throw restoredError();
     await this.#init.directory!.clearBootstrapRequest();
     await this.#finder.resolve();
     const member = await this.#open(identity.name, identity.clusterId);
@@ -376,8 +366,9 @@ export class ClusterReplica {
       this.#isClaimInDoubt = false;
       if (hasWon) {
         await this.#init.directory!.mark({ storeId, lacksBackup });
-        const { epoch } = this.#init.records!.latest!;
-        member.logger.info({ epoch }, 'started an epoch of the store');
+        const record = this.#init.records!.latest!;
+        if (!this.#continuesWith(record)) throw restoredError();
+        member.logger.info({ epoch: record.epoch }, 'started an epoch of the store');
         const claimed = before?.state === 'sealed' ? before : undefined;
         return this.#manage(member, { storeId, lacksBackup, hasClaimed: true, claimed });
       }
@@ -442,7 +433,7 @@ export class ClusterReplica {
       directory,
       records,
       mustStay,
-      onRecord: (record) => this.#noteHistory(record),
+      onRecord: (record) => this.#continuesWith(record),
       ...origin,
     });
     this.#notices.reset();

@@ -5,7 +5,7 @@
 import { CancelController, whenFired } from '../base/cancel-signal.ts';
 import { QuorateError } from '../base/errors.ts';
 import type { ClusterConnection } from '../cluster/cluster-connection.ts';
-import type { HasHistory, History } from '../cluster/history.ts';
+import { type HasHistory, type History, KnownHistory } from '../cluster/history.ts';
 import { type ClusterPorts, openReplica } from '../cluster/open-replica.ts';
 import type { ClusterMemberOptions } from '../cluster/options.ts';
 import type { ClusterReplica, ManagedMember } from '../cluster/replica.ts';
@@ -19,9 +19,7 @@ import { storeClosed } from './runtime/deadline.ts';
 export interface ClusteredInit {
   readonly ports: ClusterPorts;
   readonly options: ClusterMemberOptions & {
-    readonly share?: boolean;
     /** Set by share/shared-backend.ts when this process takes over a shared directory. */
-    readonly isTakeover?: boolean;
     readonly history?: History | undefined;
   };
   readonly tuning: Tuning;
@@ -38,7 +36,7 @@ export async function openClusteredBackend(init: ClusteredInit): Promise<Backend
 
 class Clustered {
   readonly backend: SwitchingBackend;
-  readonly history = new CancelController();
+  readonly history: KnownHistory;
   readonly #init: ClusteredInit;
   readonly #stop = new CancelController();
   /** Fires once, when the replica is ready or has failed. */
@@ -50,6 +48,7 @@ class Clustered {
 
   constructor(init: ClusteredInit) {
     this.#init = init;
+    this.history = new KnownHistory(init.options.history);
     const { clock, random, logger } = init.ports;
     const ports = { clock, random, logger: init.options.logger ?? logger };
     this.backend = new SwitchingBackend(ports, (options) => this.#close(options));
@@ -74,9 +73,7 @@ class Clustered {
     try {
       const onConnection = (connection: ClusterConnection | undefined, isReady: boolean) =>
         this.#useConnection(connection, isReady);
-      const { share, isTakeover, history } = options;
-      const onHistory = share ? (served: History) => this.history.fire(served) : undefined;
-      const parts = { tuning, stop: this.#stop, onConnection, onHistory, isTakeover, history };
+      const parts = { tuning, stop: this.#stop, onConnection, history: this.history };
       this.#replica = await openReplica(ports, options, parts);
       while (!this.#stop.aborted) await this.#serveOn(await this.#replica.nextMember());
     } catch (error) {

@@ -1,5 +1,6 @@
 /** Identical replicas of a store with `cluster`, on virtual time, and the platform that runs them. */
 import { BucketAccess } from '../../src/cluster/bucket-access.ts';
+import type { HasHistory } from '../../src/cluster/history.ts';
 import { type ClusterRestore, planRestore } from '../../src/cluster/operator-restore.ts';
 import type { ClusterOptions } from '../../src/cluster/options.ts';
 import { type ClusterRecord, RecordRepository, recordKey } from '../../src/cluster/record.ts';
@@ -34,7 +35,7 @@ export class Replica {
   opened!: Promise<Store>;
   ports: Ports | undefined;
   store: Store | undefined;
-  backend: Backend | undefined;
+  backend: (Backend & HasHistory) | undefined;
   /** Why opening failed, or the store ended by itself. */
   error: unknown;
   isStopping = false;
@@ -97,6 +98,11 @@ export class ClusterWorld {
       replica.error = error;
     });
     return replica;
+  }
+
+  /** Starts a process that has used the store through `owner`, on that replica's directory. */
+  takeOver(owner: Replica): Replica {
+    return this.start({ history: owner.backend!.history!.current } as ReplicaOptions, owner);
   }
 
   /** Starts replicas together, and waits until all are ready. */

@@ -127,12 +127,12 @@ test.each([
   ['continues after a clean restart', false],
 ])('a process that takes over a shared directory %s', async (_, isRestored) => {
   const cluster = new ClusterWorld();
-  const owner = await one(cluster, { share: true });
+  const owner = await one(cluster);
   const other = await one(cluster);
   await cluster.run(cluster.stop(owner));
   if (isRestored) cluster.kill(other);
   else await cluster.run(cluster.stop(other));
-  const successor = cluster.start({ isTakeover: true } as ReplicaOptions, owner);
+  const successor = cluster.takeOver(owner);
   await cluster.pass(1_000);
   if (isRestored) await cluster.run(cluster.restore());
   const error = await cluster.run(successor.opened).then(() => undefined, Object);

@@ -1,5 +1,4 @@
 /** Stores that share a replica's data directory, on real files. */
-import { existsSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, onTestFinished, test, vi } from 'vitest';
 import { restoreCluster } from '../../src/cluster.ts';
@@ -25,7 +24,7 @@ async function sharing(thread = false) {
     onTestFinished(() => store.close());
     return store;
   };
-  return { bucket, codes, open, historyFile: join(folder.path, 'data/cluster/history.json') };
+  return { bucket, codes, open };
 }
 
 test('stores sharing a directory stop after a restore, even if its owner closes without noticing, and a newly opened store works', async () => {
@@ -99,17 +98,13 @@ test("a store whose event loop was blocked continues with the shared directory's
   expect(await guest.get('key')).toBe('value');
 });
 
-test('a store takes over a shared directory whose owner had not yet recorded an earlier restore', async () => {
-  const { bucket, open, historyFile } = await sharing();
+test('a store takes over a shared directory that was restored before it opened', async () => {
+  const { bucket, open } = await sharing();
   const first = await open();
-  await until('the history file', () => existsSync(historyFile));
-  const stale = readFileSync(historyFile, 'utf8');
   await restoreCluster({ bucket, force: true });
   await first.close();
   const [owner, guest] = [await open(), await open()];
   await guest.put('key', 'value');
-  await until('a newer history', () => readFileSync(historyFile, 'utf8') !== stale);
-  writeFileSync(historyFile, stale);
   await owner.close();
   expect(await guest.get('key')).toBe('value');
 });

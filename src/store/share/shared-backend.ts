@@ -10,7 +10,7 @@ import { QuorateError } from '../../base/errors.ts';
 import {
   type HasHistory,
   type History,
-  isSameHistory,
+  KnownHistory,
   restoredError,
 } from '../../cluster/history.ts';
 import type { LocalLink, Ownership, SharedDirectory } from '../../ports/shared-directory.ts';
@@ -40,9 +40,7 @@ export interface SharedBackendInit {
     name: string;
     signal: AbortSignal;
     directoryWaitMs: number;
-    /** The store is in use already, so the backend must not open a state that has been rewound. */
-    isTakeover: boolean;
-    /** In a takeover, the store id and restore count that this store has seen, if known. */
+    /** What this store has seen, if it is in use already. The backend must not rewind that. */
     history: History | undefined;
   }): Promise<Backend & HasHistory>;
 }
@@ -88,7 +86,7 @@ class Participant {
   /** The outcome of closing the real backend, which `close()` reports. */
   #released: Promise<void> | undefined;
   #hasOpened = false;
-  #history: History | undefined;
+  readonly #history = new KnownHistory();
   #failure: unknown;
   #lastObstacle: unknown;
 
@@ -180,12 +178,6 @@ class Participant {
       await fired(this.#left);
       unlisten();
       keepsPlace = await owner.dismiss();
-    } catch (error) {
-      // Stop the other stores only if they cannot detect the restore from their own `History`.
-      // Otherwise each decides for itself, because some may have opened after the restore.
-      const isRestored = isQuorateError(error) && error.code === 'cluster-restored';
-      if (isRestored && this.#history === undefined) owner.announceEnd(error);
-      throw error;
     } finally {
       this.front.use(undefined);
       this.#released = owner.close(keepsPlace);
@@ -201,14 +193,12 @@ class Participant {
     // member.
     const signals = [this.#abandoned, this.#left.aborted ? undefined : this.#init.signal];
     const unlisten = whenFired(signals, () => stop.abort());
-    const isTakeover = this.#hasOpened && !this.#left.aborted;
     try {
       return await open({
         name: ownership.memberName(name),
         signal: stop.signal,
         directoryWaitMs: Math.max(directoryWaitMs, directoryWaitMsMin),
-        isTakeover,
-        history: isTakeover ? this.#history : undefined,
+        history: this.#left.aborted ? undefined : this.#history.current,
       });
     } catch (cause) {
       if (stop.signal.aborted) return undefined;
@@ -221,7 +211,7 @@ class Participant {
   }
 
   #use(backend: Backend & HasHistory): void {
-    whenFired([backend.history], (history) => this.#checkHistory(history as History));
+    backend.history?.follow((history) => this.#checkHistory(history));
     if (hasCode(this.#failure, 'cluster-restored')) return;
     this.front.use(backend);
     this.#hasOpened = true;
@@ -233,8 +223,7 @@ class Participant {
    * that started after the restore cannot know that it serves older data, so each store checks.
    */
   #checkHistory(history: History): void {
-    this.#history ??= history;
-    if (isSameHistory(history, this.#history)) return;
+    if (this.#history.advance(history)) return;
     const err = restoredError();
     this.front.logger.error({ err }, 'the store has stopped');
     this.front.use(undefined);

@@ -1,6 +1,6 @@
 /** Both ends of a backend that is used over a channel, from another thread or process. */
-import { CancelController, type CancelSignal, whenFired } from '../../base/cancel-signal.ts';
-import type { HasHistory, History } from '../../cluster/history.ts';
+import { type CancelSignal, whenFired } from '../../base/cancel-signal.ts';
+import { type HasHistory, KnownHistory } from '../../cluster/history.ts';
 import type { Cancel } from '../../ports/callbacks.ts';
 import type { Backend } from '../backends/backend.ts';
 import { describeMetrics, LiveRegistry, snapshotOf } from '../backends/live-registry.ts';
@@ -29,9 +29,7 @@ export function serveBackend(channel: WorkerChannel, backend: Backend & HasHisto
   const unfollow = LiveRegistry.follow(backend.metricsRegistry, (metrics) =>
     channel.notify('metricsAdded', describeMetrics(metrics)),
   );
-  const unlisten = whenFired([backend.history], (history) =>
-    channel.notify('history', history as History),
-  );
+  const unlisten = backend.history?.follow((history) => channel.notify('history', history));
   let cancel: Cancel;
   const reportObstacle = (reported: string): void => {
     const { obstacle = '', clock } = backend;
@@ -41,7 +39,7 @@ export function serveBackend(channel: WorkerChannel, backend: Backend & HasHisto
   reportObstacle('');
   whenFired([channel.ended], () => {
     unfollow();
-    unlisten();
+    unlisten?.();
     cancel();
   });
 }
@@ -53,7 +51,7 @@ export function proxyBackend(
   ended: CancelSignal,
 ): Omit<Backend, 'onEnd' | 'close'> & HasHistory {
   let obstacle = '';
-  const history = new CancelController();
+  const history = new KnownHistory();
   const metricsRegistry = new LiveRegistry(() =>
     channel.call('metrics', undefined).catch((err: unknown) => {
       // The registry may be merged into the application's, whose scrape must not fail.
@@ -62,7 +60,7 @@ export function proxyBackend(
     }),
   );
   channel.serve({
-    history: (served) => history.fire(served),
+    history: (served) => void history.advance(served),
     metricsAdded: (metrics) => metricsRegistry.include(metrics),
     obstacle: (text) => {
       obstacle = text;
