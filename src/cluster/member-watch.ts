@@ -43,17 +43,18 @@ export class MemberWatch {
     this.#init = init;
   }
 
-  /** Requests a report from each member that has no such request in flight. */
+  /** Requests a report from each connected member that has no such request in flight. */
   poll(confirm: number | undefined): void {
     const { member } = this.#init;
-    const { members } = member.engine.system.state;
+    const { system, peers } = member.engine;
+    const { members } = system.state;
     for (const id of this.#entries.keys()) {
       if (!members.some((each) => each.id === id)) this.#entries.delete(id);
     }
     for (const { id } of members) {
       const entry = this.#entry(id);
       if (id === member.id) this.#note(entry, member.nowMs(), this.#init.ownReport(confirm));
-      else if (!entry.isPolling) void this.#poll(id, entry, confirm);
+      else if (!entry.isPolling && peers.isUp(id)) void this.#poll(id, entry, confirm);
     }
   }
 

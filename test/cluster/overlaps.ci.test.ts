@@ -1,9 +1,10 @@
 /**
  * Failures during a planned change: a member leaving, the final backup, or a start from the backup.
  */
-import { expect, test } from 'vitest';
+import { expect, test, vi } from 'vitest';
 import { requestBootstrap } from '../../src/cluster/directory.ts';
 import { recordKey } from '../../src/cluster/record.ts';
+import { callKinds } from '../../src/engine/call-kinds.ts';
 import { SYSTEM_GROUP } from '../../src/engine/ids.ts';
 import { ClusterWorld, type Replica, type ReplicaOptions } from './cluster-world.ts';
 
@@ -245,4 +246,18 @@ test('a member restarted during a bucket outage does not mistake a clean cluster
   await one(cluster, options);
   again.node.resume();
   expect(await add(cluster, again)).toBe(1);
+});
+
+test('the coordinator does not poll a member while it is disconnected', async () => {
+  const cluster = new ClusterWorld();
+  const [leader, , failed] = await three(cluster);
+  const { peers } = leader.member!.engine;
+  const { id } = failed.member!;
+  cluster.kill(failed);
+  await cluster.until(() => !peers.isUp(id));
+  const call = vi.spyOn(peers, 'call');
+  await cluster.pass(2_000);
+  const polls = call.mock.calls.filter(([, { kind }]) => kind === callKinds.clientOperator);
+  expect(polls.map(([to]) => to)).not.toContain(id);
+  expect(await cluster.roles()).toBe('2+0+0');
 });
