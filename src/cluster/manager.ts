@@ -70,6 +70,8 @@ const calmMs = 250;
 const forwardMsMax = 1_000;
 /** A timer that is this late shows that the process was blocked or paused. */
 const blockedMsMin = 250;
+/** The coordinator notices within this time that the last member has adopted `cluster`. */
+const adoptionMsMax = 4 * calmMs;
 
 export class Manager implements MemberManager {
   readonly #init: ManagerInit;
@@ -200,6 +202,7 @@ export class Manager implements MemberManager {
     if (this.#isUntouched) return this.#reseal(deadlineMs);
     const id = this.#requestId();
     let checkedMs = member.nowMs();
+    const adoptedByMs = checkedMs + adoptionMsMax;
     let unansweredMs = 0;
     let obstacle = 'no other member is ready to take it';
     // Whether the coordinator is about to remove this member. It still waits for the removal,
@@ -210,9 +213,13 @@ export class Manager implements MemberManager {
         return this.#seal(deadlineMs);
       if (member.nowMs() >= deadlineMs) break;
       try {
-        const { status, mayStop, released } = await this.#consult({ type: 'ask', id });
+        const { status, mayStop, released, pending } = await this.#consult({ type: 'ask', id });
         isReleased = released?.includes(member.id) === true;
-        if (mayStop || (status === undefined && !this.#isAlone)) return;
+        const keepsVote = status === undefined && !this.#isAlone;
+        if (mayStop || (keepsVote && this.#keeper === undefined)) return;
+        if (keepsVote) obstacle = pending ?? 'not every member is running with `cluster`';
+        // `pending` means that the coordinator is about to assign the first voters.
+        if (keepsVote && pending === undefined && member.nowMs() >= adoptedByMs) break;
         unansweredMs = 0;
       } catch (error) {
         if (this.#stop.aborted) return;

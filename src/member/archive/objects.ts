@@ -22,6 +22,11 @@ const requestTimeoutMs = 30_000;
  * upload.
  */
 const firstAttempt = { timeoutMs: 5_000, bytesPerMs: 128 };
+/**
+ * A large upload gets only half of the default `leaveTimeoutMs` for its first attempt, unless the
+ * previous one has shown that the connection is slow.
+ */
+const largeUpload = { bytesMin: 2 ** 19, firstTimeoutMs: 10_000 };
 /** The pauses between the attempts of an idempotent request. */
 const retryDelaysMs = [50, 200, 500, 1000];
 const deletesAtOnce = 8;
@@ -31,6 +36,8 @@ export class Objects {
   readonly signal: CancelSignal | undefined;
   /** Whether reads are large and share the bandwidth, so that a first attempt needs its full time. */
   readsInBulk = false;
+  /** How long the latest large upload took. Shared with every {@link scope}. */
+  #largeUpload = { tookMs: 0 };
   readonly #root: string;
   readonly #onFailure: (error: unknown) => void;
 
@@ -52,7 +59,9 @@ export class Objects {
       unlink();
       controller.fire(undefined);
     };
-    return { objects: new Objects(this.archive, controller, this.#onFailure), end };
+    const objects = new Objects(this.archive, controller, this.#onFailure);
+    objects.#largeUpload = this.#largeUpload;
+    return { objects, end };
   }
 
   corruptError(key: string, what: string): QuorateError {
@@ -75,21 +84,15 @@ export class Objects {
   async put(key: string, content: Uint8Array): Promise<void> {
     const path = this.#root + key;
     const bytes = await encodeObject(this.archive, path, content);
-    await this.#retried(
-      path,
-      (options) => this.archive.bucket.put(path, bytes, options),
-      firstTimeoutMs(bytes.length),
-    );
+    await this.#upload(path, bytes, (options) => this.archive.bucket.put(path, bytes, options));
   }
 
   /** Returns false if the object exists, which may be the result of an earlier attempt. */
   async create(key: string, content: Uint8Array): Promise<boolean> {
     const path = this.#root + key;
     const bytes = await encodeObject(this.archive, path, content);
-    const version = await this.#retried(
-      path,
-      (options) => this.archive.bucket.swap(path, bytes, undefined, options),
-      firstTimeoutMs(bytes.length),
+    const version = await this.#upload(path, bytes, (options) =>
+      this.archive.bucket.swap(path, bytes, undefined, options),
     );
     return version !== undefined;
   }
@@ -138,6 +141,23 @@ export class Objects {
   /** @throws QuorateError `aborted` */
   checkSignal(): void {
     if (this.signal?.aborted === true) throw cancelled(this.signal.reason);
+  }
+
+  #upload<Value>(path: string, { length }: Uint8Array, request: Request<Value>): Promise<Value> {
+    const firstMs = firstTimeoutMs(length);
+    if (length < largeUpload.bytesMin) return this.#retried(path, request, firstMs);
+    const { clock } = this.archive.ports;
+    const timed: Request<Value> = async (options) => {
+      const sinceMs = clock.monotonicMs();
+      const value = await request(options);
+      this.#largeUpload.tookMs = clock.monotonicMs() - sinceMs;
+      return value;
+    };
+    const expectedMs = Math.max(
+      largeUpload.firstTimeoutMs,
+      Math.ceil(2 * this.#largeUpload.tookMs),
+    );
+    return this.#retried(path, timed, Math.min(firstMs, expectedMs));
   }
 
   async #retried<Value>(
