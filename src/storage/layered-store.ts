@@ -416,9 +416,9 @@ function firstIn(layers: readonly LayerView[], key: Uint8Array): Layered | undef
   return undefined;
 }
 
-/** The size counted for a layer entry, or 0 if `value` is undefined. */
+/** The size counted for a layer entry, or 0 if `value` is undefined. `| 0` keeps V8 on integers. */
 function entryBytes(key: Uint8Array, value: Layered | undefined): number {
-  return value === undefined ? 0 : entryOverheadBytes + key.length + (value?.length ?? 0);
+  return value === undefined ? 0 : (entryOverheadBytes + key.length + (value?.length ?? 0)) | 0;
 }
 
 /** Whether a raw store, not yet wrapped in a `LayeredStore`, holds a complete state. */

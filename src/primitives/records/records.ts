@@ -14,16 +14,22 @@ import type { ByteString } from '../byte-string.ts';
 import { decodeRecord, encodeRecord } from './record-codec.ts';
 import { readRow, writeRow } from './record-table.ts';
 
-interface Cached {
+class Cached {
   readonly key: ByteString;
   /** Undefined if the record does not exist. */
   value: unknown;
   body: Uint8Array | undefined;
   /** Approximate size. */
   bytes: number;
-  dirty: boolean;
+  dirty = false;
   /** False if the record is known not to be on disk. Deleting it then needs no disk write. */
   maybeStored: boolean;
+
+  constructor(key: ByteString, bytes: number, maybeStored: boolean) {
+    this.key = key;
+    this.bytes = bytes;
+    this.maybeStored = maybeStored;
+  }
 }
 
 export interface RecordLimits {
@@ -69,13 +75,15 @@ export class Records {
   /** The number of changes so far. It is equal on replicas that applied the same commands. */
   changes = 0;
   /** Counts the records written back. It differs between replicas. */
-  writes = 0;
+  writes: number;
   readonly #storage: LayeredStore;
   readonly #limits: RecordLimits;
-  #young = new Map<ByteString, Cached>();
-  #old = new Map<ByteString, Cached>();
+  // Assigned in the constructor, so that V8 does not take them for constants. It would inline them
+  // into every store operation, and discard all of that code at the first write-back.
+  #young!: Map<ByteString, Cached>;
+  #old!: Map<ByteString, Cached>;
+  #dirty!: Cached[];
   #youngBytes = 0;
-  #dirty: Cached[] = [];
   /** How many records at the start of `#dirty` are written. */
   #written = 0;
   #dirtyBytes = 0;
@@ -86,6 +94,8 @@ export class Records {
   constructor(storage: LayeredStore, limits: RecordLimits = defaultLimits) {
     this.#storage = storage;
     this.#limits = limits;
+    this.writes = 0;
+    this.reset();
   }
 
   /** Do not modify the result without calling {@link Records.edit}. */
@@ -209,7 +219,8 @@ export class Records {
     this.writes++;
     cached.dirty = false;
     cached.maybeStored = bytes !== undefined;
-    const size = overheadBytes + key.length + (bytes?.length ?? 0);
+    // Optimized code reads a buffer's length as a float, which would make every size a float.
+    const size = (overheadBytes + key.length + (bytes?.length ?? 0)) | 0;
     this.#dirtyBytes -= cached.bytes;
     this.#youngBytes += size - cached.bytes;
     cached.bytes = size;
@@ -269,8 +280,8 @@ export class Records {
   }
 
   #add(key: ByteString, maybeStored: boolean, size = 0): Cached {
-    const bytes = overheadBytes + key.length + size;
-    const cached = { key, value: undefined, body: undefined, bytes, dirty: false, maybeStored };
+    const bytes = (overheadBytes + key.length + size) | 0;
+    const cached = new Cached(key, bytes, maybeStored);
     this.#young.set(key, cached);
     this.#youngBytes += bytes;
     return cached;
