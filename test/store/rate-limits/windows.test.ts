@@ -14,7 +14,8 @@ const leftMs = [
 
 describe.each(modes)('in %s mode', (mode) => {
   function day() {
-    const t = rig(mode);
+    // A short session would be renewed some 50,000 times until midnight.
+    const t = rig(mode, {}, { sessionTtlMs: 300_000 });
     const left = (): number => dayMs - (t.store.now().getTime() % dayMs);
     const take = async (points: number, perMs: number) =>
       (await t.store.limit('k', { points, perMs })).allowed;

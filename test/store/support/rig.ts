@@ -6,6 +6,7 @@ import { expect } from 'vitest';
 import { type ErrorCode, QuorateError } from '../../../src/base/errors.ts';
 import { decodeMessage, type WireCall } from '../../../src/primitives/native/protocol.ts';
 import { scanRows } from '../../../src/primitives/records/record-table.ts';
+import type { StoreOptions } from '../../../src/store/store.ts';
 import { json, type QueueOptions } from '../../../src/store.ts';
 import { type modes, VirtualCluster } from './virtual-cluster.ts';
 
@@ -24,7 +25,11 @@ export const failing =
     Promise.reject(new QuorateError(code, `injected ${code}`, { maybeApplied }));
 export const losingReply: Fault = (send) => send().then(failing('connection-lost', true));
 
-export function rig(mode: (typeof modes)[number] = 'native', options: QueueOptions = {}) {
+export function rig(
+  mode: (typeof modes)[number] = 'native',
+  options: QueueOptions = {},
+  storeOptions: StoreOptions = {},
+) {
   const cluster = new VirtualCluster(mode);
   const { clock, memory } = cluster;
   /** For each backend call: the names of the store operations in it, or else the method's name. */
@@ -42,7 +47,7 @@ export function rig(mode: (typeof modes)[number] = 'native', options: QueueOptio
       Object.assign(backend, { [method]: intercepted });
     }
     return backend;
-  });
+  }, storeOptions);
   const other = cluster.open();
   return {
     cluster,
