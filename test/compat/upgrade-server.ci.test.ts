@@ -7,6 +7,7 @@
 import { mkdtempSync, readdirSync, rmSync, statSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import path from 'node:path';
+import { Etcd3 } from 'etcd3';
 import { expect, onTestFinished, test } from 'vitest';
 import { freePorts } from '../processes/ports.ts';
 import { Program } from '../processes/program.ts';
@@ -90,6 +91,20 @@ async function watch(asking: Asking, seen: number[], signal: AbortSignal): Promi
       // The server is down.
     }
     await new Promise((resolve) => setTimeout(resolve, 50));
+  }
+}
+
+/** Writes 40 MiB over gRPC, because parsing as much JSON takes the servers many seconds. */
+async function putBulk(urls: string[]): Promise<void> {
+  const client = new Etcd3({ hosts: urls, auth: { username: root.name, password: root.password } });
+  try {
+    for (let n = 0; n < 40; n++) {
+      const value = Buffer.from(`${n}`.padEnd(2 ** 20, `${n} `));
+      const put = () => client.put(`bulk/${n}`).value(value).exec();
+      await until(`bulk/${n} to be written`, () => put().then(Boolean, () => false));
+    }
+  } finally {
+    client.close();
   }
 }
 
@@ -177,7 +192,7 @@ test.for(releases)(
     for (const [i, checkout] of rollout(release, released)) {
       if (checkout === released && bulkRevision === undefined) {
         // Enough for the upgraded members to flush to their stores, not only to their logs.
-        for (let n = 0; n < 40; n++) await put(`bulk/${n}`, `${n}`.padEnd(2 ** 20, `${n} `));
+        await putBulk(urls);
         bulkRevision = ((await put('bulk/end', '')).header as { revision: string }).revision;
         await until('the stores to be written', () =>
           ['a', 'b'].every((name) => storeBytes(path.join(folder, name)) > 2 ** 23),
