@@ -7,9 +7,10 @@ import { readProject } from '../tidy/project.ts';
 
 export const root = fileURLToPath(new URL('../..', import.meta.url));
 
-export const guideExamples = examplesOf(readProject(root, [])).filter(({ place }) =>
-  /^(README\.md|docs\/)/.test(place),
-);
+const project = readProject(root, []);
+const guides = [...project.files].filter(([path]) => /^(README\.md|docs\/)/.test(path));
+
+export const guideExamples = examplesOf({ ...project, files: new Map(guides) });
 
 /** The store's and the state machines' opening examples. They need no setup, print something and exit. */
 export const firstExamples = ['README.md', 'docs/state-machines.md'].map(

@@ -18,7 +18,7 @@ export interface Example {
 export function examplesOf(project: Project): Example[] {
   return [...project.files].flatMap(([path, text]) => {
     if (path.endsWith('.md')) return fences(text, path, 1);
-    if (!isSource(path)) return [];
+    if (!isSource(path) || !text.includes('@example')) return [];
     return syntaxOf(project, path).docstrings.flatMap((docstring) =>
       docstring.text.includes('@example')
         ? fences(docstring.text, path, docstring.line).map((example) => ({

@@ -164,8 +164,9 @@ class Walk {
         break;
     }
     if (Array.isArray(node.params)) for (const param of node.params) this.#declare(param);
-    for (const [key, child] of Object.entries(node)) {
-      if (isNameOnly(node, key)) continue;
+    for (const key in node) {
+      const child = node[key];
+      if (typeof child !== 'object' || isNameOnly(node, key)) continue;
       if (Array.isArray(child)) for (const each of child) this.#visitIfNode(each);
       else this.#visitIfNode(child);
     }
