@@ -58,7 +58,12 @@ function installedFrom(sourceFor: (project: NewProject) => string): NewProject {
 }
 
 describe('the package, when installed from a git address', () => {
-  installedFrom(() => `git+file://${root}`);
+  installedFrom((project) => {
+    // npm clones three times. Unlike from GitHub, it would copy the whole history each time.
+    const clone = join(project.folder, 'quorate.git');
+    project.run('git', ['clone', '--quiet', '--bare', '--depth=1', `file://${root}`, clone]);
+    return `git+file://${clone}`;
+  });
 });
 
 describe('the package, when installed from a tarball', () => {
