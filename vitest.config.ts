@@ -40,7 +40,16 @@ const serving = [
   'src/{cli,client,console,gossip,machine,member,platform,server,storage,store}/**/!(standard-error).test.ts',
   'test/{backup,client,console,discovery,etcd,store,gossip,grpc,kv,machine,member}/**/!(*.ci).test.ts',
 ];
-/** The remaining tests start programs or measure the resource usage of their process. */
+/**
+ * Longer tests that open members and servers or start programs, and leave their own process as they
+ * found it. Projects run in alphabetical order, so the quick `serving` tests fill the end of a run.
+ */
+const programs = [
+  'test/{backup,cli,client,compat,corruption,docs,kv,member,real-disk}/*.ci.test.ts',
+  'test/{console,etcd,gossip}/!(lab|many-watches|serf-command).ci.test.ts',
+  'test/store/{adapters,backends,operations,simulation,workflows}/*.ci.test.ts',
+];
+/** The remaining tests change their process, measure its resource usage, or load few modules. */
 const all = `${folders}/**/*.test.ts`;
 const left = tier === 'soak' ? [] : tier === 'ci' ? [soak] : [soak, ci];
 /**
@@ -54,7 +63,24 @@ const soakMinutes = Number(process.env.QUORATE_SOAK_MINUTES ?? '10');
  * the startup time. Only npm needs them, so they are passed under another name (see `NewProject`).
  */
 const { NODE_EXTRA_CA_CERTS: certificates } = process.env;
-const env = certificates ? { NODE_EXTRA_CA_CERTS: '', QUORATE_NPM_CA_CERTS: certificates } : {};
+/**
+ * Most test processes exit within seconds, and Node 20 spends a quarter of that time optimizing
+ * code. These flags make it optimize later and less. Newer versions name them differently. Soak
+ * tests, long simulations and the smoke tests of the package run with Node's defaults.
+ */
+const v8Flags =
+  process.versions.node.startsWith('20.') && tier !== 'soak'
+    ? [
+        '--interrupt-budget=1000000',
+        '--no-turbo-inlining',
+        '--min-semi-space-size=8',
+        '--single-threaded-gc',
+      ]
+    : [];
+const env = {
+  ...(certificates && { NODE_EXTRA_CA_CERTS: '', QUORATE_NPM_CA_CERTS: certificates }),
+  QUORATE_TEST_V8_FLAGS: v8Flags.join(' '),
+};
 /**
  * The vitest projects share a cache of transformed modules in this folder. scripts/test.mjs creates
  * a new folder for each run, so nothing in it can be stale.
@@ -82,9 +108,20 @@ export default defineConfig({
             project('serving', {
               include: serving,
               exclude: [...left, ...computing],
+              execArgv: v8Flags,
               ...sharing,
             }),
-            project('others', { include: [all], exclude: [...left, ...computing, ...serving] }),
+            project('programs', {
+              include: programs,
+              exclude: [...left, ...computing],
+              execArgv: v8Flags,
+              ...sharing,
+            }),
+            project('others', {
+              include: [all],
+              exclude: [...left, ...computing, ...serving, ...programs],
+              execArgv: v8Flags,
+            }),
           ],
     pool: 'forks',
     env,

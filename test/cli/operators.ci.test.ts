@@ -8,6 +8,7 @@ import { silentLogger } from '../../src/ports/logger.ts';
 import { type OperatedMember, openStore, type Store } from '../../src/store.ts';
 import { startServer } from '../etcd/in-process-server.ts';
 import { freePorts } from '../processes/ports.ts';
+import { v8Flags } from '../processes/v8-flags.ts';
 import { patienceMs, until } from '../processes/waiting.ts';
 
 const program = path.resolve(import.meta.dirname, '../../dist/cli/main.js');
@@ -50,7 +51,7 @@ class Run {
   readonly ended: Promise<number | null>;
 
   constructor(args: readonly string[], input = '') {
-    this.#child = spawn(process.execPath, [program, ...args]);
+    this.#child = spawn(process.execPath, [...v8Flags, program, ...args]);
     this.#child.stdout!.on('data', (bytes) => {
       this.out += bytes;
     });

@@ -3,6 +3,7 @@ import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, it, onTestFinished } from 'vitest';
 import { RuntimeProcesses } from '../package/runtime-processes.ts';
+import { v8Flags } from '../processes/v8-flags.ts';
 import { until } from '../processes/waiting.ts';
 import { asInstance, guideExamples, root, runnable } from './guide-examples.ts';
 
@@ -53,7 +54,10 @@ it.each(examples)(
     mkdirSync(join(root, '.cache'), { recursive: true });
     const folder = mkdtempSync(join(root, '.cache', 'guide-'));
     const env = { STORE_SECRET: 'a secret for the examples' };
-    const processes = new RuntimeProcesses({ command: process.execPath, args: [], env }, folder);
+    const processes = new RuntimeProcesses(
+      { command: process.execPath, args: v8Flags, env },
+      folder,
+    );
     onTestFinished(async () => {
       await processes.close();
       rmSync(folder, { recursive: true, force: true });

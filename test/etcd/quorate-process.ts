@@ -3,6 +3,7 @@ import { type ChildProcess, spawn } from 'node:child_process';
 import { rmSync } from 'node:fs';
 import path, { join } from 'node:path';
 import { freePorts } from '../processes/ports.ts';
+import { v8Flags } from '../processes/v8-flags.ts';
 import { until } from '../processes/waiting.ts';
 import { newDirectory } from './etcd-process.ts';
 
@@ -64,7 +65,8 @@ export class QuorateProcess {
 
   #spawn(): ChildProcess {
     const env = { PATH: process.env.PATH };
-    const child = spawn(process.execPath, [programPath, 'serve', ...this.args], { env });
+    const args = [...v8Flags, programPath, 'serve', ...this.args];
+    const child = spawn(process.execPath, args, { env });
     for (const stream of [child.stdout!, child.stderr!]) {
       stream.on('data', (bytes: Buffer) => {
         this.#log = (this.#log + bytes.toString()).slice(-50_000);

@@ -3,6 +3,7 @@ import { spawnSync } from 'node:child_process';
 import { readFileSync } from 'node:fs';
 import { fileURLToPath } from 'node:url';
 import { describe, expect, it } from 'vitest';
+import { v8Flags } from '../processes/v8-flags.ts';
 import { plantedBugs } from './catalogue.ts';
 import type { Hunt } from './hunt.ts';
 
@@ -30,7 +31,9 @@ describe('the catalogue of planted bugs', () => {
     'the simulator finds the injected bug "%s"',
     (name) => {
       const hunt = built('test/planted-bugs/hunt.js');
-      const { stdout } = spawnSync(process.execPath, [hunt, name], { encoding: 'utf8' });
+      const { stdout } = spawnSync(process.execPath, [...v8Flags, hunt, name], {
+        encoding: 'utf8',
+      });
       const { seed, rule } = JSON.parse(stdout) as Hunt;
       expect(seed).toBeGreaterThan(0);
       expect(rule).toMatch(/./);

@@ -1,6 +1,7 @@
 /** Runs a built program of this repository in its own process. */
 import { type ChildProcess, spawn } from 'node:child_process';
 import path from 'node:path';
+import { v8Flags } from './v8-flags.ts';
 import { Limit, until } from './waiting.ts';
 
 const root = path.resolve(import.meta.dirname, '../..');
@@ -90,7 +91,7 @@ export class Program {
   #spawn(): ChildProcess {
     const { cwd = root, env = {} } = this.#surroundings;
     const options = { cwd, env: { ...process.env, ...env } };
-    const child = spawn(process.execPath, [this.#script, ...this.args], options);
+    const child = spawn(process.execPath, [...v8Flags, this.#script, ...this.args], options);
     const note = (text: string): void => {
       this.#log += text;
     };

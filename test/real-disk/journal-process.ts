@@ -3,6 +3,7 @@ import { type ChildProcess, spawn } from 'node:child_process';
 import { mkdirSync, mkdtempSync, rmSync } from 'node:fs';
 import path from 'node:path';
 import { bundleProgram } from '../../scripts/set-up/bundle.mjs';
+import { v8Flags } from '../processes/v8-flags.ts';
 import { until } from '../processes/waiting.ts';
 
 const root = path.resolve(import.meta.dirname, '../..');
@@ -58,7 +59,7 @@ export class JournalProcess {
 
   constructor({ program, name, directory, peers, repair, under = [] }: JournalSettings) {
     this.name = name;
-    const line = [process.execPath, program.path, name, directory, peers];
+    const line = [process.execPath, ...v8Flags, program.path, name, directory, peers];
     const [command, ...args] = [...under, ...line, ...(repair === true ? ['repair'] : [])];
     // One thread, so that system calls are sequential and can be counted.
     const env = { ...process.env, UV_THREADPOOL_SIZE: under.length > 0 ? '1' : '4' };

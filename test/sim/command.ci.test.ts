@@ -11,6 +11,7 @@ import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { decodeRecording } from '../../src/recording/recording-text.ts';
 import { fromJsonLines } from '../../src/sim/checkers/history.ts';
 import { drawPlan, quickHardware } from '../../src/sim/run/plan.ts';
+import { v8Flags } from '../processes/v8-flags.ts';
 
 const distPath = path.resolve(import.meta.dirname, '../../dist');
 const bug = 'apply a command twice';
@@ -36,7 +37,7 @@ function run(command: string, { planted = false } = {}) {
   expect([npx, quorate]).toEqual(['npx', 'quorate']);
   const program = path.join(distPath, 'src/cli/main.js');
   const env = { ...process.env, NODE_OPTIONS: planted ? planting() : '' };
-  const { status, stdout, stderr } = spawnSync(process.execPath, [program, ...args], {
+  const { status, stdout, stderr } = spawnSync(process.execPath, [...v8Flags, program, ...args], {
     cwd: folder,
     env,
     encoding: 'utf8',
