@@ -38,12 +38,19 @@ storeSuite(
   { opensTwice: false },
 );
 
+/**
+ * V8 rebuilds a prototype after each redefinition, unless it has over a thousand properties. Hiding
+ * the additions for every command would then take a minute. No code looks at these symbols.
+ */
+const padding = Array.from({ length: 1_024 }, () => Symbol());
+
 /** Synchronous, so that the test runner never sees the additions. */
 function replay(names: readonly string[], descriptor: PropertyDescriptor) {
   const machine = new KvMachine(new LayeredStore(new MemoryOrderedStore(() => {})));
   const addition = Object.setPrototypeOf({ ...descriptor, configurable: true }, null);
   const outcomes: unknown[] = [];
   const chunks: Uint8Array[] = [];
+  for (const key of padding) Object.defineProperty(Object.prototype, key, { configurable: true });
   for (const name of names) Object.defineProperty(Object.prototype, name, addition);
   try {
     for (const [bytes, context] of log) {
@@ -57,7 +64,7 @@ function replay(names: readonly string[], descriptor: PropertyDescriptor) {
     const snapshot = machine.snapshot();
     for (let next = snapshot.next(); !next.done; next = snapshot.next()) chunks.push(next.value);
   } finally {
-    for (const name of names) Reflect.deleteProperty(Object.prototype, name);
+    for (const key of [...padding, ...names]) Reflect.deleteProperty(Object.prototype, key);
     checkPrototypes();
   }
   return { outcomes, state: createHash('sha256').update(Buffer.concat(chunks)).digest('hex') };
