@@ -17,9 +17,11 @@ export interface Hints {
   readonly addresses: () => readonly string[];
 }
 
-/** The delay between probes. It doubles while no new member is found. */
+/** The delay between passes over all addresses. It doubles while no new member is found. */
 const PROBE_MS_MIN = 250;
 const PROBE_MS_MAX = 10_000;
+/** DNS also lists the client replicas, so most addresses may lead to no member. */
+const PROBES_AT_ONCE = 16;
 const ANSWER_MS_MAX = 2000;
 const STRANGE_MS = 60_000;
 
@@ -31,10 +33,11 @@ export class AddressResolver {
   readonly #byId = new Map<MemberId, string>();
   /** When to retry addresses that reached this member itself or an unrelated process. */
   readonly #laterMs = new Map<string, number>();
-  #next = 0;
-  #nextRequestMs = 0;
+  /** The addresses that the current pass has yet to probe. */
+  #untried: string[] = [];
+  #inFlight = 0;
+  #nextPassMs = 0;
   #waitMs = PROBE_MS_MIN;
-  #isProbing = false;
 
   constructor(context: Context, hints: Hints, found: (answer: Joined) => void) {
     this.#context = context;
@@ -47,27 +50,37 @@ export class AddressResolver {
     return this.#byId.get(id) ?? this.#hints.named.get(name);
   }
 
-  /** While any member is disconnected, probes the next address that might reach it. */
+  /** While any member is disconnected, probes the addresses that might reach it. */
   poll(records: ReadonlyMap<MemberId, PeerRecord>): void {
     const { nowMs, peers, self } = this.#context;
-    if (this.#isProbing || nowMs < this.#nextRequestMs) return;
+    if (nowMs < this.#nextPassMs) return;
     const others = [...records].filter(([id, { removed }]) => id !== self && !removed);
     if (others.every(([id]) => peers.isUp(id))) {
       this.#waitMs = PROBE_MS_MIN;
+      this.#untried = [];
       return;
     }
+    if (this.#isPassOver) this.#untried = this.#candidates(others);
+    for (const address of this.#untried.splice(0, PROBES_AT_ONCE - this.#inFlight))
+      this.#probe(address);
+  }
+
+  get #isPassOver(): boolean {
+    return this.#inFlight === 0 && this.#untried.length === 0;
+  }
+
+  #candidates(others: readonly [MemberId, PeerRecord][]): string[] {
+    const { nowMs, peers } = this.#context;
     const connected = others.filter(([id]) => peers.isUp(id));
     const taken = new Set(connected.map(([, { address, hint }]) => hint ?? address));
-    const open = this.#hints.addresses().filter((address) => {
+    return this.#hints.addresses().filter((address) => {
       return !taken.has(address) && nowMs >= (this.#laterMs.get(address) ?? 0);
     });
-    const address = open[this.#next++ % open.length];
-    if (address !== undefined) this.#probe(address);
   }
 
   #probe(address: string): void {
     const { peers, nowMs } = this.#context;
-    this.#isProbing = true;
+    this.#inFlight++;
     const link = peers.dialAddress(address);
     const request = {
       kind: callKinds.members,
@@ -76,11 +89,12 @@ export class AddressResolver {
     };
     peers.callLink(link, request, (result) => {
       const responder = peers.answering(link);
-      this.#isProbing = false;
-      this.#nextRequestMs = this.#context.nowMs + this.#waitMs;
-      this.#waitMs = Math.min(2 * this.#waitMs, PROBE_MS_MAX);
+      this.#inFlight--;
       peers.closeLink(link);
       this.#onResponse(address, responder, result);
+      if (!this.#isPassOver) return;
+      this.#nextPassMs = this.#context.nowMs + this.#waitMs;
+      this.#waitMs = Math.min(2 * this.#waitMs, PROBE_MS_MAX);
     });
   }
 
