@@ -342,3 +342,18 @@ describe('a snapshot', () => {
     expect(new Set(machine.lines).size).toBe(count);
   });
 });
+
+test('a member at its limit of groups rejects another one, and keeps running', async () => {
+  const log = { ...settings.log, groupsMax: 2 };
+  const member = await open({
+    name: 'a',
+    dataDir: await folder(),
+    listen: '127.0.0.1:0',
+    settings: { log },
+  });
+  const first = await member.group('first', new Journal());
+  await expect(member.group('second', new Journal())).rejects.toMatchObject({ code: 'over-quota' });
+  expect(member.engine.system.groupNamed('second')).toBeUndefined();
+  await first.propose(bytes('x'));
+  expect(member.isClosing).toBe(false);
+});

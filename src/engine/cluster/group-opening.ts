@@ -84,6 +84,11 @@ export class GroupOpening {
     if (!this.#waiting.has(ticket)) return;
     const known = this.#parts.system.groupNamed(name);
     if (known !== undefined) return this.#enter(known, request);
+    const error = this.#context.log.checkRoom(undefined);
+    if (error !== undefined) {
+      this.#waiting.delete(ticket);
+      return this.#context.answer(ticket, { ok: false, error });
+    }
     // A new group starts with the system group's voters.
     const { voters } = this.#context.system.configuration;
     const command: SystemCommand = { type: 'add-group', name, voters };
@@ -175,6 +180,8 @@ export class GroupOpening {
       const error = new QuorateError('group-open', `group ${id} is already open on this member`);
       return answer(ticket, { ok: false, error });
     }
+    const noRoom = log.checkRoom(id);
+    if (noRoom !== undefined) return answer(ticket, { ok: false, error: noRoom });
     const group = log.openGroup(id);
     if (restored !== undefined) {
       // A restored group must have its state in the log or a snapshot here, or it would restart

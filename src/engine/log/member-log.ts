@@ -149,6 +149,15 @@ export class MemberLog {
     return this.#groups.get(id);
   }
 
+  /** Returns `over-quota` if {@link openGroup} would exceed `groupsMax`. Pass no id for a new group. */
+  checkRoom(id: GroupId | undefined): QuorateError | undefined {
+    const { groupsMax } = this.#settings;
+    if (this.#groups.size < groupsMax || (id !== undefined && this.#groups.has(id)))
+      return undefined;
+    const text = `this member has ${groupsMax} groups, including the system group, which is its limit (settings.log.groupsMax): delete a group first`;
+    return new QuorateError('over-quota', text);
+  }
+
   /** Returns the group's log, creating an empty one if needed. At most `groupsMax` can be open. */
   openGroup(id: GroupId): GroupLog {
     const known = this.#groups.get(id);
