@@ -40,6 +40,7 @@ export function savedIndex(kept: Kept): number {
 const busyTurnsPerTick = 8;
 /** A member that is catching up can make the log retain at most this multiple of `keptEntries`. */
 const catchUpFactorMax = 100;
+const flushAfterEntriesMin = 1_000;
 
 export class StoreCheckpoints {
   readonly #context: Context;
@@ -97,6 +98,7 @@ export class StoreCheckpoints {
     if (kept === undefined) return false;
     const due =
       bytesSinceSnapshot >= flushAfterBytes ||
+      replica.appliedIndex - savedIndex(kept) >= this.#flushAfterEntries ||
       (bytesSinceSnapshot >= lowSpaceBytes && this.#context.log.savesSpace) ||
       (bytesSinceSnapshot > 0 && this.#context.log.space !== 'enough') ||
       (kept.pressure?.() ?? 'little') !== 'little' ||
@@ -112,6 +114,14 @@ export class StoreCheckpoints {
       replica.resume();
     });
     return true;
+  }
+
+  /**
+   * Small writes to few keys fill no buffer. Without this limit, a restarted or new member would
+   * replay hundreds of thousands of them.
+   */
+  get #flushAfterEntries(): number {
+    return Math.max(flushAfterEntriesMin, 2 * this.#context.settings.keptEntries);
   }
 
   /**
