@@ -30,7 +30,7 @@ const computing = [
   'test/machine/world-upgrade.test.ts',
   'src/cluster/*.test.ts',
   'test/cluster/{archive*,directory-takeover,starting,interrupted-starts}.test.ts',
-  'test/cluster/{closing,deploys,edges,failures,overlaps,seeds}.ci.test.ts',
+  'test/cluster/{closing,deploys,edges,failures,overlaps,scale,seeds}.ci.test.ts',
 ];
 /**
  * Tests that open members and servers with real sockets and files. standard-error.test.ts is

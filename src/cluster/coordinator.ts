@@ -48,6 +48,8 @@ interface Situation {
 /** A new coordinator usually has a report from every live member within this time. */
 const firstRoundMs = 250;
 const retryMs = 250;
+/** A member that needs longer to catch up is copying data, and is not worth frequent polls. */
+const quickJoinMs = 1_000;
 /** A removed member learns of its removal when it reconnects, usually within this time. */
 const redialMs = 250;
 /**
@@ -102,7 +104,10 @@ export class Coordinator {
     return (
       this.#isActing ||
       this.#settled !== revision ||
-      situation.members.some(({ state }) => state === 'starting' || state === 'leaving')
+      situation.members.some(
+        ({ state, knownMs }) =>
+          state === 'leaving' || (state === 'starting' && knownMs < quickJoinMs),
+      )
     );
   }
 

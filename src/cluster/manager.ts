@@ -130,6 +130,10 @@ export class Manager implements MemberManager {
     return this.#urgentAtMs !== undefined;
   }
 
+  get hasCaughtUp(): boolean {
+    return this.#own.hasCaughtUp;
+  }
+
   onStop(listener: () => void): () => void {
     return whenFired([this.#stop], listener);
   }

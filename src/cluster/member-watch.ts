@@ -14,11 +14,14 @@ export interface Watched extends MemberView {
   /** When the request for that report was sent. */
   readonly requestedMs: number;
   readonly silentMs: number;
+  /** How long this coordinator has known it. */
+  readonly knownMs: number;
   /** It responds, but was opened without `cluster`. */
   readonly isUnmanaged: boolean;
 }
 
 interface Entry {
+  readonly sinceMs: number;
   report: Report | undefined;
   requestedMs: number;
   /** When it last responded, or when watching began. */
@@ -78,7 +81,7 @@ export class MemberWatch {
     const { system, peers } = member.engine;
     const managed = system.state.members.filter(({ awaitsPromotion }) => awaitsPromotion !== true);
     return managed.map(({ id, name, address }) => {
-      const { report, requestedMs, respondedMs, isUnmanaged } = this.#entry(id);
+      const { sinceMs, report, requestedMs, respondedMs, isUnmanaged } = this.#entry(id);
       const isVoter = voters.includes(id);
       const silentMs = id === member.id ? 0 : member.nowMs() - respondedMs;
       // A new member that has not reported yet may never have connected, so it is not disconnected.
@@ -100,6 +103,7 @@ export class MemberWatch {
         report,
         requestedMs,
         silentMs,
+        knownMs: member.nowMs() - sinceMs,
         isUnmanaged: isUnmanaged && !isSilent,
       };
     });
@@ -110,6 +114,7 @@ export class MemberWatch {
     if (entry === undefined) {
       const respondedMs = this.#init.member.nowMs();
       entry = {
+        sinceMs: respondedMs,
         report: undefined,
         requestedMs: -1,
         respondedMs,

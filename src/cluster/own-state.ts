@@ -22,8 +22,8 @@ export function readBarrier(
 }
 
 export class OwnState {
+  hasCaughtUp = false;
   readonly #member: Member;
-  #hasCaughtUp = false;
   #isCatchingUp = false;
 
   constructor(member: Member) {
@@ -33,8 +33,8 @@ export class OwnState {
   /** Whether this member replicates every group, and has caught up once since it started. */
   get isCaughtUp(): boolean {
     if (!this.#replicatesAll()) return false;
-    if (!this.#hasCaughtUp && !this.#isCatchingUp) void this.#catchUp();
-    return this.#hasCaughtUp;
+    if (!this.hasCaughtUp && !this.#isCatchingUp) void this.#catchUp();
+    return this.hasCaughtUp;
   }
 
   /**
@@ -57,7 +57,7 @@ export class OwnState {
       index: engine.replica(id)?.appliedIndex ?? 0,
     }));
     const isComplete =
-      this.#hasCaughtUp || engine.replica(SYSTEM_GROUP)!.raft.core.isVoter(member.id);
+      this.hasCaughtUp || engine.replica(SYSTEM_GROUP)!.raft.core.isVoter(member.id);
     return {
       groups,
       hasQuorum,
@@ -81,7 +81,7 @@ export class OwnState {
     try {
       await readBarrier(member, SYSTEM_GROUP);
       await Promise.all([...member.engine.replicas()].map(({ id }) => readBarrier(member, id)));
-      this.#hasCaughtUp = true;
+      this.hasCaughtUp = true;
     } catch (err) {
       member.logger.debug({ err }, 'this member has not caught up yet');
     } finally {

@@ -23,6 +23,9 @@ export interface VoterRules {
   readonly mayShrink: boolean;
 }
 
+/** One more zone outweighs any number of hosts. */
+const zoneScore = 100;
+
 /** The next voters, ascending; undefined if no member is ready. */
 export function chooseVoters(
   members: readonly MemberView[],
@@ -90,22 +93,29 @@ function fill(
   count: number,
 ): MemberView[] {
   const chosen = [...start];
-  for (;;) {
-    const gain = (member: MemberView): number => spread([...chosen, member]);
-    const [best] = members
-      .filter((member) => !chosen.includes(member))
-      .sort((a, b) => gain(b) - gain(a) || seniority(b) - seniority(a) || a.id - b.id);
-    if (best === undefined || chosen.length >= count) return chosen;
-    chosen.push(best);
+  const left = members.filter((member) => !chosen.includes(member));
+  while (chosen.length < count && left.length > 0) {
+    const gain = (member: MemberView): number =>
+      zoneScore * adds(member, 'zone', chosen) + adds(member, 'host', chosen);
+    left.sort((a, b) => gain(b) - gain(a) || seniority(b) - seniority(a) || a.id - b.id);
+    chosen.push(left.shift()!);
   }
+  return chosen;
+}
+
+/** 1 if the member has a zone or host that none of the others has, and otherwise 0. */
+function adds(member: Place, label: keyof Place, others: readonly Place[]): number {
+  return Number(member[label] !== '' && !others.some((other) => other[label] === member[label]));
 }
 
 function seniority({ isVoter, state }: MemberView): number {
   return isVoter ? 2 : state === 'ready' ? 1 : 0;
 }
 
-/** Scores the distinct zones and hosts. One more zone outweighs any number of hosts. */
+/** Scores the distinct zones and hosts. */
 function spread(places: readonly Place[]): number {
   const distinct = (labels: readonly string[]) => new Set(labels.filter(Boolean)).size;
-  return 100 * distinct(places.map(({ zone }) => zone)) + distinct(places.map(({ host }) => host));
+  return (
+    zoneScore * distinct(places.map(({ zone }) => zone)) + distinct(places.map(({ host }) => host))
+  );
 }

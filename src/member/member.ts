@@ -168,7 +168,9 @@ export class Member implements TypedGroupHost {
     this.#operatorCalls = new OperatorCalls(this, options.changesFromOutside ?? true);
     this.#operatorCalls.isManaged = tuning.isManaged === true;
     this.#backupCalls = new BackupCalls(ports, (asked) => this.backup(asked));
-    const watch = new RequestWatch({ nowMs, logger, options: { slowRequestMs } });
+    // A new replica's own reads wait until it has copied the data.
+    const isSlowExpected = () => this.manager?.hasCaughtUp === false;
+    const watch = new RequestWatch({ nowMs, logger, options: { slowRequestMs }, isSlowExpected });
     this.requests = new Requests(watch, {
       endOfTurn: (callback) => ports.clock.endOfTurn(callback),
     });

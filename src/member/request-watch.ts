@@ -73,6 +73,7 @@ export class RequestWatch {
   readonly #nowMs: () => number;
   readonly #logger: Logger;
   readonly #options: SlowRequestOptions;
+  readonly #isSlowExpected: () => boolean;
   /** The lines logged since `#sinceMs`, and the number suppressed. */
   #lines = 0;
   #leftOut = 0;
@@ -82,7 +83,10 @@ export class RequestWatch {
     readonly nowMs: () => number;
     readonly logger: Logger;
     readonly options?: Partial<SlowRequestOptions>;
+    /** While this is true, slow requests are not reported. */
+    readonly isSlowExpected?: () => boolean;
   }) {
+    this.#isSlowExpected = init.isSlowExpected ?? (() => false);
     this.#nowMs = init.nowMs;
     this.#logger = init.logger;
     this.#options = { ...slowRequestDefaults, ...init.options };
@@ -100,7 +104,8 @@ export class RequestWatch {
       const code = codeOf(outcome.error);
       figures.failed.set(code, (figures.failed.get(code) ?? 0) + 1);
     }
-    if (tookMs > this.#options.slowRequestMs) this.#wasSlow(info, outcome, tookMs);
+    if (tookMs > this.#options.slowRequestMs && !this.#isSlowExpected())
+      this.#wasSlow(info, outcome, tookMs);
   }
 
   #wasSlow({ kind, group, beganMs }: RequestInfo, outcome: Outcome, tookMs: number): void {

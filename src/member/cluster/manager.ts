@@ -40,6 +40,8 @@ export interface MemberManager {
    * error.
    */
   readonly isLeaving: boolean;
+  /** Whether the member has caught up once since it started. */
+  readonly hasCaughtUp: boolean;
   /** Calls `listener` when the member stops. Returns a function that unsubscribes. */
   onStop(listener: () => void): () => void;
   /** Called as soon as the member stops, with the reason. */
