@@ -110,7 +110,8 @@ export class StateRestore {
     if (value === undefined) return 0;
     if (key.bytes[0] === 0 || key.bytes.length > storeKeyBytesMax)
       throw damaged('it contains an invalid key');
-    this.#store.put(key.bytes.slice(), value.bytes.slice());
+    // `all` is a private copy, so the entries can share it until they are written.
+    this.#store.put(key.bytes, value.bytes);
     return key.taken + value.taken;
   }
 }
