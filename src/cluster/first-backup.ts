@@ -2,7 +2,7 @@
  * The first backup of an epoch (cluster generation). No replica is ready before it is complete,
  * because a restore needs a backup to keep fencing tokens growing.
  */
-import type { CancelSignal } from '../base/cancel-signal.ts';
+import { type CancelSignal, whenFired } from '../base/cancel-signal.ts';
 import { SYSTEM_GROUP } from '../engine/ids.ts';
 import type { Archiver } from '../member/archive/archiver.ts';
 import type { Member } from '../member/member.ts';
@@ -31,6 +31,8 @@ export class FirstBackup {
   /** `missing` while the store has no backup at all, and `due` while only this epoch has none. */
   #state: 'missing' | 'due' | 'complete';
   #isUploadingForOthers = false;
+  /** The upload that `complete` waits for. It outlives a call, because it may take longer. */
+  #upload: Promise<void> | undefined;
 
   constructor(init: FirstBackupInit) {
     this.#init = init;
@@ -56,7 +58,7 @@ export class FirstBackup {
     const { leader } = member.engine.replica(SYSTEM_GROUP)!;
     // If another member has become the coordinator, it uploads the backup instead.
     if (leader === NO_MEMBER || leader === member.id) {
-      const obstacle = await this.#upload();
+      const obstacle = await this.#awaitUpload();
       if (obstacle !== undefined) return obstacle;
     }
     if (lacksBackup) await markBackedUp();
@@ -73,24 +75,40 @@ export class FirstBackup {
     const isWaiting = type === 'ask' || (type === 'apply' && this.barsEntry);
     if (!isWaiting || this.#isUploadingForOthers) return;
     this.#isUploadingForOthers = true;
-    void (type === 'ask' ? this.complete() : this.#upload())
+    void (type === 'ask' ? this.complete() : this.#flush())
       .catch((err: unknown) => this.#init.member.logger.debug({ err }, 'the first backup failed'))
       .finally(() => {
         this.#isUploadingForOthers = false;
       });
   }
 
-  async #upload(): Promise<string | undefined> {
+  /** Waits a limited time for the upload, and returns why it is not done yet, if so. */
+  async #awaitUpload(): Promise<string | undefined> {
     const { ports, settings, stop } = this.#init;
     const archiver = this.#init.archiver();
     if (archiver === undefined) return 'the first backup has not started';
-    const limits = { timeoutMs: settings.failAfterMs, parent: stop };
+    this.#upload ??= this.#flush().catch((error: unknown) => {
+      this.#upload = undefined;
+      throw error;
+    });
+    const upload = this.#upload;
+    const wait = (signal: CancelSignal) =>
+      new Promise<void>((resolve, reject) => {
+        upload.then(resolve, reject);
+        whenFired([signal], () => reject(archiver.failure ?? new Error('it is still uploading')));
+      });
     try {
-      await withTimeout(ports.clock, limits, (signal) => archiver.flush(signal));
+      await withTimeout(ports.clock, { timeoutMs: settings.failAfterMs, parent: stop }, wait);
+      return undefined;
     } catch (error) {
       return `the first backup is not complete (${messageOf(error)})`;
     }
+  }
+
+  async #flush(): Promise<void> {
+    const archiver = this.#init.archiver();
+    if (archiver === undefined) return;
+    await archiver.flush(this.#init.stop);
     if (this.#state === 'missing') this.#state = 'due';
-    return undefined;
   }
 }

@@ -1,7 +1,7 @@
 /** The continuous backup over longer runs: leaders, outages, retention and random faults. */
 import { expect, it } from 'vitest';
 import { CancelController } from '../../src/base/cancel-signal.ts';
-import { segmentKey } from '../../src/member/archive/archive.ts';
+import { manifestKey, segmentKey, uploadName } from '../../src/member/archive/archive.ts';
 import { findLogEnd, listSnapshots } from '../../src/member/archive/listing.ts';
 import { Objects } from '../../src/member/archive/objects.ts';
 import { readArchive } from '../../src/member/archive/read-archive.ts';
@@ -164,8 +164,8 @@ test('finds the end of the log and expires segments without listing all 86,400 o
     [1235, 2000],
     [84_000, 0],
   ] as const) {
-    const time = String(Math.floor(ports.clock.wallMs() - ageMs)).padStart(15, '0');
-    await put(`snapshots/${String(from).padStart(12, '0')}-${time}-0-${time}`);
+    const timeMs = ports.clock.wallMs() - ageMs;
+    await put(manifestKey(uploadName(from, timeMs, '0'), timeMs));
   }
   const objects = new Objects(archive);
   const newest = (await listSnapshots(objects)).at(-1);
@@ -176,7 +176,7 @@ test('finds the end of the log and expires segments without listing all 86,400 o
   expect(lists.length).toBeLessThan(20);
   const listed = lists.flatMap(({ key }) => world.keys(key.slice('archive/x/'.length)));
   expect(listed.length).toBeLessThan(5000);
-  for (const key of world.keys('log/000000085')) world.bucket.objects.delete(key);
+  for (const key of world.keys('log/000000/085')) world.bucket.objects.delete(key);
   expect(await findLogEnd(objects, newest)).toEqual({ last: 86_400, gap: 85_000 });
 });
 

@@ -17,7 +17,7 @@ import {
   summaries,
 } from '../backup/backup-source.ts';
 import { partKey } from './archive.ts';
-import { type SnapshotGroup, tracksOf } from './manifest.ts';
+import type { SnapshotGroup } from './manifest.ts';
 import { type Objects, prefetched } from './objects.ts';
 import type { GroupEnd, RestorePlan } from './restore-plan.ts';
 
@@ -115,8 +115,7 @@ async function* laterEntries(
   let { index } = group.head;
   let batch = new ByteWriter(gatherBytes);
   for await (const segment of log.segments(name)) {
-    if (tracksOf({ groups: [group] }, segment)[0] === undefined) continue;
-    for (const entry of log.entries(segment, name, index)) {
+    for (const entry of log.entries(segment, group, index)) {
       writeEntry(batch, entry);
       index = entry.index;
       if (index < end.index && batch.length < gatherBytes) continue;

@@ -7,7 +7,8 @@
  *
  *     <upload> = <first segment to read after the snapshot>-<start time>-<random>
  *
- * Numbers have a fixed width, so keys sort by age, and a prefix lists a thousand segments at a time.
+ * Numbers have a fixed width, so keys sort by age. A sequence number is written as `000005/678/000`,
+ * so that one folder, a block, holds a thousand numbers and a listing of it stays small.
  * object-format.ts has the envelope of every object, and segment.ts and manifest.ts the contents.
  *
  * Segments form one chain. Each is created conditionally by an uploader that has seen its
@@ -44,19 +45,36 @@ export const snapshotsPrefix = 'snapshots/';
 
 const sequenceDigits = 12;
 const timeDigits = 15;
-/** Segments are listed in blocks whose keys differ only in this many trailing digits. */
-export const blockDigits = 3;
+const blockDigits = 3;
+export const blockSize = 10 ** blockDigits;
 
 function padded(value: number, digits: number): string {
   return String(Math.max(0, Math.floor(value))).padStart(digits, '0');
 }
 
+function sequencePath(sequence: number): string {
+  return padded(sequence, sequenceDigits).replace(/(\d{3})(\d{3})$/, '/$1/$2');
+}
+
+/** The folder of a sequence number, below `log/`, `parts/` or `snapshots/`. */
+export function blockOf(sequence: number): string {
+  return sequencePath(sequence).slice(0, -blockDigits);
+}
+
+/** The blocks that hold the sequence numbers from `first` to `last`. */
+export function blocksBetween(first: number, last: number): readonly string[] {
+  const blocks: string[] = [];
+  for (let start = first - (first % blockSize); start <= last; start += blockSize)
+    blocks.push(blockOf(start));
+  return blocks;
+}
+
 export function segmentKey(sequence: number): string {
-  return logPrefix + padded(sequence, sequenceDigits);
+  return logPrefix + sequencePath(sequence);
 }
 
 export function uploadName(from: number, startMs: number, random: string): string {
-  return `${padded(from, sequenceDigits)}-${padded(startMs, timeDigits)}-${random}`;
+  return `${sequencePath(from)}-${padded(startMs, timeDigits)}-${random}`;
 }
 
 export function partKey(upload: string, part: number): string {
@@ -79,12 +97,17 @@ export interface SnapshotName {
 
 /** Parses the bucket key of a snapshot's manifest. Undefined for any other key. */
 export function snapshotName(key: string): SnapshotName | undefined {
-  const match = /^snapshots\/((\d{12})-\d{15}-[0-9a-f]+)-(\d{15})$/.exec(key);
+  const match = /^snapshots\/((\d{6}\/\d{3}\/\d{3})-\d{15}-[0-9a-f]+)-(\d{15})$/.exec(key);
   if (match === null) return undefined;
-  return { key, upload: match[1]!, from: Number(match[2]), timeMs: Number(match[3]) };
+  return { key, upload: match[1]!, from: sequenceOf(match[2]!), timeMs: Number(match[3]) };
 }
 
 /** Parses the sequence number from a log segment's bucket key. Undefined for any other key. */
 export function segmentSequence(key: string): number | undefined {
-  return /^log\/\d{12}$/.test(key) ? Number(key.slice(logPrefix.length)) : undefined;
+  const match = /^log\/(\d{6}\/\d{3}\/\d{3})$/.exec(key);
+  return match === null ? undefined : sequenceOf(match[1]!);
+}
+
+function sequenceOf(path: string): number {
+  return Number(path.replaceAll('/', ''));
 }

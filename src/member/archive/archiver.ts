@@ -56,6 +56,11 @@ export class Archiver {
     return this.#run?.lagMs ?? 0;
   }
 
+  /** The last failure since the archive was up to date, if any. */
+  get failure(): unknown {
+    return this.#run?.failure;
+  }
+
   /**
    * Starts uploading, until `stop` is called or the member closes.
    * @throws QuorateError `no-leader` if the member has not joined a cluster yet
@@ -130,6 +135,10 @@ class ArchiverRun {
     this.#watch();
     this.#wake();
     void this.#retain(new Objects(archive, this.#stopped));
+  }
+
+  get failure(): unknown {
+    return this.#failure;
   }
 
   get isFlushing(): boolean {

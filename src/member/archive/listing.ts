@@ -1,18 +1,32 @@
 /** Finds an archive's snapshots and the end of its log, without listing the whole log. */
 import {
-  blockDigits,
+  blockOf,
+  blockSize,
+  blocksBetween,
   logPrefix,
   type SnapshotName,
-  segmentKey,
   segmentSequence,
   snapshotName,
   snapshotsPrefix,
 } from './archive.ts';
 import type { Objects } from './objects.ts';
 
-/** Lists the complete snapshots, oldest first. */
-export async function listSnapshots(objects: Objects): Promise<readonly SnapshotName[]> {
-  return (await objects.list(snapshotsPrefix)).flatMap((key) => snapshotName(key) ?? []);
+/** Lists the complete snapshots, oldest first: all of them, or those of one block. */
+export async function listSnapshots(
+  objects: Objects,
+  block = '',
+): Promise<readonly SnapshotName[]> {
+  return (await objects.list(snapshotsPrefix + block)).flatMap((key) => snapshotName(key) ?? []);
+}
+
+/** Lists the snapshots from the block of `known` to one block beyond segment `last`. */
+export async function listRecentSnapshots(
+  objects: Objects,
+  known: SnapshotName,
+  last: number,
+): Promise<readonly SnapshotName[]> {
+  const blocks = blocksBetween(known.from, last + blockSize);
+  return (await Promise.all(blocks.map((block) => listSnapshots(objects, block)))).flat();
 }
 
 async function listSegments(objects: Objects, prefix: string): Promise<readonly number[]> {
@@ -33,9 +47,7 @@ export async function findLogEnd(
 ): Promise<LogEnd> {
   if (newest === undefined)
     return { last: (await listSegments(objects, logPrefix)).at(-1) ?? 0, gap: undefined };
-  const blockSize = 10 ** blockDigits;
-  const list = (sequence: number) =>
-    listSegments(objects, segmentKey(sequence).slice(0, -blockDigits));
+  const list = (sequence: number) => listSegments(objects, logPrefix + blockOf(sequence));
   // Segment `from - 1` is known to exist: it was the newest when the snapshot was started.
   let last = newest.from - 1;
   let gap: number | undefined;

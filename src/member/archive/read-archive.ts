@@ -4,8 +4,10 @@ import { wrongValue } from '../../base/known-options.ts';
 import type { BackupSource } from '../backup/backup-source.ts';
 import { type Archive, type ArchivedGroup, snapshotsPrefix } from './archive.ts';
 import { archiveSource } from './archive-source.ts';
+import { listSnapshots } from './listing.ts';
 import { Objects } from './objects.ts';
 import { planRestore } from './restore-plan.ts';
+import { deleteAllButLast } from './retention.ts';
 import { importSnapshot } from './stream-import.ts';
 
 /** A state that an archive can restore. */
@@ -64,6 +66,8 @@ export async function deleteArchive(
   { signal }: { readonly signal?: CancelSignal } = {},
 ): Promise<void> {
   const objects = new Objects(archive, signal);
+  // A whole archive is too large for one listing, so first reduce it to its newest snapshot.
+  await deleteAllButLast(objects, await listSnapshots(objects));
   // Delete the manifests first, so that a partly deleted log is never mistaken for an earlier
   // state.
   await objects.delete(await objects.list(snapshotsPrefix));

@@ -4,7 +4,7 @@ import { QuorateError } from '../../base/errors.ts';
 import type { Entry } from '../../raft/entry.ts';
 import { type SnapshotName, segmentKey, snapshotName } from './archive.ts';
 import { findLogEnd, listSnapshots } from './listing.ts';
-import { readManifest, type Snapshot, tracksOf } from './manifest.ts';
+import { readManifest, type Snapshot, type SnapshotGroup, tracksOf } from './manifest.ts';
 import { type Objects, prefetched } from './objects.ts';
 import { commandTimeMs, readEntry, readSegment, type Segment } from './segment.ts';
 
@@ -24,6 +24,9 @@ export interface RestorePlan {
   readonly sequence: number;
 }
 
+/** A segment without its tracks, which take much memory if there are many groups. */
+type LogSegment = Omit<Segment, 'tracks'>;
+
 const cacheBytesMax = 64 * 2 ** 20;
 /** The longest expected delay from a command's timestamp until the uploading member applies it. */
 const applyDelayMsMax = 10_000;
@@ -35,9 +38,9 @@ export class SnapshotLog {
   readonly #objects: Objects;
   readonly #from: number;
   readonly #last: number;
-  readonly #cache = new Map<number, Segment>();
+  readonly #cache = new Map<number, LogSegment>();
   #cachedBytes = 0;
-  /** The groups with entries in each segment that was read but did not fit the cache. */
+  /** The groups with entries in each segment that was read. */
   readonly #contents = new Map<number, ReadonlySet<string>>();
 
   constructor(objects: Objects, from: number, last: number) {
@@ -47,7 +50,7 @@ export class SnapshotLog {
   }
 
   /** Yields the segments in order. With `group`, it may skip those without entries of that group. */
-  segments(group?: string): AsyncGenerator<Segment, void> {
+  segments(group?: string): AsyncGenerator<LogSegment, void> {
     return prefetched(this.#objects, this.#sequences(group), async (objects, sequence) => {
       return this.#cache.get(sequence) ?? this.keep(await readSegment(objects, sequence));
     });
@@ -59,26 +62,30 @@ export class SnapshotLog {
     }
   }
 
-  keep(segment: Segment): Segment {
-    // Estimate the memory use: a group's decoded metadata (its track) is several times its encoded
-    // size.
-    const bytes = segment.sizeBytes + 128 * segment.tracks.length;
+  keep({ tracks: _, ...segment }: Segment): LogSegment {
+    // Estimate the memory use, including the decoded metadata of each run.
+    const bytes = segment.sizeBytes + 256 * segment.runs.size;
     if (this.#cachedBytes + bytes <= cacheBytesMax) {
       this.#cachedBytes += bytes;
       this.#cache.set(segment.sequence, segment);
-    } else this.#contents.set(segment.sequence, new Set(segment.runs.map(({ name }) => name)));
+    }
+    this.#contents.set(segment.sequence, new Set(segment.runs.keys()));
     return segment;
   }
 
   /**
-   * Yields a group's entries in a segment that come after `index`.
+   * Yields the entries after `index` in a segment that continue a group of the snapshot.
    * @throws QuorateError `backup-damaged` if they do not follow it directly
    */
-  *entries(segment: Segment, group: string, index: number): Generator<Entry, void> {
-    const run = segment.runs.find(({ name }) => name === group);
-    if (run === undefined) return;
+  *entries(
+    segment: LogSegment,
+    { head, since }: SnapshotGroup,
+    index: number,
+  ): Generator<Entry, void> {
+    const run = segment.runs.get(head.name);
+    if (run?.since !== since) return;
     if (run.firstIndex > index + 1) {
-      const what = `continues group ${group} at entry ${run.firstIndex} instead of ${index + 1}`;
+      const what = `continues group ${head.name} at entry ${run.firstIndex} instead of ${index + 1}`;
       throw this.#objects.corruptError(segmentKey(segment.sequence), what);
     }
     const reader = new ByteReader(run.entries);
@@ -157,10 +164,10 @@ async function scan(
     const newer = segment.snapshot > snapshot.key ? snapshotName(segment.snapshot) : undefined;
     if (newer !== undefined && newer.timeMs <= atMs)
       throw objects.corruptError(newer.key, 'is missing');
-    for (const [at, track] of tracksOf(snapshot, segment).entries()) {
-      if (track === undefined || isOver[at]) continue;
+    for (const [at, group] of snapshot.groups.entries()) {
+      if (isOver[at]) continue;
       const end = ends[at]!;
-      for (const entry of log.entries(segment, track.name, end.index)) {
+      for (const entry of log.entries(segment, group, end.index)) {
         const timeMs = commandTimeMs(entry) ?? 0;
         isOver[at] = timeMs > atMs;
         if (isOver[at]) break;

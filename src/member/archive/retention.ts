@@ -4,18 +4,18 @@
  * choose different bases, but each leaves its base and everything after it.
  */
 import {
-  blockDigits,
+  blockOf,
+  blocksBetween,
   logPrefix,
   partsPrefix,
   type SnapshotName,
-  segmentKey,
   segmentSequence,
 } from './archive.ts';
 import { listSnapshots } from './listing.ts';
 import type { Objects } from './objects.ts';
 
 /**
- * @param swept the result of the previous call, which saves requests while the base is unchanged
+ * @param swept the result of the previous call, from which the sweep resumes
  * @returns the key of the base, if there is one
  */
 export async function deleteExpired(
@@ -26,31 +26,58 @@ export async function deleteExpired(
   const snapshots = await listSnapshots(objects);
   const cutoffMs = objects.archive.ports.clock.wallMs() - retentionMs;
   const base = snapshots.findLast(({ timeMs }) => timeMs <= cutoffMs);
-  if (base === undefined || (base.key === swept && base === snapshots[0])) return swept;
-  // Delete the manifests first, so that no listed snapshot lacks its parts or its log.
-  await objects.delete(snapshots.map(({ key }) => key).filter((key) => key < base.key));
-  const parts = await objects.list(partsPrefix);
-  await objects.delete(parts.filter((key) => key < partsPrefix + base.upload));
-  await deleteSegmentsBefore(objects, base);
+  if (base === undefined) return swept;
+  // Unless this sweep continues the previous one, an interrupted sweep may have left objects behind.
+  const oldest = snapshots[0]!;
+  if (oldest.key !== swept) await deleteData(objects, prefixesUpTo(oldest), oldest);
+  await deleteAllButLast(objects, snapshots.slice(0, snapshots.indexOf(base) + 1));
   return base.key;
 }
 
 /**
- * Deletes the segments that precede a snapshot, except the last, which may be the newest of the
- * log.
+ * Deletes all but the last of these snapshots, with their parts and their log. It advances a block
+ * at a time, oldest first, so that each listing is small and an interruption leaves little behind.
  */
-async function deleteSegmentsBefore(objects: Objects, { from }: SnapshotName): Promise<void> {
-  const kept = segmentKey(from - 1);
-  const block = kept.slice(0, -blockDigits);
-  // A lower key has a smaller digit at its first difference from `kept`. List each such prefix, so
-  // that retained segments are not listed.
-  const prefixes: string[] = [];
-  for (let at = logPrefix.length; at < block.length; at++) {
-    for (let digit = 0; digit < Number(block[at]); digit++)
-      prefixes.push(block.slice(0, at) + digit);
+export async function deleteAllButLast(
+  objects: Objects,
+  snapshots: readonly SnapshotName[],
+): Promise<void> {
+  for (let oldest = 0, at = 1; at < snapshots.length; at++) {
+    const [kept, next] = [snapshots[at]!, snapshots[at + 1]];
+    if (next !== undefined && blockOf(next.from) === blockOf(kept.from)) continue;
+    // Delete the manifests first, so that no listed snapshot lacks its parts or its log.
+    await objects.delete(snapshots.slice(oldest, at).map(({ key }) => key));
+    await deleteData(objects, blocksBetween(snapshots[oldest]!.from - 1, kept.from), kept);
+    oldest = at;
   }
-  for (const prefix of [...prefixes, block]) {
-    const keys = await objects.list(prefix);
-    await objects.delete(keys.filter((key) => key < kept && segmentSequence(key) !== undefined));
+}
+
+/**
+ * Deletes the parts and segments that precede a snapshot and whose sequence number has one of the
+ * prefixes. The last such segment stays, because it may be the newest of the log.
+ */
+async function deleteData(
+  objects: Objects,
+  prefixes: readonly string[],
+  { upload, from }: SnapshotName,
+): Promise<void> {
+  for (const prefix of prefixes) {
+    const parts = await objects.list(partsPrefix + prefix);
+    await objects.delete(parts.filter((key) => key < partsPrefix + upload));
+    const segments = await objects.list(logPrefix + prefix);
+    await objects.delete(segments.filter((key) => (segmentSequence(key) ?? from) < from - 1));
   }
+}
+
+/** Prefixes that cover every sequence number up to a snapshot's block, and none after it. */
+function prefixesUpTo({ from }: SnapshotName): readonly string[] {
+  const block = blockOf(from);
+  // A lower block has a smaller digit at its first difference from this one.
+  const lower = [...block].flatMap((digit, at) =>
+    Array.from(
+      { length: digit === '/' ? 0 : Number(digit) },
+      (_, less) => block.slice(0, at) + less,
+    ),
+  );
+  return [...lower, block];
 }

@@ -59,7 +59,8 @@ export interface Run {
 }
 
 export interface Segment extends SegmentHead {
-  readonly runs: readonly Run[];
+  /** By group name. `since` identifies the track that a run extends. */
+  readonly runs: ReadonlyMap<string, Run & { readonly since: number | undefined }>;
   readonly sizeBytes: number;
   readonly keyId: string;
 }
@@ -79,18 +80,21 @@ export const emptyHead: SegmentHead = {
 const formerClustersMax = 32;
 /** The cost of one more bucket request during a restore, as an equivalent number of bytes. */
 const segmentCost = 32 * 2 ** 10;
+/** The approximate encoded size of a track, without its name. Every segment holds all tracks. */
+const trackBytes = 32;
 
 /** The initial metadata of the segment that cluster `clusterId` writes after segment `head`. */
 export function successor(head: SegmentHead, clusterId: number, entryBytes = 0): SegmentHead {
   const isSame = head.clusterId === clusterId;
   const former = isSame ? head.formerClusters : [...head.formerClusters, head.clusterId];
+  const headBytes = head.tracks.reduce((sum, { name }) => sum + name.length + trackBytes, 0);
   return {
     sequence: head.sequence + 1,
     clusterId,
     formerClusters: former.slice(-formerClustersMax),
     groupsVersion: isSame ? head.groupsVersion : 0,
     snapshot: head.snapshot,
-    totalCost: head.totalCost + segmentCost + entryBytes,
+    totalCost: head.totalCost + segmentCost + headBytes + entryBytes,
     completeMs: head.completeMs,
     tracks: head.tracks,
   };
@@ -153,7 +157,7 @@ export function createSegment(
 export function readSegment(objects: Objects, sequence: number): Promise<Segment> {
   return objects.read(segmentKey(sequence), ({ content, keyId }) => {
     const reader = new ByteReader(content);
-    const segment: Segment = {
+    const head: SegmentHead = {
       sequence,
       clusterId: reader.number(),
       formerClusters: reader.list(1, () => reader.number()),
@@ -172,15 +176,14 @@ export function readSegment(objects: Objects, sequence: number): Promise<Segment
         commandSum: reader.number(),
         changedMs: reader.number(),
       })),
-      runs: reader.list(3, () => ({
-        name: reader.text(),
-        firstIndex: reader.number(),
-        entries: reader.bytes(),
-      })),
-      sizeBytes: content.length,
-      keyId,
     };
+    const starts = new Map(head.tracks.map(({ name, since }) => [name, since]));
+    const runs = reader.list(3, () => {
+      const name = reader.text();
+      const run = { name, firstIndex: reader.number(), entries: reader.bytes() };
+      return [name, { ...run, since: starts.get(name) }] as const;
+    });
     reader.end();
-    return segment;
+    return { ...head, runs: new Map(runs), sizeBytes: content.length, keyId };
   });
 }

@@ -10,10 +10,10 @@ import type { GroupId } from '../../engine/ids.ts';
 import type { GroupLog } from '../../engine/log/group-log.ts';
 import type { Logger } from '../../ports/logger.ts';
 import type { Member } from '../member.ts';
-import { type ArchivedGroup, snapshotName } from './archive.ts';
+import { type ArchivedGroup, type SnapshotName, snapshotName } from './archive.ts';
 import { type ArchiveView, hasLostObjects, readView } from './archive-view.ts';
 import type { Backlog } from './backlog.ts';
-import { listSnapshots } from './listing.ts';
+import { listRecentSnapshots, listSnapshots } from './listing.ts';
 import {
   appliedEntries,
   continuity,
@@ -112,7 +112,9 @@ export class Uploader {
     const known = this.#view;
     if (known !== undefined) {
       // After a flush, the backup may become the only copy.
-      const checks = isFlush ? [this.#isOutdated(known), hasLostObjects(objects, known)] : [];
+      const checks = isFlush
+        ? [this.#isOutdated(known, known.snapshot), hasLostObjects(objects, known)]
+        : [];
       if (!(await Promise.all(checks)).includes(true)) return known;
     }
     this.#view = undefined;
@@ -123,15 +125,21 @@ export class Uploader {
 
   /**
    * Whether another uploader has written since this view was read, judging by the list of
-   * snapshots. Retention deletes segments only after a newer snapshot exists, so without one the
-   * known newest segment can be trusted.
+   * snapshots. Retention deletes a snapshot's manifest before the segments after it, so while
+   * `anchor` exists the known newest segment can be trusted, and older snapshots need no listing.
+   * @param anchor a usable snapshot that was the newest when the newest segment was last certain
    */
-  async #isOutdated({ newestKey, snapshot }: ArchiveView): Promise<boolean> {
+  async #isOutdated(view: ArchiveView, anchor: SnapshotName | undefined): Promise<boolean> {
     const { member, objects } = this.#host;
+    const { newestKey, snapshot, head } = view;
     this.#viewedMs = member.nowMs();
-    const listed = (await listSnapshots(objects)).at(-1)?.key ?? '';
+    const listed = await (anchor === undefined
+      ? listSnapshots(objects)
+      : listRecentSnapshots(objects, anchor, head.sequence));
+    if (anchor !== undefined && !listed.some(({ key }) => key === anchor.key)) return true;
+    const listedKey = listed.at(-1)?.key ?? '';
     // If the known snapshot is unusable anyway, only a newer one matters, not its disappearance.
-    return snapshot === undefined ? listed > newestKey : listed !== newestKey;
+    return snapshot === undefined ? listedKey > newestKey : listedKey !== newestKey;
   }
 
   async #compare({ head, needsOldKey, newestKey }: ArchiveView, isForced: boolean): Promise<Round> {
@@ -214,7 +222,7 @@ export class Uploader {
         tracks: [...round.tracks.values()],
         ...(isLast && { completeMs: round.startedMs }),
       };
-      if (!(await this.#write(view, next, runs))) return false;
+      if (!(await this.#write(view, next, { runs, anchor: view.snapshot }))) return false;
       for (const [name, { log }] of round.continued)
         this.#host.hold(log, round.tracks.get(name)!.index);
       if (isLast) return true;
@@ -245,14 +253,18 @@ export class Uploader {
     return { runs, bytes, isLast };
   }
 
-  async #write(view: ArchiveView, next: SegmentHead, runs: readonly Run[]): Promise<boolean> {
+  async #write(
+    view: ArchiveView,
+    next: SegmentHead,
+    { runs, anchor }: { readonly runs: readonly Run[]; readonly anchor: SnapshotName | undefined },
+  ): Promise<boolean> {
     const { member, objects, retentionMs } = this.#host;
     const head = { ...next, snapshot: view.newestKey };
     if (!(await createSegment(objects, head, runs))) return false;
     // A successful create does not prove that this is the newest segment: another uploader may be
     // far ahead and have deleted this number as expired. So recheck unless the view is recent.
     const isTrusted = member.nowMs() - this.#viewedMs < Math.min(trustHeadMs, retentionMs / 2);
-    if (!isTrusted && (await this.#isOutdated(view))) return false;
+    if (!isTrusted && (await this.#isOutdated(view, anchor))) return false;
     view.head = head;
     return true;
   }
@@ -270,11 +282,13 @@ export class Uploader {
     await writeManifest(objects, key, manifest);
     this.#uploaded = undefined;
     const keyId = await currentKeyId(objects.archive);
+    // The new manifest cannot be the anchor yet: retention may have passed it before it was written.
+    const anchor = view.snapshot;
     view.snapshot = { ...manifest, ...snapshotName(key)!, keyId };
     view.newestKey = key;
     view.needsOldKey = false;
     logger.debug({ key, sizeBytes: manifest.sizeBytes }, 'uploaded a snapshot to the backup');
-    return this.#write(view, successor(view.head, view.head.clusterId), []);
+    return this.#write(view, successor(view.head, view.head.clusterId), { runs: [], anchor });
   }
 
   #scheduleSnapshot({ head, snapshot, needsOldKey }: ArchiveView, round: Round): void {
