@@ -2,9 +2,11 @@
  * A vitest runner that fails a test which hangs. It uses idle time and CPU time: on a busy machine a
  * wall-clock timeout would count a slow test as a killed mutant.
  */
+import { setImmediate as nextTurn } from 'node:timers/promises';
 import { TestRunner } from 'vitest';
 
 const checkEveryMs = 100;
+const settlingTurns = 20;
 /**
  * A test on virtual time never leaves the event loop idle, so this many idle checks mean a hang.
  */
@@ -15,6 +17,8 @@ const cpuMicrosecondsMax = 15_000_000;
 export default class HangRunner extends TestRunner {
   /** @param {import('vitest').RunnerTestCase} test */
   async runTask(test) {
+    // Let the previous test's background calls end. A simulation would trap their real timers.
+    for (let turn = 0; turn < settlingTurns; turn++) await nextTurn();
     const started = process.cpuUsage();
     let idleMs = performance.nodeTiming.idleTime;
     let idleChecks = 0;
