@@ -31,15 +31,21 @@ test('no call takes over 250 ms during consecutive deploys with 200 MiB stored',
   const from = service.all.map(({ log }) => log.length);
   const endMs = Date.now() + soakDurationMs;
   let deploys = 0;
+  const callsSince = (marks: readonly number[]): number[] => {
+    const logs = service.all.map(({ log }, at) => log.slice(marks[at])).join('');
+    return [...logs.matchAll(/^added \d+ in (\d+) ms/gm)].map(([, ms]) => Number(ms));
+  };
+  const longest = (callsMs: readonly number[]) => callsMs.reduce((a, b) => Math.max(a, b));
   for (; deploys < deploysMax && Date.now() < endMs; deploys++) {
+    const marks = service.all.map(({ log }) => log.length);
     for (const old of service.running) {
       await service.add(1);
       await service.stop([old]);
     }
+    process.stderr.write(`deploy ${deploys + 1}: longest call ${longest(callsSince(marks))} ms\n`);
   }
-  const logs = service.all.map(({ log }, at) => log.slice(from[at])).join('');
-  const callsMs = [...logs.matchAll(/^added \d+ in (\d+) ms/gm)].map(([, ms]) => Number(ms));
-  const longestMs = callsMs.reduce((a, b) => Math.max(a, b));
+  const callsMs = callsSince(from);
+  const longestMs = longest(callsMs);
   process.stderr.write(
     `${deploys} deploys, ${callsMs.length} calls, the longest ${longestMs} ms\n`,
   );
