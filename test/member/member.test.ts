@@ -357,3 +357,19 @@ test('a member at its limit of groups rejects another one, and keeps running', a
   await first.propose(bytes('x'));
   expect(member.isClosing).toBe(false);
 });
+
+test('groups opened at once are not created beyond the limit', async () => {
+  const log = { ...settings.log, groupsMax: 2 };
+  const member = await open({
+    name: 'a',
+    dataDir: await folder(),
+    listen: '127.0.0.1:0',
+    settings: { log },
+  });
+  const opened = await Promise.allSettled(
+    ['first', 'second'].map((name) => member.group(name, new Journal())),
+  );
+  expect(opened).toMatchObject([{ status: 'fulfilled' }, { reason: { code: 'over-quota' } }]);
+  // A group that exists but cannot be opened would keep the backup from ever being complete.
+  expect(member.engine.system.groupNamed('second')).toBeUndefined();
+});

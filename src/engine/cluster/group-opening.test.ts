@@ -17,6 +17,7 @@ class Around {
    */
   readonly waiting: Done[] = [];
   readonly system = { configuration: { voters: [1, 2] } };
+  readonly log = { checkRoom: () => undefined };
   nowMs = 0;
   readonly opening = new GroupOpening(
     this as unknown as Context,

@@ -48,6 +48,8 @@ export class GroupOpening {
   #again: OpenGroup[] = [];
   /** The group names of the requests that are waiting for a quorum. */
   readonly #waiting = new Map<Ticket, string>();
+  /** The names of the groups being created. Each will need room in the log. */
+  readonly #creating = new Set<string>();
   #notice: WaitingNotice | undefined;
 
   constructor(context: Context, parts: OpeningParts) {
@@ -84,7 +86,8 @@ export class GroupOpening {
     if (!this.#waiting.has(ticket)) return;
     const known = this.#parts.system.groupNamed(name);
     if (known !== undefined) return this.#enter(known, request);
-    const error = this.#context.log.checkRoom(undefined);
+    const reserved = this.#creating.size - Number(this.#creating.has(name));
+    const error = this.#context.log.checkRoom(undefined, reserved);
     if (error !== undefined) {
       this.#waiting.delete(ticket);
       return this.#context.answer(ticket, { ok: false, error });
@@ -92,7 +95,9 @@ export class GroupOpening {
     // A new group starts with the system group's voters.
     const { voters } = this.#context.system.configuration;
     const command: SystemCommand = { type: 'add-group', name, voters };
+    this.#creating.add(name);
     const done = (outcome: Outcome): void => {
+      this.#creating.delete(name);
       if (outcome.ok) this.#enter(outcome.value as GroupRecord, request);
       else this.#retryOrFail(request, outcome);
     };

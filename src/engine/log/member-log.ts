@@ -149,10 +149,13 @@ export class MemberLog {
     return this.#groups.get(id);
   }
 
-  /** Returns `over-quota` if {@link openGroup} would exceed `groupsMax`. Pass no id for a new group. */
-  checkRoom(id: GroupId | undefined): QuorateError | undefined {
+  /**
+   * Returns `over-quota` if {@link openGroup} would exceed `groupsMax`. Pass no id for a new group.
+   * @param reserved the number of other groups that are about to be opened
+   */
+  checkRoom(id: GroupId | undefined, reserved = 0): QuorateError | undefined {
     const { groupsMax } = this.#settings;
-    if (this.#groups.size < groupsMax || (id !== undefined && this.#groups.has(id)))
+    if (this.#groups.size + reserved < groupsMax || (id !== undefined && this.#groups.has(id)))
       return undefined;
     const text = `this member has ${groupsMax} groups, including the system group, which is its limit (settings.log.groupsMax): delete a group first`;
     return new QuorateError('over-quota', text);
