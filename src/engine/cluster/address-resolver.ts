@@ -104,7 +104,8 @@ export class AddressResolver {
       if (isStrange) this.#laterMs.set(address, this.#context.nowMs + STRANGE_MS);
     } else if (responder !== undefined && this.#byId.get(responder) !== address) {
       this.#byId.set(responder, address);
-      this.#waitMs = PROBE_MS_MIN;
+      // A connected member's second address, as with dual-stack DNS, is no progress.
+      if (!this.#context.peers.isUp(responder)) this.#waitMs = PROBE_MS_MIN;
       this.#found(decodeJoined(result.value));
     }
   }
