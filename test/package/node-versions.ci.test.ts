@@ -33,12 +33,14 @@ afterAll(() => project.remove());
 function run(node: string, results: string) {
   const script = join(root, 'node_modules', 'vitest', 'vitest.mjs');
   const reporter = join(root, 'scripts', 'test-runner', 'vitest-reporter.mjs');
-  const args = [script, 'run', ...files, `--reporter=${reporter}`, '--maxWorkers=2'];
+  const args = [script, 'run', ...files, `--reporter=${reporter}`];
   const env = {
     QUORATE_TEST_SHARED: project.folder,
     ...process.env,
     PATH: `${dirname(node)}${delimiter}${process.env.PATH}`,
     QUORATE_TIER: 'test',
+    // The flag --maxWorkers does not override the setting of vitest's projects.
+    VITEST_MAX_WORKERS: '2',
     QUORATE_TEST_RESULTS: results,
   };
   return new Promise<ReturnType<typeof resultOfVitest>>((resolve) => {
