@@ -64,9 +64,10 @@ const soakMinutes = Number(process.env.QUORATE_SOAK_MINUTES ?? '10');
  */
 const { NODE_EXTRA_CA_CERTS: certificates } = process.env;
 /**
- * Most test processes exit within seconds, and Node 20 spends a quarter of that time optimizing
- * code. These flags make it optimize later and less. Newer versions name them differently. Soak
- * tests, long simulations and the smoke tests of the package run with Node's defaults.
+ * Most programs that tests start exit within seconds, and Node 20 spends a quarter of that time
+ * optimizing code. These flags make it optimize later and less. Newer versions name them
+ * differently. Long-lived processes, such as vitest's workers, gain nothing from them. The smoke
+ * tests of the package keep Node's defaults.
  */
 const v8Flags =
   process.versions.node.startsWith('20.') && tier !== 'soak'
@@ -108,19 +109,16 @@ export default defineConfig({
             project('serving', {
               include: serving,
               exclude: [...left, ...computing],
-              execArgv: v8Flags,
               ...sharing,
             }),
             project('programs', {
               include: programs,
               exclude: [...left, ...computing],
-              execArgv: v8Flags,
               ...sharing,
             }),
             project('others', {
               include: [all],
               exclude: [...left, ...computing, ...serving, ...programs],
-              execArgv: v8Flags,
             }),
           ],
     pool: 'forks',
