@@ -1,6 +1,7 @@
 import { join } from 'node:path';
 import { defineConfig, type TestProjectInlineConfiguration } from 'vitest/config';
 import { constantExports } from './scripts/test-runner/constant-exports.mjs';
+import { SlowestFirst } from './scripts/test-runner/slowest-first.mjs';
 
 /**
  * The runner selects the tier: `test` by default, `ci` to add the longer tests, or `soak` for
@@ -42,7 +43,7 @@ const serving = [
 ];
 /**
  * Longer tests that open members and servers or start programs, and leave their own process as they
- * found it. Projects run in alphabetical order, so the quick `serving` tests fill the end of a run.
+ * found it.
  */
 const programs = [
   'test/{backup,cli,client,compat,corruption,docs,kv,member,real-disk}/*.ci.test.ts',
@@ -122,6 +123,7 @@ export default defineConfig({
             }),
           ],
     pool: 'forks',
+    sequence: { sequencer: SlowestFirst },
     env,
     experimental,
     // Let Node load the builds of earlier releases directly, without vitest's transforms.

@@ -3,7 +3,7 @@
  * exits with a non-zero code unless everything passed. See HACKING.md for the three tiers.
  */
 import { readFileSync } from 'node:fs';
-import { join } from 'node:path';
+import { join, resolve } from 'node:path';
 import { inspect, parseArgs } from 'node:util';
 import { root } from './set-up/root.mjs';
 import { SetUpError, setUp } from './set-up.mjs';
@@ -16,7 +16,9 @@ const usage = `npm test [-- [PATTERN…] [--coverage] [--format] [--tier test|ci
   --coverage  measure and print which lines the tests reach
   --format    check format and lint too, as npm run verify does
   --tier      test: the quick ones (default); ci: those and *.ci.test.ts; soak: *.soak.test.ts
-  --minutes   how long a soak goes on (default 10)`;
+  --minutes   how long a soak goes on (default 10)
+
+With --tier ci and no PATTERN, QUORATE_LONG_TESTS_NODE names another Node program for *.ci.test.ts.`;
 
 /** @returns {import('./test-runner/suites.mjs').RunOptions} */
 function readOptions() {
@@ -38,7 +40,10 @@ function readOptions() {
   if (tier !== 'test' && tier !== 'ci' && tier !== 'soak') throw new Error(`no tier "${tier}"`);
   const minutes = Number(values.minutes);
   if (!(minutes > 0 && minutes <= 7 * 24 * 60)) throw new Error('--minutes: 0 … 10080, above 0');
-  return { tier, minutes, patterns: positionals, coverage: values.coverage, format: values.format };
+  const { coverage, format } = values;
+  const node = process.env.QUORATE_LONG_TESTS_NODE;
+  const longTests = node ? { longTestsNode: resolve(node) } : {};
+  return { tier, minutes, patterns: positionals, coverage, format, ...longTests };
 }
 
 /** @type {import('./test-runner/suites.mjs').RunOptions} */

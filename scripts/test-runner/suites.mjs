@@ -1,9 +1,11 @@
 /** The test suites. Each has a name and a function that runs it and returns its results. */
-import { existsSync, mkdirSync, mkdtempSync, readFileSync, rmSync } from 'node:fs';
-import { join } from 'node:path';
+import { chmodSync, existsSync, mkdirSync, mkdtempSync, readFileSync, rmSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { delimiter, dirname, join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { builtPath, programs } from '../programs.mjs';
 import { root } from '../set-up/root.mjs';
+import { memoryFolder } from './memory-folder.mjs';
 import { runProgram } from './run-program.mjs';
 import { resultOfProgram } from './sum-line.mjs';
 
@@ -15,6 +17,7 @@ import { resultOfProgram } from './sum-line.mjs';
  * @property {boolean} coverage
  * @property {number} minutes how long each soak test may take
  * @property {boolean} format whether format and lint are checked too
+ * @property {string} [longTestsNode] another Node program, which runs the CI tier's long tests
  *
  * @typedef {import('./verdict.mjs').SuiteResult} SuiteResult
  * @typedef {{ name: string, run: () => Promise<SuiteResult> }} Suite
@@ -62,21 +65,60 @@ export function suites(options) {
     options.patterns.length === 0 || options.patterns.includes(name);
   return [
     ...checks.filter(({ name }) => wanted(name)),
-    ...(wanted('tests') || paths.length > 0
-      ? [{ name: 'tests', run: () => runVitest('tests', options, paths) }]
-      : []),
+    ...(wanted('tests') || paths.length > 0 ? vitestSuites(options, paths) : []),
   ];
+}
+
+/**
+ * @param {RunOptions} options
+ * @param {string[]} paths
+ * @returns {Suite[]}
+ */
+function vitestSuites(options, paths) {
+  const { tier, longTestsNode } = options;
+  if (tier !== 'ci' || longTestsNode === undefined || paths.length > 0) {
+    return [{ name: 'tests', run: () => runVitest('tests', options, paths) }];
+  }
+  return [
+    { name: 'tests', run: () => runVitest('tests', { ...options, tier: 'test' }, []) },
+    { name: 'long tests', run: () => runLongTests(options, longTestsNode) },
+  ];
+}
+
+/**
+ * Runs the CI tier's own tests, and the programs that they start, with the given Node. Their
+ * temporary files are in memory if possible. Tests of disk failures mount their own ext4.
+ * @param {RunOptions} options
+ * @param {string} node
+ */
+async function runLongTests(options, node) {
+  const folder = mkdtempSync(join(memoryFolder() ?? tmpdir(), 'quorate-'));
+  // Like /tmp, because some tests run programs as another user.
+  chmodSync(folder, 0o1777);
+  const environment = {
+    PATH: `${dirname(node)}${delimiter}${process.env.PATH}`,
+    TMPDIR: folder,
+    NODE_COMPILE_CACHE: join(folder, 'compiled'),
+  };
+  try {
+    return await runVitest('long tests', options, ['.ci.test.ts'], { node, folder, environment });
+  } finally {
+    rmSync(folder, { recursive: true, force: true });
+  }
 }
 
 /**
  * @param {string} suite
  * @param {RunOptions} options
  * @param {string[]} paths path substrings that select test files; empty selects the entire tier
+ * @param {{ node?: string, folder?: string, environment?: Record<string, string> }} [how] the Node
+ *   program, the parent of the run's folder, and further environment variables
  * @returns {Promise<SuiteResult>}
  */
-async function runVitest(suite, { tier, coverage, minutes }, paths) {
-  mkdirSync(join(root, '.cache'), { recursive: true });
-  const folder = mkdtempSync(join(root, '.cache', 'test-results-'));
+async function runVitest(suite, { tier, coverage, minutes }, paths, how = {}) {
+  const { node = process.execPath, folder: parent = join(root, '.cache'), environment } = how;
+  mkdirSync(parent, { recursive: true });
+  const folder = mkdtempSync(join(parent, 'test-results-'));
   const resultsPath = join(folder, 'results.json');
   try {
     const { ending } = await runProgram(
@@ -90,7 +132,9 @@ async function runVitest(suite, { tier, coverage, minutes }, paths) {
       ],
       {
         timeLimitMs: tier === 'soak' ? soakLimitMs(minutes) : timeLimitMs[tier],
+        node,
         environment: {
+          ...environment,
           QUORATE_TIER: tier,
           QUORATE_SOAK_MINUTES: String(minutes),
           QUORATE_TEST_RESULTS: resultsPath,

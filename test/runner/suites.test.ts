@@ -1,5 +1,7 @@
 /** Which suites a command line asks for. */
+import { existsSync } from 'node:fs';
 import { expect, it } from 'vitest';
+import { slowFiles } from '../../scripts/test-runner/slowest-first.mjs';
 import { type RunOptions, suites } from '../../scripts/test-runner/suites.mjs';
 
 const everything: RunOptions = {
@@ -24,6 +26,18 @@ it('treats a pattern as a suite name if it matches one, and otherwise as a file 
   expect(names({ patterns: ['tests'] })).toEqual(['tests']);
   expect(names({ patterns: ['raft/log'] })).toEqual(['tests']);
   expect(names({ patterns: ['types', 'raft/log'] })).toEqual(['types', 'tests']);
+});
+
+it('runs the long tests as a suite of their own if the whole CI tier is given another Node', () => {
+  const longTestsNode = process.execPath;
+  expect(names({ tier: 'ci', longTestsNode }).slice(-2)).toEqual(['tests', 'long tests']);
+  expect(names({ tier: 'ci', longTestsNode, patterns: ['raft/log'] })).toEqual(['tests']);
+  expect(names({ tier: 'ci' })).not.toContain('long tests');
+  expect(names({ longTestsNode })).not.toContain('long tests');
+});
+
+it('lists only existing files as slow', () => {
+  expect(slowFiles.filter((path) => !existsSync(path))).toEqual([]);
 });
 
 it('runs only the soak suite in the soak tier', () => {
