@@ -38,8 +38,8 @@ async function loadState({ scratch, read }: RevisionBump): Promise<GroupState> {
   const engine: Uint8Array[] = [];
   let hasChunks = false;
   for await (const { kind, bytes } of read()) {
-    if (kind === 'engine') engine.push(bytes.slice());
-    if (kind === 'chunk') restore.chunk(bytes);
+    if (kind === 'engine') engine.push(new Uint8Array(bytes));
+    if (kind === 'chunk') restore.chunk(new Uint8Array(bytes));
     if (kind === 'pairs') for (const { key, value } of pairs.push(bytes)) scratch.put(key, value);
     hasChunks ||= kind === 'chunk';
     await completed((done) => scratch.drain(done));

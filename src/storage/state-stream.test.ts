@@ -72,6 +72,36 @@ test('restores an identical store however the stream is chunked', () => {
   );
 });
 
+test('restores entries from chunks that end anywhere in a length, key or value', () => {
+  const source = open('tiny');
+  for (const length of [0, 1, 127, 128, 300]) {
+    source.put(new Uint8Array(length + 1).fill(1), new Uint8Array(length).fill(length));
+  }
+  source.commit();
+  const chunk = streamState(source).next().value!;
+  for (const pieceBytes of [1, 2, 3, 7, 129]) {
+    const target = open(`tiny${pieceBytes}`);
+    const restore = new StateRestore(target);
+    for (let at = 0; at < chunk.length; at += pieceBytes) {
+      restore.chunk(chunk.slice(at, at + pieceBytes));
+    }
+    restore.finish();
+    expect(entries(target)).toEqual(entries(source));
+  }
+});
+
+test('does not copy an entry that lies within one chunk', () => {
+  const [source, target] = [open('views'), open('views-copy')];
+  for (const key of [1, 2]) source.put(Uint8Array.of(key), new Uint8Array(1000));
+  source.commit();
+  const chunk = streamState(source).next().value!;
+  const [first, second] = [chunk.slice(0, 500), chunk.slice(500)];
+  const restore = new StateRestore(target);
+  for (const bytes of [first, second]) restore.chunk(bytes);
+  restore.finish();
+  expect(target.get(Uint8Array.of(2))!.buffer).toBe(second.buffer);
+});
+
 test('streams and restores small entries a bounded number at a time', () => {
   const [source, target] = [open('small'), open('small-copy')];
   for (let at = 0; at < 5_000; at++) source.put(Uint8Array.of(1, at >> 8, at), Uint8Array.of(at));

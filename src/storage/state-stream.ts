@@ -4,6 +4,7 @@
  */
 import { ByteReader, ByteWriter, numberBytes } from '../base/binary.ts';
 import { QuorateError } from '../base/errors.ts';
+import { joinBytes } from '../base/join-bytes.ts';
 import type { Done } from '../ports/callbacks.ts';
 import { type StoreSnapshot, storeKeyBytesMax } from '../ports/store.ts';
 import type { LayeredStore } from './layered-store.ts';
@@ -61,8 +62,10 @@ function* chunksOf(snapshot: StoreSnapshot): Generator<Uint8Array, void> {
 /** Replaces a store's contents with a streamed state, as the engine's `MachineRestore`. */
 export class StateRestore {
   readonly #store: LayeredStore;
-  /** Received bytes that do not yet form a complete entry. */
-  #rest = new Uint8Array(0);
+  /** The received parts of an entry that spans chunks. */
+  #parts: Uint8Array[] = [];
+  /** How many more bytes that entry has at least. */
+  #missingBytes = 0;
   #ended = false;
 
   constructor(store: LayeredStore) {
@@ -70,18 +73,20 @@ export class StateRestore {
     store.beginRestore();
   }
 
-  /** @throws QuorateError `snapshot-damaged` */
+  /**
+   * The caller must not modify `bytes` afterwards, because the restored entries are views of it.
+   * @throws QuorateError `snapshot-damaged`
+   */
   chunk(bytes: Uint8Array): void {
-    const all = new Uint8Array(this.#rest.length + bytes.length);
-    all.set(this.#rest);
-    all.set(bytes, this.#rest.length);
-    let at = 0;
-    for (;;) {
-      const taken = this.#entry(all, at);
-      if (taken === 0) break;
-      at += taken;
+    let rest = bytes;
+    while (this.#parts.length > 0 && rest.length > 0) {
+      const part = rest.subarray(0, this.#missingBytes);
+      rest = rest.subarray(part.length);
+      this.#parts.push(part);
+      this.#missingBytes -= part.length;
+      if (this.#missingBytes === 0) this.#entries(joinBytes(this.#parts.splice(0)));
     }
-    this.#rest = all.subarray(at);
+    this.#entries(rest);
   }
 
   drain(done: Done): void {
@@ -94,43 +99,47 @@ export class StateRestore {
     this.#store.endRestore();
   }
 
-  /** Restores one entry. Returns the number of bytes consumed, or 0 if it is incomplete. */
-  #entry(all: Uint8Array, from: number): number {
-    if (this.#ended) {
-      if (from < all.length) throw damaged('unexpected data after the end marker');
-      return 0;
+  /** Restores the complete entries, and keeps the start of an incomplete one. */
+  #entries(bytes: Uint8Array): void {
+    for (let at = 0; at < bytes.length; ) {
+      const end = this.#entry(bytes, at);
+      if (end > bytes.length) {
+        this.#parts = [bytes.subarray(at)];
+        this.#missingBytes = end - bytes.length;
+      }
+      at = end;
     }
-    const key = fieldAt(all, from);
-    if (key === undefined) return 0;
-    if (key.bytes.length === 0) {
+  }
+
+  /** Restores one entry if it is complete. Returns its end, or else a lower bound for that. */
+  #entry(bytes: Uint8Array, from: number): number {
+    if (this.#ended) throw damaged('unexpected data after the end marker');
+    const key = fieldAt(bytes, from);
+    if (key.end > bytes.length) return key.end;
+    if (key.end === key.start) {
       this.#ended = true;
-      return key.taken;
+      return key.end;
     }
-    const value = fieldAt(all, from + key.taken);
-    if (value === undefined) return 0;
-    if (key.bytes[0] === 0 || key.bytes.length > storeKeyBytesMax)
+    if (bytes[key.start] === 0 || key.end - key.start > storeKeyBytesMax)
       throw damaged('it contains an invalid key');
-    // `all` is a private copy, so the entries can share it until they are written.
-    this.#store.put(key.bytes, value.bytes);
-    return key.taken + value.taken;
+    const value = fieldAt(bytes, key.end);
+    if (value.end <= bytes.length) {
+      this.#store.put(bytes.subarray(key.start, key.end), bytes.subarray(value.start, value.end));
+    }
+    return value.end;
   }
 }
 
-/** Reads a length-prefixed field, or returns undefined if it is incomplete. */
-function fieldAt(
-  all: Uint8Array,
-  from: number,
-): { readonly bytes: Uint8Array; readonly taken: number } | undefined {
-  let end = from;
-  while (end < all.length && all[end]! >= 128) end++;
-  if (end - from > 8) throw damaged('invalid entry length');
-  if (end >= all.length) return undefined;
-  const reader = new ByteReader(all.subarray(from, end + 1));
-  const length = reader.number();
+/** The range of a length-prefixed field's content. It ends beyond `bytes` if it is incomplete. */
+function fieldAt(bytes: Uint8Array, from: number): { start: number; end: number } {
+  let last = from;
+  while (last < bytes.length && bytes[last]! >= 128) last++;
+  if (last - from > 8) throw damaged('invalid entry length');
+  const start = last + 1;
+  if (start > bytes.length) return { start, end: start };
+  const length = new ByteReader(bytes.subarray(from, start)).number();
   if (length > fieldBytesMax) throw damaged('invalid entry length');
-  const head = reader.offset;
-  if (from + head + length > all.length) return undefined;
-  return { bytes: all.subarray(from + head, from + head + length), taken: head + length };
+  return { start, end: start + length };
 }
 
 function damaged(what: string): QuorateError {

@@ -38,6 +38,7 @@ export type Outcome =
 
 /** Receives a snapshot's chunks in order, replacing the previous state. */
 export interface MachineRestore {
+  /** The machine may keep `bytes`. */
   chunk(bytes: Uint8Array): void;
   /** Called after the last chunk. Throws if the state is incomplete. */
   finish(): void;

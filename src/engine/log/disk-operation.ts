@@ -41,6 +41,8 @@ export type DiskTask =
       readonly path: string;
       readonly position: number;
       readonly lengthBytes: number;
+      /** A buffer of at least that length to read into, instead of a new one. */
+      readonly into?: Uint8Array | undefined;
     }
   | { readonly type: 'truncate'; readonly path: string; readonly sizeBytes: number }
   /** The file will not be needed soon. */

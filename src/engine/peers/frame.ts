@@ -40,6 +40,12 @@ export const META_BYTES_LIMIT = 2 ** 24 - 1;
 
 const TYPE_OPTIONAL = 128;
 
+/**
+ * A frame up to this size, such as a piece of a snapshot, is reassembled in one allocation. A larger
+ * buffer grows with the bytes received, so a peer cannot force it by declaring a length.
+ */
+const JOINED_BYTES_AT_ONCE = 260 * 2 ** 10;
+
 export interface Frame {
   readonly type: FrameType;
   /**
@@ -124,8 +130,7 @@ export class FrameReader {
   #begin(frameBytes: number): void {
     const rest = this.#chunk.length - this.#at;
     if (rest === 0) return;
-    // Grow with the bytes received, so a peer cannot force an allocation by declaring a length.
-    this.#joined = new Uint8Array(Math.min(frameBytes, Math.max(2 * rest, HEAD_BYTES)));
+    this.#joined = new Uint8Array(Math.min(frameBytes, Math.max(2 * rest, JOINED_BYTES_AT_ONCE)));
     this.#joined.set(this.#chunk.subarray(this.#at));
     this.#joinedBytes = rest;
     this.#at = this.#chunk.length;

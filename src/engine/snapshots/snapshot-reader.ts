@@ -23,6 +23,9 @@ export interface ReadFrame {
   readonly content: Uint8Array;
 }
 
+/** The most that one read needs: the largest frame, and the header of the next. */
+export const readBytesMax = frameBytesMax + 2 * frameHeaderBytes;
+
 export class SnapshotReader {
   readonly #disk: DiskRequests;
   readonly #path: string;
@@ -51,14 +54,15 @@ export class SnapshotReader {
   /**
    * Reads the next frame. Must not be called concurrently or after the end. Fails with
    * `snapshot-damaged`, `format-too-new` or a disk error.
+   * @param into a buffer of {@link readBytesMax} bytes to read into, instead of a new one
    */
-  next(then: (frame: ReadFrame | QuorateError) => void): void {
+  next(then: (frame: ReadFrame | QuorateError) => void, into?: Uint8Array): void {
     assert(!this.#reading && !this.ended, 'the snapshot reader is busy or has ended');
     this.#reading = true;
     const offset = this.#offset;
     // Read the following header too. Most frames are far smaller than the maximum.
     const lengthBytes = this.#frameBytes + frameHeaderBytes;
-    const read = { type: 'read' as const, path: this.#path, position: offset, lengthBytes };
+    const read = { type: 'read' as const, path: this.#path, position: offset, lengthBytes, into };
     this.#disk.bytes(read, (bytes) => {
       this.#reading = false;
       if (bytes instanceof QuorateError) return then(bytes);

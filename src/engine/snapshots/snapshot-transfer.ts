@@ -14,7 +14,7 @@ import type { GroupId } from '../ids.ts';
 import type { DiskRequests } from '../log/disk-requests.ts';
 import type { CallResult } from '../peers/calls.ts';
 import { frameBytesMax, snapshotPath } from './snapshot-format.ts';
-import { type ReadFrame, SnapshotReader } from './snapshot-reader.ts';
+import { type ReadFrame, readBytesMax, SnapshotReader } from './snapshot-reader.ts';
 import { SnapshotReceiver } from './snapshot-receiver.ts';
 
 /** Identifies a transfer on both sides. */
@@ -36,6 +36,8 @@ export class SnapshotSend {
   readonly #ended: (error: QuorateError | null) => void;
   readonly #key: TransferKey;
   #reader: SnapshotReader | undefined;
+  /** Reused for every frame, because V8 runs a full collection per few megabytes of new buffers. */
+  readonly #readBuffer = new Uint8Array(readBytesMax);
   /** The next frame, which is read while its predecessor is in flight. */
   #ahead: ReadFrame | QuorateError | undefined;
   /** The bytes that the rate limit allows now. It may go negative by up to one frame. */
@@ -81,7 +83,7 @@ export class SnapshotSend {
     this.#reader!.next((frame) => {
       this.#ahead = frame;
       this.#next();
-    });
+    }, this.#readBuffer);
   }
 
   #next(): void {
@@ -90,12 +92,13 @@ export class SnapshotSend {
     this.#waiting = true;
     this.#ahead = undefined;
     if (frame instanceof QuorateError) return this.#end(frame);
-    if (frame.kind !== 'end') this.#read();
     this.#send(frame);
   }
 
   #send({ offset, bytes, kind }: ReadFrame): void {
     const payload = encodeKey(this.#key).number(offset).raw(bytes).finish();
+    // Only now that the frame is copied may the next read overwrite it.
+    if (kind !== 'end') this.#read();
     this.#call(callKinds.snapshotPiece, payload, (result) => {
       if (!result.ok) return this.#end(result.error);
       this.#allowance -= bytes.length;

@@ -130,7 +130,7 @@ export class DiskDriver {
         case 'truncate':
           return file.truncate(task.sizeBytes, done);
         case 'read': {
-          const into = new Uint8Array(task.lengthBytes);
+          const into = task.into?.subarray(0, task.lengthBytes) ?? new Uint8Array(task.lengthBytes);
           file.read(into, task.position, (count) => {
             release();
             answer(count instanceof QuorateError ? count : into.subarray(0, count));
