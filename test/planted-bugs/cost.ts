@@ -3,9 +3,9 @@
  * `quorate sim`. `npm run sim -- --cost [WORD] [SEED]` prints the table. WORD filters the bugs, and
  * SEED sets the first seed.
  */
-import { register } from 'node:module';
 import { fileURLToPath } from 'node:url';
 import { plantedBugs } from './catalogue.ts';
+import { plant } from './hook.ts';
 import type { PlantedBug } from './planted-bug.ts';
 import { runHunt } from './run-hunt.ts';
 
@@ -30,7 +30,7 @@ function isOrdinary({ subject, name }: PlantedBug): boolean {
 
 /** Runs in its own process: plants the bug before anything is loaded, and counts the catches. */
 async function hunt(name: string, firstSeed: number): Promise<Cost> {
-  register('./hook.js', import.meta.url, { data: name });
+  plant(name);
   const { registerRunFor } = await import('../../src/sim/registers/register-run.ts');
   const { planOf } = await import('../../src/sim/run/plan.ts');
   const { run } = await import('../../src/sim/run/run.ts');

@@ -1,28 +1,30 @@
-/** A Node loader hook that plants one bug in its module's source. */
-import { readFile } from 'node:fs/promises';
+/** Node loader hooks that plant one bug in its module's source. */
+import { readFileSync } from 'node:fs';
+import nodeModule from 'node:module';
 import { fileURLToPath } from 'node:url';
 import { plantedBugs } from './catalogue.ts';
 
-interface Loaded {
-  readonly format: 'module';
-  readonly source: string;
-  readonly shortCircuit: boolean;
-}
+type Load = (url: string, context: unknown) => unknown;
 
 let planted: (typeof plantedBugs)[number] | undefined;
+
+/** Plants the bug in the modules that are loaded from now on. */
+export function plant(name: string): void {
+  // Since Node 22.15, hooks can run without a thread of their own, which starts much faster.
+  const { registerHooks } = nodeModule as { registerHooks?: (hooks: object) => void };
+  if (registerHooks === undefined) return nodeModule.register(import.meta.url, { data: name });
+  initialize(name);
+  registerHooks({ load });
+}
 
 export function initialize(name: string): void {
   planted = plantedBugs.find((bug) => bug.name === name);
 }
 
-export async function load(
-  url: string,
-  context: unknown,
-  next: (url: string, context: unknown) => Promise<unknown>,
-): Promise<Loaded | unknown> {
+export function load(url: string, context: unknown, next: Load): unknown {
   const here = planted?.plants.filter(({ module }) => url.endsWith(`/src/${module}.js`)) ?? [];
   if (here.length === 0) return next(url, context);
-  let source = await readFile(fileURLToPath(url), 'utf8');
+  let source = readFileSync(fileURLToPath(url), 'utf8');
   for (const { module, find, replace } of here) {
     const places = source.split(find).length - 1;
     if (places !== 1) throw new Error(`"${planted!.name}" fits ${places} places of ${module}`);

@@ -1,8 +1,8 @@
 /** Plants the named bug, runs seeds until it is found, and prints the result as JSON. */
-import { register } from 'node:module';
 import type { Plan } from '../../src/sim/run/plan.ts';
 import type { RunResult } from '../../src/sim/run/run.ts';
 import { plantedBugs } from './catalogue.ts';
+import { plant } from './hook.ts';
 import type { SubjectName } from './planted-bug.ts';
 
 /** The result of searching for one planted bug. */
@@ -16,7 +16,7 @@ export interface Hunt {
 
 const bug = plantedBugs.find(({ name }) => name === process.argv[2]);
 if (bug === undefined) throw new Error(`there is no bug "${process.argv[2]}"`);
-register('./hook.js', import.meta.url, { data: bug.name });
+plant(bug.name);
 
 // Only modules loaded from now on go through the hook.
 const { registerRun } = await import('../../src/sim/registers/register-run.ts');

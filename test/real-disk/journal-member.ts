@@ -7,6 +7,7 @@
  */
 import { createInterface } from 'node:readline';
 import { type Machine, type MachineRestore, type Outcome, openMember, QuorateError } from 'quorate';
+import { writeCodeCache } from '../../src/cli/code-cache.ts';
 
 /** Small files and short ticks, because a test starts this program hundreds of times. */
 const tickMs = 15;
@@ -65,6 +66,7 @@ try {
   });
   void member.closed.then((error) => end(error?.code ?? 'closed'));
   const group = await member.group('words', new Words(), { timeoutMs: 120_000 });
+  writeCodeCache();
   console.log('ready');
   const life = Date.now().toString(36);
   for (let writer = 0; writer < writesAtOnce; writer++) void write(`${name}-${life}-${writer}`);
