@@ -1,12 +1,13 @@
 /** Replicas in real processes, each with a directory that is deleted when it exits. */
 import { execFile } from 'node:child_process';
-import { mkdtempSync, rmSync } from 'node:fs';
+import { existsSync, mkdtempSync, renameSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { expect } from 'vitest';
 import { Program } from '../processes/program.ts';
 import { patienceMs, patientStore, until } from '../processes/waiting.ts';
+import { removeGradually } from './gradual-removal.ts';
 
 const script = fileURLToPath(new URL('./replica.mjs', import.meta.url));
 const cli = fileURLToPath(new URL('../../dist/cli/main.js', import.meta.url));
@@ -17,6 +18,7 @@ export class Service {
   /** The store's options, apart from `dataDir`. */
   options: { readonly cluster: object; readonly [name: string]: unknown };
   readonly #directories = new Map<Program, string>();
+  #removals = Promise.resolve();
 
   constructor() {
     this.options = { cluster: { bucket: join(this.folder, 'bucket') } };
@@ -48,8 +50,12 @@ export class Service {
   async stop(replicas: readonly Program[], signal: 'SIGTERM' | 'SIGKILL' = 'SIGTERM') {
     const codes = await Promise.all(replicas.map((replica) => replica.end(signal)));
     if (signal === 'SIGTERM') expect(codes).toEqual(replicas.map(() => 0));
-    for (const replica of replicas)
-      rmSync(this.#directories.get(replica)!, { recursive: true, force: true });
+    for (const replica of replicas) {
+      const directory = this.#directories.get(replica)!;
+      if (!existsSync(directory)) continue;
+      renameSync(directory, `${directory}.gone`);
+      this.#removals = this.#removals.then(() => removeGradually(`${directory}.gone`));
+    }
   }
 
   /** Waits until each replica has completed a call that it began after this. */
@@ -93,6 +99,7 @@ export class Service {
 
   async close(): Promise<void> {
     await Promise.all(this.running.map((replica) => replica.end('SIGKILL')));
+    await this.#removals;
     rmSync(this.folder, { recursive: true, force: true });
   }
 }
