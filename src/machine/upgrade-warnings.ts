@@ -15,8 +15,8 @@ export class UpgradeWarnings {
   }
 
   /**
-   * Warns that a migration changed a value copied from the previous version, although its machine
-   * does not set `prefill`.
+   * Warns that a migration changed a value copied from the previous version. A machine that sets
+   * `prefill` has chosen whether values are copied, and gets no warning.
    */
   readonly prefillModified = (version: number, field: string): void => {
     this.#warn(

@@ -94,7 +94,7 @@ test('voters that were dropped one by one cannot form a second cluster when they
 });
 
 // k3s-io/k3s#6806, k3s-io/k3s#5695
-test('a majority that returns with its old directories after a restore joins the restored cluster', async () => {
+test('a majority of the old members that restarts with its data after a restore joins the restored cluster', async () => {
   const cluster = await started(3);
   await cluster.pass(2_000);
   const old = cluster.running;

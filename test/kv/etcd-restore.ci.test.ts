@@ -286,7 +286,7 @@ describe('an etcd snapshot', () => {
     });
   });
 
-  it('can be restored with authentication disabled', async () => {
+  it('has its authentication turned off by a restore with `withoutAuth`', async () => {
     const guarded = join(directory, 'guarded.db');
     const [flags] = await flagsFor(['a'], 'unguarded');
     const settings = await readServerSettings(flags!);

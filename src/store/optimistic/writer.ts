@@ -15,7 +15,10 @@ export type Retry = <T>(attempt: (limits: AttemptLimits) => Promise<T>) => Promi
 export interface Draft {
   readonly compare: readonly Compare[];
   readonly operations: readonly TxnOperation[];
-  /** The failure branch. Without a session it may only read. */
+  /**
+   * The operations to run if a comparison fails. `session` holds the receipts that make a write
+   * safe to retry, so without it they must only read.
+   */
   otherwise(session?: Session): readonly TxnOperation[];
 }
 

@@ -185,7 +185,7 @@ class Participant {
     }
   }
 
-  /** Undefined if the closing store has stopped waiting. */
+  /** Opens the directory's member. Resolves to undefined if that is aborted, as by `close()`. */
   async #open(ownership: Ownership): Promise<Backend | undefined> {
     const { name, open, directoryWaitMs = 0 } = this.#init;
     const stop = new AbortController();

@@ -41,7 +41,7 @@ it("control: run against release 0.3, the fuzzer finds that release's unbounded 
   // clips.
   const failures: string[] = [];
   const unbounded = /the size of the results|the bytes written/;
-  // A seed takes seconds, so the one that is known to find them goes first.
+  // A seed takes seconds, so seed 6, which currently finds the bug, goes first.
   for (const seed of new Set([6, ...seeds(20)])) {
     try {
       fuzz(seed, { ...options, entries: 80, amplifying: 0.3, released: true });

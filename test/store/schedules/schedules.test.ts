@@ -320,7 +320,7 @@ it.each([
   },
 );
 
-it('a schedule ignores a clock jump of five seconds, and logs a bounded number of warnings when the clock goes back an hour', async () => {
+it('a schedule logs no warning for a clock jump of five seconds, and a bounded number when the clock goes back an hour', async () => {
   const { store, warnings } = setUp();
   store.schedule('job', hourly, () => {});
   await store.advance(1_000);
