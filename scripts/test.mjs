@@ -55,6 +55,9 @@ try {
   process.exit(2);
 }
 
+// Unlike the signal's default action, `exit` runs the handlers that end a suite and clean up.
+for (const signal of ['SIGINT', 'SIGTERM']) process.once(signal, () => process.exit(1));
+
 /** @type {import('./test-runner/verdict.mjs').SuiteResult[]} */
 const results = [];
 try {

@@ -1,5 +1,5 @@
 /** Finds a folder in memory, where the long tests install and delete packages much faster. */
-import { readFileSync, statfsSync } from 'node:fs';
+import { readFileSync, statfsSync, statSync } from 'node:fs';
 import { freemem } from 'node:os';
 
 const folder = '/dev/shm';
@@ -14,6 +14,8 @@ export function memoryFolder() {
     .map((line) => line.split(' '))
     .findLast(([, path]) => path === folder);
   if (mount?.[2] !== 'tmpfs' || /\b(noexec|ro)\b/.test(mount[3] ?? '')) return undefined;
+  // Only the usual mode lets every user write.
+  if ((statSync(folder).mode & 0o777) !== 0o777) return undefined;
   const { bavail, bsize } = statfsSync(folder);
   // A container's limit is 0 or undefined if there is none.
   const freeBytes = Math.min(bavail * bsize, freemem(), process.constrainedMemory() || Infinity);

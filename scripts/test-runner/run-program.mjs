@@ -27,7 +27,8 @@ export function runProgram(args, { timeLimitMs, node = process.execPath, environ
       endGroup(child);
     }, timeLimitMs);
     const endWithUs = () => endGroup(child);
-    process.once('exit', endWithUs);
+    // First, so that the program is gone before other handlers remove its files.
+    process.prependOnceListener('exit', endWithUs);
 
     child.stdout.setEncoding('utf8');
     child.stdout.on('data', (text) => {

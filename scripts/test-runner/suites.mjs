@@ -1,5 +1,5 @@
 /** The test suites. Each has a name and a function that runs it and returns its results. */
-import { chmodSync, existsSync, mkdirSync, mkdtempSync, readFileSync, rmSync } from 'node:fs';
+import { existsSync, mkdirSync, mkdtempSync, readFileSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { delimiter, dirname, join } from 'node:path';
 import { fileURLToPath } from 'node:url';
@@ -76,7 +76,7 @@ export function suites(options) {
  */
 function vitestSuites(options, paths) {
   const { tier, longTestsNode } = options;
-  if (tier !== 'ci' || longTestsNode === undefined || paths.length > 0) {
+  if (tier !== 'ci' || longTestsNode === undefined || options.coverage || paths.length > 0) {
     return [{ name: 'tests', run: () => runVitest('tests', options, paths) }];
   }
   return [
@@ -93,8 +93,9 @@ function vitestSuites(options, paths) {
  */
 async function runLongTests(options, node) {
   const folder = mkdtempSync(join(memoryFolder() ?? tmpdir(), 'quorate-'));
-  // Like /tmp, because some tests run programs as another user.
-  chmodSync(folder, 0o1777);
+  const remove = () => rmSync(folder, { recursive: true, force: true, maxRetries: 5 });
+  // An interrupted run must not leave gigabytes in memory.
+  process.once('exit', remove);
   const environment = {
     PATH: `${dirname(node)}${delimiter}${process.env.PATH}`,
     TMPDIR: folder,
@@ -103,7 +104,8 @@ async function runLongTests(options, node) {
   try {
     return await runVitest('long tests', options, ['.ci.test.ts'], { node, folder, environment });
   } finally {
-    rmSync(folder, { recursive: true, force: true });
+    remove();
+    process.off('exit', remove);
   }
 }
 

@@ -56,9 +56,9 @@ export class NewProject {
   }
 
   /** Writes a module into the project and runs it. */
-  runFile(name: string, code: string): string {
+  runFile(name: string, code: string, node = process.execPath): string {
     writeFileSync(join(this.folder, name), code);
-    return this.run(process.execPath, [name]);
+    return this.run(node, [name]);
   }
 
   /** Runs a program and returns its stdout and stderr. Throws unless it exits with 0. */

@@ -27,9 +27,11 @@ export class RuntimeProcesses {
     const { command, args, env } = this.#runtime;
     const log = join(this.folder, `${this.#started.length}.log`);
     const [output, input] = [openSync(log, 'w'), openSync(log, 'r')];
+    // Without the test runner's compile cache, the CLI sets up its own, as it does for users.
+    const { NODE_COMPILE_CACHE: _, ...inherited } = process.env;
     const child = spawn(command, [...args, ...words], {
       cwd: this.folder,
-      env: { ...process.env, NO_COLOR: '1', ...env },
+      env: { ...inherited, NO_COLOR: '1', ...env },
       stdio: [input, output, output],
       timeout: timeoutMs,
       killSignal: 'SIGKILL',
