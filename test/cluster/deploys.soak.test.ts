@@ -14,7 +14,7 @@ async function serviceOnS3(context: TestContext): Promise<Service> {
   const { endpoint, credentials, close } = await startSeaweed();
   const service = new Service();
   onTestFailed(() => console.error(service.describe()));
-  onTestFinished(() => service.close().then(close));
+  onTestFinished(() => service.close().finally(close));
   const bucket = { url: 's3://test/shop', endpoint, credentials };
   service.options = { secret: 'shared', listen: '127.0.0.1:0', cluster: { bucket } };
   return service;

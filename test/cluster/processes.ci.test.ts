@@ -50,6 +50,22 @@ test('after all replicas crash and lose their disks, a new one waits for `quorat
   expect((await service.quorate(restore)).output).toMatch(/^The backup is sealed and complete/);
 });
 
+test("`quorate restore --data` keeps every write in a killed replica's directory", async (context) => {
+  skipOnWindows(context, 'signals');
+  const service = newService();
+  const [killed] = await service.add(1);
+  await service.progress();
+  await killed!.end('SIGKILL');
+  const from = ['--bucket', join(service.folder, 'bucket')];
+  from.push('--data', join(service.folder, killed!.name));
+  expect(await service.quorate(['restore', ...from, '--yes'])).toEqual({
+    code: 0,
+    output: expect.stringContaining(`${killed!.name} had not received`),
+  });
+  await service.stop(await service.add(1));
+  service.audit();
+});
+
 test('with DNS discovery and no bucket, a replica waits for `quorate bootstrap`', async (context) => {
   skipOnWindows(context, 'signals');
   const service = newService();

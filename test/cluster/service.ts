@@ -55,6 +55,8 @@ export class Service {
       if (!existsSync(directory)) continue;
       renameSync(directory, `${directory}.gone`);
       this.#removals = this.#removals.then(() => removeGradually(`${directory}.gone`));
+      // `close` reports the error.
+      this.#removals.catch(() => {});
     }
   }
 
@@ -89,6 +91,10 @@ export class Service {
     expect(values.reduce((a, b) => Math.max(a, b)) - values.length).toBeLessThanOrEqual(unanswered);
     const tokens = this.numbers(/^token (\d+)/gm);
     expect(new Set(tokens).size).toBe(tokens.length);
+    for (const replica of this.all) {
+      const own = this.numbers(/^token (\d+)/gm, [replica]);
+      expect(own).toEqual(own.toSorted((a, b) => a - b));
+    }
   }
 
   /** What the replicas have logged, apart from their successful calls. */
@@ -99,8 +105,7 @@ export class Service {
 
   async close(): Promise<void> {
     await Promise.all(this.running.map((replica) => replica.end('SIGKILL')));
-    await this.#removals;
-    rmSync(this.folder, { recursive: true, force: true });
+    await this.#removals.finally(() => rmSync(this.folder, { recursive: true, force: true }));
   }
 }
 

@@ -15,6 +15,20 @@ const add = (cluster: ClusterWorld, { store }: Replica) => cluster.run(store!.co
 const allReady = (cluster: ClusterWorld) =>
   cluster.run(Promise.all(cluster.running.map(({ opened }) => opened)));
 
+test('with both a bucket and DNS, a deploy needs no bootstrap and tolerates stale DNS', async () => {
+  const cluster = new ClusterWorld();
+  const options = { cluster: { dns: 'web' } };
+  const old = await cluster.scaleUp(2, options);
+  cluster.dns = () => old.map(({ node }) => node.ip);
+  for (const replica of old) {
+    await add(cluster, replica);
+    await cluster.scaleUp(1, options);
+    await cluster.run(cluster.stop(replica));
+  }
+  const [last] = await cluster.scaleUp(1, options);
+  expect(await add(cluster, last!)).toBe(3);
+});
+
 describe('with DNS discovery and no bucket', () => {
   async function bootstrapped(): Promise<ClusterWorld> {
     const cluster = new ClusterWorld(1, { hasBucket: false });
