@@ -3,7 +3,7 @@ import { readdirSync } from 'node:fs';
 
 /** These need sockets, disks or threads, so tests on virtual time cannot reach them. */
 const transports =
-  /^src\/(kv\/store\/store-router|store\/(connect|open|thread\/|adapters\/socket-io\/|backends\/(?!memory-|manual-)))/;
+  /^src\/(kv\/store\/store-router|store\/(connect|open|thread\/|adapters\/socket-io\/|etcd\/etcd-|backends\/(?!memory-|manual-)))/;
 
 const filesIn = (/** @type {string} */ folder) =>
   readdirSync(folder, { recursive: true, encoding: 'utf8' })

@@ -28,6 +28,13 @@ import type { Logger } from '../../ports/logger.ts';
 import type { Random } from '../../ports/random.ts';
 import { messageKinds } from '../../primitives/native/protocol.ts';
 import { nativeRequired } from '../../primitives/view.ts';
+import {
+  rangeMessage,
+  rangeResult,
+  renewedSeconds,
+  txnMessage,
+  txnResult,
+} from '../etcd/etcd-messages.ts';
 import { hasCode } from '../runtime/failures.ts';
 import type {
   AttemptLimits,
@@ -39,13 +46,6 @@ import type {
   WatchedRange,
   WatchReceiver,
 } from './backend.ts';
-import {
-  rangeMessage,
-  rangeResult,
-  renewedSeconds,
-  txnMessage,
-  txnResult,
-} from './etcd-messages.ts';
 import { RemoteWatches } from './remote-watches.ts';
 import { storeRequestKinds } from './store-calls.ts';
 

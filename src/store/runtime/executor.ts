@@ -6,7 +6,7 @@
 
 import type { CancelSignal } from '../../base/cancel-signal.ts';
 import type { AnyRule, Rule } from '../../primitives/view.ts';
-import { OptimisticExecutor } from '../optimistic/optimistic-executor.ts';
+import { OptimisticExecutor } from '../etcd/optimistic/optimistic-executor.ts';
 import { Batcher } from './batcher.ts';
 import { FieldReceiver, PendingCalls, type Receiver, type Reply, StoreCall } from './calls.ts';
 import { ClusterMode } from './cluster-mode.ts';

@@ -8,8 +8,8 @@ import { methodOf } from '../../etcd/methods.ts';
 import * as pb from '../../etcd/proto/gen/etcdserverpb/rpc_pb.ts';
 import type { ClientStream } from '../../grpc/client.ts';
 import type { Clock } from '../../ports/clock.ts';
+import { keepProgressing } from '../backends/kv-backend.ts';
 import type { EtcdConnections } from './etcd-connections.ts';
-import { keepProgressing } from './kv-backend.ts';
 
 export interface WatchStreamsInit {
   readonly connections: Pick<EtcdConnections, 'stream' | 'failovers'>;

@@ -5,9 +5,9 @@
  *
  * A process has one such key per concurrent write, attached to its session lease.
  */
-import { compareOf, putRequest, rangeRequest } from '../../mvcc/make-request.ts';
-import type { Compare, PutRequest, RangeRequest } from '../../mvcc/request.ts';
-import { ownPrefix } from '../key-layout.ts';
+import { compareOf, putRequest, rangeRequest } from '../../../mvcc/make-request.ts';
+import type { Compare, PutRequest, RangeRequest } from '../../../mvcc/request.ts';
+import { ownPrefix } from '../../key-layout.ts';
 
 /** A receipt key, used by one write at a time. */
 export interface Receipt {

@@ -2,8 +2,8 @@
  * Groups calls into lanes, whose calls may share a transaction on plain etcd. Calls in one lane run
  * in order, so a process never conflicts with itself on a hot key, and its pushes keep their order.
  */
-import type { Changes } from '../../primitives/changes.ts';
-import type { StoreCall } from '../runtime/calls.ts';
+import type { Changes } from '../../../primitives/changes.ts';
+import type { StoreCall } from '../../runtime/calls.ts';
 
 export interface LaneSpec {
   readonly name: string;

@@ -1,5 +1,5 @@
 /** Leases shared by many keys whose expiry may be approximate. */
-import type { RetryingClient } from '../runtime/retrying-client.ts';
+import type { RetryingClient } from '../../runtime/retrying-client.ts';
 
 /** A lease that many keys are attached to. */
 interface Shared {

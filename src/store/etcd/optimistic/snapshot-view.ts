@@ -3,12 +3,12 @@
  * key that has not been fetched aborts the rule with {@link missing}; the executor fetches it and
  * runs the rule again. What a rule read becomes the compares of its transaction.
  */
-import { stringifyJson } from '../../base/json.ts';
-import { compareOf, rangeRequest } from '../../mvcc/make-request.ts';
-import type { Compare, KeyValue, RangeRequest, RangeResponse } from '../../mvcc/request.ts';
-import { type ByteString, toBytes } from '../../primitives/byte-string.ts';
-import { decodeRecord, encodeRecord } from '../../primitives/records/record-codec.ts';
-import type { Lifetime, OptimisticView, ScanOptions } from '../../primitives/view.ts';
+import { stringifyJson } from '../../../base/json.ts';
+import { compareOf, rangeRequest } from '../../../mvcc/make-request.ts';
+import type { Compare, KeyValue, RangeRequest, RangeResponse } from '../../../mvcc/request.ts';
+import { type ByteString, toBytes } from '../../../primitives/byte-string.ts';
+import { decodeRecord, encodeRecord } from '../../../primitives/records/record-codec.ts';
+import type { Lifetime, OptimisticView, ScanOptions } from '../../../primitives/view.ts';
 
 export const missing: unique symbol = Symbol('not fetched');
 

@@ -1,12 +1,12 @@
 /** Commits an etcd transaction at most once, however often it has to be sent. */
-import { QuorateError } from '../../base/errors.ts';
-import { txnRequest } from '../../mvcc/make-request.ts';
-import type { Compare, KeyValue, TxnOperation, TxnResponse } from '../../mvcc/request.ts';
-import type { AttemptLimits } from '../backends/backend.ts';
-import type { StoreCall } from '../runtime/calls.ts';
-import { hasCode, mayBeApplied } from '../runtime/failures.ts';
-import type { RetryingClient } from '../runtime/retrying-client.ts';
-import { leaseGone, type Session, type SessionKeeper } from '../runtime/session.ts';
+import { QuorateError } from '../../../base/errors.ts';
+import { txnRequest } from '../../../mvcc/make-request.ts';
+import type { Compare, KeyValue, TxnOperation, TxnResponse } from '../../../mvcc/request.ts';
+import type { AttemptLimits } from '../../backends/backend.ts';
+import type { StoreCall } from '../../runtime/calls.ts';
+import { hasCode, mayBeApplied } from '../../runtime/failures.ts';
+import type { RetryingClient } from '../../runtime/retrying-client.ts';
+import { leaseGone, type Session, type SessionKeeper } from '../../runtime/session.ts';
 import { type Receipt, withdrawn } from './receipts.ts';
 
 /** Retries transient failures for as long as a caller waits. */

@@ -2,10 +2,10 @@
  * Warns if etcd is never compacted, because every rate-limit and queue operation adds history
  * there.
  */
-import { rangeRequest } from '../../mvcc/make-request.ts';
-import { ownPrefix } from '../key-layout.ts';
-import { hasCode } from '../runtime/failures.ts';
-import type { RetryingClient } from '../runtime/retrying-client.ts';
+import { rangeRequest } from '../../../mvcc/make-request.ts';
+import { ownPrefix } from '../../key-layout.ts';
+import { hasCode } from '../../runtime/failures.ts';
+import type { RetryingClient } from '../../runtime/retrying-client.ts';
 
 /**
  * The revision of the first check: about 1 % of the history that fits into etcd's default quota.

@@ -3,18 +3,18 @@
  * and retry on conflict.
  */
 
-import { CancelController } from '../../base/cancel-signal.ts';
-import { QuorateError } from '../../base/errors.ts';
-import { has } from '../../base/prototypes.ts';
-import { deleteRequest, putRequest, txnRequest } from '../../mvcc/make-request.ts';
-import type { RangeRequest, RangeResponse, TxnOperation } from '../../mvcc/request.ts';
-import { toBytes, toText } from '../../primitives/byte-string.ts';
-import type { AttemptLimits } from '../backends/backend.ts';
-import type { PendingCalls, StoreCall } from '../runtime/calls.ts';
-import type { ClusterMode } from '../runtime/cluster-mode.ts';
-import { hasCode } from '../runtime/failures.ts';
-import type { RetryingClient } from '../runtime/retrying-client.ts';
-import type { SessionKeeper } from '../runtime/session.ts';
+import { CancelController } from '../../../base/cancel-signal.ts';
+import { QuorateError } from '../../../base/errors.ts';
+import { has } from '../../../base/prototypes.ts';
+import { deleteRequest, putRequest, txnRequest } from '../../../mvcc/make-request.ts';
+import type { RangeRequest, RangeResponse, TxnOperation } from '../../../mvcc/request.ts';
+import { toBytes, toText } from '../../../primitives/byte-string.ts';
+import type { AttemptLimits } from '../../backends/backend.ts';
+import type { PendingCalls, StoreCall } from '../../runtime/calls.ts';
+import type { ClusterMode } from '../../runtime/cluster-mode.ts';
+import { hasCode } from '../../runtime/failures.ts';
+import type { RetryingClient } from '../../runtime/retrying-client.ts';
+import type { SessionKeeper } from '../../runtime/session.ts';
 import { ContentionBackoff } from './contention-backoff.ts';
 import { HistoryCheck } from './history-check.ts';
 import { type LaneSpec, laneOf } from './lanes.ts';

@@ -3,11 +3,11 @@ import { create } from '@bufbuild/protobuf';
 import { QuorateError } from '../../base/errors.ts';
 import { codeOfText } from '../../etcd/errors.ts';
 import * as pb from '../../etcd/proto/gen/etcdserverpb/rpc_pb.ts';
-import type { BackendWatch, WatchedRange, WatchReceiver } from './backend.ts';
+import type { BackendWatch, WatchedRange, WatchReceiver } from '../backends/backend.ts';
+import { historyGone } from '../backends/kv-backend.ts';
 import { isStaleToken } from './etcd-errors.ts';
 import { eventResult } from './etcd-messages.ts';
 import { allWatches, type WatchStream, type WatchStreams } from './etcd-watch-streams.ts';
-import { historyGone } from './kv-backend.ts';
 
 interface WatchSource {
   readonly streams: WatchStreams;

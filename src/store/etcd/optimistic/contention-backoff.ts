@@ -3,11 +3,11 @@
  * one that keeps losing leaves a yield request with its round-trip time. The next winner removes the
  * request and pauses long enough for the loser to commit.
  */
-import { deleteRequest, putRequest } from '../../mvcc/make-request.ts';
-import type { DeleteRangeRequest, KeyValue, TxnOperation } from '../../mvcc/request.ts';
-import { keyText, ownPrefix } from '../key-layout.ts';
-import type { RetryingClient } from '../runtime/retrying-client.ts';
-import type { Session } from '../runtime/session.ts';
+import { deleteRequest, putRequest } from '../../../mvcc/make-request.ts';
+import type { DeleteRangeRequest, KeyValue, TxnOperation } from '../../../mvcc/request.ts';
+import { keyText, ownPrefix } from '../../key-layout.ts';
+import type { RetryingClient } from '../../runtime/retrying-client.ts';
+import type { Session } from '../../runtime/session.ts';
 
 const roundTripMsMax = 500;
 

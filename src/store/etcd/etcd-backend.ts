@@ -17,7 +17,7 @@ import type {
   StoreMember,
   WatchedRange,
   WatchReceiver,
-} from './backend.ts';
+} from '../backends/backend.ts';
 import { EtcdConnections, type EtcdPorts, type EtcdTarget } from './etcd-connections.ts';
 import { probeMembers } from './etcd-members.ts';
 import {
