@@ -11,7 +11,8 @@ import {
   type Response,
 } from '../primitives/native/protocol.ts';
 import { nativeRequired } from '../primitives/view.ts';
-import type { AttemptLimits, Backend } from '../store/backends/backend.ts';
+import { type AttemptLimits, Backend, type Call } from '../store/backends/backend.ts';
+import { kvCalls } from '../store/backends/kv-backend.ts';
 import { Core } from '../store/runtime/core.ts';
 import type { DataContext, StoreCall, StoreCallContext } from './call.ts';
 import type { Fields } from './fields.ts';
@@ -33,7 +34,7 @@ export async function asCaller(
   caller: Caller,
   run: (core: Core) => Promise<unknown>,
 ): Promise<unknown> {
-  const core = new Core(callerBackend(caller), coreOptions);
+  const core = new Core(new CallerBackend(caller), coreOptions);
   const close = (): void => core.client.closed.fire(undefined);
   caller.options.signal?.addEventListener('abort', close);
   try {
@@ -46,34 +47,37 @@ export async function asCaller(
   }
 }
 
-function callerBackend({ kv, member, clock, options: { caller } }: Caller): Backend {
-  const withCaller = (limits: AttemptLimits) => ({ ...limits, caller });
-  return {
-    clock,
-    random: member.random,
-    logger: member.logger,
-    async native(request, limits) {
-      // A status request would permanently switch an unused store from etcd transactions to its own
-      // (native) commands. Opening a page must not do that, so probe with an empty read first.
-      if (request[0] === messageKinds.status) {
-        const probe = encodeMessage(messageKinds.queries, '{"calls":[]}');
-        const { header } = decodeMessage<Response>(
-          await kv.storeRequest(probe, withCaller(limits)),
-        );
-        if (header.finalized === false) throw nativeRequired('native commands');
-      }
-      return kv.storeRequest(request, withCaller(limits));
-    },
-    transact: (request, limits) => kv.txn(request, withCaller(limits)),
-    range: (request, limits) => kv.range(request, withCaller(limits)),
-    grantLease: (ttlSeconds, limits) => kv.leaseGrant({ id: 0n, ttlSeconds }, withCaller(limits)),
-    keepLease: async (id, limits) => (await kv.leaseKeepAlive(id, withCaller(limits))).ttlSeconds,
-    revokeLease: async (id, limits) => void (await kv.leaseRevoke(id, withCaller(limits))),
-    watch: outOfScope,
-    members: outOfScope,
-    onEnd: outOfScope,
-    close: outOfScope,
-  };
+class CallerBackend extends Backend {
+  readonly watch = outOfScope;
+  readonly members = outOfScope;
+  readonly #context: Caller;
+
+  constructor(context: Caller) {
+    const { clock, member } = context;
+    super({ clock, random: member.random, logger: member.logger });
+    this.#context = context;
+  }
+
+  async native(request: Uint8Array, limits: AttemptLimits): Promise<Uint8Array> {
+    const { kv } = this.#context;
+    // A status request would permanently switch an unused store from etcd transactions to its own
+    // (native) commands. Opening a page must not do that, so probe with an empty read first.
+    if (request[0] === messageKinds.status) {
+      const probe = encodeMessage(messageKinds.queries, '{"calls":[]}');
+      const { header } = decodeMessage<Response>(
+        await kv.storeRequest(probe, this.#asUser(limits)),
+      );
+      if (header.finalized === false) throw nativeRequired('native commands');
+    }
+    return kv.storeRequest(request, this.#asUser(limits));
+  }
+
+  readonly call: Call = (name, input, limits) =>
+    kvCalls(this.#context.kv)(name, input, this.#asUser(limits));
+
+  #asUser(limits: AttemptLimits) {
+    return { ...limits, caller: this.#context.options.caller };
+  }
 }
 
 function outOfScope(): never {

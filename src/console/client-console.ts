@@ -32,7 +32,7 @@ export class ClientConsole extends ConsoleServer {
     this.#core = core;
     const { clock } = options;
     const { backend, closed: signal } = core.client;
-    const fetchRoles = async () => backend.clusterStatus?.({ signal, timeoutMs: rolesTimeoutMs });
+    const fetchRoles = () => backend.clusterStatus({ signal, timeoutMs: rolesTimeoutMs });
     const roles = new RolesPoller(clock, fetchRoles, false);
     this.#viewers = new Viewers(clock, {
       watch: (ranges) => watchBackend(core.client.backend, ranges),
@@ -85,7 +85,10 @@ function keysOf({ client }: Core): DataContext['kv'] {
     range: (request) => client.range(request),
     // Not retried: after a lost response, a repeated edit would conflict with itself.
     txn: (request) =>
-      client.backend.transact(request, { signal: client.closed, timeoutMs: client.timeoutMs }),
+      client.backend.call('transact', request, {
+        signal: client.closed,
+        timeoutMs: client.timeoutMs,
+      }),
     /**
      * Reads a key's versions one at a time, back to its creation. A client cannot read past a
      * deletion.

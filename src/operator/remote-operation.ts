@@ -87,7 +87,10 @@ export class RemoteOperation implements Operation {
   }
 
   transact(request: TxnRequest, timeoutMs: number): Promise<unknown> {
-    return this.#backend.transact(request, { timeoutMs, signal: new AbortController().signal });
+    return this.#backend.call('transact', request, {
+      timeoutMs,
+      signal: new AbortController().signal,
+    });
   }
 
   close(): void {}

@@ -1,5 +1,4 @@
 /** Streams a backup from the backend, with the store's timeouts, cancellation and shutdown. */
-import { nativeRequired } from '../primitives/view.ts';
 import { readBarrier } from './health.ts';
 import type { Core } from './runtime/core.ts';
 import { Deadline } from './runtime/deadline.ts';
@@ -14,8 +13,7 @@ export async function* backupOf(
 ): AsyncGenerator<Uint8Array, void> {
   const { backend } = client;
   const { signal, timeoutMs = chunkTimeoutMsDefault } = options;
-  if (backend.backup === undefined) throw nativeRequired('backups');
-  backend.checkConnected?.();
+  backend.checkConnected();
   await client.retry(options, (limits) => readBarrier(backend, limits));
   const chunks = backend.backup()[Symbol.asyncIterator]();
   try {

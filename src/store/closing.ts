@@ -20,7 +20,7 @@ export function drainMsOf(core: Core, options: { readonly drainMs?: unknown }): 
 
 export async function closeStore(core: Core, drainMs: number, graceMs: number): Promise<void> {
   const { client, tasks } = core;
-  const { farewellMs = 1_000 } = client.backend;
+  const { farewellMs } = client.backend;
   if (drainMs > 0) await tasks.drain(drainMs);
   await tasks.end(graceMs, farewellMs);
   await disconnect(core, farewellMs);

@@ -44,7 +44,7 @@ export async function healthOf(core: Core, options: CallOptions): Promise<StoreH
 /** Resolves when the member in use has applied every acknowledged write, which takes a quorum. */
 export async function readBarrier(backend: Backend, limits: AttemptLimits): Promise<void> {
   try {
-    await backend.range(rangeRequest(`${ownPrefix}health`), limits);
+    await backend.call('range', rangeRequest(`${ownPrefix}health`), limits);
   } catch (error) {
     // Denied access is not a health problem. The probe's read of the alarms still checks the
     // quorum.
@@ -55,16 +55,16 @@ export async function readBarrier(backend: Backend, limits: AttemptLimits): Prom
 /** Calls the backend directly, so that a backlog of batched calls does not delay the probe. */
 function probe({ client, executor }: Core, { signal, timeoutMs = timeoutMsDefault }: CallOptions) {
   const { backend } = client;
-  backend.checkConnected?.();
+  backend.checkConnected();
   return client.retry({ signal, timeoutMs }, async (limits): Promise<StoreHealth> => {
     const checks = Promise.all([executor.cluster.status(limits), readBarrier(backend, limits)]);
     // If the member reports a fault, report that instead: it explains why these checks fail or
     // hang.
     checks.catch(() => {});
-    const fault = await backend.fault?.(limits);
+    const fault = await backend.fault(limits);
     if (fault !== undefined) return { ok: false, ...fault };
     const [status] = await checks;
-    const alarm = status === undefined ? await backend.alarm?.(limits) : status.alarm;
+    const alarm = status === undefined ? await backend.alarm(limits) : status.alarm;
     return alarm === undefined
       ? { ok: true, status: 'ok' }
       : { ok: false, status: alarm, message: messages[alarm] };

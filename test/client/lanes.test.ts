@@ -33,10 +33,10 @@ function stalled() {
 it('sends lease renewals and command batches even if other calls fill the request queue', async () => {
   const { kinds, limits, clock, backend } = stalled();
   const read = () =>
-    backend.range(rangeRequest('key'), { ...limits, signal: new CancelController() });
+    backend.call('range', rangeRequest('key'), { ...limits, signal: new CancelController() });
   for (let left = 10_000; left > 0; left--) void read();
   await expect(read()).rejects.toMatchObject({ code: 'over-quota' });
-  void backend.keepLease(1n, limits);
+  void backend.call('keepLease', 1n, limits);
   void backend.native(Uint8Array.of(messageKinds.commands), limits);
   await clock.settle();
   expect(kinds.slice(200)).toEqual([storeRequestKinds.keepLease, storeRequestKinds.native]);
@@ -46,7 +46,7 @@ it('hundreds of long polls do not block a read', async () => {
   const { kinds, limits, clock, backend } = stalled();
   for (let left = 300; left > 0; left--)
     void backend.native(Uint8Array.of(messageKinds.poll), limits);
-  void backend.range(rangeRequest('key'), limits);
+  void backend.call('range', rangeRequest('key'), limits);
   await clock.settle();
   expect(kinds).toContain(storeRequestKinds.range);
 });

@@ -20,6 +20,7 @@ import type { Clock } from '../../ports/clock.ts';
 import type { HttpExchange } from '../../ports/http.ts';
 import type { Logger } from '../../ports/logger.ts';
 import type { Random } from '../../ports/random.ts';
+import { nativeRequired } from '../../primitives/view.ts';
 
 /** The timeout and cancellation signal of one attempt. */
 export interface AttemptLimits {
@@ -125,53 +126,131 @@ export interface BackendCloseOptions {
   readonly keepsPlace?: boolean;
 }
 
-export interface Backend {
+/** The calls on keys and leases that the native protocol does not carry. */
+export interface Calls {
+  transact(request: TxnRequest): TxnResponse;
+  range(request: RangeRequest): RangeResponse;
+  grantLease(ttlSeconds: number): Lease;
+  /** @returns the renewed TTL in seconds; 0 if the lease is gone */
+  keepLease(id: bigint): number;
+  revokeLease(id: bigint): void;
+}
+
+export interface CallLimits extends AttemptLimits {
+  /**
+   * For `keepLease`: the lease counts as gone in any other cluster. Backends that relay drop it,
+   * because their targets share one history even if their ids differ.
+   */
+  readonly clusterId?: bigint | undefined;
+}
+
+export const callNames = ['transact', 'range', 'grantLease', 'keepLease', 'revokeLease'] as const;
+export type CallName = (typeof callNames)[number];
+type CallInput<Name extends CallName> = Parameters<Calls[Name]>[0];
+export type CallResult<Name extends CallName> = Promise<ReturnType<Calls[Name]>>;
+export type CallHandlers<Limits = CallLimits> = {
+  readonly [Name in CallName]: (input: CallInput<Name>, limits: Limits) => CallResult<Name>;
+};
+
+export type Call<Limits = CallLimits> = <Name extends CallName>(
+  name: Name,
+  input: CallInput<Name>,
+  limits: Limits,
+) => CallResult<Name>;
+
+export function dispatch<Limits = CallLimits>(handlers: CallHandlers<Limits>): Call<Limits> {
+  return (name, input, limits) => handlers[name](input, limits);
+}
+
+export type BackendPorts = Pick<Backend, 'clock' | 'random' | 'logger'>;
+
+/** The defaults suit a backend that has no local member and holds no resources. */
+export abstract class Backend {
   readonly clock: Clock;
   readonly random: Random;
   readonly logger: Logger;
-  /** The local member, if the store is embedded. */
-  readonly served?: Served | undefined;
-  readonly consoleHost?: ConsoleHost | undefined;
-  /** The current revision, if the backend knows it without a request. */
-  readonly currentRevision?: number | undefined;
-  /** How long `close()` waits for each of its last requests. Default 1,000. */
-  readonly farewellMs?: number | undefined;
-  /** How long a long poll may wait on this transport. Default 4,000. */
-  readonly pollMs?: number | undefined;
+  /** How long a long poll may wait on this transport. */
+  readonly pollMs: number = 4_000;
+
+  constructor({ clock, random, logger }: BackendPorts) {
+    this.clock = clock;
+    this.random = random;
+    this.logger = logger;
+  }
+
   /**
    * Sends an encoded native request.
    * @throws QuorateError `native-store-required` if the server has none
    */
-  native(request: Uint8Array, limits: AttemptLimits): Promise<Uint8Array>;
-  /** A hint that a native request follows at the end of this event-loop turn. */
-  expectRequest?(): void;
-  transact(request: TxnRequest, limits: AttemptLimits): Promise<TxnResponse>;
-  range(request: RangeRequest, limits: AttemptLimits): Promise<RangeResponse>;
-  watch(range: WatchedRange, receiver: WatchReceiver): BackendWatch;
-  grantLease(ttlSeconds: number, limits: AttemptLimits): Promise<Lease>;
-  /** @returns the renewed TTL in seconds; 0 if the lease is gone or is not from `clusterId` */
-  keepLease(id: bigint, limits: AttemptLimits, clusterId?: bigint): Promise<number>;
-  /** Keeps a lease alive while this thread is blocked, if the backend can. */
-  renewInBackground?(id: bigint, intervalMs: number): BackgroundRenewal;
-  revokeLease(id: bigint, limits: AttemptLimits): Promise<void>;
+  abstract native(request: Uint8Array, limits: AttemptLimits): Promise<Uint8Array>;
+  abstract readonly call: Call;
+  abstract watch(range: WatchedRange, receiver: WatchReceiver): BackendWatch;
+  abstract members(limits: AttemptLimits): Promise<readonly StoreMember[]>;
+
+  /** The local member, if the store is embedded. */
+  get served(): Served | undefined {
+    return undefined;
+  }
+
+  get consoleHost(): ConsoleHost | undefined {
+    return undefined;
+  }
+
+  /** The current revision, if the backend knows it without a request. */
+  get currentRevision(): number | undefined {
+    return undefined;
+  }
+
+  /** How long a closing store waits for each of its last requests. */
+  get farewellMs(): number {
+    return 1_000;
+  }
+
   /** Why the cluster cannot commit, as a suffix for error messages; empty if unknown. */
-  readonly obstacle?: string;
-  members(limits: AttemptLimits): Promise<readonly StoreMember[]>;
-  /**
-   * The status and member roles, if this is a client of a self-managing cluster that has a leader.
-   */
-  clusterStatus?(limits: AttemptLimits): Promise<ManagedStatus | undefined>;
-  /** The active alarm, read through etcd's API on a cluster without native store commands. */
-  alarm?(limits: AttemptLimits): Promise<'no-space' | 'corrupt' | undefined>;
-  /** The fault of the member in use, if it has one. */
-  fault?(limits: AttemptLimits): Promise<MemberFault | undefined>;
-  /** Throws if retrying is pointless, because no timeout can pass on this backend's clock. */
-  checkConnected?(): void;
-  /** The whole state, in the format that restores this kind of cluster. */
-  backup?(): AsyncIterable<Uint8Array>;
+  get obstacle(): string {
+    return '';
+  }
+
   /** The backend's own Prometheus metrics, if any. */
-  readonly metricsRegistry?: Registry;
+  get metricsRegistry(): Registry | undefined {
+    return undefined;
+  }
+
+  /** A hint that a native request follows at the end of this event-loop turn. */
+  expectRequest(): void {}
+
+  /** Throws if retrying is pointless, because no timeout can pass on this backend's clock. */
+  checkConnected(): void {}
+
+  /** Keeps a lease alive while this thread is blocked, if the backend can. */
+  renewInBackground(_id: bigint, _intervalMs: number): BackgroundRenewal | undefined {
+    return undefined;
+  }
+
+  /** The status and roles, if this is a client of a self-managing cluster that has a leader. */
+  async clusterStatus(_limits: AttemptLimits): Promise<ManagedStatus | undefined> {
+    return undefined;
+  }
+
+  /** The active alarm, read through etcd's API on a cluster without native store commands. */
+  async alarm(_limits: AttemptLimits): Promise<'no-space' | 'corrupt' | undefined> {
+    return undefined;
+  }
+
+  /** The fault of the member in use, if it has one. */
+  async fault(_limits: AttemptLimits): Promise<MemberFault | undefined> {
+    return undefined;
+  }
+
+  /** The whole state, in the format that restores this kind of cluster. */
+  backup(): AsyncIterable<Uint8Array> {
+    throw nativeRequired('backups');
+  }
+
   /** Calls `listener` once if the backend shuts down by itself. Returns an unsubscribe function. */
-  onEnd(listener: (error: QuorateError) => void): () => void;
-  close(options?: BackendCloseOptions): Promise<void>;
+  onEnd(_listener: (error: QuorateError) => void): () => void {
+    return () => {};
+  }
+
+  async close(_options?: BackendCloseOptions): Promise<void> {}
 }

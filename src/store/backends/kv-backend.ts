@@ -5,28 +5,24 @@ import { QuorateError } from '../../base/errors.ts';
 import type { CallOptions, Kv, WatchResponse } from '../../kv/api.ts';
 import { watchRequest } from '../../kv/watch/watch-request.ts';
 import type { Member } from '../../member/member.ts';
-import type { RangeRequest, RangeResponse, TxnRequest, TxnResponse } from '../../mvcc/request.ts';
 import type { Clock } from '../../ports/clock.ts';
-import type { Logger } from '../../ports/logger.ts';
-import type { Random } from '../../ports/random.ts';
-import type {
-  AttemptLimits,
+import {
+  type AttemptLimits,
   Backend,
-  BackendWatch,
-  Lease,
-  MemberFault,
-  Served,
-  StoreMember,
-  WatchedRange,
-  WatchReceiver,
+  type BackendPorts,
+  type BackendWatch,
+  type Call,
+  dispatch,
+  type MemberFault,
+  type Served,
+  type StoreMember,
+  type WatchedRange,
+  type WatchReceiver,
 } from './backend.ts';
 import { withSpaceMetrics } from './space-metrics.ts';
 
 /** The backend's dependencies. Closing the backend closes `kv` and `member`. */
-export interface KvBackendInit {
-  readonly clock: Clock;
-  readonly random: Random;
-  readonly logger: Logger;
+export interface KvBackendInit extends BackendPorts {
   readonly kv: Kv;
   readonly member: Member;
   /**
@@ -35,11 +31,9 @@ export interface KvBackendInit {
   readonly connectSuccessors?: (() => Backend | undefined) | undefined;
 }
 
-export class KvBackend implements Backend {
-  readonly clock: Clock;
-  readonly random: Random;
-  readonly logger: Logger;
-  readonly served: Served;
+export class KvBackend extends Backend {
+  readonly #served: Served;
+  readonly #localCall: Call;
   readonly #kv: Kv;
   readonly #member: Member;
   #registry: Registry | undefined;
@@ -50,11 +44,10 @@ export class KvBackend implements Backend {
   #isCurrent = false;
 
   constructor({ clock, random, logger, kv, member, connectSuccessors }: KvBackendInit) {
+    super({ clock, random, logger });
     this.#connectSuccessors = connectSuccessors;
-    this.clock = clock;
-    this.random = random;
-    this.logger = logger;
-    this.served = { kv, member };
+    this.#served = { kv, member };
+    this.#localCall = kvCalls(kv);
     this.#kv = kv;
     this.#member = member;
     kv.onLeadership(({ leaderId }) => {
@@ -73,7 +66,11 @@ export class KvBackend implements Backend {
     return this.#successors;
   }
 
-  get currentRevision(): number | undefined {
+  override get served(): Served {
+    return this.#served;
+  }
+
+  override get currentRevision(): number | undefined {
     return this.#isCurrent && !this.#member.isClosing ? this.#kv.header().revision : undefined;
   }
 
@@ -81,17 +78,12 @@ export class KvBackend implements Backend {
     return this.#remote?.native(request, limits) ?? this.#kv.storeRequest(request, limits);
   }
 
-  expectRequest(): void {
+  override expectRequest(): void {
     this.#member.postponeTurn();
   }
 
-  transact(request: TxnRequest, limits: AttemptLimits): Promise<TxnResponse> {
-    return this.#remote?.transact(request, limits) ?? this.#kv.txn(request, limits);
-  }
-
-  range(request: RangeRequest, limits: AttemptLimits): Promise<RangeResponse> {
-    return this.#remote?.range(request, limits) ?? this.#kv.range(request, limits);
-  }
+  readonly call: Call = (name, input, { signal, timeoutMs }) =>
+    (this.#remote?.call ?? this.#localCall)(name, input, { signal, timeoutMs });
 
   watch(range: WatchedRange, receiver: WatchReceiver): BackendWatch {
     if (this.#remote !== undefined) return this.#remote.watch(range, receiver);
@@ -118,23 +110,7 @@ export class KvBackend implements Backend {
     };
   }
 
-  async grantLease(ttlSeconds: number, limits: AttemptLimits): Promise<Lease> {
-    return (
-      this.#remote?.grantLease(ttlSeconds, limits) ??
-      this.#kv.leaseGrant({ id: 0n, ttlSeconds }, limits)
-    );
-  }
-
-  async keepLease(id: bigint, limits: AttemptLimits): Promise<number> {
-    if (this.#remote !== undefined) return this.#remote.keepLease(id, limits);
-    return (await this.#kv.leaseKeepAlive(id, limits)).ttlSeconds;
-  }
-
-  async revokeLease(id: bigint, limits: AttemptLimits): Promise<void> {
-    await (this.#remote?.revokeLease(id, limits) ?? this.#kv.leaseRevoke(id, limits));
-  }
-
-  async fault(): Promise<MemberFault | undefined> {
+  override async fault(): Promise<MemberFault | undefined> {
     const { quarantines, split } = this.#member.engine;
     if (quarantines.length > 0) {
       const message = `${quarantines.join(', ')} on this member, because its state has diverged: open it with repair: true, or replace it`;
@@ -143,7 +119,7 @@ export class KvBackend implements Backend {
     return split === undefined ? undefined : { status: 'error', message: split };
   }
 
-  get obstacle(): string {
+  override get obstacle(): string {
     return this.#member.isClosing ? '' : this.#member.engine.obstacle;
   }
 
@@ -156,16 +132,16 @@ export class KvBackend implements Backend {
     });
   }
 
-  get metricsRegistry(): Registry {
+  override get metricsRegistry(): Registry {
     this.#registry ??= withSpaceMetrics(this.#member, this.#kv);
     return this.#registry;
   }
 
-  backup(): AsyncIterable<Uint8Array> {
+  override backup(): AsyncIterable<Uint8Array> {
     return this.#member.backup();
   }
 
-  onEnd(listener: (error: QuorateError) => void): () => void {
+  override onEnd(listener: (error: QuorateError) => void): () => void {
     let wanted = true;
     void this.#member.closed.then((error) => {
       if (wanted) listener(error ?? new QuorateError('closing', 'the member has closed'));
@@ -175,12 +151,22 @@ export class KvBackend implements Backend {
     };
   }
 
-  async close(): Promise<void> {
+  override async close(): Promise<void> {
     this.#connectSuccessors = undefined;
     await this.#successors?.close();
     await this.#kv.close();
     await this.#member.close();
   }
+}
+
+export function kvCalls(kv: Kv): Call<CallOptions> {
+  return dispatch({
+    transact: (request, options) => kv.txn(request, options),
+    range: (request, options) => kv.range(request, options),
+    grantLease: async (ttlSeconds, options) => kv.leaseGrant({ id: 0n, ttlSeconds }, options),
+    keepLease: async (id, options) => (await kv.leaseKeepAlive(id, options)).ttlSeconds,
+    revokeLease: async (id, options) => void (await kv.leaseRevoke(id, options)),
+  });
 }
 
 export interface KvWatch extends BackendWatch {

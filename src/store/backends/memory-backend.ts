@@ -5,55 +5,67 @@ import { SeededRandom } from '../../base/seeded-random.ts';
 import type { Kv } from '../../kv/api.ts';
 import { coversRecords, withRecords } from '../../kv/store/record-range.ts';
 import { onlyReads } from '../../mvcc/check-request.ts';
-import type { RangeRequest, RangeResponse, TxnRequest, TxnResponse } from '../../mvcc/request.ts';
+import type { RangeRequest, TxnRequest, TxnResponse } from '../../mvcc/request.ts';
 import type { Sha256 } from '../../ports/crypto.ts';
-import type { Logger } from '../../ports/logger.ts';
 import { isLongPoll } from '../../primitives/native/protocol.ts';
-import type {
-  AttemptLimits,
+import { nativeRequired } from '../../primitives/view.ts';
+import {
+  type AttemptLimits,
   Backend,
-  BackendWatch,
-  Lease,
-  StoreMember,
-  WatchedRange,
-  WatchReceiver,
+  type BackendWatch,
+  type Call,
+  dispatch,
+  type StoreMember,
+  type WatchedRange,
+  type WatchReceiver,
 } from './backend.ts';
 import { watchKv } from './kv-backend.ts';
-import type { ManualClock } from './manual-clock.ts';
 import { memoryBackup } from './memory-backup.ts';
 import type { MemoryCluster } from './memory-cluster.ts';
 
-export class MemoryBackend implements Backend {
-  readonly clock: ManualClock;
-  readonly random: SeededRandom;
-  readonly logger: Logger;
-  readonly pollMs = 86_400_000;
-  readonly backup?: () => AsyncIterable<Uint8Array>;
+export class MemoryBackend extends Backend {
+  override readonly pollMs = 86_400_000;
+  readonly #createSha256: (() => Promise<Sha256>) | undefined;
   readonly #memory: MemoryCluster;
   readonly #watches = new Set<(error: QuorateError) => void>();
+  /** These calls never wait, so the limits may be omitted. */
+  readonly call: Call & Call<void> = dispatch<unknown>({
+    transact: async (request) => {
+      const memory = this.#reach();
+      if (!onlyReads(request)) return memory.apply(request) as TxnResponse;
+      this.#promoteLocks(request);
+      return memory.machine.model.read(request);
+    },
+    range: async (request) => {
+      const { machine } = this.#reach();
+      this.#promoteLocks(request);
+      const keys = machine.model.range(request);
+      return coversRecords(machine, request)
+        ? withRecords(machine, request, keys, async () => {})
+        : keys;
+    },
+    grantLease: async (ttlSeconds) => this.#reach().grant(ttlSeconds),
+    keepLease: async (id) => this.#reach().renew(id),
+    revokeLease: async (id) => void this.#reach().revoke(id),
+  });
   #closed = false;
   #connected = true;
 
   constructor(memory: MemoryCluster, seed: number, createSha256?: () => Promise<Sha256>) {
-    if (createSha256 !== undefined)
-      this.backup = async function* () {
-        yield* memoryBackup(memory, await createSha256());
-      };
+    super({ clock: memory.clock, logger: memory.logger, random: new SeededRandom(seed) });
+    this.#createSha256 = createSha256;
     this.#memory = memory;
-    this.clock = memory.clock;
-    this.logger = memory.logger;
-    this.random = new SeededRandom(seed);
   }
 
   /**
    * How long `close()` waits. 0 when disconnected, because no timeout fires on a stopped virtual
    * clock.
    */
-  get farewellMs(): number {
-    return this.#connected ? 1_000 : 0;
+  override get farewellMs(): number {
+    return this.#connected ? super.farewellMs : 0;
   }
 
-  get currentRevision(): number | undefined {
+  override get currentRevision(): number | undefined {
     return this.#connected ? this.#memory.machine.model.revision : undefined;
   }
 
@@ -70,23 +82,6 @@ export class MemoryBackend implements Backend {
       unlisten();
       this.#watches.delete(end);
     }
-  }
-
-  async transact(request: TxnRequest): Promise<TxnResponse> {
-    this.checkConnected();
-    if (!onlyReads(request)) return this.#memory.apply(request) as TxnResponse;
-    this.#promoteLocks(request);
-    return this.#memory.machine.model.read(request);
-  }
-
-  async range(request: RangeRequest): Promise<RangeResponse> {
-    this.checkConnected();
-    const { machine } = this.#memory;
-    this.#promoteLocks(request);
-    const keys = machine.model.range(request);
-    return coversRecords(machine, request)
-      ? withRecords(machine, request, keys, async () => {})
-      : keys;
   }
 
   watch(range: WatchedRange, receiver: WatchReceiver): BackendWatch {
@@ -121,31 +116,22 @@ export class MemoryBackend implements Backend {
     if (!connected) for (const end of [...this.#watches]) end(cutOff());
   }
 
-  async grantLease(ttlSeconds: number): Promise<Lease> {
-    this.checkConnected();
-    return this.#memory.grant(ttlSeconds);
-  }
-
-  async keepLease(id: bigint): Promise<number> {
-    this.checkConnected();
-    return this.#memory.renew(id);
-  }
-
-  async revokeLease(id: bigint): Promise<void> {
-    this.checkConnected();
-    this.#memory.revoke(id);
-  }
-
   async members(): Promise<readonly StoreMember[]> {
     return [{ id: '1', name: 'memory', reachable: true, leader: true, voter: true }];
   }
 
-  onEnd(): () => void {
-    return () => {};
+  override async *backup(): AsyncIterable<Uint8Array> {
+    if (this.#createSha256 === undefined) throw nativeRequired('backups');
+    yield* memoryBackup(this.#memory, await this.#createSha256());
   }
 
-  async close(): Promise<void> {
+  override async close(): Promise<void> {
     this.#closed = true;
+  }
+
+  #reach(): MemoryCluster {
+    this.checkConnected();
+    return this.#memory;
   }
 
   #promoteLocks(request: RangeRequest | TxnRequest): void {
@@ -153,7 +139,7 @@ export class MemoryBackend implements Backend {
     if (promotion !== undefined) this.#memory.apply(promotion);
   }
 
-  checkConnected(): void {
+  override checkConnected(): void {
     if (this.#closed) throw new QuorateError('closing', 'the store has closed');
     if (!this.#connected) throw cutOff();
   }

@@ -1,12 +1,5 @@
 /** The backend of a store that connects to embedded members in other processes. */
 
-import {
-  create,
-  type DescMessage,
-  fromBinary,
-  type MessageShape,
-  toBinary,
-} from '@bufbuild/protobuf';
 import { CancelController } from '../../base/cancel-signal.ts';
 import { type ErrorCode, QuorateError } from '../../base/errors.ts';
 import { joinBytes } from '../../base/join-bytes.ts';
@@ -14,7 +7,6 @@ import { parseJson } from '../../base/json.ts';
 import { encodeJson } from '../../base/json-bytes.ts';
 import type { Client } from '../../client/client.ts';
 import type { Lane } from '../../client/connection.ts';
-import * as pb from '../../etcd/proto/gen/etcdserverpb/rpc_pb.ts';
 import type { ManagedStatus } from '../../member/cluster/manager.ts';
 import { hexadecimalId } from '../../member/cluster/member-lookup.ts';
 import {
@@ -22,58 +14,43 @@ import {
   type ClusterStatus,
   operatorRequestKinds,
 } from '../../member/cluster/operator-calls.ts';
-import type { RangeRequest, RangeResponse, TxnRequest, TxnResponse } from '../../mvcc/request.ts';
-import type { Clock } from '../../ports/clock.ts';
-import type { Logger } from '../../ports/logger.ts';
-import type { Random } from '../../ports/random.ts';
 import { messageKinds } from '../../primitives/native/protocol.ts';
 import { nativeRequired } from '../../primitives/view.ts';
-import {
-  rangeMessage,
-  rangeResult,
-  renewedSeconds,
-  txnMessage,
-  txnResult,
-} from '../etcd/etcd-messages.ts';
+import { etcdCalls } from '../etcd/etcd-calls.ts';
 import { hasCode } from '../runtime/failures.ts';
-import type {
-  AttemptLimits,
+import {
+  type AttemptLimits,
   Backend,
-  BackendWatch,
-  Lease,
-  MemberFault,
-  StoreMember,
-  WatchedRange,
-  WatchReceiver,
+  type BackendPorts,
+  type BackendWatch,
+  type MemberFault,
+  type StoreMember,
+  type WatchedRange,
+  type WatchReceiver,
 } from './backend.ts';
 import { RemoteWatches } from './remote-watches.ts';
 import { storeRequestKinds } from './store-calls.ts';
 
 /** The backend's dependencies. Closing the backend closes the client. */
-export interface RemoteBackendInit {
-  readonly clock: Clock;
-  readonly random: Random;
-  readonly logger: Logger;
+export interface RemoteBackendInit extends BackendPorts {
   readonly client: Client;
 }
 
-export class RemoteBackend implements Backend {
-  readonly clock: Clock;
-  readonly random: Random;
-  readonly logger: Logger;
+export class RemoteBackend extends Backend {
   /**
    * How long a long poll may wait. It is short because the client ends an attempt after two
    * seconds.
    */
-  readonly pollMs = 1_000;
+  override readonly pollMs = 1_000;
   readonly #client: Client;
   readonly #closed = new CancelController();
   readonly #watches: RemoteWatches;
+  readonly call = etcdCalls(async (name, method, request, limits) =>
+    method.response.decode(await this.#send(name, method.request.encode(request), limits)),
+  );
 
   constructor({ clock, random, logger, client }: RemoteBackendInit) {
-    this.clock = clock;
-    this.random = random;
-    this.logger = logger;
+    super({ clock, random, logger });
     this.#client = client;
     this.#watches = new RemoteWatches({
       clock,
@@ -101,45 +78,8 @@ export class RemoteBackend implements Backend {
     }
   }
 
-  async transact(request: TxnRequest, limits: AttemptLimits): Promise<TxnResponse> {
-    const encoded = toBinary(pb.TxnRequestSchema, txnMessage(request));
-    const answer = await this.#answer('transact', encoded, {
-      limits,
-      schema: pb.TxnResponseSchema,
-    });
-    return txnResult(answer, Number(answer.header?.revision));
-  }
-
-  async range(request: RangeRequest, limits: AttemptLimits): Promise<RangeResponse> {
-    const encoded = toBinary(pb.RangeRequestSchema, rangeMessage(request));
-    const answer = await this.#answer('range', encoded, { limits, schema: pb.RangeResponseSchema });
-    return rangeResult(answer, Number(answer.header?.revision));
-  }
-
   watch(range: WatchedRange, receiver: WatchReceiver): BackendWatch {
     return this.#watches.watch(range, receiver);
-  }
-
-  async grantLease(ttlSeconds: number, limits: AttemptLimits): Promise<Lease> {
-    const request = create(pb.LeaseGrantRequestSchema, { TTL: BigInt(ttlSeconds) });
-    const encoded = toBinary(pb.LeaseGrantRequestSchema, request);
-    const schema = pb.LeaseGrantResponseSchema;
-    const { ID, TTL, header } = await this.#answer('grantLease', encoded, { limits, schema });
-    return { id: ID, ttlSeconds: Number(TTL), clusterId: header?.clusterId };
-  }
-
-  async keepLease(id: bigint, limits: AttemptLimits, clusterId?: bigint): Promise<number> {
-    const request = create(pb.LeaseKeepAliveRequestSchema, { ID: id });
-    const encoded = toBinary(pb.LeaseKeepAliveRequestSchema, request);
-    const schema = pb.LeaseGrantResponseSchema;
-    return renewedSeconds(await this.#answer('keepLease', encoded, { limits, schema }), clusterId);
-  }
-
-  async revokeLease(id: bigint, limits: AttemptLimits): Promise<void> {
-    const request = create(pb.LeaseRevokeRequestSchema, { ID: id });
-    const encoded = toBinary(pb.LeaseRevokeRequestSchema, request);
-    const schema = pb.LeaseRevokeResponseSchema;
-    await this.#answer('revokeLease', encoded, { limits, schema });
   }
 
   async members(limits: AttemptLimits): Promise<readonly StoreMember[]> {
@@ -153,7 +93,7 @@ export class RemoteBackend implements Backend {
     }));
   }
 
-  async clusterStatus(limits: AttemptLimits): Promise<ManagedStatus | undefined> {
+  override async clusterStatus(limits: AttemptLimits): Promise<ManagedStatus | undefined> {
     return (await this.cluster({ type: 'status', roles: true }, limits).catch(rethrowLost)).managed;
   }
 
@@ -161,30 +101,18 @@ export class RemoteBackend implements Backend {
    * Reports only a split cluster. A quarantined member rejects requests, so the client uses
    * another.
    */
-  async fault(limits: AttemptLimits): Promise<MemberFault | undefined> {
+  override async fault(limits: AttemptLimits): Promise<MemberFault | undefined> {
     const { split } = await this.cluster({ type: 'status' }, limits).catch(rethrowLost);
     return split === undefined ? undefined : { status: 'error', message: split };
   }
 
-  async *backup(): AsyncIterable<Uint8Array> {
+  override async *backup(): AsyncIterable<Uint8Array> {
     yield* await this.#client.backup();
   }
 
-  onEnd(): () => void {
-    return () => {};
-  }
-
-  close(): Promise<void> {
+  override close(): Promise<void> {
     this.#closed.fire(undefined);
     return this.#client.close();
-  }
-
-  async #answer<Schema extends DescMessage>(
-    what: RequestKind,
-    encoded: Uint8Array,
-    { limits, schema }: { readonly limits: AttemptLimits; readonly schema: Schema },
-  ): Promise<MessageShape<Schema>> {
-    return fromBinary(schema, await this.#send(what, encoded, limits));
   }
 
   #send(kind: RequestKind, request: Uint8Array, limits: AttemptLimits): Promise<Uint8Array> {

@@ -8,27 +8,24 @@ import { CancelController, whenFired } from '../../base/cancel-signal.ts';
 import { type ErrorCode, QuorateError } from '../../base/errors.ts';
 import type { ManagedStatus } from '../../member/cluster/manager.ts';
 import { onlyReads } from '../../mvcc/check-request.ts';
-import type { RangeRequest, RangeResponse, TxnRequest, TxnResponse } from '../../mvcc/request.ts';
-import type { Clock } from '../../ports/clock.ts';
-import type { Logger } from '../../ports/logger.ts';
-import type { Random } from '../../ports/random.ts';
+import type { TxnRequest } from '../../mvcc/request.ts';
 import { isLongPoll, messageKinds } from '../../primitives/native/protocol.ts';
-import { nativeRequired } from '../../primitives/view.ts';
 import { Deadline, storeClosed } from '../runtime/deadline.ts';
 import { isQuorateError } from '../runtime/failures.ts';
-import type {
-  AttemptLimits,
+import {
+  type AttemptLimits,
   Backend,
-  BackendCloseOptions,
-  BackendWatch,
-  BackgroundRenewal,
-  ConsoleHost,
-  Lease,
-  MemberFault,
-  Served,
-  StoreMember,
-  WatchedRange,
-  WatchReceiver,
+  type BackendCloseOptions,
+  type BackendPorts,
+  type BackendWatch,
+  type BackgroundRenewal,
+  type Call,
+  type ConsoleHost,
+  type MemberFault,
+  type Served,
+  type StoreMember,
+  type WatchedRange,
+  type WatchReceiver,
 } from './backend.ts';
 import { LiveRegistry, snapshotOf } from './live-registry.ts';
 
@@ -47,14 +44,10 @@ const endings: ReadonlySet<ErrorCode> = new Set<ErrorCode>([
  */
 export const switchingFarewellMs = 3_000;
 
-export class SwitchingBackend implements Backend {
-  readonly clock: Clock;
-  readonly random: Random;
-  readonly logger: Logger;
+export class SwitchingBackend extends Backend {
   /** A long-poll duration that suits every backend, because a switch may redirect the poll. */
-  readonly pollMs = 1_000;
-  /** Has the metrics of the current backend. The owner may register its own. */
-  readonly metricsRegistry = new LiveRegistry(() => snapshotOf(this.#current?.metricsRegistry));
+  override readonly pollMs = 1_000;
+  readonly #registry = new LiveRegistry(() => snapshotOf(this.#current?.metricsRegistry));
   readonly #onClose: (options: BackendCloseOptions) => Promise<void>;
   readonly #ended = new CancelController();
   #current: Backend | undefined;
@@ -65,13 +58,8 @@ export class SwitchingBackend implements Backend {
   #over: QuorateError | undefined;
   #closing: Promise<void> | undefined;
 
-  constructor(
-    { clock, random, logger }: Pick<Backend, 'clock' | 'random' | 'logger'>,
-    onClose: (options: BackendCloseOptions) => Promise<void>,
-  ) {
-    this.clock = clock;
-    this.random = random;
-    this.logger = logger;
+  constructor(ports: BackendPorts, onClose: (options: BackendCloseOptions) => Promise<void>) {
+    super(ports);
     this.#onClose = onClose;
   }
 
@@ -82,9 +70,8 @@ export class SwitchingBackend implements Backend {
     this.#current = next;
     const previous = this.#switched;
     this.#switched = new CancelController();
-    const { metricsRegistry } = this;
     const unfollow = LiveRegistry.follow(next?.metricsRegistry, (all) =>
-      metricsRegistry.include(all),
+      this.#registry.include(all),
     );
     this.#switched.subscribe(unfollow);
     previous.fire(undefined);
@@ -97,71 +84,59 @@ export class SwitchingBackend implements Backend {
     this.#ended.fire(error);
   }
 
-  get served(): Served | undefined {
+  /** Has the metrics of the current backend. The owner may register its own. */
+  override get metricsRegistry(): LiveRegistry {
+    return this.#registry;
+  }
+
+  override get served(): Served | undefined {
     return this.#current?.served;
   }
 
-  get consoleHost(): ConsoleHost | undefined {
+  override get consoleHost(): ConsoleHost | undefined {
     return this.#current?.consoleHost;
   }
 
-  get currentRevision(): number | undefined {
+  override get currentRevision(): number | undefined {
     return this.#current?.currentRevision;
   }
 
-  get farewellMs(): number | undefined {
-    return this.#current === undefined ? switchingFarewellMs : this.#current.farewellMs;
+  override get farewellMs(): number {
+    return this.#current?.farewellMs ?? switchingFarewellMs;
   }
 
-  get obstacle(): string {
+  override get obstacle(): string {
     return this.#obstacle || (this.#current?.obstacle ?? '');
   }
 
   native(request: Uint8Array, limits: AttemptLimits): Promise<Uint8Array> {
     const writes = request[0] !== messageKinds.queries && !isLongPoll(request);
-    return this.#call(limits, writes, (backend, left) => backend.native(request, left));
+    return this.#forward(limits, writes, (backend, left) => backend.native(request, left));
   }
 
-  expectRequest(): void {
-    this.#current?.expectRequest?.();
+  override expectRequest(): void {
+    this.#current?.expectRequest();
   }
 
-  transact(request: TxnRequest, limits: AttemptLimits): Promise<TxnResponse> {
-    const writes = !onlyReads(request);
-    return this.#call(limits, writes, (backend, left) => backend.transact(request, left));
-  }
-
-  range(request: RangeRequest, limits: AttemptLimits): Promise<RangeResponse> {
-    return this.#call(limits, false, (backend, left) => backend.range(request, left));
-  }
-
-  async grantLease(seconds: number, limits: AttemptLimits): Promise<Lease> {
-    const lease = await this.#call(limits, true, (to, left) => to.grantLease(seconds, left));
-    return { id: lease.id, ttlSeconds: lease.ttlSeconds };
-  }
-
-  keepLease(id: bigint, limits: AttemptLimits): Promise<number> {
-    return this.#call(limits, true, (backend, left) => backend.keepLease(id, left));
-  }
-
-  revokeLease(id: bigint, limits: AttemptLimits): Promise<void> {
-    return this.#call(limits, true, (backend, left) => backend.revokeLease(id, left));
-  }
+  readonly call: Call = (name, input, limits) => {
+    const writes = name === 'transact' ? !onlyReads(input as TxnRequest) : name !== 'range';
+    return this.#forward(limits, writes, (backend, left) => backend.call(name, input, left));
+  };
 
   members(limits: AttemptLimits): Promise<readonly StoreMember[]> {
-    return this.#call(limits, false, (backend, left) => backend.members(left));
+    return this.#forward(limits, false, (backend, left) => backend.members(left));
   }
 
-  clusterStatus(limits: AttemptLimits): Promise<ManagedStatus | undefined> {
-    return this.#call(limits, false, async (backend, left) => backend.clusterStatus?.(left));
+  override clusterStatus(limits: AttemptLimits): Promise<ManagedStatus | undefined> {
+    return this.#forward(limits, false, (backend, left) => backend.clusterStatus(left));
   }
 
-  alarm(limits: AttemptLimits): Promise<'no-space' | 'corrupt' | undefined> {
-    return this.#call(limits, false, async (backend, left) => backend.alarm?.(left));
+  override alarm(limits: AttemptLimits): Promise<'no-space' | 'corrupt' | undefined> {
+    return this.#forward(limits, false, (backend, left) => backend.alarm(left));
   }
 
-  fault(limits: AttemptLimits): Promise<MemberFault | undefined> {
-    return this.#call(limits, false, async (backend, left) => backend.fault?.(left));
+  override fault(limits: AttemptLimits): Promise<MemberFault | undefined> {
+    return this.#forward(limits, false, (backend, left) => backend.fault(left));
   }
 
   watch(range: WatchedRange, receiver: WatchReceiver): BackendWatch {
@@ -205,7 +180,7 @@ export class SwitchingBackend implements Backend {
     return { resume: () => inner?.resume(), close };
   }
 
-  renewInBackground(id: bigint, intervalMs: number): BackgroundRenewal {
+  override renewInBackground(id: bigint, intervalMs: number): BackgroundRenewal {
     const { clock } = this;
     let inner: BackgroundRenewal | undefined;
     let renewedMs = Number.NEGATIVE_INFINITY;
@@ -215,7 +190,7 @@ export class SwitchingBackend implements Backend {
     const move = (): void => {
       renewedMs = clock.monotonicMs() - ageMs();
       inner?.stop();
-      inner = this.#current?.renewInBackground?.(id, intervalMs);
+      inner = this.#current?.renewInBackground(id, intervalMs);
       unlisten = whenFired([this.#switched], move);
     };
     move();
@@ -229,11 +204,10 @@ export class SwitchingBackend implements Backend {
   /**
    * Switching backends after the first chunk fails the backup: another member's bytes would differ.
    */
-  async *backup(): AsyncGenerator<Uint8Array, void> {
+  override async *backup(): AsyncGenerator<Uint8Array, void> {
     const limits = { signal: new CancelController(), timeoutMs: Number.POSITIVE_INFINITY };
     for (let hasBegun = false; ; ) {
-      const backend = await this.#call(limits, false, async (current) => current);
-      if (backend.backup === undefined) throw nativeRequired('backups');
+      const backend = await this.#forward(limits, false, async (current) => current);
       try {
         for await (const chunk of backend.backup()) {
           hasBegun = true;
@@ -246,7 +220,7 @@ export class SwitchingBackend implements Backend {
     }
   }
 
-  onEnd(listener: (error: QuorateError) => void): () => void {
+  override onEnd(listener: (error: QuorateError) => void): () => void {
     let isWanted = true;
     // Never call the listener synchronously, because a store subscribes in its constructor.
     const report = (error: unknown): void =>
@@ -258,7 +232,7 @@ export class SwitchingBackend implements Backend {
     };
   }
 
-  close(options: BackendCloseOptions = {}): Promise<void> {
+  override close(options: BackendCloseOptions = {}): Promise<void> {
     if (this.#over === undefined) this.#finish(storeClosed());
     this.#closing ??= this.#onClose(options);
     return this.#closing;
@@ -272,14 +246,14 @@ export class SwitchingBackend implements Backend {
     waiting.fire(undefined);
   }
 
-  #call<Result>(
+  #forward<Result>(
     limits: AttemptLimits,
     writes: boolean,
     send: (backend: Backend, limits: AttemptLimits) => Promise<Result>,
   ): Promise<Result> {
     const backend = this.#current;
     if (backend === undefined) {
-      return this.#waitForSwitch(limits).then((left) => this.#call(left, writes, send));
+      return this.#waitForSwitch(limits).then((left) => this.#forward(left, writes, send));
     }
     return new Promise((resolve, reject) => {
       const signal = new CancelController();

@@ -140,14 +140,3 @@ function keyValue(kv: mvccpb.KeyValue): KeyValue {
     lease: kv.lease,
   };
 }
-
-/**
- * A restored cluster has the backup's leases, but not the locks and claims acquired since, so such
- * a lease is treated as expired. Members of release 0.3 and some proxies send no cluster id.
- */
-export function renewedSeconds(
-  { TTL, header }: Pick<pb.LeaseKeepAliveResponse, 'TTL' | 'header'>,
-  clusterId: bigint | undefined,
-): number {
-  return clusterId && header?.clusterId && header.clusterId !== clusterId ? 0 : Number(TTL);
-}

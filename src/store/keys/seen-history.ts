@@ -47,7 +47,7 @@ export class SeenHistory {
     // Make only one attempt, because the watch itself retries and reports an outage.
     const request = rangeRequest(this.#key, { countOnly: true });
     const { backend, timeoutMs } = this.#client;
-    const { revision } = await backend.range(request, { signal, timeoutMs });
+    const { revision } = await backend.call('range', request, { signal, timeoutMs });
     if (!this.#isOtherCluster && revision >= this.#revision && (await this.#hasLastPut(signal)))
       return;
     throw new QuorateError(

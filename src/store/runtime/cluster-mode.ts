@@ -185,7 +185,8 @@ export class ClusterMode {
   async #probeOperationsMax(limits: AttemptLimits): Promise<number> {
     const read = rangeRequest(`${ownPrefix}receipt/`);
     try {
-      await this.#client.backend.transact(
+      await this.#client.backend.call(
+        'transact',
         txnRequest([], [], Array(etcdOperationsMax + 1).fill(read)),
         limits,
       );

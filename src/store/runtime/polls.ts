@@ -20,7 +20,6 @@ import { WaitMultiplexer } from './wait-multiplexer.ts';
 type RunQuery = (rule: AnyRule, args: unknown, limits: Limits) => Promise<Reply<unknown>>;
 
 const attemptMsMax = 7_000;
-const pollMsDefault = 4_000;
 /**
  * The most separate long polls. Members without `store-waits` need one per wait, and allow 256 per
  * client.
@@ -44,7 +43,7 @@ export class Polls {
     this.#client = client;
     this.#cluster = cluster;
     this.#runQuery = runQuery;
-    this.#waitMs = backend.pollMs ?? pollMsDefault;
+    this.#waitMs = backend.pollMs;
     this.#waits = new WaitMultiplexer({
       clock,
       closed,

@@ -32,7 +32,7 @@ export async function replacePredecessor(
     void client
       .persist({ action: "end the previous process's session" }, () =>
         client
-          .retry({}, (limits) => client.backend.revokeLease(lease, limits))
+          .retry({}, (limits) => client.backend.call('revokeLease', lease, limits))
           .catch((error: unknown) => {
             if (!hasCode(error, 'lease-not-found')) throw error;
           }),

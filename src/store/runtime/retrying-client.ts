@@ -77,7 +77,7 @@ export class RetryingClient {
 
   /** A linearizable read. */
   range(request: RangeRequest, limits: Limits = {}): Promise<RangeResponse> {
-    return this.retry(limits, (attempt) => this.backend.range(request, attempt));
+    return this.retry(limits, (attempt) => this.backend.call('range', request, attempt));
   }
 
   /**

@@ -43,7 +43,7 @@ export class Session {
     this.id = id.toString(16);
     this.receipts = new Receipts(id);
     this.#ttlMs = ttlSeconds * 1000;
-    this.#background = client.backend.renewInBackground?.(id, this.#ttlMs * renewalInterval);
+    this.#background = client.backend.renewInBackground(id, this.#ttlMs * renewalInterval);
     this.#renewed(sentMs);
     void this.#keepAlive(sentMs, clusterId);
   }
@@ -117,7 +117,7 @@ export class Session {
       const ttlSeconds = await client.persist({ action: 'renew the session', signal }, () =>
         client.retry({ timeoutMs: intervalMs, signal }, (limits) => {
           sentMs = client.clock.monotonicMs();
-          return client.backend.keepLease(this.lease, limits, clusterId);
+          return client.backend.call('keepLease', this.lease, { ...limits, clusterId });
         }),
       );
       if (ttlSeconds === undefined || signal.aborted) return this.end('the store is closed');
@@ -168,7 +168,7 @@ export class SessionKeeper {
     if (session === undefined) return;
     session.end('the store is closed');
     await this.#client.retry(limits, (attempt) =>
-      this.#client.backend.revokeLease(session.lease, attempt),
+      this.#client.backend.call('revokeLease', session.lease, attempt),
     );
   }
 
@@ -179,7 +179,7 @@ export class SessionKeeper {
       .retry({}, (limits) => {
         if (this.#ended) throw storeClosed();
         sentMs = clock.monotonicMs();
-        return backend.grantLease(this.#ttlSeconds, limits);
+        return backend.call('grantLease', this.#ttlSeconds, limits);
       })
       .catch((error: unknown) => this.#openInFullStore(error));
     this.onOpened(lease.id);

@@ -154,7 +154,7 @@ export class Owner {
 
 async function revoke(client: RetryingClient, lease: bigint): Promise<void> {
   try {
-    await client.retry({}, (limits) => client.backend.revokeLease(lease, limits));
+    await client.retry({}, (limits) => client.backend.call('revokeLease', lease, limits));
   } catch (error) {
     if (!hasCode(error, 'lease-not-found')) throw error;
   }

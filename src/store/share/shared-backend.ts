@@ -14,17 +14,17 @@ import {
   restoredError,
 } from '../../cluster/history.ts';
 import type { LocalLink, Ownership, SharedDirectory } from '../../ports/shared-directory.ts';
-import type { Backend } from '../backends/backend.ts';
+import type { Backend, BackendPorts } from '../backends/backend.ts';
 import { SwitchingBackend, switchingFarewellMs } from '../backends/switching-backend.ts';
 import { aborted, after } from '../runtime/deadline.ts';
 import { hasCode, isQuorateError } from '../runtime/failures.ts';
-import { proxyBackend } from '../thread/backend-calls.ts';
+import { ProxyBackend } from '../thread/backend-calls.ts';
 import { Channel } from '../thread/channel.ts';
 import type { MainChannel } from '../thread/protocol.ts';
 import { disconnect, Owner, type ServeConsoles } from './owner.ts';
 
 export interface SharedBackendInit {
-  readonly ports: Pick<Backend, 'clock' | 'random' | 'logger'>;
+  readonly ports: BackendPorts;
   readonly directory: SharedDirectory;
   readonly name?: string | undefined;
   readonly signal?: CancelSignal | undefined;
@@ -132,7 +132,7 @@ class Participant {
   /** Uses the owner's backend until the link closes or this store has left. */
   async #visit(link: LocalLink): Promise<'left' | 'lost'> {
     const channel: MainChannel = new Channel(link);
-    const proxy = proxyBackend(channel, this.#init.ports, channel.ended);
+    const proxy = new OwnerProxy(channel, this.#init.ports, channel.ended);
     const lost = new CancelController();
     void link.closed.then((err) => {
       this.front.logger.debug({ err }, "disconnected from the data directory's owner");
@@ -141,9 +141,7 @@ class Participant {
     channel.serve({ ended: (error) => this.#fail(error) });
     this.#lastObstacle = new QuorateError('timeout', 'its log says what it is waiting for');
     const attached = (): void => {
-      if (channel.ended.aborted) return;
-      const lifetime = { onEnd: () => () => {}, close: async () => {} };
-      this.#use(Object.assign(proxy, lifetime, { farewellMs: switchingFarewellMs }));
+      if (!channel.ended.aborted) this.#use(proxy);
     };
     channel.call('attach', undefined).then(attached, () => link.close());
     await fired(lost, this.#left);
@@ -270,4 +268,11 @@ function endsAll(error: unknown): boolean {
 
 function fired(...signals: CancelSignal[]): Promise<unknown> {
   return new Promise((resolve) => whenFired(signals, resolve));
+}
+
+/** The owner may exit while this store closes, so the last requests must outlast a switch. */
+class OwnerProxy extends ProxyBackend {
+  override get farewellMs(): number {
+    return switchingFarewellMs;
+  }
 }

@@ -2,7 +2,17 @@
 import { type CancelSignal, whenFired } from '../../base/cancel-signal.ts';
 import { type HasHistory, KnownHistory } from '../../cluster/history.ts';
 import type { Cancel } from '../../ports/callbacks.ts';
-import type { Backend } from '../backends/backend.ts';
+import {
+  type AttemptLimits,
+  Backend,
+  type BackendPorts,
+  type Call,
+  type CallName,
+  type CallResult,
+  callNames,
+  type MemberFault,
+  type StoreMember,
+} from '../backends/backend.ts';
 import { describeMetrics, LiveRegistry, snapshotOf } from '../backends/live-registry.ts';
 import { proxyBackup, serveBackups } from './backups.ts';
 import { ConsoleProxy } from './console-proxy.ts';
@@ -11,19 +21,18 @@ import { proxyWatches, serveWatches } from './watches.ts';
 
 const obstacleEveryMs = 250;
 
-/** Serves the calls of {@link proxyBackend}, and releases their resources when the channel ends. */
+/** Serves the calls of {@link ProxyBackend}, and releases their resources when the channel ends. */
 export function serveBackend(channel: WorkerChannel, backend: Backend & HasHistory): void {
   channel.serve({
     native: (request, limits) => backend.native(request, limits),
-    transact: (request, limits) => backend.transact(request, limits),
-    range: (request, limits) => backend.range(request, limits),
-    grantLease: (ttlSeconds, limits) => backend.grantLease(ttlSeconds, limits),
-    keepLease: (id, limits) => backend.keepLease(id, limits),
-    revokeLease: (id, limits) => backend.revokeLease(id, limits),
     members: (_, limits) => backend.members(limits),
-    fault: (_, limits) => backend.fault?.(limits),
+    fault: (_, limits) => backend.fault(limits),
     metrics: () => snapshotOf(backend.metricsRegistry),
   });
+  for (const name of callNames)
+    channel.serve({
+      [name]: (input: never, limits: AttemptLimits) => backend.call(name, input, limits),
+    });
   serveBackups(channel, backend);
   serveWatches(channel, backend);
   const unfollow = LiveRegistry.follow(backend.metricsRegistry, (metrics) =>
@@ -32,7 +41,7 @@ export function serveBackend(channel: WorkerChannel, backend: Backend & HasHisto
   const unlisten = backend.history?.follow((history) => channel.notify('history', history));
   let cancel: Cancel;
   const reportObstacle = (reported: string): void => {
-    const { obstacle = '', clock } = backend;
+    const { obstacle, clock } = backend;
     if (obstacle !== reported) channel.notify('obstacle', obstacle);
     cancel = clock.after(obstacleEveryMs, () => reportObstacle(obstacle));
   };
@@ -44,47 +53,63 @@ export function serveBackend(channel: WorkerChannel, backend: Backend & HasHisto
   });
 }
 
-/** Call it before the other end starts to serve. `ended` fires when that end has stopped. */
-export function proxyBackend(
-  channel: MainChannel,
-  { clock, random, logger }: Pick<Backend, 'clock' | 'random' | 'logger'>,
-  ended: CancelSignal,
-): Omit<Backend, 'onEnd' | 'close'> & HasHistory {
-  let obstacle = '';
-  const history = new KnownHistory();
-  const metricsRegistry = new LiveRegistry(() =>
-    channel.call('metrics', undefined).catch((err: unknown) => {
+/** Create it before the other end starts to serve. `ended` fires when that end has stopped. */
+export class ProxyBackend extends Backend {
+  readonly history = new KnownHistory();
+  readonly watch: Backend['watch'];
+  readonly #channel: MainChannel;
+  readonly #consoleHost: ConsoleProxy;
+  readonly #registry = new LiveRegistry(() =>
+    this.#channel.call('metrics', undefined).catch((err: unknown) => {
       // The registry may be merged into the application's, whose scrape must not fail.
-      logger.warn({ err }, "could not read the member's metrics");
+      this.logger.warn({ err }, "could not read the member's metrics");
       return [];
     }),
   );
-  channel.serve({
-    history: (served) => void history.advance(served),
-    metricsAdded: (metrics) => metricsRegistry.include(metrics),
-    obstacle: (text) => {
-      obstacle = text;
-    },
-  });
-  return {
-    clock,
-    random,
-    logger,
-    metricsRegistry,
-    history,
-    consoleHost: new ConsoleProxy(channel, ended, logger),
-    get obstacle() {
-      return obstacle;
-    },
-    native: (bytes, limits) => channel.call('native', bytes, limits),
-    transact: (txn, limits) => channel.call('transact', txn, limits),
-    range: (range, limits) => channel.call('range', range, limits),
-    watch: proxyWatches(channel),
-    grantLease: (ttlSeconds, limits) => channel.call('grantLease', ttlSeconds, limits),
-    keepLease: (id, limits) => channel.call('keepLease', id, limits),
-    revokeLease: (id, limits) => channel.call('revokeLease', id, limits),
-    members: (limits) => channel.call('members', undefined, limits),
-    fault: (limits) => channel.call('fault', undefined, limits),
-    backup: () => proxyBackup(channel),
-  };
+  #obstacle = '';
+
+  constructor(channel: MainChannel, ports: BackendPorts, ended: CancelSignal) {
+    super(ports);
+    this.#channel = channel;
+    this.#consoleHost = new ConsoleProxy(channel, ended, ports.logger);
+    this.watch = proxyWatches(channel);
+    channel.serve({
+      history: (served) => void this.history.advance(served),
+      metricsAdded: (metrics) => this.#registry.include(metrics),
+      obstacle: (text) => {
+        this.#obstacle = text;
+      },
+    });
+  }
+
+  override get consoleHost(): ConsoleProxy {
+    return this.#consoleHost;
+  }
+
+  override get metricsRegistry(): LiveRegistry {
+    return this.#registry;
+  }
+
+  override get obstacle(): string {
+    return this.#obstacle;
+  }
+
+  native(request: Uint8Array, limits: AttemptLimits): Promise<Uint8Array> {
+    return this.#channel.call('native', request, limits);
+  }
+
+  readonly call: Call = (name, input, limits) =>
+    this.#channel.call<CallName>(name, input, limits) as CallResult<typeof name>;
+
+  members(limits: AttemptLimits): Promise<readonly StoreMember[]> {
+    return this.#channel.call('members', undefined, limits);
+  }
+
+  override fault(limits: AttemptLimits): Promise<MemberFault | undefined> {
+    return this.#channel.call('fault', undefined, limits);
+  }
+
+  override backup(): AsyncIterable<Uint8Array> {
+    return proxyBackup(this.#channel);
+  }
 }

@@ -1,6 +1,5 @@
 /** Streams a backup from the worker thread, one chunk per call. */
 import { whenFired } from '../../base/cancel-signal.ts';
-import { nativeRequired } from '../../primitives/view.ts';
 import type { Backend } from '../backends/backend.ts';
 import type { MainChannel, WorkerChannel } from './protocol.ts';
 
@@ -26,7 +25,6 @@ export function serveBackups(channel: WorkerChannel, backend: Backend): void {
   });
   channel.serve({
     startBackup: (id) => {
-      if (backend.backup === undefined) throw nativeRequired('backups');
       running.set(id, backend.backup()[Symbol.asyncIterator]());
     },
     readBackup: async (id) => (await running.get(id)!.next()).value,

@@ -4,20 +4,14 @@
  */
 import type { QuorateError } from '../../base/errors.ts';
 import type { History } from '../../cluster/history.ts';
-import type {
-  KeyEvent,
-  RangeRequest,
-  RangeResponse,
-  TxnRequest,
-  TxnResponse,
-} from '../../mvcc/request.ts';
+import type { KeyEvent } from '../../mvcc/request.ts';
 import type { Bucket, BucketObject } from '../../ports/bucket.ts';
 import type { HttpExchange } from '../../ports/http.ts';
 import type { LogFacts } from '../../ports/logger.ts';
 import type {
   Backend,
   BackendCloseOptions,
-  Lease,
+  Calls,
   MemberFault,
   StoreMember,
   WatchedRange,
@@ -55,7 +49,7 @@ export type ExchangeAction = [
   ...args: unknown[],
 ];
 
-interface WorkerApi {
+interface WorkerApi extends Calls {
   open(request: OpenRequest): Pick<Backend, 'pollMs'>;
   /** The signal given to `openStore` has fired. */
   abort(input: undefined): void;
@@ -70,11 +64,6 @@ interface WorkerApi {
    */
   leave(input: undefined): void;
   native(request: Uint8Array): Uint8Array;
-  transact(request: TxnRequest): TxnResponse;
-  range(request: RangeRequest): RangeResponse;
-  grantLease(ttlSeconds: number): Lease;
-  keepLease(id: bigint): number;
-  revokeLease(id: bigint): void;
   members(input: undefined): readonly StoreMember[];
   fault(input: undefined): MemberFault | undefined;
   startBackup(id: number): void;

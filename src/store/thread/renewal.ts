@@ -59,7 +59,7 @@ export function serveRenewals(
             sentMs = nowMs;
             const blockedMs = nowMs - Number(Atomics.load(times, heartbeatSlot)) - heartbeatMs;
             if (blockedMs > blockedMsMax) return;
-            const ttlSeconds = await backend.keepLease(id, limits);
+            const ttlSeconds = await backend.call('keepLease', id, limits);
             Atomics.store(times, renewedSlot, ttlSeconds > 0 ? BigInt(nowMs) : 0n);
           }),
         );

@@ -4,20 +4,18 @@ import { QuorateError } from '../../base/errors.ts';
 import { version } from '../../base/version.ts';
 import type { BucketOptions } from '../../ports/bucket.ts';
 import type { Thread } from '../../ports/thread.ts';
-import type { Backend, BackendCloseOptions } from '../backends/backend.ts';
+import type { Backend, BackendCloseOptions, BackendPorts } from '../backends/backend.ts';
 import type { OpenStoreOptions } from '../open.ts';
 import { aborted, storeClosed } from '../runtime/deadline.ts';
 import { hasCode } from '../runtime/failures.ts';
-import { proxyBackend } from './backend-calls.ts';
+import { ProxyBackend } from './backend-calls.ts';
 import { serveBucket, splitBucket } from './bucket-calls.ts';
 import { Channel } from './channel.ts';
 import type { MainChannel, OpenRequest } from './protocol.ts';
 import { startRenewal } from './renewal.ts';
 
-type MainPorts = Pick<Backend, 'clock' | 'random' | 'logger'>;
-
 export async function openThreadedBackend(
-  { clock, random, logger }: MainPorts,
+  { clock, random, logger }: BackendPorts,
   options: OpenStoreOptions,
   startThread: () => Thread,
 ): Promise<Backend> {
@@ -32,7 +30,7 @@ export async function openThreadedBackend(
   if (request.hostedBucket) serveBucket(channel, options.cluster?.bucket, clock);
   const unlisten = whenFired([signal], () => channel.notify('abort', undefined));
   member.ended.addEventListener('abort', unlisten);
-  const proxy = proxyBackend(channel, { clock, random, logger }, member.ended);
+  const proxy = new ProxyBackend(channel, { clock, random, logger }, member.ended);
   const { pollMs } = await channel.call('open', request).catch(async (error: unknown) => {
     await member.terminate();
     throw hasCode(error, 'aborted') ? aborted(signal?.reason) : error;

@@ -6,15 +6,21 @@ import { cancelItem } from '../../../src/primitives/queue/manage.ts';
 import type { Backend, WatchReceiver } from '../../../src/store/backends/backend.ts';
 import { Pager } from '../../../src/store/keys/pager.ts';
 import { json, memoryStore } from '../../../src/store.ts';
-import { failing, forever, numbers, rejects, rig, whenAborted } from '../support/rig.ts';
+import {
+  failing,
+  forever,
+  numbers,
+  type Overrides,
+  override,
+  rejects,
+  rig,
+  whenAborted,
+} from '../support/rig.ts';
 import { VirtualCluster } from '../support/virtual-cluster.ts';
 
-function storeWith(
-  more: (backend: Backend) => Partial<Backend>,
-  mode: VirtualCluster['mode'] = 'native',
-) {
+function storeWith(more: (backend: Backend) => Overrides, mode: VirtualCluster['mode'] = 'native') {
   const cluster = new VirtualCluster(mode);
-  const store = cluster.open((backend) => Object.assign(backend, more(backend)));
+  const store = cluster.open((backend) => override(backend, more(backend)));
   const texts = () => cluster.lines.map(({ text }) => text);
   return { cluster, store, texts, pass: (ms: number) => cluster.clock.advance(ms) };
 }
@@ -23,7 +29,7 @@ describe('health()', () => {
   const corrupt = 'the cluster has raised the CORRUPT alarm: replace the affected member';
   const fault = { status: 'corrupt', message: 'quarantined' } as const;
 
-  it.each<[string, Partial<Backend>, object]>([
+  it.each<[string, Overrides, object]>([
     ['a fault that makes reads hang', { fault: async () => fault, range: forever }, fault],
     ["etcd's alarm", { alarm: async () => 'corrupt' }, { status: 'corrupt', message: corrupt }],
     [
@@ -75,7 +81,7 @@ describe('a store whose member was removed', () => {
 });
 
 describe('a watch', () => {
-  function watched(more: Partial<Backend> = {}) {
+  function watched(more: Overrides = {}) {
     const receivers: WatchReceiver[] = [];
     const t = storeWith((backend) => {
       const watch = backend.watch.bind(backend);

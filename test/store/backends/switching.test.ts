@@ -6,14 +6,14 @@ import type { Backend } from '../../../src/store/backends/backend.ts';
 import { MemoryBackend } from '../../../src/store/backends/memory-backend.ts';
 import { SwitchingBackend } from '../../../src/store/backends/switching-backend.ts';
 import { Store } from '../../../src/store/store.ts';
-import { failing, forever, rejects } from '../support/rig.ts';
+import { failing, forever, type Overrides, override, rejects } from '../support/rig.ts';
 import { VirtualCluster } from '../support/virtual-cluster.ts';
 
 function setUp() {
   const cluster = new VirtualCluster('native');
   let seed = 100;
-  const another = (overrides: Partial<Backend> = {}): Backend =>
-    Object.assign(new MemoryBackend(cluster.memory, ++seed), overrides);
+  const another = (overrides: Overrides = {}): Backend =>
+    override(new MemoryBackend(cluster.memory, ++seed), overrides);
   const closes: unknown[] = [];
   const backend = new SwitchingBackend(another(), async (options) => void closes.push(options));
   backend.use(another());

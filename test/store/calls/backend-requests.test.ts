@@ -10,9 +10,9 @@ describe.each(modes)('a store in %s mode', (mode) => {
     const large = 'x'.repeat(5_000);
     await t.remote.pushMany([{ value: 0 }, { value: large }]);
     await t.other.put('k', large);
-    const spies = (
-      ['native', 'transact', 'range', 'grantLease', 'keepLease', 'revokeLease'] as const
-    ).map((method) => vi.spyOn(t.store.core.client.backend, method));
+    const spies = (['native', 'call'] as const).map((method) =>
+      vi.spyOn(t.store.core.client.backend, method),
+    );
     void t.queue.work((_, { signal }) => whenAborted(signal));
     await t.pass(3_000);
     await t.store.compareAndSet('k', { revision: 0, value: '' });
@@ -20,8 +20,8 @@ describe.each(modes)('a store in %s mode', (mode) => {
     await t.store.deleteAll();
     await t.store.close();
     for (const { mock } of spies) {
-      for (const [, limits] of mock.calls)
-        expect(limits).toEqual({ signal: expect.anything(), timeoutMs: expect.any(Number) });
+      for (const args of mock.calls)
+        expect(args.at(-1)).toEqual({ signal: expect.anything(), timeoutMs: expect.any(Number) });
       for (const { value } of mock.settledResults)
         expect(
           JSON.stringify([value], (_, each) => (typeof each === 'bigint' ? 0 : each)).length,

@@ -6,35 +6,22 @@ import { ManualClock } from '../../../src/store/backends/manual-clock.ts';
 import { MemoryBackend } from '../../../src/store/backends/memory-backend.ts';
 import { MemoryCluster } from '../../../src/store/backends/memory-cluster.ts';
 import { Store } from '../../../src/store/store.ts';
+import { relayBackend } from '../support/relay-backend.ts';
 
 /** A backend with this latency in each direction. */
 function distant(backend: MemoryBackend, latencyMs: number): Backend {
   const pass = (): Promise<void> =>
     new Promise((resolve) => void backend.clock.after(latencyMs, resolve));
-  const late =
-    <Asked, Answer>(ask: (asked: Asked) => Promise<Answer>) =>
-    async (asked: Asked): Promise<Answer> => {
-      await pass();
-      const answer = await ask(asked);
-      await pass();
-      return answer;
-    };
-  return {
-    clock: backend.clock,
-    random: backend.random,
-    logger: backend.logger,
+  const late = async <T>(call: () => Promise<T>): Promise<T> => {
+    await pass();
+    const response = await call();
+    await pass();
+    return response;
+  };
+  return relayBackend(backend, late, {
     // Act like plain etcd, which lacks native commands. Those would never contend for a key.
     native: () => Promise.reject(nativeRequired('native commands')),
-    transact: late((request) => backend.transact(request)),
-    range: late((request) => backend.range(request)),
-    grantLease: late((ttlSeconds) => backend.grantLease(ttlSeconds)),
-    keepLease: late((id) => backend.keepLease(id)),
-    revokeLease: late((id) => backend.revokeLease(id)),
-    members: () => backend.members(),
-    watch: (range, receiver) => backend.watch(range, receiver),
-    onEnd: () => () => {},
-    close: () => backend.close(),
-  };
+  });
 }
 
 /** How many writes each process committed in five seconds, and its longest wait. */

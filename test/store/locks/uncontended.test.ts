@@ -105,7 +105,7 @@ it("lazily creates a held lock's key when a read covers that key, and not the ke
   const t = await locks();
   const [c, b, a] = [await hold(t.store, 'c'), await hold(t.other, 'b'), await hold(t.other, 'a')];
   expect(t.machine.leaseKeys(1n).map((key) => latin1(key))).toEqual([c.key]);
-  await t.etcd.range(rangeRequest('a', { end: `${prefix}a/` }));
+  await t.etcd.call('range', rangeRequest('a', { end: `${prefix}a/` }));
   expect(t.keys()).toEqual([]);
   expect(await t.store.entry(a.key)).toMatchObject({ value: 'i2', createRevision: a.fencingToken });
   expect(t.keys()).toHaveLength(1);
@@ -120,15 +120,17 @@ it("a lock's lazily created key supports repeatable reads, revision comparisons 
   const t = await locks();
   const request = rangeRequest(prefix, { prefix: true });
   const { kvs, revision } = await t.store.lock('l', async ({ key }) => {
-    const listed = await t.etcd.range(request);
+    const listed = await t.etcd.call('range', request);
     const { modRevision } = listed.kvs[0]!;
     const unchanged = compareOf(key, 'equal', { target: 'mod', modRevision });
-    expect(await t.etcd.transact(txnRequest([unchanged], [putRequest('k', '')]))).toMatchObject({
+    expect(
+      await t.etcd.call('transact', txnRequest([unchanged], [putRequest('k', '')])),
+    ).toMatchObject({
       succeeded: true,
     });
     return listed;
   });
-  expect((await t.etcd.range({ ...request, revision })).kvs).toEqual(kvs);
+  expect((await t.etcd.call('range', { ...request, revision })).kvs).toEqual(kvs);
   const { value } = await t.within(0, t.other.watch({ prefix, after: revision }).next());
   expect(value).toMatchObject({ type: 'delete', key: latin1(kvs[0]!.key) });
 });
@@ -141,7 +143,10 @@ it('etcd clients wait behind the holder of a lock, and later lock() calls wait b
     ...rangeRequest(`${prefix}l/`, { prefix: true }),
     sortTarget: 'create',
   } as const;
-  const { responses } = await t.etcd.transact(txnRequest([], [putRequest(own, ''), oldest]));
+  const { responses } = await t.etcd.call(
+    'transact',
+    txnRequest([], [putRequest(own, ''), oldest]),
+  );
   expect(responses[1]).toMatchObject({
     kvs: [{ createRevision: held.fencingToken, lease: 1n, version: 1 }, { key: toBytes(own) }],
   });
@@ -157,9 +162,11 @@ it("an etcd transaction can compare a lock key's create revision with the fencin
   const t = await locks();
   const { key, fencingToken } = await hold(t.store);
   const compare = createdAt(key, fencingToken);
-  await t.etcd.transact(txnRequest([createdAt('other', 0)], []));
+  await t.etcd.call('transact', txnRequest([createdAt('other', 0)], []));
   expect(t.keys()).toEqual([]);
-  expect(await t.etcd.transact(txnRequest([compare], []))).toMatchObject({ succeeded: true });
+  expect(await t.etcd.call('transact', txnRequest([compare], []))).toMatchObject({
+    succeeded: true,
+  });
 });
 
 it.each(['its key', 'all keys', 'its key natively', 'a range natively', 'its lease'])(

@@ -98,7 +98,7 @@ it("etcd's Range call returns each item under its own key when several items are
   const keys = ['0', ...ids, 'z'].map((id) => prefix + id);
   const backend = new MemoryBackend(t.cluster.memory, 9);
   const range = async (key: string, options: Parameters<typeof rangeRequest>[1]) =>
-    (await backend.range(rangeRequest(key, options))).kvs;
+    (await backend.call('range', rangeRequest(key, options))).kvs;
   const keysIn = async (...request: Parameters<typeof range>) =>
     (await range(...request)).map(({ key }) => latin1(key));
   for (const limit of [1, 5, 18, 42]) {

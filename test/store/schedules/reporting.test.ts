@@ -1,7 +1,7 @@
 /** A schedule's status, history and metrics, also with corrupt records or missing permissions. */
 import { expect, it } from 'vitest';
 import { putRequest } from '../../../src/mvcc/make-request.ts';
-import { failing, numbers, rejects, rig } from '../support/rig.ts';
+import { failing, numbers, override, rejects, rig } from '../support/rig.ts';
 import { all } from '../support/virtual-cluster.ts';
 
 it('reports a schedule in jobs(), the log and the metrics', async () => {
@@ -106,11 +106,13 @@ it('ignores corrupt records of schedules with a warning', async () => {
 it('keeps a schedule running if its user lacks permission to read manual run requests', async () => {
   const t = rig();
   const { backend } = t.store.core.client;
-  const { range } = backend;
-  backend.range = (request, limits) =>
-    Buffer.from(request.key).includes('schedule-request')
-      ? failing('access-denied')()
-      : range(request, limits);
+  const { call } = backend;
+  override(backend, {
+    range: (request, limits) =>
+      Buffer.from(request.key).includes('schedule-request')
+        ? failing('access-denied')()
+        : call('range', request, limits),
+  });
   t.store.schedule('s', '* * * * * *', () => t.seen.push(t.now()));
   await t.pass(2_000);
   expect([t.seen, t.logged()]).toMatchObject([

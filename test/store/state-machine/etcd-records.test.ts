@@ -24,7 +24,7 @@ it('includes counters and queue items in etcd Range results, and rejects etcd wr
   ]);
   const backend = new MemoryBackend(t.cluster.memory, 9);
   const range = async (key: string, options: Parameters<typeof rangeRequest>[1]) => {
-    const { kvs, count, more } = await backend.range(rangeRequest(key, options));
+    const { kvs, count, more } = await backend.call('range', rangeRequest(key, options));
     return [
       kvs.map((kv) => latin1(kv.key).at(-1)! + latin1(kv.value).slice(0, 1)).join(' '),
       count,
@@ -59,8 +59,11 @@ it('includes counters and queue items in etcd Range results, and rejects etcd wr
     txnRequest([], [putRequest(key, '')]),
     txnRequest([], [], [deleteRequest(key)]),
   ])
-    await rejects(backend.transact(request), 'reserved-key', key);
-  await backend.transact(txnRequest([], [rangeRequest(key), putRequest('quorate/other', '')]));
+    await rejects(backend.call('transact', request), 'reserved-key', key);
+  await backend.call(
+    'transact',
+    txnRequest([], [rangeRequest(key), putRequest('quorate/other', '')]),
+  );
   const item = 'quorate/queue/q/waiting/i';
   await rejects(
     t.store.transaction(async (txn) => txn.put('k', (await txn.get(item))!)),

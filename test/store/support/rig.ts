@@ -6,11 +6,12 @@ import { expect } from 'vitest';
 import { type ErrorCode, QuorateError } from '../../../src/base/errors.ts';
 import { decodeMessage, type WireCall } from '../../../src/primitives/native/protocol.ts';
 import { scanRows } from '../../../src/primitives/records/record-table.ts';
+import type { Backend, Call, CallHandlers } from '../../../src/store/backends/backend.ts';
 import type { StoreOptions } from '../../../src/store/store.ts';
 import { json, type QueueOptions } from '../../../src/store.ts';
 import { type modes, VirtualCluster } from './virtual-cluster.ts';
 
-const methods = ['native', 'transact', 'range', 'grantLease', 'keepLease', 'revokeLease'] as const;
+const methods = ['native', 'call'] as const;
 type Fault = (send: () => Promise<unknown>) => Promise<unknown>;
 
 export const forever = (): Promise<never> => new Promise(() => {});
@@ -25,6 +26,17 @@ export const failing =
     Promise.reject(new QuorateError(code, `injected ${code}`, { maybeApplied }));
 export const losingReply: Fault = (send) => send().then(failing('connection-lost', true));
 
+export type Overrides = Partial<Backend & CallHandlers>;
+
+/** Replaces members of a backend, including getters, and single calls by their names. */
+export function override(backend: Backend, overrides: Overrides): Backend {
+  const original = backend.call;
+  const calls: Partial<CallHandlers> = overrides;
+  const call: Call = (name, input, limits) =>
+    calls[name]?.(input, limits) ?? original(name, input, limits);
+  return Object.defineProperties(backend, Object.getOwnPropertyDescriptors({ call, ...overrides }));
+}
+
 export function rig(
   mode: (typeof modes)[number] = 'native',
   options: QueueOptions = {},
@@ -32,14 +44,14 @@ export function rig(
 ) {
   const cluster = new VirtualCluster(mode);
   const { clock, memory } = cluster;
-  /** For each backend call: the names of the store operations in it, or else the method's name. */
+  /** For each backend call: the names of the store operations in it, or else the call's name. */
   const requests: string[][] = [];
   const faults: { name: string; fault: Fault; times: number }[] = [];
   const store = cluster.open((backend) => {
     for (const method of methods) {
       const call = backend[method].bind(backend) as (...args: unknown[]) => Promise<unknown>;
       const intercepted = (...args: unknown[]): Promise<unknown> => {
-        const names = method === 'native' ? rulesIn(args[0] as Uint8Array) : [method];
+        const names = method === 'native' ? rulesIn(args[0] as Uint8Array) : [args[0] as string];
         requests.push(names);
         const found = faults.find((each) => names.includes(each.name) && each.times-- > 0);
         return found === undefined ? call(...args) : found.fault(() => call(...args));

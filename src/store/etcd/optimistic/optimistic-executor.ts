@@ -199,7 +199,9 @@ export class OptimisticExecutor {
     const reads = [...wanted].slice(0, readsAtOnce);
     const requests = reads.map(([, request]) => ({ ...request, revision: snapshot.revision }));
     try {
-      const response = await retry((limits) => backend.transact(txnRequest([], requests), limits));
+      const response = await retry((limits) =>
+        backend.call('transact', txnRequest([], requests), limits),
+      );
       snapshot.revision ||= response.revision;
       for (const [at, [id]] of reads.entries())
         snapshot.reads.set(id, response.responses[at] as RangeResponse);
@@ -251,7 +253,9 @@ export class OptimisticExecutor {
       const { ttlMs, keepMs } = lifetime;
       let lease = BigInt(`0x${lifetime.lease ?? 0}`);
       if (ttlMs !== undefined)
-        lease = (await retry((limits) => backend.grantLease(Math.ceil(ttlMs / 1000), limits))).id;
+        lease = (
+          await retry((limits) => backend.call('grantLease', Math.ceil(ttlMs / 1000), limits))
+        ).id;
       else if (keepMs !== undefined) lease = await retry(() => this.#leases.atLeast(keepMs));
       operations.push(
         value === undefined

@@ -34,7 +34,9 @@ export class SharedLeases {
     const nowMs = clock.monotonicMs();
     const known = this.#leases.get(ttlSeconds);
     if (known !== undefined && known.validUntilMs - nowMs >= durationMs) return known.id;
-    const granted = this.#client.retry({}, (limits) => backend.grantLease(ttlSeconds, limits));
+    const granted = this.#client.retry({}, (limits) =>
+      backend.call('grantLease', ttlSeconds, limits),
+    );
     const shared = { id: granted.then(({ id }) => id), validUntilMs: nowMs + ttlSeconds * 1000 };
     this.#leases.set(ttlSeconds, shared);
     shared.id.catch(() => this.#leases.delete(ttlSeconds));

@@ -93,7 +93,7 @@ export class Writer {
     const request = txnRequest(draft.compare, draft.operations, draft.otherwise());
     return retry(async (limits) => {
       if (transmission.unsure) throw outcomeUnknown('the store is full');
-      return transmission.send(() => this.#client.backend.transact(request, limits));
+      return transmission.send(() => this.#client.backend.call('transact', request, limits));
     });
   }
 
@@ -114,7 +114,9 @@ export class Writer {
     let written: Written | undefined;
     let failure: unknown;
     try {
-      written = await retry((limits) => transmission.send(() => backend.transact(request, limits)));
+      written = await retry((limits) =>
+        transmission.send(() => backend.call('transact', request, limits)),
+      );
     } catch (error) {
       if (hasCode(error, 'aborted') || hasCode(error, 'closing')) throw error;
       failure = error;
@@ -130,7 +132,7 @@ export class Writer {
     // `lease-not-found` may refer to a key's TTL lease, so check the session's lease.
     const isLeaseGone =
       hasCode(failure, 'lease-not-found') &&
-      (await retry((limits) => backend.keepLease(session.lease, limits))) <= 0;
+      (await retry((limits) => backend.call('keepLease', session.lease, limits))) <= 0;
     if (isReceiptGone || isLeaseGone) return void session.loseLease();
     receipts.release(receipt);
     if (failure !== undefined) throw failure;
@@ -147,7 +149,7 @@ export class Writer {
     const { receipts } = session;
     const read = receipts.read(receipt);
     // Read first: if the attempt was applied, no write is needed, which a full store would reject.
-    let [found] = (await retry((limits) => backend.range(read, limits))).kvs;
+    let [found] = (await retry((limits) => backend.call('range', read, limits))).kvs;
     if ((found?.version ?? 0) === receipt.version) {
       const request = txnRequest(
         [receipts.unused(receipt)],
@@ -155,9 +157,9 @@ export class Writer {
         [read],
       );
       try {
-        found = writtenBy(await retry((limits) => backend.transact(request, limits))).found.at(
-          -1,
-        )![0];
+        found = writtenBy(
+          await retry((limits) => backend.call('transact', request, limits)),
+        ).found.at(-1)![0];
       } catch (error) {
         if (!hasCode(error, 'lease-not-found')) throw error;
         found = undefined;

@@ -6,6 +6,7 @@ import { QuorateError } from '../../../../src/base/errors.ts';
 import type { SeededRandom } from '../../../../src/base/seeded-random.ts';
 import type { Backend, BackendWatch } from '../../../../src/store/backends/backend.ts';
 import type { MemoryBackend } from '../../../../src/store/backends/memory-backend.ts';
+import { relayBackend } from '../relay-backend.ts';
 
 const latencyMsMax = 20;
 /** How late a request may arrive after its sender has timed out. */
@@ -39,17 +40,7 @@ export function faultyBackend(
     throw new QuorateError('connection-lost', 'the answer is lost', { maybeApplied: true });
   };
 
-  return {
-    clock,
-    random: backend.random,
-    logger: backend.logger,
-    native: (request, limits) => send(() => backend.native(request, limits)),
-    transact: (request) => send(() => backend.transact(request)),
-    range: (request) => send(() => backend.range(request)),
-    grantLease: (ttlSeconds) => send(() => backend.grantLease(ttlSeconds)),
-    keepLease: (id) => send(() => backend.keepLease(id)),
-    revokeLease: (id) => send(() => backend.revokeLease(id)),
-    members: () => send(() => backend.members()),
+  return relayBackend(backend, send, {
     watch(range, receiver): BackendWatch {
       const watch = backend.watch(range, receiver);
       const breaking = clock.after(10_000 * random.fraction(), () => {
@@ -63,7 +54,5 @@ export function faultyBackend(
       };
       return { resume: () => watch.resume(), close };
     },
-    onEnd: () => () => {},
-    close: () => backend.close(),
-  };
+  });
 }
