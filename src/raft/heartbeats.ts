@@ -15,10 +15,13 @@ export function handleHeartbeat(core: Core, { from, commit, round }: Heartbeat):
 /** Handles a heartbeat response on the leader. */
 export function handleHeartbeatReply(core: Core, reply: HeartbeatReply, from: Progress): void {
   from.active = true;
+  // An empty append is checked and answered like any other, so it finds the same match.
+  const isEmpty = core.settings.repeatsProbesEmpty && from.state === 'probe' && from.appendsPaused;
   // In-flight appends may be lost. Send one more to find out, empty if the window is full.
   from.appendsPaused = false;
   if (from.match < core.log.lastIndex() || from.state === 'probe') {
-    sendAppend(core, from, { evenIfEmpty: true });
+    sendAppend(core, from, { evenIfEmpty: true }, isEmpty);
   }
+  if (isEmpty && from.state === 'probe') from.appendsPaused = true;
   confirmRound(core, reply, from);
 }

@@ -58,6 +58,11 @@ export interface RaftOptions {
    */
   readonly readerConfirms?: boolean;
   /**
+   * Repeats an unanswered probe without its entries. Otherwise each heartbeat response, and so each
+   * read, resends a full message to a member that is slow to acknowledge. Default false.
+   */
+  readonly repeatsProbesEmpty?: boolean;
+  /**
    * The clock assumption of lease reads (§6.4.1): during a tick of `tickMs`, no member's monotonic
    * clock or tick timer gains more than the fraction `driftRatioMax`. A violation can cause stale
    * reads, but nothing else. Default: none.
@@ -108,6 +113,7 @@ export function settingsFrom(options: RaftOptions): Settings {
     pendingReadsMax: 65_536,
     reads: 'quorum',
     readerConfirms: false,
+    repeatsProbesEmpty: false,
     disableProposalForwarding: false,
     disableChangeValidation: false,
     stepDownOnRemoval: true,

@@ -12,6 +12,7 @@ export function sendAppend(
   core: Core,
   to: Progress,
   when: { readonly evenIfEmpty: boolean },
+  isEmpty = false,
 ): boolean {
   if (to.paused) return false;
   const { log, settings } = core;
@@ -21,7 +22,7 @@ export function sendAppend(
   // With a full window, send only empty appends. If the whole window was lost, the response to an
   // empty append still shows where to resume.
   let entries: readonly Entry[] = [];
-  if (to.state !== 'replicate' || !to.inflights.full) {
+  if (!isEmpty && (to.state !== 'replicate' || !to.inflights.full)) {
     const found = log.entriesFrom(to.next, settings.messageBytesMax);
     if (found === undefined) return waitForEntries(core, to);
     entries = found;

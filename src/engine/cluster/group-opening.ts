@@ -227,6 +227,7 @@ export class GroupOpening {
       applied: applied.index,
       asyncStorageWrites: true,
       readerConfirms: true,
+      repeatsProbesEmpty: true,
       electionTicks,
       heartbeatTicks,
       quiesceAfterTicks,
