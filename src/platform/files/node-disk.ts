@@ -12,6 +12,7 @@ import { type SystemProfile, systemProfile } from '../process/system-profile.ts'
 import { diskError, type Place, syncError } from '../system-errors.ts';
 import { lockDirectory } from './directory-lock.ts';
 import { rename, syncDirectory } from './durable-files.ts';
+import { unlinkGradually } from './gradual-unlink.ts';
 import { makeDirectory } from './make-directory.ts';
 import { NodeFile } from './node-file.ts';
 
@@ -118,7 +119,7 @@ export class NodeDisk implements Disk {
   remove(path: string, done: Done): void {
     const remove = async (at: string): Promise<void> => {
       const stats = await fs.promises.lstat(at);
-      await (stats.isDirectory() ? fs.promises.rmdir(at) : fs.promises.unlink(at));
+      await (stats.isDirectory() ? fs.promises.rmdir(at) : unlinkGradually(at, stats));
     };
     finish(done, this.#run(path, 'removing', remove));
   }
