@@ -105,7 +105,7 @@ export class KvMachine implements Machine {
     if (options.kept !== true) return;
     this.kept = {
       mark: () => storage.mark(),
-      prepare: () => this.saveSome(),
+      prepare: (isHurried) => this.saveSome(isHurried),
       flush: (mark, done) => {
         this.#save();
         const wanted = this.#wanted;
@@ -159,8 +159,8 @@ export class KvMachine implements Machine {
    * Writes back a slice of the cached records, and returns whether any are left. Once none are, a
    * snapshot or flush in the same turn is fast.
    */
-  saveSome(): boolean {
-    return withoutAdditions(() => this.store.records.saveSome());
+  saveSome(isHurried = true): boolean {
+    return withoutAdditions(() => this.store.records.saveSome(isHurried));
   }
 
   /**

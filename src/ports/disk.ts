@@ -145,8 +145,9 @@ export interface DiskFile {
    * range need no new space and no metadata sync, so they are twice as fast and never fail with
    * `disk-full`. Errors: `disk-full` (the file size is then unknown), `short-write`,
    * `disk-sync-failed`.
+   * @param mayPause while it returns true, this leaves most of the disk's time to other writes
    */
-  preallocate(sizeBytes: number, done: Done): void;
+  preallocate(sizeBytes: number, done: Done, mayPause?: () => boolean): void;
   /** Reads up to `into.length` bytes and reports the count, which is lower only at end of file. */
   read(into: Uint8Array, position: number, answer: Answer<number>): void;
   /** Truncates, or extends with zeros that may be sparse. Not durable until a sync. */

@@ -65,8 +65,9 @@ export interface OrderedStore extends StoreView {
   /**
    * Like `write`, for a batch so large that submitting it at once would block the event loop. It is
    * iterated incrementally, and more than once. Until it completes, reads may see part of it.
+   * @param mayPause while it returns true, the write leaves most of the time to other work
    */
-  writeLong?(batch: Iterable<StoreWrite>, done: Done): void;
+  writeLong?(batch: Iterable<StoreWrite>, done: Done, mayPause?: () => boolean): void;
   /** Removes everything, as one durable step in the order of the batches. */
   clear(done: Done): void;
   snapshot(): StoreSnapshot;

@@ -371,7 +371,9 @@ export class LayeredStore implements StoreView {
       return;
     }
     this.#writesLong = true;
-    this.#store.writeLong({ [Symbol.iterator]: () => writesOf(head, layers) }, done);
+    const mayPause = (): boolean =>
+      this.#frozenBytes < this.#limits.fullBytes && this.pressure() === 'little';
+    this.#store.writeLong({ [Symbol.iterator]: () => writesOf(head, layers) }, done, mayPause);
   }
 
   /** Layers of a flush that failed with `disk-full` are still frozen, and join this batch. */

@@ -76,8 +76,9 @@ export interface Kept {
   /**
    * Does a slice of the work that a flush or snapshot would otherwise do at once, and returns
    * whether more is left. Commands are applied between calls, so it must outpace them.
+   * @param isHurried false while requests keep the group busy, when the slice should be small
    */
-  prepare?(): boolean;
+  prepare?(isHurried?: boolean): boolean;
   /**
    * Resets the store and the machine to their state before the first command, and removes the mark.
    * Call `done` once that is durable, or with the storage error. Called only before the group

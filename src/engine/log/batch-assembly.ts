@@ -181,7 +181,10 @@ export class BatchAssembly {
     const marks = (host.rebased.size + this.#removed.length) * recordBytesMax;
     const bytes = taken.bytes + marks + moves.bytes;
     if (!segments.fits(bytes)) {
-      if (!segments.nextReady) return this.#marksOnly(marks, fields);
+      if (!segments.nextReady) {
+        segments.hurry();
+        return this.#marksOnly(marks, fields);
+      }
       const bytesMax = bytes + groups.size * recordBytesMax;
       if (!segments.nextFits(bytesMax)) {
         segments.enlargeNext(bytesMax);

@@ -24,7 +24,13 @@ export type DiskTask =
    * Makes a new file; with `sizeBytes` above 0 it is preallocated and synced. The name is not
    * durable before the directory is synced. A file of that name is removed first.
    */
-  | { readonly type: 'create'; readonly path: string; readonly sizeBytes: number }
+  | {
+      readonly type: 'create';
+      readonly path: string;
+      readonly sizeBytes: number;
+      /** See `DiskFile.preallocate`. */
+      readonly mayPause?: (() => boolean) | undefined;
+    }
   /** With `sync`, completes once these bytes are durable. Other unsynced data is not flushed. */
   | {
       readonly type: 'write';

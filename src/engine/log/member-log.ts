@@ -333,6 +333,7 @@ export class MemberLog {
   close(then: () => void): void {
     assert(this.#closing === undefined, 'the log is already closing');
     this.#closing = then;
+    this.#segments.hurry();
     if (this.fault !== undefined) then();
     else this.#advance();
   }

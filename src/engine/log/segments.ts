@@ -67,6 +67,8 @@ export interface ChainEvents {
 
 /** The factor by which segments grow until they reach `segmentBytes`. */
 const growth = 4;
+/** A burst could fill a smaller segment before the next one is ready. */
+const pacedSegmentBytesMin = 16 * 2 ** 20;
 
 export class Segments {
   readonly #disk: DiskRequests;
@@ -83,6 +85,7 @@ export class Segments {
   #neededBytes = 0;
   readonly #spares: string[];
   #retiring = false;
+  #isAwaited = false;
   #retireBelow = 0;
   /** Whether the last attempt to prepare a segment failed for lack of space. */
   full = false;
@@ -165,6 +168,7 @@ export class Segments {
     const sequence = this.current.sequence + 1;
     this.#live.push({ sequence, sizeBytes: this.#nextBytes, lastOf: new Map() });
     this.#neededBytes = 0;
+    this.#isAwaited = false;
     this.#position = segmentHeaderBytes;
     this.#next = 'none';
     this.prepare();
@@ -268,7 +272,11 @@ export class Segments {
     this.#nextBytes = sizeBytes;
     const sequence = this.current.sequence + 1;
     const spare = this.#spares.shift();
-    const tasks = prepareTasks(this.#identity, sizeBytes, { sequence, spare });
+    const tasks = prepareTasks(this.#identity, sizeBytes, {
+      sequence,
+      spare,
+      mayPause: this.#mayPause,
+    });
     this.#disk.inOrder(tasks, (error) => {
       if (error === null) {
         this.#next = 'ready';
@@ -281,6 +289,18 @@ export class Segments {
       }
     });
   }
+
+  /** Makes the preparation of the next segment run at full speed, because something waits for it. */
+  hurry(): void {
+    this.#isAwaited = true;
+  }
+
+  /** Preallocation competes with commits for the disk, so it is slow while plenty of space is left. */
+  readonly #mayPause = (): boolean => {
+    const { sizeBytes } = this.current;
+    const hasTime = sizeBytes >= pacedSegmentBytesMin && this.#position < sizeBytes / 8;
+    return hasTime && !this.#isAwaited && !this.full && this.#neededBytes === 0;
+  };
 
   /** Whether to retry with a smaller segment, which is better than none when space is low. */
   get #mayBeSmaller(): boolean {
@@ -311,16 +331,21 @@ export class Segments {
 export function prepareTasks(
   identity: Identity,
   sizeBytes: number,
-  made: { sequence: number; spare?: string | undefined; firstNumber?: number },
+  made: {
+    sequence: number;
+    spare?: string | undefined;
+    firstNumber?: number;
+    mayPause?: () => boolean;
+  },
 ): DiskTask[] {
-  const { sequence, spare, firstNumber = 0 } = made;
+  const { sequence, spare, firstNumber = 0, mayPause } = made;
   const path = newSegmentPath(sequence);
   const header = encodeSegmentHeader(identity, { sequence, sizeBytes, firstNumber });
   const buffers = [header];
   const named: DiskTask = { type: 'sync-directory', path: logDirectory };
   const file: DiskTask[] =
     spare === undefined
-      ? [{ type: 'create', path, sizeBytes }]
+      ? [{ type: 'create', path, sizeBytes, mayPause }]
       : // Sync the rename first: if a crash undid it, the file must still have its old header.
         [{ type: 'rename', from: spare, to: path }, named];
   return [

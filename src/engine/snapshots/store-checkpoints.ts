@@ -129,11 +129,12 @@ export class StoreCheckpoints {
    * group adds no turns for this, so that requests do not compete with it for the processor.
    */
   prepare(replica: Replica): boolean {
-    if (replica.machine.kept?.prepare?.() !== true) {
+    const pace = this.#preparing.get(replica) ?? { turns: 0, isHurried: false };
+    const isHurried = pace.isHurried || replica.storeIsFull;
+    if (replica.machine.kept?.prepare?.(isHurried) !== true) {
       this.#preparing.delete(replica);
       return true;
     }
-    const pace = this.#preparing.get(replica) ?? { turns: 0, isHurried: false };
     this.#preparing.set(replica, pace);
     pace.turns++;
     if (pace.isHurried || replica.storeIsFull) replica.resume();

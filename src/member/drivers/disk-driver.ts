@@ -7,6 +7,7 @@
  */
 import { assert } from '../../base/assert.ts';
 import { QuorateError } from '../../base/errors.ts';
+import { has } from '../../base/prototypes.ts';
 import type { DiskOperation, DiskResult, DiskTask } from '../../engine/log/disk-operation.ts';
 import type { Done } from '../../ports/callbacks.ts';
 import type { Disk, DiskFile } from '../../ports/disk.ts';
@@ -103,9 +104,12 @@ export class DiskDriver {
       this.#disk.open(path, 'create', (file) => {
         if (file instanceof QuorateError) return answer(file);
         if (sizeBytes === 0) return file.close((failed) => answer(failed));
-        file.preallocate(sizeBytes, (failed) => {
-          file.close((closing) => answer(failed ?? closing));
-        });
+        const mayPause = has(task, 'mayPause') ? task.mayPause : undefined;
+        file.preallocate(
+          sizeBytes,
+          (failed) => file.close((closing) => answer(failed ?? closing)),
+          () => this.#whenIdle.length === 0 && mayPause?.() === true,
+        );
       });
     });
   }

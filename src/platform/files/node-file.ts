@@ -24,6 +24,7 @@ const slowChunkMs = 4;
  * hundreds of milliseconds, and every commit would queue behind it.
  */
 const fillSyncBytes = chunkBytes.large;
+const fillPauseMs = 50;
 
 let zeros: Uint8Array | undefined;
 
@@ -84,12 +85,12 @@ export class NodeFile implements DiskFile {
     });
   }
 
-  preallocate(sizeBytes: number, done: Done): void {
+  preallocate(sizeBytes: number, done: Done, mayPause = (): boolean => false): void {
     this.#check(sizeBytes);
     this.size((answer) => {
       if (answer instanceof QuorateError) done(answer);
       else if (answer >= sizeBytes) done(null);
-      else this.#fill(answer, sizeBytes, done);
+      else this.#fill(answer, sizeBytes, done, mayPause);
     });
   }
 
@@ -136,7 +137,13 @@ export class NodeFile implements DiskFile {
   }
 
   /** Writes zeros from `position` up to `end`, and syncs. */
-  #fill(position: number, end: number, done: Done, bytes = chunkBytes.small): void {
+  #fill(
+    position: number,
+    end: number,
+    done: Done,
+    mayPause: () => boolean,
+    bytes = chunkBytes.small,
+  ): void {
     if (position === end) {
       this.sync(done);
       return;
@@ -149,9 +156,12 @@ export class NodeFile implements DiskFile {
       const next = performance.now() - startMs > slowChunkMs ? chunkBytes.large : chunkBytes.small;
       const reached = position + length;
       const proceed: Done = (failed) =>
-        failed === null ? this.#fill(reached, end, done, next) : done(failed);
-      if (error === null && reached < end && reached % fillSyncBytes === 0) this.sync(proceed);
-      else proceed(error);
+        failed === null ? this.#fill(reached, end, done, mayPause, next) : done(failed);
+      if (error !== null || reached === end || reached % fillSyncBytes !== 0) return proceed(error);
+      this.sync((failed) => {
+        if (failed === null && mayPause()) setTimeout(proceed, fillPauseMs, null);
+        else proceed(failed);
+      });
     });
   }
 

@@ -6,9 +6,9 @@
  * a crash, startup deletes uncommitted chunks and finishes unpacking committed ones. Earlier releases
  * reject a store that has committed chunks.
  */
-import { setImmediate as nextTurn } from 'node:timers/promises';
 import { QuorateError } from '../../base/errors.ts';
 import type { StoreWrite } from '../../ports/store.ts';
+import { Pacer } from '../process/pacer.ts';
 import type { OpenFile } from './open-file.ts';
 import { formKey } from './record-form.ts';
 
@@ -37,15 +37,16 @@ export async function writeLongBatch(
   file: OpenFile,
   batch: Iterable<StoreWrite>,
   isClosing: () => boolean,
+  pacer = new Pacer(),
 ): Promise<void> {
   let count = 0;
   let staged: StoreWrite[] = [];
   let stagedBytes = 0;
-  await nextTurn();
+  await pacer.next();
   for (const chunk of chunksOf(batch)) {
     staged.push({ key: chunkKey(count++), value: chunk });
     stagedBytes += chunk.length;
-    if (stagedBytes < stagedBytesMax) await nextTurn();
+    if (stagedBytes < stagedBytesMax) await pacer.next();
     else {
       await file.writer.write(staged);
       staged = [];
@@ -54,13 +55,18 @@ export async function writeLongBatch(
   }
   if (staged.length > 0) await file.writer.write(staged);
   await file.writer.keepForm(count);
-  await spread(file, count, { atOnce: spreadAtOnce, isClosing });
+  await spread(file, count, { atOnce: spreadAtOnce, isClosing, pacer });
 }
 
 /** Recovers from a batch that a crash or close interrupted. Call it before using the store. */
 export async function endLongBatch(file: OpenFile): Promise<void> {
   const count = file.reader.findChunkCount();
-  if (count > 0) return spread(file, count, { atOnce: spreadAtStart, isClosing: () => false });
+  if (count > 0)
+    return spread(file, count, {
+      atOnce: spreadAtStart,
+      isClosing: () => false,
+      pacer: new Pacer(),
+    });
   const left: StoreWrite[] = [];
   for (const { key } of file.reader.range({ from: chunkKey(0), to: chunkKey(2 ** 32 - 1) })) {
     left.push({ key, value: undefined });
@@ -68,17 +74,23 @@ export async function endLongBatch(file: OpenFile): Promise<void> {
   if (left.length > 0) await file.writer.write(left);
 }
 
+interface SpreadOptions {
+  readonly atOnce: number;
+  readonly isClosing: () => boolean;
+  readonly pacer: Pacer;
+}
+
 async function spread(
   file: OpenFile,
   count: number,
-  { atOnce, isClosing }: { readonly atOnce: number; readonly isClosing: () => boolean },
+  { atOnce, isClosing, pacer }: SpreadOptions,
 ): Promise<void> {
   const inFlightMax = Math.min(Math.max(count / 2, slicesInFlight.min), slicesInFlight.max);
   const inFlight: Promise<Failure | undefined>[] = [];
   try {
     for (const slice of slicesOf(file, count, atOnce)) {
       inFlight.push(file.writer.write(slice).then(() => undefined, failureOf));
-      if (inFlight.length < inFlightMax) await nextTurn();
+      if (inFlight.length < inFlightMax) await pacer.next();
       else {
         await committed(inFlight.splice(0));
         if (isClosing()) return;
@@ -147,8 +159,10 @@ function* chunksOf(batch: Iterable<StoreWrite>): Generator<Uint8Array, void> {
   for (const { key, value } of batch) {
     const bytes = headBytes + key.length + (value?.length ?? 0);
     if (used + bytes > chunk.length || records === chunkRecordsMax) {
-      if (used > 0) yield chunk.subarray(0, used);
-      chunk = new Uint8Array(Math.max(chunkBytes, bytes));
+      // Small records leave most of the buffer unused, so copy them out and reuse it.
+      const isReused = used < chunkBytes / 2 && bytes <= chunk.length;
+      if (used > 0) yield isReused ? chunk.slice(0, used) : chunk.subarray(0, used);
+      if (!isReused) chunk = new Uint8Array(Math.max(chunkBytes, bytes));
       head = new DataView(chunk.buffer);
       used = 0;
       records = 0;

@@ -22,6 +22,7 @@ import {
   storeKeyBytesMax,
 } from '../../ports/store.ts';
 import { syncDirectory } from '../files/durable-files.ts';
+import { Pacer } from '../process/pacer.ts';
 import { systemProfile } from '../process/system-profile.ts';
 import { diskError } from '../system-errors.ts';
 import { checkFile } from './check-file.ts';
@@ -129,13 +130,16 @@ class LmdbStore implements OrderedStore {
     });
   }
 
-  writeLong(batch: Iterable<StoreWrite>, done: Done): void {
+  writeLong(batch: Iterable<StoreWrite>, done: Done, mayPause = (): boolean => false): void {
     // During defragmentation, write the batch at once: the copy must record all of it to catch up.
     if (this.#shrinking.length > 0) return this.write([...batch], done);
     if (this.#rejectIfClosed(done)) return;
     this.#inOrder(() => {
       const isLast = (): boolean => this.#closed !== undefined && this.#isDoneAfter(1);
-      this.#long = this.#afterLong(() => writeLongBatch(this.#file, batch, isLast));
+      const pacer = new Pacer(
+        () => this.#closed === undefined && this.#isDoneAfter(1) && mayPause(),
+      );
+      this.#long = this.#afterLong(() => writeLongBatch(this.#file, batch, isLast, pacer));
       this.#settle('writing to', this.#long, done);
     });
   }

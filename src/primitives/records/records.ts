@@ -43,9 +43,9 @@ const defaultLimits: RecordLimits = { dirtyBytes: 3 * 2 ** 20, generationBytes: 
 const overheadBytes = 160;
 /**
  * Write-back runs in slices of at least `dirtyBytes` divided by this: by default 8 KiB, or 40
- * records.
+ * records. Between requests it is 1 KiB, which adds less to a request than the request itself costs.
  */
-const slicesMax = 384;
+const slicesMax = { hurried: 384, paced: 3_072 };
 /**
  * Each slice writes at least this multiple of the bytes dirtied since the last, so write-back ends.
  */
@@ -158,8 +158,8 @@ export class Records {
   }
 
   /** Writes a slice of the changes, between commands. Returns whether any are left. */
-  saveSome(): boolean {
-    this.#writeBack(this.#limits.dirtyBytes / slicesMax);
+  saveSome(isHurried = true): boolean {
+    this.#writeBack(this.#limits.dirtyBytes / (isHurried ? slicesMax.hurried : slicesMax.paced));
     return this.isDirty;
   }
 
@@ -180,7 +180,7 @@ export class Records {
     // Reads can fill the cache faster than small slices finish, so slices grow with the overflow.
     const excess = Math.max(0, this.#youngBytes / this.#limits.generationBytes - 1.25);
     this.#writeBack(
-      this.#limits.dirtyBytes * ((isRead && excess === 0 ? 0 : 1 / slicesMax) + excess / 8),
+      this.#limits.dirtyBytes * ((isRead && excess === 0 ? 0 : 1 / slicesMax.paced) + excess / 8),
     );
     // Dirty records must stay in the young generation.
     if (this.isDirty || !isFull) return;
