@@ -3,8 +3,10 @@
  * continuation bit) and length-prefixed byte strings. The reader never reads past its input or
  * allocates memory based on an untrusted length.
  */
+import { ByteSlab } from './byte-slab.ts';
 import { QuorateError } from './errors.ts';
 
+const slab = new ByteSlab();
 const textEncoder = new TextEncoder();
 const textDecoder = new TextDecoder('utf-8', { fatal: true, ignoreBOM: true });
 
@@ -25,8 +27,16 @@ export class ByteWriter {
   #buffer: Uint8Array;
   #length = 0;
 
-  constructor(capacity = 256) {
-    this.#buffer = new Uint8Array(capacity);
+  constructor(capacity: number | Uint8Array = 256) {
+    this.#buffer = typeof capacity === 'number' ? new Uint8Array(capacity) : capacity;
+  }
+
+  /**
+   * A writer that saves allocating a buffer. Use it only for bytes that are soon copied and dropped,
+   * because they keep a shared slab alive.
+   */
+  static pooled(capacity: number): ByteWriter {
+    return new ByteWriter(capacity <= inHeapBytesMax ? capacity : slab.take(capacity));
   }
 
   /** How many bytes were written. */
@@ -71,7 +81,7 @@ export class ByteWriter {
   /** A 64-bit float, big-endian. */
   float(value: number): this {
     this.#reserve(8);
-    new DataView(this.#buffer.buffer).setFloat64(this.#length, value);
+    new DataView(this.#buffer.buffer, this.#buffer.byteOffset).setFloat64(this.#length, value);
     this.#length += 8;
     return this;
   }

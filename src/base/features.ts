@@ -64,6 +64,8 @@ export const knownFeatures = [
   'full-writes',
   /** The system group can assign the voters, for clusters that manage their own membership. */
   'assigned-voters',
+  /** A follower may pass small store reads to the leader, and ask for replication in batches. */
+  'store-forwarding',
 ] as const;
 
 /** The name of a feature. */

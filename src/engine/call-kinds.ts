@@ -72,7 +72,10 @@ export function decodeForward(payload: Uint8Array): ForwardCall {
 
 /** Encodes an application call to a group's leader. */
 export function encodeLeaderCall(group: GroupId, payload: Uint8Array): Uint8Array {
-  return new ByteWriter(payload.length + 16).number(group).raw(payload).finish();
+  return ByteWriter.pooled(payload.length + 16)
+    .number(group)
+    .raw(payload)
+    .finish();
 }
 
 /** @throws QuorateError `malformed-message` */

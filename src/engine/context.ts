@@ -3,6 +3,7 @@
  * replicas and the list of pending effects.
  */
 import { QuorateError } from '../base/errors.ts';
+import { RecentTable } from '../base/recent-table.ts';
 import type { LogFacts } from '../ports/logger.ts';
 import type { Random } from '../ports/random.ts';
 import type { MemberId } from '../raft/entry.ts';
@@ -67,6 +68,8 @@ export class Context implements ContextInit {
   #nextOwnTicket: Ticket = -1;
   /** The callbacks of the engine's own requests, by request id. */
   readonly #own = new Map<Ticket, Done>();
+  readonly #timers = new RecentTable<() => void>();
+  #nextTimer = 1;
 
   constructor(init: ContextInit) {
     this.self = init.self;
@@ -89,6 +92,17 @@ export class Context implements ContextInit {
     if (effects.length === 0) return nothing;
     this.#effects = [];
     return effects;
+  }
+
+  /** A timer for delays shorter than a tick. The callback must request a turn if it needs one. */
+  after(afterMs: number, callback: () => void): void {
+    const timer = this.#nextTimer++;
+    this.#timers.add(timer, callback);
+    this.emit({ type: 'remind', timer, afterMs });
+  }
+
+  timerElapsed(timer: number): void {
+    this.#timers.take(timer)?.();
   }
 
   logLine(level: 'debug' | 'info' | 'warn' | 'error', fields: LogFacts, message: string): void {

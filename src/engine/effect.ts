@@ -16,7 +16,7 @@ export type Effect =
   /** Work remains: the driver must deliver another `end-of-turn` soon, after other events. */
   | { readonly type: 'turn' }
   /** The driver must deliver `reminded` after this delay. */
-  | { readonly type: 'remind'; readonly afterMs: number }
+  | { readonly type: 'remind'; readonly timer: number; readonly afterMs: number }
   /** The member is waiting for its cluster to bootstrap. Requests are buffered until then. */
   | { readonly type: 'waiting' }
   /** The member has recovered and accepts requests. */

@@ -265,7 +265,7 @@ export class Engine {
       case 'tick':
         return this.#tick(event.nowMs, event.wallMs);
       case 'reminded':
-        return this.messages.reminded();
+        return this.#context.timerElapsed(event.timer);
       case 'disk':
         this.#context.disk.complete(event.operation, event.result);
         return this.#appends.settle();
@@ -324,7 +324,7 @@ export class Engine {
     this.messages.standIn.respond();
     for (const group of log.takeFetched()) replicas.get(group)?.step({ type: 'storage-ready' });
     const turning = [...busy];
-    busy.clear();
+    if (turning.length > 0) busy.clear();
     for (const replica of turning) {
       if (this.#turn.end(replica)) busy.add(replica);
       observer?.turned(replica);

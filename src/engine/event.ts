@@ -33,7 +33,7 @@ export type Event =
     }
   | { readonly type: 'end-of-turn' }
   /** The delay requested by a `remind` effect has elapsed. This does not start a turn by itself. */
-  | { readonly type: 'reminded' }
+  | { readonly type: 'reminded'; readonly timer: number }
   | { readonly type: 'disk'; readonly operation: number; readonly result: DiskResult }
   | OpenGroup
   | CallMember

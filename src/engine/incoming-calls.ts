@@ -114,6 +114,7 @@ export class IncomingCalls {
     const { group, requiredTerm, entries } = decodeForward(payload);
     const replica = this.#context.replicas.get(group);
     if (replica === undefined) throw noLeaderError(group, NO_MEMBER);
+    replica.deferred?.hurry(from);
     this.#parts.features.precede(replica);
     const placed = replica.appendFor(entries, requiredTerm);
     if (placed instanceof QuorateError) throw placed;

@@ -14,6 +14,7 @@ import type { Append, Message } from '../raft/message.ts';
 import type { Failover } from './cluster/failover.ts';
 import { StandIn } from './cluster/stand-in.ts';
 import type { Context } from './context.ts';
+import { DeferredAppends } from './deferred-appends.ts';
 import { isBeginning } from './group/origin.ts';
 import type { Replica } from './group/replica.ts';
 import type { LostLogs } from './guards/lost-logs.ts';
@@ -62,6 +63,7 @@ export class Messages {
     const { to: member } = message;
     this.#context.observer?.sent(group, message);
     if (this.standIn.replaces(member)) return this.standIn.take(replica, message);
+    if (replica.deferred?.take(message)) return;
     if (message.type === 'append') {
       if (message.entries.length === 0) return this.notes.add(group, message);
       this.notes.superseded(group, message);
@@ -73,6 +75,28 @@ export class Messages {
     // delivery. So tell Raft that it was sent, which makes it probe the member next; its response
     // shows whether the snapshot arrived.
     replica.inform({ type: 'report-snapshot', member, failed: false });
+  }
+
+  /** Records whether a follower accepts replication in batches; see deferred-appends.ts. */
+  allowLag(replica: Replica, member: MemberId, mayLag: boolean): void {
+    replica.deferred ??= this.#newDeferred(replica);
+    if (mayLag) replica.deferred.consent(member);
+    else replica.deferred.hurry(member);
+  }
+
+  #newDeferred({ id, raft }: Replica): DeferredAppends {
+    const context = this.#context;
+    return new DeferredAppends(raft.core, {
+      nowMs: () => context.nowMs,
+      after: (delayMs, callback) =>
+        context.after(delayMs, () => {
+          callback();
+          context.emit({ type: 'turn' });
+        }),
+      send: (message) => {
+        if (!this.standIn.replaces(message.to)) context.peers.send(message.to, id, message);
+      },
+    });
   }
 
   /** Handles a message from another member. */
@@ -98,6 +122,7 @@ export class Messages {
     observer?.received(group, message);
     if (message.type === 'pre-vote' && this.#failover.takes(replica, message)) return;
     const refused = replica.step(message);
+    replica.deferred?.received(message);
     if (!(refused instanceof QuorateError)) return;
     if (refused.code === 'log-damaged') return this.#lost.found(replica, refused);
     const { from, type } = message;
@@ -108,13 +133,13 @@ export class Messages {
   remind(): void {
     if (!this.notes.isHolding || this.#isReminded) return;
     this.#isReminded = true;
-    this.#context.emit({ type: 'remind', afterMs: noteDelayMs });
+    this.#context.after(noteDelayMs, () => this.#reminded());
   }
 
   /**
    * Sends the commit-index updates (notes) that have been held since before the previous reminder.
    */
-  reminded(): void {
+  #reminded(): void {
     this.#isReminded = false;
     this.notes.release();
     if (this.notes.isDue) this.#context.emit({ type: 'turn' });

@@ -80,7 +80,8 @@ export function encodeCommand(command: Command, identity: AuthIdentity | undefin
   ) {
     return encodeModelCommand(command, identity);
   }
-  const writer = new ByteWriter(256 + (command.type === 'store' ? command.batch.length : 0));
+  const writer =
+    command.type === 'store' ? ByteWriter.pooled(64 + command.batch.length) : new ByteWriter();
   writer.byte(kinds[command.type] | (identity === undefined ? 0 : identityFlag));
   if (identity !== undefined) text(writer, identity.user).number(identity.revision);
   if (command.type === 'token') {

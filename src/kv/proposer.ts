@@ -33,6 +33,7 @@ export const leaderRequestKinds = {
   moveLeader: 3,
   store: 4,
   clock: 5,
+  storeWithSender: 6,
 } as const;
 
 function timedOut(cause: QuorateError): QuorateError {

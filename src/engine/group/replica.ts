@@ -11,6 +11,7 @@ import type { AppendTask, ApplyTask, Input } from '../../raft/input.ts';
 import type { Proposed } from '../../raft/proposals.ts';
 import type { Raft } from '../../raft/raft.ts';
 import type { Role } from '../../raft/ready.ts';
+import type { DeferredAppends } from '../deferred-appends.ts';
 import type { GroupId, Ticket } from '../ids.ts';
 import type { ReplicaLimits } from '../settings.ts';
 import type { Machine, Position } from './machine.ts';
@@ -42,6 +43,8 @@ export class Replica {
   isInstalling = false;
   /** The previous turn deferred applying its committed entries to this one. */
   wasApplyDeferred = false;
+  /** Set once a follower has said whether it accepts replication in batches. */
+  deferred: DeferredAppends | undefined;
   readonly #obstacle: () => string;
   /** The replica adds itself to this set when it has work to flush. */
   readonly #busy: Set<Replica>;

@@ -1,22 +1,31 @@
-/** Runs the store service on a member, and forwards to the leader what needs the leader's clock. */
+/** Runs the store service on a member, and forwards to the leader what is better served there. */
 
-import { ByteReader, ByteWriter } from '../../base/binary.ts';
 import { CancelController, whenFired } from '../../base/cancel-signal.ts';
 import { QuorateError } from '../../base/errors.ts';
 import { isolateShallow } from '../../base/prototypes.ts';
+import type { Replica } from '../../engine/group/replica.ts';
 import type { Member } from '../../member/member.ts';
 import type { Clock } from '../../ports/clock.ts';
 import type { Logger } from '../../ports/logger.ts';
 import type { AppliedBatch } from '../../primitives/native/batch-runner.ts';
 import { spaceLevels } from '../../primitives/native/machine-view.ts';
-import { encodeResponse, isLongPoll, messageKinds } from '../../primitives/native/protocol.ts';
+import {
+  decodeMessage,
+  encodeResponse,
+  isLongPoll,
+  messageKinds,
+  queriesShape,
+} from '../../primitives/native/protocol.ts';
 import type { StoreCommand } from '../../primitives/native/store-machine.ts';
+import { confirmableTerm, indexConfirmedBy } from '../../raft/reads.ts';
 import type { CallOptions } from '../api.ts';
 import type { Housekeeping } from '../housekeeping.ts';
 import type { KvMachine } from '../machine.ts';
 import { leaderRequestKinds, type Proposer } from '../proposer.ts';
 import type { ClockAnchor } from './clock-anchor.ts';
 import { Downtime } from './downtime.ts';
+import { FollowerPolicy, type LocalWatches, leaderReadLimits } from './follower-policy.ts';
+import { decodeForwarded, encodeForwarded, type Sender } from './forwarded-request.ts';
 import { GroupCommit } from './group-commit.ts';
 import { StoreService } from './store-service.ts';
 
@@ -29,15 +38,19 @@ export interface StoreRouterInit {
   readonly logger: Logger;
   readonly requestBytesMax: number;
   readonly anchor: ClockAnchor;
+  readonly watches: LocalWatches;
 }
 
 /** Work that is finishing may write this far beyond the quota. */
 const overdraft = { share: 0.25, bytesMin: 16 * 2 ** 20 };
+/** The leader's response to a read whose result is too large to send. */
+const declined = new Uint8Array(0);
 
 export class StoreRouter {
   readonly #init: StoreRouterInit;
   readonly #service: StoreService;
   readonly #groupCommit: GroupCommit;
+  readonly #policy: FollowerPolicy;
   readonly #downtime: Downtime;
   readonly #stopListening: () => void;
   /**
@@ -52,6 +65,7 @@ export class StoreRouter {
     const { member, machine, proposer, clock, logger, requestBytesMax } = init;
     this.#init = init;
     this.#groupCommit = new GroupCommit(clock);
+    this.#policy = new FollowerPolicy(clock, init.watches);
     this.#downtime = this.#newDowntime();
     this.#service = new StoreService({
       machine,
@@ -71,11 +85,8 @@ export class StoreRouter {
           ? this.#proposeInGroup(command, options)
           : this.#propose(command, options),
     });
-    proposer.onLeaderCall(leaderRequestKinds.store, (payload) => {
-      const reader = new ByteReader(payload.subarray(1));
-      const caller = reader.flag() ? { user: reader.text(), revision: reader.number() } : undefined;
-      return this.#lead(reader.raw(reader.remaining), isolateShallow({ caller }));
-    });
+    for (const kind of [leaderRequestKinds.store, leaderRequestKinds.storeWithSender])
+      proposer.onLeaderCall(kind, (payload) => this.#serveFollower(payload));
     proposer.onLeaderCall(leaderRequestKinds.clock, (payload) =>
       this.#downtime.answer(payload.subarray(1)),
     );
@@ -90,15 +101,75 @@ export class StoreRouter {
   }
 
   storeRequest(request: Uint8Array, options: CallOptions = {}): Promise<Uint8Array> {
-    if (request[0] === messageKinds.queries) return this.#service.handle(request, options);
-    if (this.#init.proposer.leadership.isLeader) return this.#lead(request, options);
-    return this.#forward(request, options);
+    const { isLeader } = this.#init.proposer.leadership;
+    if (request[0] !== messageKinds.queries)
+      return isLeader ? this.#lead(request, options) : this.#forward(request, options);
+    return isLeader
+      ? this.#service.handle(request, options)
+      : this.#readAsFollower(request, options);
   }
 
   close(): void {
     this.#stopListening();
     this.#service.close();
     void this.#downtime.close();
+  }
+
+  /** Undefined if the member has closed, or some member lacks the feature `store-forwarding`. */
+  get #forwardingReplica(): Replica | undefined {
+    const { member, proposer } = this.#init;
+    if (member.isClosing || proposer.closed || !member.engine.knows('store-forwarding'))
+      return undefined;
+    return member.engine.replica(proposer.group.id);
+  }
+
+  #sender(): Sender | undefined {
+    const replica = this.#forwardingReplica;
+    if (replica === undefined) return undefined;
+    const { core } = replica.raft;
+    // A member that is recording the loss of its log has not told Raft yet.
+    const term = replica.isHeld ? 0 : confirmableTerm(core);
+    return { member: core.id, term, mayLag: this.#policy.countRequest() };
+  }
+
+  async #readAsFollower(request: Uint8Array, options: CallOptions): Promise<Uint8Array> {
+    if (this.#forwardingReplica?.leader && this.#policy.readsOnLeader(request)) {
+      try {
+        const response = await this.#forward(request, options);
+        if (response.length > 0) return response;
+      } catch (err) {
+        if (!(err instanceof QuorateError) || options.signal?.aborted) throw err;
+        // A local read waits for the next leader, or fails with the reason why there is none.
+        this.#init.logger.debug({ err }, 'the leader did not serve a read; reading locally');
+      }
+      this.#policy.preferLocalReads();
+    }
+    return this.#service.handle(request, options);
+  }
+
+  #serveFollower(payload: Uint8Array): Promise<Uint8Array> {
+    const { member, proposer } = this.#init;
+    const { sender, caller, request } = decodeForwarded(payload);
+    const options = isolateShallow({ caller });
+    const replica = sender && member.engine.replica(proposer.group.id);
+    if (sender === undefined || replica === undefined) return this.#lead(request, options);
+    member.engine.messages.allowLag(replica, sender.member, sender.mayLag);
+    if (request[0] !== messageKinds.queries) return this.#lead(request, options);
+    return this.#readFor(sender, replica, request, options);
+  }
+
+  async #readFor(
+    sender: Sender,
+    replica: Replica,
+    request: Uint8Array,
+    options: CallOptions,
+  ): Promise<Uint8Array> {
+    const { proposer } = this.#init;
+    const { calls } = decodeMessage(request, queriesShape).header;
+    const index = indexConfirmedBy(replica.raft.core, sender);
+    if (index === undefined) await proposer.readIndex(options);
+    else if (index > replica.appliedIndex) await proposer.group.applied(index);
+    return this.#service.read(calls, options.caller, leaderReadLimits.responseBytes) ?? declined;
   }
 
   async #lead(request: Uint8Array, options: CallOptions): Promise<Uint8Array> {
@@ -181,15 +252,12 @@ export class StoreRouter {
     // Wait for a leader with a read, because `callLeader` would fail at once during an election.
     if (proposer.leadership.leader === 0) await proposer.readIndex(options);
     const { caller, timeoutMs } = options;
-    const payload = new ByteWriter(request.length + 64)
-      .byte(leaderRequestKinds.store)
-      .flag(caller !== undefined);
-    if (caller !== undefined) payload.text(caller.user).number(caller.revision);
+    const payload = encodeForwarded({ sender: this.#sender(), caller, request });
     const signal = new CancelController();
     const leaderChanged = this.#leaderChanged;
     const unlisten = whenFired([options.signal, leaderChanged], (reason) => signal.fire(reason));
     try {
-      return await proposer.callLeader(payload.raw(request).finish(), {
+      return await proposer.callLeader(payload, {
         signal,
         timeoutMs,
         isLongPoll: isLongPoll(request),

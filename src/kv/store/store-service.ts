@@ -19,6 +19,7 @@ import {
   queriesShape,
   type Status,
   tooLarge,
+  type WireCall,
 } from '../../primitives/native/protocol.ts';
 import { ruleFor } from '../../primitives/native/rule-table.ts';
 import type { StoreCommand } from '../../primitives/native/store-machine.ts';
@@ -151,12 +152,25 @@ export class StoreService {
 
   async #query(request: Uint8Array, options: CallOptions): Promise<Uint8Array> {
     const { calls } = decodeMessage(request, queriesShape).header;
-    const { store } = this.#host.machine;
     await this.#host.readIndex(options);
+    return this.read(calls, options.caller)!;
+  }
+
+  /**
+   * Runs queries on the current state. The caller must have confirmed that it is recent enough.
+   * @returns undefined if the values exceed `bytesMax`
+   */
+  read(
+    calls: readonly WireCall[],
+    caller: CallOptions['caller'],
+    bytesMax = Number.POSITIVE_INFINITY,
+  ): Uint8Array | undefined {
+    const { store } = this.#host.machine;
     this.#checkReadable();
     if (store.format === undefined) return encodeResponse({ nowMs: 0, finalized: false });
     const { nowMs } = this.#time;
-    const { results, blobs } = store.query(calls, options.caller, nowMs);
+    const { results, blobs } = store.query(calls, caller, nowMs);
+    if (blobs.reduce((sum, { length }) => sum + length, 0) > bytesMax) return undefined;
     return encodeResponse({ nowMs, results }, blobs);
   }
 

@@ -168,7 +168,9 @@ export class Driver {
         this.#scheduleTurn();
         return;
       case 'remind':
-        this.#init.clock.after(effect.afterMs, () => this.dispatch({ type: 'reminded' }));
+        this.#init.clock.after(effect.afterMs, () =>
+          this.dispatch({ type: 'reminded', timer: effect.timer }),
+        );
         return;
       case 'log':
         this.#init.logger[effect.level](effect.facts, effect.message);

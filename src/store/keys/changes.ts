@@ -41,7 +41,7 @@ export function changesOf(
 ): AsyncQueue<KeyEvent> {
   const deadline = new Deadline(client, { signal: options.signal });
   const stopped = new CancelController();
-  let delivered = options.after ?? client.backend.currentRevision;
+  let delivered = options.after ?? knownRevision(client);
   const history = new SeenHistory(client, range.key);
   if (options.after === undefined || !options.mayBeAhead) history.reached(delivered ?? 0);
   let isResuming = false;
@@ -115,6 +115,12 @@ export function changesOf(
     .supervise({ action: 'watch keys', signal: stopped, isFinal }, follow)
     .catch((error: unknown) => feed.end({ error }));
   return feed;
+}
+
+/** The local member can be behind the leader, whose responses this store has already seen. */
+function knownRevision({ backend, seenRevision }: RetryingClient): number | undefined {
+  const { currentRevision } = backend;
+  return currentRevision === undefined ? undefined : Math.max(currentRevision, seenRevision);
 }
 
 /** @throws QuorateError `out-of-range` */

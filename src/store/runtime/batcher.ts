@@ -154,7 +154,7 @@ export class Batcher {
   #atEndOfTurn(callback: () => void): void {
     const { clock, backend } = this.#init.client;
     clock.endOfTurn(callback);
-    backend.expectRequest?.();
+    backend.expectRequest();
   }
 
   #pipelineSoon(): void {
@@ -362,7 +362,7 @@ export class Batcher {
 
   /** Handles the response to the oldest batch. */
   #settle(batch: Batch, { header, blobs }: Received): void {
-    const { pending } = this.#init;
+    const { client, pending } = this.#init;
     const { calls } = batch;
     const { nowMs, results = [] } = header;
     if (results.length === 0 && batch.isUnsure) {
@@ -386,6 +386,7 @@ export class Batcher {
         calls[at]!.reject(errorOf(result));
         continue;
       }
+      if (result[1] > client.seenRevision) client.seenRevision = result[1];
       const own = result[2] === 0 ? noBlobs : blobs.slice(blob, blob + result[2]);
       blob += result[2];
       calls[at]!.resolve({ value: result[0], revision: result[1], blobs: own, nowMs });

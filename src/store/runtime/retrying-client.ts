@@ -29,6 +29,8 @@ export function backoffMs(failures: number, random: Random): number {
 }
 
 export class RetryingClient {
+  /** The highest revision that a native call has returned. */
+  seenRevision = 0;
   readonly backend: Backend;
   /** The default timeout of calls. */
   readonly timeoutMs: number;
