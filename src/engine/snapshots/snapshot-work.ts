@@ -18,6 +18,7 @@ import type { CallResult, IncomingRequest } from '../peers/calls.ts';
 import { CatchingUp } from './catching-up.ts';
 import { findSnapshots, removeSnapshots } from './snapshot-files.ts';
 import type { SnapshotMetadata } from './snapshot-format.ts';
+import { chunkPauseMs, SnapshotPace } from './snapshot-pace.ts';
 import { type RestoreTarget, restoreBeginning, restoreFile } from './snapshot-restore.ts';
 import { SnapshotReceive, SnapshotSend } from './snapshot-transfer.ts';
 import { SnapshotWriter } from './snapshot-writer.ts';
@@ -180,6 +181,7 @@ export class SnapshotWork {
   tick(): void {
     this.#failing.clear();
     this.#kept.tick();
+    for (const { pace } of this.making.values()) pace?.tick(this.#context.log.status());
     const { snapshotBytesPerSecondMax, tickMs } = this.#context.settings;
     for (const send of this.#sends.values())
       send.refill((snapshotBytesPerSecondMax * tickMs) / 1000);
@@ -244,7 +246,17 @@ export class SnapshotWork {
     const engine = replica.state.encode();
     const chunks = replica.machine.snapshot();
     if (replica.machine.kept === undefined) replica.snapshotBegun();
-    this.making.set(replica, { replica, writer, engine, chunks, finishing: false });
+    const { log, settings } = this.#context;
+    const pace = replica.machine.kept && new SnapshotPace(log.status(), settings);
+    this.making.set(replica, {
+      replica,
+      writer,
+      engine,
+      chunks,
+      pace,
+      isPaused: false,
+      finishing: false,
+    });
   }
 
   /** Whether another turn would advance a snapshot. One that waits for the disk needs none. */
@@ -260,6 +272,7 @@ export class SnapshotWork {
     if (writer.failed === undefined) {
       const part = engine.next();
       if (part.done !== true) return writer.writeEngine(part.value);
+      if (making.pace?.isSlow) this.#pause(making);
       const chunk = chunks.next();
       if (chunk.done !== true) return writer.write(chunk.value);
     } else {
@@ -267,6 +280,14 @@ export class SnapshotWork {
     }
     making.finishing = true;
     writer.finish((error) => this.#finished(making, error));
+  }
+
+  #pause(making: Making): void {
+    making.isPaused = true;
+    this.#context.after(chunkPauseMs, () => {
+      making.isPaused = false;
+      this.#context.emit({ type: 'turn' });
+    });
   }
 
   /** Aborts the snapshot being created, for example because one from the leader supersedes it. */
@@ -366,11 +387,13 @@ export interface Making {
   readonly writer: SnapshotWriter;
   readonly engine: Iterator<Uint8Array, void>;
   readonly chunks: Iterator<Uint8Array, void>;
+  readonly pace: SnapshotPace | undefined;
+  isPaused: boolean;
   finishing: boolean;
 }
 
-function canAdvance({ writer, finishing }: Making): boolean {
-  return !finishing && (writer.ready || writer.failed !== undefined);
+function canAdvance({ writer, isPaused, finishing }: Making): boolean {
+  return !finishing && !isPaused && (writer.ready || writer.failed !== undefined);
 }
 
 /** Loads a group without a snapshot file: it has its initial state, or no local data yet. */
