@@ -4,14 +4,20 @@
  *
  * `npm run bench -- service [--ms N] [--stored N] [--only REGEX]`. `--ms` is the length of each load,
  * `--stored` first adds that many keys and as many waiting items, and `--only` matches the parts `900`,
- * `90` and `failover`. It needs Linux and `redis-server`.
+ * `catch-up` (with `900`), `90`, `zones` and `failover`. It needs Linux and `redis-server`.
  */
 import { setTimeout as sleep } from 'node:timers/promises';
 import type { WorkerCommand } from './service/worker.ts';
 import { flags, only } from './store/flags.ts';
 import { installLibraries } from './store/libraries.ts';
-import { type Processes, profiles, type Run, total, withProcesses } from './store/processes.ts';
-import type { Contender } from './store/protocol.ts';
+import {
+  type Processes,
+  profiles,
+  type Run,
+  type Subject,
+  total,
+  withProcesses,
+} from './store/processes.ts';
 
 const durationMs = Number(flags.ms ?? 15_000);
 const stored = Number(flags.stored);
@@ -26,10 +32,10 @@ const traffic =
   });
 
 function warmedUp<Result>(
-  contender: Contender,
+  subject: Subject,
   use: (run: Run<WorkerCommand>, processes: Processes) => Promise<Result>,
 ): Promise<Result> {
-  return withProcesses(worker, { contender }, async (run: Run<WorkerCommand>, processes) => {
+  return withProcesses(worker, subject, async (run: Run<WorkerCommand>, processes) => {
     await run((at) => ({ kind: 'fill', count: Math.floor((stored + at) / 3) }));
     await run(traffic(1_800, 6_000));
     return use(run, processes);
@@ -56,8 +62,8 @@ async function figuresOf(
 
 type Figures = Awaited<ReturnType<typeof figuresOf>>;
 
-function measure(contender: Contender, perSecond: number): Promise<Figures> {
-  return warmedUp(contender, (run, processes) =>
+function measure(subject: Subject, perSecond: number): Promise<Figures> {
+  return warmedUp(subject, (run, processes) =>
     figuresOf(run, processes, traffic(perSecond, durationMs), `${perSecond} requests/s`),
   );
 }
@@ -88,7 +94,7 @@ function printRows(load: string, ours: Figures, peers: readonly Figures[]): void
 
 /** Kills or pauses the leader, and returns the highest request latency on the other instances. */
 function failoverMs(signal: 'SIGKILL' | 'SIGSTOP'): Promise<number> {
-  return warmedUp('quorate', async (run, { detach }) => {
+  return warmedUp({ contender: 'quorate' }, async (run, { detach }) => {
     const leader = detach((await run(() => ({ kind: 'leads' }))).findIndex(({ count }) => count));
     const [replies] = await Promise.all([
       run(traffic(300, 5_000)),
@@ -100,11 +106,18 @@ function failoverMs(signal: 'SIGKILL' | 'SIGSTOP'): Promise<number> {
 
 installLibraries();
 console.log('| | Quorate | Synced Redis | Default Redis | × synced |\n|---|--:|--:|--:|--:|');
-for (const perSecond of [900, 90].filter((rate) => only.test(`${rate}`))) {
-  const ours = await measure('quorate', perSecond);
-  const peers = [await measure('synced', perSecond), await measure('single', perSecond)];
-  printRows(`${perSecond} requests/s`, ours, peers);
-  if (perSecond === 900)
+const loads = [
+  { part: '900', perSecond: 900, hasZones: false },
+  { part: '90', perSecond: 90, hasZones: false },
+  { part: 'zones', perSecond: 300, hasZones: true },
+];
+for (const { part, perSecond, hasZones } of loads.filter(({ part }) => only.test(part))) {
+  const figures: Figures[] = [];
+  for (const contender of ['quorate', 'synced', 'single'] as const)
+    figures.push(await measure({ contender, hasZones }, perSecond));
+  const [ours, ...peers] = figures;
+  printRows(`${perSecond} requests/s${hasZones ? ', 1 ms added each way' : ''}`, ours!, peers);
+  if (part === '900' && only.test('catch-up'))
     printRows('900 requests/s, a follower catching up', await measureCatchUp(perSecond), peers);
 }
 if (only.test('failover')) {

@@ -5,25 +5,31 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import * as current from '../../src/store.ts';
 import type { Measured, Setup } from './protocol.ts';
 
-export const { contender, at, ports, directory, libraries, build } = JSON.parse(
+export const { contender, at, ports, remotePorts, directory, libraries, build } = JSON.parse(
   process.argv[2]!,
 ) as Setup;
 export const library = createRequire(join(libraries, 'index.js'));
 export const value = 'x'.repeat(256);
 export const concurrency = 32;
 export const any = (): number => Math.floor(Math.random() * 10_000);
-export const connection = { host: '127.0.0.1', port: ports[0] };
+/** The first instance is in the zone of the Redis primary. */
+export const connection = { host: '127.0.0.1', port: (at === 0 ? ports : remotePorts)[0] };
 
 export async function connectQuorate(): Promise<current.Store> {
   const quorate: typeof current = build === undefined ? current : await import(build);
   const options = { name: `m${at}`, timeoutMs: 60_000 };
   if (contender === 'etcd')
     return quorate.connectStore({ ...options, endpoints: `127.0.0.1:${ports[0]}` });
-  const peers = ports.map((port, index) => ({ name: `m${index}`, address: `127.0.0.1:${port}` }));
+  const peers = remotePorts.map((port, index) => ({
+    name: `m${index}`,
+    address: `127.0.0.1:${port}`,
+  }));
   return quorate.openStore({
     ...options,
     dataDir: join(directory, `${at}`),
     peers,
+    listen: `127.0.0.1:${ports[at]}`,
+    advertise: peers[at]!.address,
     thread: contender === 'thread',
   });
 }

@@ -8,6 +8,7 @@ import { freePorts } from '../../test/processes/ports.ts';
 import { profileLines } from '../member/profile.ts';
 import { profiling } from './flags.ts';
 import type { Reply, Setup } from './protocol.ts';
+import { startRelay } from './relay.ts';
 import { serversReady, startServers } from './servers.ts';
 
 /** Sends each process its command. With `--profile`, a call that gives a `row` name is profiled. */
@@ -15,7 +16,7 @@ export type Run<WorkerCommand> = (
   commandOf: (at: number) => WorkerCommand,
   row?: string,
 ) => Promise<Reply[]>;
-export type Subject = Pick<Setup, 'contender' | 'build'>;
+export type Subject = Pick<Setup, 'contender' | 'build'> & { readonly hasZones?: boolean };
 
 export interface Processes {
   /** The CPU time that the measured system's servers have used so far. */
@@ -39,11 +40,16 @@ export function rateOf(replies: readonly Reply[], field: 'count' | 'cpuMs' = 'co
 
 export async function withProcesses<WorkerCommand, Result>(
   worker: URL,
-  { contender, build }: Subject,
+  { contender, build, hasZones = false }: Subject,
   use: (run: Run<WorkerCommand>, processes: Processes) => Promise<Result>,
 ): Promise<Result> {
   const directory = mkdtempSync(join(tmpdir(), 'quorate-bench-'));
-  const setup = { contender, build, directory, libraries, ports: await freePorts(3) };
+  const free = await freePorts(hasZones ? 6 : 3);
+  const [ports, remotePorts] = [free.slice(0, 3), free.slice(-3)];
+  const relays = await Promise.all(
+    free.slice(3).map((from, at) => startRelay({ from, to: ports[at]! })),
+  );
+  const setup = { contender, build, directory, libraries, ports, remotePorts };
   const isOurs = (contender === 'quorate' || contender === 'etcd') && build === undefined;
   const servers = startServers(setup);
   const exits = servers.map((server) => once(server, 'exit'));
@@ -82,6 +88,7 @@ export async function withProcesses<WorkerCommand, Result>(
     for (const app of [...apps, ...detached]) app.kill('SIGKILL');
     // SIGQUIT lets Postgres stop its child processes, which SIGKILL would leave running.
     for (const server of servers) server.kill(contender === 'dbos' ? 'SIGQUIT' : 'SIGKILL');
+    for (const relay of relays) relay.close();
     await Promise.allSettled(exits);
     rmSync(directory, { recursive: true, force: true, maxRetries: 5 });
   }

@@ -8,6 +8,8 @@ export interface Setup {
   readonly contender: Contender;
   readonly at: number;
   readonly ports: readonly number[];
+  /** The ports through which other instances reach `ports`. */
+  readonly remotePorts: readonly number[];
   readonly directory: string;
   readonly libraries: string;
   /** The URL of the `quorate/store` module of another build, to measure instead of this one. */
