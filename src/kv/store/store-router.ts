@@ -129,22 +129,28 @@ export class StoreRouter {
     const { core } = replica.raft;
     // A member that is recording the loss of its log has not told Raft yet.
     const term = replica.isHeld ? 0 : confirmableTerm(core);
-    return { member: core.id, term, mayLag: this.#policy.countRequest() };
+    return { member: core.id, term, mayLag: this.#policy.mayLag };
   }
 
   async #readAsFollower(request: Uint8Array, options: CallOptions): Promise<Uint8Array> {
     if (this.#forwardingReplica?.leader && this.#policy.readsOnLeader(request)) {
+      const { clock, logger } = this.#init;
+      const endsMs = clock.monotonicMs() + (options.timeoutMs ?? Number.POSITIVE_INFINITY);
       try {
         const response = await this.#forward(request, options);
         if (response.length > 0) return response;
       } catch (err) {
-        if (!(err instanceof QuorateError) || options.signal?.aborted) throw err;
+        const timeoutMs = endsMs - clock.monotonicMs();
+        if (!(err instanceof QuorateError) || options.signal?.aborted || timeoutMs <= 0) throw err;
+        options = isolateShallow({ ...options, timeoutMs });
         // A local read waits for the next leader, or fails with the reason why there is none.
-        this.#init.logger.debug({ err }, 'the leader did not serve a read; reading locally');
+        logger.debug({ err }, 'the leader did not serve a read; reading locally');
       }
       this.#policy.preferLocalReads();
     }
-    return this.#service.handle(request, options);
+    const response = await this.#service.handle(request, options);
+    this.#policy.hasCaughtUp = true;
+    return response;
   }
 
   #serveFollower(payload: Uint8Array): Promise<Uint8Array> {
@@ -166,9 +172,10 @@ export class StoreRouter {
   ): Promise<Uint8Array> {
     const { proposer } = this.#init;
     const { calls } = decodeMessage(request, queriesShape).header;
+    const limits = isolateShallow({ timeoutMs: leaderReadLimits.waitMs });
     const index = indexConfirmedBy(replica.raft.core, sender);
-    if (index === undefined) await proposer.readIndex(options);
-    else if (index > replica.appliedIndex) await proposer.group.applied(index);
+    if (index === undefined) await proposer.readIndex(limits);
+    else if (index > replica.appliedIndex) await proposer.group.applied(index, limits);
     return this.#service.read(calls, options.caller, leaderReadLimits.responseBytes) ?? declined;
   }
 

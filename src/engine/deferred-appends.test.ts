@@ -1,0 +1,78 @@
+import { expect, test } from 'vitest';
+import { message } from '../../test/raft/messages.ts';
+import { Lone } from '../../test/raft/single-member.ts';
+import type { Message } from '../raft/message.ts';
+import { consentMs, DeferredAppends, deferredBytesMax } from './deferred-appends.ts';
+
+/** A leader whose learner 2 has consented to batches. */
+function leading() {
+  const lone = new Lone({ voters: [1], learners: [2] });
+  lone.becomeLeader();
+  lone.acknowledge(2, 1);
+  lone.sent();
+  const sent: Message[] = [];
+  const clock = { nowMs: 0, elapse: (): void => {} };
+  const deferred = new DeferredAppends(lone.core, {
+    nowMs: () => clock.nowMs,
+    after: (_, elapse) => Object.assign(clock, { elapse }),
+    send: (each) => sent.push(each),
+  });
+  deferred.consent(2);
+  const send = (each: Message) => deferred.take(each) || sent.push(each);
+  const propose = (command: string): void => {
+    lone.propose(command);
+    lone.sent().forEach(send);
+  };
+  const indexes = () =>
+    sent.map((each) => (each.type === 'append' ? each.entries.map((e) => e.index) : each.type));
+  return { deferred, clock, sent, send, propose, indexes };
+}
+
+test('consecutive appends become one, with the latest commit index', () => {
+  const { clock, sent, propose, indexes } = leading();
+  for (const command of 'abc') propose(command);
+  expect(sent).toEqual([]);
+  clock.elapse();
+  expect(indexes()).toEqual([[2, 3, 4]]);
+  expect(sent[0]).toMatchObject({ previousIndex: 1, commit: 4 });
+});
+
+test.each([
+  ['another term', { term: 2, previousIndex: 2 }],
+  ['another position', { term: 1, previousIndex: 1 }],
+])('an append of %s is not merged', (_, fields) => {
+  const { clock, send, propose, indexes } = leading();
+  propose('a');
+  send(message('append', { from: 1, to: 2, ...fields }));
+  clock.elapse();
+  expect(indexes()).toEqual([[2], []]);
+});
+
+test('a large entry is sent at once, in its own message', () => {
+  const { propose, indexes } = leading();
+  propose('a');
+  propose('x'.repeat(deferredBytesMax + 1));
+  expect(indexes()).toEqual([[2], [3]]);
+});
+
+test('other messages do not overtake deferred entries', () => {
+  const { send, propose, indexes } = leading();
+  propose('a');
+  send(message('timeout-now', { from: 1, to: 2, term: 1 }));
+  expect(indexes()).toEqual([[2], 'timeout-now']);
+});
+
+test('nothing is deferred once the consent of the follower has expired', () => {
+  const { clock, propose, indexes } = leading();
+  clock.nowMs = consentMs;
+  propose('a');
+  expect(indexes()[0]).toEqual([2]);
+});
+
+test('nothing is deferred for a follower that has just waited for entries', () => {
+  const { deferred, propose, indexes } = leading();
+  deferred.hurry(2);
+  deferred.consent(2);
+  propose('a');
+  expect(indexes()[0]).toEqual([2]);
+});
