@@ -94,6 +94,10 @@ export class Context implements ContextInit {
     return effects;
   }
 
+  /** Whether background disk work may run slowly: no shutdown waits for it, and space is not low. */
+  readonly mayPause = (): boolean =>
+    this.state === 'running' && this.log.space === 'enough' && !this.log.savesSpace;
+
   /** A timer for delays shorter than a tick. The callback must request a turn if it needs one. */
   after(afterMs: number, callback: () => void): void {
     const timer = this.#nextTimer++;

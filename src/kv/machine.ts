@@ -106,13 +106,14 @@ export class KvMachine implements Machine {
     this.kept = {
       mark: () => storage.mark(),
       prepare: (isHurried) => this.saveSome(isHurried),
-      flush: (mark, done) => {
+      flush: (mark, done, mayPause) => {
         this.#save();
         const wanted = this.#wanted;
-        storage.flush(mark, (error) => {
+        const flushed: Done = (error) => {
           if (error === null) this.#written = wanted;
           done(error);
-        });
+        };
+        storage.flush(mark, flushed, () => !this.#needsFlush && mayPause?.() === true);
       },
       clear: (done) => {
         storage.clear(done);

@@ -90,8 +90,10 @@ export interface Disk {
   /**
    * Removes a file or an empty directory. Errors: `file-not-found`; `directory-not-empty`;
    * `file-in-use` (on Windows, when it is open). Not durable before the directory is synced.
+   * @param mayPause while it returns true, a large file is freed in steps. A process that has the
+   * file open sees it shrink.
    */
-  remove(path: string, done: Done): void;
+  remove(path: string, done: Done, mayPause?: () => boolean): void;
   /**
    * Makes a directory's current entries durable. Does nothing on Windows, where entries become
    * durable in order, at the latest with the next file sync. Errors: `file-not-found`,

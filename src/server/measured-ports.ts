@@ -34,6 +34,7 @@ export function measured<Ports extends { clock: Clock; disk: Disk; stores: Store
     ...(opened.writeLong === undefined
       ? {}
       : {
+          // Never paced, because pauses would count as disk latency, on which operators alert.
           writeLong: (batch, done) => opened.writeLong!(batch, timed(done, watch.storeCommitted)),
         }),
     // Forwarded directly, because this is a hot path.

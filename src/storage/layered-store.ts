@@ -92,6 +92,8 @@ export class LayeredStore implements StoreView {
   #writing = false;
   /** Whether the in-flight batch is being written incrementally. */
   #writesLong = false;
+  /** Whether the caller of the latest flush lets it run slowly. */
+  #mayPause: (() => boolean) | undefined;
   /** Counts restores, so that the completion of an earlier flush does not affect the new state. */
   #generation = 0;
   #failure: QuorateError | undefined;
@@ -204,9 +206,10 @@ export class LayeredStore implements StoreView {
    * must not overlap or start during a command. It may be retried after `disk-full`; other failures
    * are permanent.
    */
-  flush(mark: StoreMark, done: Done): void {
+  flush(mark: StoreMark, done: Done, mayPause?: () => boolean): void {
     assert(!this.uncommitted, 'cannot flush during a command');
     assert(!this.#restoring, 'cannot flush during a restore');
+    this.#mayPause = mayPause;
     this.#write(mark, done);
   }
 
@@ -372,7 +375,9 @@ export class LayeredStore implements StoreView {
     }
     this.#writesLong = true;
     const mayPause = (): boolean =>
-      this.#frozenBytes < this.#limits.fullBytes && this.pressure() === 'little';
+      this.#mayPause?.() === true &&
+      this.#frozenBytes < this.#limits.fullBytes &&
+      this.pressure() === 'little';
     this.#store.writeLong({ [Symbol.iterator]: () => writesOf(head, layers) }, done, mayPause);
   }
 

@@ -3,8 +3,10 @@
  * Production code has no switches for them: a loader hook in a separate process replaces a piece of
  * a module's source, which must occur exactly once.
  */
+
 import type { FaultKind } from '../../src/sim/run/plan.ts';
 import { clusterBugs } from './cluster-bugs.ts';
+import { followerBugs } from './follower-bugs.ts';
 import type { PlantedBug } from './planted-bug.ts';
 import { storageBugs } from './storage-bugs.ts';
 
@@ -449,4 +451,9 @@ const others: readonly PlantedBug[] = [
   },
 ];
 
-export const plantedBugs: readonly PlantedBug[] = [...others, ...storageBugs, ...clusterBugs];
+export const plantedBugs: readonly PlantedBug[] = [
+  ...others,
+  ...storageBugs,
+  ...clusterBugs,
+  ...followerBugs,
+];

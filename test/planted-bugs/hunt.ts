@@ -35,12 +35,18 @@ const runWith = (plan: Plan): Promise<RunResult> => {
   return run(plan, registerRun().subject);
 };
 let found: Hunt = { seed: undefined, rule: undefined, message: undefined };
+const followers =
+  subject === 'deposed pair' || subject === 'slow leader'
+    ? await import('../store/support/simulation/follower-world.ts')
+    : undefined;
 /** Hand-written scenarios from the member tests. Each throws on a violation. */
 const worlds: Partial<Record<SubjectName, (seed: number) => Promise<unknown>>> = {
   // Imported only if needed, because it loads all of the store's modules.
   ...(subject === 'deploys' && {
     deploys: (await import('../cluster/random-deploys.ts')).runForViolations,
   }),
+  'deposed pair': async (seed) => followers!.runDeposedPair(seed),
+  'slow leader': async (seed) => followers!.runSlowLeader(seed),
   'lost copy': runLostCopy,
   'turned bit': runTurnedBit,
   'broken links': runBrokenLinks,

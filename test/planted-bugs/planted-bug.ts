@@ -15,6 +15,9 @@ export type SubjectName =
   | 'turned bit'
   | 'broken links'
   | 'cache miss'
+  /** Reads on the followers of a store (`store/support/simulation/follower-world.ts`). */
+  | 'deposed pair'
+  | 'slow leader'
   /** Self-managing clusters (`cluster/random-deploys.ts`). */
   | 'deploys';
 

@@ -64,10 +64,10 @@ export const storageBugs: readonly PlantedBug[] = [
     plants: [
       {
         module: 'engine/snapshots/store-checkpoints',
-        find: 'machine.kept.flush(mark, (error) => {',
+        find: 'machine.kept.flush(mark,',
         replace:
           'if (index % 2 === 0) {\nthis.#flushing.delete(machine);\nreturn then(null);\n}\n' +
-          'machine.kept.flush(mark, (error) => {',
+          'machine.kept.flush(mark,',
       },
     ],
     firstSeed: 2,

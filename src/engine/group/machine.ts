@@ -71,8 +71,9 @@ export interface Kept {
    * Writes and syncs everything applied before this call, atomically with `mark`. Call `done` once
    * {@link mark} returns the new mark, or with the storage error, which stops the member. Only one
    * flush runs at a time. Commands applied in the meantime belong to the next flush.
+   * @param mayPause returns true while nothing waits for the flush, which may then run slowly
    */
-  flush(mark: KeptMark, done: Done): void;
+  flush(mark: KeptMark, done: Done, mayPause?: () => boolean): void;
   /**
    * Does a slice of the work that a flush or snapshot would otherwise do at once, and returns
    * whether more is left. Commands are applied between calls, so it must outpace them.

@@ -54,7 +54,11 @@ export type DiskTask =
   /** The file will not be needed soon. */
   | { readonly type: 'close'; readonly path: string }
   | { readonly type: 'rename'; readonly from: string; readonly to: string }
-  | { readonly type: 'remove'; readonly path: string }
+  | {
+      readonly type: 'remove';
+      readonly path: string;
+      readonly mayPause?: (() => boolean) | undefined;
+    }
   | { readonly type: 'sync-directory'; readonly path: string }
   /** Returns the available space on the volume. */
   | { readonly type: 'space' };

@@ -89,6 +89,7 @@ export function removeSnapshots(
   group: GroupId,
   beforeIndex: number,
   then: (error: QuorateError | null) => void,
+  mayPause?: () => boolean,
 ): void {
   disk.names(snapshotDirectory, (names) => {
     if (names instanceof QuorateError) return then(names);
@@ -98,7 +99,7 @@ export function removeSnapshots(
     });
     if (old.length === 0) return then(null);
     const paths = old.map((name) => `${snapshotDirectory}/${name}`);
-    removeAndSync(disk, paths, then);
+    removeAndSync(disk, paths, then, mayPause);
   });
 }
 
@@ -106,8 +107,9 @@ function removeAndSync(
   disk: DiskRequests,
   paths: readonly string[],
   then: (error: QuorateError | null) => void,
+  mayPause?: () => boolean,
 ): void {
-  const tasks: DiskTask[] = paths.map((path) => ({ type: 'remove', path }));
+  const tasks: DiskTask[] = paths.map((path) => ({ type: 'remove', path, mayPause }));
   tasks.push({ type: 'sync-directory', path: snapshotDirectory });
   disk.inOrder(tasks, then);
 }

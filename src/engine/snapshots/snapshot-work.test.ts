@@ -1,5 +1,5 @@
 /** Sending snapshots, and when a machine's state must not be saved. */
-import { describe, expect, it } from 'vitest';
+import { describe, expect, it, vi } from 'vitest';
 import { contextOf } from '../../../test/engine/context.ts';
 import { DiskModel } from '../../../test/engine/disk-model.ts';
 import { emptyConfiguration } from '../../raft/configuration.ts';
@@ -60,6 +60,24 @@ describe('a machine that is installing a snapshot', () => {
 });
 
 describe('a snapshot that is being created', () => {
+  it('waits for a timer after each chunk of a store, while the log is busy', () => {
+    const context = contextOf(new DiskModel());
+    const work = new SnapshotWork(context);
+    const replica = replicaWith([1, 2, 3].map((byte) => Uint8Array.of(byte)));
+    Object.assign(replica, { bytesSinceSnapshot: 0, appliedIndex: 0 });
+    Object.assign(replica.machine, { kept: { mark: () => undefined } });
+    context.log.openGroup(replica.id).snapshotWanted = true;
+    work.endOfTurn([replica]);
+    expect(work.canWrite).toBe(true);
+    vi.spyOn(context.log, 'status').mockReturnValue({ ...context.log.status(), entries: 100 });
+    work.tick();
+    work.endOfTurn([]);
+    expect(work.canWrite).toBe(false);
+    for (const effect of context.takeEffects())
+      if (effect.type === 'remind') context.timerElapsed(effect.timer);
+    expect([work.canWrite, context.takeEffects()]).toEqual([true, [{ type: 'turn' }]]);
+  });
+
   it('requests no event-loop turns while it waits for the disk', () => {
     const model = new DiskModel();
     const context = contextOf(model);

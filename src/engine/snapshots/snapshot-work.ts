@@ -374,10 +374,11 @@ export class SnapshotWork {
   }
 
   #removeOld(group: GroupId, beforeIndex: number): void {
-    removeSnapshots(this.#context.disk, group, beforeIndex, (error) => {
+    const removed = (error: QuorateError | null): void => {
       if (error === null) return;
       this.#context.logLine('warn', { group, err: error }, 'removing old snapshots failed');
-    });
+    };
+    removeSnapshots(this.#context.disk, group, beforeIndex, removed, this.#context.mayPause);
   }
 }
 

@@ -172,12 +172,17 @@ export class StoreCheckpoints {
     const mark = { position: { index, term }, state: encodeKeptState(group, configuration, state) };
     const waiting: (() => void)[] = [];
     this.#flushing.set(machine, waiting);
-    machine.kept!.flush(mark, (error) => {
+    const mayPause = (): boolean =>
+      waiting.length === 0 &&
+      this.#context.replicas.get(group)?.isInstalling === false &&
+      this.#context.mayPause();
+    const flushed = (error: QuorateError | null): void => {
       this.#flushing.delete(machine);
       then(error);
       for (const each of waiting) each();
       this.#context.wake();
-    });
+    };
+    machine.kept!.flush(mark, flushed, mayPause);
   }
 
   /** Compacts the log after a flush, retaining recent entries for lagging members. */

@@ -78,7 +78,7 @@ export class DiskDriver {
       case 'rename':
         return this.#closed([task.from, task.to], () => disk.rename(task.from, task.to, done));
       case 'remove':
-        return this.#closed([task.path], () => this.#remove(task.path, done));
+        return this.#closed([task.path], () => this.#remove(task.path, done, this.#pacing(task)));
       case 'sync-directory':
         return disk.syncDirectory(task.path, done);
       case 'space':
@@ -93,8 +93,18 @@ export class DiskDriver {
     else this.#closed([...this.#open.keys()], done);
   }
 
-  #remove(path: string, done: Done): void {
-    this.#disk.remove(path, (error) => done(error?.code === 'file-not-found' ? null : error));
+  /** A task stops pausing once `close` waits for it. */
+  #pacing(task: Extract<DiskTask, { type: 'create' | 'remove' }>): () => boolean {
+    const mayPause = has(task, 'mayPause') ? task.mayPause : undefined;
+    return () => this.#whenIdle.length === 0 && mayPause?.() === true;
+  }
+
+  #remove(path: string, done: Done, mayPause?: () => boolean): void {
+    this.#disk.remove(
+      path,
+      (error) => done(error?.code === 'file-not-found' ? null : error),
+      mayPause,
+    );
   }
 
   #create(task: Extract<DiskTask, { type: 'create' }>, answer: Answer): void {
@@ -104,11 +114,10 @@ export class DiskDriver {
       this.#disk.open(path, 'create', (file) => {
         if (file instanceof QuorateError) return answer(file);
         if (sizeBytes === 0) return file.close((failed) => answer(failed));
-        const mayPause = has(task, 'mayPause') ? task.mayPause : undefined;
         file.preallocate(
           sizeBytes,
           (failed) => file.close((closing) => answer(failed ?? closing)),
-          () => this.#whenIdle.length === 0 && mayPause?.() === true,
+          this.#pacing(task),
         );
       });
     });

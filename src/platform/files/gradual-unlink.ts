@@ -5,21 +5,25 @@
 import fs from 'node:fs';
 import { setTimeout as sleep } from 'node:timers/promises';
 
-/** Log segments and the ballast file are at most this large, and are deleted at once. */
+/** Freeing a file up to this size at once causes no noticeable stall. */
 export const atOnceBytesMax = 64 * 2 ** 20;
 export const stepBytes = 8 * 2 ** 20;
 const pauseMs = 5;
 
 /** The name disappears first, so a crash never leaves a truncated file. */
-export async function unlinkGradually(path: string, stats: fs.Stats): Promise<void> {
+export async function unlinkGradually(
+  path: string,
+  stats: fs.Stats,
+  mayPause: () => boolean,
+): Promise<void> {
   const isWritable = stats.uid === process.geteuid?.() && (stats.mode & fs.constants.S_IWUSR) !== 0;
-  if (stats.size <= atOnceBytesMax || !isWritable) return fs.promises.unlink(path);
+  if (stats.size <= atOnceBytesMax || !isWritable || !mayPause()) return fs.promises.unlink(path);
   const file = await fs.promises.open(path, fs.constants.O_WRONLY | fs.constants.O_NOFOLLOW);
   try {
     await fs.promises.unlink(path);
     // A hard link, such as an operator's backup, must keep its content.
     if ((await file.stat()).nlink > 0) return;
-    for (let size = stats.size - stepBytes; size > 0; size -= stepBytes) {
+    for (let size = stats.size - stepBytes; size > 0 && mayPause(); size -= stepBytes) {
       await file.truncate(size);
       await file.datasync();
       await sleep(pauseMs);

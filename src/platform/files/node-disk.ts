@@ -116,10 +116,10 @@ export class NodeDisk implements Disk {
     );
   }
 
-  remove(path: string, done: Done): void {
+  remove(path: string, done: Done, mayPause = (): boolean => false): void {
     const remove = async (at: string): Promise<void> => {
       const stats = await fs.promises.lstat(at);
-      await (stats.isDirectory() ? fs.promises.rmdir(at) : unlinkGradually(at, stats));
+      await (stats.isDirectory() ? fs.promises.rmdir(at) : unlinkGradually(at, stats, mayPause));
     };
     finish(done, this.#run(path, 'removing', remove));
   }

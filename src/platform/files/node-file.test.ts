@@ -37,3 +37,13 @@ test('preallocation stops at the first sync that fails', async () => {
   const code = await failure(world, (done) => file.preallocate(3 * mebibyte, done));
   expect([code, sizes]).toEqual(['disk-sync-failed', [mebibyte]]);
 });
+
+test('preallocation pauses after a sync only while its caller allows that', async () => {
+  const { file, sizes } = await watchedFile(null);
+  const timers = vi.spyOn(globalThis, 'setTimeout');
+  onTestFinished(() => timers.mockRestore());
+  await act(world, (done) => file.preallocate(5 * mebibyte, done, () => sizes.length <= 2));
+  // Only the pauses pass an argument to their callback.
+  expect(timers.mock.calls.filter((call) => call.at(2) === null)).toHaveLength(2);
+  expect(sizes).toHaveLength(5);
+});

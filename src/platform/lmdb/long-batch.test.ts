@@ -156,3 +156,22 @@ test('a multi-transaction batch that cannot resume on a full disk completes at t
   expect(shown(again.range({})) === shown(batchOf(1))).toBe(true);
   await close(again);
 });
+
+test.each<[string, (store: OrderedStore) => Promise<void>]>([
+  ['close()', close],
+  [
+    'another write',
+    (store) => act(world, (done) => store.write([], done)).then(() => close(store)),
+  ],
+])('a multi-transaction batch stops pausing once %s waits for it', async (_, wait) => {
+  const store = await open('kv');
+  let waiting: Promise<void> | undefined;
+  let pauses = 0;
+  const mayPause = (): boolean => {
+    if (++pauses === 3) waiting = wait(store);
+    return true;
+  };
+  await act(world, (done) => store.writeLong!(batchOf(1), done, mayPause));
+  await waiting;
+  expect(pauses).toBe(3);
+});

@@ -103,7 +103,7 @@ it("flushing cached records to storage counts towards the state machine's work b
   for (const _ of numbers(100)) t.machine.store.query([['get', 'key', 0]], undefined, 1_000);
   expect(put.mock.calls.length).toBe(0);
   const before = t.machine.work;
-  t.tick(1_001);
+  for (const at of numbers(8)) t.tick(1_001 + at);
   expect(put.mock.calls.length).toBeGreaterThan(5);
   expect(t.machine.work - before).toBeGreaterThan(put.mock.calls.length);
 });
@@ -133,4 +133,30 @@ it("reads only the item's own storage row for a push with a new id", () => {
   t.send([['push', { queue: 'q', id: 'second', chosen: true }, 1]]);
   const rows = get.mock.calls.map(([key]) => Buffer.from(key.subarray(1)).toString());
   expect(rows).toEqual(['quorate/queue/q/waiting/second']);
+});
+
+it('prepares a flush in small slices, and lets the flush pause until the next one is due', () => {
+  const t = replica();
+  for (const _ of numbers(200)) t.push();
+  const { prepare, flush } = t.machine.kept!;
+  const { records } = t.machine.store;
+  for (let isLeft = true; isLeft; ) {
+    const { writes } = records;
+    isLeft = prepare!(false);
+    expect(records.writes - writes).toBeLessThanOrEqual(7);
+  }
+  const writeLong = vi.fn();
+  const isAllowed = vi.fn(() => false);
+  Object.assign(t.disk, { writeLong });
+  flush(
+    { position: { index: t.machine.appliedIndex, term: 1 }, state: Uint8Array.of() },
+    () => {},
+    isAllowed,
+  );
+  const mayPause = writeLong.mock.calls[0]![2];
+  expect(mayPause()).toBe(false);
+  isAllowed.mockReturnValue(true);
+  expect(mayPause()).toBe(true);
+  t.store.put(Uint8Array.of(255), new Uint8Array(2 ** 20));
+  expect(mayPause()).toBe(false);
 });

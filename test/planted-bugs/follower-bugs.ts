@@ -1,0 +1,27 @@
+/** Bugs in how a leader probes its followers, and reads for them. */
+import type { PlantedBug } from './planted-bug.ts';
+
+export const followerBugs: readonly PlantedBug[] = [
+  {
+    name: 'read for a follower that does not complete a quorum',
+    plants: [{ module: 'raft/reads', find: 'return isConfirmed ?', replace: 'return true ?' }],
+    seedsMax: 2,
+    subject: 'deposed pair',
+  },
+  {
+    name: 'read for a follower before applying the committed entries',
+    plants: [
+      { module: 'kv/store/store-router', find: 'index > replica.appliedIndex', replace: 'false' },
+    ],
+    seedsMax: 2,
+    subject: 'slow leader',
+  },
+  {
+    name: 'drop a repeated probe because it is empty',
+    plants: [
+      { module: 'raft/heartbeats', find: 'evenIfEmpty: true', replace: 'evenIfEmpty: !isEmpty' },
+    ],
+    firstSeed: 7,
+    seedsMax: 20,
+  },
+];
