@@ -71,12 +71,13 @@ export function cancelOrphan(children: Items, subject: ByteString): void {
   const [, childId, queue, ...id] = subject.split('/');
   const child = children.get('waiting', childId!);
   if (child?.parents === undefined) return;
-  const own = child.parents.filter((link) => link.queue === queue && link.id === id.join('/'));
-  // A child keeps running if this parent only joined it and did not push it, or if a parent still
-  // waits for it.
-  if (!own.some(({ isOwner }) => isOwner)) return;
-  if (!child.parents.some((link) => waiterOf(children, child, link) !== undefined))
-    children.move(child, 'cancelled');
+  const { parents } = child;
+  const isLinked = parents.some((link) => link.queue === queue && link.id === id.join('/'));
+  // A child keeps running if its parents only joined it and did not push it, or if one still waits.
+  if (!isLinked || !parents.some(({ isOwner }) => isOwner)) return;
+  if (parents.some((link) => waiterOf(children, child, link) !== undefined)) return;
+  child.isOrphan = true;
+  children.move(child, 'cancelled');
 }
 
 /** The linked parent and its step, if the step still waits for this child. */

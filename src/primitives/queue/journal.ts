@@ -49,6 +49,8 @@ export interface Step extends StepRef {
   failures?: number | undefined;
   /** The `order` of the latest failed step that the handler had caught when it called this step. */
   caught?: number | undefined;
+  /** The `order` of the step whose outcome made this one unneeded, so that it ended as failed. */
+  stoppedBy?: number | undefined;
   /** When the backoff ends. */
   retryAtMs?: number | undefined;
   /**
@@ -57,9 +59,11 @@ export interface Step extends StepRef {
   token?: number | undefined;
   /**
    * The child item whose outcome ends this step. `isDetached`: the step failed, and `retry()` asked
-   * to run the child again.
+   * to run the child again. `isCut`: earlier steps run again too, so its payload may change.
    */
-  child?: { readonly queue: ByteString; readonly id: ByteString; isDetached?: boolean } | undefined;
+  child?:
+    | { readonly queue: ByteString; readonly id: ByteString; isDetached?: boolean; isCut?: boolean }
+    | undefined;
   /** A later `waitFor` replaced this one, which therefore never returns to the handler. */
   superseded?: boolean | undefined;
   /**

@@ -65,6 +65,7 @@ export interface GrantDetails {
   /** The rest of the visibility timeout. */
   readonly leftMs: number;
   readonly hasSteps?: boolean | undefined;
+  readonly generation?: string | undefined;
   readonly trace?: string | undefined;
 }
 

@@ -119,6 +119,10 @@ export interface RecordItem extends Item {
   failure?: string | undefined;
   hasChildren?: boolean | undefined;
   parents?: ParentLink[] | undefined;
+  /** It was cancelled because no parent needed it, so a new parent may push its id again. */
+  isOrphan?: boolean | undefined;
+  /** Set if it was pushed as a replacement. It is part of its steps' idempotency keys. */
+  generation?: string | undefined;
 }
 
 /** A step of another item that waits for this one. */
@@ -130,13 +134,15 @@ export interface ParentLink {
   readonly isOwner: boolean;
 }
 
-export type NewItem = Pick<RecordItem, 'id' | 'priority' | 'group' | 'trace' | 'attemptsMax'>;
+export type NewItem = Pick<RecordItem, 'id' | 'priority' | 'group' | 'trace' | 'attemptsMax'> & {
+  readonly ifExists?: 'replace' | 'throw' | undefined;
+};
 
 /**
  * Creates a waiting item. It sets the fields that most items get later, so that V8 sees one shape.
  */
 export function newItem(
-  { id, priority, group, trace, attemptsMax }: NewItem,
+  { id, priority, group, trace, attemptsMax, ifExists }: NewItem,
   sequence: number,
   pushedMs: number,
   bytes: number,
@@ -163,6 +169,7 @@ export function newItem(
     tickets: undefined,
   };
   if (attemptsMax !== undefined) item.attemptsMax = attemptsMax;
+  if (ifExists === 'replace') item.generation = `${pushedMs.toString(36)}-${sequence.toString(36)}`;
   return item;
 }
 

@@ -2,7 +2,15 @@
 import { QuorateError } from '../../base/errors.ts';
 import { toText } from '../byte-string.ts';
 import { cancelChildren } from './child-links.ts';
-import { type Items, journalOf, rewriteSteps, type Step, sizeOfStep, stepsOf } from './journal.ts';
+import {
+  type Items,
+  type Journal,
+  journalOf,
+  rewriteSteps,
+  type Step,
+  sizeOfStep,
+  stepsOf,
+} from './journal.ts';
 import { type Item, setFailure } from './lifecycle.ts';
 import type { RecordItem } from './queue-state.ts';
 
@@ -32,17 +40,24 @@ export function rewind(items: Items, item: RecordItem, from: string | undefined)
   // nothing was recorded after it, so nothing is cut.
   const isUnrecorded = from === failedStep && !steps.some(({ failure }) => failure !== undefined);
   const cut = isUnrecorded ? -1 : steps.findLastIndex(({ name }) => name === from);
+  const cutSteps = cut < 0 ? [] : steps.slice(cut);
+  const cutOrders = new Set(cutSteps.map(({ order }) => order));
   const kept: Step[] = [];
   let freed = 0;
   let isChanged = false;
   for (const [at, step] of steps.entries()) {
-    const { kind, name, occurrence, startedMs, failure, child, order } = step;
-    const isCut = cut >= 0 && at >= cut;
+    const { kind, name, occurrence, startedMs, failure, child, order, stoppedBy } = step;
+    const isCut = at === cut || (cut >= 0 && at > cut && stoppedBy === undefined);
     // A step that began before the handler last caught a failure was left behind, like the other
     // members of a rejected `Promise.all`. Nothing awaits it now, so it is not rerun if it failed.
     const isLeft = (step.caught ?? 0) < caught && name !== failedStep;
     const isUncaught = order === undefined || (order > caught && !isLeft);
-    const isRerun = failure !== undefined && (isCut || isUncaught);
+    // A stopped step runs again only if the handler needed it after all, or its cause runs again.
+    const isNeeded =
+      stoppedBy === undefined
+        ? isUncaught
+        : (name === failedStep && isUncaught) || cutOrders.has(stoppedBy);
+    const isRerun = failure !== undefined && (isCut || isNeeded);
     if (!isCut && !isRerun) {
       kept.push(step);
       continue;
@@ -51,12 +66,41 @@ export function rewind(items: Items, item: RecordItem, from: string | undefined)
     freed += sizeOfStep(step);
     if (!isRerun || child === undefined) continue;
     // Keep the link, so that the same child is retried and its completed steps do not run again.
-    kept.push({ kind, name, occurrence, startedMs, child: { ...child, isDetached: true } });
+    kept.push({
+      kind,
+      name,
+      occurrence,
+      startedMs,
+      child: { ...child, isDetached: true, isCut: isCut && at > cut },
+    });
     freed -= name.length;
   }
   if (!isChanged) return;
   rewriteSteps(items, item, kept, freed);
-  if (cut >= 0) cancelChildren(items, item, steps.slice(cut), true);
+  forgetEvents(journal, kept, cutSteps);
+  cancelChildren(items, item, cutSteps, true);
+}
+
+/**
+ * Forgets the idempotency keys of the events that the removed waits had consumed, so that they can be
+ * sent again. Events of one name are consumed in order.
+ */
+function forgetEvents(journal: Journal, kept: readonly Step[], removed: readonly Step[]): void {
+  if (journal.sent === undefined) return;
+  const [staying, leaving] = [consumedBy(kept), consumedBy(removed)];
+  const take = (counts: Map<string, number>, name: string): boolean => {
+    const count = counts.get(name) ?? 0;
+    counts.set(name, count - 1);
+    return count > 0;
+  };
+  journal.sent = journal.sent.filter(([name]) => take(staying, name) || !take(leaving, name));
+}
+
+function consumedBy(steps: readonly Step[]): Map<string, number> {
+  const counts = new Map<string, number>();
+  for (const { kind, name, result } of steps)
+    if (kind === 'wait' && result !== undefined) counts.set(name, (counts.get(name) ?? 0) + 1);
+  return counts;
 }
 
 /** Gives a failed item all its attempts again, in either layout. */

@@ -21,13 +21,22 @@ export function setSuccessor(
   view: NativeView,
   queue: ByteString,
   item: RecordItem,
-  { id, priority, group, trace, attemptsMax }: NewItem,
+  { id, priority, group, trace, attemptsMax, ifExists }: NewItem,
   body: Uint8Array,
   delayMs: number,
 ): void {
   const tickets = editSuccessor(view, queue, item)?.tickets;
   const dueMs = view.nowMs + delayMs;
-  const successor = { id, priority, group, trace: storedTrace(trace), attemptsMax, dueMs, tickets };
+  const successor = {
+    id,
+    priority,
+    group,
+    trace: storedTrace(trace),
+    attemptsMax,
+    ifExists,
+    dueMs,
+    tickets,
+  };
   view.records.set<Successor>(keyOf(queue, id), successor, body.slice());
   item.hasSuccessor = true;
 }

@@ -110,10 +110,14 @@ export const claimItems = rule({
     const grants = claimed.grants.map(({ id, token }): Grant => {
       const item = layout.claimed({ id, token });
       if (item === undefined) return { id, token };
-      const { attempts: attempt, attemptsMax, hasSteps, trace } = item;
+      const { attempts: attempt, attemptsMax, hasSteps, trace, generation } = item;
       const blob = view.attach(layout.bodyOf(item)!);
       const leftMs = timeoutOf(item) - view.nowMs;
-      return { id, token, details: { attempt, attemptsMax, blob, leftMs, hasSteps, trace } };
+      return {
+        id,
+        token,
+        details: { attempt, attemptsMax, blob, leftMs, hasSteps, trace, generation },
+      };
     });
     return { ...claimed, grants, cancelled: layout.state.totals.cancelled };
   },

@@ -1,9 +1,10 @@
 /** The store operations that only workflows use: a step's own attempts, and child runs. */
+import { compareBytes } from '../../base/compare-bytes.ts';
 import { QuorateError } from '../../base/errors.ts';
 import { toText } from '../byte-string.ts';
 import * as is from '../shape.ts';
 import { native, requireBlobs, rule } from '../view.ts';
-import { takeOutcome, waiterOf } from './child-links.ts';
+import { cancelChildren, takeOutcome, waiterOf } from './child-links.ts';
 import { checkLength, storedInstance } from './item-texts.ts';
 import {
   checkRoom,
@@ -109,22 +110,30 @@ export const failStep = rule({
     /** Absent if the failure is final. */
     retryMs: is.optional(is.duration),
     jitter: is.optional(is.finite),
+    /** Ends the step and its child without counting an attempt; see `Step.stoppedBy`. */
+    stoppedBy: is.optional(is.count),
   }),
   run(view, args): Step {
-    const { queue, claim, step: ref, attempt, failure, retryMs } = args;
+    const { queue, claim, step: ref, attempt, failure, retryMs, stoppedBy } = args;
     const layout = openNativeQueue(view, 'write', queue, feature);
     const item = requireClaim(layout, claim);
     const known = findStep(layout, item, ref);
-    if (known !== undefined && (known.endedMs !== undefined || (known.failures ?? 0) >= attempt))
-      return copyOf(known);
+    const isRepeat = stoppedBy === undefined && (known?.failures ?? 0) >= attempt;
+    if (known !== undefined && (known.endedMs !== undefined || isRepeat)) return copyOf(known);
     checkLength(view, failure, failureSizeMax);
     const size = failure.length + (known ? -(known.failure?.length ?? 0) : ref.name.length);
     checkRoom(layout, item, known ? undefined : 'steps', size);
     view.requireSpace(true);
     const step = known ?? { ...ref, startedMs: view.nowMs - args.durationMs };
     const journal = open(layout, item, step, known, args.caught);
+    const pending = copyOf(step);
     countFailure(layout, item, step, failure);
-    if (retryMs === undefined) endStep(journal, step, view.nowMs, undefined);
+    if (stoppedBy !== undefined) {
+      Object.assign(step, { stoppedBy, failures: pending.failures, retryAtMs: undefined });
+      endStep(journal, step, view.nowMs, undefined);
+      // A timer cancels the child, because that can in turn change this item's journal.
+      cancelChildren(layout, item, [pending], false);
+    } else if (retryMs === undefined) endStep(journal, step, view.nowMs, undefined);
     else step.retryAtMs = view.nowMs + backoffMsOf(retryMs, step.failures!, args.jitter);
     pageOut(layout, item, journal);
     return copyOf(step);
@@ -166,13 +175,22 @@ export const invokeChild = rule({
     step.retryAtMs = undefined;
     step.child = { queue: given.queue, id };
     item.hasChildren = true;
-    if (isRerun && child?.state === 'cancelled') {
-      children.remove(child);
+    const body = blobs[0]!;
+    const isOutdated =
+      isRerun &&
+      earlier.isCut &&
+      child?.state === 'failed' &&
+      compareBytes(children.bodyOf(child) ?? body, body) !== 0;
+    const isCancelled = child?.state === 'cancelled' && (isRerun || child.isOrphan === true);
+    // A rerun of the same work keeps its idempotency keys, and other work gets new ones.
+    const isOtherWork = isOutdated || (isCancelled && !isRerun);
+    if (isOutdated || isCancelled) {
+      children.remove(child!);
       child = undefined;
     }
     const isOwner = child === undefined || (isRerun && child.state === 'failed');
     if (child === undefined) {
-      push(view, { ...given, id }, blobs[0]!);
+      push(view, { ...given, id, ifExists: isOtherWork ? 'replace' : undefined }, body);
       child = children.find(id)!;
     } else if (isOwner) {
       resetAttempts(child);

@@ -49,6 +49,8 @@ export interface AttemptOwner {
   readonly quitting: boolean;
   /** Whether the worker has aborted its running handlers. */
   readonly stopping: boolean;
+  /** Whether the worker has used half of its `drainMs`. */
+  isDrainEnding(): boolean;
   readonly abandonAfterMs: number;
   /** The handler has settled, is suspended or was abandoned. */
   handlerEnded(): void;
@@ -104,6 +106,14 @@ export class ItemAttempt implements StepHost {
     const { policy } = this.context;
     const { attemptsMax } = this.#details;
     return attemptsMax === undefined ? policy : { ...policy, attempts: attemptsMax };
+  }
+
+  get isDrainEnding(): boolean {
+    return this.context.isWorkflow && this.#owner.isDrainEnding();
+  }
+
+  get generation(): string | undefined {
+    return this.#details.generation;
   }
 
   /** Whether no outcome (completion, failure or release) has been chosen for this attempt yet. */
@@ -195,9 +205,15 @@ export class ItemAttempt implements StepHost {
     );
   }
 
+  fail(error: unknown): void {
+    this.#endHandler();
+    void this.#decide(() => this.#interruptedOrFailed(error));
+  }
+
   suspend(pending: readonly StepRef[]): void {
     const { core, queue } = this.context;
     this.#endHandler();
+    if (pending.length === 0 && !this.aborted) return void this.handBack();
     void this.#decide(() =>
       pending.length === 0
         ? this.#interruptedOrFailed(this.signal.reason)
@@ -399,8 +415,8 @@ export class ItemAttempt implements StepHost {
     const isRecorded = step !== undefined && this.context.isWorkflow;
     const permanent = this.#isPermanent(err);
     const fields = { ...this.#fields, ...(step !== undefined && { step }), err };
-    if (permanent || this.#details.attempt >= this.policy.attempts)
-      core.logger.error(fields, 'a queue item failed and was dead-lettered');
+    const isFinal = permanent || this.#details.attempt >= this.policy.attempts;
+    if (isFinal) core.logger.error(fields, 'a queue item failed and was dead-lettered');
     else core.logger.warn(fields, 'a queue item failed and will be retried');
     this.#span?.fail(err);
     if (!isRecorded) core.failedAttempts.set(name, (core.failedAttempts.get(name) ?? 0) + 1);
@@ -417,9 +433,15 @@ export class ItemAttempt implements StepHost {
       permanent,
       jitter: jitter * core.client.backend.random.fraction(),
     };
-    return core.client.persist(this.#task('record a failed attempt'), () =>
-      core.executor.run(failItem, args),
-    );
+    const record = () =>
+      core.client.persist(this.#task('record a failed attempt'), () =>
+        core.executor.run(failItem, args),
+      );
+    if (!isFinal || !this.context.isWorkflow || this.#steps === undefined) return record();
+    return this.#steps
+      .stopUnneeded(err)
+      .catch((err: unknown) => core.logger.warn({ ...this.#fields, err }, 'could not stop a step'))
+      .then(record);
   }
 
   #release(delayMs: number): Promise<unknown> {

@@ -132,7 +132,11 @@ export function queueConfigOf(
   isStrict: boolean,
 ): QueueConfig {
   checkOptions(options, queueOptionNames, isStrict);
-  const { visibilityMs = 30_000, attempts = 5, retryMs = 1_000 } = options;
+  const [visibilityMs = 30_000, attempts = 5, retryMs = 1_000] = [
+    options.visibilityMs,
+    options.attempts,
+    options.retryMs,
+  ].map(numberOf);
   checkNumber('visibilityMs', visibilityMs, { min: 1 });
   checkNumber('attempts', attempts, { min: 1 });
   checkNumber('retryMs', retryMs);
@@ -220,7 +224,7 @@ const expected: Readonly<Record<string, string>> = {
   id: 'a string of 1 to 1,024 bytes',
   group: 'a string of 1 to 1,024 bytes',
   priority: `an integer from -${priorityMax} to ${priorityMax}`,
-  runAt: 'a valid Date or a time in milliseconds, at most 100 years ahead',
+  runAt: 'a valid Date or a time in milliseconds',
   ifExists: 'ignore, replace or throw',
   attempts: 'an integer from 1, or Infinity',
   onFailed: 'a function',
@@ -247,7 +251,7 @@ export function idText(id: string): string {
 export const nameOf = (_: string, name: string): string => wireName(idText(name));
 
 /** Environment variables are strings. */
-function numberOf(given: number): number {
+export function numberOf<Given extends number | undefined>(given: Given): Given | number {
   const isNumeric = typeof given === 'string' && /^\s*(-?\d+(\.\d+)?|Infinity)\s*$/.test(given);
   return isNumeric ? Number(given) : given;
 }
@@ -277,7 +281,9 @@ const isoTime = /^\d{4}-\d\d-\d\dT\d\d:\d\d(:\d\d(\.\d+)?)?(Z|[+-]\d\d:\d\d)$/;
 export function timeOf(name: string, given: Date | number, nowMs: number): number {
   const value: unknown = typeof given === 'object' ? given.valueOf?.() : numberOf(given);
   const timeMs = typeof value === 'string' && isoTime.test(value) ? Date.parse(value) : value;
-  if (typeof timeMs === 'number' && timeMs - nowMs <= durationMsMax) return timeMs;
+  // A date such as 9999-12-31 means never. Ignoring it would run the item now.
+  if (typeof timeMs === 'number' && !Number.isNaN(timeMs))
+    return Math.min(timeMs, nowMs + durationMsMax);
   throw wrongValue(name, given, expected.runAt!);
 }
 

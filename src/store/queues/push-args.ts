@@ -11,6 +11,7 @@ import {
   lenientReader,
   limitOf,
   nameOf,
+  numberOf,
   type OptionReader,
   priorityOf,
   timeOf,
@@ -25,8 +26,8 @@ export function describePush(
   read: OptionReader,
 ): Omit<PreparedPush, 'body'> {
   const { clock, itemIds } = core;
-  checkNumber('delayMs', options.delayMs, { max: durationMsMax });
-  const { delayMs: leastMs = 0 } = options;
+  const leastMs = options.delayMs === undefined ? 0 : numberOf(options.delayMs);
+  checkNumber('delayMs', leastMs, { max: durationMsMax });
   // Release 0.3 ignored `runAt`, `ifExists` and `attempts` in every kind of push.
   const readNew = core.isStrict ? read : lenientReader(name);
   const runAtMs = readNew('runAt', options.runAt, (each, at) => timeOf(each, at, clock.wallMs()));

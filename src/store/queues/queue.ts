@@ -200,8 +200,14 @@ export class Queue<Value, Given = Value> {
     const abandonAfterMs =
       read('abandonAfterMs', options.abandonAfterMs, durationOf) ?? this.#context.abandonAfterMs;
     const hooks = hooksOf(options, read);
-    const { quit, stop, dispose } = workerSignals(core, signal, drainMs);
-    const shared = { concurrency: Math.floor(concurrency), abandonAfterMs, quit, stop };
+    const { quit, stop, isDrainEnding, dispose } = workerSignals(core, signal, drainMs);
+    const shared = {
+      concurrency: Math.floor(concurrency),
+      abandonAfterMs,
+      quit,
+      stop,
+      isDrainEnding,
+    };
     const worker = new Worker(this.#context, work as ItemHandler<unknown>, shared);
     try {
       if (!this.#settings.areStored || hooks.length > 0) {

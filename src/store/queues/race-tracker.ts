@@ -44,6 +44,8 @@ export interface Contender {
   /** The tracker's `returned` count when this call was last awaited, and when it returned. */
   awaitedAt?: number;
   returnedAt?: number;
+  /** The step's `order` in the journal, once it has ended. */
+  order?: number;
   /** Whether `then` was called with a callback on this call's promise. */
   hasCallback?: boolean;
   /** A `then` callback used its value, other than by wrapping it in an object or array. */
@@ -78,6 +80,8 @@ class CallOfPromise extends Existing {
 }
 
 const races = new WeakMap<object, Race>();
+/** By the shared `reject` callback of a `Promise.all` or race: the call whose failure ended it. */
+const rejections = new WeakMap<object, Contender>();
 let isDeriving = false;
 
 const tracked: object = Object.create(Promise.prototype, {
@@ -120,6 +124,8 @@ function trackedThen(
     if (typeof onError === 'function') {
       observeError = (error) => {
         if (race.endsOnFailure) race.winner ??= call;
+        if (race.winner === undefined || race.winner === call)
+          rejections.set(onError, rejections.get(onError) ?? call);
         return onError(error);
       };
     }
@@ -201,6 +207,17 @@ export class RaceTracker {
       this.#failures.delete(call);
     }
     return this.#caught;
+  }
+
+  /** The `order` of the failure that rejected this call's `Promise.all`, unless it was awaited since. */
+  rejectedBy({ group, awaitedAt = 0 }: Contender): number | undefined {
+    const failed = typeof group === 'function' ? rejections.get(group) : undefined;
+    return awaitedAt < (failed?.returnedAt ?? 0) ? failed!.order : undefined;
+  }
+
+  /** The `order` of the call that beat this one in a race, or rejected its `Promise.all`. */
+  outrunBy(call: Contender): number | undefined {
+    return this.hasLostRace(call) ? call.race!.winner!.order : this.rejectedBy(call);
   }
 
   /** Like {@link hasLost}, but only for a call that was itself passed to a race. */

@@ -2,7 +2,12 @@
 import type { CancelSignal } from '../../base/cancel-signal.ts';
 import { QuorateError } from '../../base/errors.ts';
 import type { Cancel } from '../../ports/callbacks.ts';
-import { type Step, type StepRef, stepResultSizeMax } from '../../primitives/queue/journal.ts';
+import {
+  failureText,
+  type Step,
+  type StepRef,
+  stepResultSizeMax,
+} from '../../primitives/queue/journal.ts';
 import type { ClaimRef, RetryPolicy } from '../../primitives/queue/lifecycle.ts';
 import { recordResult, recordStep, whenStepEnds } from '../../primitives/queue/steps.ts';
 import { failStep, invokeChild, startStep } from '../../primitives/queue/workflow-steps.ts';
@@ -36,6 +41,12 @@ export interface StepHost {
    * handler's.
    */
   readonly scopesBefore: number;
+  /** Whether this is a workflow whose worker has used half of its `drainMs`. */
+  readonly isDrainEnding: boolean;
+  /** Distinguishes the item from those that it has replaced. */
+  readonly generation: string | undefined;
+  /** Fails the attempt, although the handler has not settled. */
+  fail(error: unknown): void;
   /** Called when the store has restarted the item's visibility timeout. */
   renewed(): void;
   /** A step with its own timeout is starting, so the claim must not time out first. */
@@ -75,6 +86,8 @@ export interface StepCall {
   /** Whether an event or a child item can end this call at any time. */
   listens?: boolean;
   isSuperseded?: boolean;
+  /** The `order` of the caught failure after which this call gets no further attempt. */
+  stoppedBy?: number | undefined;
 }
 
 /** What the commands about one call have in common. */
@@ -214,6 +227,23 @@ export class StepCalls {
     }
   }
 
+  /** Records a final failure for a step that is no longer needed, and cancels its child. */
+  stop(subject: Subject, stoppedBy: number): Promise<Answer | undefined> {
+    const { context, claim } = this.#host;
+    const text = `step "${subject.step.name}" was stopped, because the handler went on without it`;
+    const failure = failureText(text, 'aborted');
+    const args = {
+      queue: context.queue,
+      claim,
+      ...subject,
+      attempt: 0,
+      durationMs: 0,
+      failure,
+      stoppedBy,
+    };
+    return this.#change('stop a step', () => context.core.executor.run(failStep, args));
+  }
+
   /** Starts a sleep or wait, or checks whether it has ended. */
   pause(
     subject: Subject,
@@ -341,7 +371,7 @@ export class StepCalls {
 
   /** Settles with the callback, or earlier if it times out or is abandoned. */
   #call(ref: StepRef, work: StepWork, buffer: WriteBuffer, policy?: StepPolicy): Promise<unknown> {
-    const { context, id } = this.#host;
+    const { context, id, generation } = this.#host;
     const signal = new LazySignal();
     this.#signals.push(signal);
     return new Promise((resolve, reject) => {
@@ -373,7 +403,7 @@ export class StepCalls {
       }
       this.#onCallback();
       try {
-        this.#idPrefix ??= `${escaped(context.name)}/${escaped(id)}`;
+        this.#idPrefix ??= `${escaped(context.name)}/${escaped(id)}${generation ? `/${generation}` : ''}`;
         const stepId = `${this.#idPrefix}/${escaped(ref.name)}/${ref.occurrence}`;
         const outcome = work(withSignal({ id: stepId, writes: buffer.root() }, signal));
         Promise.resolve(outcome).then(

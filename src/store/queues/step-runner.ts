@@ -5,28 +5,33 @@
  */
 
 import { CancelController } from '../../base/cancel-signal.ts';
-import { QuorateError } from '../../base/errors.ts';
-import { wrongValue } from '../../base/known-options.ts';
-import { warnOnce } from '../../base/warnings.ts';
 import type { Cancel } from '../../ports/callbacks.ts';
-import { keyOf, type Step, type StepRef, stepsMax } from '../../primitives/queue/journal.ts';
+import { keyOf, type Step, type StepRef } from '../../primitives/queue/journal.ts';
 import { readSteps } from '../../primitives/queue/steps.ts';
 import { nativeRequired } from '../../primitives/view.ts';
 import { wireDuration } from '../check-number.ts';
-import { escaped } from '../key-layout.ts';
 import type { PushTarget } from '../keys/write-buffer.ts';
 import { after } from '../runtime/deadline.ts';
 import { ownCauseOf } from '../runtime/failures.ts';
 import { lockScopes } from '../runtime/lock-scopes.ts';
-import { checkWork } from '../runtime/task-tracker.ts';
+import { blocksHandler, type FatalCall, isFatal } from '../workflows/fatal-errors.ts';
 import { reviveFailure } from '../workflows/recorded-failure.ts';
-import { type StepOptions, stepPolicyOf } from '../workflows/step-policy.ts';
+import type { StepOptions } from '../workflows/step-policy.ts';
+import { causeToStop, mustStop } from '../workflows/unneeded-steps.ts';
+import { afterNestedGrace } from './nested-steps.ts';
 import type { ItemOptions } from './options.ts';
 import { sleepMsOf, timeMsOf, waitMsOf } from './pause-times.ts';
 import { type Contender, RaceTracker, track } from './race-tracker.ts';
-import { type StepCall, StepCalls, type StepHost, type StepWork } from './step-calls.ts';
+import { prepareInvoke, prepareStep, suggestWorkflow, warnAboutLock } from './step-arguments.ts';
+import {
+  type Answer,
+  type StepCall,
+  StepCalls,
+  type StepHost,
+  type StepWork,
+} from './step-calls.ts';
+import { StepNames } from './step-names.ts';
 
-const nestedGraceMs = 30_000;
 const lingerMarginMs = 50;
 /** The longest that an idle handler keeps its slot, as a fraction of the visibility timeout. */
 const lingerShareMax = 0.8;
@@ -38,18 +43,19 @@ export class StepRunner {
   readonly #host: StepHost;
   readonly #races = new RaceTracker();
   readonly #recorded = new Map<string, Step>();
-  readonly #occurrences = new Map<string, number>();
-  /** By name: the latest step, until it returns. */
-  readonly #named = new Map<string, Contender>();
+  readonly #names = new StepNames(this.#races, this.#recorded);
+  readonly #fatal: FatalCall[] = [];
   /** The calls that have no outcome yet. */
   readonly #open = new Map<Contender, StepCall>();
   /** The open calls that are parked: waiting for a timer, event or child, or interrupted. */
   readonly #parked = new Set<StepCall>();
   readonly #returning: { readonly step: Step; readonly call: StepCall }[] = [];
-  /** The values that steps have thrown, each with the name of its step. */
-  readonly #thrown = new Map<unknown, string>();
+  /** The values that steps have thrown, each with its step. */
+  readonly #thrown = new Map<unknown, Contender>();
   readonly #finished = new CancelController();
-  #count = 0;
+  readonly #isKnown = (ref: StepRef): boolean => this.#recorded.has(keyOf(ref));
+  /** The `order` of the latest failure after which the handler made another call. */
+  #caught = 0;
   /** The number of calls in progress: not returned, and not waiting for a timer, event or child. */
   #active = 0;
   #lastOrder = 0;
@@ -86,34 +92,16 @@ export class StepRunner {
       if (step.superseded || this.#recorded.get(keyOf(step))?.order === undefined)
         this.#recorded.set(keyOf(step), step);
     }
-    if (this.#occurrences.size === 0) this.#followsCrash = hasCrashed;
-    this.#count = Math.max(this.#count, steps.length);
+    if (this.#names.isUnused) this.#followsCrash = hasCrashed;
+    this.#names.count = Math.max(this.#names.count, steps.length);
     this.#loadedOrder = Math.max(this.#loadedOrder, ended);
     this.#lingerMs = lingerMs;
   }
 
   step(name: string, work: StepWork, options?: StepOptions): Promise<unknown> {
-    return this.#perform('step', name, true, () => {
-      const { context, policy: defaults } = this.#host;
-      checkWork(work);
-      if (context.isWorkflow) {
-        const { stepTimeoutMs, core } = context;
-        const policy = stepPolicyOf(defaults, stepTimeoutMs, options, core.isStrict);
-        const isSuspect = this.#followsCrash;
-        return ({ ref, subject }) => {
-          const isKnown = this.#recorded.has(keyOf(ref));
-          return this.calls.attempt(subject, work, policy, { isKnown, isSuspect });
-        };
-      }
-      if (options !== undefined && context.core.isStrict)
-        throw wrongValue(
-          'options',
-          options,
-          'omitted: only the steps of store.workflow() have any',
-        );
-      if (options !== undefined) this.#warn('passes options to run.step(), which are ignored');
-      return ({ subject }) => this.calls.runOnce(subject, work);
-    });
+    const history = { isSuspect: this.#followsCrash, isKnown: this.#isKnown };
+    const prepare = () => prepareStep(this.#host, this.calls, { work, options }, history);
+    return this.#perform('step', name, true, prepare);
   }
 
   sleep(name: string, durationMs: number): Promise<unknown> {
@@ -135,22 +123,30 @@ export class StepRunner {
     value: unknown,
     options: ItemOptions = {},
   ): Promise<unknown> {
-    return this.#perform('step', name, false, () => {
-      if (typeof queue?.prepare !== 'function')
-        throw wrongValue('queue', queue, 'the result of store.queue() or store.workflow()');
-      const { ifExists } = options ?? {};
-      if (ifExists)
-        throw wrongValue('ifExists', ifExists, 'left out: invoke() waits for a known id');
-      return ({ subject }) => this.calls.invoke(subject, () => queue.prepare(value, options));
-    });
+    const prepare = () => prepareInvoke(this.calls, queue, value, options);
+    return this.#perform('step', name, false, prepare);
   }
 
   /** The step that threw this error or its cause, if any. */
   failedStep(error: unknown): string | undefined {
+    return this.#throwerOf(error)?.ref.name;
+  }
+
+  #throwerOf(error: unknown): Contender | undefined {
     let inner = error;
     for (let depth = 0; depth < 8 && !this.#thrown.has(inner); depth++)
       inner = ownCauseOf(inner) ?? inner;
     return this.#thrown.get(inner);
+  }
+
+  /** Before a workflow fails, ends the steps and children that a retry would not wait for either. */
+  async stopUnneeded(error: unknown): Promise<void> {
+    const thrownAt = this.#throwerOf(error)?.order;
+    const stopping = [...this.#open.values()].map((call) => {
+      const cause = causeToStop(call, thrownAt, this.#caught);
+      return cause === undefined ? undefined : this.calls.stop(call.subject, cause);
+    });
+    await Promise.all(stopping);
   }
 
   /**
@@ -195,27 +191,40 @@ export class StepRunner {
     prepare: () => StepCall['start'],
   ): Promise<unknown> {
     const host = this.#host;
-    let ref: StepRef;
+    const locks = lockScopes.enclosing(host.scopesBefore);
+    let contender: Contender;
     let start: StepCall['start'];
     try {
       start = prepare();
-      ref = this.#nextRef(kind, name, isExclusive);
+      if (!host.context.core.executor.cluster.isNative) throw nativeRequired('durable steps');
+      contender = this.#names.begin(kind, name, isExclusive);
     } catch (error) {
-      return Promise.reject(error);
+      if (!host.context.isWorkflow) return Promise.reject(error);
+      this.#fatal.push({ error, locks, contender: undefined });
+      this.#resume();
+      this.#check();
+      return new Promise(() => {});
     }
     if (this.#thrown.size > 0 && !host.context.isWorkflow && !this.#closed)
-      this.#warn('went on after a step threw. That step is not recorded, and runs again on resume');
+      suggestWorkflow(
+        host,
+        'went on after a step threw. That step is not recorded, and runs again on resume',
+      );
     this.#resume();
     this.#cancelTimer?.();
     this.#active++;
-    const contender = this.#races.begin(ref);
-    if (isExclusive) this.#named.set(name, contender);
+    const { ref } = contender;
+    const { caught } = this.#races;
+    if (caught !== undefined && caught > this.#caught && !this.#closed) {
+      this.#caught = caught;
+      this.#leaveBehind();
+    }
     const promise = new Promise((resolve, reject) => {
       const call: StepCall = {
         ref,
         contender,
-        subject: { step: ref, caught: this.#races.caught },
-        locks: lockScopes.enclosing(host.scopesBefore),
+        subject: { step: ref, caught },
+        locks,
         mayBeNested: this.calls.isBusy,
         start,
         resolve,
@@ -229,31 +238,17 @@ export class StepRunner {
     return track(promise, contender);
   }
 
-  #nextRef(kind: StepRef['kind'], name: string, isExclusive: boolean): StepRef {
-    const twin = isExclusive ? this.#named.get(name) : undefined;
-    if (twin !== undefined && twin.returnedAt === undefined && !this.#races.hasLost(twin)) {
-      throw new QuorateError(
-        'invalid-name',
-        `step "${name}" is already running: give parallel steps distinct names`,
-      );
+  /**
+   * The handler goes on after catching the failure of a `Promise.all`. Another attempt of its other
+   * steps could now undo the compensation.
+   */
+  #leaveBehind(): void {
+    for (const call of this.#open.values()) {
+      call.stoppedBy ??= this.#races.rejectedBy(call.contender);
+      if (!this.#parked.has(call) || !mustStop(call, this.#recorded.get(keyOf(call.ref)))) continue;
+      this.#unpark(call);
+      this.#advance(call);
     }
-    const counter = `${kind}/${escaped(name)}`;
-    if (!this.#host.context.core.executor.cluster.isNative) throw nativeRequired('durable steps');
-    const ref = { kind, name, occurrence: this.#occurrences.get(counter) ?? 0 };
-    this.#occurrences.set(counter, ref.occurrence + 1);
-    if (!this.#recorded.has(keyOf(ref)) && ++this.#count > stepsMax) {
-      throw new QuorateError(
-        'step-limit',
-        `step "${name}" exceeds the maximum of ${stepsMax} steps in one item: continue in a new item`,
-      );
-    }
-    return ref;
-  }
-
-  #warn(what: string): void {
-    const { name, core } = this.#host.context;
-    const text = `a handler of queue "${name}" ${what}: use store.workflow(), which retries each step and records its failure`;
-    warnOnce(text, core.logger);
   }
 
   #pause(kind: 'sleep' | 'wait', name: string, read: () => number | undefined): Promise<unknown> {
@@ -268,9 +263,13 @@ export class StepRunner {
   #advance(call: StepCall): void {
     this.#proceed(call).catch((error: unknown) => {
       if (!this.#open.delete(call.contender)) return;
-      if (call.ref.kind === 'step') this.#thrown.set(error, call.ref.name);
-      call.reject(error);
-      this.#races.end(call.contender);
+      const { contender, locks } = call;
+      if (call.ref.kind === 'step') this.#thrown.set(error, contender);
+      if (this.#host.context.isWorkflow) this.#fatal.push({ error, locks, contender });
+      else {
+        call.reject(error);
+        this.#races.end(contender);
+      }
       this.#returned();
     });
   }
@@ -290,13 +289,17 @@ export class StepRunner {
     if (known?.superseded) return this.#park(call);
     // An interrupted call stays pending. Throwing would run the handler's `catch` blocks for a
     // shutdown.
-    const isInterrupted = wasClosed || this.#host.aborted;
+    const isInterrupted = wasClosed || this.#host.aborted || this.#handsOver(call);
     const pending = call.supersedes?.length ? undefined : this.calls.stillPending(known);
-    const step = isInterrupted ? undefined : (pending ?? (await call.start(call)));
+    let step: Answer | undefined = known;
+    if (!mustStop(call, known))
+      step = isInterrupted ? undefined : (pending ?? (await call.start(call)));
+    if (mustStop(call, step)) step = await this.calls.stop(call.subject, call.stoppedBy!);
     if (!this.#open.has(call.contender)) return;
     this.#interrupted ||= step === undefined && !this.calls.isDismissed(call.ref);
     if (step?.order === undefined) {
       if (step?.kind === 'step') this.#recorded.set(key, step);
+      if (step?.retryAtMs !== undefined && call.locks.length > 0) warnAboutLock(this.#host);
       call.listens = step?.kind === 'wait' || step?.child !== undefined;
       return this.#park(call, step?.dueInMs);
     }
@@ -304,6 +307,11 @@ export class StepRunner {
     const isNext = step.order <= this.#lastOrder + 1;
     if (this.#parked.size > 0 && !isNext) await this.#catchUp();
     this.#deliver(call, step);
+  }
+
+  /** Late in a drain, a step is left to another worker, unless that would release a lock. */
+  #handsOver({ ref, locks, mayBeNested }: StepCall): boolean {
+    return this.#host.isDrainEnding && ref.kind === 'step' && locks.length === 0 && !mayBeNested;
   }
 
   #supersede({ contender }: StepCall): number[] {
@@ -401,12 +409,16 @@ export class StepRunner {
     this.#returned();
   }
 
-  #settle(call: StepCall, { name, order = 0, result, failure }: Step): void {
+  #settle(call: StepCall, step: Step): void {
+    const { order = 0, result, failure } = step;
+    const { contender, locks } = call;
+    contender.order = order;
     this.#followsCrash &&= order <= this.#loadedOrder;
     if (failure === undefined) call.resolve(result === undefined ? undefined : JSON.parse(result));
     else {
       const error = reviveFailure(failure);
-      this.#thrown.set(error, name);
+      this.#thrown.set(error, contender);
+      if (isFatal(error, step)) return void this.#fatal.push({ error, locks, contender });
       call.reject(error);
     }
     this.#races.end(call.contender, failure === undefined ? undefined : order);
@@ -422,14 +434,17 @@ export class StepRunner {
     this.#cancelTimer?.();
     if (this.#active > 0) return this.#host.aborted ? this.#watchNested() : this.#watchLosers();
     if (this.#closed) return this.#finish();
-    if (this.#parked.size === 0) return;
+    if (this.#parked.size === 0 && this.#fatal.length === 0) return;
     const { clock } = this.#host.context.core;
     const sinceMs = clock.monotonicMs();
     const suspend = (): void => {
       if (this.#active > 0 || this.#closed) return;
+      const fatal = this.#fatal.find(blocksHandler);
+      if (fatal === undefined && this.#parked.size === 0) return;
       this.#closed = true;
-      if (!this.#interrupted) this.#idleSinceMs = sinceMs;
-      this.#host.suspend(this.#interrupted ? [] : Array.from(this.#parked, ({ ref }) => ref));
+      if (fatal === undefined && !this.#interrupted) this.#idleSinceMs = sinceMs;
+      if (fatal !== undefined) this.#host.fail(fatal.error);
+      else this.#host.suspend(this.#interrupted ? [] : Array.from(this.#parked, ({ ref }) => ref));
       this.#finish();
     };
     // The handler gets at least the rest of this turn to start another step or to return.
@@ -453,23 +468,9 @@ export class StepRunner {
     });
   }
 
-  /**
-   * A step's callback that awaits a nested sleep or wait would keep its worker slot forever. It
-   * cannot be told from a slow parallel step, so it gets some time after the abort signal before
-   * the run is abandoned.
-   */
   #watchNested(): void {
-    const { context } = this.#host;
     if (![...this.#parked].some(({ mayBeNested }) => mayBeNested)) return;
-    const { client, logger } = context.core;
-    const cancelled = new CancelController();
-    this.#cancelTimer = () => cancelled.fire(undefined);
-    void client.rest(nestedGraceMs, cancelled).then(() => {
-      if (cancelled.aborted) return;
-      logger.warn(
-        { queue: context.name, id: this.#host.id },
-        'abandoning a step that did not stop: do not call step(), sleep() or waitFor() inside a step',
-      );
+    this.#cancelTimer = afterNestedGrace(this.#host, () => {
       this.#closed = true;
       this.#host.suspend([]);
       this.#finish();
@@ -482,6 +483,7 @@ export class StepRunner {
       cancelWake?.();
       for (const lock of locks) lock.abandon(() => this.#resume());
     }
+    for (const { locks } of this.#fatal) for (const lock of locks) lock.abandon(() => {});
     this.#parked.clear();
     this.#onIdle?.();
   }

@@ -8,6 +8,8 @@ export interface WorkerSignals {
   readonly quit: CancelController;
   /** Fires when the worker must abort the signals of its running handlers. */
   readonly stop: CancelController;
+  /** Whether half of the time between the two has passed. */
+  readonly isDrainEnding: () => boolean;
 }
 
 /** Call `dispose` when the worker has ended. */
@@ -23,12 +25,16 @@ export function workerSignals(
     quit.fire(reason);
   };
   let cancelTimer = (): void => {};
+  let halfwayMs = Number.POSITIVE_INFINITY;
+  const isDrainEnding = (): boolean =>
+    quit.aborted && clock.monotonicMs() >= Math.min(halfwayMs, tasks.drainHalfwayMs);
   const listeners = [
     whenFired([tasks.ending], stopNow),
     whenFired([tasks.draining], (reason) => quit.fire(reason)),
     whenFired([signal], (cause) => {
       const reason = aborted(cause);
       if (drainMs === 0) return stopNow(reason);
+      halfwayMs = clock.monotonicMs() + drainMs / 2;
       cancelTimer = after(clock, drainMs, () => stop.fire(reason));
       quit.fire(reason);
     }),
@@ -39,5 +45,5 @@ export function workerSignals(
     // Fire `stop` even after a clean drain, to end the long polls that the worker still has open.
     if (quit.aborted) stop.fire(quit.reason);
   };
-  return { quit, stop, dispose };
+  return { quit, stop, isDrainEnding, dispose };
 }

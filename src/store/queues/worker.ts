@@ -36,6 +36,7 @@ export class Worker implements AttemptOwner {
   readonly context: QueueContext;
   readonly handler: ItemHandler<unknown>;
   readonly abandonAfterMs: number;
+  readonly isDrainEnding: () => boolean;
   readonly #concurrency: number;
   readonly #quit: CancelController;
   readonly #stop: CancelController;
@@ -57,13 +58,14 @@ export class Worker implements AttemptOwner {
   constructor(
     context: QueueContext,
     handler: ItemHandler<unknown>,
-    { concurrency, abandonAfterMs, quit, stop }: WorkerOptions,
+    { concurrency, abandonAfterMs, quit, stop, isDrainEnding }: WorkerOptions,
   ) {
     this.context = context;
     this.handler = handler;
     this.#concurrency = concurrency;
     this.abandonAfterMs = abandonAfterMs;
     this.#featureCheckAtMs = context.core.clock.monotonicMs() + featureCheckMs;
+    this.isDrainEnding = isDrainEnding;
     this.#quit = quit;
     this.#stop = stop;
     this.#cancels = new CancelWatch(context, this.#attempts, stop);

@@ -17,6 +17,8 @@ export class TaskTracker {
   readonly draining = new CancelController();
   /** Fires after the drain, and aborts all handlers. No handler starts after that. */
   readonly ending = new CancelController();
+  /** When half of the drain has passed, on the monotonic clock. */
+  drainHalfwayMs = Number.POSITIVE_INFINITY;
   readonly #client: RetryingClient;
   #running = 0;
   /** The running tasks that end by themselves once the store drains. */
@@ -93,6 +95,7 @@ export class TaskTracker {
 
   /** Stops workers and schedules from starting more, and waits up to `drainMs` for running work. */
   async drain(drainMs: number): Promise<void> {
+    this.#noteDrain(drainMs);
     this.draining.fire(new QuorateError('closing', 'the store is closing'));
     if (this.#finite > 0) await this.#client.rest(drainMs, this.#drained);
   }
@@ -100,8 +103,14 @@ export class TaskTracker {
   /** Ends a drain that is in progress within `drainMs`. */
   async shortenDrain(drainMs: number): Promise<void> {
     if (!this.draining.aborted) return;
+    this.#noteDrain(drainMs);
     if (drainMs > 0) await this.#client.rest(drainMs, this.#drained);
     this.#drained.fire(undefined);
+  }
+
+  #noteDrain(drainMs: number): void {
+    const halfwayMs = this.#client.clock.monotonicMs() + drainMs / 2;
+    this.drainHalfwayMs = Math.min(this.drainHalfwayMs, halfwayMs);
   }
 
   /** Signals all handlers and waits up to `graceMs` for them. Resolves to whether all have stopped. */

@@ -2,6 +2,7 @@
 import { checkOptions, type NamesOf } from '../../base/known-options.ts';
 import type { RetryPolicy } from '../../primitives/queue/lifecycle.ts';
 import { checkNumber, wireCount, wireDuration } from '../check-number.ts';
+import { numberOf } from '../queues/options.ts';
 
 /** Options of `run.step()` in a workflow. */
 export interface StepOptions {
@@ -31,11 +32,11 @@ export function stepPolicyOf(
   isStrict: boolean,
 ): StepPolicy {
   checkOptions(options, stepOptionNames, isStrict);
-  const {
-    attempts = defaults.attempts,
-    retryMs = defaults.retryMs,
-    timeoutMs = defaultTimeoutMs,
-  } = options;
+  const [attempts = defaults.attempts, retryMs = defaults.retryMs, timeoutMs = defaultTimeoutMs] = [
+    numberOf(options.attempts),
+    numberOf(options.retryMs),
+    numberOf(options.timeoutMs),
+  ];
   checkNumber('attempts', attempts, { min: 1 });
   checkNumber('retryMs', retryMs);
   checkNumber('timeoutMs', timeoutMs, { min: 1 });

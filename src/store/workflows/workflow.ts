@@ -6,6 +6,7 @@ import type { PushTarget } from '../keys/write-buffer.ts';
 import type { ItemRun, Jsonified, StepRun } from '../queues/item-run.ts';
 import {
   type ItemOptions,
+  numberOf,
   type QueueOptions,
   queueOptionNames,
   type SendOptions,
@@ -76,7 +77,8 @@ export class Workflow<Value, Result = unknown, Events = AnyEvents, Given = Value
     options: WorkflowOptions,
   ) {
     checkOptions(options, { ...queueOptionNames, timeoutMs: true }, core.isStrict);
-    const { timeoutMs, ...queueOptions } = options;
+    const { timeoutMs: given, ...queueOptions } = options;
+    const timeoutMs = numberOf(given);
     checkNumber('timeoutMs', timeoutMs, { min: 1 });
     super(core, name, format, queueOptions, { stepTimeoutMs: timeoutMs });
   }

@@ -40,16 +40,8 @@ it.each<[keyof typeof uses, string, string, unknown[]]>([
   [
     'push',
     'runAt',
-    'a valid Date or a time in milliseconds, at most 100 years ahead',
-    [
-      new Date(Number.NaN),
-      new Date('2200-01-01'),
-      noon,
-      ` ${noon}Z`,
-      `${noon}Z `,
-      true,
-      Object.create(null),
-    ],
+    'a valid Date or a time in milliseconds',
+    [new Date(Number.NaN), noon, ` ${noon}Z`, `${noon}Z `, true, Object.create(null)],
   ],
   ['work', 'drainMs', duration, [-1]],
   ['work', 'abandonAfterMs', duration, ['long']],
@@ -156,6 +148,7 @@ it.each<[string, (run: WorkflowRun) => Promise<unknown>]>([
   ['timeoutMs is 0', (run) => run.step('s', forever, { timeoutMs: 0 })],
   ['timeoutMs is NaN', (run) => run.waitFor('w', { timeoutMs: Number.NaN })],
   ['durationMs is NaN', (run) => run.sleep('s', Number.NaN)],
+  ['date is', (run) => run.sleepUntil('s', new Date(Number.NaN))],
   ['date is null', (run) => run.sleepUntil('s', null as never)],
   ['date is true', (run) => run.sleepUntil('s', true as never)],
   ['a valid Date, ISO string or timestamp', (run) => run.sleepUntil('s', 'soon')],
@@ -165,12 +158,13 @@ it.each<[string, (run: WorkflowRun) => Promise<unknown>]>([
     (run) => run.invoke('c', rig().queue, 1, { ifExists: 'replace' } as never),
   ],
 ])(
-  'a step, sleep, wait or invoke with an invalid argument records no step, and rejects with a message containing "%s"',
+  'a step, sleep, wait or invoke with an invalid argument records no step, and fails the item with a message containing "%s"',
   async (text, call) => {
-    const t = await running((run) => call(run).catch(({ code, message }) => `${code}: ${message}`));
-    const { result, steps } = await t.item();
-    expect([result, steps]).toEqual([expect.stringMatching(/^invalid-config: /), []]);
-    expect(result).toContain(text);
+    const t = await running((run) => call(run).catch(() => 'caught'), { attempts: 1 });
+    const { state, error, steps } = await t.item();
+    expect([state, steps]).toEqual(['failed', []]);
+    expect(error).toContain(text);
+    expect(t.logged()).toMatchObject([{ err: { code: 'invalid-config' } }]);
   },
 );
 

@@ -112,8 +112,9 @@ it.each([
     t.parent(id, queue);
     t.invoke('k');
     t.cancel('a');
-    t.cancel(id, queue);
     expect(t.state('k')).toBe('waiting');
+    t.cancel(id, queue);
+    expect(t.state('k')).toBe('cancelled');
   },
 );
 

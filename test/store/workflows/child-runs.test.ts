@@ -63,7 +63,6 @@ describe('run.invoke() in a parent workflow', () => {
   it('returns the new item\'s result when a push with `ifExists: "replace"` replaces the child, and throws when the child is purged', async () => {
     const t = await running(async (run, { child, seen }) => {
       seen.push(await run.invoke('first', child, 'old', { id: 'c', delayMs: 1_000 }));
-      await rejects(run.invoke('bad', child, 0, { ifExists: 'throw' } as never), 'invalid-config');
       return run.invoke('second', child, 0, { delayMs: 1_000 }).catch(({ code }) => code);
     });
     void t.child.work((value) => value);
@@ -142,16 +141,26 @@ describe('run.invoke() in a parent workflow', () => {
     expect(await t.child.counts()).toMatchObject({ waiting: 0 });
   });
 
-  it("throws when the child's result is too large, or when the child's id is that of the parent itself", async () => {
-    const t = await running(async (run, { child, flow }) => {
-      await rejects(run.invoke('self', flow, 0, { id: 'a' }), 'step-limit', 'itself');
-      await rejects(run.invoke('typo', 'child' as never, 0), 'invalid-config', 'queue');
-      await rejects(run.invoke('huge', child, 300_000), 'answer-not-kept');
-      for (const _ of numbers(9)) await run.invoke('big', child, 250_000);
-    });
-    void t.child.work((length) => 'x'.repeat(Number(length)));
-    await rejects(t.flow.result('a'), 'item-failed', 'does not fit');
-  });
+  it.each<[string, string, Parameters<typeof running>[0]]>([
+    ['itself', 'step-limit', (run, { flow }) => run.invoke('self', flow, 0, { id: 'a' })],
+    ['queue', 'invalid-config', (run) => run.invoke('typo', 'child' as never, 0)],
+    ['too large', 'answer-not-kept', (run, { child }) => run.invoke('huge', child, 300_000)],
+    [
+      'does not fit',
+      'step-limit',
+      async (run, { child }) => {
+        for (const _ of numbers(9)) await run.invoke('big', child, 250_000);
+      },
+    ],
+  ])(
+    'fails the parent for an invalid child or result, saying "%s"',
+    async (text, code, handler) => {
+      const t = await running(handler, { attempts: 1 });
+      void t.child.work((length) => 'x'.repeat(Number(length)));
+      await rejects(t.flow.result('a'), 'item-failed', text);
+      expect(t.logged().at(-1)).toMatchObject({ err: { code } });
+    },
+  );
 });
 
 const replace = { id: 'c', ifExists: 'replace' } as const;

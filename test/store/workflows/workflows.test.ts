@@ -228,13 +228,14 @@ describe('a step that has failed with no retries left', () => {
 
   it('has run only once when it threw a PermanentError or returned a result that cannot be stored', async () => {
     const t = await running(async (run, { seen }) => {
-      await run.step('json', () => BigInt(seen.push('json'))).catch(() => {});
+      const permanent = () => Promise.reject(new PermanentError(`${seen.push('p')}`));
+      await run.step('permanent', permanent).catch(() => {});
       await run.sleep('replay', 10);
-      await run.step('permanent', () => Promise.reject(new PermanentError(`${seen.push('p')}`)));
+      await run.step('json', () => BigInt(seen.push('json')));
     });
     await t.pass(60_000);
-    expect(t.seen).toEqual(['json', 'p']);
-    expect(await t.item()).toMatchObject({ state: 'failed', error: '2', failedStep: 'permanent' });
+    expect(t.seen).toEqual(['p', 'json']);
+    expect(await t.item()).toMatchObject({ state: 'failed', failedStep: 'json' });
   });
 
   it('causes no unhandled rejection when the handler awaits it only later', async () => {
@@ -367,7 +368,6 @@ it('run.sleepUntil() resumes the handler at the given date, or at once when the 
   const t = await running(async (run, { store, seen, now }) => {
     const due = await run.step('due', () => new Date(store.now().getTime() + 500));
     await run.sleepUntil('past', new Date(0));
-    await rejects(run.sleepUntil('never', new Date(Number.NaN)), 'invalid-config', 'date');
     await run.sleepUntil('due', due);
     seen.push(now());
   });

@@ -370,6 +370,7 @@ export class EntryGenerator {
         {
           ...this.#workflowStep(),
           attempt: this.below(3),
+          stoppedBy: this.#pick([undefined, undefined, 1]),
           failure: this.#text(),
           durationMs: this.#duration(),
           retryMs: this.#maybe(this.#duration),

@@ -1,0 +1,47 @@
+/** Numbers the calls of one attempt by kind and name, which is how a replay finds their records. */
+import { QuorateError } from '../../base/errors.ts';
+import { keyOf, type Step, type StepRef, stepsMax } from '../../primitives/queue/journal.ts';
+import { escaped } from '../key-layout.ts';
+import type { Contender, RaceTracker } from './race-tracker.ts';
+
+export class StepNames {
+  /** How many steps the item has, recorded or not. */
+  count = 0;
+  readonly #races: RaceTracker;
+  readonly #recorded: ReadonlyMap<string, Step>;
+  readonly #occurrences = new Map<string, number>();
+  /** By name: the latest step, until it returns. */
+  readonly #named = new Map<string, Contender>();
+
+  constructor(races: RaceTracker, recorded: ReadonlyMap<string, Step>) {
+    this.#races = races;
+    this.#recorded = recorded;
+  }
+
+  get isUnused(): boolean {
+    return this.#occurrences.size === 0;
+  }
+
+  /** @throws QuorateError `invalid-name`, `step-limit` */
+  begin(kind: StepRef['kind'], name: string, isExclusive: boolean): Contender {
+    const twin = isExclusive ? this.#named.get(name) : undefined;
+    if (twin !== undefined && twin.returnedAt === undefined && !this.#races.hasLost(twin)) {
+      throw new QuorateError(
+        'invalid-name',
+        `step "${name}" is already running: give parallel steps distinct names`,
+      );
+    }
+    const counter = `${kind}/${escaped(name)}`;
+    const ref = { kind, name, occurrence: this.#occurrences.get(counter) ?? 0 };
+    this.#occurrences.set(counter, ref.occurrence + 1);
+    if (!this.#recorded.has(keyOf(ref)) && ++this.count > stepsMax) {
+      throw new QuorateError(
+        'step-limit',
+        `step "${name}" exceeds the maximum of ${stepsMax} steps in one item: continue in a new item`,
+      );
+    }
+    const contender = this.#races.begin(ref);
+    if (isExclusive) this.#named.set(name, contender);
+    return contender;
+  }
+}
