@@ -228,6 +228,8 @@ export class GroupOpening {
       asyncStorageWrites: true,
       readerConfirms: true,
       repeatsProbesEmpty: true,
+      // A member that catches up is sent this much in one turn, and syncs it in one write.
+      inflightBytesMax: 4 * 2 ** 20,
       electionTicks,
       heartbeatTicks,
       quiesceAfterTicks,

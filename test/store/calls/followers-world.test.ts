@@ -187,3 +187,12 @@ describe('replication to followers that read through the leader', () => {
     expect(Math.max(...(await repeat(round)))).toBeLessThan(deferMs / 2);
   });
 });
+
+it('a follower that has not acknowledged 4 MiB is sent no more entries', async () => {
+  const { w, leader, followers, setSyncMs } = await followerWorld();
+  setSyncMs(followers[0]!, 900);
+  const appends = receivedBy(followers[0]!, 'append');
+  for (const _ of numbers(7)) await w.run(leader.store.put('key', 'x'.repeat(2 ** 20)));
+  const entries = appends.flatMap((append) => (append.type === 'append' ? append.entries : []));
+  expect(entries.filter(({ data }) => data.length > 2 ** 20)).toHaveLength(4);
+});
