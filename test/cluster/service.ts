@@ -13,7 +13,9 @@ const script = fileURLToPath(new URL('./replica.mjs', import.meta.url));
 const cli = fileURLToPath(new URL('../../dist/cli/main.js', import.meta.url));
 
 export class Service {
-  readonly folder = mkdtempSync(join(tmpdir(), 'quorate-cluster-'));
+  readonly folder = mkdtempSync(
+    join(process.env.QUORATE_REPLICAS_DIR || tmpdir(), 'quorate-cluster-'),
+  );
   readonly all: Program[] = [];
   /** The store's options, apart from `dataDir`. */
   options: { readonly cluster: object; readonly [name: string]: unknown };
