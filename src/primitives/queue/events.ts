@@ -75,8 +75,9 @@ export function deliverEvent(view: View, event: ItemEvent, target = targetOf(vie
   const waiting = journal.steps.find(
     (step) => step.kind === 'wait' && step.name === name && step.endedMs === undefined,
   );
-  if (waiting === undefined) journal.events.push({ name, value });
+  if (waiting === undefined) journal.events.push({ name, value, key });
   else {
+    if (key !== undefined) waiting.eventKey = key;
     endStep(journal, waiting, view.nowMs, value);
     wakeHandler(layout, item, journal);
   }

@@ -59,11 +59,13 @@ export interface Step extends StepRef {
   token?: number | undefined;
   /**
    * The child item whose outcome ends this step. `isDetached`: the step failed, and `retry()` asked
-   * to run the child again. `isCut`: earlier steps run again too, so its payload may change.
+   * to run the child again. `isCut`: it did so with `from`, so its payload may change.
    */
   child?:
     | { readonly queue: ByteString; readonly id: ByteString; isDetached?: boolean; isCut?: boolean }
     | undefined;
+  /** The idempotency key of the event that ended this wait. */
+  eventKey?: string | undefined;
   /** A later `waitFor` replaced this one, which therefore never returns to the handler. */
   superseded?: boolean | undefined;
   /**
@@ -75,7 +77,11 @@ export interface Step extends StepRef {
 
 export interface Journal {
   steps: Step[];
-  readonly events: { readonly name: string; readonly value: string }[];
+  readonly events: {
+    readonly name: string;
+    readonly value: string;
+    readonly key?: string | undefined;
+  }[];
   ended: number;
   size: number;
   /** How long an idle handler waits before it suspends. */

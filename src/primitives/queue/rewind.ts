@@ -71,36 +71,25 @@ export function rewind(items: Items, item: RecordItem, from: string | undefined)
       name,
       occurrence,
       startedMs,
-      child: { ...child, isDetached: true, isCut: isCut && at > cut },
+      child: { ...child, isDetached: true, isCut },
     });
     freed -= name.length;
   }
   if (!isChanged) return;
   rewriteSteps(items, item, kept, freed);
-  forgetEvents(journal, kept, cutSteps);
+  forgetEvents(journal, cutSteps);
   cancelChildren(items, item, cutSteps, true);
 }
 
-/**
- * Forgets the idempotency keys of the events that the removed waits had consumed, so that they can be
- * sent again. Events of one name are consumed in order.
- */
-function forgetEvents(journal: Journal, kept: readonly Step[], removed: readonly Step[]): void {
+/** Lets the events that the removed waits had consumed be sent again, with the same keys. */
+function forgetEvents(journal: Journal, removed: readonly Step[]): void {
   if (journal.sent === undefined) return;
-  const [staying, leaving] = [consumedBy(kept), consumedBy(removed)];
-  const take = (counts: Map<string, number>, name: string): boolean => {
-    const count = counts.get(name) ?? 0;
-    counts.set(name, count - 1);
-    return count > 0;
-  };
-  journal.sent = journal.sent.filter(([name]) => take(staying, name) || !take(leaving, name));
-}
-
-function consumedBy(steps: readonly Step[]): Map<string, number> {
-  const counts = new Map<string, number>();
-  for (const { kind, name, result } of steps)
-    if (kind === 'wait' && result !== undefined) counts.set(name, (counts.get(name) ?? 0) + 1);
-  return counts;
+  const consumed = new Set(
+    removed.flatMap(({ name, eventKey, superseded }) =>
+      eventKey === undefined || superseded ? [] : `${eventKey}/${name}`,
+    ),
+  );
+  journal.sent = journal.sent.filter(([name, key]) => !consumed.has(`${key}/${name}`));
 }
 
 /** Gives a failed item all its attempts again, in either layout. */

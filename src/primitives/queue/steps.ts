@@ -291,12 +291,16 @@ function startWait(
     if (occurrence >= wait.occurrence) continue;
     const earlier = findStep(layout, item, { kind, name, occurrence }, true);
     if (earlier === undefined || earlier.superseded) continue;
-    if (earlier.result !== undefined) journal.events.unshift({ name, value: earlier.result });
+    if (earlier.result !== undefined)
+      journal.events.unshift({ name, value: earlier.result, key: earlier.eventKey });
     earlier.superseded = true;
     earlier.endedMs ??= nowMs;
     earlier.order = undefined;
     earlier.result = undefined;
   }
   const early = journal.events.findIndex((event) => event.name === name);
-  if (early >= 0) endStep(journal, wait, nowMs, journal.events.splice(early, 1)[0]!.value);
+  if (early < 0) return;
+  const { value, key } = journal.events.splice(early, 1)[0]!;
+  if (key !== undefined) wait.eventKey = key;
+  endStep(journal, wait, nowMs, value);
 }

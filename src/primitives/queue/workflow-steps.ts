@@ -1,5 +1,4 @@
 /** The store operations that only workflows use: a step's own attempts, and child runs. */
-import { compareBytes } from '../../base/compare-bytes.ts';
 import { QuorateError } from '../../base/errors.ts';
 import { toText } from '../byte-string.ts';
 import * as is from '../shape.ts';
@@ -21,10 +20,10 @@ import {
 } from './journal.ts';
 import { backoffMsOf, claimRefShape, crashMessage } from './lifecycle.ts';
 import { authorizeQueue, openNativeQueue } from './open-queue.ts';
-import { checkPush, push, pushShape } from './push.ts';
+import { checkPush, pushShape } from './push.ts';
 import { isFinished, type RecordItem } from './queue-state.ts';
 import type { RecordLayout } from './record-layout.ts';
-import { resetAttempts, rewind } from './rewind.ts';
+import { startChild } from './start-child.ts';
 import { copyOf, noteProgress } from './steps.ts';
 import { requireClaim } from './work.ts';
 
@@ -175,28 +174,14 @@ export const invokeChild = rule({
     step.retryAtMs = undefined;
     step.child = { queue: given.queue, id };
     item.hasChildren = true;
-    const body = blobs[0]!;
-    const isOutdated =
-      isRerun &&
-      earlier.isCut &&
-      child?.state === 'failed' &&
-      compareBytes(children.bodyOf(child) ?? body, body) !== 0;
-    const isCancelled = child?.state === 'cancelled' && (isRerun || child.isOrphan === true);
-    // A rerun of the same work keeps its idempotency keys, and other work gets new ones.
-    const isOtherWork = isOutdated || (isCancelled && !isRerun);
-    if (isOutdated || isCancelled) {
-      children.remove(child!);
-      child = undefined;
-    }
-    const isOwner = child === undefined || (isRerun && child.state === 'failed');
-    if (child === undefined) {
-      push(view, { ...given, id, ifExists: isOtherWork ? 'replace' : undefined }, body);
-      child = children.find(id)!;
-    } else if (isOwner) {
-      resetAttempts(child);
-      children.requeue(child, 0);
-      rewind(children, child, undefined);
-    }
+    const request = {
+      item: { ...given, id },
+      body: blobs[0]!,
+      isRerun,
+      isCut: earlier?.isCut === true,
+    };
+    const isOwner = startChild(children, child, request);
+    child = children.find(id)!;
     if (isFinished(child.state)) takeOutcome(layout, item, step, child);
     else {
       children.touch(child, ref.name.length + item.id.length);

@@ -281,10 +281,12 @@ const isoTime = /^\d{4}-\d\d-\d\dT\d\d:\d\d(:\d\d(\.\d+)?)?(Z|[+-]\d\d:\d\d)$/;
 export function timeOf(name: string, given: Date | number, nowMs: number): number {
   const value: unknown = typeof given === 'object' ? given.valueOf?.() : numberOf(given);
   const timeMs = typeof value === 'string' && isoTime.test(value) ? Date.parse(value) : value;
+  if (typeof timeMs !== 'number' || Number.isNaN(timeMs))
+    throw wrongValue(name, given, expected.runAt!);
+  if (timeMs - nowMs <= durationMsMax) return timeMs;
   // A date such as 9999-12-31 means never. Ignoring it would run the item now.
-  if (typeof timeMs === 'number' && !Number.isNaN(timeMs))
-    return Math.min(timeMs, nowMs + durationMsMax);
-  throw wrongValue(name, given, expected.runAt!);
+  warnOnce('an item is delayed by the maximum of 100 years: check that `runAt` is in milliseconds');
+  return nowMs + durationMsMax;
 }
 
 /** Undefined stands for the default. */

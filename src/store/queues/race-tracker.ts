@@ -46,6 +46,8 @@ export interface Contender {
   returnedAt?: number;
   /** The step's `order` in the journal, once it has ended. */
   order?: number;
+  /** It was awaited, or passed to a combinator such as `Promise.all`, more than once. */
+  isShared?: boolean;
   /** Whether `then` was called with a callback on this call's promise. */
   hasCallback?: boolean;
   /** A `then` callback used its value, other than by wrapping it in an object or array. */
@@ -89,6 +91,7 @@ const tracked: object = Object.create(Promise.prototype, {
     get(this: object) {
       const call = CallOfPromise.get(this);
       if (call !== undefined && !isDeriving) {
+        call.isShared = call.awaitedAt !== undefined;
         call.awaitedAt = call.tracker.returned;
         call.race = undefined;
         call.isHandled = true;
@@ -209,10 +212,10 @@ export class RaceTracker {
     return this.#caught;
   }
 
-  /** The `order` of the failure that rejected this call's `Promise.all`, unless it was awaited since. */
-  rejectedBy({ group, awaitedAt = 0 }: Contender): number | undefined {
+  /** The `order` of the failure that rejected this call's `Promise.all`, if nothing else awaits it. */
+  rejectedBy({ group, isShared }: Contender): number | undefined {
     const failed = typeof group === 'function' ? rejections.get(group) : undefined;
-    return awaitedAt < (failed?.returnedAt ?? 0) ? failed!.order : undefined;
+    return isShared ? undefined : failed?.order;
   }
 
   /** The `order` of the call that beat this one in a race, or rejected its `Promise.all`. */

@@ -25,7 +25,12 @@ export class StepNames {
   /** @throws QuorateError `invalid-name`, `step-limit` */
   begin(kind: StepRef['kind'], name: string, isExclusive: boolean): Contender {
     const twin = isExclusive ? this.#named.get(name) : undefined;
-    if (twin !== undefined && twin.returnedAt === undefined && !this.#races.hasLost(twin)) {
+    if (
+      twin !== undefined &&
+      twin.returnedAt === undefined &&
+      !this.#races.hasLost(twin) &&
+      this.#races.rejectedBy(twin) === undefined
+    ) {
       throw new QuorateError(
         'invalid-name',
         `step "${name}" is already running: give parallel steps distinct names`,

@@ -2,6 +2,8 @@
  * Durable steps during one attempt. A recorded step returns its stored result. A call that has to wait
  * returns a promise that never settles, so suspending triggers no `catch` or `finally`, and the
  * handler's frames are garbage-collected.
+ *
+ * Length: starting, parking and settling calls share one state; the policies have their own files.
  */
 
 import { CancelController } from '../../base/cancel-signal.ts';
@@ -14,7 +16,7 @@ import type { PushTarget } from '../keys/write-buffer.ts';
 import { after } from '../runtime/deadline.ts';
 import { ownCauseOf } from '../runtime/failures.ts';
 import { lockScopes } from '../runtime/lock-scopes.ts';
-import { blocksHandler, type FatalCall, isFatal } from '../workflows/fatal-errors.ts';
+import { type FatalCall, isFatal } from '../workflows/fatal-errors.ts';
 import { reviveFailure } from '../workflows/recorded-failure.ts';
 import type { StepOptions } from '../workflows/step-policy.ts';
 import { causeToStop, mustStop } from '../workflows/unneeded-steps.ts';
@@ -44,7 +46,8 @@ export class StepRunner {
   readonly #races = new RaceTracker();
   readonly #recorded = new Map<string, Step>();
   readonly #names = new StepNames(this.#races, this.#recorded);
-  readonly #fatal: FatalCall[] = [];
+  #fatal: FatalCall | undefined;
+  #hasHandedOver = false;
   /** The calls that have no outcome yet. */
   readonly #open = new Map<Contender, StepCall>();
   /** The open calls that are parked: waiting for a timer, event or child, or interrupted. */
@@ -143,7 +146,7 @@ export class StepRunner {
   async stopUnneeded(error: unknown): Promise<void> {
     const thrownAt = this.#throwerOf(error)?.order;
     const stopping = [...this.#open.values()].map((call) => {
-      const cause = causeToStop(call, thrownAt, this.#caught);
+      const cause = causeToStop(call, error, thrownAt, this.#caught);
       return cause === undefined ? undefined : this.calls.stop(call.subject, cause);
     });
     await Promise.all(stopping);
@@ -200,8 +203,8 @@ export class StepRunner {
       contender = this.#names.begin(kind, name, isExclusive);
     } catch (error) {
       if (!host.context.isWorkflow) return Promise.reject(error);
-      this.#fatal.push({ error, locks, contender: undefined });
       this.#resume();
+      this.#halt({ error, locks });
       this.#check();
       return new Promise(() => {});
     }
@@ -265,8 +268,7 @@ export class StepRunner {
       if (!this.#open.delete(call.contender)) return;
       const { contender, locks } = call;
       if (call.ref.kind === 'step') this.#thrown.set(error, contender);
-      if (this.#host.context.isWorkflow) this.#fatal.push({ error, locks, contender });
-      else {
+      if (!this.#host.context.isWorkflow || !this.#halt({ error, locks }, contender)) {
         call.reject(error);
         this.#races.end(contender);
       }
@@ -309,9 +311,14 @@ export class StepRunner {
     this.#deliver(call, step);
   }
 
-  /** Late in a drain, a step is left to another worker, unless that would release a lock. */
-  #handsOver({ ref, locks, mayBeNested }: StepCall): boolean {
-    return this.#host.isDrainEnding && ref.kind === 'step' && locks.length === 0 && !mayBeNested;
+  /**
+   * Late in a drain, the next step and all later calls are left to another worker. That must neither
+   * release a lock, nor let a deadline that races the step run without it.
+   */
+  #handsOver({ ref, locks }: StepCall): boolean {
+    const isAlone = ref.kind === 'step' && this.#open.size === 1 && locks.length === 0;
+    this.#hasHandedOver ||= isAlone && this.#host.isDrainEnding;
+    return this.#hasHandedOver;
   }
 
   #supersede({ contender }: StepCall): number[] {
@@ -403,7 +410,8 @@ export class StepRunner {
 
   #returnNext(): void {
     const { call, step } = this.#returning.sort((a, b) => b.step.order! - a.step.order!).pop()!;
-    if (!call.isSuperseded) this.#settle(call, step);
+    if (this.#fatal !== undefined) this.#parked.add(call);
+    else if (!call.isSuperseded) this.#settle(call, step);
     if (this.#returning.length > 0)
       this.#host.context.core.clock.endOfTurn(() => this.#returnNext());
     this.#returned();
@@ -418,10 +426,19 @@ export class StepRunner {
     else {
       const error = reviveFailure(failure);
       this.#thrown.set(error, contender);
-      if (isFatal(error, step)) return void this.#fatal.push({ error, locks, contender });
+      if (isFatal(error, step) && this.#halt({ error, locks }, contender)) return;
       call.reject(error);
     }
     this.#races.end(call.contender, failure === undefined ? undefined : order);
+  }
+
+  /** Fails the run once its running steps have ended, unless the handler no longer needs the call. */
+  #halt(fatal: { error: unknown; locks: StepCall['locks'] }, call?: Contender): boolean {
+    if (call !== undefined && this.#races.outrunBy(call) !== undefined) return false;
+    if (this.#fatal !== undefined) this.#fatal.locks.push(...fatal.locks);
+    else if (!this.#closed) this.#fatal = { error: fatal.error, locks: [...fatal.locks] };
+    this.#closed = true;
+    return true;
   }
 
   #returned(): void {
@@ -434,17 +451,14 @@ export class StepRunner {
     this.#cancelTimer?.();
     if (this.#active > 0) return this.#host.aborted ? this.#watchNested() : this.#watchLosers();
     if (this.#closed) return this.#finish();
-    if (this.#parked.size === 0 && this.#fatal.length === 0) return;
+    if (this.#parked.size === 0) return;
     const { clock } = this.#host.context.core;
     const sinceMs = clock.monotonicMs();
     const suspend = (): void => {
       if (this.#active > 0 || this.#closed) return;
-      const fatal = this.#fatal.find(blocksHandler);
-      if (fatal === undefined && this.#parked.size === 0) return;
       this.#closed = true;
-      if (fatal === undefined && !this.#interrupted) this.#idleSinceMs = sinceMs;
-      if (fatal !== undefined) this.#host.fail(fatal.error);
-      else this.#host.suspend(this.#interrupted ? [] : Array.from(this.#parked, ({ ref }) => ref));
+      if (!this.#interrupted) this.#idleSinceMs = sinceMs;
+      this.#host.suspend(this.#interrupted ? [] : Array.from(this.#parked, ({ ref }) => ref));
       this.#finish();
     };
     // The handler gets at least the rest of this turn to start another step or to return.
@@ -483,7 +497,8 @@ export class StepRunner {
       cancelWake?.();
       for (const lock of locks) lock.abandon(() => this.#resume());
     }
-    for (const { locks } of this.#fatal) for (const lock of locks) lock.abandon(() => {});
+    for (const lock of this.#fatal?.locks ?? []) lock.abandon(() => {});
+    if (this.#fatal !== undefined) this.#host.fail(this.#fatal.error);
     this.#parked.clear();
     this.#onIdle?.();
   }

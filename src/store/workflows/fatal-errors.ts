@@ -1,26 +1,19 @@
 /**
  * Errors that a workflow's handler must not catch: an invalid call, or a result that cannot be stored.
  * The work may have succeeded, or may still run after a fix, so a `catch` block would compensate
- * wrongly. Such a call never returns, and the item fails where it would otherwise suspend.
+ * wrongly. Such a call never returns, and the run fails.
  */
 import type { Step } from '../../primitives/queue/journal.ts';
-import type { Contender } from '../queues/race-tracker.ts';
 import { hasCode } from '../runtime/failures.ts';
 import type { LockScope } from '../runtime/lock-scopes.ts';
 
 export interface FatalCall {
   readonly error: unknown;
-  readonly locks: readonly LockScope[];
-  /** Undefined if the call was invalid. */
-  readonly contender: Contender | undefined;
+  /** The locks around the calls that never return. */
+  readonly locks: LockScope[];
 }
 
 /** Whether a recorded failure says only that an outcome could not be stored. */
 export function isFatal(error: unknown, { child }: Step): boolean {
   return hasCode(error, 'step-limit') || (child !== undefined && hasCode(error, 'answer-not-kept'));
-}
-
-/** Whether the handler may still be waiting for the call. */
-export function blocksHandler({ contender }: FatalCall): boolean {
-  return contender?.tracker.outrunBy(contender) === undefined;
 }

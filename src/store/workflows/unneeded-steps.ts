@@ -3,6 +3,7 @@
  * order after the handler has refunded it.
  */
 import type { Step } from '../../primitives/queue/journal.ts';
+import { isPermanent } from '../queues/item-run.ts';
 import type { StepCall } from '../queues/step-calls.ts';
 
 /** Whether a step that was left behind is between two attempts. */
@@ -17,6 +18,7 @@ export function mustStop({ stoppedBy }: StepCall, step: Step | undefined): boole
  */
 export function causeToStop(
   { ref, contender, stoppedBy }: StepCall,
+  error: unknown,
   thrownAt: number | undefined,
   caught: number,
 ): number | undefined {
@@ -24,6 +26,8 @@ export function causeToStop(
   if (stoppedBy !== undefined) return stoppedBy;
   // A retry reruns an uncaught failure and goes on from there, but replays a caught one.
   if ((contender.tracker.rejectedBy(contender) ?? 0) > caught) return undefined;
-  if (thrownAt === undefined) return contender.tracker.outrunBy(contender);
+  // After an ordinary error, a retry may get further and await the loser of a race after all.
+  if (thrownAt === undefined)
+    return isPermanent(error) ? contender.tracker.outrunBy(contender) : undefined;
   return thrownAt <= caught ? thrownAt : undefined;
 }

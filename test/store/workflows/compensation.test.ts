@@ -138,3 +138,60 @@ it('the loser of a race cannot fail the item with a result that cannot be stored
   });
   expect((await t.item()).state).toBe('completed');
 });
+
+it('a deadline does not win a race after the winner returned a result that cannot be stored', async () => {
+  const t = await compensating(async (run, { sleep }) => {
+    void run.step('other', () => sleep(500));
+    if (!(await Promise.race([run.step('ship', () => 1n), run.sleep('deadline', 100)])))
+      await fail();
+  });
+  expect([(await t.item()).failedStep, t.seen]).toEqual(['ship', []]);
+});
+
+it('a step of a rejected Promise.all keeps its attempts if another branch awaits it', async () => {
+  const user = flaky('user');
+  const t = await compensating((run, t) => {
+    const shared = run.step('user', user(t));
+    const branch = async () => void (await shared);
+    const log = () => run.step('log', () => {});
+    return Promise.all([branch(), Promise.all([shared, run.step('extra', fail, once)]).catch(log)]);
+  });
+  expect(t.seen).toEqual(['user']);
+});
+
+it('a loop can repeat the steps of a Promise.all whose failure it has caught', async () => {
+  const [ship, bill] = [flaky('ship'), flaky('bill', 100)];
+  const t = await compensating((run, t) => {
+    const both = () => Promise.all([run.step('ship', ship(t)), run.step('bill', bill(t), once)]);
+    return both().catch(both);
+  });
+  expect(t.seen).toEqual(['ship', 'bill']);
+});
+
+it('the loser of a race survives an ordinary error, so that a retry can await it', async () => {
+  const t = await running(async (run, { child, seen }) => {
+    const shipping = run.invoke('ship', child, 1);
+    await Promise.race([shipping, run.sleep('reminder', 100)]);
+    return seen.push(0) === 1 ? fail() : shipping;
+  }, once);
+  await t.pass(minuteMs);
+  void t.child.work(() => 'shipped');
+  await retried(t);
+  expect(await t.flow.result('a')).toBe('shipped');
+});
+
+it('a stopped child and its own child resume at their steps when the parent needs them again', async () => {
+  const bill = flaky('bill', 100);
+  const t = await compensating((run, t) => {
+    if (t.now() === 0)
+      void t.child.work(async (depth, run) => {
+        await run.step('pay', () => t.seen.push(depth));
+        await (depth === 1 ? run.invoke('next', t.child, 2) : run.sleep('long', 1.5 * minuteMs));
+      });
+    return Promise.all([run.invoke('ship', t.child, 1), run.step('bill', bill(t), once)]);
+  });
+  expect(await t.child.counts()).toMatchObject({ cancelled: 2 });
+  expect(await retried(t, 'bill')).toEqual([1, 2, 'refund', 'bill']);
+  expect(await t.child.counts()).toMatchObject({ cancelled: 0, completed: 2 });
+  expect((await t.item()).state).toBe('completed');
+});

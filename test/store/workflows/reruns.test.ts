@@ -110,3 +110,27 @@ it('a step that backs off inside a lock gets a warning', async () => {
   const t = await running((run, { store }) => store.lock('l', () => run.step('s', fail)));
   expect(t.cluster.lines.map(({ text }) => text).join()).toContain('take it inside one step');
 });
+
+it('a drain does not start a deadline without the step that races it', async () => {
+  const handler = async (run: WorkflowRun, { sleep }: ReturnType<typeof workflowRig>) => {
+    await run.step('first', () => sleep(600));
+    return Promise.race([run.step('ship', () => 'shipped'), run.sleep('deadline', 200)]);
+  };
+  const t = await running(handler);
+  await t.within(2_000, t.store.close({ drainMs: 1_000 }));
+  await t.pass(1_000);
+  const next = t.other.workflow('w');
+  void next.work((_, run) => handler(run, t));
+  expect(await t.within(100, next.result('a'))).toBe('shipped');
+});
+
+it('retrying from a child whose result could not be stored runs it again, with the same keys', async () => {
+  const t = await running((run, { child }) => run.invoke('ship', child, 1, { id: 'c' }));
+  void t.child.work(async (_, run) =>
+    (await run.step('s', ({ id }) => t.seen.push(id))) === 1 ? 1n : 'fixed',
+  );
+  await t.pass(100);
+  await t.flow.retry('a', { from: 'ship' });
+  expect(await t.within(100, t.flow.result('a'))).toBe('fixed');
+  expect(t.seen).toEqual(['child/c/s/0', 'child/c/s/0']);
+});

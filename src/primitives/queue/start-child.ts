@@ -1,0 +1,59 @@
+/** Decides whether `run.invoke()` pushes a child, resumes one, or only waits for an existing item. */
+import { compareBytes } from '../../base/compare-bytes.ts';
+import { editJournal } from './journal.ts';
+import { type Push, push } from './push.ts';
+import type { RecordItem } from './queue-state.ts';
+import type { RecordLayout } from './record-layout.ts';
+import { resetAttempts, rewind } from './rewind.ts';
+
+export interface ChildRequest {
+  readonly item: Push;
+  readonly body: Uint8Array;
+  /** The parent was retried, and this step had invoked the same child before. */
+  readonly isRerun: boolean;
+  /** That retry was `from` this step or an earlier one. */
+  readonly isCut: boolean;
+}
+
+/** Returns whether it started the child, which makes the parent its owner. */
+export function startChild(
+  children: RecordLayout,
+  known: RecordItem | undefined,
+  request: ChildRequest,
+): boolean {
+  const { item, body, isRerun } = request;
+  const action = known === undefined ? 'push' : actionFor(children, known, request);
+  if (action === 'resume') resume(children, known!);
+  if (action !== 'push') return action === 'resume';
+  push(children.view, { ...item, ifExists: known && 'replace' }, body);
+  // Idempotency keys stay the same through a retry.
+  if (known !== undefined && isRerun) children.find(item.id)!.generation = known.generation;
+  return true;
+}
+
+function actionFor(
+  children: RecordLayout,
+  child: RecordItem,
+  { body, isRerun, isCut }: ChildRequest,
+): 'push' | 'resume' | 'wait' {
+  const { state, isOrphan, result } = child;
+  if (!isRerun) return isOrphan ? 'push' : 'wait';
+  // An empty result could not be stored, so only a new run can produce one.
+  if (state === 'completed') return isCut && result === '' ? 'push' : 'wait';
+  if (state !== 'failed' && state !== 'cancelled') return 'wait';
+  const stored = children.bodyOf(child);
+  const isOutdated = stored === undefined || (isCut && compareBytes(stored, body) !== 0);
+  return isOutdated || (state === 'cancelled' && !isOrphan) ? 'push' : 'resume';
+}
+
+function resume(children: RecordLayout, child: RecordItem): void {
+  const { isOrphan } = child;
+  child.isOrphan = undefined;
+  resetAttempts(child);
+  children.requeue(child, 0);
+  rewind(children, child, undefined);
+  if (!isOrphan || !child.hasChildren) return;
+  // Its own children were cancelled with it, so it must invoke them again.
+  for (const step of editJournal(children, child).steps)
+    if (step.child !== undefined && step.endedMs === undefined) step.child.isDetached = true;
+}
