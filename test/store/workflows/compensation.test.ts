@@ -142,7 +142,9 @@ it('the loser of a race cannot fail the item with a result that cannot be stored
 it('a deadline does not win a race after the winner returned a result that cannot be stored', async () => {
   const t = await compensating(async (run, { sleep }) => {
     void run.step('other', () => sleep(500));
-    if (!(await Promise.race([run.step('ship', () => 1n), run.sleep('deadline', 100)])))
+    if (
+      (await Promise.race([run.step('ship', () => 1n), run.sleep('deadline', 100)])) === undefined
+    )
       await fail();
   });
   expect([(await t.item()).failedStep, t.seen]).toEqual(['ship', []]);
