@@ -184,7 +184,7 @@ export class Finder {
     } catch (cause) {
       if (connection === this.connection) this.isConnected = false;
       // A request cancelled by the shutdown is not a lost connection: `close()` must still
-      // withdraw.
+      // withdraw this replica's offer to join.
       if (stop.aborted && connection === this.connection)
         this.isConnected = this.reported.length > 0;
       const tried = this.endpoints.map(({ address }) => address).join(', ');

@@ -28,7 +28,10 @@ export interface FirstBackupInit {
 
 export class FirstBackup {
   readonly #init: FirstBackupInit;
-  /** `missing` while the store has no backup at all, and `due` while only this epoch has none. */
+  /**
+   * `missing` while the store has no backup at all. `due` while it has none since the cluster last
+   * claimed the bucket, which begins an epoch.
+   */
   #state: 'missing' | 'due' | 'complete';
   #isUploadingForOthers = false;
   /** The upload that `complete` waits for. It outlives a call, because it may take longer. */

@@ -253,8 +253,8 @@ export class ClusterReplica {
   ): Promise<ManagedMember | undefined> {
     const { location } = records.access.opened;
     if (this.#isAdopting(local)) return this.#openConfigured();
-    // Look for a running cluster first: it may be about to recreate its record, or to start using
-    // this bucket.
+    // The bucket names no cluster. Before creating one, ask to join any that is running: its entry in
+    // the bucket may have been deleted, or it may be about to start using this bucket.
     const verdict = await this.#apply(undefined);
     if (typeof verdict !== 'string') return this.#follow(verdict, undefined);
     if (this.#init.directory === undefined || this.#hasServed)

@@ -63,8 +63,8 @@ function continuesCountdown(window: Window, { points, perMs, nowMs }: Call): boo
   const isSudden = ageOf(window, nowMs) < Math.min(togetherMs, dropMs / 2);
   if (-dropMs > Math.min(1_000, firstMs / 10) || (isSudden && dropMs > firstMs / 10)) return false;
   const delayMs = Math.max(100, Math.min(firstMs / 100, perMs / 2));
-  // The countdown may be rounded to any common divisor of the two lengths. If one length divides
-  // the other, that is weak evidence, because fixed limits (a minute, an hour) usually do too.
+  // An application that passes the time until a deadline may round it to any common divisor of the
+  // two lengths. But if one length divides the other, they are more likely two fixed limits.
   const divisorMs = greatestDivisor(firstMs, perMs);
   const otherUnitMs = window.isCountdown || divisorMs < perMs ? divisorMs : 0;
   const errorMs = Math.max(unitOf(firstMs, perMs), otherUnitMs) + delayMs;
@@ -115,7 +115,7 @@ export function windowByLength(windows: readonly Window[], perMs: number, nowMs:
   return endsTogether || windows.length >= windowsMax ? nearest : windows.length;
 }
 
-/** What a window remembers after it has counted a call. */
+/** Updates the fields by which later calls tell a countdown from a fixed limit; see `Traits`. */
 export function traitsAfter(window: Window, { points, perMs, nowMs }: Call): Traits {
   const { steadyMs, besideMs, isCountdown } = window;
   if (window.points === undefined) return { points, steadyMs, besideMs, isCountdown };

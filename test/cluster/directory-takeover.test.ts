@@ -11,7 +11,7 @@ async function started(cluster: ClusterWorld, volumeOf?: Replica): Promise<Repli
   return replica;
 }
 
-test('it stops after a restore, even if the previous owner could never read the bucket', async () => {
+test('a process that takes over a shared directory stops after a restore, even if the previous owner could never read the bucket', async () => {
   const cluster = new ClusterWorld();
   const first = await started(cluster);
   cluster.kill(first);
@@ -49,7 +49,7 @@ test.each([
   },
 );
 
-test('it needs no bucket to continue with the same cluster', async () => {
+test('a process that takes over a shared directory needs no bucket to continue with the same cluster', async () => {
   const cluster = new ClusterWorld();
   const owner = await started(cluster);
   await cluster.run(owner.store!.put('key', 'value'));
@@ -59,7 +59,7 @@ test('it needs no bucket to continue with the same cluster', async () => {
   expect(await cluster.run(store.get('key'))).toBe('value');
 });
 
-test('it continues after the record was deleted and recreated with a new store id', async () => {
+test('a process that takes over a shared directory continues after the record was deleted and recreated with a new store id', async () => {
   const cluster = new ClusterWorld();
   const owner = await started(cluster);
   const { storeId } = cluster.record!;

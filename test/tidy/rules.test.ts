@@ -122,7 +122,7 @@ describe('the rule that example systems import only public entry points', () => 
       ),
     );
 
-  it('lets a system import its own files and the public entry points', () => {
+  it('lets an application in systems/ import its own files and the public entry points', () => {
     expect(found('./routes.ts')).toEqual([]);
     expect(found('quorate')).toEqual([]);
   });

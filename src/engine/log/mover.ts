@@ -82,8 +82,8 @@ export class Mover {
     const { oldest, current, savesSpace } = this.#segments;
     const chain = `${oldest.sequence} ${current.sequence}`;
     if (!savesSpace) return chain;
-    // On a full volume no new segment may ever begin, so include the compaction points: each
-    // compaction then allows a retry.
+    // Moving entries is tried again only when this key changes. On a full volume the segments might
+    // never change, so the key includes the compaction points.
     const holders = [...this.#segments.holdersOfOldest(groups)];
     return `${chain} ${holders.map(({ written }) => written.base.index)}`;
   }

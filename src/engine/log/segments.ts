@@ -380,7 +380,10 @@ export class Seals {
     this.#segments = segments;
   }
 
-  /** Whether the batch has no end-of-segment durability marker yet, and none is being written. */
+  /**
+   * Whether the marker at the end of the segment, which tells recovery that this batch was synced,
+   * still has to be written.
+   */
   lacking(number: number): boolean {
     return this.#written !== number && !this.busy;
   }

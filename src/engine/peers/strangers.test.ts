@@ -137,7 +137,7 @@ describe('other protocols', () => {
     expect(a.told.refusals).toEqual([]);
   });
 
-  test('a connection is passed on after a partial match of the magic bytes, sent one by one', () => {
+  test('a connection that only begins like the peer protocol goes to the handler of other protocols, with all its bytes', () => {
     const { network, a } = listener();
     const other = network.stranger(a);
     for (const byte of [0x51, 0x52, 0x54, 0x20]) other.say(Uint8Array.of(byte));

@@ -46,8 +46,8 @@ export interface Claimed {
   /** Whether the queue has no further item that may start now. */
   drained: boolean;
   /**
-   * The isolation that the first suspect (an item retried after a crash) needs. Set only if one is
-   * waiting and the request has `takesTurns`.
+   * How strictly the first item that waits for a retry after a crash must run alone, as one of
+   * `isolations`. Set only for workers that alternate such items with regular ones (`takesTurns`).
    */
   suspects?: number | undefined;
   /** The worker gets no regular items for now, so that an item that must run alone can start. */

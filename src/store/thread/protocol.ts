@@ -59,8 +59,8 @@ interface WorkerApi extends Calls {
    */
   attach(input: undefined): void;
   /**
-   * With `share`: tells the process that runs the member that this one is leaving. Resolves unless
-   * that process is closing too, and so makes it responsible for the final shutdown.
+   * With `share`: a closing client asks the process that runs the member to do the final shutdown
+   * later. Rejects if that process is closing too, in which case the client may have to do it.
    */
   leave(input: undefined): void;
   native(request: Uint8Array): Uint8Array;
