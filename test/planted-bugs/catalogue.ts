@@ -143,7 +143,7 @@ const others: readonly PlantedBug[] = [
         replace: 'if (known !== -1 && entries[known].index > this.lastIndex())',
       },
     ],
-    firstSeed: 2,
+    firstSeed: 3,
     seedsMax: 10,
     faults: ['isolate-leader'],
   },
@@ -340,6 +340,12 @@ const others: readonly PlantedBug[] = [
   {
     name: 'truncate committed entries when an old append comes again',
     plants: [
+      // Released leaders repeat a probe with its entries, which is the usual source of an old append.
+      {
+        module: 'engine/cluster/group-opening',
+        find: 'repeatsProbesEmpty: true',
+        replace: 'repeatsProbesEmpty: false',
+      },
       { module: 'raft/appends', find: 'if (previousIndex < log.committed)', replace: 'if (false)' },
       {
         module: 'raft/log',
