@@ -19,6 +19,7 @@ export const leaderReadLimits = {
 };
 /** How long reads stay local after the leader has declined or failed one. */
 const localReadsMs = 1_000;
+const busyRequestsPerSecond = 50;
 
 export interface LocalWatches {
   readonly watchCount: number;
@@ -30,6 +31,9 @@ export class FollowerPolicy {
   readonly #clock: Clock;
   readonly #watches: LocalWatches;
   #localUntilMs = Number.NEGATIVE_INFINITY;
+  #countedFromMs = Number.NEGATIVE_INFINITY;
+  #requests = 0;
+  #isBusy = false;
 
   constructor(clock: Clock, watches: LocalWatches) {
     this.#clock = clock;
@@ -40,13 +44,29 @@ export class FollowerPolicy {
    * Watches, settings and lock waiters follow the local state, and must not be older than a read that
    * has returned.
    */
-  get mayLag(): boolean {
-    return this.#watches.watchCount === 0;
+  get #isWatched(): boolean {
+    return this.#watches.watchCount > 0;
+  }
+
+  /**
+   * Counts a request to the leader, and returns whether this member's state may lag. Only steady
+   * traffic gains from that, and a current follower loses less if it is the only one to survive.
+   */
+  countRequest(): boolean {
+    const nowMs = this.#clock.monotonicMs();
+    const seconds = (nowMs - this.#countedFromMs) / 1000;
+    if (seconds >= 1) {
+      this.#isBusy = this.#requests / seconds >= busyRequestsPerSecond;
+      this.#countedFromMs = nowMs;
+      this.#requests = 0;
+    }
+    this.#requests++;
+    return this.#isBusy && !this.#isWatched;
   }
 
   /** @throws QuorateError `malformed-message` */
   readsOnLeader(request: Uint8Array): boolean {
-    if (!this.hasCaughtUp || !this.mayLag) return false;
+    if (!this.hasCaughtUp || this.#isWatched) return false;
     if (request.length > leaderReadLimits.requestBytes) return false;
     if (this.#clock.monotonicMs() < this.#localUntilMs) return false;
     const { calls } = decodeMessage(request, queriesShape).header;

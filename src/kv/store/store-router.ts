@@ -129,7 +129,7 @@ export class StoreRouter {
     const { core } = replica.raft;
     // A member that is recording the loss of its log has not told Raft yet.
     const term = replica.isHeld ? 0 : confirmableTerm(core);
-    return { member: core.id, term, mayLag: this.#policy.mayLag };
+    return { member: core.id, term, mayLag: this.#policy.countRequest() };
   }
 
   async #readAsFollower(request: Uint8Array, options: CallOptions): Promise<Uint8Array> {

@@ -115,7 +115,9 @@ describe('replication to followers that read through the leader', () => {
   async function started(names?: string) {
     const world = await followerWorld(names);
     const { w, leader, followers } = world;
-    for (const { store } of followers) await w.run(store.get('key'));
+    // Followers accept batches only under steady traffic.
+    for (const _ of numbers(130))
+      await w.run(Promise.all([w.sleep(15), ...followers.map(({ store }) => store.get('key'))]));
     const appends = followers.map((follower) => receivedBy(follower, 'append'));
     /** Returns the duration of each call. */
     const repeat = async (call: () => Promise<unknown> = () => leader.store.put('key', 'new')) => {
