@@ -46,7 +46,13 @@ import {
   whenReady,
   whenRegularReady,
 } from '../queue/work.ts';
-import { checkWorkflows, failStep, invokeChild, startStep } from '../queue/workflow-steps.ts';
+import {
+  checkWorkflows,
+  failStep,
+  invokeChild,
+  startStep,
+  stopStep,
+} from '../queue/workflow-steps.ts';
 import { type TimerKind, timerKinds } from '../records/timers.ts';
 import { followTopic, lastOffset, onTopicTimer, publish, readTopic } from '../topic.ts';
 import type { AnyRule, NativeView } from '../view.ts';
@@ -61,7 +67,7 @@ const rules: readonly (readonly AnyRule[])[] = [
   [purgeItems, subscribeHook, awaitItems, stopAwaiting, whenRegularReady],
   [queueStats, listQueues, getItem, listItems, itemOutcomes, whenFinished, claimStatus],
   [recordStep, suspendItem, resumeItem, sendEvent, readSteps],
-  [checkWorkflows, startStep, recordResult, failStep, invokeChild, whenStepEnds],
+  [checkWorkflows, startStep, recordResult, failStep, stopStep, invokeChild, whenStepEnds],
   [publish, lastOffset, readTopic, followTopic],
 ];
 

@@ -19,6 +19,10 @@ import {
 } from './journal.ts';
 import type { ParentLink, RecordItem } from './queue-state.ts';
 
+type Outcome = Pick<RecordItem, 'id' | 'state' | 'result' | 'failure' | 'error'>;
+
+/** The most parents per child. It is bounded because one command copies the child's result to each. */
+export const parentsMax = 16;
 /** Deeper descendants are cancelled by timers, which bounds the stack. */
 const inlineDepthMax = 8;
 let depth = 0;
@@ -26,6 +30,7 @@ let depth = 0;
 /** Call it after an item has entered a final state. */
 export function onItemFinished(items: Items, item: RecordItem): void {
   notifyParents(items, item);
+  if (item.state === 'completed') notifyFormerParents(items, item);
   // A failed parent can be retried, and then still needs its children.
   if (item.hasChildren && item.state !== 'failed')
     cancelChildren(items, item, journalOf(items, item)?.steps ?? [], true);
@@ -98,7 +103,7 @@ export function waiterOf(
 }
 
 /** Ends a pending step with the outcome of its child, which has finished. */
-export function takeOutcome(items: Items, parent: RecordItem, step: Step, child: RecordItem): void {
+export function takeOutcome(items: Items, parent: RecordItem, step: Step, child: Outcome): void {
   const subject = `item "${toText(child.id)}" of queue "${toText(step.child!.queue)}"`;
   let failure = failureOf(child, subject);
   let result = failure === undefined ? child.result : undefined;
@@ -116,7 +121,7 @@ export function takeOutcome(items: Items, parent: RecordItem, step: Step, child:
 }
 
 function failureOf(
-  { state, result, failure, error = '' }: RecordItem,
+  { state, result, failure, error = '' }: Outcome,
   subject: string,
 ): string | undefined {
   if (state === 'failed') return failure ?? failureText(error);
@@ -130,8 +135,30 @@ function notifyParents(children: Items, child: RecordItem): void {
   const { parents } = child;
   if (parents === undefined) return;
   child.parents = undefined;
+  if (child.state === 'failed')
+    child.formerParents = [...(child.formerParents ?? []), ...parents].slice(-parentsMax);
   for (const link of parents) {
     const waiter = waiterOf(children, child, link);
     if (waiter !== undefined) takeOutcome(waiter.items, waiter.parent, waiter.step, child);
+  }
+}
+
+/** Leaves the result with the parents that saw a failure, because the child may be gone by their retry. */
+function notifyFormerParents(children: Items, child: RecordItem): void {
+  const { formerParents } = child;
+  if (formerParents === undefined) return;
+  child.formerParents = undefined;
+  for (const link of formerParents) {
+    const items = children.sibling(link.queue);
+    const parent = items.get('waiting', link.id) ?? items.get('failed', link.id);
+    if (parent === undefined) continue;
+    const ref = { kind: 'step', ...link.step } as const;
+    const { child: known, failure } = findStep(items, parent, ref) ?? {};
+    if (known?.queue !== children.name || known.id !== child.id || known.completed) continue;
+    if (failure === undefined && !known.isDetached) continue;
+    const result = hasRoom(items, parent, child.result?.length ?? 0) ? child.result : '';
+    items.view.charge(result?.length ?? 0);
+    editJournal(items, parent, result?.length);
+    findStep(items, parent, ref, true)!.child!.completed = { result };
   }
 }

@@ -57,13 +57,9 @@ export interface Step extends StepRef {
    * The token of the claim that is running this step. Set by `startStep` until the attempt ends.
    */
   token?: number | undefined;
-  /**
-   * The child item whose outcome ends this step. `isDetached`: the step failed, and `retry()` asked
-   * to run the child again. `isCut`: it did so with `from`, so its payload may change.
-   */
-  child?:
-    | { readonly queue: ByteString; readonly id: ByteString; isDetached?: boolean; isCut?: boolean }
-    | undefined;
+  child?: ChildLink | undefined;
+  /** A sleep or wait whose time limit races a step, and so starts again if a retry reruns the step. */
+  isDeadline?: boolean | undefined;
   /** The idempotency key of the event that ended this wait. */
   eventKey?: string | undefined;
   /** A later `waitFor` replaced this one, which therefore never returns to the handler. */
@@ -73,6 +69,18 @@ export interface Step extends StepRef {
    * lack it.
    */
   position?: number | undefined;
+}
+
+/** The child item whose outcome ends a step. */
+export interface ChildLink {
+  readonly queue: ByteString;
+  readonly id: ByteString;
+  /** The step failed, and `retry()` asked to run the child again. */
+  isDetached?: boolean;
+  /** That retry had `from`, so the child's payload may change. */
+  isCut?: boolean;
+  /** The failed child was retried alone and completed, so a retry of the parent must not repeat it. */
+  completed?: { readonly result: string | undefined };
 }
 
 export interface Journal {
@@ -291,10 +299,10 @@ export function deleteJournal(items: Items, item: RecordItem): void {
   if (item.hasSteps) items.view.records.delete(journalKey(items.name, item.id));
 }
 
-const addSize = (sum: number, step: Step): number => sum + sizeOfStep(step);
+export const addSize = (sum: number, step: Step): number => sum + sizeOfStep(step);
 
-export function sizeOfStep({ name, result, failure }: Step): number {
-  return name.length + (result?.length ?? 0) + (failure?.length ?? 0);
+export function sizeOfStep({ name, result, failure, child }: Step): number {
+  return name.length + ((result ?? child?.completed?.result)?.length ?? 0) + (failure?.length ?? 0);
 }
 
 /** A failure that the store itself reports, in the form in which workers record theirs. */

@@ -119,6 +119,8 @@ export interface RecordItem extends Item {
   failure?: string | undefined;
   hasChildren?: boolean | undefined;
   parents?: ParentLink[] | undefined;
+  /** The parents that have recorded its failure. */
+  formerParents?: ParentLink[] | undefined;
   /** It was cancelled because no parent needed it, so a new parent may push its id again. */
   isOrphan?: boolean | undefined;
   /** Set if it was pushed as a replacement. It is part of its steps' idempotency keys. */

@@ -3,12 +3,12 @@ import { QuorateError } from '../../base/errors.ts';
 import { toText } from '../byte-string.ts';
 import { cancelChildren } from './child-links.ts';
 import {
+  addSize,
   type Items,
   type Journal,
   journalOf,
   rewriteSteps,
   type Step,
-  sizeOfStep,
   stepsOf,
 } from './journal.ts';
 import { type Item, setFailure } from './lifecycle.ts';
@@ -43,8 +43,7 @@ export function rewind(items: Items, item: RecordItem, from: string | undefined)
   const cutSteps = cut < 0 ? [] : steps.slice(cut);
   const cutOrders = new Set(cutSteps.map(({ order }) => order));
   const kept: Step[] = [];
-  let freed = 0;
-  let isChanged = false;
+  const removed: Step[] = [];
   for (const [at, step] of steps.entries()) {
     const { kind, name, occurrence, startedMs, failure, child, order, stoppedBy } = step;
     const isCut = at === cut || (cut >= 0 && at > cut && stoppedBy === undefined);
@@ -62,8 +61,7 @@ export function rewind(items: Items, item: RecordItem, from: string | undefined)
       kept.push(step);
       continue;
     }
-    isChanged = true;
-    freed += sizeOfStep(step);
+    removed.push(step);
     if (!isRerun || child === undefined) continue;
     // Keep the link, so that the same child is retried and its completed steps do not run again.
     kept.push({
@@ -73,12 +71,27 @@ export function rewind(items: Items, item: RecordItem, from: string | undefined)
       startedMs,
       child: { ...child, isDetached: true, isCut },
     });
-    freed -= name.length;
   }
-  if (!isChanged) return;
-  rewriteSteps(items, item, kept, freed);
+  if (removed.length === 0) return;
+  const left = withoutDeadlines(kept, removed);
+  rewriteSteps(items, item, left, steps.reduce(addSize, 0) - left.reduce(addSize, 0));
   forgetEvents(journal, cutSteps);
   cancelChildren(items, item, cutSteps, true);
+}
+
+/**
+ * Drops the deadlines that were pending when a removed step ended. One that expired since would
+ * beat the step's new attempt. A deadline stays if the handler may have acted on it.
+ */
+function withoutDeadlines(kept: readonly Step[], removed: readonly Step[]): Step[] {
+  const never = Number.POSITIVE_INFINITY;
+  const firstOrder = Math.min(...removed.map(({ order = never }) => order));
+  const lastOrder = Math.max(...kept.map(({ order = 0, isDeadline }) => (isDeadline ? 0 : order)));
+  const lastStartMs = Math.max(...kept.map(({ startedMs }) => startedMs));
+  return kept.filter(({ isDeadline, result, superseded, order = never, endedMs = never }) => {
+    if (!isDeadline || result !== undefined || superseded) return true;
+    return order <= Math.max(firstOrder, lastOrder) || endedMs <= lastStartMs;
+  });
 }
 
 /** Lets the events that the removed waits had consumed be sent again, with the same keys. */

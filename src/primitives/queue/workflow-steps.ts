@@ -1,9 +1,10 @@
 /** The store operations that only workflows use: a step's own attempts, and child runs. */
+import { clipText } from '../../base/clip-text.ts';
 import { QuorateError } from '../../base/errors.ts';
 import { toText } from '../byte-string.ts';
 import * as is from '../shape.ts';
 import { native, requireBlobs, rule } from '../view.ts';
-import { cancelChildren, takeOutcome, waiterOf } from './child-links.ts';
+import { cancelChildren, parentsMax, takeOutcome, waiterOf } from './child-links.ts';
 import { checkLength, storedInstance } from './item-texts.ts';
 import {
   checkRoom,
@@ -16,6 +17,7 @@ import {
   pageOut,
   type Step,
   type StepRef,
+  sizeOfStep,
   stepRefShape,
 } from './journal.ts';
 import { backoffMsOf, claimRefShape, crashMessage } from './lifecycle.ts';
@@ -28,10 +30,6 @@ import { copyOf, noteProgress } from './steps.ts';
 import { requireClaim } from './work.ts';
 
 const feature = 'workflows';
-/**
- * The most parents per child. It is bounded because one command copies the child's result to each.
- */
-const parentsMax = 16;
 
 const stepFields = {
   queue: is.name,
@@ -109,15 +107,13 @@ export const failStep = rule({
     /** Absent if the failure is final. */
     retryMs: is.optional(is.duration),
     jitter: is.optional(is.finite),
-    /** Ends the step and its child without counting an attempt; see `Step.stoppedBy`. */
-    stoppedBy: is.optional(is.count),
   }),
   run(view, args): Step {
-    const { queue, claim, step: ref, attempt, failure, retryMs, stoppedBy } = args;
+    const { queue, claim, step: ref, attempt, failure, retryMs } = args;
     const layout = openNativeQueue(view, 'write', queue, feature);
     const item = requireClaim(layout, claim);
     const known = findStep(layout, item, ref);
-    const isRepeat = stoppedBy === undefined && (known?.failures ?? 0) >= attempt;
+    const isRepeat = (known?.failures ?? 0) >= attempt;
     if (known !== undefined && (known.endedMs !== undefined || isRepeat)) return copyOf(known);
     checkLength(view, failure, failureSizeMax);
     const size = failure.length + (known ? -(known.failure?.length ?? 0) : ref.name.length);
@@ -125,15 +121,37 @@ export const failStep = rule({
     view.requireSpace(true);
     const step = known ?? { ...ref, startedMs: view.nowMs - args.durationMs };
     const journal = open(layout, item, step, known, args.caught);
-    const pending = copyOf(step);
     countFailure(layout, item, step, failure);
-    if (stoppedBy !== undefined) {
-      Object.assign(step, { stoppedBy, failures: pending.failures, retryAtMs: undefined });
-      endStep(journal, step, view.nowMs, undefined);
-      // A timer cancels the child, because that can in turn change this item's journal.
-      cancelChildren(layout, item, [pending], false);
-    } else if (retryMs === undefined) endStep(journal, step, view.nowMs, undefined);
+    if (retryMs === undefined) endStep(journal, step, view.nowMs, undefined);
     else step.retryAtMs = view.nowMs + backoffMsOf(retryMs, step.failures!, args.jitter);
+    pageOut(layout, item, journal);
+    return copyOf(step);
+  },
+});
+
+/**
+ * Ends a step and its child without counting an attempt; see `Step.stoppedBy`. A full journal or
+ * store does not prevent it, because the child would run on. It adds a fixed amount per step.
+ */
+export const stopStep = rule({
+  name: 'step-stop',
+  since: feature,
+  args: is.object({ ...stepFields, stoppedBy: is.count }),
+  run(view, { queue, claim, step: ref, caught, stoppedBy }): Step {
+    const layout = openNativeQueue(view, 'write', queue, feature);
+    const item = requireClaim(layout, claim);
+    const known = findStep(layout, item, ref);
+    if (known?.endedMs !== undefined) return copyOf(known);
+    if (known === undefined) checkRoom(layout, item, 'steps', ref.name.length);
+    const step = known ?? { ...ref, startedMs: view.nowMs };
+    const journal = open(layout, item, step, known, caught);
+    const pending = copyOf(step);
+    const text = `step "${clipText(ref.name, 100)}" was stopped, because the handler went on without it`;
+    countFailure(layout, item, step, failureText(text, 'aborted'));
+    Object.assign(step, { stoppedBy, failures: pending.failures, retryAtMs: undefined });
+    endStep(journal, step, view.nowMs, undefined);
+    // A timer cancels the child, because that can in turn change this item's journal.
+    cancelChildren(layout, item, [pending], false);
     pageOut(layout, item, journal);
     return copyOf(step);
   },
@@ -169,11 +187,16 @@ export const invokeChild = rule({
 
     const step: Step = known ?? { ...ref, startedMs: view.nowMs };
     const journal = open(layout, item, step, known, caught);
-    editJournal(layout, item, -(step.failure?.length ?? 0));
+    editJournal(layout, item, step.name.length - sizeOfStep(step));
     step.failure = undefined;
     step.retryAtMs = undefined;
     step.child = { queue: given.queue, id };
     item.hasChildren = true;
+    const late = isRerun && child === undefined ? earlier.completed : undefined;
+    if (late !== undefined && !(earlier!.isCut && late.result === '')) {
+      takeOutcome(layout, item, step, { id, state: 'completed', result: late.result });
+      return copyOf(step);
+    }
     const request = {
       item: { ...given, id },
       body: blobs[0]!,

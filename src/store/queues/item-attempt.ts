@@ -83,6 +83,7 @@ export class ItemAttempt implements StepHost {
   #postponeMs: number | undefined;
   #timer: ClaimTimer | undefined;
   #handlerEnded = false;
+  #isFatal = false;
   /** Created when the handler's signal aborts, and fired when the handler ends. */
   #stopped: CancelController | undefined;
   #report: Promise<void> | undefined;
@@ -130,7 +131,7 @@ export class ItemAttempt implements StepHost {
     let outcome: 'returned' | 'threw' | 'failed' = 'returned';
     try {
       const value = await decoded(format, key, body);
-      if (this.#details.hasSteps) await this.#stepRunner().load();
+      if (this.#details.hasSteps) await this.#stepRunner().records.load();
       if (this.#owner.quitting || this.aborted || !this.session.alive)
         report = () => this.#release(0);
       else {
@@ -206,6 +207,7 @@ export class ItemAttempt implements StepHost {
   }
 
   fail(error: unknown): void {
+    this.#isFatal = true;
     this.#endHandler();
     void this.#decide(() => this.#interruptedOrFailed(error));
   }
@@ -429,7 +431,10 @@ export class ItemAttempt implements StepHost {
         core.executor.cluster.isNative && core.executor.cluster.has('queue-controls')
           ? encodeDetails(err)
           : undefined,
-      ...(core.executor.cluster.has('workflows') && { step, failure: recordFailure(err) }),
+      ...(core.executor.cluster.has('workflows') && {
+        step,
+        failure: recordFailure(err, this.#isFatal),
+      }),
       permanent,
       jitter: jitter * core.client.backend.random.fraction(),
     };

@@ -20,6 +20,7 @@ interface Round {
 
 interface Race {
   size: number;
+  hasStep?: boolean;
   winner?: Contender;
   /** The `reject` callback that the race passed to its first contender's `then`. */
   readonly reject: unknown;
@@ -95,6 +96,7 @@ const tracked: object = Object.create(Promise.prototype, {
         call.awaitedAt = call.tracker.returned;
         call.race = undefined;
         call.isHandled = true;
+        if (call.isShared) call.tracker.onAwaitedAgain?.(call);
       }
       return Promise;
     },
@@ -116,7 +118,10 @@ function trackedThen(
     const race = races.get(onValue) ?? { size: 0, reject: onError };
     races.set(onValue, race);
     race.size++;
+    race.hasStep ||= call.ref.kind === 'step';
     race.endsOnFailure = race.reject === onError;
+    // An async function that returns the promise calls `then` without reading `constructor`.
+    if (call.race !== undefined) call.tracker.onAwaitedAgain?.(call);
     call.race = race;
     call.group = onError;
     call.awaitedAt = call.tracker.returned;
@@ -168,6 +173,7 @@ export function track<Value>(promise: Promise<Value>, call: Contender): Promise<
 export class RaceTracker {
   /** How many calls have returned. */
   returned = 0;
+  readonly onAwaitedAgain: ((call: Contender) => void) | undefined;
   #round: Round = { calls: [], ended: [] };
   /** The call that has just returned, while the code that awaits it directly runs. */
   #resumed: Contender | undefined;
@@ -179,6 +185,10 @@ export class RaceTracker {
   #caught: number | undefined;
   /** By name: the waits that a later one may supersede. */
   readonly #waits = new Map<string, Contender[]>();
+
+  constructor(onAwaitedAgain?: (call: Contender) => void) {
+    this.onAwaitedAgain = onAwaitedAgain;
+  }
 
   begin(ref: StepRef): Contender {
     const call = { ref, tracker: this, round: this.#round, follows: this.#resumed };
@@ -269,6 +279,10 @@ function supersedes(wait: Contender, earlier: Contender, repeatsEvents: boolean)
   // The earlier wait lost a race, but still received its event before the loop began this wait.
   if (!earlier.hasCallback) return isRace;
   return isRace && isNextRound && (repeatsEvents || !earlier.hasReader);
+}
+
+export function racesStep({ race }: Contender): boolean {
+  return race?.hasStep === true;
 }
 
 function isRacing({ race }: Contender): boolean {

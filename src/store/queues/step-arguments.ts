@@ -1,26 +1,26 @@
 /** Validates the arguments of `step()` and `invoke()`, and returns how to run the call. */
 import { wrongValue } from '../../base/known-options.ts';
 import { warnOnce } from '../../base/warnings.ts';
-import type { StepRef } from '../../primitives/queue/journal.ts';
 import type { PushTarget } from '../keys/write-buffer.ts';
 import { checkWork } from '../runtime/task-tracker.ts';
 import { type StepOptions, stepPolicyOf } from '../workflows/step-policy.ts';
 import type { ItemOptions } from './options.ts';
 import type { StepCall, StepCalls, StepHost, StepWork } from './step-calls.ts';
+import type { StepRecords } from './step-records.ts';
 
 export function prepareStep(
   host: StepHost,
   calls: StepCalls,
   { work, options }: { readonly work: StepWork; readonly options: StepOptions | undefined },
-  history: { readonly isSuspect: boolean; isKnown(ref: StepRef): boolean },
+  records: StepRecords,
 ): StepCall['start'] {
   const { isWorkflow, stepTimeoutMs, core } = host.context;
   checkWork(work);
   if (isWorkflow) {
     const policy = stepPolicyOf(host.policy, stepTimeoutMs, options, core.isStrict);
-    const { isSuspect } = history;
+    const { isSuspect } = records;
     return ({ ref, subject }) =>
-      calls.attempt(subject, work, policy, { isKnown: history.isKnown(ref), isSuspect });
+      calls.attempt(subject, work, policy, { isKnown: records.get(ref) !== undefined, isSuspect });
   }
   if (options !== undefined && core.isStrict)
     throw wrongValue('options', options, 'omitted: only the steps of store.workflow() have any');

@@ -2,15 +2,15 @@
 import type { CancelSignal } from '../../base/cancel-signal.ts';
 import { QuorateError } from '../../base/errors.ts';
 import type { Cancel } from '../../ports/callbacks.ts';
-import {
-  failureText,
-  type Step,
-  type StepRef,
-  stepResultSizeMax,
-} from '../../primitives/queue/journal.ts';
+import { type Step, type StepRef, stepResultSizeMax } from '../../primitives/queue/journal.ts';
 import type { ClaimRef, RetryPolicy } from '../../primitives/queue/lifecycle.ts';
 import { recordResult, recordStep, whenStepEnds } from '../../primitives/queue/steps.ts';
-import { failStep, invokeChild, startStep } from '../../primitives/queue/workflow-steps.ts';
+import {
+  failStep,
+  invokeChild,
+  startStep,
+  stopStep,
+} from '../../primitives/queue/workflow-steps.ts';
 import { wireDuration } from '../check-number.ts';
 import { escaped } from '../key-layout.ts';
 import { jsonText } from '../keys/formats.ts';
@@ -25,7 +25,7 @@ import { recordFailure } from '../workflows/recorded-failure.ts';
 import type { StepPolicy } from '../workflows/step-policy.ts';
 import { isPermanent, type StepRun } from './item-run.ts';
 import type { QueueContext } from './queue-context.ts';
-import type { Contender } from './race-tracker.ts';
+import { type Contender, racesStep } from './race-tracker.ts';
 
 export interface StepHost {
   readonly context: QueueContext;
@@ -86,6 +86,8 @@ export interface StepCall {
   /** Whether an event or a child item can end this call at any time. */
   listens?: boolean;
   isSuperseded?: boolean;
+  /** It was held after losing a race, and must not be held again. */
+  isReleased?: boolean;
   /** The `order` of the caught failure after which this call gets no further attempt. */
   stoppedBy?: number | undefined;
 }
@@ -230,28 +232,22 @@ export class StepCalls {
   /** Records a final failure for a step that is no longer needed, and cancels its child. */
   stop(subject: Subject, stoppedBy: number): Promise<Answer | undefined> {
     const { context, claim } = this.#host;
-    const text = `step "${subject.step.name}" was stopped, because the handler went on without it`;
-    const failure = failureText(text, 'aborted');
-    const args = {
-      queue: context.queue,
-      claim,
-      ...subject,
-      attempt: 0,
-      durationMs: 0,
-      failure,
-      stoppedBy,
-    };
-    return this.#change('stop a step', () => context.core.executor.run(failStep, args));
+    const args = { queue: context.queue, claim, ...subject, stoppedBy };
+    return this.#change('stop a step', () => context.core.executor.run(stopStep, args));
   }
 
   /** Starts a sleep or wait, or checks whether it has ended. */
-  pause(
-    subject: Subject,
-    durationMs: number | undefined,
-    supersedes?: readonly number[],
-  ): Promise<Answer | undefined> {
+  pause(call: StepCall, durationMs: number | undefined): Promise<Answer | undefined> {
     const { context, claim } = this.#host;
-    const args = { queue: context.queue, claim, ...subject, durationMs, supersedes };
+    const isDeadline = context.isWorkflow && durationMs !== undefined && racesStep(call.contender);
+    const args = {
+      queue: context.queue,
+      claim,
+      ...call.subject,
+      durationMs,
+      supersedes: call.supersedes?.length ? call.supersedes : undefined,
+      isDeadline: isDeadline || undefined,
+    };
     return this.#change('record a step', () => context.core.executor.run(recordStep, args));
   }
 

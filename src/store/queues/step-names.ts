@@ -1,25 +1,20 @@
 /** Numbers the calls of one attempt by kind and name, which is how a replay finds their records. */
 import { QuorateError } from '../../base/errors.ts';
-import { keyOf, type Step, type StepRef, stepsMax } from '../../primitives/queue/journal.ts';
+import { type StepRef, stepsMax } from '../../primitives/queue/journal.ts';
 import { escaped } from '../key-layout.ts';
 import type { Contender, RaceTracker } from './race-tracker.ts';
+import type { StepRecords } from './step-records.ts';
 
 export class StepNames {
-  /** How many steps the item has, recorded or not. */
-  count = 0;
   readonly #races: RaceTracker;
-  readonly #recorded: ReadonlyMap<string, Step>;
+  readonly #records: StepRecords;
   readonly #occurrences = new Map<string, number>();
   /** By name: the latest step, until it returns. */
   readonly #named = new Map<string, Contender>();
 
-  constructor(races: RaceTracker, recorded: ReadonlyMap<string, Step>) {
+  constructor(races: RaceTracker, records: StepRecords) {
     this.#races = races;
-    this.#recorded = recorded;
-  }
-
-  get isUnused(): boolean {
-    return this.#occurrences.size === 0;
+    this.#records = records;
   }
 
   /** @throws QuorateError `invalid-name`, `step-limit` */
@@ -39,7 +34,7 @@ export class StepNames {
     const counter = `${kind}/${escaped(name)}`;
     const ref = { kind, name, occurrence: this.#occurrences.get(counter) ?? 0 };
     this.#occurrences.set(counter, ref.occurrence + 1);
-    if (!this.#recorded.has(keyOf(ref)) && ++this.count > stepsMax) {
+    if (this.#records.get(ref) === undefined && ++this.#records.count > stepsMax) {
       throw new QuorateError(
         'step-limit',
         `step "${name}" exceeds the maximum of ${stepsMax} steps in one item: continue in a new item`,

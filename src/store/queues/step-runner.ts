@@ -2,24 +2,21 @@
  * Durable steps during one attempt. A recorded step returns its stored result. A call that has to wait
  * returns a promise that never settles, so suspending triggers no `catch` or `finally`, and the
  * handler's frames are garbage-collected.
- *
- * Length: starting, parking and settling calls share one state; the policies have their own files.
  */
 
 import { CancelController } from '../../base/cancel-signal.ts';
 import type { Cancel } from '../../ports/callbacks.ts';
-import { keyOf, type Step, type StepRef } from '../../primitives/queue/journal.ts';
-import { readSteps } from '../../primitives/queue/steps.ts';
+import type { Step, StepRef } from '../../primitives/queue/journal.ts';
 import { nativeRequired } from '../../primitives/view.ts';
 import { wireDuration } from '../check-number.ts';
 import type { PushTarget } from '../keys/write-buffer.ts';
 import { after } from '../runtime/deadline.ts';
-import { ownCauseOf } from '../runtime/failures.ts';
+import { findByCause } from '../runtime/failures.ts';
 import { lockScopes } from '../runtime/lock-scopes.ts';
 import { type FatalCall, isFatal } from '../workflows/fatal-errors.ts';
 import { reviveFailure } from '../workflows/recorded-failure.ts';
 import type { StepOptions } from '../workflows/step-policy.ts';
-import { causeToStop, mustStop } from '../workflows/unneeded-steps.ts';
+import { causeToStop, mustHold, mustStop } from '../workflows/unneeded-steps.ts';
 import { afterNestedGrace } from './nested-steps.ts';
 import type { ItemOptions } from './options.ts';
 import { sleepMsOf, timeMsOf, waitMsOf } from './pause-times.ts';
@@ -33,46 +30,42 @@ import {
   type StepWork,
 } from './step-calls.ts';
 import { StepNames } from './step-names.ts';
+import { StepRecords } from './step-records.ts';
 
 const lingerMarginMs = 50;
 /** The longest that an idle handler keeps its slot, as a fraction of the visibility timeout. */
 const lingerShareMax = 0.8;
-/** A step runs this long before a long poll for events starts beside it. Most steps end sooner. */
-const listenAfterMs = 20;
+/** How long an idle handler gets to make its next call before its held steps go on after all. */
+const holdIdleMsMax = 5_000;
 
 export class StepRunner {
   readonly calls: StepCalls;
+  readonly records: StepRecords;
   readonly #host: StepHost;
-  readonly #races = new RaceTracker();
-  readonly #recorded = new Map<string, Step>();
-  readonly #names = new StepNames(this.#races, this.#recorded);
+  readonly #races = new RaceTracker((contender) => this.#release(this.#open.get(contender)));
+  readonly #names: StepNames;
   #fatal: FatalCall | undefined;
   #hasHandedOver = false;
   /** The calls that have no outcome yet. */
   readonly #open = new Map<Contender, StepCall>();
   /** The open calls that are parked: waiting for a timer, event or child, or interrupted. */
   readonly #parked = new Set<StepCall>();
+  /** The open steps that start no attempt until the handler awaits them again. */
+  readonly #held = new Set<StepCall>();
   readonly #returning: { readonly step: Step; readonly call: StepCall }[] = [];
   /** The values that steps have thrown, each with its step. */
   readonly #thrown = new Map<unknown, Contender>();
   readonly #finished = new CancelController();
-  readonly #isKnown = (ref: StepRef): boolean => this.#recorded.has(keyOf(ref));
   /** The `order` of the latest failure after which the handler made another call. */
   #caught = 0;
   /** The number of calls in progress: not returned, and not waiting for a timer, event or child. */
   #active = 0;
   #lastOrder = 0;
-  /** All ended steps with an `order` up to this one have been read from the journal. */
-  #loadedOrder = 0;
-  /** The previous run crashed, and this one is still replaying the steps that it had recorded. */
-  #followsCrash = false;
   /** Whether other calls were open when the last one returned, as in a race. */
   #overlapped = false;
-  #lingerMs = 0;
   #cancelTimer: Cancel | undefined;
   /** When the handler became idle. Set once the item has been suspended. */
   #idleSinceMs: number | undefined;
-  #listening = false;
   #interrupted = false;
   #closed = false;
   #onIdle: (() => void) | undefined;
@@ -80,30 +73,12 @@ export class StepRunner {
   constructor(host: StepHost) {
     this.#host = host;
     this.calls = new StepCalls(host, () => this.#listen());
-  }
-
-  /** Reads what is new in the item's journal. */
-  async load(): Promise<void> {
-    const { context, claim } = this.#host;
-    const { core, queue, isWorkflow } = context;
-    const after = isWorkflow || this.#hasWorkflows ? this.#loadedOrder : undefined;
-    const reply = await this.calls.request('load the steps of a queue item', () =>
-      core.executor.run(readSteps, { queue, claim, after }),
-    );
-    const { steps = [], lingerMs = 0, ended = 0, hasCrashed = false } = reply?.value ?? {};
-    for (const step of steps) {
-      if (step.superseded || this.#recorded.get(keyOf(step))?.order === undefined)
-        this.#recorded.set(keyOf(step), step);
-    }
-    if (this.#names.isUnused) this.#followsCrash = hasCrashed;
-    this.#names.count = Math.max(this.#names.count, steps.length);
-    this.#loadedOrder = Math.max(this.#loadedOrder, ended);
-    this.#lingerMs = lingerMs;
+    this.records = new StepRecords(host, this.calls);
+    this.#names = new StepNames(this.#races, this.records);
   }
 
   step(name: string, work: StepWork, options?: StepOptions): Promise<unknown> {
-    const history = { isSuspect: this.#followsCrash, isKnown: this.#isKnown };
-    const prepare = () => prepareStep(this.#host, this.calls, { work, options }, history);
+    const prepare = () => prepareStep(this.#host, this.calls, { work, options }, this.records);
     return this.#perform('step', name, true, prepare);
   }
 
@@ -132,19 +107,12 @@ export class StepRunner {
 
   /** The step that threw this error or its cause, if any. */
   failedStep(error: unknown): string | undefined {
-    return this.#throwerOf(error)?.ref.name;
-  }
-
-  #throwerOf(error: unknown): Contender | undefined {
-    let inner = error;
-    for (let depth = 0; depth < 8 && !this.#thrown.has(inner); depth++)
-      inner = ownCauseOf(inner) ?? inner;
-    return this.#thrown.get(inner);
+    return findByCause(this.#thrown, error)?.ref.name;
   }
 
   /** Before a workflow fails, ends the steps and children that a retry would not wait for either. */
   async stopUnneeded(error: unknown): Promise<void> {
-    const thrownAt = this.#throwerOf(error)?.order;
+    const thrownAt = findByCause(this.#thrown, error)?.order;
     const stopping = [...this.#open.values()].map((call) => {
       const cause = causeToStop(call, error, thrownAt, this.#caught);
       return cause === undefined ? undefined : this.calls.stop(call.subject, cause);
@@ -173,17 +141,13 @@ export class StepRunner {
   /** Called when the run's signal has fired. */
   interrupt(): void {
     this.calls.interrupt();
-    this.#interrupted ||= this.#lingerMs > 0;
+    this.#interrupted ||= this.records.lingerMs > 0;
     this.#check();
   }
 
   progressed(): void {
     this.calls.progressed();
     if (this.#active > 0 && !this.#host.aborted) this.#check();
-  }
-
-  get #hasWorkflows(): boolean {
-    return this.#host.context.core.executor.cluster.has('workflows');
   }
 
   /** @param prepare validates the call's arguments */
@@ -234,10 +198,11 @@ export class StepRunner {
         reject,
       };
       this.#open.set(contender, call);
+      this.records.replay?.begin(ref);
       this.#advance(call);
     });
     // A replayed failure can reject before the handler awaits it. Avoid an unhandled rejection.
-    if (host.context.isWorkflow || this.#recorded.get(keyOf(ref))?.failure) promise.catch(() => {});
+    if (host.context.isWorkflow || this.records.get(ref)?.failure) promise.catch(() => {});
     return track(promise, contender);
   }
 
@@ -248,7 +213,8 @@ export class StepRunner {
   #leaveBehind(): void {
     for (const call of this.#open.values()) {
       call.stoppedBy ??= this.#races.rejectedBy(call.contender);
-      if (!this.#parked.has(call) || !mustStop(call, this.#recorded.get(keyOf(call.ref)))) continue;
+      if (call.stoppedBy !== undefined) this.#release(call);
+      if (!this.#parked.has(call) || !mustStop(call, this.records.get(call.ref))) continue;
       this.#unpark(call);
       this.#advance(call);
     }
@@ -257,8 +223,7 @@ export class StepRunner {
   #pause(kind: 'sleep' | 'wait', name: string, read: () => number | undefined): Promise<unknown> {
     return this.#perform(kind, name, false, () => {
       const durationMs = read();
-      return ({ subject, supersedes }) =>
-        this.calls.pause(subject, durationMs, supersedes?.length ? supersedes : undefined);
+      return (call) => this.calls.pause(call, durationMs);
     });
   }
 
@@ -272,13 +237,12 @@ export class StepRunner {
         call.reject(error);
         this.#races.end(contender);
       }
-      this.#returned();
+      this.#returned(call);
     });
   }
 
   async #proceed(call: StepCall): Promise<void> {
-    const key = keyOf(call.ref);
-    const wasClosed = this.#closed;
+    let wasClosed = this.#closed;
     if (call.ref.kind !== 'step') {
       // Yield so that the other calls of this tick begin first: they decide which earlier waits
       // this wait replaces. Sleeps yield too, so that they keep their order relative to waits.
@@ -286,21 +250,29 @@ export class StepRunner {
       if (call.ref.kind === 'wait') call.supersedes ??= this.#supersede(call);
       if (!this.#open.has(call.contender)) return;
     }
-    const known = this.#recorded.get(key);
+    const known = this.records.get(call.ref);
     if (known?.order !== undefined && !wasClosed) return this.#deliver(call, known);
     if (known?.superseded) return this.#park(call);
+    const pending = call.supersedes?.length ? undefined : this.calls.stillPending(known);
+    const startsWork = call.ref.kind === 'step' && pending === undefined;
+    if (startsWork && this.records.replay?.isOpen === false) {
+      await this.records.replay.pass();
+      wasClosed = this.#closed;
+    }
     // An interrupted call stays pending. Throwing would run the handler's `catch` blocks for a
     // shutdown.
     const isInterrupted = wasClosed || this.#host.aborted || this.#handsOver(call);
-    const pending = call.supersedes?.length ? undefined : this.calls.stillPending(known);
-    let step: Answer | undefined = known;
-    if (!mustStop(call, known))
-      step = isInterrupted ? undefined : (pending ?? (await call.start(call)));
+    let step: Answer | undefined;
+    if (mustStop(call, known) || (startsWork && call.stoppedBy !== undefined))
+      step = await this.calls.stop(call.subject, call.stoppedBy!);
+    else if (startsWork && !isInterrupted && this.#host.context.isWorkflow && mustHold(call))
+      return this.#hold(call);
+    else if (!isInterrupted) step = pending ?? (await call.start(call));
     if (mustStop(call, step)) step = await this.calls.stop(call.subject, call.stoppedBy!);
     if (!this.#open.has(call.contender)) return;
     this.#interrupted ||= step === undefined && !this.calls.isDismissed(call.ref);
     if (step?.order === undefined) {
-      if (step?.kind === 'step') this.#recorded.set(key, step);
+      if (step?.kind === 'step') this.records.set(step);
       if (step?.retryAtMs !== undefined && call.locks.length > 0) warnAboutLock(this.#host);
       call.listens = step?.kind === 'wait' || step?.child !== undefined;
       return this.#park(call, step?.dueInMs);
@@ -323,13 +295,13 @@ export class StepRunner {
 
   #supersede({ contender }: StepCall): number[] {
     const { isWorkflow } = this.#host.context;
-    if (!isWorkflow && !this.#hasWorkflows) return [];
+    if (!this.records.hasWorkflows) return [];
     return this.#races.supersededBy(contender, isWorkflow).flatMap((earlier) => {
       const call =
         this.#open.get(earlier) ??
         this.#returning.find((each) => each.call.contender === earlier)?.call;
       if (call !== undefined) call.isSuperseded = true;
-      return this.#recorded.get(keyOf(earlier.ref))?.superseded ? [] : earlier.ref.occurrence;
+      return this.records.get(earlier.ref)?.superseded ? [] : earlier.ref.occurrence;
     });
   }
 
@@ -339,6 +311,7 @@ export class StepRunner {
    */
   #park(call: StepCall, dueInMs?: number): void {
     this.#parked.add(call);
+    this.records.replay?.end(call.ref);
     this.#active--;
     if (dueInMs !== undefined && !this.#closed) {
       call.cancelWake = after(this.#host.context.core.clock, Math.max(1, dueInMs), () => {
@@ -358,38 +331,38 @@ export class StepRunner {
     this.#active++;
   }
 
+  #hold(call: StepCall): void {
+    this.#held.add(call);
+    this.#active--;
+    this.#check();
+  }
+
+  #release(call: StepCall | undefined): void {
+    if (call === undefined || !this.#held.delete(call)) return;
+    this.#resume();
+    this.#cancelTimer?.();
+    this.#active++;
+    call.isReleased = true;
+    this.#host.context.core.clock.endOfTurn(() => this.#advance(call));
+  }
+
   /** While a step's callback keeps the run from suspending, watches for events and children. */
   #listen(): void {
+    if (this.#parked.size === 0) return;
     const isNeeded = (): boolean =>
       this.calls.isBusy &&
       !this.#closed &&
       !this.#host.aborted &&
-      this.#parked.size > 0 &&
       [...this.#parked].some(({ listens, isSuperseded }) => listens && !isSuperseded);
-    if (this.#listening || !isNeeded() || !this.#hasWorkflows) return;
-    const { core, name } = this.#host.context;
-    const { id } = this.#host;
-    const follow = async (): Promise<void> => {
-      await core.client.rest(listenAfterMs, this.#finished);
-      while (isNeeded()) {
-        const reply = await this.calls.whenEnded(this.#loadedOrder, this.#finished);
-        if (reply === undefined) break;
-        if (reply.value !== null && !this.#closed) await this.#catchUp();
-      }
-      this.#listening = false;
-    };
-    this.#listening = true;
-    follow().catch((err: unknown) =>
-      core.logger.warn({ err, queue: name, id }, 'events now reach this run only between steps'),
-    );
+    this.records.listen(isNeeded, () => this.#closed || this.#catchUp(), this.#finished);
   }
 
   /** Reads the journal, and settles the open calls that have ended in the store. */
   async #catchUp(): Promise<void> {
-    await this.load();
+    await this.records.load();
     if (this.#finished.aborted) return;
     for (const call of [...this.#open.values()]) {
-      const step = this.#recorded.get(keyOf(call.ref));
+      const step = this.records.get(call.ref);
       if (step?.order !== undefined) this.#deliver(call, step);
     }
   }
@@ -404,7 +377,7 @@ export class StepRunner {
     this.#lastOrder = Math.max(this.#lastOrder, step.order!);
     if (this.#returning.push({ step, call }) > 1) return;
     // A new step that ran alone can return at once: there is no other call to order it with.
-    if (this.#active === 1 && !this.#recorded.has(keyOf(step))) this.#returnNext();
+    if (this.#active === 1 && !this.records.get(step)) this.#returnNext();
     else this.#host.context.core.clock.endOfTurn(() => this.#returnNext());
   }
 
@@ -414,14 +387,14 @@ export class StepRunner {
     else if (!call.isSuperseded) this.#settle(call, step);
     if (this.#returning.length > 0)
       this.#host.context.core.clock.endOfTurn(() => this.#returnNext());
-    this.#returned();
+    this.#returned(call);
   }
 
   #settle(call: StepCall, step: Step): void {
     const { order = 0, result, failure } = step;
     const { contender, locks } = call;
     contender.order = order;
-    this.#followsCrash &&= order <= this.#loadedOrder;
+    this.records.returned(order);
     if (failure === undefined) call.resolve(result === undefined ? undefined : JSON.parse(result));
     else {
       const error = reviveFailure(failure);
@@ -441,7 +414,8 @@ export class StepRunner {
     return true;
   }
 
-  #returned(): void {
+  #returned({ ref }: StepCall): void {
+    this.records.replay?.end(ref);
     this.#overlapped = --this.#active > 0 || this.#parked.size > 0;
     this.#check();
   }
@@ -451,7 +425,7 @@ export class StepRunner {
     this.#cancelTimer?.();
     if (this.#active > 0) return this.#host.aborted ? this.#watchNested() : this.#watchLosers();
     if (this.#closed) return this.#finish();
-    if (this.#parked.size === 0) return;
+    if (this.#parked.size === 0) return this.#watchHeld();
     const { clock } = this.#host.context.core;
     const sinceMs = clock.monotonicMs();
     const suspend = (): void => {
@@ -462,8 +436,8 @@ export class StepRunner {
       this.#finish();
     };
     // The handler gets at least the rest of this turn to start another step or to return.
-    if (this.#interrupted || this.#lingerMs === 0) clock.endOfTurn(suspend);
-    else this.#cancelTimer = after(clock, this.#lingerMs, suspend);
+    if (this.#interrupted || this.records.lingerMs === 0) clock.endOfTurn(suspend);
+    else this.#cancelTimer = after(clock, this.records.lingerMs, suspend);
   }
 
   #losers(): StepRef[] {
@@ -479,6 +453,15 @@ export class StepRunner {
     this.#cancelTimer = after(core.clock, lingerShareMax * policy.visibilityMs, () => {
       const losers = this.#losers();
       if (losers.length === this.#active) this.calls.dismiss(losers);
+    });
+  }
+
+  /** An idle handler may be waiting for a held step in a way that cannot be observed. */
+  #watchHeld(): void {
+    if (this.#held.size === 0) return;
+    const { core, policy } = this.#host.context;
+    this.#cancelTimer = after(core.clock, Math.min(holdIdleMsMax, policy.visibilityMs / 2), () => {
+      for (const call of this.#held) this.#release(call);
     });
   }
 

@@ -24,6 +24,7 @@ import {
   failStep,
   invokeChild,
   startStep,
+  stopStep,
 } from '../../primitives/queue/workflow-steps.ts';
 
 /**
@@ -52,7 +53,7 @@ const essentialRules: ReadonlySet<unknown> = new Set<unknown>([
   ...[openSession, releaseLock],
   ...[claimItems, claimStatus, completeItem, failItem, releaseItem],
   ...[readSteps, recordStep, recordResult, suspendItem, resumeItem],
-  ...[startStep, failStep, invokeChild],
+  ...[startStep, failStep, stopStep, invokeChild],
   // Pushes that were already accepted depend on these two operations.
   ...[configureQueue, checkWorkflows],
 ]);

@@ -6,6 +6,7 @@
 import type { Step } from '../../primitives/queue/journal.ts';
 import { hasCode } from '../runtime/failures.ts';
 import type { LockScope } from '../runtime/lock-scopes.ts';
+import { wasFatal } from './recorded-failure.ts';
 
 export interface FatalCall {
   readonly error: unknown;
@@ -13,7 +14,8 @@ export interface FatalCall {
   readonly locks: LockScope[];
 }
 
-/** Whether a recorded failure says only that an outcome could not be stored. */
-export function isFatal(error: unknown, { child }: Step): boolean {
-  return hasCode(error, 'step-limit') || (child !== undefined && hasCode(error, 'answer-not-kept'));
+/** Whether a recorded failure is such an error, of this run or of its child. */
+export function isFatal(error: unknown, { child, failure }: Step): boolean {
+  if (hasCode(error, 'step-limit')) return true;
+  return child !== undefined && (hasCode(error, 'answer-not-kept') || wasFatal(failure!));
 }

@@ -20,6 +20,8 @@ interface Recorded {
   readonly cause?: Recorded | undefined;
   readonly errors?: readonly Recorded[] | undefined;
   readonly value?: unknown;
+  /** The run's own handler could not catch it, so its parents cannot either. */
+  readonly isFatal?: boolean;
 }
 
 interface Limits {
@@ -44,15 +46,20 @@ const classes = new Map<string, new (message: string) => Error>(
 );
 
 /** Never throws. Strings and nested errors are truncated until the record fits. */
-export function recordFailure(thrown: unknown): string {
+export function recordFailure(thrown: unknown, isFatal = false): string {
   for (let length = 4_000, left = 32; ; length >>= 1, left = Math.max(1, left - 4)) {
-    const json = stringifyJson(recordOf(thrown, { length, left }, []));
+    const recorded = recordOf(thrown, { length, left }, []);
+    const json = stringifyJson(isFatal ? { ...recorded, isFatal } : recorded);
     if (json.length <= failureSizeMax) return json;
   }
 }
 
 export function reviveFailure(json: string): unknown {
   return revive(JSON.parse(json) as Recorded);
+}
+
+export function wasFatal(json: string): boolean {
+  return (JSON.parse(json) as Recorded).isFatal === true;
 }
 
 export function failureMessage(json: string): string {

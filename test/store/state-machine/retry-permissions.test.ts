@@ -89,6 +89,7 @@ it.each<[string, Feature, unknown]>([
   ['queue-regular-ready', 'queue-controls', 'q'],
   ['workflows', 'workflows', 'q'],
   ['step-start', 'workflows', { ...step, attempts: 1 }],
+  ['step-stop', 'workflows', { ...step, stoppedBy: 1 }],
   ['step-fail', 'workflows', { ...step, attempt: 1, failure: '', durationMs: 0 }],
   ['step-result', 'workflows', ['q', 'i', 1, 's', 0, 0, '']],
   ['step-ended', 'workflows', { ...held, after: 0 }],

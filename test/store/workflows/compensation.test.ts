@@ -120,6 +120,17 @@ describe('the item fails without running a catch block', () => {
     expect(await t.other.lock('l', () => 'free', { waitMs: 0 })).toBe('free');
   });
 
+  it('if a grandchild makes an invalid call after its work', async () => {
+    const t = await compensating((run, { child }) => run.invoke('ship', child, 1));
+    void t.child.work(async (depth, run) => {
+      if (depth === 1) return run.invoke('next', t.child, 2);
+      await run.step('ship', () => t.seen.push('ship'));
+      return run.step('log', () => {}, { attempts: -1 });
+    });
+    await t.pass(minuteMs);
+    expect([(await t.item()).failedStep, t.seen]).toEqual(['ship', ['ship']]);
+  });
+
   it('if a child completes with a result that cannot be stored', async () => {
     const t = await compensating((run, { child }) => run.invoke('ship', child, 1));
     void t.child.work(() => ({ id: 1n }));

@@ -134,3 +134,23 @@ it('retrying from a child whose result could not be stored runs it again, with t
   expect(await t.within(100, t.flow.result('a'))).toBe('fixed');
   expect(t.seen).toEqual(['child/c/s/0', 'child/c/s/0']);
 });
+
+it.each([
+  ['its result', 'shipped', { state: 'completed', result: 'shipped' }],
+  ['no result', undefined, { state: 'completed' }],
+  ['a result that cannot be stored', 1n, { state: 'failed', failedStep: 'ship' }],
+])(
+  'a child that was retried alone leaves %s for a retry of its parent',
+  async (_, result, item) => {
+    const t = await running((run, { child }) => run.invoke('ship', child, 1, { id: 'c' }));
+    void t.child.work(() => (t.seen.push(0) === 1 ? fail() : result));
+    await t.pass(100);
+    await t.child.retry('c');
+    await t.pass(100);
+    expect([await t.child.discard('c'), (await t.item()).state]).toEqual([true, 'failed']);
+    await t.flow.retry('a');
+    await t.pass(100);
+    expect(await t.item()).toMatchObject(item);
+    expect(t.seen).toHaveLength(2);
+  },
+);

@@ -370,7 +370,6 @@ export class EntryGenerator {
         {
           ...this.#workflowStep(),
           attempt: this.below(3),
-          stoppedBy: this.#pick([undefined, undefined, 1]),
           failure: this.#text(),
           durationMs: this.#duration(),
           retryMs: this.#maybe(this.#duration),
@@ -378,6 +377,7 @@ export class EntryGenerator {
         },
       ],
     ],
+    ['step-stop', () => [{ ...this.#workflowStep(), stoppedBy: this.below(3) }]],
     ['invoke', () => [{ ...this.#workflowStep(), child: this.#push() }, 1]],
     [
       'suspend',

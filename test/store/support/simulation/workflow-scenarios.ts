@@ -164,3 +164,31 @@ export const cancelledChildren: Scenario = async (w) => {
   for (const value of kept) expect(await parents.result(`${value}`)).toBe(value);
   expect((await leaves.counts()).cancelled).toBeGreaterThan(0);
 };
+
+export const stepsLeftBehind: Scenario = async (w) => {
+  const refunded = new Set<number>();
+  w.deploy((store) => {
+    void store.workflow('w', json<number>(), options).work(
+      async (order, run) => {
+        // An attempt may already be on its way when the refund starts, but none follows that.
+        const wasRefunded = refunded.has(order);
+        const shipping = run.step('ship', async () => {
+          w.require(!wasRefunded, `order ${order} began to ship after its refund`);
+          await w.linger(5_000);
+          throw new Error('down');
+        });
+        const declined = () => w.linger(900).then(() => Promise.reject(new PermanentError('no')));
+        if (order % 2 === 0) await Promise.race([shipping, run.sleep('deadline', 900)]);
+        else await Promise.all([shipping, run.step('bill', declined)]).catch(() => {});
+        await run.step('refund', () => void refunded.add(order));
+        await run.sleep('notify', 8_000);
+      },
+      { concurrency },
+    );
+  });
+  const flow = w.operator.workflow('w');
+  await flow.pushMany(itemsOf(30).map((item) => ({ ...item, delayMs: 1_000 * item.value })));
+  await w.suffer();
+  await w.settle('w');
+  expect([(await flow.counts()).completed, refunded.size]).toEqual([30, 30]);
+};

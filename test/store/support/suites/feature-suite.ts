@@ -291,6 +291,33 @@ function stepsAndTopics(test: Define): void {
     }
   });
 
+  test('stops the step and the child that a compensating workflow leaves behind', {}, async (t) => {
+    const orders = t.a.workflow('orders', json(), { retryMs: 3_600_000 });
+    const shipments = t.b.workflow('shipments');
+    const stop = new AbortController();
+    const down = () => Promise.reject(new Error('down'));
+    const worker = orders.work(
+      (order, run) =>
+        Promise.all([
+          run.invoke('ship', shipments, order),
+          run.step('mail', down),
+          run.step('bill', down, { attempts: 1 }),
+        ]).finally(() => run.step('refund', () => {})),
+      { signal: stop.signal },
+    );
+    try {
+      const id = await orders.push(1);
+      await t.until(async () => (await orders.counts()).failed === 1);
+      await t.until(async () => (await shipments.counts()).cancelled === 1);
+      expect((await orders.get(id))?.steps).toContainEqual(
+        expect.objectContaining({ name: 'mail', error: expect.stringContaining('was stopped') }),
+      );
+    } finally {
+      stop.abort();
+      await worker;
+    }
+  });
+
   test('delivers a topic in one order, from now or from an offset', {}, async (t) => {
     const topics = [t.a, t.b].map((store) => store.topic('news', json(), { keep: { count: 6 } }));
     await topics[0]!.publish('before');

@@ -1,0 +1,123 @@
+/** A step that lost a race, or whose `Promise.all` was rejected, through backoffs, crashes and retries. */
+import { describe, expect, it } from 'vitest';
+import type { WorkflowRun } from '../../../src/store.ts';
+import { fail, whenAborted } from '../support/rig.ts';
+import { running, type workflowRig } from '../support/workflow-rig.ts';
+
+type Rig = ReturnType<typeof workflowRig>;
+type Contest = (run: WorkflowRun, shipping: Promise<unknown>) => Promise<unknown>;
+
+const once = { attempts: 1 };
+const minuteMs = 60_000;
+const raced: Contest = (run, shipping) => Promise.race([shipping, run.sleep('deadline', 200)]);
+const joined: Contest = (run, shipping) =>
+  Promise.all([shipping, run.step('bill', fail, once)]).catch(() => {});
+
+async function refund(run: WorkflowRun, t: Rig): Promise<void> {
+  await run.step('refund', () => t.seen.push('refund'));
+  await run.sleep('notify', 40_000);
+}
+
+const failingFirst = (run: WorkflowRun, t: Rig, options = {}) =>
+  run.step('ship', () => (t.seen.push('try') === 1 ? fail() : 'shipped'), options);
+
+describe.each(['crash', 'shutdown'])('a step that a %s interrupts does not run again', (how) => {
+  it.each<[string, Contest, number]>([
+    ['after its Promise.all was rejected', joined, 300],
+    ['after it lost a race', raced, 300],
+    ['if its deadline passes before the run resumes', raced, 100],
+  ])('%s', async (_, contest, interruptMs) => {
+    const handler = async (run: WorkflowRun, t: Rig) => {
+      await run.step('charge', () => {});
+      const shipping = run.step('ship', ({ signal }) => t.seen.push('try') && whenAborted(signal));
+      await contest(run, shipping);
+      await t.sleep(10);
+      await refund(run, t);
+    };
+    const t = await running(handler);
+    await t.pass(interruptMs);
+    if (how === 'crash') t.cluster.crash(t.store);
+    else await t.within(10_000, t.store.close());
+    await t.pass(1_000);
+    const next = t.other.workflow('w');
+    void next.work((_, run) => handler(run, t));
+    await t.within(2 * minuteMs, next.result('a'));
+    expect(t.seen).toEqual(['try', 'refund']);
+  });
+});
+
+describe('a step that loses a race during its backoff', () => {
+  it('starts no further attempt, and does not keep waking the item', async () => {
+    let runs = 0;
+    const t = await running(async (run, t) => {
+      runs++;
+      await raced(run, failingFirst(run, t));
+      await refund(run, t);
+    });
+    await t.within(minuteMs, t.flow.result('a'));
+    expect([t.seen, runs]).toEqual([['try', 'refund'], 4]);
+  });
+
+  it.each([
+    ['awaits', 10],
+    ['awaits', 3_000],
+    ['returns', 3_000],
+  ])('goes on when the handler %s it after %i ms', async (how, delayMs) => {
+    const t = await running(async (run, t) => {
+      const shipping = failingFirst(run, t);
+      await raced(run, shipping);
+      await run.step('remind', () => t.sleep(delayMs));
+      return how === 'awaits' ? await shipping : shipping;
+    });
+    expect(await t.within(3_500, t.flow.result('a'))).toBe('shipped');
+  });
+
+  it('goes on if an idle handler waits for it through a callback', async () => {
+    const t = await running(
+      (run, t) =>
+        new Promise(
+          (done) =>
+            void raced(
+              run,
+              failingFirst(run, t).then((v) => done(v)),
+            ),
+        ),
+    );
+    expect(await t.within(10_000, t.flow.result('a'))).toBe('shipped');
+  });
+});
+
+describe('a retry after a deadline has passed', () => {
+  it.each([{}, { from: 'ship' }])('gives the failed step a new deadline, with %j', async (from) => {
+    const t = await running(
+      async (run, t) => (await raced(run, failingFirst(run, t, once))) ?? refund(run, t),
+    );
+    await t.pass(minuteMs);
+    // An event makes the store end the sleep.
+    await t.flow.send('a', 'other', 0);
+    await t.flow.retry('a', from);
+    expect(await t.within(100, t.flow.result('a'))).toBe('shipped');
+  });
+
+  it('does not repeat a sleep that only ran beside the failed step', async () => {
+    const t = await running((run, t) =>
+      Promise.all([failingFirst(run, t, once), run.sleep('rest', 10_000)]),
+    );
+    await t.pass(minuteMs);
+    await t.flow.retry('a');
+    expect(await t.within(100, t.flow.result('a'))).toEqual(['shipped', null]);
+  });
+
+  it('keeps a deadline on which the handler has acted', async () => {
+    let audits = 0;
+    const t = await running(async (run, t) => {
+      const audit = run.step('audit', () => audits++ || fail(), once);
+      if ((await raced(run, failingFirst(run, t))) === undefined) await refund(run, t);
+      await audit;
+    });
+    await t.pass(minuteMs);
+    await t.flow.retry('a');
+    await t.within(minuteMs, t.flow.result('a'));
+    expect([t.seen, audits]).toEqual([['try', 'refund'], 2]);
+  });
+});
