@@ -1,6 +1,8 @@
 /** Replicas in real processes on SeaweedFS's S3 gateway. */
+import { join } from 'node:path';
 import { expect, onTestFailed, onTestFinished, type TestContext, test } from 'vitest';
 import { soakDurationMs } from '../soak/duration.ts';
+import { probeDisk } from './disk-probe.ts';
 import { seaweedMissing, startSeaweed } from './seaweed.ts';
 import { playLifecycle, Service } from './service.ts';
 
@@ -28,6 +30,8 @@ test('no call takes over 250 ms during consecutive deploys with 200 MiB stored',
   const service = await serviceOnS3(context);
   await service.add(1, { fillBytes: storedBytes });
   await service.add(2);
+  const disk = await probeDisk(join(service.folder, 'probe'));
+  onTestFinished(() => disk.close());
   const from = service.all.map(({ log }) => log.length);
   const endMs = Date.now() + soakDurationMs;
   let deploys = 0;
@@ -42,7 +46,9 @@ test('no call takes over 250 ms during consecutive deploys with 200 MiB stored',
       await service.add(1);
       await service.stop([old]);
     }
-    process.stderr.write(`deploy ${deploys + 1}: longest call ${longest(callsSince(marks))} ms\n`);
+    process.stderr.write(
+      `deploy ${deploys + 1}: longest call ${longest(callsSince(marks))} ms, longest sync ${disk.takeLongestMs()} ms\n`,
+    );
   }
   const callsMs = callsSince(from);
   const longestMs = longest(callsMs);
