@@ -13,7 +13,7 @@ import * as is from '../shape.ts';
 import type { NativeView } from '../view.ts';
 import { resultLengthMax } from './item-texts.ts';
 import type { ItemState } from './lifecycle.ts';
-import { journalKey, type RecordItem } from './queue-state.ts';
+import { journalKey, type QueueState, queueKey, type RecordItem } from './queue-state.ts';
 
 export const stepsMax = 1_000;
 /** Measured in characters of JSON. */
@@ -58,8 +58,8 @@ export interface Step extends StepRef {
    */
   token?: number | undefined;
   child?: ChildLink | undefined;
-  /** A sleep or wait whose time limit races a step, and so starts again if a retry reruns the step. */
-  isDeadline?: boolean | undefined;
+  /** For a sleep or wait: the `order` of the step that it raced. See `deadlines.ts`. */
+  lostTo?: number | undefined;
   /** The idempotency key of the event that ended this wait. */
   eventKey?: string | undefined;
   /** A later `waitFor` replaced this one, which therefore never returns to the handler. */
@@ -201,9 +201,12 @@ export function editJournal(items: Items, item: RecordItem, addedSize = 0): Jour
   if (!item.hasSteps || isLost)
     records.set<Journal>(key, { steps: [], events: [], ended: 0, size: 0 });
   item.hasSteps = true;
-  // Keep a failed item's size unchanged: it was added to `retainedBytes`, and the same amount must
-  // be subtracted later.
   if (item.state !== 'failed') item.bytes = Math.max(0, item.bytes + addedSize);
+  else if (addedSize > 0 && items.view.has('workflows')) {
+    // A failed item's size is part of its queue's total. Release 0.3 changed neither.
+    item.bytes += addedSize;
+    records.edit<QueueState>(queueKey(items.name)).retainedBytes.failed += addedSize;
+  }
   items.touch(item);
   const journal = records.edit<Journal>(key, addedSize);
   journal.size += addedSize;

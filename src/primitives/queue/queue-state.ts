@@ -222,6 +222,8 @@ export function entryOf({ sinceMs, sequence, id }: RecordItem): string {
   return sortable(sinceMs) + sortable(sequence) + id;
 }
 
+export const queueKey = (name: ByteString): ByteString => `#queue/${name}`;
+
 export const idOfEntry = (entry: string): ByteString => entry.slice(2 * sortableLength);
 
 let lastJournal = { queue: '', id: '', key: '#steps//' };

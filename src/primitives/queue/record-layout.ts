@@ -36,6 +36,7 @@ import {
   newItem,
   type QueueSettings,
   type QueueState,
+  queueKey,
   type RecordItem,
   timeoutOf,
   weightOf,
@@ -69,7 +70,7 @@ export class RecordLayout implements QueueLayout<RecordItem> {
   private constructor(view: NativeView, name: ByteString) {
     this.view = view;
     this.name = name;
-    this.#stateKey = `#queue/${name}`;
+    this.#stateKey = queueKey(name);
     this.#tables = itemTables(view.records, name);
     this.#channels = { ready: `ready/${name}`, finished: `finished/${name}` };
     this.#order = new StartOrder(view, name);

@@ -2,6 +2,7 @@
 import { QuorateError } from '../../base/errors.ts';
 import { toText } from '../byte-string.ts';
 import { cancelChildren } from './child-links.ts';
+import { withoutDeadlines } from './deadlines.ts';
 import {
   addSize,
   type Items,
@@ -77,21 +78,6 @@ export function rewind(items: Items, item: RecordItem, from: string | undefined)
   rewriteSteps(items, item, left, steps.reduce(addSize, 0) - left.reduce(addSize, 0));
   forgetEvents(journal, cutSteps);
   cancelChildren(items, item, cutSteps, true);
-}
-
-/**
- * Drops the deadlines that were pending when a removed step ended. One that expired since would
- * beat the step's new attempt. A deadline stays if the handler may have acted on it.
- */
-function withoutDeadlines(kept: readonly Step[], removed: readonly Step[]): Step[] {
-  const never = Number.POSITIVE_INFINITY;
-  const firstOrder = Math.min(...removed.map(({ order = never }) => order));
-  const lastOrder = Math.max(...kept.map(({ order = 0, isDeadline }) => (isDeadline ? 0 : order)));
-  const lastStartMs = Math.max(...kept.map(({ startedMs }) => startedMs));
-  return kept.filter(({ isDeadline, result, superseded, order = never, endedMs = never }) => {
-    if (!isDeadline || result !== undefined || superseded) return true;
-    return order <= Math.max(firstOrder, lastOrder) || endedMs <= lastStartMs;
-  });
 }
 
 /** Lets the events that the removed waits had consumed be sent again, with the same keys. */

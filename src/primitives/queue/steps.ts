@@ -60,15 +60,14 @@ const recordShape = is.object({
   caught: is.optional(is.count),
   /** The `occurrence` numbers of the earlier waits that this one replaces, oldest first. */
   supersedes: is.optional(is.list(is.count)),
-  isDeadline: is.optional(is.flag),
 });
 
 /** Records a step's result with its writes, or starts a sleep or wait. Repeating it changes nothing. */
 export const recordStep = rule({
   name: 'step',
   args: recordShape,
-  needs: ({ caught, supersedes, isDeadline, changes }) =>
-    featureOfChanges(changes) ?? ifGiven(caught, supersedes, isDeadline),
+  needs: ({ caught, supersedes, changes }) =>
+    featureOfChanges(changes) ?? ifGiven(caught, supersedes),
   run(view, args, blobs): Step {
     const { step, isRepeat } = record(view, args, blobs);
     if (isRepeat) return copyOf(step);
@@ -130,7 +129,6 @@ function record(
   }
   const wakeMs = durationMs === undefined ? undefined : nowMs + durationMs;
   const step: Step = { ...ref, startedMs: nowMs, wakeMs };
-  if (args.isDeadline) step.isDeadline = true;
   journal.steps.push(step);
   if (ref.kind === 'wait') startWait(layout, item, journal, step, args.supersedes ?? []);
   if (step.endedMs === undefined && durationMs === 0) endStep(journal, step, nowMs, undefined);

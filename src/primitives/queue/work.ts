@@ -5,6 +5,7 @@ import { applyChanges, changesShape, featureOfChanges } from '../changes.ts';
 import * as is from '../shape.ts';
 import { type NativeView, rule } from '../view.ts';
 import { forgetWorker, noteWorker, queuesOf } from './claims.ts';
+import { deadlineShape, markDeadlines } from './deadlines.ts';
 import {
   checkLength,
   diagnosticLengthMax,
@@ -187,9 +188,10 @@ export const failItem = rule({
     step: is.optional(is.text),
     /** The error that `run.invoke()` throws in the items that wait for this one, as JSON. */
     failure: is.optional(is.text),
+    deadlines: is.optional(is.list(deadlineShape)),
   }),
-  needs({ policy, step, failure, errorDetails }) {
-    if ((policy.isWorkflow ?? step ?? failure) !== undefined) return 'workflows';
+  needs({ policy, step, failure, deadlines, errorDetails }) {
+    if ((policy.isWorkflow ?? step ?? failure ?? deadlines) !== undefined) return 'workflows';
     return errorDetails === undefined ? undefined : 'queue-controls';
   },
   run(view, args): boolean {
@@ -202,6 +204,8 @@ export const failItem = rule({
       return hasFailed;
     }
     checkLength(view, args.failure, failureSizeMax);
+    if (args.deadlines !== undefined && layout instanceof RecordLayout)
+      markDeadlines(layout, item, args.deadlines);
     item.failure = args.failure;
     item.failedStep = storedError(args.step);
     const hasFailed = failAttempt(layout, item, args.policy, args);

@@ -407,13 +407,13 @@ export class ItemAttempt implements StepHost {
 
   #isPermanent(err: unknown): boolean {
     // A workflow step that threw has used all its attempts, so a rerun would replay the same error.
-    if (this.context.isWorkflow && this.#steps?.failedStep(err) !== undefined) return true;
+    if (this.context.isWorkflow && this.#steps?.failures.throwerOf(err) !== undefined) return true;
     return isPermanent(err) || hasCode(err, 'step-limit');
   }
 
   #fail(err: unknown): Promise<unknown> {
     const { core, queue, policy, jitter, name } = this.context;
-    const step = this.#steps?.failedStep(err);
+    const step = this.#steps?.failures.throwerOf(err)?.ref.name;
     const isRecorded = step !== undefined && this.context.isWorkflow;
     const permanent = this.#isPermanent(err);
     const fields = { ...this.#fields, ...(step !== undefined && { step }), err };
@@ -435,6 +435,8 @@ export class ItemAttempt implements StepHost {
         step,
         failure: recordFailure(err, this.#isFatal),
       }),
+      deadlines:
+        isFinal && this.context.isWorkflow ? this.#steps?.failures.deadlinesAt(err) : undefined,
       permanent,
       jitter: jitter * core.client.backend.random.fraction(),
     };

@@ -20,7 +20,6 @@ interface Round {
 
 interface Race {
   size: number;
-  hasStep?: boolean;
   winner?: Contender;
   /** The `reject` callback that the race passed to its first contender's `then`. */
   readonly reject: unknown;
@@ -43,11 +42,11 @@ export interface Contender {
   /** The `reject` callback that this call shares with the other members of a `Promise.all`. */
   group?: unknown;
   /** The tracker's `returned` count when this call was last awaited, and when it returned. */
-  awaitedAt?: number;
+  awaitedAt?: number | undefined;
   returnedAt?: number;
   /** The step's `order` in the journal, once it has ended. */
   order?: number;
-  /** It was awaited, or passed to a combinator such as `Promise.all`, more than once. */
+  /** It was awaited, or passed to a combinator such as `Promise.all`, while already awaited. */
   isShared?: boolean;
   /** Whether `then` was called with a callback on this call's promise. */
   hasCallback?: boolean;
@@ -92,18 +91,33 @@ const tracked: object = Object.create(Promise.prototype, {
     get(this: object) {
       const call = CallOfPromise.get(this);
       if (call !== undefined && !isDeriving) {
-        call.isShared = call.awaitedAt !== undefined;
+        const wasUnawaited = call.tracker.isUnawaited(call);
+        call.isShared = call.awaitedAt !== undefined && !wasUnawaited;
+        if (wasUnawaited) call.group = undefined;
         call.awaitedAt = call.tracker.returned;
         call.race = undefined;
         call.isHandled = true;
-        if (call.isShared) call.tracker.onAwaitedAgain?.(call);
+        if (wasUnawaited) call.tracker.onAwaitedAgain?.(call);
       }
       return Promise;
     },
   },
   // biome-ignore lint/suspicious/noThenProperty: this is the prototype of promises
   then: { value: trackedThen, writable: true, configurable: true },
+  finally: { value: trackedFinally, writable: true, configurable: true },
 });
+
+/** The built-in reads `constructor` and passes native callbacks, which would look like a race. */
+function trackedFinally(this: Promise<unknown>, onEnd?: () => void): Promise<unknown> {
+  const call = CallOfPromise.get(this)!;
+  if (call.ref.kind !== 'step') return Promise.prototype.finally.call(this, onEnd);
+  call.isHandled = true;
+  call.hasCallback = true;
+  isDeriving = true;
+  const derived = Promise.prototype.finally.call(this, onEnd);
+  isDeriving = false;
+  return derived;
+}
 
 function trackedThen(
   this: Promise<unknown>,
@@ -111,6 +125,13 @@ function trackedThen(
   onError?: (error: unknown) => unknown,
 ): Promise<unknown> {
   const call = CallOfPromise.get(this)!;
+  if (isDeriving) return track(Promise.prototype.then.call(this, onValue, onError), call);
+  if (typeof onValue === 'function' && call.tracker.isUnawaited(call)) {
+    call.race = undefined;
+    call.group = undefined;
+    call.awaitedAt = undefined;
+    call.tracker.onAwaitedAgain?.(call);
+  }
   let observe = onValue;
   let observeError = onError;
   if (typeof onError === 'function') call.isHandled = true;
@@ -118,10 +139,7 @@ function trackedThen(
     const race = races.get(onValue) ?? { size: 0, reject: onError };
     races.set(onValue, race);
     race.size++;
-    race.hasStep ||= call.ref.kind === 'step';
     race.endsOnFailure = race.reject === onError;
-    // An async function that returns the promise calls `then` without reading `constructor`.
-    if (call.race !== undefined) call.tracker.onAwaitedAgain?.(call);
     call.race = race;
     call.group = onError;
     call.awaitedAt = call.tracker.returned;
@@ -233,6 +251,11 @@ export class RaceTracker {
     return this.hasLostRace(call) ? call.race!.winner!.order : this.rejectedBy(call);
   }
 
+  /** Whether nothing awaits a step now, because it lost a race or its `Promise.all` was rejected. */
+  isUnawaited(call: Contender): boolean {
+    return call.ref.kind === 'step' && !call.isShared && this.outrunBy(call) !== undefined;
+  }
+
   /** Like {@link hasLost}, but only for a call that was itself passed to a race. */
   hasLostRace(call: Contender): boolean {
     return isRacing(call) && this.hasLost(call);
@@ -279,10 +302,6 @@ function supersedes(wait: Contender, earlier: Contender, repeatsEvents: boolean)
   // The earlier wait lost a race, but still received its event before the loop began this wait.
   if (!earlier.hasCallback) return isRace;
   return isRace && isNextRound && (repeatsEvents || !earlier.hasReader);
-}
-
-export function racesStep({ race }: Contender): boolean {
-  return race?.hasStep === true;
 }
 
 function isRacing({ race }: Contender): boolean {

@@ -25,7 +25,7 @@ import { recordFailure } from '../workflows/recorded-failure.ts';
 import type { StepPolicy } from '../workflows/step-policy.ts';
 import { isPermanent, type StepRun } from './item-run.ts';
 import type { QueueContext } from './queue-context.ts';
-import { type Contender, racesStep } from './race-tracker.ts';
+import type { Contender } from './race-tracker.ts';
 
 export interface StepHost {
   readonly context: QueueContext;
@@ -86,8 +86,6 @@ export interface StepCall {
   /** Whether an event or a child item can end this call at any time. */
   listens?: boolean;
   isSuperseded?: boolean;
-  /** It was held after losing a race, and must not be held again. */
-  isReleased?: boolean;
   /** The `order` of the caught failure after which this call gets no further attempt. */
   stoppedBy?: number | undefined;
 }
@@ -239,14 +237,12 @@ export class StepCalls {
   /** Starts a sleep or wait, or checks whether it has ended. */
   pause(call: StepCall, durationMs: number | undefined): Promise<Answer | undefined> {
     const { context, claim } = this.#host;
-    const isDeadline = context.isWorkflow && durationMs !== undefined && racesStep(call.contender);
     const args = {
       queue: context.queue,
       claim,
       ...call.subject,
       durationMs,
       supersedes: call.supersedes?.length ? call.supersedes : undefined,
-      isDeadline: isDeadline || undefined,
     };
     return this.#change('record a step', () => context.core.executor.run(recordStep, args));
   }

@@ -1,9 +1,19 @@
 /** Numbers the calls of one attempt by kind and name, which is how a replay finds their records. */
 import { QuorateError } from '../../base/errors.ts';
-import { type StepRef, stepsMax } from '../../primitives/queue/journal.ts';
+import { stepsMax } from '../../primitives/queue/journal.ts';
 import { escaped } from '../key-layout.ts';
 import type { Contender, RaceTracker } from './race-tracker.ts';
 import type { StepRecords } from './step-records.ts';
+
+/** The journal records a child as a step, and a sleep until a date as a sleep. */
+const recordedAs = {
+  step: 'step',
+  child: 'step',
+  sleep: 'sleep',
+  date: 'sleep',
+  wait: 'wait',
+} as const;
+export type CallKind = keyof typeof recordedAs;
 
 export class StepNames {
   readonly #races: RaceTracker;
@@ -18,7 +28,9 @@ export class StepNames {
   }
 
   /** @throws QuorateError `invalid-name`, `step-limit` */
-  begin(kind: StepRef['kind'], name: string, isExclusive: boolean): Contender {
+  begin(callKind: CallKind, name: string): Contender {
+    const kind = recordedAs[callKind];
+    const isExclusive = callKind === 'step';
     const twin = isExclusive ? this.#named.get(name) : undefined;
     if (
       twin !== undefined &&

@@ -11,12 +11,11 @@ import { nativeRequired } from '../../primitives/view.ts';
 import { wireDuration } from '../check-number.ts';
 import type { PushTarget } from '../keys/write-buffer.ts';
 import { after } from '../runtime/deadline.ts';
-import { findByCause } from '../runtime/failures.ts';
 import { lockScopes } from '../runtime/lock-scopes.ts';
 import { type FatalCall, isFatal } from '../workflows/fatal-errors.ts';
 import { reviveFailure } from '../workflows/recorded-failure.ts';
 import type { StepOptions } from '../workflows/step-policy.ts';
-import { causeToStop, mustHold, mustStop } from '../workflows/unneeded-steps.ts';
+import { causeToStop, mustStop } from '../workflows/unneeded-steps.ts';
 import { afterNestedGrace } from './nested-steps.ts';
 import type { ItemOptions } from './options.ts';
 import { sleepMsOf, timeMsOf, waitMsOf } from './pause-times.ts';
@@ -29,7 +28,8 @@ import {
   type StepHost,
   type StepWork,
 } from './step-calls.ts';
-import { StepNames } from './step-names.ts';
+import { StepFailures } from './step-failures.ts';
+import { type CallKind, StepNames } from './step-names.ts';
 import { StepRecords } from './step-records.ts';
 
 const lingerMarginMs = 50;
@@ -41,6 +41,7 @@ const holdIdleMsMax = 5_000;
 export class StepRunner {
   readonly calls: StepCalls;
   readonly records: StepRecords;
+  readonly failures = new StepFailures();
   readonly #host: StepHost;
   readonly #races = new RaceTracker((contender) => this.#release(this.#open.get(contender)));
   readonly #names: StepNames;
@@ -53,8 +54,6 @@ export class StepRunner {
   /** The open steps that start no attempt until the handler awaits them again. */
   readonly #held = new Set<StepCall>();
   readonly #returning: { readonly step: Step; readonly call: StepCall }[] = [];
-  /** The values that steps have thrown, each with its step. */
-  readonly #thrown = new Map<unknown, Contender>();
   readonly #finished = new CancelController();
   /** The `order` of the latest failure after which the handler made another call. */
   #caught = 0;
@@ -79,7 +78,7 @@ export class StepRunner {
 
   step(name: string, work: StepWork, options?: StepOptions): Promise<unknown> {
     const prepare = () => prepareStep(this.#host, this.calls, { work, options }, this.records);
-    return this.#perform('step', name, true, prepare);
+    return this.#perform('step', name, prepare);
   }
 
   sleep(name: string, durationMs: number): Promise<unknown> {
@@ -88,7 +87,7 @@ export class StepRunner {
 
   sleepUntil(name: string, date: Date | string | number): Promise<unknown> {
     const { clock } = this.#host.context.core;
-    return this.#pause('sleep', name, () => sleepMsOf(timeMsOf(date) - clock.wallMs()));
+    return this.#pause('date', name, () => sleepMsOf(timeMsOf(date) - clock.wallMs()));
   }
 
   waitFor(name: string, options: { readonly timeoutMs?: number } = {}): Promise<unknown> {
@@ -102,17 +101,12 @@ export class StepRunner {
     options: ItemOptions = {},
   ): Promise<unknown> {
     const prepare = () => prepareInvoke(this.calls, queue, value, options);
-    return this.#perform('step', name, false, prepare);
-  }
-
-  /** The step that threw this error or its cause, if any. */
-  failedStep(error: unknown): string | undefined {
-    return findByCause(this.#thrown, error)?.ref.name;
+    return this.#perform('child', name, prepare);
   }
 
   /** Before a workflow fails, ends the steps and children that a retry would not wait for either. */
   async stopUnneeded(error: unknown): Promise<void> {
-    const thrownAt = findByCause(this.#thrown, error)?.order;
+    const thrownAt = this.failures.throwerOf(error)?.order;
     const stopping = [...this.#open.values()].map((call) => {
       const cause = causeToStop(call, error, thrownAt, this.#caught);
       return cause === undefined ? undefined : this.calls.stop(call.subject, cause);
@@ -151,12 +145,7 @@ export class StepRunner {
   }
 
   /** @param prepare validates the call's arguments */
-  #perform(
-    kind: StepRef['kind'],
-    name: string,
-    isExclusive: boolean,
-    prepare: () => StepCall['start'],
-  ): Promise<unknown> {
+  #perform(kind: CallKind, name: string, prepare: () => StepCall['start']): Promise<unknown> {
     const host = this.#host;
     const locks = lockScopes.enclosing(host.scopesBefore);
     let contender: Contender;
@@ -164,7 +153,7 @@ export class StepRunner {
     try {
       start = prepare();
       if (!host.context.core.executor.cluster.isNative) throw nativeRequired('durable steps');
-      contender = this.#names.begin(kind, name, isExclusive);
+      contender = this.#names.begin(kind, name);
     } catch (error) {
       if (!host.context.isWorkflow) return Promise.reject(error);
       this.#resume();
@@ -172,7 +161,7 @@ export class StepRunner {
       this.#check();
       return new Promise(() => {});
     }
-    if (this.#thrown.size > 0 && !host.context.isWorkflow && !this.#closed)
+    if (this.failures.thrown.size > 0 && !host.context.isWorkflow && !this.#closed)
       suggestWorkflow(
         host,
         'went on after a step threw. That step is not recorded, and runs again on resume',
@@ -180,6 +169,7 @@ export class StepRunner {
     this.#resume();
     this.#cancelTimer?.();
     this.#active++;
+    if (kind === 'sleep' || kind === 'wait') this.failures.timers.push(contender);
     const { ref } = contender;
     const { caught } = this.#races;
     if (caught !== undefined && caught > this.#caught && !this.#closed) {
@@ -220,8 +210,8 @@ export class StepRunner {
     }
   }
 
-  #pause(kind: 'sleep' | 'wait', name: string, read: () => number | undefined): Promise<unknown> {
-    return this.#perform(kind, name, false, () => {
+  #pause(kind: CallKind, name: string, read: () => number | undefined): Promise<unknown> {
+    return this.#perform(kind, name, () => {
       const durationMs = read();
       return (call) => this.calls.pause(call, durationMs);
     });
@@ -232,7 +222,7 @@ export class StepRunner {
     this.#proceed(call).catch((error: unknown) => {
       if (!this.#open.delete(call.contender)) return;
       const { contender, locks } = call;
-      if (call.ref.kind === 'step') this.#thrown.set(error, contender);
+      if (call.ref.kind === 'step') this.failures.thrown.set(error, contender);
       if (!this.#host.context.isWorkflow || !this.#halt({ error, locks }, contender)) {
         call.reject(error);
         this.#races.end(contender);
@@ -262,11 +252,11 @@ export class StepRunner {
     // An interrupted call stays pending. Throwing would run the handler's `catch` blocks for a
     // shutdown.
     const isInterrupted = wasClosed || this.#host.aborted || this.#handsOver(call);
+    const mayHold = startsWork && !isInterrupted && this.#host.context.isWorkflow;
     let step: Answer | undefined;
     if (mustStop(call, known) || (startsWork && call.stoppedBy !== undefined))
       step = await this.calls.stop(call.subject, call.stoppedBy!);
-    else if (startsWork && !isInterrupted && this.#host.context.isWorkflow && mustHold(call))
-      return this.#hold(call);
+    else if (mayHold && this.#races.isUnawaited(call.contender)) return this.#hold(call);
     else if (!isInterrupted) step = pending ?? (await call.start(call));
     if (mustStop(call, step)) step = await this.calls.stop(call.subject, call.stoppedBy!);
     if (!this.#open.has(call.contender)) return;
@@ -342,7 +332,6 @@ export class StepRunner {
     this.#resume();
     this.#cancelTimer?.();
     this.#active++;
-    call.isReleased = true;
     this.#host.context.core.clock.endOfTurn(() => this.#advance(call));
   }
 
@@ -398,7 +387,7 @@ export class StepRunner {
     if (failure === undefined) call.resolve(result === undefined ? undefined : JSON.parse(result));
     else {
       const error = reviveFailure(failure);
-      this.#thrown.set(error, contender);
+      this.failures.thrown.set(error, contender);
       if (isFatal(error, step) && this.#halt({ error, locks }, contender)) return;
       call.reject(error);
     }
@@ -425,7 +414,7 @@ export class StepRunner {
     this.#cancelTimer?.();
     if (this.#active > 0) return this.#host.aborted ? this.#watchNested() : this.#watchLosers();
     if (this.#closed) return this.#finish();
-    if (this.#parked.size === 0) return this.#watchHeld();
+    if ((this.#held.size > 0 && this.#watchHeld()) || this.#parked.size === 0) return;
     const { clock } = this.#host.context.core;
     const sinceMs = clock.monotonicMs();
     const suspend = (): void => {
@@ -456,13 +445,19 @@ export class StepRunner {
     });
   }
 
-  /** An idle handler may be waiting for a held step in a way that cannot be observed. */
-  #watchHeld(): void {
-    if (this.#held.size === 0) return;
+  /** An idle handler may wait for a held step through a `then` callback, which cannot be observed. */
+  #watchHeld(): boolean {
+    const calls = [...this.#held].filter(({ contender }) => contender.hasCallback);
+    const isIdle = [...this.#parked].every(({ contender }) => this.#races.hasLostRace(contender));
+    if (calls.length === 0 || !isIdle || this.#host.aborted) return false;
     const { core, policy } = this.#host.context;
     this.#cancelTimer = after(core.clock, Math.min(holdIdleMsMax, policy.visibilityMs / 2), () => {
-      for (const call of this.#held) this.#release(call);
+      for (const call of calls) {
+        call.contender.isShared = true;
+        this.#release(call);
+      }
     });
+    return true;
   }
 
   #watchNested(): void {

@@ -118,13 +118,3 @@ function readError(thrown: unknown): { error: string; stack: string | undefined 
     stack: typeof stack === 'string' ? stack.slice(0, 8_000) : undefined,
   };
 }
-
-/** Looks up an error, or else the nearest of its causes that the map has. */
-export function findByCause<Value>(
-  known: ReadonlyMap<unknown, Value>,
-  error: unknown,
-): Value | undefined {
-  let inner = error;
-  for (let depth = 0; depth < 8 && !known.has(inner); depth++) inner = ownCauseOf(inner) ?? inner;
-  return known.get(inner);
-}

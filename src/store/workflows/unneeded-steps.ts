@@ -11,11 +11,6 @@ export function mustStop({ stoppedBy }: StepCall, step: Step | undefined): boole
   return stoppedBy !== undefined && step?.retryAtMs !== undefined;
 }
 
-/** Whether nothing awaits a step now, because it lost a race or its `Promise.all` was rejected. */
-export function mustHold({ contender, isReleased }: StepCall): boolean {
-  return !isReleased && !contender.isShared && contender.tracker.outrunBy(contender) !== undefined;
-}
-
 /**
  * For an open call of a workflow that is failing: the `order` of the step that made it unneeded, if any.
  * @param thrownAt the `order` of the step whose failure the handler threw, if it did

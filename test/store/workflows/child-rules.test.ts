@@ -3,6 +3,7 @@ import { expect, it } from 'vitest';
 import { journalSizeMax } from '../../../src/primitives/queue/journal.ts';
 import { discardItem, retryItem } from '../../../src/primitives/queue/manage.ts';
 import { completeItem, failItem } from '../../../src/primitives/queue/work.ts';
+import { stopStep } from '../../../src/primitives/queue/workflow-steps.ts';
 import { numbers } from '../support/rig.ts';
 import { policy, throws } from '../support/rule-rig.ts';
 import { ref, StepRig } from '../support/step-rig.ts';
@@ -165,7 +166,7 @@ it("a failed parent stores its child's result, and stays failed, when the child 
   t.fail();
   const { bytes } = t.a();
   t.completeChild('123');
-  expect(t.a()).toMatchObject({ state: 'failed', bytes, steps: [{ result: '123' }] });
+  expect(t.a()).toMatchObject({ state: 'failed', bytes: bytes! + 3, steps: [{ result: '123' }] });
 });
 
 it('retry() with `from` cancels the children invoked by that step and later ones, but not by earlier steps', () => {
@@ -224,4 +225,29 @@ it("invoke() clears a step's recorded failure and retry delay when it reuses the
   t.failStep('k', { retryMs: 1_000 });
   const { failure, retryAtMs } = t.invoke('k');
   expect([failure, retryAtMs, t.a().bytes]).toEqual([undefined, undefined, 2]);
+});
+
+it('stopping a step cancels its child even when the journal and the store are full', () => {
+  const t = new Rig();
+  t.invoke('k');
+  t.step('s', { result: 'x'.repeat(journalSizeMax - 2) });
+  t.space = 2;
+  const stop = () => t.run(stopStep, { ...t.held, step: ref('k'), stoppedBy: 1 });
+  expect([stop().order, stop().order]).toEqual([2, 2]);
+  t.pass(1);
+  expect(t.state('k')).toBe('cancelled');
+});
+
+it("a child's late result counts once towards the size of its failed parent", () => {
+  const t = new Rig();
+  t.invoke('k');
+  t.failChild('{}');
+  t.fail();
+  t.run(retryItem, { queue: 'c', id: 'k' });
+  t.completeChild('1'.repeat(100));
+  expect(t.a().bytes).toBe(104);
+  t.retry();
+  t.next();
+  t.invoke('k');
+  expect(t.a().bytes).toBe(102);
 });

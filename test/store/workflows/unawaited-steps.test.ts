@@ -72,6 +72,27 @@ describe('a step that loses a race during its backoff', () => {
     expect(await t.within(3_500, t.flow.result('a'))).toBe('shipped');
   });
 
+  it.each<[string, Contest]>([
+    ['in two races', (run, step) => raced(run, step).then(() => raced(run, step.then(String)))],
+    ['with a finally()', (run, step) => raced(run, step.finally(String))],
+  ])('starts no further attempt after losing %s', async (_, contest) => {
+    const t = await running(async (run, t) => {
+      await contest(run, failingFirst(run, t));
+      await refund(run, t);
+    });
+    await t.within(minuteMs, t.flow.result('a'));
+    expect(t.seen).toEqual(['try', 'refund']);
+  });
+
+  it('goes on when the handler gives it a callback, although another loser still waits', async () => {
+    const t = await running(async (run, t) => {
+      const shipping = failingFirst(run, t);
+      await Promise.race([shipping, run.sleep('reminder', 200), run.waitFor('cancel')]);
+      return new Promise((done) => void shipping.then((value) => done(value)));
+    });
+    expect(await t.within(2_000, t.flow.result('a'))).toBe('shipped');
+  });
+
   it('goes on if an idle handler waits for it through a callback', async () => {
     const t = await running(
       (run, t) =>
@@ -88,6 +109,8 @@ describe('a step that loses a race during its backoff', () => {
 });
 
 describe('a retry after a deadline has passed', () => {
+  let dateMs = 0;
+
   it.each([{}, { from: 'ship' }])('gives the failed step a new deadline, with %j', async (from) => {
     const t = await running(
       async (run, t) => (await raced(run, failingFirst(run, t, once))) ?? refund(run, t),
@@ -97,6 +120,41 @@ describe('a retry after a deadline has passed', () => {
     await t.flow.send('a', 'other', 0);
     await t.flow.retry('a', from);
     expect(await t.within(100, t.flow.result('a'))).toBe('shipped');
+  });
+
+  it.each<[string, Contest, unknown[]]>([
+    [
+      'restarts a sleep that raced a Promise.all',
+      (run, step) => raced(run, Promise.all([step])),
+      ['try', 'try'],
+    ],
+    [
+      'does not rerun a step whose date has passed',
+      (run, step) => Promise.race([step, run.sleepUntil('date', dateMs)]),
+      ['try', 'refund'],
+    ],
+  ])('%s', async (_, contest, seen) => {
+    const t = await running(async (run, t) => {
+      dateMs = await run.step('date', () => t.cluster.clock.wallMs() + 200);
+      return (await contest(run, failingFirst(run, t, once))) ?? refund(run, t);
+    });
+    await t.pass(minuteMs);
+    await t.flow.retry('a');
+    await t.pass(minuteMs);
+    expect(t.seen).toEqual(seen);
+  });
+
+  it('does not reopen a wait that lost to an earlier step', async () => {
+    const t = await running(async (run, t) => {
+      const approval = run.waitFor('approval', { timeoutMs: 200 });
+      await Promise.race([run.step('quote', () => 1), approval]);
+      await failingFirst(run, t, once);
+      return (await approval) ?? 'expired';
+    });
+    await t.pass(minuteMs);
+    await t.flow.send('a', 'approval', 'late');
+    await t.flow.retry('a');
+    expect(await t.within(100, t.flow.result('a'))).toBe('expired');
   });
 
   it('does not repeat a sleep that only ran beside the failed step', async () => {

@@ -13,9 +13,7 @@ type Maker = () => [args: unknown, blobs?: number];
 export interface GeneratorOptions {
   /** The share of batches that repeat a call with a very long text hundreds of times. */
   readonly amplifying: number;
-  /**
-   * Generates only input that release 0.3 stores unchanged: no diagnostic text beyond its limit.
-   */
+  /** Generates only input that release 0.3 stores unchanged: no overlong diagnostic text. */
   readonly released?: boolean;
 }
 
@@ -332,6 +330,7 @@ export class EntryGenerator {
           jitter: this.#pick([0, 0.5, -1, 1e308]),
           step: this.#newer(this.#text),
           failure: this.#newer(this.#text),
+          deadlines: this.#newer(() => [{ step: this.#step(), lostTo: this.below(3) }]),
         },
       ],
     ],
