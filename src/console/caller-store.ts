@@ -11,7 +11,7 @@ import {
   type Response,
 } from '../primitives/native/protocol.ts';
 import { nativeRequired } from '../primitives/view.ts';
-import { type AttemptLimits, Backend, type Call } from '../store/backends/backend.ts';
+import { type AttemptLimits, Backend, type BackendCall } from '../store/backends/backend.ts';
 import { kvCalls } from '../store/backends/kv-backend.ts';
 import { Core } from '../store/runtime/core.ts';
 import type { DataContext, StoreCall, StoreCallContext } from './call.ts';
@@ -72,7 +72,7 @@ class CallerBackend extends Backend {
     return kv.storeRequest(request, this.#asUser(limits));
   }
 
-  readonly call: Call = (name, input, limits) =>
+  readonly call: BackendCall = (name, input, limits) =>
     kvCalls(this.#context.kv)(name, input, this.#asUser(limits));
 
   #asUser(limits: AttemptLimits) {

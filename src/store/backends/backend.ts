@@ -152,13 +152,13 @@ export type CallHandlers<Limits = CallLimits> = {
   readonly [Name in CallName]: (input: CallInput<Name>, limits: Limits) => CallResult<Name>;
 };
 
-export type Call<Limits = CallLimits> = <Name extends CallName>(
+export type BackendCall<Limits = CallLimits> = <Name extends CallName>(
   name: Name,
   input: CallInput<Name>,
   limits: Limits,
 ) => CallResult<Name>;
 
-export function dispatch<Limits = CallLimits>(handlers: CallHandlers<Limits>): Call<Limits> {
+export function dispatch<Limits = CallLimits>(handlers: CallHandlers<Limits>): BackendCall<Limits> {
   return (name, input, limits) => handlers[name](input, limits);
 }
 
@@ -183,7 +183,7 @@ export abstract class Backend {
    * @throws QuorateError `native-store-required` if the server has none
    */
   abstract native(request: Uint8Array, limits: AttemptLimits): Promise<Uint8Array>;
-  abstract readonly call: Call;
+  abstract readonly call: BackendCall;
   abstract watch(range: WatchedRange, receiver: WatchReceiver): BackendWatch;
   abstract members(limits: AttemptLimits): Promise<readonly StoreMember[]>;
 

@@ -9,9 +9,9 @@ import type { Clock } from '../../ports/clock.ts';
 import {
   type AttemptLimits,
   Backend,
+  type BackendCall,
   type BackendPorts,
   type BackendWatch,
-  type Call,
   dispatch,
   type MemberFault,
   type Served,
@@ -33,7 +33,7 @@ export interface KvBackendInit extends BackendPorts {
 
 export class KvBackend extends Backend {
   readonly #served: Served;
-  readonly #localCall: Call;
+  readonly #localCall: BackendCall;
   readonly #kv: Kv;
   readonly #member: Member;
   #registry: Registry | undefined;
@@ -82,7 +82,7 @@ export class KvBackend extends Backend {
     this.#member.postponeTurn();
   }
 
-  readonly call: Call = (name, input, { signal, timeoutMs }) =>
+  readonly call: BackendCall = (name, input, { signal, timeoutMs }) =>
     (this.#remote?.call ?? this.#localCall)(name, input, { signal, timeoutMs });
 
   watch(range: WatchedRange, receiver: WatchReceiver): BackendWatch {
@@ -159,7 +159,7 @@ export class KvBackend extends Backend {
   }
 }
 
-export function kvCalls(kv: Kv): Call<CallOptions> {
+export function kvCalls(kv: Kv): BackendCall<CallOptions> {
   return dispatch({
     transact: (request, options) => kv.txn(request, options),
     range: (request, options) => kv.range(request, options),

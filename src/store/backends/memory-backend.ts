@@ -12,8 +12,8 @@ import { nativeRequired } from '../../primitives/view.ts';
 import {
   type AttemptLimits,
   Backend,
+  type BackendCall,
   type BackendWatch,
-  type Call,
   dispatch,
   type StoreMember,
   type WatchedRange,
@@ -29,7 +29,7 @@ export class MemoryBackend extends Backend {
   readonly #memory: MemoryCluster;
   readonly #watches = new Set<(error: QuorateError) => void>();
   /** These calls never wait, so the limits may be omitted. */
-  readonly call: Call & Call<void> = dispatch<unknown>({
+  readonly call: BackendCall & BackendCall<void> = dispatch<unknown>({
     transact: async (request) => {
       const memory = this.#reach();
       if (!onlyReads(request)) return memory.apply(request) as TxnResponse;

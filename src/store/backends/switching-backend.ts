@@ -15,11 +15,11 @@ import { isQuorateError } from '../runtime/failures.ts';
 import {
   type AttemptLimits,
   Backend,
+  type BackendCall,
   type BackendCloseOptions,
   type BackendPorts,
   type BackendWatch,
   type BackgroundRenewal,
-  type Call,
   type ConsoleHost,
   type MemberFault,
   type Served,
@@ -118,7 +118,7 @@ export class SwitchingBackend extends Backend {
     this.#current?.expectRequest();
   }
 
-  readonly call: Call = (name, input, limits) => {
+  readonly call: BackendCall = (name, input, limits) => {
     const writes = name === 'transact' ? !onlyReads(input as TxnRequest) : name !== 'range';
     return this.#forward(limits, writes, (backend, left) => backend.call(name, input, left));
   };

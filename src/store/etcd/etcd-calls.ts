@@ -3,7 +3,12 @@ import { create } from '@bufbuild/protobuf';
 import { methodOf } from '../../etcd/methods.ts';
 import * as pb from '../../etcd/proto/gen/etcdserverpb/rpc_pb.ts';
 import type { Method } from '../../grpc/method.ts';
-import { type AttemptLimits, type Call, type CallName, dispatch } from '../backends/backend.ts';
+import {
+  type AttemptLimits,
+  type BackendCall,
+  type CallName,
+  dispatch,
+} from '../backends/backend.ts';
 import { rangeMessage, rangeResult, txnMessage, txnResult } from './etcd-messages.ts';
 
 const txn = methodOf(pb.KV.method.txn);
@@ -23,7 +28,7 @@ type Send = <Request, Response>(
   limits: AttemptLimits,
 ) => Promise<Response>;
 
-export function etcdCalls(send: Send): Call {
+export function etcdCalls(send: Send): BackendCall {
   return dispatch({
     async transact(request, limits) {
       const response = await send('transact', txn, txnMessage(request), limits);

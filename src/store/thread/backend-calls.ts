@@ -5,8 +5,8 @@ import type { Cancel } from '../../ports/callbacks.ts';
 import {
   type AttemptLimits,
   Backend,
+  type BackendCall,
   type BackendPorts,
-  type Call,
   type CallName,
   type CallResult,
   callNames,
@@ -98,7 +98,7 @@ export class ProxyBackend extends Backend {
     return this.#channel.call('native', request, limits);
   }
 
-  readonly call: Call = (name, input, limits) =>
+  readonly call: BackendCall = (name, input, limits) =>
     this.#channel.call<CallName>(name, input, limits) as CallResult<typeof name>;
 
   members(limits: AttemptLimits): Promise<readonly StoreMember[]> {

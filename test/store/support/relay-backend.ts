@@ -2,7 +2,7 @@
 import {
   type AttemptLimits,
   Backend,
-  type Call,
+  type BackendCall,
   type WatchedRange,
   type WatchReceiver,
 } from '../../../src/store/backends/backend.ts';
@@ -16,7 +16,7 @@ export function relayBackend(
   class Relay extends Backend {
     native = (request: Uint8Array, limits: AttemptLimits) =>
       send(() => backend.native(request, limits));
-    call: Call = (name, input) => send(() => backend.call(name, input));
+    call: BackendCall = (name, input) => send(() => backend.call(name, input));
     members = () => send(() => backend.members());
     watch = (range: WatchedRange, receiver: WatchReceiver) => backend.watch(range, receiver);
     override close = () => backend.close();

@@ -6,7 +6,7 @@ import { expect } from 'vitest';
 import { type ErrorCode, QuorateError } from '../../../src/base/errors.ts';
 import { decodeMessage, type WireCall } from '../../../src/primitives/native/protocol.ts';
 import { scanRows } from '../../../src/primitives/records/record-table.ts';
-import type { Backend, Call, CallHandlers } from '../../../src/store/backends/backend.ts';
+import type { Backend, BackendCall, CallHandlers } from '../../../src/store/backends/backend.ts';
 import type { StoreOptions } from '../../../src/store/store.ts';
 import { json, type QueueOptions } from '../../../src/store.ts';
 import { type modes, VirtualCluster } from './virtual-cluster.ts';
@@ -32,7 +32,7 @@ export type Overrides = Partial<Backend & CallHandlers>;
 export function override(backend: Backend, overrides: Overrides): Backend {
   const original = backend.call;
   const calls: Partial<CallHandlers> = overrides;
-  const call: Call = (name, input, limits) =>
+  const call: BackendCall = (name, input, limits) =>
     calls[name]?.(input, limits) ?? original(name, input, limits);
   return Object.defineProperties(backend, Object.getOwnPropertyDescriptors({ call, ...overrides }));
 }
