@@ -105,6 +105,9 @@ async function save(args: readonly string[]): Promise<number> {
   }
   const { user, password, cacert, cert, key } = flags;
   const scheme = cacert !== undefined || cert !== undefined ? 'https' : 'http';
+  // Unlike a signal's default action, `exit` deletes the partial file.
+  process.once('SIGINT', () => process.exit(130));
+  process.once('SIGTERM', () => process.exit(143));
   const saved = await saveSnapshot(file, {
     url: endpoint.includes('://') ? endpoint : `${scheme}://${endpoint}`,
     ...(user === undefined ? {} : { user: userOf(user, password) }),

@@ -1,10 +1,14 @@
 /** Streams a snapshot from a server's Maintenance service, only as fast as it is consumed. */
 import { create } from '@bufbuild/protobuf';
-import type { QuorateError } from '../base/errors.ts';
+import { QuorateError } from '../base/errors.ts';
 import type { ClientStream } from '../grpc/client.ts';
 import type { Method } from '../grpc/method.ts';
+import type { Clock } from '../ports/clock.ts';
 import { methodOf } from './methods.ts';
 import * as pb from './proto/gen/etcdserverpb/rpc_pb.ts';
+
+/** Long, because a server may prepare the whole snapshot before its first response. */
+const silenceMsMax = 600_000;
 
 type SnapshotCall = ClientStream<pb.SnapshotRequest>;
 
@@ -18,7 +22,10 @@ type OpenCall = (
 ) => SnapshotCall | Promise<SnapshotCall>;
 
 /** Yields the server's responses. A consumer that stops early cancels the call. */
-export async function* downloadSnapshot(open: OpenCall): AsyncGenerator<pb.SnapshotResponse, void> {
+export async function* downloadSnapshot(
+  clock: Clock,
+  open: OpenCall,
+): AsyncGenerator<pb.SnapshotResponse, void> {
   const responses: pb.SnapshotResponse[] = [];
   let end: { readonly error: QuorateError | undefined } | undefined;
   let wake = (): void => {};
@@ -39,8 +46,15 @@ export async function* downloadSnapshot(open: OpenCall): AsyncGenerator<pb.Snaps
     while (responses.length > 0 || end === undefined) {
       if (responses.length > 0) yield responses.shift()!;
       else
-        await new Promise<void>((resolve) => {
-          wake = resolve;
+        await new Promise<void>((resolve, reject) => {
+          const cancel = clock.after(silenceMsMax, () => {
+            const text = `the server sent no snapshot data for ${silenceMsMax} ms: check its health, or use another member`;
+            reject(new QuorateError('timeout', text));
+          });
+          wake = () => {
+            cancel();
+            resolve();
+          };
           call.resume();
         });
     }

@@ -69,7 +69,7 @@ export async function streamSnapshotFrom(
   try {
     const client = new GrpcClient(connection, ports);
     const token = user === undefined ? undefined : await tokenFor(client, user);
-    return await stream(client, { token, crypto: ports.crypto, write });
+    return await stream(client, { token, ports, write });
   } finally {
     connection.destroy();
   }
@@ -87,16 +87,16 @@ async function tokenFor(
 
 interface Streaming {
   readonly token: string | undefined;
-  readonly crypto: Crypto;
+  readonly ports: SavingPorts;
   readonly write: (bytes: Uint8Array) => Promise<void>;
 }
 
 async function stream(
   client: GrpcClient,
-  { token, crypto, write }: Streaming,
+  { token, ports, write }: Streaming,
 ): Promise<SavedSnapshot> {
   const metadata = token === undefined ? {} : { token };
-  const responses = downloadSnapshot((method, { received, ended }) =>
+  const responses = downloadSnapshot(ports.clock, (method, { received, ended }) =>
     client.stream(
       method,
       { metadata },
@@ -106,7 +106,7 @@ async function stream(
       },
     ),
   );
-  const checksum = new Checksum(crypto);
+  const checksum = new Checksum(ports.crypto);
   let version = '';
   for await (const response of responses) {
     version = response.version;

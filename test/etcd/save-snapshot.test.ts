@@ -1,7 +1,13 @@
 /** `saveSnapshot` from a running server writes a complete, verified file atomically. */
+import { spawn } from 'node:child_process';
+import { once } from 'node:events';
 import { readdirSync, rmSync, statSync } from 'node:fs';
+import { createServer } from 'node:http2';
+import type { AddressInfo } from 'node:net';
 import { join } from 'node:path';
-import { afterAll, beforeAll, expect, test } from 'vitest';
+import { afterAll, beforeAll, expect, onTestFinished, test, vi } from 'vitest';
+import { downloadSnapshot } from '../../src/etcd/snapshot-download.ts';
+import { NodeClock } from '../../src/platform/node-clock.ts';
 import {
   putRequest,
   readServerSettings,
@@ -10,7 +16,7 @@ import {
   saveSnapshot,
 } from '../../src/server.ts';
 import { freePorts } from '../processes/ports.ts';
-import { expectMode } from '../processes/windows.ts';
+import { expectMode, skipOnWindows } from '../processes/windows.ts';
 import { newDirectory } from './etcd-process.ts';
 import { type OwnServer, startServer } from './in-process-server.ts';
 
@@ -72,4 +78,36 @@ test('fails with an error code and leaves no file if the server is unreachable',
   const plain = { url: 'http://127.0.0.1:1', authorityPath };
   await expect(saveSnapshot(file, plain)).rejects.toThrow('use https');
   expect(readdirSync(directory).filter((name) => name.startsWith('nothing'))).toEqual([]);
+});
+
+test('a download fails and cancels its call after ten minutes of silence', async () => {
+  vi.useFakeTimers();
+  onTestFinished(() => void vi.useRealTimers());
+  const call = { send() {}, end() {}, resume() {}, cancel: vi.fn() };
+  const responses = downloadSnapshot(new NodeClock(), () => call as never);
+  const failure = responses.next().catch((error: unknown) => error);
+  await vi.advanceTimersByTimeAsync(599_000);
+  expect(call.cancel).not.toHaveBeenCalled();
+  await vi.advanceTimersByTimeAsync(2_000);
+  expect(await failure).toMatchObject({ code: 'timeout' });
+  expect(call.cancel).toHaveBeenCalledOnce();
+});
+
+test('the command deletes its partial file on SIGTERM', async (context) => {
+  skipOnWindows(context, 'signals');
+  const silent = createServer().listen(0, '127.0.0.1');
+  onTestFinished(() => void silent.close());
+  await once(silent, 'listening');
+  const endpoint = `--endpoints=127.0.0.1:${(silent.address() as AddressInfo).port}`;
+  const args = ['dist/cli/main.js', 'snapshot', 'save', join(directory, 'cut.db'), endpoint];
+  const command = spawn(process.execPath, args);
+  onTestFinished(() => void command.kill('SIGKILL'));
+  const [stream] = await once(silent, 'stream');
+  // The command's exit resets the stream.
+  stream.on('error', () => {});
+  const files = () => readdirSync(directory).filter((name) => name.startsWith('cut'));
+  expect(files()).toHaveLength(1);
+  command.kill();
+  await once(command, 'exit');
+  expect(files()).toEqual([]);
 });

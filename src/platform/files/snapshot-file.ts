@@ -1,5 +1,6 @@
 /** File access for offline commands: random-access reads, and creating a new directory. */
 
+import { randomUUID } from 'node:crypto';
 import fs from 'node:fs';
 import path from 'node:path';
 import { QuorateError } from '../../base/errors.ts';
@@ -83,7 +84,10 @@ export async function writeFileAtomically<T>(
   fill: (write: (bytes: Uint8Array) => Promise<void>) => Promise<T>,
 ): Promise<T> {
   const wanted = path.resolve(file);
-  const partial = `${wanted}.${process.pid}.part`;
+  // A process id would repeat in containers, where a killed run's file would then block later runs.
+  const partial = `${wanted}.${randomUUID().slice(0, 8)}.part`;
+  const removeOnExit = (): void => fs.rmSync(partial, { force: true });
+  process.once('exit', removeOnExit);
   let handle: fs.promises.FileHandle | undefined;
   try {
     handle = await fs.promises.open(partial, 'wx', 0o600);
@@ -98,5 +102,7 @@ export async function writeFileAtomically<T>(
     if (handle !== undefined) await fs.promises.rm(partial, { force: true });
     const isSystem = isError(error) && has(error, 'syscall');
     throw isSystem ? diskError(error, { doing: 'writing', path: file }) : error;
+  } finally {
+    process.off('exit', removeOnExit);
   }
 }

@@ -79,7 +79,7 @@ export class EtcdBackend extends Backend {
   }
 
   override backup(): AsyncIterable<Uint8Array> {
-    return etcdSnapshot(this.#connections);
+    return etcdSnapshot(this.#connections, this.clock);
   }
 
   override async close(): Promise<void> {
