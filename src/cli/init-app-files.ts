@@ -206,10 +206,10 @@ ${field('ZONE', "metadata.labels['topology.kubernetes.io/zone']")}`;
 
 /** A Dockerfile for the application's image. */
 export function appDockerfile({ image = 'node:22-slim', script }: App): string {
-  return `# Save beside package.json, and list node_modules and .env in .dockerignore.
-# If you install Quorate from a tarball, keep that file beside package.json.
-${installSteps(image)}
-COPY . .
+  return `# Save beside package.json and package-lock.json, and list node_modules and .env in .dockerignore.
+# All files are copied first, because local dependencies and install scripts may need them.
+# If such a script needs dev dependencies, remove --omit=dev.
+${installSteps(image, { files: '.' })}
 # A new Compose volume takes its owner from this directory.
 RUN mkdir ${bucketDir} && chown 1000:1000 ${bucketDir}
 USER 1000:1000

@@ -136,3 +136,14 @@ test.each([
     message: expect.stringMatching(message),
   });
 });
+
+test("the Dockerfile copies the application's files before its install scripts run", async () => {
+  expect(await printed('dockerfile', '--app')).toContain('COPY . ./\nRUN npm ci');
+});
+
+test('a StatefulSet whose name starts with a digit gets a warning', async () => {
+  const warn = vi.spyOn(console, 'error').mockImplementation(() => {});
+  await printed('kubernetes');
+  await printed('kubernetes', '--name=123');
+  expect(warn.mock.calls).toEqual([[expect.stringContaining('start with a letter')]]);
+});

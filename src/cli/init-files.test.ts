@@ -28,17 +28,20 @@ test.each([composeFile, kubernetesFile])(
   },
 );
 
-test.each(['123', '1e3', 'true', 'no', 'null'])('the name %s stays a string in YAML', (name) => {
-  for (const file of [composeFile, kubernetesFile]) {
-    const read = (name: string): string =>
-      JSON.stringify(
-        parseAllDocuments(file({ ...deployed, name }), { version: '1.1' }).map((each) =>
-          each.toJS(),
-        ),
-      );
-    expect(read(name)).toBe(read('placeholder').replaceAll('placeholder', name));
-  }
-});
+test.each(['123', '1e3', '1e', 'true', 'no', 'null'])(
+  'the name %s stays a string in YAML',
+  (name) => {
+    for (const file of [composeFile, kubernetesFile]) {
+      const read = (name: string): string =>
+        JSON.stringify(
+          parseAllDocuments(file({ ...deployed, name }), { version: '1.1' }).map((each) =>
+            each.toJS(),
+          ),
+        );
+      expect(read(name)).toBe(read('placeholder').replaceAll('placeholder', name));
+    }
+  },
+);
 
 test('the Dockerfile copies tarball dependencies before it runs npm ci', () => {
   expect(dockerfile(deployed)).toMatch(/^COPY .*\*\.tgz.*\nRUN npm ci/m);

@@ -23,7 +23,7 @@ export function composeFile({
   const names = Array.from({ length: members }, (_, at) => `${name}-${at + 1}`);
   const cluster = names.map((each) => `${each}=http://${each}:${peerPort}`).join();
   const services = names.map(
-    (each, at) => `  ${each}:
+    (each, at) => `  "${each}":
     <<: *member
     environment:
       <<: *settings
@@ -61,7 +61,7 @@ services:
 ${services.join('\n')}
 
 volumes:
-${names.map((each) => `  ${each}: {}`).join('\n')}`;
+${names.map((each) => `  "${each}": {}`).join('\n')}`;
 }
 
 /** A StatefulSet and its related resources. */
@@ -170,7 +170,7 @@ ${spreadConstraint(name, { over: 'kubernetes.io/hostname' })}
 export function dockerfile({ image = 'node:22-slim' }: Deployed): string {
   return `# Installs the Quorate version in package.json. Run npm install, then docker build -t quorate .
 # If you install it from a tarball, keep that file beside package.json.
-${installSteps(image)}
+${installSteps(image, { files: 'package.json package-lock.json *.tgz' })}
 ENV PATH=/app/node_modules/.bin:$PATH
 USER 1000
 CMD ["quorate", "serve"]`;

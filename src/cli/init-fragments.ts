@@ -21,10 +21,10 @@ export function spreadConstraint(name: string, { over }: { readonly over: string
             matchLabels: { app: "${name}" }`;
 }
 
-/** The start of a Dockerfile, which installs the dependencies, including local tarballs. */
-export function installSteps(image: string): string {
+/** The start of a Dockerfile, which copies `files` and installs the dependencies. */
+export function installSteps(image: string, { files }: { readonly files: string }): string {
   return `FROM ${image}
 WORKDIR /app
-COPY package.json package-lock.json *.tgz ./
+COPY ${files} ./
 RUN npm ci --omit=dev`;
 }

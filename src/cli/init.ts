@@ -87,6 +87,10 @@ export async function initCommand(args: readonly string[]): Promise<number> {
   const text = flags.app
     ? appFile(kind, flags)
     : writers[kind as keyof typeof writers]({ name, members, image, urls, ...installation() });
+  if (kind === 'kubernetes' && /^\d/.test(name ?? ''))
+    console.error(
+      `Warning: the name of a Service must start with a letter, so "${name}" may not work.`,
+    );
   if (flags.out !== undefined) await backupFile(flags.out).write(bytesOf(`${text}\n`));
   if (flags.json) console.log(JSON.stringify({ kind, file: flags.out ?? null, text }));
   else if (flags.out === undefined) console.log(text);
