@@ -50,7 +50,8 @@ const sectionsOf = (etcdCodes) => [
   {
     title: 'Using the etcd API',
     pattern: anyOf(etcdCodes.join(' ')),
-    note: "Most of these are etcd's own errors, with etcd's messages.",
+    note: "Most of these are etcd's own errors, whose messages say little more than their codes.",
+    isList: true,
   },
   {
     title: 'Files, networks and protocols',
@@ -68,14 +69,17 @@ export function errorReference({ codes, etcdCodes, remedies, genericRemedies }) 
   const sorted = Object.entries(codes).sort(([a], [b]) => (a < b ? -1 : 1));
   const blocks = sections.flatMap((section) => {
     const { title, note } = section;
-    const rows = sorted
-      .filter(([code]) => sections.find(({ pattern }) => pattern.test(code)) === section)
-      .map(([code, { retryable, meaning }]) => {
-        const remedy = remedies[code] ?? '';
-        const hasRemedy = note === undefined && !genericRemedies.includes(remedy);
-        const text = hasRemedy ? `${meaning.replace(/\.?$/, '.')} ${remedy}` : meaning;
-        return `| \`${code}\`${retryable ? '†' : ''} | ${text.replaceAll('|', '\\|')} |`;
-      });
+    const own = sorted.filter(
+      ([code]) => sections.find(({ pattern }) => pattern.test(code)) === section,
+    );
+    const names = own.map(([code, { retryable }]) => `\`${code}\`${retryable ? '†' : ''}`);
+    if (section.isList) return [`## ${title}`, note, names.join(',\n')];
+    const rows = own.map(([code, { meaning }], at) => {
+      const remedy = remedies[code] ?? '';
+      const hasRemedy = note === undefined && !genericRemedies.includes(remedy);
+      const text = hasRemedy ? `${meaning.replace(/\.?$/, '.')} ${remedy}` : meaning;
+      return `| ${names[at]} | ${text.replaceAll('|', '\\|')} |`;
+    });
     const header = `| Code | ${note === undefined ? 'Meaning and remedy' : 'Meaning'} |`;
     return [`## ${title}`, note ?? [], [header, '|---|---|', ...rows].join('\n')].flat();
   });

@@ -41,7 +41,7 @@ export const errorCodes = {
   },
   'plain-state-too-large': {
     retryable: false,
-    meaning: 'The plain values of a state are too large: use collections for what grows.',
+    meaning: 'The plain values of a state are too large.',
   },
   'changes-compacted': {
     retryable: false,
@@ -106,7 +106,10 @@ export const errorCodes = {
   },
   'no-leader': { retryable: true, meaning: 'No leader is known at the moment.' },
   transferring: { retryable: true, meaning: 'A leadership transfer is in progress.' },
-  'over-quota': { retryable: true, meaning: 'Too many proposals are waiting to be committed.' },
+  'over-quota': {
+    retryable: true,
+    meaning: 'Too many requests are pending, or a limit on entries, groups or members is reached.',
+  },
   'unsafe-change': {
     retryable: true,
     meaning: 'A membership change would not be safe at the moment.',
@@ -173,7 +176,7 @@ export const errorCodes = {
   },
   'wrong-incarnation': {
     retryable: false,
-    meaning: 'A member came back with a different data directory; remove it and add it again.',
+    meaning: 'A member came back with a different data directory.',
   },
   'group-open': { retryable: false, meaning: 'The group is already open on this member.' },
   closing: { retryable: true, meaning: 'The member is closing, or has closed.' },
@@ -196,7 +199,7 @@ export const errorCodes = {
   },
   'restore-unfinished': {
     retryable: false,
-    meaning: 'Restoring the group was interrupted: delete the group and restore it again.',
+    meaning: 'Restoring the group was interrupted.',
   },
   'unknown-transfer': { retryable: true, meaning: 'The transfer of a snapshot must start again.' },
   'not-a-member': { retryable: false, meaning: 'The directory does not contain a member.' },
@@ -397,7 +400,7 @@ export const errorCodes = {
   },
   'cluster-restored': {
     retryable: false,
-    meaning: 'An operator has restored the store, so this process must restart to use it.',
+    meaning: 'An operator has restored the store.',
   },
   'socket-failed': { retryable: true, meaning: 'The system reported an error on a socket.' },
   'gossip-too-large': {

@@ -96,19 +96,19 @@ export const etcdErrorCodes = {
   // These have our own descriptions instead of etcd's messages.
   'negative-watch-revision': {
     retryable: false,
-    meaning: 'A watch was to begin at a negative revision.',
+    meaning: 'The start revision of a watch is negative.',
   },
   'empty-watch-range': {
     retryable: false,
-    meaning: 'A watch was to be of a range that ends before it begins.',
+    meaning: 'The range of a watch ends before it begins.',
   },
   'duplicate-watch-id': {
     retryable: false,
-    meaning: 'A watch of that id is on the stream already.',
+    meaning: 'The stream already has a watch with that id.',
   },
-  'too-many-watches': { retryable: true, meaning: 'A stream has as many watches as it may.' },
+  'too-many-watches': { retryable: true, meaning: 'The stream has reached its limit of watches.' },
   'too-many-attempts': {
     retryable: true,
-    meaning: 'So many passwords are being checked, or were wrong, that this one was not looked at.',
+    meaning: 'The password was not checked, because too many checks are pending or have failed.',
   },
 } as const satisfies Record<string, { retryable: boolean; meaning: string }>;

@@ -48,7 +48,7 @@ export const errorRemedies: Readonly<
   'future-revision': 'Request a revision no higher than the current one.',
   'lease-ttl-too-large': 'Request a TTL of at most 9,000,000,000 seconds.',
   'no-space':
-    'Delete data or free disk space. An embedded store then recovers by itself, or with a higher `quotaBytes`. On a server, compact or raise `--quota-backend-bytes`, and run `alarm disarm`.',
+    'Delete data or free disk space. An embedded store then recovers by itself, or with a higher `quotaBytes`. On a server, compact and defragment, or raise `--quota-backend-bytes`.',
   'too-many-requests': backOff,
   'lease-not-found': 'The lease expired or was revoked: grant a new one, and write its keys again.',
   'lease-exists': 'Let the server choose the id.',
@@ -59,7 +59,8 @@ export const errorRemedies: Readonly<
     'Start the members that are down first, then change the membership.',
   'not-a-learner': 'No action is needed: the member is already a voter.',
   'learner-not-ready': 'Wait until the learner has caught up, then promote it.',
-  'too-many-learners': 'Promote or remove a learner first, or raise `--max-learners`.',
+  'too-many-learners':
+    'Promote or remove a learner first. On a server, you can also raise `--max-learners`.',
   'cluster-id-mismatch': 'Check the endpoints: they belong to different clusters.',
   'root-user-missing': 'Add a user named root before enabling authentication.',
   'root-role-missing': 'Grant the user root the role root.',
@@ -123,7 +124,7 @@ export const errorRemedies: Readonly<
     'Read the current state, subscribe again from there, and consume changes faster.',
   'no-leader': checkMajority,
   transferring: retryLater,
-  'over-quota': backOff,
+  'over-quota': 'Back off, or make room under the limit that the message names.',
   'unsafe-change':
     'Wait for the previous membership change, and restart or remove unreachable members first.',
   'forwarding-disabled': 'Send the request to the leader, or enable request forwarding.',
@@ -151,7 +152,7 @@ export const errorRemedies: Readonly<
   'wrong-incarnation': replaceMember,
   'group-open': 'Reuse that group.',
   closing: 'Send the request to another member.',
-  'snapshot-damaged': replaceMember,
+  'snapshot-damaged': "Use another snapshot. If a member's own is corrupt, replace that member.",
   'link-damaged': 'Copy the complete link.',
   'recording-damaged': 'Use the unmodified file, or record again.',
   'backup-damaged': 'Use another backup.',

@@ -12,6 +12,6 @@ it('the generated error reference matches docs/errors.md (npm run generate updat
 });
 
 it('lists every error code exactly once', () => {
-  const listed = Array.from(reference.matchAll(/^\| `([\w-]+)`/gm), ([, code]) => code);
+  const listed = Array.from(reference.matchAll(/^(?:\| )?`([\w-]+)`/gm), ([, code]) => code);
   expect(listed.sort()).toEqual(Object.keys(documentedErrors.codes).sort());
 });
