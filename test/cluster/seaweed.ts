@@ -1,9 +1,11 @@
 /** Starts SeaweedFS's S3 gateway on loopback, with dummy credentials and one bucket named `test`. */
 import { spawn, spawnSync } from 'node:child_process';
 import { mkdirSync, writeFileSync } from 'node:fs';
+import { mkdtemp, rm } from 'node:fs/promises';
+import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { AwsClient } from 'aws4fetch';
-import { temporaryDirectory } from '../../src/platform/files/temporary-directory.ts';
+import { memoryFolder } from '../../scripts/test-runner/memory-folder.mjs';
 import { freePorts } from '../processes/ports.ts';
 import { until } from '../processes/waiting.ts';
 
@@ -28,12 +30,13 @@ export function seaweedMissing(): string | undefined {
 }
 
 export async function startSeaweed(): Promise<Seaweed> {
-  const directory = await temporaryDirectory();
+  // A real bucket is not on the replicas' disk, where flushing its uploads would stall their syncs.
+  const directory = await mkdtemp(join(memoryFolder() ?? tmpdir(), 'quorate-'));
   const ports = await freePorts(8);
   const endpoint = `http://127.0.0.1:${ports[0]}`;
   // An empty environment and home keep it from finding real credentials or settings.
-  const env = { PATH: process.env.PATH, HOME: directory.path };
-  const child = spawn(weed, prepare(directory.path, ports), { cwd: directory.path, env });
+  const env = { PATH: process.env.PATH, HOME: directory };
+  const child = spawn(weed, prepare(directory, ports), { cwd: directory, env });
   let log = '';
   const note = (text: unknown): void => {
     log = (log + String(text)).slice(-logCharactersMax);
@@ -44,7 +47,7 @@ export async function startSeaweed(): Promise<Seaweed> {
   const close = async (): Promise<void> => {
     child.kill('SIGKILL');
     await closed;
-    await directory.remove();
+    await rm(directory, { recursive: true, force: true });
   };
   const client = new AwsClient({ ...credentials, service: 's3', region: 'us-east-1', retries: 0 });
   const accepts = async (method: string, path: string, body?: string): Promise<boolean> => {
