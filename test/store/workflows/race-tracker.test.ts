@@ -229,3 +229,33 @@ it('track() returns an instance of a Promise subclass unwrapped, and its failure
   tracker.end(call, 1);
   expect(tracker.caught).toBe(1);
 });
+
+describe('a step that lost a race', () => {
+  it.each<[string, boolean, (promise: Promise<unknown>) => unknown]>([
+    ['nothing', true, ignore],
+    ['catch()', true, (promise) => promise.catch(ignore)],
+    ['finally()', true, (promise) => promise.finally(ignore)],
+    ['then()', false, (promise) => promise.then(ignore)],
+    ['await', false, async (promise) => await promise],
+    ['await of its finally()', false, async (promise) => await promise.finally(ignore)],
+    ['Promise.all', false, (promise) => Promise.all([promise])],
+  ])('and is followed by %s counts as unawaited: %s', async (_, isUnawaited, use) => {
+    const t = handler();
+    const [winner, loser] = [t.sleep(), t.step()];
+    race(winner, loser).catch(ignore);
+    await winner.end(undefined, 1);
+    winner.contender.order = 1;
+    use(loser.promise);
+    expect(t.tracker.isUnawaited(loser.contender)).toBe(isUnawaited);
+  });
+
+  it('still counts as awaited if another branch awaited it before the race', async () => {
+    const t = handler();
+    const [winner, loser] = [t.sleep(), t.step()];
+    void wrapped(loser);
+    void race(winner, loser);
+    winner.contender.order = 1;
+    await winner.end();
+    expect(t.tracker.isUnawaited(loser.contender)).toBe(false);
+  });
+});

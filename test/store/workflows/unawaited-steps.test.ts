@@ -93,6 +93,28 @@ describe('a step that loses a race during its backoff', () => {
     expect(await t.within(2_000, t.flow.result('a'))).toBe('shipped');
   });
 
+  it('without a callback starts no attempt while the handler is idle', async () => {
+    const t = await running(async (run, t) => {
+      await raced(run, failingFirst(run, t));
+      await run.step('refund', () => t.sleep(2_000));
+      await t.sleep(10_000);
+    });
+    await t.within(minuteMs, t.flow.result('a'));
+    expect(t.seen).toEqual(['try']);
+  });
+
+  it('with a callback goes on before a short visibility timeout, if only other losers wait', async () => {
+    const t = await running(
+      (run, t) =>
+        new Promise((done) => {
+          const shipping = failingFirst(run, t).then((value) => done(value));
+          void Promise.race([shipping, run.sleep('reminder', 200), run.waitFor('cancel')]);
+        }),
+      { visibilityMs: 1_000 },
+    );
+    expect(await t.within(1_900, t.flow.result('a'))).toBe('shipped');
+  });
+
   it('goes on if an idle handler waits for it through a callback', async () => {
     const t = await running(
       (run, t) =>
@@ -142,6 +164,34 @@ describe('a retry after a deadline has passed', () => {
     await t.flow.retry('a');
     await t.pass(minuteMs);
     expect(t.seen).toEqual(seen);
+  });
+
+  it.each([
+    ['restarts the timeout of a wait that raced the step', false, 'shipped'],
+    ['keeps an event that such a wait received in time', true, 'cancelled'],
+  ])('%s', async (_, isSent, result) => {
+    const t = await running((run, t) =>
+      Promise.race([failingFirst(run, t, once), run.waitFor('cancel', { timeoutMs: 200 })]),
+    );
+    await t.pass(100);
+    if (isSent) await t.flow.send('a', 'cancel', 'cancelled');
+    await t.pass(minuteMs);
+    await t.flow.retry('a');
+    expect(await t.within(100, t.flow.result('a'))).toBe(result);
+  });
+
+  it('from a step that had won its race gives it a new deadline', async () => {
+    const t = await running(async (run, t) => {
+      const quote = await raced(
+        run,
+        run.step('quote', () => t.sleep(10).then(() => 'quoted')),
+      );
+      await failingFirst(run, t, once);
+      return quote;
+    });
+    await t.pass(minuteMs);
+    await t.flow.retry('a', { from: 'quote' });
+    expect(await t.within(100, t.flow.result('a'))).toBe('quoted');
   });
 
   it('does not reopen a wait that lost to an earlier step', async () => {
