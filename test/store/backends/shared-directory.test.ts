@@ -1,5 +1,6 @@
 /** Stores with `share: true`, on a directory in memory: who owns it, who takes over, and who closes last. */
-import { describe, expect, it } from 'vitest';
+import { describe, expect, it, vi } from 'vitest';
+import { KnownHistory } from '../../../src/cluster/history.ts';
 import type { LocalLink, Ownership, SharedDirectory } from '../../../src/ports/shared-directory.ts';
 import type { Backend } from '../../../src/store/backends/backend.ts';
 import { MemoryBackend } from '../../../src/store/backends/memory-backend.ts';
@@ -8,7 +9,7 @@ import {
   type SharedBackendInit,
 } from '../../../src/store/share/shared-backend.ts';
 import { QuorateError } from '../../../src/store.ts';
-import { failing, forever, rejects, whenAborted } from '../support/rig.ts';
+import { failing, forever, override, rejects, whenAborted } from '../support/rig.ts';
 import { VirtualCluster } from '../support/virtual-cluster.ts';
 
 const mayStay = 'could not hand over or close the member, so it may stay in the cluster';
@@ -317,3 +318,86 @@ it.each<[string, SharedBackendInit['open'], number, object]>([
     expect([t.cluster.lines, t.state.isOwned]).toMatchObject([[{ text: mayStay, fields }], false]);
   },
 );
+
+it('a store that fails to open a shared directory reports that error, and logs a failure to leave it', async () => {
+  const t = sharing();
+  await rejects(
+    t.join('a', { open: failing('disk-full') }, { leave: failing('disk-failed') }),
+    'disk-full',
+  );
+  expect(t.cluster.lines).toMatchObject([
+    { text: 'could not close the store', fields: { err: { code: 'disk-failed' } } },
+  ]);
+});
+
+describe('the store that runs the member of a shared directory', () => {
+  async function owning(overrides: Parameters<typeof override>[1]) {
+    const t = sharing();
+    const open = async () => override(new MemoryBackend(t.cluster.memory, 1), overrides);
+    return { ...t, owner: await t.join('a', { open }) };
+  }
+
+  it('leaves the records of exited processes alone once it has closed', async () => {
+    const t = await owning({});
+    const { survey } = t.ownership;
+    t.ownership.survey = () => t.cluster.sleep(2_000).then(survey);
+    t.departed.add(undefined);
+    await t.within(3_000, t.owner.close());
+    await t.pass(10_000);
+    expect([t.departed.size, t.texts()]).toEqual([1, []]);
+  });
+
+  it.each([
+    ['hangs', 0, forever],
+    ['is denied', 1, failing('permission-denied')],
+  ])(
+    "closes within a second and keeps an exited process's record if revoking its session %s",
+    async (_, warnings, revokeLease) => {
+      const t = await owning({ revokeLease });
+      t.departed.add(7n);
+      await t.within(1_000, t.owner.close());
+      expect([t.departed.size, t.texts().length]).toEqual([1, warnings]);
+    },
+  );
+
+  it('on a handover, turns away new connections and leaves exited processes to its successor', async () => {
+    const t = await owning({});
+    const { accept } = t.state;
+    t.alive.add('paused');
+    t.departed.add(7n);
+    await t.owner.close();
+    const close = vi.fn();
+    accept?.({ ...linkPair()[0]!, close });
+    expect([close.mock.calls.length, t.departed.size]).toEqual([1, 1]);
+  });
+
+  it('reports a failure to close the member, and releases the directory for another attempt', async () => {
+    const t = await owning({ close: failing('disk-failed') });
+    await rejects(t.owner.close(), 'disk-failed');
+    expect([t.state.isOwned, t.ownership.needsLastClose]).toEqual([false, true]);
+  });
+
+  it('keeps the directory, without a warning, while the member is slow to close', async () => {
+    const t = await owning({ close: forever });
+    void t.owner.close();
+    await t.pass(60_000);
+    expect([t.state.isOwned, t.texts()]).toEqual([true, []]);
+  });
+});
+
+it('a store that takes over a shared directory stops if the data was restored since it connected', async () => {
+  const t = sharing();
+  const historyAfter = (restores: number) => ({ clusterId: 1 + restores, storeId: 's', restores });
+  const opening = (restores: number) => async () =>
+    Object.assign(new MemoryBackend(t.cluster.memory, 1), {
+      history: new KnownHistory(historyAfter(restores)),
+    });
+  const open = vi.fn(opening(1));
+  const [a, b] = [await t.join('a', { open: opening(0) }), await t.join('b', { open })];
+  await a.close();
+  await rejects(t.within(25, new Promise((_, reject) => b.onEnd(reject))), 'cluster-restored');
+  expect(open.mock.calls).toMatchObject([[{ history: historyAfter(0) }]]);
+  expect(t.cluster.lines).toMatchObject([
+    { text: 'the store has stopped', fields: { err: { code: 'cluster-restored' } } },
+  ]);
+});

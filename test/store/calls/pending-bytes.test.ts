@@ -1,0 +1,68 @@
+/** The exact accounting behind `pendingBytesMax`, and the calls that are exempt from it. */
+import { expect, it } from 'vitest';
+import { write } from '../../../src/primitives/keys.ts';
+import { releaseLock } from '../../../src/primitives/lock.ts';
+import { sizeOf } from '../../../src/primitives/native/entry-budget.ts';
+import { configureQueue } from '../../../src/primitives/queue/manage.ts';
+import { recordStep } from '../../../src/primitives/queue/steps.ts';
+import { completeItem, reportProgress } from '../../../src/primitives/queue/work.ts';
+import { startStep } from '../../../src/primitives/queue/workflow-steps.ts';
+import { ManualClock } from '../../../src/store/backends/manual-clock.ts';
+import {
+  PendingBytes,
+  type Sized,
+  valueCallOverheadBytes,
+} from '../../../src/store/runtime/pending-bytes.ts';
+import { rejects } from '../support/rig.ts';
+
+const put: Sized = { rule: write, args: { key: 'k' }, blobs: [new Uint8Array(100)] };
+const putBytes = valueCallOverheadBytes + sizeOf(put.args) + 100;
+
+it('admits calls up to exactly the limit, and rejects the rest with one error per turn', async () => {
+  const clock = new ManualClock(0);
+  const max = 2 * putBytes;
+  const pending = new PendingBytes(clock, max);
+  expect([pending.admit(put), pending.admit(put)]).toEqual([putBytes, putBytes]);
+  const error = await rejects(
+    Promise.reject(pending.admit(put)),
+    'store-overloaded',
+    `pendingBytesMax is ${max}`,
+  );
+  expect(error.details).toEqual({ pendingBytes: max, pendingBytesMax: max });
+  expect(pending.admit(put)).toBe(error);
+  await clock.settle();
+  expect(pending.admit(put)).not.toBe(error);
+  pending.release(putBytes);
+  expect(pending.admit(put)).toBe(putBytes);
+});
+
+it.each<[string, boolean, Sized['rule'], object]>([
+  ['releasing a lock', true, releaseLock, {}],
+  ['completing an item', true, completeItem, {}],
+  ['starting a step', true, startStep, {}],
+  ['recording a step', true, recordStep, {}],
+  ['configuring a queue', true, configureQueue, {}],
+  ['renewing a claim', true, reportProgress, {}],
+  ['reporting progress', false, reportProgress, { progress: undefined }],
+  ['recording the end of a run', true, write, { completion: true }],
+  ['writing a key', false, write, {}],
+])('an overloaded store allows %s: %s', (_, isAllowed, rule, args) => {
+  const pending = new PendingBytes(new ManualClock(0), 1);
+  expect(pending.admit(put)).toBe(putBytes);
+  expect(typeof pending.admit({ rule, args, blobs: [] }) === 'number').toBe(isAllowed);
+});
+
+it.each([
+  [[50, 50, 1], 2],
+  [[101, 1], 1],
+  [[10, 50, 1], 2],
+  [[50, 10, 1], 2],
+])(
+  'of calls of %j bytes that are still encoding, a limit of 100 starts %i, counting each as the largest',
+  async (sizes, count) => {
+    const pending = new PendingBytes(new ManualClock(0), 100);
+    let started = 0;
+    await Promise.allSettled(sizes.map((size) => pending.guard(size, async () => started++)));
+    expect(started).toBe(count);
+  },
+);
