@@ -158,9 +158,11 @@ export class Coordinator {
       ({ id, state, report }) => id === self || (state !== 'silent' && report !== undefined),
     );
     const ready = live.filter(({ state }) => state === 'ready');
+    // Offer this member even while it leaves, because the ready ones may have failed unnoticed.
+    const own = live.filter(({ id, state }) => id === self && state !== 'ready');
     // Use this member's real address: a cluster's first member is listed with a placeholder at
     // first.
-    return (ready.length > 0 ? ready : live).map(({ id, name, address }) => ({
+    return (ready.length > 0 ? [...own, ...ready] : live).map(({ id, name, address }) => ({
       name,
       address: id === self ? advertise : address,
     }));

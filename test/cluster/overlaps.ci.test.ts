@@ -261,3 +261,17 @@ test('the coordinator does not poll a member while it is disconnected', async ()
   expect(polls.map(([to]) => to)).not.toContain(id);
   expect(await cluster.roles()).toBe('2+0+0');
 });
+
+test('a client takes over from voters that stop together just after the standby lost power', async () => {
+  const cluster = new ClusterWorld();
+  const options = { cluster: { standbys: 1, leaveTimeoutMs: 10_000 } };
+  const voters = await cluster.scaleUp(3, options);
+  const standby = await one(cluster, options);
+  const client = await one(cluster, options);
+  cluster.kill(standby, 'lost');
+  const stopping = Promise.all(voters.map((voter) => cluster.stop(voter)));
+  await cluster.pass(1_000);
+  expect(await cluster.run(client.store!.counter('n').add(), 500)).toBe(1);
+  await cluster.run(stopping);
+  expect([cluster.record!.epoch, cluster.voters.length]).toEqual([1, 1]);
+});

@@ -14,6 +14,7 @@ test.each(seeds)(
 test.each([
   [145, 'volumes'],
   [192, 'orderly'],
+  [301_169, 'busy'],
 ] as const)(
   'the regression seed %i passes on the simulated "%s" hosting platform',
   async (seed, platform) => {
