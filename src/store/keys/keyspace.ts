@@ -7,7 +7,6 @@ import { joinBytes } from '../../base/join-bytes.ts';
 import { checkOptions, checkOptionsStrictly, type NamesOf } from '../../base/known-options.ts';
 import { latin1 } from '../../base/latin1.ts';
 import { has } from '../../base/prototypes.ts';
-import { isDate, isPlainObject } from '../../base/type-checks.ts';
 import { rangeRequest } from '../../mvcc/make-request.ts';
 import type { KeyValue } from '../../mvcc/request.ts';
 import { type ByteString, toBytes, toText } from '../../primitives/byte-string.ts';
@@ -39,6 +38,7 @@ import { Pager } from './pager.ts';
 import type { Part } from './part.ts';
 import { type KeyRange, keyRangeNames, type Place, Ranges } from './ranges.ts';
 import { warnIfWatchingRecords } from './record-watch.ts';
+import { sameValue } from './same-value.ts';
 import { type Transaction, transact } from './transaction.ts';
 
 /** A key with its value and revisions. */
@@ -437,27 +437,6 @@ function needsRange(key: ByteString): boolean {
 
 function keyAfter(key: Uint8Array): Uint8Array {
   return joinBytes([key, Uint8Array.of(0)]);
-}
-
-/** Whether two values are deeply equal, ignoring the order of object fields. */
-function sameValue(a: unknown, b: unknown): boolean {
-  if (Object.is(a, b)) return true;
-  if (typeof a !== 'object' || typeof b !== 'object' || a === null || b === null) return false;
-  if (isDate(a) && isDate(b)) return a.getTime() === b.getTime();
-  const isSameKind =
-    Object.getPrototypeOf(a) === Object.getPrototypeOf(b) ||
-    (Array.isArray(a) && Array.isArray(b)) ||
-    (isPlainObject(a) && isPlainObject(b));
-  if (!isSameKind) return false;
-  const fieldsOf = (of: object): string[] =>
-    Object.keys(of).filter((name) => (of as Record<string, unknown>)[name] !== undefined);
-  const names = fieldsOf(a);
-  return (
-    names.length === fieldsOf(b).length &&
-    names.every((name) =>
-      sameValue((a as Record<string, unknown>)[name], (b as Record<string, unknown>)[name]),
-    )
-  );
 }
 
 /** A separate function, so that a pending read retains nothing but its key. */

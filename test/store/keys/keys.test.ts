@@ -114,8 +114,17 @@ it.each([
   [1, 2, false],
   [new Date(1), new Date(1), true],
   [new Date(1), new Date(2), false],
+  [new Set([1, [2], [3]]), new Set([[3], [2], 1]), true],
+  [new Set([1]), new Set([1, 2]), false],
+  [new Set([[1], [1]]), new Set([[1], [2]]), false],
+  [new Map([['a', [1]]]), new Map([['a', [1]]]), true],
+  [new Map([['a', 1]]), new Map([['a', 2]]), false],
+  [new URL('file:///a'), new URL('file:///a'), true],
+  [new URL('file:///a'), new URL('file:///b'), false],
+  [/a/, /b/, false],
+  [Uint8Array.of(1).buffer, Uint8Array.of(2).buffer, false],
 ])(
-  'compareAndSet() compares the stored %j with the expected %j by deep equality',
+  'compareAndSet() compares the stored %o with the expected %o by deep equality',
   async (stored, expected, isSame) => {
     const space = rig().store.keyspace<unknown>('', {
       encode: () => new Uint8Array(),
