@@ -16,6 +16,7 @@ import { WriteBuffer, type Writes } from '../keys/write-buffer.ts';
 import type { Core } from '../runtime/core.ts';
 import { hasCode, withOutcome } from '../runtime/failures.ts';
 import { lockScopes } from '../runtime/lock-scopes.ts';
+import { getKeyDespiteOverload } from '../runtime/pending-bytes.ts';
 import { checkWork } from '../runtime/task-tracker.ts';
 import { traceLockWait } from '../tracing.ts';
 import { commitCompletion } from './completion.ts';
@@ -66,7 +67,12 @@ export function once<Result>(
     let maybeApplied = false;
     try {
       for (let runs = 0; ; runs++) {
-        const before = await readDone(core, key, signal);
+        const before = await readDone(
+          core,
+          key,
+          signal,
+          runs === 0 ? getKey : getKeyDespiteOverload,
+        );
         if (before !== undefined) return resultOf(before, name) as Result;
         if (runs === runsPerCallMax) {
           throw new QuorateError(
@@ -81,7 +87,7 @@ export function once<Result>(
           );
         const held = await traceLockWait(key, () => acquire(core, key, { signal, waitMs }, true));
         try {
-          let done = await readDone(core, key, signal);
+          let done = await readDone(core, key, signal, getKeyDespiteOverload);
           if (done === undefined) {
             done = await attempt(core, { key, held, work, keepMs });
             maybeApplied = true;
@@ -145,8 +151,9 @@ async function readDone(
   core: Core,
   key: string,
   signal: AbortSignal | undefined,
+  rule: typeof getKey,
 ): Promise<Done | undefined> {
-  const [stored] = (await core.executor.run(getKey, fromText(key), { signal })).blobs;
+  const [stored] = (await core.executor.run(rule, fromText(key), { signal })).blobs;
   return stored && (parseJson(strictText(stored)) as Done);
 }
 

@@ -26,6 +26,7 @@ import {
 } from '../../primitives/native/protocol.ts';
 import { claimItems } from '../../primitives/queue/work.ts';
 import type { Shape } from '../../primitives/shape.ts';
+import { CallQueue } from './call-queue.ts';
 import type { PendingCalls, StoreCall } from './calls.ts';
 import type { ClusterMode } from './cluster-mode.ts';
 import { hasCode, isTransient, mayBeApplied } from './failures.ts';
@@ -81,8 +82,7 @@ export class Batcher {
   readonly #writes: boolean;
   readonly #id: string;
   #sequence = 0;
-  #queue: StoreCall[] = [];
-  #taken = 0;
+  readonly #queue = new CallQueue();
   #running = false;
   /** The batches in flight, with consecutive sequence numbers. */
   readonly #window: Batch[] = [];
@@ -114,7 +114,7 @@ export class Batcher {
     const window = this.#window;
     this.#running = true;
     let wasAnswered = false;
-    for (let failures = 0; window.length > 0 || this.#queue.length > 0; ) {
+    for (let failures = 0; window.length > 0 || this.#queue.first !== undefined; ) {
       if (window[0]?.attempt === undefined) {
         await new Promise<void>((resolve) => this.#atEndOfTurn(resolve));
         while (this.#writes && client.held !== undefined) await client.held;
@@ -172,7 +172,7 @@ export class Batcher {
     const window = this.#window;
     if (window.length === 0 || window.length === batchesInFlightMax) return false;
     if (this.#hasFailed || Math.max(this.#load, pending.count) >= busyCallsMin) return false;
-    if (pending.isClosedLoop || this.#taken === this.#queue.length) return false;
+    if (pending.isClosedLoop || this.#queue.first === undefined) return false;
     if (window.reduce((sum, { request }) => sum + request.length, 0) > batchBytesMax) return false;
     if (!this.#writes) return true;
     return cluster.has('store-pipelining') && !cluster.isTimeStale && client.held === undefined;
@@ -236,7 +236,7 @@ export class Batcher {
     this.#hasFailed = true;
     const calls = this.#window.splice(at).flatMap(({ calls }) => calls);
     for (const call of calls) call.maybeApplied = false;
-    this.#putBack(calls);
+    this.#queue.putBack(calls);
   }
 
   #send(request: Uint8Array): Promise<Uint8Array> {
@@ -253,8 +253,7 @@ export class Batcher {
   }
 
   #needsPreparation(): boolean {
-    while (this.#queue[this.#taken]?.settled) this.#taken++;
-    const next = this.#queue[this.#taken];
+    const next = this.#queue.first;
     if (next === undefined) return false;
     return !this.#isSupported(next) || (this.#writes && this.#init.cluster.isTimeStale);
   }
@@ -266,7 +265,7 @@ export class Batcher {
   /** Updates what the next batch needs to know about the cluster. Returns false if that failed. */
   async #prepare(): Promise<boolean> {
     const { client, cluster, pending } = this.#init;
-    const waiting = this.#queue.slice(this.#taken);
+    const waiting = this.#queue.all();
     try {
       if (this.#writes && cluster.isTimeStale) await this.#refreshTime();
       if (waiting.every((call) => this.#isSupported(call))) return true;
@@ -274,7 +273,6 @@ export class Batcher {
     } catch (error) {
       pending.lastFailure = error;
       if (!isTransient(error)) for (const call of waiting) call.reject(error);
-      this.#putBack([]);
       return false;
     }
     for (const call of waiting)
@@ -307,14 +305,9 @@ export class Batcher {
     const blobs: Uint8Array[] = [];
     let json = '';
     let claimsLeft = cluster.has('store-guards') ? batchCallsMax : unguardedClaimsMax;
-    for (
-      let size = 0;
-      this.#taken < this.#queue.length && calls.length < this.#callsMax;
-      this.#taken++
-    ) {
-      const call = this.#queue[this.#taken]!;
-      if (call.settled) continue;
-      if (!this.#isSupported(call)) break;
+    for (let size = 0; calls.length < this.#callsMax; ) {
+      const call = this.#queue.first;
+      if (call === undefined || !this.#isSupported(call)) break;
       if (call.rule.name === claimItems.name && claimsLeft-- === 0) break;
       const part = encodeCall(call, calls.at(-1));
       if (part === undefined) continue;
@@ -323,10 +316,7 @@ export class Batcher {
       if (size > sizeMax && calls.length > 0) break;
       json = calls.push(call) === 1 ? part : `${json},${part}`;
       for (const blob of call.blobs) blobs.push(blob);
-    }
-    if (2 * this.#taken >= this.#queue.length) {
-      this.#queue = this.#queue.slice(this.#taken);
-      this.#taken = 0;
+      this.#queue.shift();
     }
     if (calls.length === 0) return undefined;
     const request = this.#writes
@@ -349,15 +339,6 @@ export class Batcher {
     this.#hasFailed = true;
     for (const call of calls) call.reject(tooLarge(request.length, cluster.requestBytesMax));
     return undefined;
-  }
-
-  /**
-   * Returns calls to the front of the queue. Drops settled ones, which would pile up during an
-   * outage.
-   */
-  #putBack(calls: readonly StoreCall[]): void {
-    this.#queue = calls.concat(this.#queue.slice(this.#taken)).filter(({ settled }) => !settled);
-    this.#taken = 0;
   }
 
   /** Handles the response to the oldest batch. */
@@ -391,7 +372,7 @@ export class Batcher {
       blob += result[2];
       calls[at]!.resolve({ value: result[0], revision: result[1], blobs: own, nowMs });
     }
-    if (results.length < calls.length) this.#putBack(calls.slice(results.length));
+    if (results.length < calls.length) this.#queue.putBack(calls.slice(results.length));
   }
 }
 

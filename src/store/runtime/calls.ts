@@ -5,6 +5,7 @@
 import { whenFired } from '../../base/cancel-signal.ts';
 import type { Feature } from '../../base/features.ts';
 import type { Cancel } from '../../ports/callbacks.ts';
+import type { Clock } from '../../ports/clock.ts';
 import type { AnyRule } from '../../primitives/view.ts';
 import { checkNumber } from '../check-number.ts';
 import { aborted, after, type Limits, storeClosed, timedOut } from './deadline.ts';
@@ -57,7 +58,7 @@ export class StoreCall {
   settled = false;
   /** Whether any attempt so far may have taken effect, or may still. */
   maybeApplied = false;
-  onSettled: (() => void) | undefined;
+  onSettled: ((call: StoreCall) => void) | undefined;
   /** The size that this call counts towards `pendingBytesMax`. */
   bytes = 0;
   tracker: PendingCalls | undefined;
@@ -93,6 +94,15 @@ export class StoreCall {
     if (this.#settle()) this.#receiver.reject(withOutcome(error, this.maybeApplied));
   }
 
+  /**
+   * Rejects a call that was not admitted, without keeping its data meanwhile. It waits for the end of
+   * the turn, so that a caller that retries at once cannot starve the event loop.
+   */
+  rejectLater(clock: Clock, error: unknown): void {
+    const receiver = this.#receiver;
+    clock.endOfTurn(() => receiver.reject(error));
+  }
+
   #settle(): boolean {
     if (this.settled) return false;
     this.settled = true;
@@ -102,7 +112,7 @@ export class StoreCall {
     this.next = undefined;
     this.tracker?.untrack(this);
     this.unlisten?.();
-    this.onSettled?.();
+    this.onSettled?.(this);
     return true;
   }
 }
@@ -141,13 +151,12 @@ export class PendingCalls {
         : closed.aborted
           ? storeClosed()
           : timedOut(timeoutMs);
-      // Reject in a later turn, so that a caller that retries at once cannot starve the event loop.
-      clock.endOfTurn(() => call.reject(error));
+      call.rejectLater(clock, withOutcome(error, false));
       return false;
     }
     const bytes = this.#bytes.admit(call);
     if (typeof bytes !== 'number') {
-      clock.endOfTurn(() => call.reject(bytes));
+      call.rejectLater(clock, bytes);
       return false;
     }
     call.bytes = bytes;

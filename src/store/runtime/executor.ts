@@ -8,6 +8,7 @@ import type { CancelSignal } from '../../base/cancel-signal.ts';
 import type { AnyRule, Rule } from '../../primitives/view.ts';
 import { OptimisticExecutor } from '../etcd/optimistic/optimistic-executor.ts';
 import { Batcher } from './batcher.ts';
+import { CallQueue } from './call-queue.ts';
 import { FieldReceiver, PendingCalls, type Receiver, type Reply, StoreCall } from './calls.ts';
 import { ClusterMode } from './cluster-mode.ts';
 import type { Limits } from './deadline.ts';
@@ -29,7 +30,8 @@ export class Executor {
   readonly #optimistic: OptimisticExecutor;
   readonly #polls: Polls;
   /** Calls made before the cluster's mode is known. */
-  #early: StoreCall[] = [];
+  readonly #early = new CallQueue();
+  #isConnecting = false;
 
   constructor(client: RetryingClient, sessions: SessionKeeper, pendingBytes: PendingBytes) {
     const cluster = new ClusterMode(client);
@@ -108,8 +110,9 @@ export class Executor {
 
   #route(call: StoreCall): void {
     const { mode } = this.cluster;
-    if (mode === undefined || this.#early.length > 0) {
-      if (this.#early.push(call) === 1) void this.#connect();
+    if (mode === undefined || this.#isConnecting) {
+      this.#early.push(call);
+      if (!this.#isConnecting) void this.#connect();
     } else if (mode !== 'native') this.#optimistic.add(call);
     else if (call.rule.query) this.#queries.add(call);
     else this.#commands.add(call);
@@ -117,17 +120,19 @@ export class Executor {
 
   async #connect(): Promise<void> {
     const client = this.#client;
-    for (let failures = 1; this.#early.length > 0; failures++) {
+    const early = this.#early;
+    this.#isConnecting = true;
+    for (let failures = 1; early.first !== undefined; failures++) {
       try {
         await this.cluster.check({ signal: client.closed, timeoutMs: attemptMsMax });
-        for (const call of this.#early.splice(0)) this.#route(call);
-        return;
+        break;
       } catch (error) {
         this.#pending.lastFailure = error;
         if (isTransient(error)) await client.rest(client.backoffMs(Math.min(failures, 5)));
-        else for (const call of this.#early) call.reject(error);
-        this.#early = this.#early.filter(({ settled }) => !settled);
+        else for (const call of early.all()) call.reject(error);
       }
     }
+    this.#isConnecting = false;
+    for (const call of early.takeAll()) this.#route(call);
   }
 }

@@ -1,8 +1,11 @@
 /** Bounds the memory of a store's pending calls, so that a burst cannot exhaust the host's heap. */
 import { QuorateError } from '../../base/errors.ts';
 import type { Clock } from '../../ports/clock.ts';
+import { getKey } from '../../primitives/keys.ts';
 import { openSession, releaseLock } from '../../primitives/lock.ts';
 import { sizeOf } from '../../primitives/native/entry-budget.ts';
+import { awaitItems, stopAwaiting } from '../../primitives/queue/awaiting.ts';
+import { subscribeHook } from '../../primitives/queue/hooks.ts';
 import { claimStatus } from '../../primitives/queue/inspect.ts';
 import { configureQueue } from '../../primitives/queue/manage.ts';
 import {
@@ -26,6 +29,7 @@ import {
   startStep,
   stopStep,
 } from '../../primitives/queue/workflow-steps.ts';
+import { lastOffset } from '../../primitives/topic.ts';
 
 /**
  * The size charged per call in addition to its data. A call uses about two thirds of that on the
@@ -45,12 +49,17 @@ const enteringMicrotasks = 12;
 /** Set by the entry point, because this layer cannot import Node's modules. */
 export const pendingBytesDefault = { max: 2 ** 30 };
 
+/** Reads a key for work that has already started. */
+export const getKeyDespiteOverload = { ...getKey };
+
 /**
  * Calls that are never rejected for overload: they finish or release work, so rejecting them would
- * add load. Their number is bounded by the running handlers and held locks.
+ * add load. Their number is bounded by the running handlers, held locks and waiting callers.
  */
 const essentialRules: ReadonlySet<unknown> = new Set<unknown>([
-  ...[openSession, releaseLock],
+  ...[openSession, releaseLock, getKeyDespiteOverload],
+  // Retried later, these would miss a message, a result or a hook's item.
+  ...[lastOffset, awaitItems, stopAwaiting, subscribeHook],
   ...[claimItems, claimStatus, completeItem, failItem, releaseItem],
   ...[readSteps, recordStep, recordResult, suspendItem, resumeItem],
   ...[startStep, failStep, stopStep, invokeChild],
@@ -80,6 +89,9 @@ export class PendingBytes {
    */
   #overload: { readonly error: QuorateError; rejection?: Promise<never> } | undefined;
 
+  /** Whether a value did not fit in this turn. Further values are then rejected without being encoded. */
+  #isFull = false;
+
   constructor(clock: Clock, max: number) {
     this.#clock = clock;
     this.#max = max;
@@ -104,19 +116,23 @@ export class PendingBytes {
     let bytes = (blobs.length > 0 ? valueCallOverheadBytes : callOverheadBytes) + sizeOf(args);
     for (const blob of blobs) bytes += blob.length;
     // A single call may exceed the limit, or it could never be made.
-    if (this.#bytes + bytes > this.#max && this.#bytes > 0 && !isEssential(rule, args))
+    if (this.#bytes + bytes > this.#max && this.#bytes > 0 && !isEssential(rule, args)) {
+      this.#isFull = true;
       return this.#overloaded(this.#bytes).error;
+    }
     this.#bytes += bytes;
     return bytes;
   }
 
   release(bytes: number): void {
     this.#bytes -= bytes;
+    this.#isFull = false;
   }
 
   #enter(overheadBytes: number): Promise<never> | undefined {
     const bytes = this.#bytes + this.#entering * this.#enteringBytes;
-    if (bytes === 0 || bytes + overheadBytes <= this.#max) {
+    const mayFit = !this.#isFull || overheadBytes < valueCallOverheadBytes;
+    if (bytes === 0 || (mayFit && bytes + overheadBytes <= this.#max)) {
       if (this.#entering === 0 || overheadBytes > this.#enteringBytes)
         this.#enteringBytes = overheadBytes;
       if (++this.#entering === enteringSoonReset) void this.#resetSoon();
@@ -144,6 +160,7 @@ export class PendingBytes {
     this.#overload = { error: overloaded(bytes, this.#max) };
     this.#clock.endOfTurn(() => {
       this.#overload = undefined;
+      this.#isFull = false;
       this.#entering = 0;
     });
     return this.#overload;

@@ -6,6 +6,7 @@ import { ManualClock } from '../../../src/store/backends/manual-clock.ts';
 import { MemoryBackend } from '../../../src/store/backends/memory-backend.ts';
 import { MemoryCluster } from '../../../src/store/backends/memory-cluster.ts';
 import { Executor } from '../../../src/store/runtime/executor.ts';
+import { PendingBytes } from '../../../src/store/runtime/pending-bytes.ts';
 import { Store } from '../../../src/store/store.ts';
 import { json, memoryStore } from '../../../src/store.ts';
 import { numbers, rejects, rig } from '../support/rig.ts';
@@ -143,4 +144,61 @@ it('rejects a pendingBytesMax of 0, and accepts Infinity', async () => {
 it('takes the heap limit for the default pendingBytesMax from --max-old-space-size', () => {
   expect(heapLimitBytes('--max-old-space-size=64 --max_old_space_size=128')).toBe(128 * 2 ** 20);
   expect(heapLimitBytes('--max-old-space-size=0')).toBe(heapLimitBytes(''));
+});
+
+it('stops serializing a burst of large values once one does not fit, but still reads', async () => {
+  const store = memoryStore({ pendingBytesMax });
+  const toJSON = vi.fn(() => 'x'.repeat(0.4 * pendingBytesMax));
+  const codes = codesOf(numbers(100).map(() => store.queue('q').push({ toJSON } as never)));
+  expect(await store.get('key')).toBeUndefined();
+  expect((await codes).lastIndexOf('ok')).toBe(1);
+  expect(toJSON).toHaveBeenCalledTimes(3);
+});
+
+describe('during a moment of overload', () => {
+  const overload = (store: Store) => store.put('large', 'x'.repeat(pendingBytesMax));
+
+  it('a new subscription receives what the store publishes next', async () => {
+    const store = memoryStore({ pendingBytesMax });
+    const pending = overload(store);
+    const next = store.topic('t').subscribe().next();
+    await pending;
+    await store.topic('t').publish('first');
+    await store.advance(5_000);
+    await store.topic('t').publish('second');
+    expect((await next).value).toMatchObject({ value: 'first' });
+  });
+
+  it('result() still protects the result from retention', async () => {
+    const store = memoryStore({ pendingBytesMax });
+    const queue = store.queue('q', json(), { keepCompleted: { count: 0 } });
+    const id = await queue.push(21);
+    store.disconnect();
+    const [pending, result] = [overload(store), queue.result(id)];
+    await store.advance(10);
+    store.reconnect();
+    await store.advance(2_000);
+    await pending;
+    void queue.work(() => 42);
+    await store.advance(2_000);
+    expect(await result).toBe(42);
+  });
+
+  it('a once() that was already waiting gets the result', async () => {
+    const clock = new ManualClock(0);
+    const backend = new MemoryBackend(new MemoryCluster(clock), 1);
+    const store = new Store(backend, { instance: 'a', pendingBytesMax });
+    const work = () => new Promise((resolve) => void clock.after(100, () => resolve(42)));
+    const results = Promise.all([store.once('o', work), store.once('o', work)]);
+    await clock.settle();
+    const admit = vi.spyOn(PendingBytes.prototype, 'admit');
+    onTestFinished(() => admit.mockRestore());
+    await store.get('key');
+    // Bytes that are never released keep the store at its limit.
+    const blobs = [new Uint8Array(pendingBytesMax)];
+    (admit.mock.contexts[0] as PendingBytes).admit({ rule: configureQueue, args: 0, blobs });
+    await clock.advance(1_000);
+    expect(await results).toEqual([42, 42]);
+    await rejects(store.once('other', work), 'store-overloaded');
+  });
 });
