@@ -28,23 +28,28 @@ export type WorkerCommand = {
 const store = contender === 'quorate' || contender === 'etcd' ? await connectQuorate() : undefined;
 const queue = store?.queue('q');
 const stepNames = ['reserve', 'charge', 'ship'];
-const itemOptions = (grouped: boolean) =>
-  grouped ? { group: `g${any()}`, priority: any() % 10 } : {};
+let orders = 0;
+const itemOptions = {
+  plain: () => ({}),
+  named: () => ({ id: `order-${3 * orders++ + at}` }),
+  grouped: () => ({ group: `g${any()}`, priority: any() % 10 }),
+};
+export type ItemKind = keyof typeof itemOptions;
 let runSteps: () => Promise<unknown>;
 let broadcast: () => Promise<void>;
 let received = 0;
 
 const actions = {
-  push: (durationMs: number, grouped: boolean) =>
-    repeat(() => queue!.push({ value }, itemOptions(grouped)), durationMs),
+  push: (durationMs: number, kind: ItemKind) =>
+    repeat(() => queue!.push({ value }, itemOptions[kind]()), durationMs),
 
-  async fill(count: number, grouped: boolean): Promise<void> {
+  async fill(count: number, kind: ItemKind): Promise<void> {
     // Push single items for `etcd`, which may run a released build. Those have no `pushMany`.
     const chunk = contender === 'etcd' ? concurrency : 500;
     for (let left = count; left > 0; left -= chunk) {
       const items = Array.from({ length: Math.min(left, chunk) }, () => ({
         value: { value },
-        ...itemOptions(grouped),
+        ...itemOptions[kind](),
       }));
       await (contender === 'etcd'
         ? Promise.all(items.map((item) => queue!.push(item.value)))

@@ -8,7 +8,7 @@ import { pathToFileURL } from 'node:url';
 import { releasedCheckout } from '../../test/compat/released.ts';
 import { durationMs, only, scale } from './flags.ts';
 import { type Run, rateOf, type Subject, total, withProcesses } from './processes.ts';
-import type { WorkerCommand } from './scenario-worker.ts';
+import type { ItemKind, WorkerCommand } from './scenario-worker.ts';
 
 const quorate: Subject = { contender: 'quorate' };
 const rounds = 5;
@@ -19,8 +19,8 @@ const backlogTargets: Record<string, string> = {
 const formatted = (value: number): string =>
   value.toLocaleString('en', { maximumFractionDigits: value < 100 ? 1 : 0 });
 const scaled = (count: number): number => Math.ceil(count * scale);
-const fill = (run: Run<WorkerCommand>, count: number, grouped = false) =>
-  run((at) => ['fill', Math.floor((count + at) / 3), grouped]);
+const fill = (run: Run<WorkerCommand>, count: number, kind: ItemKind = 'plain') =>
+  run((at) => ['fill', Math.floor((count + at) / 3), kind]);
 
 function on<Result>(
   subject: Subject,
@@ -56,8 +56,12 @@ async function measure(
 }
 
 /** Warms up, replaces the items that the warm-up consumed, then measures items per second. */
-async function drainRate(run: Run<WorkerCommand>, row: string, grouped = false): Promise<number> {
-  await fill(run, total(await run(() => ['drain', durationMs / 2, false]), 'count'), grouped);
+async function drainRate(
+  run: Run<WorkerCommand>,
+  row: string,
+  kind: ItemKind = 'plain',
+): Promise<number> {
+  await fill(run, total(await run(() => ['drain', durationMs / 2, false]), 'count'), kind);
   return rateOf(await run(() => ['drain', durationMs, false], row));
 }
 
@@ -68,25 +72,24 @@ function print(row: string, value: number, baseline: string, base: number, targe
 }
 
 async function groups(): Promise<void> {
-  const rates = (grouped: boolean) =>
+  const rates = (kind: ItemKind) =>
     on(quorate, async (run) => {
-      const kind = grouped ? 'grouped' : 'plain';
-      const push = rateOf(await measure(run, `${kind} push`, (ms) => ['push', ms, grouped]));
-      await fill(run, scaled(50_000), grouped);
+      const push = rateOf(await measure(run, `${kind} push`, (ms) => ['push', ms, kind]));
+      await fill(run, scaled(50_000), kind);
       return {
         push,
-        drain: await drainRate(run, `${kind} drain`, grouped),
+        drain: await drainRate(run, `${kind} drain`, kind),
       };
     });
-  const [grouped, plain] = [await rates(true), await rates(false)];
-  for (const name of ['push', 'drain'] as const)
-    print(
-      `${name} with 10 priorities and 10,000 groups, items/s`,
-      grouped[name],
-      'plain queue',
-      plain[name],
-      '≥ 0.5',
-    );
+  const plain = await rates('plain');
+  for (const [kind, options, target] of [
+    ['named', 'an id', '≥ 0.8'],
+    ['grouped', '10 priorities and 10,000 groups', '≥ 0.5'],
+  ] as const) {
+    const own = await rates(kind);
+    for (const name of ['push', 'drain'] as const)
+      print(`${name} with ${options}, items/s`, own[name], 'plain queue', plain[name], target);
+  }
 }
 
 async function steps(): Promise<void> {
