@@ -1,10 +1,11 @@
 /** Prometheus metrics of schedules and queues, read on each scrape. Names and labels are public. */
-import { Counter, Gauge, Registry } from '../member/monitoring/prometheus.ts';
+import { Counter, Gauge, type Registry } from '../member/monitoring/prometheus.ts';
 import { LiveRegistry } from './backends/live-registry.ts';
 import { allQueues } from './queues/item-info.ts';
 import type { Core } from './runtime/core.ts';
 import type { CallOptions } from './runtime/options.ts';
 import { type Job, jobsOf } from './schedules/jobs.ts';
+import { slicedRegistry } from './sliced-registry.ts';
 
 type Sample = readonly [labels: Record<string, string>, value: number];
 type Add<Subject> = (
@@ -17,9 +18,12 @@ type Add<Subject> = (
 /** The timeout for reading metrics, well below Prometheus's default scrape timeout of 10 s. */
 const scrapeMsMax = 3_000;
 const seconds = (time: string): number => Date.parse(time) / 1000;
+const subjectsPerTurn = 100;
+const nextTurn = ({ clock }: Core): Promise<void> =>
+  new Promise((resolve) => clock.endOfTurn(resolve));
 
 export function storeRegistry(core: Core): Registry {
-  const registry = new Registry();
+  const registry = slicedRegistry(() => nextTurn(core));
   LiveRegistry.follow(core.client.backend.metricsRegistry, (metrics) => {
     for (const metric of metrics) registry.registerMetric(metric);
   });
@@ -111,13 +115,24 @@ function source<Subject>(
     return reading;
   };
   return (name, help, labelNames, samples) => {
-    const collect = async (): Promise<void> => {
+    const fill = async (): Promise<void> => {
       const subjects = await readOnce();
       metric.reset();
-      for (const [labels, value] of subjects.flatMap(samples)) {
-        if (metric instanceof Gauge) metric.set(labels, value);
-        else metric.inc(labels, value);
+      for (let at = 0; at < subjects.length; at += subjectsPerTurn) {
+        if (at > 0) await nextTurn(core);
+        for (const [labels, value] of subjects.slice(at, at + subjectsPerTurn).flatMap(samples)) {
+          if (metric instanceof Gauge) metric.set(labels, value);
+          else metric.inc(labels, value);
+        }
       }
+    };
+    // Overlapping scrapes share one pass, or each would reset the other's samples.
+    let filling: Promise<void> | undefined;
+    const collect = (): Promise<void> => {
+      filling ??= fill().finally(() => {
+        filling = undefined;
+      });
+      return filling;
     };
     const config = { name: `quorate_${name}`, help, labelNames, registers: [registry], collect };
     const metric = name.endsWith('_total') ? new Counter(config) : new Gauge(config);

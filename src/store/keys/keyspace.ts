@@ -24,7 +24,11 @@ import {
   type WriteOptions,
   writeOptionNames,
 } from '../runtime/options.ts';
-import { callOverheadBytes, valueCallOverheadBytes } from '../runtime/pending-bytes.ts';
+import {
+  callOverheadBytes,
+  operationBytes,
+  valueCallOverheadBytes,
+} from '../runtime/pending-bytes.ts';
 import { changesOf, checkRevision } from './changes.ts';
 import {
   decoded,
@@ -246,10 +250,20 @@ export class Keyspace<Value, Given = Value> {
    * await store.compareAndSet('owner', { expected: undefined, value: 'you' }); // false
    * ```
    */
-  async compareAndSet(
+  compareAndSet(
     key: Key,
     change: CompareAndSet<Value, Given>,
     options: PutOptions = {},
+  ): Promise<boolean> {
+    return this.#core.pendingBytes.during(operationBytes.compareAndSet, () =>
+      this.#compareAndSet(key, change, options),
+    );
+  }
+
+  async #compareAndSet(
+    key: Key,
+    change: CompareAndSet<Value, Given>,
+    options: PutOptions,
   ): Promise<boolean> {
     checkOptions(options, putOptionNames, this.#core.isStrict);
     const at = this.#ranges.written(key);
@@ -300,12 +314,14 @@ export class Keyspace<Value, Given = Value> {
    * });
    * ```
    */
-  async transaction<Result>(
+  transaction<Result>(
     work: (txn: Transaction<Value, Given>) => Result | Promise<Result>,
     options: WriteOptions = {},
   ): Promise<Result> {
-    checkOptions(options, writeOptionNames, this.#core.isStrict);
-    return transact(this.#core, this.part(), work, options);
+    return this.#core.pendingBytes.during(operationBytes.transaction, () => {
+      checkOptions(options, writeOptionNames, this.#core.isStrict);
+      return transact(this.#core, this.part(), work, options);
+    });
   }
 
   /**
@@ -374,6 +390,8 @@ export class Keyspace<Value, Given = Value> {
     const changes = changesOf(this.#core.client, range, { signal, after, mayBeAhead: true });
     const next = async (): Promise<IteratorResult<Change<Value>>> => {
       for (;;) {
+        const turn = this.#core.deliveries.take();
+        if (turn !== undefined) await turn;
         const result = await changes.next();
         if (result.done === true) return { done: true, value: undefined };
         const { type, kv } = result.value;

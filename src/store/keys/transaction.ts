@@ -111,7 +111,7 @@ export async function transact<Value, Given, Result>(
       const attempt = new Attempt(core, limits);
       const result = await deadline.for(Promise.resolve(work(attempt.view(part))));
       if (attempt.writes.size === 0 && holding === undefined) return result;
-      const { changes, blobs } = await deadline.for(attempt.writes.encode());
+      const { changes, blobs } = await deadline.for(Promise.resolve(attempt.writes.encode()));
       const { unchanged, counters } = conditionsOf(attempt.reads);
       const sentMs = clock.monotonicMs();
       if (

@@ -152,8 +152,8 @@ export class WriteBuffer {
     };
   }
 
-  /** Rejects if an asynchronous format rejected a value. */
-  async encode(): Promise<EncodedWrites> {
+  /** Returns a promise only for asynchronous formats. It rejects if they rejected a value. */
+  encode(): EncodedWrites | Promise<EncodedWrites> {
     const puts: ByteString[] = [];
     const deletes: ByteString[] = [];
     const values: Encoding[] = [];
@@ -175,7 +175,8 @@ export class WriteBuffer {
         enumerable: true,
         get: () => this.#supported(ttls),
       });
-    return { changes, blobs: await Promise.all(values) };
+    if (values.every((value) => ArrayBuffer.isView(value))) return { changes, blobs: values };
+    return Promise.all(values).then((blobs) => ({ changes, blobs }));
   }
 
   /** Releases up to 0.3 ignored any third argument, so an invalid one only warns. */

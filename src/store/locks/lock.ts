@@ -11,6 +11,7 @@ import { hasCode, isTransient } from '../runtime/failures.ts';
 import { LazySignal, withSignal } from '../runtime/lazy-signal.ts';
 import { lockScopes } from '../runtime/lock-scopes.ts';
 import type { Fence } from '../runtime/options.ts';
+import { operationBytes } from '../runtime/pending-bytes.ts';
 import type { Session } from '../runtime/session.ts';
 import { checkWork } from '../runtime/task-tracker.ts';
 import { traceLockWait } from '../tracing.ts';
@@ -62,6 +63,15 @@ type AcquireOptions = Omit<SemaphoreOptions, 'signal'> & {
   readonly signal?: CancelSignal | undefined;
 };
 
+/** Runs a task that takes a lock for the application. @throws QuorateError `store-overloaded` */
+export function runLockTask<Result>(
+  { pendingBytes, tasks }: Core,
+  task: () => Promise<Result>,
+): Promise<Result> {
+  const bytes = operationBytes.lock;
+  return pendingBytes.reserve(bytes) ?? tasks.run(task, false, () => pendingBytes.unreserve(bytes));
+}
+
 /** @throws QuorateError `lock-taken`, `lock-lost`, `aborted`, `closing`; or what `work` throws */
 export function withLock<Result>(
   core: Core,
@@ -69,7 +79,7 @@ export function withLock<Result>(
   work: (held: Held) => Result | Promise<Result>,
   options: SemaphoreOptions,
 ): Promise<Result> {
-  return core.tasks.run(async () => {
+  return runLockTask(core, async () => {
     checkOptions(options, semaphoreOptionNames, core.isStrict);
     checkWork(work);
     const held = await traceLockWait(key, () => acquire(core, key, options, true));

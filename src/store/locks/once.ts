@@ -20,7 +20,14 @@ import { getKeyDespiteOverload } from '../runtime/pending-bytes.ts';
 import { checkWork } from '../runtime/task-tracker.ts';
 import { traceLockWait } from '../tracing.ts';
 import { commitCompletion } from './completion.ts';
-import { acquire, type Held, type HeldLock, type LockOptions, lockOptionNames } from './lock.ts';
+import {
+  acquire,
+  type Held,
+  type HeldLock,
+  type LockOptions,
+  lockOptionNames,
+  runLockTask,
+} from './lock.ts';
 
 /** The context of a handler whose writes take effect exactly once. */
 export interface Run extends Held {
@@ -57,7 +64,7 @@ export function once<Result>(
   work: (run: Run) => Result | Promise<Result>,
   options: OnceOptions,
 ): Promise<Result> {
-  return core.tasks.run(async () => {
+  return runLockTask(core, async () => {
     checkOptions(options, onceOptionNames, core.isStrict);
     checkWork(work);
     const { signal, waitMs, keepMs } = options;

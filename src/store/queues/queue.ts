@@ -44,7 +44,7 @@ import {
   type WriteOptions,
   writeOptionNames,
 } from '../runtime/options.ts';
-import { valueCallOverheadBytes } from '../runtime/pending-bytes.ts';
+import { operationBytes, valueCallOverheadBytes } from '../runtime/pending-bytes.ts';
 import { checkWork } from '../runtime/task-tracker.ts';
 import { tracePush } from '../tracing.ts';
 import { describeEvent } from './describe-event.ts';
@@ -155,9 +155,9 @@ export class Queue<Value, Given = Value> {
     items: Iterable<ItemOptions & { readonly value: Given }>,
     options: WriteOptions = {},
   ): Promise<string[]> {
-    return tracePush(this.name, async () => {
+    const { core } = this.#context;
+    const start = (): Promise<string[]> => {
       checkOptions(options, writeOptionNames, this.#isStrict);
-      const { core } = this.#context;
       const buffer = new WriteBuffer(core, 0);
       const writes = buffer.root();
       const ids = Array.from(items, (item) => {
@@ -170,8 +170,9 @@ export class Queue<Value, Given = Value> {
         const { value, ...itemOptions } = item;
         return writes.push<Given>(this, value, itemOptions);
       });
-      return this.#pushAll(ids, await buffer.encode(), options);
-    });
+      return this.#pushAll(ids, buffer.encode(), options);
+    };
+    return core.pendingBytes.guard(valueCallOverheadBytes, () => tracePush(this.name, start));
   }
 
   /** Used by `writes.push`; it does not push anything by itself. */
@@ -263,12 +264,14 @@ export class Queue<Value, Given = Value> {
    * @returns what its handler returned, as JSON keeps it
    * @throws QuorateError `item-failed`, `item-cancelled`, `item-not-found`, `answer-not-kept`
    */
-  async result<Result = Json | undefined>(
+  result<Result = Json | undefined>(
     id: string,
     options: CallOptions = {},
   ): Promise<Jsonified<Result>> {
-    checkOptions(options, callOptionNames, this.#isStrict);
-    return resultOf(this.#context, idText(id), options) as Promise<Jsonified<Result>>;
+    return this.#context.core.pendingBytes.during(operationBytes.result, () => {
+      checkOptions(options, callOptionNames, this.#isStrict);
+      return resultOf(this.#context, idText(id), options) as Promise<Jsonified<Result>>;
+    });
   }
 
   /** The items in a state, in the order in which they entered it. Pages are read as they are needed. */
@@ -344,13 +347,13 @@ export class Queue<Value, Given = Value> {
     checkOptionsStrictly(options, writeOptionNames);
     if (!purgeableStates.includes(state))
       throw wrongValue('state', state, `one of ${purgeableStates.join(', ')}`);
-    const { core, queue } = this.#context;
+    const { queue } = this.#context;
     const holding = fenceOf(options.holding);
     let deleted = 0;
     let until: string | undefined;
     do {
-      const reply: Reply<Purged> = await core.executor
-        .run(purgeItems, { queue, state, until, holding }, options)
+      const reply: Reply<Purged> = await this.#settings
+        .afterPushes(purgeItems, { queue, state, until, holding }, options)
         .catch((error: unknown) => {
           throw deleted > 0 ? withOutcome(error, true) : error;
         });
@@ -383,7 +386,7 @@ export class Queue<Value, Given = Value> {
       ...describeEvent(this.#context.queue, [id, name, event], options),
       holding: fenceOf(options.holding),
     };
-    return (await this.#context.core.executor.run(sendEvent, args, options)).value;
+    return (await this.#settings.afterPushes(sendEvent, args, options)).value;
   }
 
   /** Used by `writes.send`; it does not send anything by itself. */
@@ -405,9 +408,12 @@ export class Queue<Value, Given = Value> {
   /** Separate from `pushMany`, so that the pending call does not keep the caller's values alive. */
   #pushAll(
     ids: string[],
-    { changes, blobs }: EncodedWrites,
+    writes: EncodedWrites | Promise<EncodedWrites>,
     options: WriteOptions,
   ): Promise<string[]> {
+    if (writes instanceof Promise)
+      return writes.then((ready) => this.#pushAll(ids, ready, options));
+    const { changes, blobs } = writes;
     return new Promise((resolve, reject) => {
       const proceed = (): void => {
         const args = { changes, holding: fenceOf(options.holding) };
@@ -447,13 +453,8 @@ export class Queue<Value, Given = Value> {
     checkOptions(options, writeOptionNames, this.#isStrict);
     const id = idText(given);
     if (typeof id !== 'string' || id === '') return false;
-    const { core, queue } = this.#context;
-    return (
-      await core.executor.run(
-        rule,
-        { queue, id: wireName(id), holding: fenceOf(options.holding), ...more },
-        options,
-      )
-    ).value;
+    const { queue } = this.#context;
+    const args = { queue, id: wireName(id), holding: fenceOf(options.holding), ...more };
+    return (await this.#settings.afterPushes(rule, args, options)).value;
   }
 }

@@ -1,6 +1,8 @@
 /** Stores a queue's settings before its first push or worker, and holds pushes back in order until then. */
 import { configureQueue } from '../../primitives/queue/manage.ts';
 import { checkWorkflows } from '../../primitives/queue/workflow-steps.ts';
+import type { Rule } from '../../primitives/view.ts';
+import type { Reply } from '../runtime/calls.ts';
 import type { Limits } from '../runtime/deadline.ts';
 import { withOutcome } from '../runtime/failures.ts';
 import type { Sized } from '../runtime/pending-bytes.ts';
@@ -36,6 +38,20 @@ export class StoredSettings {
 
   store(limits: Limits): Promise<void> {
     return new Promise((proceed, reject) => this.before({ proceed, reject }, limits, nothing));
+  }
+
+  /** Runs a write that does not need the settings, but must not overtake a push that waits for them. */
+  afterPushes<Args, Result, Value>(
+    rule: Rule<Args, Result, Value>,
+    args: NoInfer<Args>,
+    limits: Limits,
+  ): Promise<Reply<Value>> {
+    const { executor } = this.#context.core;
+    if (this.#waiting.size === 0) return executor.run(rule, args, limits);
+    return new Promise((resolve, reject) => {
+      const proceed = (): void => resolve(executor.run(rule, args, limits));
+      this.before({ proceed, reject }, limits, { rule, args, blobs: [] });
+    });
   }
 
   /**

@@ -358,7 +358,9 @@ export class Batcher {
     for (const call of calls) call.maybeApplied = false;
     if (header.finalized === false) return this.#init.fallBack(calls);
     if (this.#writes) this.#init.cluster.sawTime(nowMs);
-    this.#callsMax = Math.min(2 * this.#callsMax, batchCallsMax);
+    // The calls that did not fit are encoded, logged and parsed again, so send few more than fit.
+    const isCut = results.length > 0 && results.length < calls.length;
+    this.#callsMax = Math.min(2 * (isCut ? results.length : this.#callsMax), batchCallsMax);
     let blob = 0;
     for (let at = 0; at < results.length; at++) {
       const result = results[at]!;

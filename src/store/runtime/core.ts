@@ -5,6 +5,7 @@ import { openSession } from '../../primitives/lock.ts';
 import type { Backend } from '../backends/backend.ts';
 import { LockWatches } from '../locks/lock-watch.ts';
 import { ItemIds } from '../queues/item-ids.ts';
+import { DeliveryBudget } from './delivery-budget.ts';
 import { Executor } from './executor.ts';
 import { PendingBytes, pendingBytesDefault } from './pending-bytes.ts';
 import { RetryingClient } from './retrying-client.ts';
@@ -30,6 +31,7 @@ export class Core {
   readonly sessionTtlMs: number;
   readonly sessions: SessionKeeper;
   readonly pendingBytes: PendingBytes;
+  readonly deliveries: DeliveryBudget;
   readonly executor: Executor;
   readonly tasks: TaskTracker;
   readonly lockWatches: LockWatches;
@@ -60,6 +62,7 @@ export class Core {
       await this.executor.run(openSession, { lease, ttlSeconds });
     });
     this.pendingBytes = new PendingBytes(backend.clock, pendingBytesMax);
+    this.deliveries = new DeliveryBudget(backend.clock);
     this.executor = new Executor(this.client, this.sessions, this.pendingBytes);
     this.tasks = new TaskTracker(this.client);
     this.lockWatches = new LockWatches(this.client);

@@ -38,6 +38,13 @@ import { lastOffset } from '../../primitives/topic.ts';
 export const callOverheadBytes = 1_024;
 /** The same for a call that has a value to encode. */
 export const valueCallOverheadBytes = 1_408;
+/** The same for operations that make several calls or wait, including one pending call. */
+export const operationBytes = {
+  lock: 7_168,
+  transaction: 6_144,
+  result: 5_120,
+  compareAndSet: 3_072,
+};
 
 /**
  * When this many calls are counted as still encoding their values, schedule a reset of that count.
@@ -77,6 +84,8 @@ export class PendingBytes {
   readonly #clock: Clock;
   readonly #max: number;
   #bytes = 0;
+  /** Counted apart from `#bytes`, so that accepted operations leave room for their own calls. */
+  #reservedBytes = 0;
   /** Calls that have passed {@link PendingBytes.guard}, and are still encoding their values. */
   #entering = 0;
   /**
@@ -110,6 +119,23 @@ export class PendingBytes {
     }
   }
 
+  /** Counts an operation until `unreserve`, or returns its rejection. */
+  reserve(bytes: number): Promise<never> | undefined {
+    if (this.#reservedBytes > 0 && this.#reservedBytes + bytes > this.#max)
+      return this.#rejection(this.#reservedBytes);
+    this.#reservedBytes += bytes;
+    return undefined;
+  }
+
+  unreserve(bytes: number): void {
+    this.#reservedBytes -= bytes;
+  }
+
+  /** Counts an operation while it runs, or rejects it. An exception becomes a rejection. */
+  during<Result>(bytes: number, start: () => Promise<Result>): Promise<Result> {
+    return this.reserve(bytes) ?? this.#runReserved(bytes, start);
+  }
+
   /** Counts a call and returns its size, or returns the error to reject it with. */
   admit({ rule, args, blobs }: Sized): number | QuorateError {
     if (this.#entering > 0) this.#entering--;
@@ -138,6 +164,18 @@ export class PendingBytes {
       if (++this.#entering === enteringSoonReset) void this.#resetSoon();
       return undefined;
     }
+    return this.#rejection(bytes);
+  }
+
+  async #runReserved<Result>(bytes: number, start: () => Promise<Result>): Promise<Result> {
+    try {
+      return await start();
+    } finally {
+      this.unreserve(bytes);
+    }
+  }
+
+  #rejection(bytes: number): Promise<never> {
     const overload = this.#overloaded(bytes);
     // Reject in a later turn, so that a caller that retries at once cannot starve the event loop.
     overload.rejection ??= new Promise((_, reject) =>

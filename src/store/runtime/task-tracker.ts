@@ -36,7 +36,7 @@ export class TaskTracker {
    * marked as handled: shutting down must not crash a program that never awaited `lead()`.
    * @param isEndless it runs until its signal fires, so a drain does not wait for it
    */
-  run<Result>(task: () => Promise<Result>, isEndless = false): Promise<Result> {
+  run<Result>(task: () => Promise<Result>, isEndless = false, onEnd?: () => void): Promise<Result> {
     const promise = new Promise<Result>((resolve, reject) => {
       let isRunning = true;
       this.#running++;
@@ -46,6 +46,7 @@ export class TaskTracker {
         subscription.cancel();
         if (isRunning && --this.#running === 0 && this.ending.aborted) this.#idle.fire(undefined);
         if (isRunning && !isEndless) this.#finiteEnded();
+        if (isRunning) onEnd?.();
         isRunning = false;
       };
       const fail = (error: unknown): void => {

@@ -190,6 +190,8 @@ export class Topic<Value, Given = Value> {
         }
         let offset = reader.offset - bodies.length;
         for (const body of bodies) {
+          const turn = this.#core.deliveries.take();
+          if (turn !== undefined) await turn;
           if (stop.aborted) return;
           offset++;
           yield {

@@ -6,7 +6,7 @@ import { ManualClock } from '../../../src/store/backends/manual-clock.ts';
 import { MemoryBackend } from '../../../src/store/backends/memory-backend.ts';
 import { MemoryCluster } from '../../../src/store/backends/memory-cluster.ts';
 import { Executor } from '../../../src/store/runtime/executor.ts';
-import { PendingBytes } from '../../../src/store/runtime/pending-bytes.ts';
+import { operationBytes, PendingBytes } from '../../../src/store/runtime/pending-bytes.ts';
 import { Store } from '../../../src/store/store.ts';
 import { json, memoryStore } from '../../../src/store.ts';
 import { numbers, rejects, rig } from '../support/rig.ts';
@@ -40,6 +40,36 @@ describe.each<[string, number, (store: Store) => Promise<unknown>]>([
     expect(await codesOf(numbers(40).map(() => call(store)))).toEqual(Array(40).fill('ok'));
   });
 });
+
+it.each<[string, number, (store: Store, name: string) => Promise<unknown>]>([
+  ['lock', operationBytes.lock, (store, name) => store.lock(name, () => {})],
+  ['once', operationBytes.lock, (store, name) => store.once(name, () => {})],
+  [
+    'transaction',
+    operationBytes.transaction,
+    (store, name) => store.transaction((txn) => txn.put(name, '')),
+  ],
+  [
+    'compareAndSet',
+    operationBytes.compareAndSet,
+    (store, name) => store.compareAndSet(name, { expected: undefined, value: '' }),
+  ],
+  ['result', operationBytes.result, (store) => store.queue('q').result('done')],
+])(
+  'admits only the %s() calls that fit in pendingBytesMax, and completes those',
+  async (_, bytes, call) => {
+    const store = memoryStore({ pendingBytesMax });
+    await store.queue('q').push(1, { id: 'done' });
+    void store.queue('q').work(() => {});
+    await store.advance(100);
+    const fitting = Math.floor(pendingBytesMax / bytes);
+    for (const round of ['a', 'b']) {
+      const codes = codesOf(numbers(50).map((at) => call(store, round + at)));
+      await store.advance(1_000);
+      expect(await codes).toEqual(numbers(50).map((at) => (at < fitting ? 'ok' : overloaded[0])));
+    }
+  },
+);
 
 it('pendingBytesMax counts the size of values, but admits a call of any size if none is pending; a rejected call writes nothing', async () => {
   const store = memoryStore({ pendingBytesMax });
