@@ -24,11 +24,7 @@ import {
   type WriteOptions,
   writeOptionNames,
 } from '../runtime/options.ts';
-import {
-  callOverheadBytes,
-  operationBytes,
-  valueCallOverheadBytes,
-} from '../runtime/pending-bytes.ts';
+import { callOverheadBytes, valueCallOverheadBytes } from '../runtime/pending-bytes.ts';
 import { changesOf, checkRevision } from './changes.ts';
 import {
   decoded,
@@ -255,7 +251,7 @@ export class Keyspace<Value, Given = Value> {
     change: CompareAndSet<Value, Given>,
     options: PutOptions = {},
   ): Promise<boolean> {
-    return this.#core.pendingBytes.during(operationBytes.compareAndSet, () =>
+    return this.#core.pendingBytes.during('compareAndSet', () =>
       this.#compareAndSet(key, change, options),
     );
   }
@@ -318,7 +314,7 @@ export class Keyspace<Value, Given = Value> {
     work: (txn: Transaction<Value, Given>) => Result | Promise<Result>,
     options: WriteOptions = {},
   ): Promise<Result> {
-    return this.#core.pendingBytes.during(operationBytes.transaction, () => {
+    return this.#core.pendingBytes.during('transaction', () => {
       checkOptions(options, writeOptionNames, this.#core.isStrict);
       return transact(this.#core, this.part(), work, options);
     });

@@ -11,7 +11,6 @@ import { hasCode, isTransient } from '../runtime/failures.ts';
 import { LazySignal, withSignal } from '../runtime/lazy-signal.ts';
 import { lockScopes } from '../runtime/lock-scopes.ts';
 import type { Fence } from '../runtime/options.ts';
-import { operationBytes } from '../runtime/pending-bytes.ts';
 import type { Session } from '../runtime/session.ts';
 import { checkWork } from '../runtime/task-tracker.ts';
 import { traceLockWait } from '../tracing.ts';
@@ -66,10 +65,10 @@ type AcquireOptions = Omit<SemaphoreOptions, 'signal'> & {
 /** Runs a task that takes a lock for the application. @throws QuorateError `store-overloaded` */
 export function runLockTask<Result>(
   { pendingBytes, tasks }: Core,
+  kind: 'lock' | 'once',
   task: () => Promise<Result>,
 ): Promise<Result> {
-  const bytes = operationBytes.lock;
-  return pendingBytes.reserve(bytes) ?? tasks.run(task, false, () => pendingBytes.unreserve(bytes));
+  return pendingBytes.reserve(kind) ?? tasks.run(task, false, () => pendingBytes.unreserve(kind));
 }
 
 /** @throws QuorateError `lock-taken`, `lock-lost`, `aborted`, `closing`; or what `work` throws */
@@ -79,7 +78,7 @@ export function withLock<Result>(
   work: (held: Held) => Result | Promise<Result>,
   options: SemaphoreOptions,
 ): Promise<Result> {
-  return runLockTask(core, async () => {
+  return runLockTask(core, 'lock', async () => {
     checkOptions(options, semaphoreOptionNames, core.isStrict);
     checkWork(work);
     const held = await traceLockWait(key, () => acquire(core, key, options, true));

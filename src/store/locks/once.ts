@@ -64,7 +64,7 @@ export function once<Result>(
   work: (run: Run) => Result | Promise<Result>,
   options: OnceOptions,
 ): Promise<Result> {
-  return runLockTask(core, async () => {
+  return runLockTask(core, 'once', async () => {
     checkOptions(options, onceOptionNames, core.isStrict);
     checkWork(work);
     const { signal, waitMs, keepMs } = options;

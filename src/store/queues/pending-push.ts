@@ -64,7 +64,9 @@ export class PendingPush implements Receiver<unknown>, Dependent {
     return new Promise((resolve, reject) => {
       this.#resolve = resolve;
       this.#reject = reject;
-      settings.before(this, this.#options, { rule: pushItem, args: this.#push, blobs });
+      settings.before(this, this.#options, { rule: pushItem, args: this.#push, blobs }, [
+        this.#push,
+      ]);
     });
   }
 

@@ -44,7 +44,7 @@ import {
   type WriteOptions,
   writeOptionNames,
 } from '../runtime/options.ts';
-import { operationBytes, valueCallOverheadBytes } from '../runtime/pending-bytes.ts';
+import { valueCallOverheadBytes } from '../runtime/pending-bytes.ts';
 import { checkWork } from '../runtime/task-tracker.ts';
 import { tracePush } from '../tracing.ts';
 import { describeEvent } from './describe-event.ts';
@@ -268,7 +268,7 @@ export class Queue<Value, Given = Value> {
     id: string,
     options: CallOptions = {},
   ): Promise<Jsonified<Result>> {
-    return this.#context.core.pendingBytes.during(operationBytes.result, () => {
+    return this.#context.core.pendingBytes.during('result', () => {
       checkOptions(options, callOptionNames, this.#isStrict);
       return resultOf(this.#context, idText(id), options) as Promise<Jsonified<Result>>;
     });
@@ -347,13 +347,13 @@ export class Queue<Value, Given = Value> {
     checkOptionsStrictly(options, writeOptionNames);
     if (!purgeableStates.includes(state))
       throw wrongValue('state', state, `one of ${purgeableStates.join(', ')}`);
-    const { queue } = this.#context;
+    const { core, queue } = this.#context;
     const holding = fenceOf(options.holding);
     let deleted = 0;
     let until: string | undefined;
     do {
-      const reply: Reply<Purged> = await this.#settings
-        .afterPushes(purgeItems, { queue, state, until, holding }, options)
+      const reply: Reply<Purged> = await core.executor
+        .run(purgeItems, { queue, state, until, holding }, options)
         .catch((error: unknown) => {
           throw deleted > 0 ? withOutcome(error, true) : error;
         });
@@ -386,7 +386,7 @@ export class Queue<Value, Given = Value> {
       ...describeEvent(this.#context.queue, [id, name, event], options),
       holding: fenceOf(options.holding),
     };
-    return (await this.#settings.afterPushes(sendEvent, args, options)).value;
+    return (await this.#settings.afterPush(sendEvent, args, options)).value;
   }
 
   /** Used by `writes.send`; it does not send anything by itself. */
@@ -420,7 +420,8 @@ export class Queue<Value, Given = Value> {
         const receiver = { resolve: () => resolve(ids), reject };
         this.#context.core.executor.send(write, args, options, blobs, receiver);
       };
-      this.#settings.before({ proceed, reject }, options, { rule: write, args: changes, blobs });
+      const call = { rule: write, args: changes, blobs };
+      this.#settings.before({ proceed, reject }, options, call, changes.pushes);
     });
   }
 
@@ -453,8 +454,12 @@ export class Queue<Value, Given = Value> {
     checkOptions(options, writeOptionNames, this.#isStrict);
     const id = idText(given);
     if (typeof id !== 'string' || id === '') return false;
-    const { queue } = this.#context;
+    const { core, queue } = this.#context;
     const args = { queue, id: wireName(id), holding: fenceOf(options.holding), ...more };
-    return (await this.#settings.afterPushes(rule, args, options)).value;
+    const reply =
+      rule === cancelItem
+        ? this.#settings.afterPush(rule, args, options)
+        : core.executor.run(rule, args, options);
+    return (await reply).value;
   }
 }

@@ -1,4 +1,5 @@
 /** Stores a queue's settings before its first push or worker, and holds pushes back in order until then. */
+import type { ByteString } from '../../primitives/byte-string.ts';
 import { configureQueue } from '../../primitives/queue/manage.ts';
 import { checkWorkflows } from '../../primitives/queue/workflow-steps.ts';
 import type { Rule } from '../../primitives/view.ts';
@@ -30,6 +31,7 @@ export class StoredSettings {
    * the settings.
    */
   #sharing: Dependent[] | undefined;
+  readonly #pushedIds = new Set<ByteString>();
 
   constructor(context: QueueContext) {
     this.#context = context;
@@ -40,14 +42,17 @@ export class StoredSettings {
     return new Promise((proceed, reject) => this.before({ proceed, reject }, limits, nothing));
   }
 
-  /** Runs a write that does not need the settings, but must not overtake a push that waits for them. */
-  afterPushes<Args, Result, Value>(
+  /**
+   * Runs a write to an item, after its push if that waits for the settings. Other writes are not held
+   * back, because later transactions would overtake them.
+   */
+  afterPush<Args extends { readonly id: ByteString }, Result, Value>(
     rule: Rule<Args, Result, Value>,
     args: NoInfer<Args>,
     limits: Limits,
   ): Promise<Reply<Value>> {
     const { executor } = this.#context.core;
-    if (this.#waiting.size === 0) return executor.run(rule, args, limits);
+    if (!this.#pushedIds.has(args.id)) return executor.run(rule, args, limits);
     return new Promise((resolve, reject) => {
       const proceed = (): void => resolve(executor.run(rule, args, limits));
       this.before({ proceed, reject }, limits, { rule, args, blobs: [] });
@@ -58,12 +63,18 @@ export class StoredSettings {
    * Lets `dependent` proceed once the settings are stored. The first request that succeeds releases
    * all waiting calls, so that later ones cannot overtake them.
    */
-  before(dependent: Dependent, limits: Limits, call: Sized): void {
+  before(
+    dependent: Dependent,
+    limits: Limits,
+    call: Sized,
+    pushes: readonly { readonly id: ByteString }[] = [],
+  ): void {
     if (this.areStored) return proceed(dependent);
     const { pendingBytes, clock } = this.#context.core;
     const bytes = pendingBytes.admit(call);
     if (typeof bytes !== 'number') return void clock.endOfTurn(() => dependent.reject(bytes));
     this.#waiting.set(dependent, bytes);
+    for (const { id } of pushes) this.#pushedIds.add(id);
     if (limits.signal !== undefined || limits.timeoutMs !== undefined)
       return void this.#attempt([dependent], limits);
     if (this.#sharing !== undefined) return void this.#sharing.push(dependent);
@@ -90,7 +101,9 @@ export class StoredSettings {
   /** Returns whether the call was still waiting. */
   #release(dependent: Dependent): boolean {
     this.#context.core.pendingBytes.release(this.#waiting.get(dependent) ?? 0);
-    return this.#waiting.delete(dependent);
+    const wasWaiting = this.#waiting.delete(dependent);
+    if (this.#waiting.size === 0) this.#pushedIds.clear();
+    return wasWaiting;
   }
 
   async #send(limits: Limits): Promise<void> {

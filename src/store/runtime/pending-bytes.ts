@@ -41,10 +41,17 @@ export const valueCallOverheadBytes = 1_408;
 /** The same for operations that make several calls or wait, including one pending call. */
 export const operationBytes = {
   lock: 7_168,
+  once: 7_168,
   transaction: 6_144,
   result: 5_120,
   compareAndSet: 3_072,
 };
+type Operation = keyof typeof operationBytes;
+/**
+ * The share of the limit that each operation may always use. Otherwise callers that wait for a result
+ * or lock would keep out the transactions that they wait for.
+ */
+const guaranteedShare = 1 / 8;
 
 /**
  * When this many calls are counted as still encoding their values, schedule a reset of that count.
@@ -86,6 +93,7 @@ export class PendingBytes {
   #bytes = 0;
   /** Counted apart from `#bytes`, so that accepted operations leave room for their own calls. */
   #reservedBytes = 0;
+  readonly #reservedBy = { lock: 0, once: 0, transaction: 0, result: 0, compareAndSet: 0 };
   /** Calls that have passed {@link PendingBytes.guard}, and are still encoding their values. */
   #entering = 0;
   /**
@@ -98,7 +106,7 @@ export class PendingBytes {
    */
   #overload: { readonly error: QuorateError; rejection?: Promise<never> } | undefined;
 
-  /** Whether a value did not fit in this turn. Further values are then rejected without being encoded. */
+  /** Whether values have stopped fitting in this turn. Further ones are rejected without being encoded. */
   #isFull = false;
 
   constructor(clock: Clock, max: number) {
@@ -120,20 +128,24 @@ export class PendingBytes {
   }
 
   /** Counts an operation until `unreserve`, or returns its rejection. */
-  reserve(bytes: number): Promise<never> | undefined {
-    if (this.#reservedBytes > 0 && this.#reservedBytes + bytes > this.#max)
+  reserve(kind: Operation): Promise<never> | undefined {
+    const bytes = operationBytes[kind];
+    const hasShare = this.#reservedBy[kind] >= guaranteedShare * this.#max;
+    if (hasShare && this.#reservedBytes + bytes > this.#max)
       return this.#rejection(this.#reservedBytes);
     this.#reservedBytes += bytes;
+    this.#reservedBy[kind] += bytes;
     return undefined;
   }
 
-  unreserve(bytes: number): void {
-    this.#reservedBytes -= bytes;
+  unreserve(kind: Operation): void {
+    this.#reservedBytes -= operationBytes[kind];
+    this.#reservedBy[kind] -= operationBytes[kind];
   }
 
   /** Counts an operation while it runs, or rejects it. An exception becomes a rejection. */
-  during<Result>(bytes: number, start: () => Promise<Result>): Promise<Result> {
-    return this.reserve(bytes) ?? this.#runReserved(bytes, start);
+  during<Result>(kind: Operation, start: () => Promise<Result>): Promise<Result> {
+    return this.reserve(kind) ?? this.#runReserved(kind, start);
   }
 
   /** Counts a call and returns its size, or returns the error to reject it with. */
@@ -143,7 +155,7 @@ export class PendingBytes {
     for (const blob of blobs) bytes += blob.length;
     // A single call may exceed the limit, or it could never be made.
     if (this.#bytes + bytes > this.#max && this.#bytes > 0 && !isEssential(rule, args)) {
-      this.#isFull = true;
+      this.#isFull ||= this.#overload !== undefined || this.#bytes > this.#max / 2;
       return this.#overloaded(this.#bytes).error;
     }
     this.#bytes += bytes;
@@ -167,11 +179,11 @@ export class PendingBytes {
     return this.#rejection(bytes);
   }
 
-  async #runReserved<Result>(bytes: number, start: () => Promise<Result>): Promise<Result> {
+  async #runReserved<Result>(kind: Operation, start: () => Promise<Result>): Promise<Result> {
     try {
       return await start();
     } finally {
-      this.unreserve(bytes);
+      this.unreserve(kind);
     }
   }
 

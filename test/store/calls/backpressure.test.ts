@@ -232,3 +232,18 @@ describe('during a moment of overload', () => {
     await rejects(store.once('other', work), 'store-overloaded');
   });
 });
+
+it('callers that wait for a result leave room for the transactions of its handler', async () => {
+  const store = memoryStore({ pendingBytesMax });
+  const id = await store.queue('q').push(1, { attempts: 1 });
+  const codes = codesOf(numbers(50).map(() => store.queue('q').result(id)));
+  void store.queue('q').work(() => store.transaction((txn) => txn.put('key', '')));
+  await store.advance(1_000);
+  expect(new Set(await codes)).toEqual(new Set(['ok', ...overloaded]));
+});
+
+it('one value that is too large does not keep small ones out of a nearly empty store', async () => {
+  const store = memoryStore({ pendingBytesMax });
+  const puts = [1, pendingBytesMax, 1].map((length) => store.put('key', 'x'.repeat(length)));
+  expect(await codesOf(puts)).toEqual(['ok', ...overloaded, 'ok']);
+});

@@ -11,18 +11,30 @@ it('push() does not overtake pushMany()', async () => {
 });
 
 it.each(['queue', 'workflow'] as const)(
-  "a %s's other writes do not overtake a first push that waits for its options to be stored",
+  "a %s's send() and cancel() do not overtake a first push that waits for its options to be stored",
   async (kind) => {
     const [store, options] = [memoryStore(), { groupConcurrency: 1 }];
     const queue =
       kind === 'queue' ? store.queue('q', json(), options) : store.workflow('q', json(), options);
     const results = await Promise.all([
-      ...['a', 'b'].map((id) => queue.push(1, { id })),
+      queue.push(1, { id: 'a' }),
+      queue.pushMany([{ value: 1, id: 'b/é' }]),
       queue.send('a', 'event'),
-      queue.cancel('a'),
-      queue.discard('a'),
-      queue.purge('waiting'),
+      queue.cancel('b/é'),
     ]);
-    expect(results).toEqual(['a', 'b', true, true, true, 1]);
+    expect(results).toEqual(['a', ['b/é'], true, true]);
   },
 );
+
+it('a transaction does not overtake writes to another item than the one whose push waits', async () => {
+  const store = memoryStore();
+  await store.queue('q').push('old', { id: 'a' });
+  const queue = store.queue('q', json(), { concurrency: 2 });
+  await Promise.all([
+    queue.push('other'),
+    queue.cancel('a'),
+    queue.discard('a'),
+    store.transaction((txn) => txn.push(queue, 'new', { id: 'a' })),
+  ]);
+  expect(await queue.get('a')).toMatchObject({ state: 'waiting', value: 'new' });
+});
