@@ -324,8 +324,16 @@ export class KvMachine implements Machine {
   }
 
   snapshot(): Iterator<Uint8Array, void> {
+    return this.#stream(false);
+  }
+
+  borrowedSnapshot(): Iterator<Uint8Array, void> {
+    return this.#stream(true);
+  }
+
+  #stream(mayReuse: boolean): Iterator<Uint8Array, void> {
     this.#save();
-    const chunks = streamState(this.#storage);
+    const chunks = streamState(this.#storage, mayReuse);
     const iterator: IterableIterator<Uint8Array, void> = {
       next: () => withoutAdditions(() => chunks.next()),
       return: () => chunks.return!(),

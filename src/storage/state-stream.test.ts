@@ -134,3 +134,18 @@ test('rejects a truncated stream or data after the end marker', () => {
   const impossible = new StateRestore(open('impossible'));
   expect(() => impossible.chunk(new Uint8Array(20).fill(0xff))).toThrow('invalid entry length');
 });
+
+test('streams the same chunks through one buffer if the caller allows it', () => {
+  const source = open(`s${path++}`);
+  for (let at = 0; at < 2_000; at++)
+    source.put(Uint8Array.of(1, at >> 8, at), new Uint8Array(500).fill(at));
+  source.commit();
+  const fresh = [...{ [Symbol.iterator]: () => streamState(source) }];
+  const buffers = new Set<unknown>();
+  expect(fresh.length).toBeGreaterThan(5);
+  for (const chunk of { [Symbol.iterator]: () => streamState(source, true) }) {
+    expect(Buffer.compare(chunk, fresh.shift()!)).toBe(0);
+    buffers.add(chunk.buffer);
+  }
+  expect([buffers.size, fresh.length]).toEqual([1, 0]);
+});

@@ -20,12 +20,13 @@ const fieldBytesMax = 2 ** 30;
 /**
  * Streams a snapshot of the current state in chunks of at most 256 KiB. The caller must exhaust the
  * iterator or call `return()` to release the snapshot.
+ * @param mayReuse each chunk may overwrite the previous one
  */
-export function streamState(store: LayeredStore): Iterator<Uint8Array, void> {
-  return chunksOf(store.snapshot());
+export function streamState(store: LayeredStore, mayReuse = false): Iterator<Uint8Array, void> {
+  return chunksOf(store.snapshot(), mayReuse);
 }
 
-function* chunksOf(snapshot: StoreSnapshot): Generator<Uint8Array, void> {
+function* chunksOf(snapshot: StoreSnapshot, mayReuse: boolean): Generator<Uint8Array, void> {
   try {
     let writer = new ByteWriter(chunkBytes + 4096);
     let length = 0;
@@ -33,7 +34,7 @@ function* chunksOf(snapshot: StoreSnapshot): Generator<Uint8Array, void> {
     const take = (): Uint8Array => {
       const chunk = writer.finish();
       // The next chunk probably has a similar size.
-      writer = new ByteWriter(Math.min(length, chunkBytes) + 4096);
+      writer = mayReuse ? writer.clear() : new ByteWriter(Math.min(length, chunkBytes) + 4096);
       length = 0;
       entries = 0;
       return chunk;

@@ -135,6 +135,8 @@ export interface Machine {
    * abandoned.
    */
   snapshot(): Iterator<Uint8Array, void>;
+  /** Like `snapshot`, but each chunk may overwrite the previous one, which saves allocations. */
+  borrowedSnapshot?(): Iterator<Uint8Array, void>;
   /**
    * Replaces the state. A {@link kept} machine has no durable log position (`mark()`) until the
    * flush after `finish`. If the process exits before then, the engine restores the same snapshot

@@ -3,6 +3,7 @@
  * is complete. It syncs periodically so that the last sync does not delay the log's syncs.
  */
 import { assert } from '../../base/assert.ts';
+import { ByteWriter } from '../../base/binary.ts';
 import type { QuorateError } from '../../base/errors.ts';
 import type { DiskRequests } from '../log/disk-requests.ts';
 import { snapshotDirectory } from '../log/format.ts';
@@ -16,7 +17,12 @@ export class SnapshotFileWriter {
   readonly #disk: DiskRequests;
   readonly #temporary: string;
   readonly #path: string;
-  #waiting: Uint8Array[] = [];
+  /**
+   * One buffer fills while the other is written. They are reused, because V8 runs a full collection
+   * of the host's heap per few dozen megabytes of new buffers.
+   */
+  #waiting = new ByteWriter();
+  #writing = new ByteWriter();
   #waitingBytes = 0;
   #busy = true;
   #unsyncedBytes = 0;
@@ -42,11 +48,11 @@ export class SnapshotFileWriter {
     return this.#waitingBytes < waitingBytesMax && this.failed === undefined;
   }
 
-  /** Appends bytes, which the caller must not modify afterwards. */
+  /** Appends a copy of the bytes. */
   append(bytes: Uint8Array): void {
     assert(this.#finishing === undefined, 'data was written after the end of a snapshot');
     if (this.failed !== undefined) return;
-    this.#waiting.push(bytes);
+    this.#waiting.raw(bytes);
     this.#waitingBytes += bytes.length;
     this.#write();
   }
@@ -59,7 +65,7 @@ export class SnapshotFileWriter {
 
   /** Aborts the file, after which nothing may be appended. Calls `then` once it is removed. */
   abandon(then: () => void = () => {}): void {
-    this.#waiting = [];
+    this.#waiting.clear();
     this.#waitingBytes = 0;
     this.#abandoned = true;
     this.#finishing = then;
@@ -68,9 +74,9 @@ export class SnapshotFileWriter {
 
   #write(): void {
     if (this.#busy || this.#waiting.length === 0) return;
-    const buffers = this.#waiting;
+    [this.#writing, this.#waiting] = [this.#waiting, this.#writing.clear()];
+    const buffers = [this.#writing.finish()];
     const bytes = this.#waitingBytes;
-    this.#waiting = [];
     this.#busy = true;
     const position = this.writtenBytes;
     const path = this.#temporary;
@@ -86,7 +92,7 @@ export class SnapshotFileWriter {
   #continue(error: QuorateError | null): void {
     if (error !== null) this.failed ??= error;
     if (this.failed !== undefined || this.#abandoned) {
-      this.#waiting = [];
+      this.#waiting.clear();
       this.#waitingBytes = 0;
       return this.#end(this.failed ?? null);
     }

@@ -68,8 +68,13 @@ export function snapshotOfName(name: string): { group: GroupId; index: number } 
   return Number.isSafeInteger(group) && Number.isSafeInteger(index) ? { group, index } : undefined;
 }
 
-export function encodeFrame(kind: FrameKind, content: Uint8Array, before: number): Uint8Array {
-  const frame = new Uint8Array(frameHeaderBytes + content.length);
+/** @param frame where to write it; must have exactly its size */
+export function encodeFrame(
+  kind: FrameKind,
+  content: Uint8Array,
+  before: number,
+  frame: Uint8Array = new Uint8Array(frameHeaderBytes + content.length),
+): Uint8Array {
   writeUint32(frame, 0, magic);
   writeUint32(frame, 4, kinds.indexOf(kind));
   writeUint32(frame, 8, content.length);

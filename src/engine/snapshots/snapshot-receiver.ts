@@ -51,7 +51,7 @@ export class SnapshotReceiver {
   }
 
   /**
-   * Accepts the frame at `offset` without copying it. A duplicate (resent after a broken
+   * Accepts the frame at `offset`. A duplicate (resent after a broken
    * connection) is ignored. Returns `snapshot-damaged` if it is not the expected frame, which may
    * then be resent.
    */

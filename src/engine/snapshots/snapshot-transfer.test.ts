@@ -1,4 +1,4 @@
-import { expect, it } from 'vitest';
+import { expect, it, vi } from 'vitest';
 import { DiskModel } from '../../../test/engine/disk-model.ts';
 import { QuorateError } from '../../base/errors.ts';
 import { emptyConfiguration } from '../../raft/configuration.ts';
@@ -94,4 +94,45 @@ it('a transfer reads one frame ahead, and ends once if it fails during that read
   model.settle(disk);
   transfer.refill(2 ** 30);
   expect([responders.length, ends]).toEqual([3, [error]]);
+});
+
+it('writes and sends a snapshot of any length through a few buffers', () => {
+  const [theirs, sending] = [new DiskModel(), new DiskRequests()];
+  const run = vi.spyOn(sending, 'run');
+  const writer = new SnapshotWriter(sending, metadata);
+  for (let at = 0; at < 60; at++) {
+    writer.write(new Uint8Array(20_000).fill(at));
+    if (at % 3 === 0) theirs.settle(sending);
+  }
+  writer.finish(() => {});
+  theirs.settle(sending);
+  const parts = run.mock.calls.flatMap(([task]) => (task.type === 'write' ? task.buffers : []));
+
+  const [model, disk] = [new DiskModel(), new DiskRequests()];
+  const receive = new SnapshotReceive(disk, metadata.clusterId);
+  const { group, term, index } = metadata;
+  const snapshot = { term, index, configuration, data: emptyBytes };
+  const ended = vi.fn();
+  const transfer = new SnapshotSend({
+    disk: sending,
+    group,
+    message: { type: 'snapshot', from: 1, to: 2, term, snapshot },
+    call(kind, payload, answer) {
+      parts.push(payload);
+      if (kind === callKinds.snapshotBegin) receive.begin(payload, answer);
+      else if (kind === callKinds.snapshotPiece) receive.serveChunk(payload, answer);
+      else receive.end(payload, answer, () => {});
+    },
+    ended,
+  });
+  transfer.begin();
+  transfer.refill(2 ** 30);
+  for (let round = 0; round < 10; round++) {
+    theirs.settle(sending);
+    model.settle(disk);
+    receive.releaseHeld();
+  }
+  expect(ended.mock.calls).toEqual([[null]]);
+  expect(Buffer.compare(model.content(path), theirs.content(path))).toBe(0);
+  expect(new Set(parts.map(({ buffer }) => buffer)).size).toBeLessThan(12);
 });

@@ -38,6 +38,8 @@ export class SnapshotSend {
   #reader: SnapshotReader | undefined;
   /** Reused for every frame, because V8 runs a full collection per few megabytes of new buffers. */
   readonly #readBuffer = new Uint8Array(readBytesMax);
+  /** Reused too. A frame is sent only after the follower has acknowledged the previous one. */
+  readonly #payload = new ByteWriter();
   /** The next frame, which is read while its predecessor is in flight. */
   #ahead: ReadFrame | QuorateError | undefined;
   /** The bytes that the rate limit allows now. It may go negative by up to one frame. */
@@ -96,7 +98,7 @@ export class SnapshotSend {
   }
 
   #send({ offset, bytes, kind }: ReadFrame): void {
-    const payload = encodeKey(this.#key).number(offset).raw(bytes).finish();
+    const payload = encodeKey(this.#key, this.#payload.clear()).number(offset).raw(bytes).finish();
     // Only now that the frame is copied may the next read overwrite it.
     if (kind !== 'end') this.#read();
     this.#call(callKinds.snapshotPiece, payload, (result) => {
@@ -235,8 +237,8 @@ function unknownTransfer(): QuorateError {
   return new QuorateError('unknown-transfer', 'the snapshot transfer must restart');
 }
 
-function encodeKey({ group, term, index }: TransferKey): ByteWriter {
-  return new ByteWriter(64).number(group).number(term).number(index);
+function encodeKey({ group, term, index }: TransferKey, writer = new ByteWriter(64)): ByteWriter {
+  return writer.number(group).number(term).number(index);
 }
 
 function decodeKey(reader: ByteReader): TransferKey {

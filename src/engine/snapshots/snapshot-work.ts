@@ -244,7 +244,7 @@ export class SnapshotWork {
     const metadata = { clusterId: this.#context.clusterId, group, index, term, configuration };
     const writer = new SnapshotWriter(this.#context.disk, metadata);
     const engine = replica.state.encode();
-    const chunks = replica.machine.snapshot();
+    const chunks = replica.machine.borrowedSnapshot?.() ?? replica.machine.snapshot();
     if (replica.machine.kept === undefined) replica.snapshotBegun();
     const { log, settings } = this.#context;
     const pace = replica.machine.kept && new SnapshotPace(log.status(), settings);

@@ -8,6 +8,7 @@ import {
   encodeMetadata,
   frameBytesMax,
   frameChecksum,
+  frameHeaderBytes,
   type SnapshotMetadata,
   snapshotPath,
 } from './snapshot-format.ts';
@@ -15,6 +16,8 @@ import {
 export class SnapshotWriter {
   readonly metadata: SnapshotMetadata;
   readonly #file: SnapshotFileWriter;
+  /** Reused for every chunk. */
+  #frame = new Uint8Array(0);
   #checksum = 0;
   #frames = 0;
   #stateBytes = 0;
@@ -47,7 +50,9 @@ export class SnapshotWriter {
     for (let at = 0; at < state.length; at += frameBytesMax) {
       const part = state.subarray(at, at + frameBytesMax);
       this.#stateBytes += part.length;
-      this.#add(encodeFrame('chunk', part, this.#checksum));
+      const bytes = frameHeaderBytes + part.length;
+      if (this.#frame.length < bytes) this.#frame = new Uint8Array(2 * bytes);
+      this.#add(encodeFrame('chunk', part, this.#checksum, this.#frame.subarray(0, bytes)));
     }
   }
 
