@@ -1,6 +1,7 @@
 /** What a member knows about its own replicas, for its reports to the coordinator. */
 import { type GroupId, SYSTEM_GROUP } from '../engine/ids.ts';
 import type { Member } from '../member/member.ts';
+import { NO_MEMBER } from '../raft/entry.ts';
 import type { Position } from './messages.ts';
 
 const barrierMsMax = 2_000;
@@ -19,6 +20,23 @@ export function readBarrier(
     (ticket) => member.dispatch({ type: 'read', group, ticket, deadlineMs }),
     (ticket) => member.dispatch({ type: 'cancel', group, ticket }),
   );
+}
+
+/**
+ * Whether no group of the application has a leader, or enough connected voters to elect one. Groups
+ * change their voters one after another, so a crash can leave only the system group with a quorum.
+ */
+export function areGroupsDown({ engine }: Member): boolean {
+  const reaches = (voters: readonly number[]): boolean =>
+    2 * voters.filter((id) => id === engine.self || engine.peers.isUp(id)).length > voters.length;
+  const isDown = ({ id }: { readonly id: GroupId }): boolean => {
+    const replica = engine.replica(id);
+    if (replica?.leader !== NO_MEMBER) return false;
+    const { voters, votersOutgoing } = replica.configuration;
+    return !reaches(voters) || (votersOutgoing.length > 0 && !reaches(votersOutgoing));
+  };
+  const { groups } = engine.system.state;
+  return groups.length > 0 && groups.every(isDown);
 }
 
 export class OwnState {
@@ -48,7 +66,7 @@ export class OwnState {
   async position(): Promise<Position> {
     const member = this.#member;
     const hasQuorum = await readBarrier(member, SYSTEM_GROUP, quorumMsMax).then(
-      () => true,
+      () => !areGroupsDown(member),
       () => false,
     );
     const { engine } = member;

@@ -12,6 +12,7 @@ import type { MemberId } from '../raft/entry.ts';
 import type { ReplicaDirectory } from './directory.ts';
 import { messageOf, Notices, restoreAdvice } from './notices.ts';
 import type { ClusterSettings } from './options.ts';
+import { areGroupsDown } from './own-state.ts';
 import { Pacer } from './pacer.ts';
 import { type ClusterRecord, firstRecord, type RecordRepository } from './record.ts';
 import { claimTakeover, failedPartner, isRunning, type PairHost } from './takeover.ts';
@@ -85,7 +86,7 @@ export class RecordKeeper implements PairHost {
     if (this.#partner !== before || (this.#hadLeader && !this.#hasLeader)) this.wake();
     this.#hadLeader = this.#hasLeader;
     this.#standIn();
-    if (this.#hasLeader) return this.#noQuorum.reset();
+    if (this.#hasLeader && !areGroupsDown(member)) return this.#noQuorum.reset();
     const advice = restoreAdvice(this.records.access.opened.location);
     this.#noQuorum.waiting(`the cluster has no quorum${member.engine.obstacle}. ${advice}`);
   }
