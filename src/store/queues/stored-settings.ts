@@ -17,6 +17,8 @@ export interface Dependent {
   reject(error: unknown): void;
 }
 
+type Pushes = readonly { readonly id: ByteString }[];
+
 const nothing: Sized = { rule: configureQueue, args: undefined, blobs: [] };
 
 export class StoredSettings {
@@ -25,13 +27,14 @@ export class StoredSettings {
   /**
    * The calls that wait for the settings, oldest first, each with its size for `pendingBytesMax`.
    */
-  readonly #waiting = new Map<Dependent, number>();
+  readonly #waiting = new Map<Dependent, { bytes: number; pushes: Pushes }>();
   /**
    * The calls of the current burst that have no signal or timeout. They share one request to store
    * the settings.
    */
   #sharing: Dependent[] | undefined;
-  readonly #pushedIds = new Set<ByteString>();
+  /** How many waiting pushes have each id. */
+  readonly #pushedIds = new Map<ByteString, number>();
 
   constructor(context: QueueContext) {
     this.#context = context;
@@ -63,18 +66,13 @@ export class StoredSettings {
    * Lets `dependent` proceed once the settings are stored. The first request that succeeds releases
    * all waiting calls, so that later ones cannot overtake them.
    */
-  before(
-    dependent: Dependent,
-    limits: Limits,
-    call: Sized,
-    pushes: readonly { readonly id: ByteString }[] = [],
-  ): void {
+  before(dependent: Dependent, limits: Limits, call: Sized, pushes: Pushes = []): void {
     if (this.areStored) return proceed(dependent);
     const { pendingBytes, clock } = this.#context.core;
     const bytes = pendingBytes.admit(call);
     if (typeof bytes !== 'number') return void clock.endOfTurn(() => dependent.reject(bytes));
-    this.#waiting.set(dependent, bytes);
-    for (const { id } of pushes) this.#pushedIds.add(id);
+    this.#waiting.set(dependent, { bytes, pushes });
+    for (const { id } of pushes) this.#pushedIds.set(id, (this.#pushedIds.get(id) ?? 0) + 1);
     if (limits.signal !== undefined || limits.timeoutMs !== undefined)
       return void this.#attempt([dependent], limits);
     if (this.#sharing !== undefined) return void this.#sharing.push(dependent);
@@ -100,10 +98,15 @@ export class StoredSettings {
 
   /** Returns whether the call was still waiting. */
   #release(dependent: Dependent): boolean {
-    this.#context.core.pendingBytes.release(this.#waiting.get(dependent) ?? 0);
-    const wasWaiting = this.#waiting.delete(dependent);
-    if (this.#waiting.size === 0) this.#pushedIds.clear();
-    return wasWaiting;
+    const waiting = this.#waiting.get(dependent);
+    if (waiting === undefined) return false;
+    this.#context.core.pendingBytes.release(waiting.bytes);
+    for (const { id } of waiting.pushes) {
+      const left = this.#pushedIds.get(id)! - 1;
+      if (left > 0) this.#pushedIds.set(id, left);
+      else this.#pushedIds.delete(id);
+    }
+    return this.#waiting.delete(dependent);
   }
 
   async #send(limits: Limits): Promise<void> {
