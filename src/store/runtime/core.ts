@@ -65,6 +65,7 @@ export class Core {
     this.deliveries = new DeliveryBudget(backend.clock);
     this.executor = new Executor(this.client, this.sessions, this.pendingBytes);
     this.tasks = new TaskTracker(this.client);
+    this.tasks.ending.subscribe(() => this.deliveries.flush());
     this.lockWatches = new LockWatches(this.client);
     this.itemIds = new ItemIds(backend);
   }

@@ -8,6 +8,8 @@ import type { Clock } from '../../ports/clock.ts';
 export const deliveriesPerTurnMax = 1_000;
 
 export class DeliveryBudget {
+  /** True for the rest of the turn in which `flush` released waiting iterators. */
+  isFlushing = false;
   readonly #clock: Clock;
   /** Renewed only once it is spent, so that light traffic schedules nothing. */
   #left = deliveriesPerTurnMax;
@@ -19,12 +21,20 @@ export class DeliveryBudget {
 
   /** Counts a delivery. If it returns a promise, wait for that first. Callers proceed in order. */
   take(): Promise<void> | undefined {
+    if (this.isFlushing) return undefined;
     if (this.#left > 0) return void this.#left--;
     if (this.#waiting.length === 0) this.#clock.endOfTurn(this.#renew);
     return new Promise((resolve) => this.#waiting.push(resolve));
   }
 
+  /** Lifts the limit for this turn, so that closing the store drops nothing that it held back. */
+  flush(): void {
+    this.isFlushing ||= this.#waiting.length > 0;
+    for (const proceed of this.#waiting.splice(0)) proceed();
+  }
+
   readonly #renew = (): void => {
+    this.isFlushing = false;
     const next = this.#waiting.splice(0, deliveriesPerTurnMax);
     this.#left = deliveriesPerTurnMax - next.length;
     if (this.#waiting.length > 0) this.#clock.endOfTurn(this.#renew);

@@ -171,6 +171,7 @@ export class Topic<Value, Given = Value> {
     history: number,
     stop: CancelController,
   ): AsyncGenerator<Message<Value>, void> {
+    const { deliveries, tasks } = this.#core;
     try {
       const { offset: start, reader } = await started;
       if (history > 0) reader.skipTo(Math.max(0, start - history));
@@ -190,9 +191,10 @@ export class Topic<Value, Given = Value> {
         }
         let offset = reader.offset - bodies.length;
         for (const body of bodies) {
-          const turn = this.#core.deliveries.take();
+          const turn = deliveries.take();
           if (turn !== undefined) await turn;
-          if (stop.aborted) return;
+          if (stop.aborted && !(deliveries.isFlushing && stop.reason === tasks.ending.reason))
+            return;
           offset++;
           yield {
             offset,

@@ -94,3 +94,17 @@ it('does not send a whole burst again each time that only a few of its calls fit
   const sent = native.mock.calls.map(([request]) => Buffer.from(request).toString()).join('');
   expect(sent.split('large').length).toBeLessThan(4 * 100);
 });
+
+it('close() delivers the messages that only waited for their turn', async () => {
+  const { store, clock } = counting();
+  const topic = store.topic('t');
+  await Promise.all(numbers(100).map((at) => topic.publish(at)));
+  let received = 0;
+  const readers = numbers(30).map(async () => {
+    for await (const _ of topic.subscribe({ after: 0 }))
+      if (++received === 1) clock.endOfTurn(() => void store.close());
+  });
+  await clock.advance(100);
+  await Promise.all(readers);
+  expect(received).toBe(3_000);
+});
