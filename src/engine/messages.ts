@@ -123,6 +123,7 @@ export class Messages {
     if (message.type === 'pre-vote' && this.#failover.takes(replica, message)) return;
     const refused = replica.step(message);
     replica.deferred?.received(message);
+    if (message.type === 'append') replica.installPace?.sawCommit(message.commit);
     if (!(refused instanceof QuorateError)) return;
     if (refused.code === 'log-damaged') return this.#lost.found(replica, refused);
     const { from, type } = message;

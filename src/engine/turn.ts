@@ -19,9 +19,12 @@ import type { Transfers } from './group/transfers.ts';
 import type { HashChecks } from './guards/hash-checks.ts';
 import { SYSTEM_GROUP } from './ids.ts';
 import type { Messages } from './messages.ts';
+import { afterPause } from './snapshots/snapshot-pace.ts';
 
 /** The work that a group applies in one turn, in the units of `Machine.work`: about 5 ms. */
 const workPerTurnMax = 1_000;
+/** The same for a replica that pauses between turns, so that each is about as long as a pause. */
+const pacedWorkMax = 125;
 const workPerEntry = 0.5;
 
 /** The components that a turn drives. */
@@ -53,10 +56,19 @@ export class Turn {
     replica.wasApplyDeferred =
       hasAppended && replica.role !== 'leader' && replica.hasUnapplied && !replica.wasApplyDeferred;
     if (replica.wasApplyDeferred) return true;
-    this.#apply(replica);
+    const pace = replica.role === 'follower' ? replica.installPace : undefined;
+    if (pace?.isPaused) return false;
+    this.#apply(replica, pace?.isSlow ? pacedWorkMax : workPerTurnMax);
     // Applying may unblock the core. Any further committed entries are applied in the next turn.
     this.#drain(replica);
-    return replica.hasUnapplied && !replica.storeIsFull;
+    const isWorkLeft = replica.hasUnapplied && !replica.storeIsFull;
+    if (!isWorkLeft || !pace?.isSlow) return isWorkLeft;
+    pace.isPaused = true;
+    afterPause(this.#context, () => {
+      pace.isPaused = false;
+      replica.resume();
+    });
+    return false;
   }
 
   #offerProposals(replica: Replica): void {
@@ -115,11 +127,11 @@ export class Turn {
   }
 
   /** Applies committed entries, up to a turn's limits of bytes and work. */
-  #apply(replica: Replica): void {
+  #apply(replica: Replica, work: number): void {
     if (replica.storeIsFull) return;
     let bytesLeft = this.#context.settings.replica.applyBytesPerTurnMax;
     const { machine } = replica;
-    let workMax = (machine.work ?? 0) + workPerTurnMax;
+    let workMax = (machine.work ?? 0) + work;
     while (bytesLeft > 0 && (machine.work ?? 0) < workMax) {
       const entry = replica.upcoming;
       if (entry === undefined) break;

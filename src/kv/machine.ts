@@ -360,6 +360,7 @@ export class KvMachine implements Machine {
     this.#isComplete = false;
     return {
       chunk: (bytes) => restore.chunk(bytes),
+      borrowedChunk: (bytes) => restore.borrowedChunk(bytes),
       drain: (done) => restore.drain(done),
       finish: () => {
         restore.finish();

@@ -68,6 +68,8 @@ export interface OrderedStore extends StoreView {
    * @param mayPause while it returns true, the write leaves most of the time to other work
    */
   writeLong?(batch: Iterable<StoreWrite>, done: Done, mayPause?: () => boolean): void;
+  /** True while the store has no reference to the keys and values of its completed writes. */
+  readonly hasCopiedWrites?: boolean;
   /** Removes everything, as one durable step in the order of the batches. */
   clear(done: Done): void;
   snapshot(): StoreSnapshot;

@@ -14,6 +14,7 @@
  */
 import { assert } from '../base/assert.ts';
 import type { QuorateError } from '../base/errors.ts';
+import { has } from '../base/prototypes.ts';
 import type { Done } from '../ports/callbacks.ts';
 import {
   type OrderedStore,
@@ -89,6 +90,8 @@ export class LayeredStore implements StoreView {
   /** Hides the store's contents from reads while an old state is being cleared. */
   #masked = false;
   #restoring = false;
+  /** Whether a snapshot may refer to the layers of the current restore. */
+  #hasSharedLayers = false;
   #writing = false;
   /** Whether the in-flight batch is being written incrementally. */
   #writesLong = false;
@@ -230,6 +233,7 @@ export class LayeredStore implements StoreView {
   /** Returns a point-in-time view of the committed state. The caller must close it. */
   snapshot(): StoreSnapshot {
     assert(!this.uncommitted, 'cannot take a snapshot during a command');
+    this.#hasSharedLayers = true;
     const layers = [this.#active.snapshot(), ...this.#below, ...this.#frozen];
     return new LayeredSnapshot(layers, this.#masked ? undefined : this.#store.snapshot());
   }
@@ -266,6 +270,7 @@ export class LayeredStore implements StoreView {
     this.#changes++;
     this.#mark = undefined;
     this.#restoring = true;
+    this.#hasSharedLayers = false;
     // Complete any flush that is still waiting to start: its changes were just discarded.
     const waiting = this.#waiting;
     this.#waiting = undefined;
@@ -294,6 +299,13 @@ export class LayeredStore implements StoreView {
       this.#activeBytes >= this.#limits.muchBytes || this.#active.size >= entriesAtOnceMax / 2;
     if (isDue) this.#write(undefined, done);
     else this.#later(done);
+  }
+
+  /** Whether a restore may overwrite the buffers of everything that it has put so far. */
+  get hasReleasedBuffers(): boolean {
+    const store = this.#store;
+    const isCopied = has(store, 'hasCopiedWrites') && store.hasCopiedWrites === true;
+    return isCopied && this.layerBytes === 0 && !this.#hasSharedLayers;
   }
 
   /** Waits for in-flight writes, then closes the store. Unflushed changes are discarded. */

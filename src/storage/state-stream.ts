@@ -3,6 +3,7 @@
  * regard to entry boundaries. A key length of zero marks the end.
  */
 import { ByteReader, ByteWriter, numberBytes } from '../base/binary.ts';
+import { ByteArena } from '../base/byte-arena.ts';
 import { QuorateError } from '../base/errors.ts';
 import { joinBytes } from '../base/join-bytes.ts';
 import type { Done } from '../ports/callbacks.ts';
@@ -63,7 +64,8 @@ function* chunksOf(snapshot: StoreSnapshot, mayReuse: boolean): Generator<Uint8A
 /** Replaces a store's contents with a streamed state, as the engine's `MachineRestore`. */
 export class StateRestore {
   readonly #store: LayeredStore;
-  /** The received parts of an entry that spans chunks. */
+  readonly #arena = new ByteArena();
+  /** Copies of the received parts of an entry that spans chunks. */
   #parts: Uint8Array[] = [];
   /** How many more bytes that entry has at least. */
   #missingBytes = 0;
@@ -83,11 +85,19 @@ export class StateRestore {
     while (this.#parts.length > 0 && rest.length > 0) {
       const part = rest.subarray(0, this.#missingBytes);
       rest = rest.subarray(part.length);
-      this.#parts.push(part);
+      this.#parts.push(new Uint8Array(part));
       this.#missingBytes -= part.length;
       if (this.#missingBytes === 0) this.#entries(joinBytes(this.#parts.splice(0)));
     }
     this.#entries(rest);
+  }
+
+  /** Like {@link chunk}, but the caller may overwrite `bytes` afterwards. */
+  borrowedChunk(bytes: Uint8Array): void {
+    if (this.#store.hasReleasedBuffers) this.#arena.reset();
+    const copy = this.#arena.take(bytes.length) ?? new Uint8Array(bytes.length);
+    copy.set(bytes);
+    this.chunk(copy);
   }
 
   drain(done: Done): void {
@@ -105,7 +115,7 @@ export class StateRestore {
     for (let at = 0; at < bytes.length; ) {
       const end = this.#entry(bytes, at);
       if (end > bytes.length) {
-        this.#parts = [bytes.subarray(at)];
+        this.#parts = [new Uint8Array(bytes.subarray(at))];
         this.#missingBytes = end - bytes.length;
       }
       at = end;

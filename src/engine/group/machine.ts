@@ -40,6 +40,8 @@ export type Outcome =
 export interface MachineRestore {
   /** The machine may keep `bytes`. */
   chunk(bytes: Uint8Array): void;
+  /** If present, it replaces `chunk`. It must not keep `bytes`, which the next chunk overwrites. */
+  borrowedChunk?(bytes: Uint8Array): void;
   /** Called after the last chunk. Throws if the state is incomplete. */
   finish(): void;
   /**

@@ -14,6 +14,7 @@ import type { Role } from '../../raft/ready.ts';
 import type { DeferredAppends } from '../deferred-appends.ts';
 import type { GroupId, Ticket } from '../ids.ts';
 import type { ReplicaLimits } from '../settings.ts';
+import type { InstallPace } from '../snapshots/install-pace.ts';
 import type { Machine, Position } from './machine.ts';
 import { type Answer, Proposals } from './proposals.ts';
 import { Reads } from './reads.ts';
@@ -41,6 +42,8 @@ export class Replica {
   isFrozen = false;
   /** The machine is installing a snapshot, so its state is incomplete. */
   isInstalling = false;
+  /** Set from the start of a store's snapshot install until the replica has caught up. */
+  installPace: InstallPace | undefined;
   /** The previous turn deferred applying its committed entries to this one. */
   wasApplyDeferred = false;
   /** Set once a follower has said whether it accepts replication in batches. */
@@ -169,6 +172,7 @@ export class Replica {
   tick(nowMs: number): void {
     this.inform({ type: 'tick', nowMs });
     this.standAlone();
+    if (this.installPace?.tick(this) === false) this.installPace = undefined;
     this.proposals.expire(nowMs, this.#obstacle);
     this.reads.expire(nowMs, this.#obstacle);
     if (this.raft.hasReady() || this.hasQueued) this.#busy.add(this);

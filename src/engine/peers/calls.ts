@@ -11,6 +11,7 @@ import { QuorateError } from '../../base/errors.ts';
 import { xxhash32Of } from '../../base/xxhash32.ts';
 import type { MemberId } from '../../raft/entry.ts';
 import { decodeError, encodeError } from './coded-error.ts';
+import type { FrameReader } from './frame.ts';
 import type { LinkId } from './link.ts';
 
 export type CallResult =
@@ -32,6 +33,8 @@ export interface IncomingRequest {
   readonly kind: number;
   /** A view of the receive buffer. */
   readonly payload: Uint8Array;
+  /** The reader of the payload, whose buffer a handler may hand back before it returns. */
+  readonly reader?: Pick<FrameReader, 'reuse'>;
   /** The names in the caller's certificate; undefined without TLS. */
   readonly certifiedNames?: readonly string[] | undefined;
 }
@@ -184,7 +187,7 @@ function withPayload(
   middle: (writer: ByteWriter, place: number) => void,
 ): Parts {
   const inPlace = payload.length < IN_PLACE_BYTES_MAX;
-  const writer = new ByteWriter(inPlace ? payload.length + CALL_BYTES : CALL_BYTES).number(id);
+  const writer = ByteWriter.pooled(inPlace ? payload.length + CALL_BYTES : CALL_BYTES).number(id);
   middle(writer, inPlace ? IN_PLACE : IN_BULK);
   if (inPlace) return { meta: writer.raw(payload).finish(), bulk: nothing };
   return { meta: writer.number(xxhash32Of(payload)).finish(), bulk: payload };

@@ -126,3 +126,24 @@ test('skips unknown optional frame types, and rejects other unknown types', () =
   expect(frames.map(({ type }) => type)).toEqual(['ping']);
   expect(() => read(new FrameReader(100), [ofType(100, ping)])).toThrow('unknown type 100');
 });
+
+test('a buffer that was handed back serves one later frame, and never overwrites another', () => {
+  const reader = new FrameReader(2 ** 20);
+  const frameOf = (byte: number): Drawn => ({
+    type: 'call',
+    meta: Uint8Array.of(byte),
+    bulk: [new Uint8Array(10_000 - byte).fill(byte)],
+  });
+  const receive = (byte: number, pieceBytes: number): Frame =>
+    pieces(bytesOf([frameOf(byte)]), [pieceBytes]).flatMap((piece) => {
+      reader.push(piece);
+      return reader.next() ?? [];
+    })[0]!;
+  const inPlace = receive(1, 20_000);
+  reader.reuse(inPlace.bulk);
+  const spent = receive(2, 4_000);
+  reader.reuse(spent.bulk);
+  const kept = [receive(3, 4_000), receive(4, 4_000)];
+  expect(kept[0]!.bulk.buffer).toBe(spent.bulk.buffer);
+  expect([inPlace, ...kept]).toEqual([1, 3, 4].map(frameOf).map(plain));
+});

@@ -84,6 +84,8 @@ export class FrameReader {
   /** Reassembles a frame that spans chunks. It holds `#joinedBytes` so far. */
   #joined: Uint8Array = empty;
   #joinedBytes = 0;
+  /** A buffer for the next large frame that has to be reassembled. */
+  #spare: Uint8Array = empty;
 
   constructor(bytesMax: number) {
     this.bytesMax = bytesMax;
@@ -113,6 +115,17 @@ export class FrameReader {
     }
   }
 
+  /**
+   * Hands back the buffer of the latest frame, to which nothing may refer afterwards. A snapshot
+   * would otherwise make V8 run a full collection for every few megabytes.
+   * @param part any part of that frame
+   */
+  reuse({ buffer }: Uint8Array): void {
+    // A frame that arrived in one chunk shares its buffer with others.
+    if (buffer !== this.#chunk.buffer && buffer.byteLength <= JOINED_BYTES_AT_ONCE)
+      this.#spare = new Uint8Array(buffer);
+  }
+
   /** The common case: slices a frame out of the current chunk without copying. */
   #nextInPlace(): Frame | 'passed over' | undefined {
     const at = this.#at;
@@ -130,7 +143,10 @@ export class FrameReader {
   #begin(frameBytes: number): void {
     const rest = this.#chunk.length - this.#at;
     if (rest === 0) return;
-    this.#joined = new Uint8Array(Math.min(frameBytes, Math.max(2 * rest, JOINED_BYTES_AT_ONCE)));
+    const bytes = Math.min(frameBytes, Math.max(2 * rest, JOINED_BYTES_AT_ONCE));
+    const fits = bytes <= this.#spare.length && 2 * bytes > this.#spare.length;
+    this.#joined = fits ? this.#spare : new Uint8Array(bytes);
+    if (fits) this.#spare = empty;
     this.#joined.set(this.#chunk.subarray(this.#at));
     this.#joinedBytes = rest;
     this.#at = this.#chunk.length;

@@ -261,7 +261,7 @@ const NEW_TERM = 1;
 
 /** Encodes entries, which must be consecutive and have non-decreasing terms. */
 export function encodeEntries(entries: readonly Entry[]): Uint8Array {
-  const writer = new ByteWriter(capacityFor(entries) + 8 * entries.length);
+  const writer = ByteWriter.pooled(capacityFor(entries) + 8 * entries.length);
   writer.number(entries.length);
   let term = 0;
   let index = entries[0]?.index ?? 0;

@@ -331,7 +331,7 @@ export class Peers implements LinkOwner {
       return;
     }
     const { peer: from, certifiedNames } = link;
-    this.#handler.call({ from, kind, payload, certifiedNames }, answer);
+    this.#handler.call({ from, kind, payload, reader: link.reader, certifiedNames }, answer);
   }
 
   #respond(link: Link, id: number, result: CallResult): void {

@@ -11,7 +11,7 @@ import { SnapshotWriter } from './snapshot-writer.ts';
 
 const metadata = { clusterId: 7, group: 3, index: 20, term: 2, configuration: emptyConfiguration };
 
-const sound: Required<MachineRestore> = {
+const sound: MachineRestore = {
   chunk: () => {},
   drain: (done) => done(null),
   finish: () => {},

@@ -4,12 +4,13 @@
  */
 import { type ErrorCode, QuorateError } from '../../base/errors.ts';
 import { joinBytes } from '../../base/join-bytes.ts';
+import { has } from '../../base/prototypes.ts';
 import type { Snapshot } from '../../raft/entry.ts';
 import type { Context } from '../context.ts';
 import type { Machine, MachineRestore } from '../group/machine.ts';
 import type { GroupState } from '../group/state.ts';
 import { type SnapshotMetadata, snapshotPath } from './snapshot-format.ts';
-import { SnapshotReader } from './snapshot-reader.ts';
+import { readBytesMax, SnapshotReader } from './snapshot-reader.ts';
 
 /** The machine and engine state that a snapshot is restored into. */
 export interface RestoreTarget {
@@ -26,9 +27,11 @@ export function restoreFile(
   { group, index }: Pick<SnapshotMetadata, 'group' | 'index'>,
   target: RestoreTarget,
   then: (error: QuorateError | undefined) => void,
+  betweenChunks = (proceed: () => void): void => proceed(),
 ): void {
   const restore = new Restoring(target);
   const reader = new SnapshotReader(disk, snapshotPath(group, index));
+  const into = restore.borrows ? new Uint8Array(readBytesMax) : undefined;
   const next = (): void => {
     reader.next((frame) => {
       if (frame instanceof QuorateError) return then(frame);
@@ -37,12 +40,12 @@ export function restoreFile(
       if (!reader.ended) return restore.drain(resume);
       reader.close();
       then(restore.finish());
-    });
+    }, into);
   };
   // Also wake the engine: the store calls back outside an engine event, so the next read would
   // otherwise wait for a tick.
   const resume = (): void => {
-    next();
+    betweenChunks(next);
     wake();
   };
   next();
@@ -72,13 +75,20 @@ class Restoring {
     this.#restore = target.machine.restore();
   }
 
+  /** Whether one buffer can serve for all chunks. */
+  get borrows(): boolean {
+    return has(this.#restore, 'borrowedChunk') && this.#restore.borrowedChunk !== undefined;
+  }
+
   /** Buffers a chunk of engine state, which `finish` decodes. */
   engine(bytes: Uint8Array): void {
-    this.#engine.push(bytes);
+    this.#engine.push(new Uint8Array(bytes));
   }
 
   chunk(bytes: Uint8Array): void {
-    this.#try(() => this.#restore.chunk(bytes));
+    this.#try(() =>
+      this.borrows ? this.#restore.borrowedChunk!(bytes) : this.#restore.chunk(bytes),
+    );
   }
 
   /** Calls `then` when the machine can accept more data, or its store has failed. */

@@ -34,6 +34,7 @@ export class SnapshotSend {
   readonly #disk: DiskRequests;
   readonly #call: CallSender;
   readonly #ended: (error: QuorateError | null) => void;
+  readonly #betweenChunks: (proceed: () => void) => void;
   readonly #key: TransferKey;
   #reader: SnapshotReader | undefined;
   /** Reused for every frame, because V8 runs a full collection per few megabytes of new buffers. */
@@ -44,7 +45,7 @@ export class SnapshotSend {
   #ahead: ReadFrame | QuorateError | undefined;
   /** The bytes that the rate limit allows now. It may go negative by up to one frame. */
   #allowance = frameBytesMax;
-  /** A request is in flight, or the transfer has ended. */
+  /** A request is in flight, or the transfer has paused or ended. */
   #waiting = true;
 
   constructor(init: {
@@ -53,12 +54,14 @@ export class SnapshotSend {
     readonly message: InstallSnapshot;
     readonly call: CallSender;
     readonly ended: (error: QuorateError | null) => void;
+    readonly betweenChunks: (proceed: () => void) => void;
   }) {
     this.#disk = init.disk;
     this.group = init.group;
     this.message = init.message;
     this.#call = init.call;
     this.#ended = init.ended;
+    this.#betweenChunks = init.betweenChunks;
     const { term, index } = init.message.snapshot;
     this.#key = { group: init.group, term, index };
   }
@@ -105,8 +108,10 @@ export class SnapshotSend {
       if (!result.ok) return this.#end(result.error);
       this.#allowance -= bytes.length;
       if (kind === 'end') return this.#finish();
-      this.#waiting = false;
-      this.#next();
+      this.#betweenChunks(() => {
+        this.#waiting = false;
+        this.#next();
+      });
     });
   }
 

@@ -16,9 +16,10 @@ import type { GroupId } from '../ids.ts';
 import type { GroupLog } from '../log/group-log.ts';
 import type { CallResult, IncomingRequest } from '../peers/calls.ts';
 import { CatchingUp } from './catching-up.ts';
+import { InstallPace } from './install-pace.ts';
 import { findSnapshots, removeSnapshots } from './snapshot-files.ts';
 import type { SnapshotMetadata } from './snapshot-format.ts';
-import { chunkPauseMs, SnapshotPace } from './snapshot-pace.ts';
+import { afterPause, SnapshotPace } from './snapshot-pace.ts';
 import { type RestoreTarget, restoreBeginning, restoreFile } from './snapshot-restore.ts';
 import { SnapshotReceive, SnapshotSend } from './snapshot-transfer.ts';
 import { SnapshotWriter } from './snapshot-writer.ts';
@@ -35,6 +36,7 @@ export class SnapshotWork {
   /** Groups whose snapshot just failed. They are not retried before the next tick. */
   readonly #failing = new Set<GroupId>();
   readonly #sends = new Map<string, SnapshotSend>();
+  readonly #sendPaces = new Set<SnapshotPace>();
   readonly #catchingUp: CatchingUp;
 
   constructor(context: Context) {
@@ -112,13 +114,17 @@ export class SnapshotWork {
     const { to: member, snapshot } = message;
     const context = this.#context;
     context.logLine('info', { group, member, index: snapshot.index }, 'sending a snapshot');
+    const pace = this.#newPace(context.replicas.get(group));
+    if (pace !== undefined) this.#sendPaces.add(pace);
     const send = new SnapshotSend({
       disk: this.#context.disk,
       group,
       message,
       call: (kind, payload, done) => context.call(member, kind, payload, done),
+      betweenChunks: this.#pausing(pace),
       ended: (error) => {
         this.#sends.delete(name);
+        if (pace !== undefined) this.#sendPaces.delete(pace);
         const failed = error !== null;
         if (failed)
           context.logLine('warn', { group, member, err: error }, 'sending a snapshot failed');
@@ -132,15 +138,27 @@ export class SnapshotWork {
     send.begin();
   }
 
+  /** Only a store is paced, because only its log is retained for a member that is catching up. */
+  #newPace(replica: Replica | undefined): SnapshotPace | undefined {
+    const { log, settings } = this.#context;
+    return replica?.machine.kept && new SnapshotPace(log.status(), settings);
+  }
+
+  #pausing(pace: { readonly isSlow: boolean } | undefined): (proceed: () => void) => void {
+    return (proceed) => (pace?.isSlow ? afterPause(this.#context, proceed) : proceed());
+  }
+
   /** Handles a transfer request, or returns false. `received` gets each completed snapshot. */
   called(
-    { from, kind, payload }: IncomingRequest,
+    { from, kind, payload, reader }: IncomingRequest,
     answer: (result: CallResult) => void,
     received: (group: GroupId, message: Message) => void,
   ): boolean {
     if (kind === callKinds.snapshotBegin) this.receive.begin(payload, answer);
-    else if (kind === callKinds.snapshotPiece) this.receive.serveChunk(payload, answer);
-    else if (kind === callKinds.snapshotEnd) {
+    else if (kind === callKinds.snapshotPiece) {
+      this.receive.serveChunk(payload, answer);
+      reader?.reuse(payload);
+    } else if (kind === callKinds.snapshotEnd) {
       const { self: to } = this.#context;
       this.receive.end(payload, answer, (group, message) => {
         received(group, { ...message, from, to });
@@ -167,21 +185,27 @@ export class SnapshotWork {
     this.#abort(replica);
     if (isBeginning(snapshot)) return settled(restoreBeginning(replica, snapshot));
     const { id } = replica;
-    const restore = (): void =>
-      restoreFile(this.#context, { group: id, index: snapshot.index }, replica, (error) => {
-        if (error !== undefined) return settled(error);
-        this.#kept.settle(id, replica, snapshot, (failed) => {
-          settled(failed ?? undefined);
-          if (isLast()) this.#removeOld(id, snapshot.index);
-        });
+    replica.installPace?.hurry();
+    replica.installPace ??=
+      replica.machine.kept && new InstallPace(this.#context.settings.keptEntries);
+    const restored = (error: QuorateError | undefined): void => {
+      if (error !== undefined) return settled(error);
+      this.#kept.settle(id, replica, snapshot, (failed) => {
+        settled(failed ?? undefined);
+        if (isLast()) this.#removeOld(id, snapshot.index);
       });
-    this.#kept.afterFlush(replica.machine, restore);
+    };
+    const file = { group: id, index: snapshot.index };
+    this.#kept.afterFlush(replica.machine, () =>
+      restoreFile(this.#context, file, replica, restored, this.#pausing(replica.installPace)),
+    );
   }
 
   tick(): void {
     this.#failing.clear();
     this.#kept.tick();
     for (const { pace } of this.making.values()) pace?.tick(this.#context.log.status());
+    for (const pace of this.#sendPaces) pace.tick(this.#context.log.status());
     const { snapshotBytesPerSecondMax, tickMs } = this.#context.settings;
     for (const send of this.#sends.values())
       send.refill((snapshotBytesPerSecondMax * tickMs) / 1000);
@@ -246,14 +270,12 @@ export class SnapshotWork {
     const engine = replica.state.encode();
     const chunks = replica.machine.borrowedSnapshot?.() ?? replica.machine.snapshot();
     if (replica.machine.kept === undefined) replica.snapshotBegun();
-    const { log, settings } = this.#context;
-    const pace = replica.machine.kept && new SnapshotPace(log.status(), settings);
     this.making.set(replica, {
       replica,
       writer,
       engine,
       chunks,
-      pace,
+      pace: this.#newPace(replica),
       isPaused: false,
       finishing: false,
     });
@@ -284,9 +306,8 @@ export class SnapshotWork {
 
   #pause(making: Making): void {
     making.isPaused = true;
-    this.#context.after(chunkPauseMs, () => {
+    afterPause(this.#context, () => {
       making.isPaused = false;
-      this.#context.emit({ type: 'turn' });
     });
   }
 

@@ -9,6 +9,7 @@
  * The checksum combines XXH32 of the value with FNV-1a of the key. It detects any corruption within
  * one word, and misses other corruption with probability 2^-32.
  */
+import type { ByteArena } from '../../base/byte-arena.ts';
 import { ByteSlab } from '../../base/byte-slab.ts';
 import { compareBytes } from '../../base/compare-bytes.ts';
 import { QuorateError } from '../../base/errors.ts';
@@ -55,8 +56,8 @@ const slab = new ByteSlab();
 let slabView = new DataView(new ArrayBuffer(0) as ArrayBufferLike);
 
 /** Returns the stored record for a value: the value followed by its checksum. */
-export function withSum(key: Uint8Array, value: Uint8Array): Uint8Array {
-  const record = slab.take(value.length + sumBytes);
+export function withSum(key: Uint8Array, value: Uint8Array, arena?: ByteArena): Uint8Array {
+  const record = arena?.take(value.length + sumBytes) ?? slab.take(value.length + sumBytes);
   record.set(value);
   if (slabView.buffer !== record.buffer) slabView = new DataView(record.buffer);
   const from = record.byteOffset;

@@ -3,6 +3,7 @@
  * upgrade commits with its progress marker, so it needs space only for the checksums and can be
  * interrupted at any point.
  */
+import { ByteArena } from '../../base/byte-arena.ts';
 import type { StorePair, StoreWrite } from '../../ports/store.ts';
 import { type Database, scanRecords, writeBatch } from './database.ts';
 import { encodeForm, formKey, hasSum, isFormKey, type RecordForm, withSum } from './record-form.ts';
@@ -12,6 +13,9 @@ const convertedBytes = 256 * 2 ** 10;
 
 /** The options for `put`, cast because `lmdb` types that argument as a version number. */
 const appended = { append: true } as unknown as number;
+
+/** The records that LMDB's threads are reading, for all stores, and the number of their batches. */
+let inFlight = { arena: new ByteArena(), batches: 0 };
 
 export class RecordWriter {
   readonly #database: Database;
@@ -35,11 +39,27 @@ export class RecordWriter {
   }
 
   write(batch: readonly StoreWrite[]): Promise<unknown> {
+    const shared = inFlight;
+    shared.batches++;
+    const written = this.#write(batch, shared.arena);
+    written.then(
+      () => {
+        if (--shared.batches === 0) shared.arena.reset();
+      },
+      () => {
+        // The caller gets the error. LMDB may still read this batch, so its memory is not reused.
+        inFlight = { arena: new ByteArena(), batches: 0 };
+      },
+    );
+    return written;
+  }
+
+  #write(batch: readonly StoreWrite[], arena: ByteArena): Promise<unknown> {
     const form = this.#form;
     const records = batch.map(({ key, value }) =>
       value === undefined || !hasSum(form, key)
         ? { key, value }
-        : { key, value: withSum(key, value) },
+        : { key, value: withSum(key, value, arena) },
     );
     const kept = this.#formKept;
     if (kept.isSo || batch.length === 0) return this.#apply(records);

@@ -144,6 +144,11 @@ class LmdbStore implements OrderedStore {
     });
   }
 
+  /** Defragmentation keeps batches until its copy has them too. */
+  get hasCopiedWrites(): boolean {
+    return this.#shrinking.length === 0;
+  }
+
   clear(done: Done): void {
     if (this.#rejectIfClosed(done)) return;
     const clear = (): Promise<unknown> => this.#file.writer.clear();

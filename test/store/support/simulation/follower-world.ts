@@ -8,8 +8,9 @@ const storeGroup = 1;
 export const replicaOf = ({ member }: Instance) => member.engine.replica(storeGroup)!;
 
 /** Starts the members on steady hardware, and stores `old` under `key`. */
-export async function followerWorld(names = 'abc', seed = 1) {
+export async function followerWorld(names = 'abc', seed = 1, engine?: MembershipWorld['engine']) {
   const w = new MembershipWorld(seed);
+  w.engine = engine ?? w.engine;
   const all = await w.cluster(names);
   const nodeOf = ({ member }: Instance) => w.world.node(member.name);
   const setSyncMs = (instance: Instance, ms: number): void => {

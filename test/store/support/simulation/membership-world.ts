@@ -1,5 +1,6 @@
 /** Embedded stores, an operator and connected stores on virtual time. */
 import { connectOn } from '../../../../src/client/client.ts';
+import type { EngineSettings } from '../../../../src/engine/settings.ts';
 import { type Operator, operateMembers } from '../../../../src/operator/operator.ts';
 import { type Logger, silentLogger } from '../../../../src/ports/logger.ts';
 import { World } from '../../../../src/sim/world.ts';
@@ -19,6 +20,8 @@ export class MembershipWorld {
   readonly world: World;
   /** Logged errors, as `host: message`. */
   readonly errors: string[] = [];
+  /** The settings of the members that start from now on. */
+  engine: Partial<EngineSettings> = { hashCheckEntries: 20, hashCheckMs: 500 };
   #operators = 0;
 
   constructor(seed = 1) {
@@ -36,7 +39,7 @@ export class MembershipWorld {
     if (node.running) node.crash({ power: 'kept' });
     return new Promise((resolve, reject) => {
       node.run((ports) => {
-        openBackend(ports, options, { engine: { hashCheckEntries: 20, hashCheckMs: 500 } })
+        openBackend(ports, options, { engine: this.engine })
           .then(async (backend) => ({ ...backend.served!, store: await storeOn(backend, options) }))
           .then(resolve, reject);
       });

@@ -1,0 +1,48 @@
+import { expect, test } from 'vitest';
+import { backlogMin, InstallPace, periodTicks } from './install-pace.ts';
+
+const backlog = 50_000;
+
+function following(isInstalling: boolean) {
+  const pace = new InstallPace(10_000);
+  const replica = { isInstalling, appliedIndex: 0 };
+  let commit = backlog;
+  pace.sawCommit(commit);
+  /** Runs one period, in which the group commits and this member applies that many entries. */
+  const period = (committed: number, applied = 0): string => {
+    commit += committed;
+    replica.appliedIndex += applied;
+    pace.sawCommit(commit);
+    const isBehind = Array.from({ length: periodTicks }, () => pace.tick(replica)).at(-1);
+    if (!isBehind) return 'done';
+    return pace.isSlow ? 'slow' : 'fast';
+  };
+  return { pace, period };
+}
+
+test('an install pauses from when the group is busy until it commits nothing', () => {
+  const { period } = following(true);
+  expect([20, 400, 20, 0].map((committed) => period(committed)).join()).toBe('fast,slow,slow,fast');
+});
+
+test('an install stops pausing before the leader could drop the entries that follow', () => {
+  const { period } = following(true);
+  expect([period(199_000), period(1_000), period(400)].join()).toBe('slow,fast,fast');
+});
+
+test('a hurried install never pauses again', () => {
+  const { pace, period } = following(true);
+  period(400);
+  pace.hurry();
+  expect([pace.isSlow, period(400)]).toEqual([false, 'fast']);
+});
+
+test('replay pauses only while it is twice as fast as the group', () => {
+  const { period } = following(false);
+  expect([period(400, 800), period(400, 799)].join()).toBe('slow,fast');
+});
+
+test('pacing ends with the backlog', () => {
+  const { period } = following(false);
+  expect([period(0, backlog - backlogMin), period(0, 1)].join()).toBe('fast,done');
+});
