@@ -2,7 +2,7 @@ import { expect, test } from 'vitest';
 import { message } from '../../test/raft/messages.ts';
 import { Lone } from '../../test/raft/single-member.ts';
 import type { Message } from '../raft/message.ts';
-import { consentMs, DeferredAppends, deferredBytesMax } from './deferred-appends.ts';
+import { consentMs, DeferredAppends, deferMsMax, deferredBytesMax } from './deferred-appends.ts';
 
 /** A leader whose learner 2 has consented to batches. */
 function leading() {
@@ -11,10 +11,21 @@ function leading() {
   lone.acknowledge(2, 1);
   lone.sent();
   const sent: Message[] = [];
-  const clock = { nowMs: 0, elapse: (): void => {} };
+  const timers: { delayMs: number; callback: () => void }[] = [];
+  const clock = {
+    nowMs: 0,
+    /** Runs the timers until none is left. */
+    elapse(beforeEach = (): void => {}): void {
+      for (let timer = timers.shift(); timer !== undefined; timer = timers.shift()) {
+        beforeEach();
+        clock.nowMs += timer.delayMs;
+        timer.callback();
+      }
+    },
+  };
   const deferred = new DeferredAppends(lone.core, {
     nowMs: () => clock.nowMs,
-    after: (_, elapse) => Object.assign(clock, { elapse }),
+    after: (delayMs, callback) => timers.push({ delayMs, callback }),
     send: (each) => sent.push(each),
   });
   deferred.consent(2);
@@ -35,6 +46,13 @@ test('consecutive appends become one, with the latest commit index', () => {
   clock.elapse();
   expect(indexes()).toEqual([[2, 3, 4]]);
   expect(sent[0]).toMatchObject({ previousIndex: 1, commit: 4 });
+});
+
+test('appends wait longer while commits keep coming, up to a limit', () => {
+  const { clock, sent, propose } = leading();
+  propose('a');
+  clock.elapse(() => propose('b'));
+  expect([clock.nowMs, sent.length]).toEqual([deferMsMax, 1]);
 });
 
 test.each([

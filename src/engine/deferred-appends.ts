@@ -3,12 +3,14 @@
  * message costs its receiver a wake-up and a sync, which is more than the entries in it cost.
  *
  * A follower opts in while its application does not depend on its local state. If faster followers
- * complete the majority, its appends and heartbeats are merged, and sent every `deferMs`. Otherwise
- * only updates of the commit index wait.
+ * complete the majority, its appends and heartbeats are merged, and sent after `deferMs`, or up to
+ * `deferMsMax` while commits keep coming. Otherwise only updates of the commit index wait. Heartbeats to a
+ * follower that is far behind are merged without its consent: the leader sends one for each of its own reads.
  *
  * Safety: Raft tolerates delayed and lost messages, and consecutive appends of one term merge into
  * an append that the leader could have sent. Liveness: the timer releases everything. If a faster
- * follower stalls, the deferred one overtakes it after that one delay, and is no longer deferred.
+ * follower stalls, commits stop, and the timer does so within `deferMs`. The deferred follower
+ * then overtakes it, and is no longer deferred.
  */
 import type { Core } from '../raft/core.ts';
 import { type Entry, type MemberId, payloadBytes } from '../raft/entry.ts';
@@ -17,6 +19,10 @@ import type { Progress } from '../raft/progress.ts';
 import { majority } from '../raft/quorum.ts';
 
 export const deferMs = 10;
+export const deferMsMax = 30;
+/** How often the timer checks that commits keep coming. */
+const periodMs = deferMs / 2;
+export const farBehindEntries = 1_000;
 /** How long a follower's consent lasts, and how long it is ignored after the follower has waited. */
 export const consentMs = 250;
 /** Larger batches would save little, and take a follower long to apply. */
@@ -48,7 +54,10 @@ export class DeferredAppends {
   readonly #host: DeferralHost;
   readonly #followers = new Map<MemberId, Follower>();
   #arrivals = 0;
-  #hasTimer = false;
+  /** The number of the timer's current period, or 0 if it is not running. */
+  #period = 0;
+  /** The commit index when that period began. */
+  #committed = 0;
 
   constructor(core: Core, host: DeferralHost) {
     this.#core = core;
@@ -77,17 +86,17 @@ export class DeferredAppends {
     const follower = this.#followers.get(message.to);
     if (follower === undefined) return false;
     const isMergeable = message.type === 'append' || message.type === 'heartbeat';
-    if (!isMergeable || follower.consentUntilMs <= this.#host.nowMs()) {
+    const mayLag =
+      follower.consentUntilMs > this.#host.nowMs() ||
+      (message.type === 'heartbeat' && this.#isFarBehind(message.to));
+    if (!isMergeable || !mayLag) {
       this.#release(follower);
       return false;
     }
     if (message.type === 'append') this.#merge(follower, message);
     else follower.heartbeat = message;
     if (!this.#mayHold(message.to, follower)) this.#release(follower);
-    else if (!this.#hasTimer) {
-      this.#hasTimer = true;
-      this.#host.after(deferMs, this.#releaseAll);
-    }
+    else if (this.#period === 0) this.#startPeriod();
     return true;
   }
 
@@ -142,10 +151,21 @@ export class DeferredAppends {
       core.transferTarget !== member &&
       core.pendingChangeIndex <= core.log.applied &&
       core.configuration.votersOutgoing.length === 0;
-    if (!isSteady || progress?.state !== 'replicate' || follower.bytes > deferredBytesMax)
-      return false;
+    if (!isSteady || progress === undefined || follower.bytes > deferredBytesMax) return false;
+    if (progress.state !== 'replicate')
+      return (
+        follower.append === undefined &&
+        this.#isFarBehind(member) &&
+        this.#isSpare(progress, follower)
+      );
     const onlyCommits = follower.entries.length === 0 && follower.heartbeat === undefined;
     return onlyCommits || this.#isSpare(progress, follower);
+  }
+
+  #isFarBehind(member: MemberId): boolean {
+    const core = this.#core;
+    const progress = core.progressOf(member);
+    return progress !== undefined && core.log.committed - progress.next > farBehindEntries;
   }
 
   /** Whether the leader and the voters that respond faster than this member form a majority. */
@@ -167,8 +187,17 @@ export class DeferredAppends {
     return ahead >= majority(voters.length);
   }
 
-  readonly #releaseAll = (): void => {
-    this.#hasTimer = false;
+  #startPeriod(): void {
+    this.#period++;
+    this.#committed = this.#core.log.committed;
+    this.#host.after(periodMs, this.#endPeriod);
+  }
+
+  readonly #endPeriod = (): void => {
+    const { log, role } = this.#core;
+    const isCommitting = role === 'leader' && log.committed > this.#committed;
+    if (this.#period * periodMs < (isCommitting ? deferMsMax : deferMs)) return this.#startPeriod();
+    this.#period = 0;
     for (const follower of this.#followers.values()) this.#release(follower);
   };
 
