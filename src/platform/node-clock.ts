@@ -30,4 +30,9 @@ export class NodeClock implements Clock {
   endOfTurn(callback: () => void): void {
     setImmediate(callback);
   }
+
+  idleMs(): number | undefined {
+    // Fake timers replace `performance`, and other runtimes report zero.
+    return performance.nodeTiming?.idleTime || undefined;
+  }
 }

@@ -30,4 +30,6 @@ export interface Clock {
    * registered while they run waits for the next turn.
    */
   endOfTurn(callback: () => void): void;
+  /** How long the event loop has waited for events so far. Undefined if that is not measured. */
+  idleMs?(): number | undefined;
 }

@@ -4,6 +4,7 @@
  */
 
 import { ByteReader, ByteWriter } from '../../base/binary.ts';
+import { ByteSlab } from '../../base/byte-slab.ts';
 import { type ErrorCode, QuorateError } from '../../base/errors.ts';
 import { parseJson, stringifyJson } from '../../base/json.ts';
 import { ordinary } from '../../base/prototypes.ts';
@@ -133,6 +134,7 @@ export interface Status {
   readonly alarm?: 'no-space' | 'corrupt' | undefined;
 }
 
+const slab = new ByteSlab();
 const encoder = new TextEncoder();
 /** Saves allocating a second buffer for each message of ordinary size. */
 const scratch = new Uint8Array(64 * 1024);
@@ -148,7 +150,10 @@ export function encodeMessage(
       : encoder.encode(json);
   let size = header.length + 16;
   for (const blob of blobs) size += blob.length + 4;
-  const writer = new ByteWriter(size).byte(kind).bytes(header);
+  // Values get their own buffer, because the application may keep views of them.
+  const writer = new ByteWriter(blobs.length === 0 ? slab.take(size) : size)
+    .byte(kind)
+    .bytes(header);
   for (const blob of blobs) writer.bytes(blob);
   return writer.finish();
 }

@@ -26,6 +26,7 @@ import {
 } from '../../primitives/native/protocol.ts';
 import { claimItems } from '../../primitives/queue/work.ts';
 import type { Shape } from '../../primitives/shape.ts';
+import { BatchAllowance } from './batch-allowance.ts';
 import { CallQueue } from './call-queue.ts';
 import type { PendingCalls, StoreCall } from './calls.ts';
 import type { ClusterMode } from './cluster-mode.ts';
@@ -83,6 +84,7 @@ export class Batcher {
   readonly #id: string;
   #sequence = 0;
   readonly #queue = new CallQueue();
+  readonly #allowance: BatchAllowance;
   #running = false;
   /** The batches in flight, with consecutive sequence numbers. */
   readonly #window: Batch[] = [];
@@ -99,6 +101,7 @@ export class Batcher {
   constructor(init: BatcherInit, kind: 'commands' | 'queries') {
     const { random } = init.client.backend;
     this.#init = init;
+    this.#allowance = new BatchAllowance(init.client.clock);
     this.#writes = kind === 'commands';
     this.#id = [0, 1, 2].map(() => random.uint32().toString(36)).join('.');
   }
@@ -175,11 +178,13 @@ export class Batcher {
     if (pending.isClosedLoop || this.#queue.first === undefined) return false;
     if (window.reduce((sum, { request }) => sum + request.length, 0) > batchBytesMax) return false;
     if (!this.#writes) return true;
+    if (this.#allowance.isSpent) return false;
     return cluster.has('store-pipelining') && !cluster.isTimeStale && client.held === undefined;
   }
 
   #attempt(batch: Batch): void {
     for (const call of batch.calls) call.maybeApplied = this.#writes;
+    if (this.#writes) this.#allowance.spend();
     batch.attempt = this.#exchange(batch);
   }
 

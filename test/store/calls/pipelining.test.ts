@@ -9,6 +9,7 @@ import {
   decodeMessage,
   messageKinds,
 } from '../../../src/primitives/native/protocol.ts';
+import { batchEveryMs, periodMs } from '../../../src/store/runtime/batch-allowance.ts';
 import { expectInOrder } from '../support/call-order.ts';
 import { numbers, rig } from '../support/rig.ts';
 import { faultyBackend } from '../support/simulation/faulty-backend.ts';
@@ -84,6 +85,27 @@ it('sends a call without waiting for the previous one, up to a limit', async () 
   );
   for (const batch of t.sent) await batch.deliver();
   expect(await t.finish()).toEqual(numbers(10).map((at) => at + 1));
+});
+
+it.each([
+  ['pipelines frequent batches in an idle process', 0.9, 1, true],
+  ['pipelines rare batches in a busy process', 0.1, 2 * batchEveryMs, true],
+  ['combines frequent calls in a busy process', 0.1, 1, false],
+])('%s', async (_, idleShare, everyMs, pipelines) => {
+  const t = await controlled();
+  const { clock } = t.cluster;
+  Object.assign(clock, { idleMs: () => idleShare * clock.monotonicMs() });
+  let calls = 0;
+  for (; calls * everyMs < 3 * periodMs; calls++) {
+    await t.add(1);
+    await t.sent.shift()!.deliver();
+    await clock.advance(everyMs);
+  }
+  await t.add(3);
+  expect(t.sent).toHaveLength(pipelines ? 3 : 1);
+  t.release();
+  for (const batch of t.sent) await batch.deliver();
+  expect(await t.finish()).toEqual(numbers(calls + 3).map((at) => at + 1));
 });
 
 it('waits for one backoff delay, not one per batch, when an outage fails all in-flight batches', async () => {
