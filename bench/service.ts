@@ -6,6 +6,7 @@
  * `--stored` first adds that many keys and as many waiting items, and `--only` matches the parts `900`,
  * `catch-up` (with `900`), `90`, `zones` and `failover`. It needs Linux and `redis-server`.
  */
+import { readFileSync } from 'node:fs';
 import { setTimeout as sleep } from 'node:timers/promises';
 import type { WorkerCommand } from './service/worker.ts';
 import { flags, only } from './store/flags.ts';
@@ -18,9 +19,12 @@ import {
   total,
   withProcesses,
 } from './store/processes.ts';
+import type { Reply } from './store/protocol.ts';
 
 const durationMs = Number(flags.ms ?? 15_000);
 const stored = Number(flags.stored);
+const stealRow = 'steal time, % of a core';
+const catchUpMsMax = 900_000;
 const worker = new URL('./service/worker.js', import.meta.url);
 
 const traffic =
@@ -42,21 +46,23 @@ function warmedUp<Result>(
   });
 }
 
-async function figuresOf(
-  run: Run<WorkerCommand>,
-  { serverCpuMs }: Processes,
-  command: () => WorkerCommand,
-  row: string,
-) {
-  const beforeMs = serverCpuMs();
-  const replies = await run(command, row);
+/** The CPU time that the hypervisor has withheld from this machine. It adds to every latency. */
+function stolenMs(): number {
+  return 10 * Number(readFileSync('/proc/stat', 'utf8').split(/ +/)[8]);
+}
+
+async function figuresOf({ serverCpuMs }: Processes, load: () => Promise<Reply[]>) {
+  const [startMs, beforeMs, stolenBeforeMs] = [performance.now(), serverCpuMs(), stolenMs()];
+  const replies = await load();
+  const elapsedMs = performance.now() - startMs;
   const cpuMs = total(replies, 'cpuMs') + serverCpuMs() - beforeMs;
   const sorted = replies.flatMap(({ latenciesMs = [] }) => latenciesMs).sort((a, b) => a - b);
   return {
     'longest event-loop block, ms': Math.max(...replies.map(({ blockMs = 0 }) => blockMs)),
     'p99, ms': sorted[Math.floor(sorted.length * 0.99)]!,
     'median, ms': sorted[sorted.length >> 1]!,
-    'CPU, % of a core': (100 * cpuMs) / durationMs,
+    'CPU, % of a core': (100 * cpuMs) / elapsedMs,
+    [stealRow]: (100 * (stolenMs() - stolenBeforeMs)) / elapsedMs,
   };
 }
 
@@ -64,15 +70,16 @@ type Figures = Awaited<ReturnType<typeof figuresOf>>;
 
 function measure(subject: Subject, perSecond: number): Promise<Figures> {
   return warmedUp(subject, (run, processes) =>
-    figuresOf(run, processes, traffic(perSecond, durationMs), `${perSecond} requests/s`),
+    figuresOf(processes, () => run(traffic(perSecond, durationMs), `${perSecond} requests/s`)),
   );
 }
 
 /**
  * Pauses a follower while the data is stored, and resumes it when the measurement starts. The other
- * two instances serve all requests, and only they are measured.
+ * two instances serve all requests, and only they are measured. If the follower is not healthy at the
+ * end of the load, the load continues until it is.
  */
-function measureCatchUp(perSecond: number): Promise<Figures> {
+function measureCatchUp(perSecond: number): Promise<{ figures: Figures; tookMs: number }> {
   return withProcesses(worker, { contender: 'quorate' }, async (run: Run<WorkerCommand>, all) => {
     const leads = await run(() => ({ kind: 'leads' }));
     const follower = all.detach(leads.findIndex(({ count }) => !count));
@@ -80,14 +87,29 @@ function measureCatchUp(perSecond: number): Promise<Figures> {
     await run((at) => ({ kind: 'fill', count: Math.floor((stored + at) / 2) }));
     await run(traffic(1_800, 6_000, 2));
     follower.kill('SIGCONT');
-    return figuresOf(run, all, traffic(perSecond, durationMs, 2), 'catching up');
+    const endsMs = performance.now() + catchUpMsMax;
+    let tookMs = 0;
+    follower.once('message', ({ elapsedMs }: Reply) => {
+      tookMs = elapsedMs;
+    });
+    follower.send({ order: { kind: 'caught-up' } });
+    const figures = await figuresOf(all, async () => {
+      const replies = await run(traffic(perSecond, durationMs, 2), 'catching up');
+      while (tookMs === 0) {
+        if (!follower.connected || performance.now() > endsMs)
+          throw new Error(`the follower exited, or did not catch up within ${catchUpMsMax} ms`);
+        replies.push(...(await run(traffic(perSecond, 5_000, 2))));
+      }
+      return replies;
+    });
+    return { figures, tookMs };
   });
 }
 
 function printRows(load: string, ours: Figures, peers: readonly Figures[]): void {
   for (const row of Object.keys(ours) as (keyof Figures)[]) {
     const cells = [ours, ...peers].map((each) => each[row].toFixed(1));
-    const ratio = (ours[row] / peers[0]![row]).toFixed(2);
+    const ratio = row === stealRow ? '' : (ours[row] / peers[0]![row]).toFixed(2);
     console.log(`| ${load}: ${[row, ...cells, ratio].join(' | ')} |`);
   }
 }
@@ -117,8 +139,14 @@ for (const { part, perSecond, hasZones } of loads.filter(({ part }) => only.test
     figures.push(await measure({ contender, hasZones }, perSecond));
   const [ours, ...peers] = figures;
   printRows(`${perSecond} requests/s${hasZones ? ', 1 ms added each way' : ''}`, ours!, peers);
-  if (part === '900' && only.test('catch-up'))
-    printRows('900 requests/s, a follower catching up', await measureCatchUp(perSecond), peers);
+  if (part === '900' && only.test('catch-up')) {
+    const { figures, tookMs } = await measureCatchUp(perSecond);
+    printRows(
+      `900 requests/s, a follower catching up for ${(tookMs / 1000).toFixed(0)} s`,
+      figures,
+      peers,
+    );
+  }
 }
 if (only.test('failover')) {
   const [killed, paused] = [await failoverMs('SIGKILL'), await failoverMs('SIGSTOP')];

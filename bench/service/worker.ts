@@ -19,7 +19,8 @@ import { type Measured, serve } from '../store/protocol.ts';
 export type WorkerCommand =
   | { readonly kind: 'traffic'; readonly perSecond: number; readonly durationMs: number }
   | { readonly kind: 'fill'; readonly count: number }
-  | { readonly kind: 'leads' };
+  | { readonly kind: 'leads' }
+  | { readonly kind: 'caught-up' };
 
 /**
  * How often the event-loop delay is sampled. Sampling costs CPU, and each sample includes this
@@ -44,6 +45,9 @@ async function onQuorate() {
         for (const key of keys) txn.put(key, value);
         for (const _ of keys) txn.push(backlog, { value });
       }),
+    async caughtUp() {
+      while (!(await store.health()).ok) await sleep(100);
+    },
     leads: async () =>
       (await store.members()).some(({ name, leader }) => leader && name === `m${at}`),
   };
@@ -109,6 +113,11 @@ async function traffic(perSecond: number, durationMs: number): Promise<Measured>
 serve(async (command: WorkerCommand): Promise<Measured> => {
   if (command.kind === 'traffic') return traffic(command.perSecond, command.durationMs);
   if (command.kind === 'leads') return { count: Number(await calls.leads()), elapsedMs: 0 };
+  if (command.kind === 'caught-up') {
+    const startMs = performance.now();
+    await calls.caughtUp();
+    return { count: 1, elapsedMs: performance.now() - startMs };
+  }
   for (let done = 0; done < command.count; done += fillChunk) {
     const length = Math.min(fillChunk, command.count - done);
     await calls.fill(Array.from({ length }, (_, index) => `stored/${at}/${done + index}`));
