@@ -1,6 +1,6 @@
 /** Deleting a group removes its data from every member and frees its name. */
 import { existsSync, readdirSync } from 'node:fs';
-import { afterEach, expect, test } from 'vitest';
+import { afterEach, expect, test, vi } from 'vitest';
 import { machine, map, type TestCluster, testCluster } from '../../src/index.ts';
 import { until } from '../processes/waiting.ts';
 import { bytes, Journal } from './journal.ts';
@@ -111,4 +111,17 @@ test('rejects invalid names', async () => {
     await expect(member!.group(name, new Journal())).rejects.toMatchObject(refused);
     await expect(member!.deleteGroup(name)).rejects.toMatchObject(refused);
   }
+});
+
+test('work that was paused does not resume once its group is deleted', async () => {
+  const opened = await cluster();
+  const [group] = await opened.group('kept', kept);
+  const member = opened.members[0]!;
+  await group!.commands.set(1);
+  const replica = member.engine.replica(group!.id)!;
+  await member.deleteGroup('kept');
+  const hasReady = vi.spyOn(replica.raft, 'hasReady');
+  replica.resume();
+  await opened.group('next', kept);
+  expect(hasReady).not.toHaveBeenCalled();
 });

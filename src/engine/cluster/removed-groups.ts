@@ -83,6 +83,7 @@ export class RemovedGroups {
     const error = deletedError(group);
     this.#context.replicas.delete(group);
     this.#context.busy.delete(replica);
+    replica.isRemoved = true;
     appends.removed(replica);
     lost.removed(replica);
     hashes.removed(replica);

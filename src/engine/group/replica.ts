@@ -42,8 +42,10 @@ export class Replica {
   isFrozen = false;
   /** The machine is installing a snapshot, so its state is incomplete. */
   isInstalling = false;
-  /** Set from the start of a store's snapshot install until the replica has caught up. */
+  /** Set from the arrival of a store's snapshot until the replica has caught up. */
   installPace: InstallPace | undefined;
+  /** The group was deleted, so work that was waiting must not resume. */
+  isRemoved = false;
   /** The previous turn deferred applying its committed entries to this one. */
   wasApplyDeferred = false;
   /** Set once a follower has said whether it accepts replication in batches. */
@@ -246,7 +248,7 @@ export class Replica {
 
   /** Resumes work that was waiting for a snapshot or for a flush of the machine's store. */
   resume(): void {
-    this.#busy.add(this);
+    if (!this.isRemoved) this.#busy.add(this);
   }
 
   /** Whether applying must pause until the store is flushed. The flush schedules a turn. */

@@ -19,6 +19,15 @@ export class CatchingUp {
     this.#sent.set(replica, (this.#sent.get(replica) ?? new Map()).set(member, index));
   }
 
+  /** Whether the log was compacted before a member could catch up, so it needs another snapshot. */
+  hasMissed(replica: Replica): boolean {
+    return [...(this.#sent.get(replica) ?? [])].some(([member, index]) => {
+      const { core } = replica.raft;
+      const progress = core.progressOf(member);
+      return progress !== undefined && Math.max(index, progress.match) < core.log.firstIndex() - 1;
+    });
+  }
+
   /**
    * The lowest index that these members have, or infinity. Forgets those that have acknowledged
    * `upTo`, are disconnected, or no longer follow this member.

@@ -1,10 +1,10 @@
 import { expect, test } from 'vitest';
-import { backlogMin, InstallPace, periodTicks } from './install-pace.ts';
+import { InstallPace, periodTicks } from './install-pace.ts';
 
 const backlog = 50_000;
 
 function following(isInstalling: boolean) {
-  const pace = new InstallPace(10_000);
+  const pace = new InstallPace(200_000);
   const replica = { isInstalling, appliedIndex: 0 };
   let commit = backlog;
   pace.sawCommit(commit);
@@ -17,7 +17,7 @@ function following(isInstalling: boolean) {
     if (!isBehind) return 'done';
     return pace.isSlow ? 'slow' : 'fast';
   };
-  return { pace, period };
+  return { period };
 }
 
 test('an install pauses from when the group is busy until it commits nothing', () => {
@@ -27,14 +27,7 @@ test('an install pauses from when the group is busy until it commits nothing', (
 
 test('an install stops pausing before the leader could drop the entries that follow', () => {
   const { period } = following(true);
-  expect([period(199_000), period(1_000), period(400)].join()).toBe('slow,fast,fast');
-});
-
-test('a hurried install never pauses again', () => {
-  const { pace, period } = following(true);
-  period(400);
-  pace.hurry();
-  expect([pace.isSlow, period(400)]).toEqual([false, 'fast']);
+  expect([period(199_000), period(1_000)].join()).toBe('slow,done');
 });
 
 test('replay pauses only while it is twice as fast as the group', () => {
@@ -44,5 +37,5 @@ test('replay pauses only while it is twice as fast as the group', () => {
 
 test('pacing ends with the backlog', () => {
   const { period } = following(false);
-  expect([period(0, backlog - backlogMin), period(0, 1)].join()).toBe('fast,done');
+  expect([period(0, backlog - 1), period(0, 1)].join()).toBe('fast,done');
 });

@@ -5,18 +5,13 @@
  * It pauses only while the leader's commit index advances quickly, which also shows that the
  * majority does not wait for this member. Pausing must never keep it from catching up:
  *
- * - Pauses end once the log has grown by a fraction of what the leader retains.
+ * - Pauses end once the log has grown by as many entries as the leader allowed with the snapshot.
  * - Replay pauses only while it is at least twice as fast as the group.
- * - If it needs another snapshot all the same, that one is installed at full speed.
  */
 import { busyEntriesPerTick, quietTicksMin } from './snapshot-pace.ts';
 
 /** The commit index arrives at least with every heartbeat, so a period spans several. */
 export const periodTicks = 8;
-/** With fewer entries left to replay, the member counts as caught up. */
-export const backlogMin = 1_000;
-/** The growth of the log at which pausing ends, as a multiple of `keptEntries`. */
-const growthMax = 20;
 
 interface Installer {
   readonly isInstalling: boolean;
@@ -34,8 +29,9 @@ export class InstallPace {
   #commit = 0;
   #previous = { commit: 0, applied: 0 };
 
-  constructor(keptEntries: number) {
-    this.#entriesLeft = growthMax * keptEntries;
+  /** @param spareEntries see `SnapshotPace.spareEntries` */
+  constructor(spareEntries: number) {
+    this.#entriesLeft = spareEntries;
   }
 
   /** Notes the commit index of a leader's message, which may be far beyond the local log. */
@@ -44,23 +40,17 @@ export class InstallPace {
     this.#previous.commit ||= commit;
   }
 
-  /** Ends all pauses until the member has caught up. */
-  hurry(): void {
-    this.#entriesLeft = 0;
-    this.isSlow = false;
-  }
-
-  /** Returns false once the member has caught up. */
+  /** Returns false once the member has caught up, or may pause no more. */
   tick({ isInstalling, appliedIndex }: Installer): boolean {
     if (++this.#ticks % periodTicks !== 0) return true;
-    const committed = this.#commit - this.#previous.commit;
-    const applied = appliedIndex - this.#previous.applied;
+    const previous = this.#previous;
+    const committed = this.#commit - previous.commit;
+    const isGaining = appliedIndex - previous.applied >= 2 * committed;
     this.#previous = { commit: this.#commit, applied: appliedIndex };
     this.#entriesLeft -= committed;
     this.#isBusy =
       committed / periodTicks >= (this.#isBusy ? 1 / quietTicksMin : busyEntriesPerTick);
-    this.isSlow =
-      this.#entriesLeft > 0 && this.#isBusy && (isInstalling || applied >= 2 * committed);
-    return isInstalling || this.#commit - appliedIndex >= backlogMin;
+    this.isSlow = this.#isBusy && (isInstalling || isGaining);
+    return this.#entriesLeft > 0 && (isInstalling || appliedIndex < previous.commit);
   }
 }

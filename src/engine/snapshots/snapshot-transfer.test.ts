@@ -41,6 +41,7 @@ it('a received snapshot file stays intact when the leader starts resending it wh
     const { term, index } = metadata;
     const snapshot = { term, index, configuration, data: emptyBytes };
     const transfer = new SnapshotSend({
+      spareEntries: () => 0,
       betweenChunks: (proceed) => proceed(),
       disk: sending,
       group: metadata.group,
@@ -78,6 +79,7 @@ it('a transfer reads one frame ahead, and ends once if it fails during that read
   const responders: ((result: CallResult) => void)[] = [];
   const ends: unknown[] = [];
   const transfer = new SnapshotSend({
+    spareEntries: () => 0,
     betweenChunks: (proceed) => proceed(),
     disk,
     group: metadata.group,
@@ -116,6 +118,7 @@ it('writes and sends a snapshot of any length through a few buffers', () => {
   const snapshot = { term, index, configuration, data: emptyBytes };
   const ended = vi.fn();
   const transfer = new SnapshotSend({
+    spareEntries: () => 0,
     betweenChunks: (proceed) => proceed(),
     disk: sending,
     group,

@@ -4,6 +4,8 @@
  * messages are not delayed for long.
  *
  *     begin (which) → bytes already received · piece (offset, bytes) → ok · end → ok
+ *
+ * `end` may close with the number of entries for which the follower may pause; see install-pace.ts.
  */
 import { ByteReader, ByteWriter } from '../../base/binary.ts';
 import { QuorateError } from '../../base/errors.ts';
@@ -35,6 +37,7 @@ export class SnapshotSend {
   readonly #call: CallSender;
   readonly #ended: (error: QuorateError | null) => void;
   readonly #betweenChunks: (proceed: () => void) => void;
+  readonly #spareEntries: () => number;
   readonly #key: TransferKey;
   #reader: SnapshotReader | undefined;
   /** Reused for every frame, because V8 runs a full collection per few megabytes of new buffers. */
@@ -55,12 +58,14 @@ export class SnapshotSend {
     readonly call: CallSender;
     readonly ended: (error: QuorateError | null) => void;
     readonly betweenChunks: (proceed: () => void) => void;
+    readonly spareEntries: () => number;
   }) {
     this.#disk = init.disk;
     this.group = init.group;
     this.message = init.message;
     this.#call = init.call;
     this.#ended = init.ended;
+    this.#spareEntries = init.spareEntries;
     this.#betweenChunks = init.betweenChunks;
     const { term, index } = init.message.snapshot;
     this.#key = { group: init.group, term, index };
@@ -116,8 +121,10 @@ export class SnapshotSend {
   }
 
   #finish(): void {
-    const payload = encodeKey(this.#key).number(this.message.term).finish();
-    this.#call(callKinds.snapshotEnd, payload, (result) =>
+    const payload = encodeKey(this.#key).number(this.message.term);
+    const spareEntries = this.#spareEntries();
+    if (spareEntries > 0) payload.number(spareEntries);
+    this.#call(callKinds.snapshotEnd, payload.finish(), (result) =>
       this.#end(result.ok ? null : result.error),
     );
   }
@@ -209,11 +216,16 @@ export class SnapshotReceive {
   end(
     payload: Uint8Array,
     answer: RespondToCall,
-    received: (group: GroupId, message: Omit<InstallSnapshot, 'from' | 'to'>) => void,
+    received: (
+      group: GroupId,
+      message: Omit<InstallSnapshot, 'from' | 'to'>,
+      spareEntries: number,
+    ) => void,
   ): void {
     const reader = new ByteReader(payload);
     const key = decodeKey(reader);
     const messageTerm = reader.number();
+    const spareEntries = reader.remaining > 0 ? reader.number() : 0;
     const receiver = this.#receiver(key);
     if (!receiver.complete) throw unknownTransfer();
     const ended = this.#endOf(key.group);
@@ -223,7 +235,7 @@ export class SnapshotReceive {
       const { group, term, index } = key;
       const { configuration } = receiver.metadata!;
       const snapshot = { term, index, configuration, data: emptyBytes };
-      received(group, { type: 'snapshot', term: messageTerm, snapshot });
+      received(group, { type: 'snapshot', term: messageTerm, snapshot }, spareEntries);
       answer({ ok: true, value: emptyBytes });
     });
   }

@@ -1,5 +1,5 @@
 /** Sending snapshots, and when a machine's state must not be saved. */
-import { describe, expect, it, vi } from 'vitest';
+import { describe, expect, it } from 'vitest';
 import { contextOf } from '../../../test/engine/context.ts';
 import { DiskModel } from '../../../test/engine/disk-model.ts';
 import { emptyConfiguration } from '../../raft/configuration.ts';
@@ -69,7 +69,7 @@ describe('a snapshot that is being created', () => {
     context.log.openGroup(replica.id).snapshotWanted = true;
     work.endOfTurn([replica]);
     expect(work.canWrite).toBe(true);
-    vi.spyOn(context.log, 'status').mockReturnValue({ ...context.log.status(), entries: 100 });
+    Object.assign(replica, { appliedIndex: 100 });
     work.tick();
     work.endOfTurn([]);
     expect(work.canWrite).toBe(false);

@@ -121,7 +121,10 @@ export class SnapshotWork {
       group,
       message,
       call: (kind, payload, done) => context.call(member, kind, payload, done),
-      betweenChunks: this.#pausing(pace),
+      betweenChunks: this.#pausing(() => pace),
+      // Released members do not know this field, and none of them has the feature.
+      spareEntries: () =>
+        context.system.state.features.has('store-forwarding') ? (pace?.spareEntries ?? 0) : 0,
       ended: (error) => {
         this.#sends.delete(name);
         if (pace !== undefined) this.#sendPaces.delete(pace);
@@ -140,12 +143,17 @@ export class SnapshotWork {
 
   /** Only a store is paced, because only its log is retained for a member that is catching up. */
   #newPace(replica: Replica | undefined): SnapshotPace | undefined {
-    const { log, settings } = this.#context;
-    return replica?.machine.kept && new SnapshotPace(log.status(), settings);
+    const { log, settings, mayPause } = this.#context;
+    if (replica?.machine.kept === undefined || !mayPause() || this.#catchingUp.hasMissed(replica))
+      return undefined;
+    return new SnapshotPace(
+      () => ({ entries: replica.appliedIndex, bytes: log.status().bytes }),
+      settings,
+    );
   }
 
-  #pausing(pace: { readonly isSlow: boolean } | undefined): (proceed: () => void) => void {
-    return (proceed) => (pace?.isSlow ? afterPause(this.#context, proceed) : proceed());
+  #pausing(pace: () => { readonly isSlow: boolean } | undefined): (proceed: () => void) => void {
+    return (proceed) => (pace()?.isSlow ? afterPause(this.#context, proceed) : proceed());
   }
 
   /** Handles a transfer request, or returns false. `received` gets each completed snapshot. */
@@ -160,7 +168,10 @@ export class SnapshotWork {
       reader?.reuse(payload);
     } else if (kind === callKinds.snapshotEnd) {
       const { self: to } = this.#context;
-      this.receive.end(payload, answer, (group, message) => {
+      this.receive.end(payload, answer, (group, message, spareEntries) => {
+        const replica = this.#context.replicas.get(group);
+        if (replica !== undefined)
+          replica.installPace = spareEntries > 0 ? new InstallPace(spareEntries) : undefined;
         received(group, { ...message, from, to });
       });
     } else return false;
@@ -185,9 +196,6 @@ export class SnapshotWork {
     this.#abort(replica);
     if (isBeginning(snapshot)) return settled(restoreBeginning(replica, snapshot));
     const { id } = replica;
-    replica.installPace?.hurry();
-    replica.installPace ??=
-      replica.machine.kept && new InstallPace(this.#context.settings.keptEntries);
     const restored = (error: QuorateError | undefined): void => {
       if (error !== undefined) return settled(error);
       this.#kept.settle(id, replica, snapshot, (failed) => {
@@ -197,15 +205,21 @@ export class SnapshotWork {
     };
     const file = { group: id, index: snapshot.index };
     this.#kept.afterFlush(replica.machine, () =>
-      restoreFile(this.#context, file, replica, restored, this.#pausing(replica.installPace)),
+      restoreFile(
+        this.#context,
+        file,
+        replica,
+        restored,
+        this.#pausing(() => replica.installPace),
+      ),
     );
   }
 
   tick(): void {
     this.#failing.clear();
     this.#kept.tick();
-    for (const { pace } of this.making.values()) pace?.tick(this.#context.log.status());
-    for (const pace of this.#sendPaces) pace.tick(this.#context.log.status());
+    for (const { pace } of this.making.values()) pace?.tick();
+    for (const pace of this.#sendPaces) pace.tick();
     const { snapshotBytesPerSecondMax, tickMs } = this.#context.settings;
     for (const send of this.#sends.values())
       send.refill((snapshotBytesPerSecondMax * tickMs) / 1000);

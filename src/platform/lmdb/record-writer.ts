@@ -41,6 +41,7 @@ export class RecordWriter {
   write(batch: readonly StoreWrite[]): Promise<unknown> {
     const shared = inFlight;
     shared.batches++;
+    // If this throws, the count stays, and later batches allocate once the arena is full.
     const written = this.#write(batch, shared.arena);
     written.then(
       () => {

@@ -6,8 +6,12 @@ import { numbers } from '../support/rig.ts';
 import { followerWorld, receivedBy, replicaOf } from '../support/simulation/follower-world.ts';
 
 /** Cuts a follower off until the log has been compacted, and reconnects it. */
-async function returning() {
-  const world = await followerWorld('abc', 1, { keptEntries: 500, spreadLeadersMs: Infinity });
+async function returning(settings = {}) {
+  const world = await followerWorld('abc', 1, {
+    keptEntries: 500,
+    spreadLeadersMs: Infinity,
+    ...settings,
+  });
   const { w, leader, followers, nodeOf, setSyncMs } = world;
   const [late, other] = [followers[0]!, followers[1]!];
   nodeOf(late).pause();
@@ -15,7 +19,7 @@ async function returning() {
   const value = 'x'.repeat(32_000);
   await w.run(
     (async () => {
-      for (const at of numbers(1_500)) await leader.store.put(`k${at}`, value);
+      for (const at of numbers(2_400)) await leader.store.put(`k${at}`, value);
     })(),
   );
   // The install then lasts long enough for the follower to notice that the group is busy.
@@ -78,10 +82,12 @@ it('pauses between the slices of every phase in a busy group', async () => {
   const apply = vi.spyOn(replicaOf(t.late).machine, 'apply');
   await t.until(() => {
     const atMs = Math.floor(t.w.world.nowMs);
-    appliedAt.set(atMs, (appliedAt.get(atMs) ?? 0) + apply.mock.calls.length);
+    if (replicaOf(t.late).installPace?.isSlow)
+      appliedAt.set(atMs, (appliedAt.get(atMs) ?? 0) + apply.mock.calls.length);
     apply.mockClear();
     return t.isCaughtUp();
   });
+  expect([...appliedAt.values()].filter((count) => count > 0).length).toBeGreaterThan(10);
   expect(Math.max(...appliedAt.values())).toBeLessThan(50);
   await t.until(() => replicaOf(t.late).installPace === undefined);
   t.traffic.isOn = false;
@@ -101,3 +107,32 @@ it.each(['received', 'restored'] as const)(
     expect(medianGapMs(t[phase].slice(-20))).toBeLessThan(3);
   },
 );
+
+it('does not pause for a second snapshot after the first one came too late', async () => {
+  const t = await returning({ keptBytes: 2 ** 23 });
+  await t.until(() => t.restored.length > 0);
+  t.setSyncMs(t.late, 20);
+  for (const _ of numbers(30)) await t.w.run(t.leader.store.put('large', 'x'.repeat(2 ** 19)));
+  t.setSyncMs(t.late, 2);
+  const chunks = t.received.length;
+  void t.serve();
+  await t.until(t.isCaughtUp);
+  expect(t.received.length).toBeGreaterThan(2 * chunks);
+  expect(medianGapMs(t.received.slice(chunks))).toBeLessThan(3);
+  expect(medianGapMs(t.restored.slice(-100))).toBeLessThan(3);
+});
+
+it('catches up after it hangs during the transfer and loses its leader during the replay', async () => {
+  const t = await returning();
+  const served = t.serve();
+  await t.until(() => t.received.length > 100);
+  t.nodeOf(t.late).pause();
+  await t.w.pass(6_000);
+  t.nodeOf(t.late).resume();
+  await t.until(() => replicaOf(t.late).installPace?.isPaused === true);
+  t.traffic.isOn = false;
+  await t.w.run(served);
+  t.nodeOf(t.leader).pause();
+  await t.w.run(t.late.store.put('key', 'new'));
+  expect(await t.w.run(t.late.store.health())).toMatchObject({ ok: true });
+});
