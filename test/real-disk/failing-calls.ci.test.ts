@@ -94,7 +94,7 @@ describe('a member whose system calls fail', () => {
     { timeout: 8 * limitMs },
     async ([what, calls, how, codes], context) => {
       context.skip(reason !== undefined, reason);
-      const counts = what === 'writes' ? writeCounts : syncCounts;
+      const counts = [...(what === 'writes' ? writeCounts : syncCounts)];
       for (const count of counts) {
         await members.get(victim)!.kill();
         // A full disk stays full; anything else happens once.
@@ -102,7 +102,20 @@ describe('a member whose system calls fail', () => {
         const under = ['strace', '-f', '-qq', '-o', '/dev/null'];
         under.push('-e', `trace=${calls}`, '-e', `inject=${calls}:${how}:when=${when}`);
         const failing = start(victim, under);
-        await until(`${victim} to end, ${how} at ${when}`, () => !failing.running, limitMs);
+        // A member survives a single failed write to a snapshot, so aim at the next call instead.
+        const hitSnapshot = (): boolean =>
+          what === 'writes' &&
+          how === 'error=EIO' &&
+          failing.log.includes('creating a snapshot failed');
+        await until(
+          `${victim} to end, ${how} at ${when}`,
+          () => !failing.running || hitSnapshot(),
+          limitMs,
+        );
+        if (failing.running) {
+          counts.push(count + 1);
+          continue;
+        }
         if (codes.length > 0) expect(codes, failing.log).toContain(failing.endedWith);
         else expect(failing.endedWith).toBeUndefined();
         const before = acknowledged().length;
