@@ -1,0 +1,53 @@
+/** Pauses never keep a follower from catching up. Each case copies a 75 MB store. */
+import { expect, it } from 'vitest';
+import { numbers } from '../support/rig.ts';
+import { replicaOf } from '../support/simulation/follower-world.ts';
+import { medianGapMs, returning } from '../support/simulation/returning-follower.ts';
+
+it('transfers and installs a snapshot without pauses in a quiet group', async () => {
+  const t = await returning();
+  await t.until(t.isCaughtUp);
+  expect(medianGapMs(t.received)).toBeLessThan(3);
+  expect(medianGapMs(t.restored)).toBeLessThan(3);
+});
+
+it.each(['received', 'restored'] as const)(
+  'stops pausing between %s chunks once the quorum needs this follower',
+  async (phase) => {
+    const t = await returning();
+    void t.serve();
+    await t.until(() => t[phase].length > 10 && medianGapMs(t[phase].slice(-10)) > 4);
+    t.nodeOf(t.other).pause();
+    await t.w.run(t.leader.store.put('key', 'new'));
+    expect(medianGapMs(t[phase].slice(-20))).toBeLessThan(3);
+  },
+);
+
+it('does not pause for a second snapshot after the first one came too late', async () => {
+  const t = await returning({ keptBytes: 2 ** 23 });
+  await t.until(() => t.restored.length > 0);
+  t.setSyncMs(t.late, 20);
+  for (const _ of numbers(30)) await t.w.run(t.leader.store.put('large', 'x'.repeat(2 ** 19)));
+  t.setSyncMs(t.late, 2);
+  const chunks = t.received.length;
+  void t.serve();
+  await t.until(t.isCaughtUp);
+  expect(t.received.length).toBeGreaterThan(2 * chunks);
+  expect(medianGapMs(t.received.slice(chunks))).toBeLessThan(3);
+  expect(medianGapMs(t.restored.slice(-100))).toBeLessThan(3);
+});
+
+it('catches up after it hangs during the transfer and loses its leader during the replay', async () => {
+  const t = await returning();
+  const served = t.serve();
+  await t.until(() => t.received.length > 100);
+  t.nodeOf(t.late).pause();
+  await t.w.pass(6_000);
+  t.nodeOf(t.late).resume();
+  await t.until(() => replicaOf(t.late).installPace?.isPaused === true);
+  t.traffic.isOn = false;
+  await t.w.run(served);
+  t.nodeOf(t.leader).pause();
+  await t.w.run(t.late.store.put('key', 'new'));
+  expect(await t.w.run(t.late.store.health())).toMatchObject({ ok: true });
+});
