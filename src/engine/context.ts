@@ -4,6 +4,7 @@
  */
 import { QuorateError } from '../base/errors.ts';
 import { RecentTable } from '../base/recent-table.ts';
+import { TurnQueue } from '../base/turn-queue.ts';
 import type { LogFacts } from '../ports/logger.ts';
 import type { Random } from '../ports/random.ts';
 import type { MemberId } from '../raft/entry.ts';
@@ -48,7 +49,7 @@ export class Context implements ContextInit {
   /** The replicas of the locally open groups, in the order they were opened. */
   readonly replicas = new Map<GroupId, Replica>();
   /** Replicas with work to flush in this turn. Each adds itself. */
-  readonly busy = new Set<Replica>();
+  readonly busy = new TurnQueue<Replica>();
   /** The links to the other members. Set before the first event. */
   peers!: Peers;
   /** Whether members come and go routinely, as in a self-managing cluster. */

@@ -323,8 +323,7 @@ export class Engine {
     notes.sendDue(peers);
     this.messages.standIn.respond();
     for (const group of log.takeFetched()) replicas.get(group)?.step({ type: 'storage-ready' });
-    const turning = [...busy];
-    if (turning.length > 0) busy.clear();
+    const turning = busy.take();
     for (const replica of turning) {
       if (this.#turn.end(replica)) busy.add(replica);
       observer?.turned(replica);

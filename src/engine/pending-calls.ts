@@ -2,6 +2,7 @@
  * Tracks incoming calls that the application handles: leader, backup and operator calls. The engine
  * emits them as effects and matches the responses by id.
  */
+import { RecentTable } from '../base/recent-table.ts';
 import { NO_MEMBER } from '../raft/entry.ts';
 import type { Context } from './context.ts';
 import { noLeaderError } from './errors.ts';
@@ -13,7 +14,7 @@ type RespondToCall = (result: CallResult) => void;
 export class PendingCalls {
   readonly #context: Context;
   #next = 1;
-  readonly #open = new Map<number, RespondToCall>();
+  readonly #open = new RecentTable<RespondToCall>();
 
   constructor(context: Context) {
     this.#context = context;
@@ -47,14 +48,12 @@ export class PendingCalls {
 
   /** Completes a call with the application's response. */
   answer(call: number, result: CallResult): void {
-    const answer = this.#open.get(call);
-    this.#open.delete(call);
-    answer?.(result);
+    this.#open.take(call)?.(result);
   }
 
   #begin(answer: RespondToCall): number {
     const call = this.#next++;
-    this.#open.set(call, answer);
+    this.#open.add(call, answer);
     return call;
   }
 }

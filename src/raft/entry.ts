@@ -79,3 +79,18 @@ export function payloadBytes(entries: readonly Proposal[]): number {
   for (const entry of entries) bytes += entry.data.length;
   return bytes;
 }
+
+export const blankEntry: Entry = { type: 'normal', term: 0, index: 0, data: emptyBytes };
+
+/**
+ * Copies instead of using a literal. While a process is young, cached entries outlive its frequent collections,
+ * and V8 would allocate everything from that literal in its old generation from then on.
+ */
+export function newEntry(type: EntryType, term: number, index: number, data: Uint8Array): Entry {
+  const entry = { ...blankEntry };
+  entry.type = type;
+  entry.term = term;
+  entry.index = index;
+  entry.data = data;
+  return entry;
+}

@@ -1,6 +1,6 @@
 /** Appends to the leader's own log (leader append-only, §5.3) and advances its commit index. */
 import type { Core } from './core.ts';
-import { type Entry, type Proposal, payloadBytes } from './entry.ts';
+import { type Entry, newEntry, type Proposal, payloadBytes } from './entry.ts';
 import { jointCommitted } from './quorum.ts';
 
 /**
@@ -11,7 +11,7 @@ export function appendAsLeader(core: Core, proposals: readonly Proposal[]): void
   const first = core.log.lastIndex() + 1;
   const entries: Entry[] = [];
   for (const { type, data } of proposals) {
-    entries.push({ type, term: core.term, index: first + entries.length, data });
+    entries.push(newEntry(type, core.term, first + entries.length, data));
   }
   core.uncommittedBytes += payloadBytes(entries);
   core.log.append(entries);

@@ -24,7 +24,7 @@ export class Reads {
   /** The number of pending reads. */
   size = 0;
   #nextBatch = 1;
-  readonly #batches = new Map<number, Batch>();
+  #batches = new Map<number, Batch>();
 
   constructor(limit: number, answer: Answer) {
     this.#answer = answer;
@@ -89,6 +89,8 @@ export class Reads {
       this.size -= waiting.length;
       for (const { ticket } of waiting) this.#answer(ticket, { ok: true, value: applied });
     }
+    // A long-lived map would allocate in V8's old generation for every few reads.
+    if (this.#batches.size === 0) this.#batches = new Map();
   }
 
   /**

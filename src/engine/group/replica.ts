@@ -4,6 +4,7 @@
  */
 import { assert } from '../../base/assert.ts';
 import { type ErrorCode, QuorateError } from '../../base/errors.ts';
+import type { TurnQueue } from '../../base/turn-queue.ts';
 import type { Random } from '../../ports/random.ts';
 import type { ConfigurationState } from '../../raft/configuration.ts';
 import { type Entry, entryBytes, type MemberId, type Proposal } from '../../raft/entry.ts';
@@ -52,7 +53,9 @@ export class Replica {
   deferred: DeferredAppends | undefined;
   readonly #obstacle: () => string;
   /** The replica adds itself to this set when it has work to flush. */
-  readonly #busy: Set<Replica>;
+  /** Whether it is among the busy replicas. */
+  isQueued = false;
+  readonly #busy: TurnQueue<Replica>;
   /** Committed entries from the Raft core that are not applied yet, in order. */
   #applying: ApplyTask[] = [];
   /** How many entries of the first task are applied already. */
@@ -70,7 +73,7 @@ export class Replica {
     readonly state: GroupState;
     readonly random: Random;
     readonly limits: ReplicaLimits;
-    readonly busy: Set<Replica>;
+    readonly busy: TurnQueue<Replica>;
     readonly answer: Answer;
     readonly applied: Position;
     /** Why the group cannot commit, as an error message suffix; empty if no cause is known. */

@@ -9,6 +9,11 @@ const overheadBytes = 200;
 
 /** The maximum number of appends tracked for eviction. */
 const arrivalsMax = 65_536;
+/**
+ * A group's consecutive appends are tracked as one, up to this share of the cache. Otherwise they
+ * would pile up behind the append of an idle group, whose entries stay cached.
+ */
+const mergedShareMax = 1 / 1024;
 
 /** The interface through which the cache evicts a group's entries. */
 export interface CachedEntries {
@@ -20,9 +25,9 @@ export interface CachedEntries {
 
 interface Arrival {
   readonly owner: CachedEntries;
-  readonly through: number;
-  readonly ticket: Ticket;
-  readonly bytes: number;
+  through: number;
+  ticket: Ticket;
+  bytes: number;
 }
 
 export function cachedBytes(entry: Entry): number {
@@ -45,7 +50,12 @@ export class EntryCache {
   /** Records that `owner` cached `bytes` more, up to index `through`, written with `ticket`. */
   added(owner: CachedEntries, through: number, ticket: Ticket, bytes: number): void {
     this.bytes += bytes;
-    this.#arrivals.push({ owner, through, ticket, bytes });
+    const last = this.#head < this.#arrivals.length ? this.#arrivals.at(-1) : undefined;
+    if (last?.owner === owner && last.bytes + bytes <= this.#bytesMax * mergedShareMax) {
+      last.through = through;
+      last.ticket = ticket;
+      last.bytes += bytes;
+    } else this.#arrivals.push({ owner, through, ticket, bytes });
   }
 
   /** Records that `bytes` were evicted or truncated. */

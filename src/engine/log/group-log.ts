@@ -11,6 +11,7 @@
 import { assert } from '../../base/assert.ts';
 import { type ConfigurationState, emptyConfiguration } from '../../raft/configuration.ts';
 import {
+  blankEntry,
   ENTRY_OVERHEAD_BYTES,
   type Entry,
   type HardState,
@@ -248,12 +249,14 @@ export class GroupLog implements LogStorage, CachedEntries {
     let bytes = 0;
     for (let i = this.#cacheHead; i < this.#cacheHead + drop; i++) {
       bytes += cachedBytes(this.#cache[i]!);
+      this.#cache[i] = blankEntry;
     }
     this.#host.cache.dropped(bytes);
     this.#cacheHead += drop;
     // Amortized, so that evicting one entry does not copy the entire array.
     if (this.#cacheHead * 2 > this.#cache.length) {
-      this.#cache = this.#cache.slice(this.#cacheHead);
+      // In place: a discarded array in V8's old generation would keep its entries alive.
+      this.#cache.splice(0, this.#cacheHead);
       this.#cacheHead = 0;
     }
   }

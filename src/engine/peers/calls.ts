@@ -8,6 +8,7 @@
  */
 import { ByteReader, ByteWriter } from '../../base/binary.ts';
 import { QuorateError } from '../../base/errors.ts';
+import { RecentTable } from '../../base/recent-table.ts';
 import { xxhash32Of } from '../../base/xxhash32.ts';
 import type { MemberId } from '../../raft/entry.ts';
 import { decodeError, encodeError } from './coded-error.ts';
@@ -46,11 +47,12 @@ interface Parts {
 }
 
 interface OpenCall {
+  readonly id: number;
   readonly link: LinkId;
   readonly deadlineMs: number;
   readonly done: (result: CallResult) => void;
   /** The request, while it waits for its link to come up. */
-  readonly unsent: OutgoingCall | undefined;
+  unsent: OutgoingCall | undefined;
 }
 
 /** Payloads smaller than this are stored in the frame's meta part. */
@@ -64,7 +66,7 @@ const IN_BULK = 2;
 
 export class Calls {
   #nextId = 1;
-  readonly #open = new Map<number, OpenCall>();
+  readonly #open = new RecentTable<OpenCall>();
   /** No pending call has an earlier deadline than this. */
   #nextDeadlineMs = Number.POSITIVE_INFINITY;
 
@@ -74,8 +76,7 @@ export class Calls {
 
   /** Whether any call is waiting for a response on `link`, or for the link to come up. */
   waitOn(link: LinkId): boolean {
-    for (const call of this.#open.values()) if (call.link === link) return true;
-    return false;
+    return this.#open.find((call) => call.link === link) !== undefined;
   }
 
   /** Registers a call that is sent on `link` now, and returns the parts of its frame. */
@@ -91,10 +92,10 @@ export class Calls {
   /** Returns the frames of the calls that were waiting for this link to come up. */
   linkUp(link: LinkId): readonly Parts[] {
     const frames: Parts[] = [];
-    for (const [id, call] of this.#open) {
+    for (const call of this.#open.values()) {
       if (call.link !== link || call.unsent === undefined) continue;
-      this.#open.set(id, { ...call, unsent: undefined });
-      frames.push(encodeCall(id, call.unsent));
+      frames.push(encodeCall(call.id, call.unsent));
+      call.unsent = undefined;
     }
     return frames;
   }
@@ -103,15 +104,15 @@ export class Calls {
   answered(link: LinkId, { id, result }: IncomingResponse): void {
     const call = this.#open.get(id);
     if (call === undefined || call.link !== link) return;
-    this.#open.delete(id);
+    this.#open.take(id);
     call.done(result);
   }
 
   /** @param fault why the link closed. Calls that were never sent fail with this error. */
   linkClosed(link: LinkId, fault: QuorateError): void {
-    for (const [id, call] of this.#open) {
-      if (call.link !== link) continue;
-      this.#open.delete(id);
+    for (const call of this.#open.values()) {
+      // An earlier callback may have ended this call.
+      if (call.link !== link || this.#open.take(call.id) === undefined) continue;
       const error =
         call.unsent === undefined
           ? new QuorateError(
@@ -130,12 +131,12 @@ export class Calls {
   expire(nowMs: number): void {
     if (nowMs < this.#nextDeadlineMs) return;
     this.#nextDeadlineMs = Number.POSITIVE_INFINITY;
-    for (const [id, { deadlineMs, done, unsent }] of this.#open) {
+    for (const { id, deadlineMs, done, unsent } of this.#open.values()) {
       if (deadlineMs > nowMs) {
         this.#nextDeadlineMs = Math.min(this.#nextDeadlineMs, deadlineMs);
         continue;
       }
-      this.#open.delete(id);
+      if (this.#open.take(id) === undefined) continue;
       const error = new QuorateError('timeout', 'the other member did not respond in time', {
         maybeApplied: unsent === undefined,
       });
@@ -150,7 +151,7 @@ export class Calls {
     unsent: OutgoingCall | undefined,
   ): number {
     const id = this.#nextId++;
-    this.#open.set(id, { link, deadlineMs, done, unsent });
+    this.#open.add(id, { id, link, deadlineMs, done, unsent });
     this.#nextDeadlineMs = Math.min(this.#nextDeadlineMs, deadlineMs);
     return id;
   }

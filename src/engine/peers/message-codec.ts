@@ -18,7 +18,7 @@ import { ByteReader, ByteWriter, numberBytes } from '../../base/binary.ts';
 import { QuorateError } from '../../base/errors.ts';
 import { xxhash32Of } from '../../base/xxhash32.ts';
 import type { ConfigurationState, MemberId } from '../../raft/configuration.ts';
-import { type Entry, emptyBytes, type Proposal } from '../../raft/entry.ts';
+import { type Entry, emptyBytes, newEntry, type Proposal } from '../../raft/entry.ts';
 import type { InstallSnapshot, Message, MessageType } from '../../raft/message.ts';
 
 // The array indexes are the wire type numbers. Append only.
@@ -294,7 +294,7 @@ export function decodeEntries(block: Uint8Array, firstIndex: number): Entry[] {
     const head = reader.number();
     if (head & NEW_TERM) term += reader.number();
     const data = dataOf(reader, head);
-    entries.push({ type: typeOf(head), data, term, index: firstIndex + at });
+    entries.push(newEntry(typeOf(head), term, firstIndex + at, data));
   }
   reader.end();
   if (!Number.isSafeInteger(term))

@@ -34,6 +34,7 @@ interface OpenFile {
 export class DiskDriver {
   readonly #disk: Disk;
   readonly #open = new Map<string, OpenFile>();
+  #lastUsed = '';
   #inFlight = 0;
   readonly #whenIdle: (() => void)[] = [];
 
@@ -162,9 +163,12 @@ export class DiskDriver {
       return;
     }
     if (known !== undefined) {
-      // Reinsert to mark it as the most recently used.
-      this.#open.delete(path);
-      this.#open.set(path, known);
+      // Reinsert to mark it as the most recently used. That allocates, so not for every log write.
+      if (path !== this.#lastUsed) {
+        this.#open.delete(path);
+        this.#open.set(path, known);
+        this.#lastUsed = path;
+      }
       return this.#use(known, known.file!, use);
     }
     const opening: OpenFile = {
@@ -176,6 +180,7 @@ export class DiskDriver {
       whenClosed: [],
     };
     this.#open.set(path, opening);
+    this.#lastUsed = path;
     this.#closeUnused();
     this.#disk.open(path, 'write', (file) => {
       const { waiting } = opening;

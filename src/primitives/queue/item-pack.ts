@@ -28,18 +28,27 @@ type Brief = readonly [
 /** `lengths` holds each payload's size, or -1 for none. The payloads form the record's body. */
 export type StoredPack = readonly [baseMs: number, slots: (Slot | Brief)[], lengths: number[]];
 
+/**
+ * Packs copy these. V8 would allocate array literals in its old generation, because the packs of
+ * finished items live long, although most others hold one item for milliseconds.
+ */
+const noSlots: readonly Slot[] = Array.from({ length: packItems }, () => null);
+const noParts: readonly (Uint8Array | undefined)[] = Array.from({ length: packItems });
+
 export class Pack extends Composite {
-  readonly slots: Slot[] = [];
+  readonly slots = noSlots.slice();
+  readonly parts = noParts.slice();
 
   /** @param stem the ids of its items, without the final digit */
   constructor(stem: ByteString, stored?: StoredPack, body?: Uint8Array) {
     super();
-    const [baseMs, slots, lengths] = stored ?? [0, [], []];
+    if (stored === undefined) return;
+    const [baseMs, slots, lengths] = stored;
     for (let at = 0, offset = 0; at < packItems; at++) {
       const slot = slots[at] ?? null;
       const length = lengths[at] ?? -1;
-      this.slots.push(isBrief(slot) ? expand(stem + at.toString(16), slot, baseMs) : slot);
-      this.parts.push(length < 0 ? undefined : body!.subarray(offset, offset + length));
+      this.slots[at] = isBrief(slot) ? expand(stem + at.toString(16), slot, baseMs) : slot;
+      if (length >= 0) this.parts[at] = body!.subarray(offset, offset + length);
       offset += Math.max(0, length);
     }
   }

@@ -53,7 +53,7 @@ const paceFactor = 3;
 
 /** A value that keeps its body in parts, so that it can change one without copying the others. */
 export abstract class Composite {
-  readonly parts: (Uint8Array | undefined)[] = [];
+  abstract readonly parts: readonly (Uint8Array | undefined)[];
   /**
    * Calls `isolate` on the objects that it holds, to hide additions to `Object.prototype` from
    * them.
