@@ -113,7 +113,8 @@ describe('a member whose system calls fail', () => {
           limitMs,
         );
         if (failing.running) {
-          counts.push(count + 1);
+          const retries = counts.push(count + 1) - writeCounts.length;
+          expect(retries, 'the faults keep hitting snapshots').toBeLessThanOrEqual(10);
           continue;
         }
         if (codes.length > 0) expect(codes, failing.log).toContain(failing.endedWith);
