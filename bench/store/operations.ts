@@ -1,8 +1,9 @@
 /** The benchmark that compares single store operations with Redis. */
 
-import { durationMs, only } from './flags.ts';
-import { type Run, rateOf, withProcesses } from './processes.ts';
-import type { Contender } from './protocol.ts';
+import { resolve } from 'node:path';
+import { pathToFileURL } from 'node:url';
+import { durationMs, flags, only } from './flags.ts';
+import { type Run, rateOf, type Subject, withProcesses } from './processes.ts';
 import type { Row, WorkerCommand } from './worker.ts';
 
 /** Each row's target, as a multiple of the throughput of Redis with `appendfsync always`. */
@@ -18,7 +19,15 @@ const targets: Record<Row, number> = {
   drain: 2,
 };
 
-const contenders = ['quorate', 'thread', 'synced', 'single'] as const;
+const { against } = flags;
+const contenders: readonly Subject[] = [
+  { contender: 'quorate' },
+  against === undefined
+    ? { contender: 'thread' }
+    : { contender: 'quorate', build: pathToFileURL(resolve(against, 'dist/src/store.js')).href },
+  { contender: 'synced' },
+  { contender: 'single' },
+];
 /**
  * The compared systems take turns in short rounds, so a slowdown of the machine affects all alike.
  */
@@ -29,13 +38,13 @@ const median = (values: readonly number[]): number =>
   values.toSorted((a, b) => a - b)[values.length >> 1]!;
 
 function withContenders<Result>(
-  [contender, ...others]: readonly Contender[],
+  [contender, ...others]: readonly Subject[],
   use: (runs: readonly Run<WorkerCommand>[]) => Promise<Result>,
 ): Promise<Result> {
   if (contender === undefined) return use([]);
   return withProcesses<WorkerCommand, Result>(
     new URL('./worker.js', import.meta.url),
-    { contender },
+    contender,
     (run) => withContenders(others, (runs) => use([run, ...runs])),
   );
 }
@@ -100,7 +109,7 @@ export async function printOperations(): Promise<void> {
   if (rows.length === 0) return;
   const print = (cells: readonly string[]): void => console.log(`| ${cells.join(' | ')} |`);
   console.log(
-    '| Operations per second | Quorate | with `thread` | Synced Redis | Default Redis | × synced (range) | × default | Target |\n|---|--:|--:|--:|--:|--:|--:|--:|',
+    `| Operations per second | Quorate | ${against ?? 'with `thread`'} | Synced Redis | Default Redis | × synced (range) | × default | Target |\n|---|--:|--:|--:|--:|--:|--:|--:|`,
   );
   await withContenders(contenders, async (runs) => {
     for (const row of rows) print(await throughput(runs, row));
