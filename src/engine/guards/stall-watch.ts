@@ -1,6 +1,7 @@
 /**
  * Transfers leadership away from a member whose disk or event loop stalls. Its view of its peers is
- * stale after a stall, so it keeps trying for an election timeout.
+ * stale after a stall, so it keeps trying for an election timeout. It keeps leadership that it
+ * gains after the stall: members that share a disk or a host stall together, and would pass it around.
  */
 import { NO_MEMBER } from '../../raft/entry.ts';
 import type { Context } from '../context.ts';
@@ -16,11 +17,18 @@ export interface Lateness {
 /** The maximum number of groups listed in one log message. */
 const namedGroupsMax = 10;
 
+interface Stall {
+  readonly info: Lateness;
+  readonly untilMs: number;
+  /** The term of each group at that time. */
+  readonly terms: ReadonlyMap<GroupId, number>;
+}
+
 export class StallWatch {
   readonly #context: Context;
   readonly #electionTimeoutMs: number;
   /** The latest stall. It stays set for an election timeout. */
-  #stalled: { readonly info: Lateness; readonly untilMs: number } | undefined;
+  #stalled: Stall | undefined;
 
   constructor(context: Context) {
     this.#context = context;
@@ -38,15 +46,17 @@ export class StallWatch {
     const { nowMs, replicas, peers } = this.#context;
     if (Math.max(lateMs, diskStalledMs) >= this.#electionTimeoutMs) {
       const info = { lateMs: Math.round(lateMs), diskStalledMs: Math.round(diskStalledMs) };
-      this.#stalled = { info, untilMs: nowMs + this.#electionTimeoutMs };
+      const terms = new Map([...replicas].map(([id, { raft }]) => [id, raft.core.term]));
+      this.#stalled = { info, terms, untilMs: nowMs + this.#electionTimeoutMs };
     }
     if (this.#stalled === undefined) return;
-    const { info, untilMs } = this.#stalled;
+    const { info, terms, untilMs } = this.#stalled;
     if (nowMs > untilMs) this.#stalled = undefined;
     const groups: GroupId[] = [];
     for (const replica of replicas.values()) {
-      const isLeading = replica.role === 'leader' && replica.raft.core.transferTarget === NO_MEMBER;
-      if (isLeading && handOver(replica, peers)) groups.push(replica.id);
+      const { term, transferTarget } = replica.raft.core;
+      if (replica.role !== 'leader' || term !== terms.get(replica.id)) continue;
+      if (transferTarget === NO_MEMBER && handOver(replica, peers)) groups.push(replica.id);
     }
     if (groups.length === 0) return;
     const given = { ...info, groupCount: groups.length, groups: groups.slice(0, namedGroupsMax) };
