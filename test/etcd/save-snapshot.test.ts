@@ -7,7 +7,6 @@ import type { AddressInfo } from 'node:net';
 import { join } from 'node:path';
 import { afterAll, beforeAll, expect, onTestFinished, test, vi } from 'vitest';
 import { downloadSnapshot } from '../../src/etcd/snapshot-download.ts';
-import { NodeClock } from '../../src/platform/node-clock.ts';
 import {
   putRequest,
   readServerSettings,
@@ -15,6 +14,7 @@ import {
   restoreSnapshot,
   saveSnapshot,
 } from '../../src/server.ts';
+import { ManualClock } from '../../src/store/backends/manual-clock.ts';
 import { freePorts } from '../processes/ports.ts';
 import { expectMode, skipOnWindows } from '../processes/windows.ts';
 import { newDirectory } from './etcd-process.ts';
@@ -81,14 +81,14 @@ test('fails with an error code and leaves no file if the server is unreachable',
 });
 
 test('a download fails and cancels its call after ten minutes of silence', async () => {
-  vi.useFakeTimers();
-  onTestFinished(() => void vi.useRealTimers());
+  // Fake timers would also capture the running server's next turn, and it could never stop.
+  const clock = new ManualClock();
   const call = { send() {}, end() {}, resume() {}, cancel: vi.fn() };
-  const responses = downloadSnapshot(new NodeClock(), () => call as never);
+  const responses = downloadSnapshot(clock, () => call as never);
   const failure = responses.next().catch((error: unknown) => error);
-  await vi.advanceTimersByTimeAsync(599_000);
+  await clock.advance(599_000);
   expect(call.cancel).not.toHaveBeenCalled();
-  await vi.advanceTimersByTimeAsync(2_000);
+  await clock.advance(2_000);
   expect(await failure).toMatchObject({ code: 'timeout' });
   expect(call.cancel).toHaveBeenCalledOnce();
 });
@@ -102,9 +102,9 @@ test('the command deletes its partial file on SIGTERM', async (context) => {
   const args = ['dist/cli/main.js', 'snapshot', 'save', join(directory, 'cut.db'), endpoint];
   const command = spawn(process.execPath, args);
   onTestFinished(() => void command.kill('SIGKILL'));
-  const [stream] = await once(silent, 'stream');
-  // The command's exit resets the stream.
-  stream.on('error', () => {});
+  // The command's exit resets its streams.
+  silent.on('stream', (stream) => stream.on('error', () => {}));
+  await once(silent, 'stream');
   const files = () => readdirSync(directory).filter((name) => name.startsWith('cut'));
   expect(files()).toHaveLength(1);
   command.kill();
