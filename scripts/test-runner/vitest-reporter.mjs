@@ -41,14 +41,17 @@ export default class ResultsReporter {
 
   /**
    * @param {readonly import('vitest/node').TestModule[]} modules
-   * @param {readonly { message?: string }[]} unhandledErrors
+   * @param {readonly { message?: string, stack?: string, VITEST_TEST_PATH?: string }[]} unhandledErrors
    * @param {import('vitest/node').TestRunEndReason} reason
    */
   onTestRunEnd(modules, unhandledErrors, reason) {
     const outcome = emptyOutcome(reason === 'interrupted');
     for (const module of modules) collect(module, outcome);
-    for (const error of unhandledErrors) {
-      outcome.failures.push({ test: 'an error outside any test', text: error.message ?? '' });
+    for (const { message = '', stack = '', VITEST_TEST_PATH: path } of unhandledErrors) {
+      const frames = stack.split('\n').filter((line) => /^\s+at /.test(line));
+      const file = path === undefined ? [] : [`while running ${relative(root, path)}`];
+      const text = [message, ...frames.slice(0, 5), ...file].join('\n');
+      outcome.failures.push({ test: 'an error outside any test', text });
     }
     write(outcome);
   }

@@ -61,7 +61,9 @@ describe("the test files that exercise Node's own APIs", () => {
     const used = project.run(node, ['--version']).trim();
     if (version !== 'latest') expect(used).toMatch(new RegExp(`^v${version}\\b`));
     const result = await run(node, join(project.folder, `${version}.json`));
-    expect(result).toMatchObject({ failures: [], skips: [] });
+    // The run's summary shows only this message, and not the diff.
+    const causes = result.failures.map(({ test, text }) => `${test}: ${text}`).join('\n');
+    expect(result, causes).toMatchObject({ failures: [], skips: [] });
     expect(result.crash).toBeUndefined();
     expect(result.passed).toBeGreaterThan(files.length);
   });

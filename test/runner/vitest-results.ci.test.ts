@@ -66,7 +66,9 @@ describe('resultOfVitest', () => {
           await new Promise((resolve) => setImmediate(resolve));
         });`,
     });
-    expect(result.failures.map(({ text }) => text)).toContain('nobody caught this');
+    expect(result.failures.map(({ text }) => text)).toContainEqual(
+      expect.stringMatching(/^nobody caught this\n +at .*\nwhile running .*stray\.test\.mjs$/s),
+    );
   });
 
   it('reports a failure when a worker dies during its tests', () => {
