@@ -264,6 +264,8 @@ describe('links on loopback', () => {
     const { port } = await listen(start(1, { service }));
     const socket = net.connect({ port, host: '127.0.0.1' });
     sockets.push(socket);
+    // Closing the member may reset the connection.
+    socket.on('error', () => socket.destroy());
     socket.write('hello');
     await untilReal(() => stream !== undefined);
     await new Promise((resolve) => setImmediate(resolve));

@@ -12,7 +12,7 @@ streamsSuite('Node', async () => ({
 
 test('times out while connecting', async () => {
   // The server accepts the TCP connection, but never responds to the TLS handshake.
-  const silent = net.createServer(() => {});
+  const silent = net.createServer((socket) => socket.on('error', () => socket.destroy()).resume());
   await new Promise<void>((resolve) => silent.listen(0, '127.0.0.1', resolve));
   const { port } = silent.address() as net.AddressInfo;
   const options = {
