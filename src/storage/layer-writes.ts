@@ -1,8 +1,8 @@
 /** Writes in-memory layers to the underlying store. */
-import { PageTree } from '../base/page-tree.ts';
+import { BytePair } from '../base/byte-pair.ts';
 import type { StoreWrite } from '../ports/store.ts';
-import { type Layered, type LayerView, MergedCursor } from './merged-iterator.ts';
-import { type SortedView, sortedTable } from './sorted-table.ts';
+import { type LayerView, MergedCursor } from './merged-iterator.ts';
+import { TableSnapshot, WriteTable } from './write-table.ts';
 
 /** Yields the writes of one batch: `head`, then the merged layers in key order. */
 export function* writesOf(
@@ -10,9 +10,13 @@ export function* writesOf(
   layers: readonly LayerView[],
 ): Generator<StoreWrite, void> {
   yield* head;
-  const cursor = layers.length === 1 ? layers[0]!.cursor() : new MergedCursor(layers);
+  const only = layers.length === 1 ? layers[0] : undefined;
+  const cursor =
+    only instanceof TableSnapshot
+      ? only.borrowingCursor()
+      : (only?.cursor() ?? new MergedCursor(layers));
   for (; cursor.valid; cursor.advance()) {
-    yield { key: cursor.key, value: cursor.value ?? undefined };
+    yield new BytePair(cursor.key, cursor.value ?? undefined);
   }
 }
 
@@ -24,19 +28,19 @@ export function joined(layers: readonly LayerView[]): readonly LayerView[] {
   const all: LayerView[] = [];
   for (const layer of layers) {
     const above = all.at(-1);
-    if (above instanceof PageTree && layer instanceof PageTree) {
+    if (above instanceof TableSnapshot && layer instanceof TableSnapshot) {
       all[all.length - 1] = together(above, layer);
     } else all.push(layer);
   }
   return all;
 }
 
-function together(above: SortedView<Layered>, below: SortedView<Layered>): SortedView<Layered> {
-  const table = sortedTable<Layered>();
+function together(above: LayerView, below: LayerView): LayerView {
+  const table = new WriteTable();
   for (const layer of [below, above]) {
     for (const cursor = layer.cursor(); cursor.valid; cursor.advance()) {
       table.set(cursor.key, cursor.value);
     }
   }
-  return table;
+  return table.snapshot();
 }

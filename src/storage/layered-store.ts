@@ -30,9 +30,9 @@ import { joined, writesOf } from './layer-writes.ts';
 import { LayeredSnapshot, withoutMark } from './layered-snapshot.ts';
 import { type Layered, type LayerView, MergedIterator } from './merged-iterator.ts';
 import type { PackedTable } from './packed-table.ts';
-import { sortedTable } from './sorted-table.ts';
 import { decodeMark, encodeMark, type StoreMark } from './store-mark.ts';
 import { UndoList } from './undo-list.ts';
+import { WriteTable } from './write-table.ts';
 
 /** The size limits of the memory layer. */
 export interface LayerLimits {
@@ -60,7 +60,7 @@ const bytesAtOnceMax = 5 * 2 ** 20;
  */
 const longerBy = 8;
 
-/** The memory overhead of an entry: two objects and two array slots. */
+/** The most memory that an entry needs beyond its bytes: two objects and two array slots. */
 const entryOverheadBytes = 200;
 
 const markKey = Uint8Array.of(0);
@@ -69,13 +69,16 @@ const markKey = Uint8Array.of(0);
 export class LayeredStore implements StoreView {
   readonly #store: OrderedStore;
   readonly #limits: LayerLimits;
-  #active = sortedTable<Layered>();
+  #active = new WriteTable();
   #activeBytes = 0;
   /** Unflushed layers committed before the active table was created, newest first. */
   #below: readonly LayerView[] = [];
   #belowBytes = 0;
   #frozen: readonly LayerView[] = [];
   #frozenBytes = 0;
+  /** The table that was frozen last. Its memory is reused, unless a snapshot may refer to it. */
+  #flushedTable: WriteTable | undefined;
+  #snapshottedTable: WriteTable | undefined;
   /**
    * Bloom filters: one for the active table and the layers below it, one for the layers being
    * flushed.
@@ -140,14 +143,18 @@ export class LayeredStore implements StoreView {
     );
   }
 
-  /** Writes a key as part of the current command. */
-  put(key: Uint8Array, value: Uint8Array): void {
-    this.#set(key, value);
+  /**
+   * Writes a key as part of the current command.
+   * @param isBorrowed the caller reuses arrays of up to `packedBytesMax`. Such a write belongs to no
+   * command, and is not rolled back.
+   */
+  put(key: Uint8Array, value: Uint8Array, isBorrowed = false): void {
+    this.#set(key, value, isBorrowed);
   }
 
   /** Removes a key as part of the current command. The key need not exist. */
-  remove(key: Uint8Array): void {
-    this.#set(key, null);
+  remove(key: Uint8Array, isBorrowed = false): void {
+    this.#set(key, null, isBorrowed);
   }
 
   /** Publishes a command's staged writes. The store must not have changed since staging began. */
@@ -160,7 +167,7 @@ export class LayeredStore implements StoreView {
     this.#gatheredKeys.addAll();
     this.#below = [written, ...this.#settled()];
     this.#belowBytes += this.#activeBytes + written.bytes;
-    this.#active = sortedTable();
+    this.#active = new WriteTable();
     this.#activeBytes = 0;
   }
 
@@ -172,7 +179,9 @@ export class LayeredStore implements StoreView {
   /** Reverts all changes since the last commit, after a command was rejected. */
   rollback(): void {
     this.#undo.takeBack((key, before) => {
-      const after = before === undefined ? this.#active.delete(key) : this.#active.set(key, before);
+      // Copy, because `before` may be a view of memory that the table reuses after a flush.
+      const after =
+        before === undefined ? this.#active.delete(key) : this.#active.copy(key, before);
       this.#activeBytes += entryBytes(key, before) - entryBytes(key, after);
     });
     this.#changes++;
@@ -234,6 +243,8 @@ export class LayeredStore implements StoreView {
   snapshot(): StoreSnapshot {
     assert(!this.uncommitted, 'cannot take a snapshot during a command');
     this.#hasSharedLayers = true;
+    this.#flushedTable = undefined;
+    this.#snapshottedTable = this.#active;
     const layers = [this.#active.snapshot(), ...this.#below, ...this.#frozen];
     return new LayeredSnapshot(layers, this.#masked ? undefined : this.#store.snapshot());
   }
@@ -260,7 +271,7 @@ export class LayeredStore implements StoreView {
    */
   beginRestore(): void {
     this.#generation++;
-    this.#active = sortedTable();
+    this.#active = new WriteTable();
     this.#activeBytes = 0;
     this.#below = [];
     this.#belowBytes = 0;
@@ -303,9 +314,11 @@ export class LayeredStore implements StoreView {
 
   /** Whether a restore may overwrite the buffers of everything that it has put so far. */
   get hasReleasedBuffers(): boolean {
-    const store = this.#store;
-    const isCopied = has(store, 'hasCopiedWrites') && store.hasCopiedWrites === true;
-    return isCopied && this.layerBytes === 0 && !this.#hasSharedLayers;
+    return this.#hasCopiedWrites && this.layerBytes === 0 && !this.#hasSharedLayers;
+  }
+
+  get #hasCopiedWrites(): boolean {
+    return has(this.#store, 'hasCopiedWrites') && this.#store.hasCopiedWrites === true;
   }
 
   /** Waits for in-flight writes, then closes the store. Unflushed changes are discarded. */
@@ -313,16 +326,18 @@ export class LayeredStore implements StoreView {
     this.#store.close(done);
   }
 
-  #set(key: Uint8Array, value: Layered): void {
+  #set(key: Uint8Array, value: Layered, isBorrowed: boolean): void {
     assert(
       key.length > 0 && key.length <= storeKeyBytesMax && key[0] !== 0,
       'a key is too long, empty, or begins with a zero byte',
     );
     this.#changes++;
     this.#gatheredKeys.add(KeyFilter.bitOf(key));
-    const before = this.#active.set(key, value);
+    let before: Layered | undefined;
+    if (isBorrowed) before = this.#active.copy(key, value);
+    else before = this.#restoring ? this.#active.link(key, value) : this.#active.set(key, value);
     this.#activeBytes += entryBytes(key, value) - entryBytes(key, before);
-    if (!this.#restoring) this.#undo.add(key, before);
+    if (!this.#restoring && !isBorrowed) this.#undo.add(key, before);
   }
 
   /** Empties the store, hiding its contents until that completes. */
@@ -366,6 +381,8 @@ export class LayeredStore implements StoreView {
       this.#writesLong = false;
       this.#changes++;
       if (error === null) {
+        if (this.#hasCopiedWrites) this.#flushedTable?.release();
+        this.#flushedTable = undefined;
         this.#frozen = [];
         this.#frozenBytes = 0;
         if (mark !== undefined) this.#mark = mark;
@@ -397,6 +414,8 @@ export class LayeredStore implements StoreView {
   #freeze(): void {
     this.#changes++;
     const layers = [...this.#settled(), ...this.#frozen];
+    this.#flushedTable = this.#active === this.#snapshottedTable ? undefined : this.#active;
+    this.#snapshottedTable = undefined;
     [this.#frozenKeys, this.#gatheredKeys] = [this.#gatheredKeys, this.#frozenKeys];
     this.#gatheredKeys.clear();
     if (this.#frozen.length > 0) this.#frozenKeys.addAll();
@@ -404,7 +423,7 @@ export class LayeredStore implements StoreView {
     this.#frozenBytes += this.#activeBytes + this.#belowBytes;
     this.#below = [];
     this.#belowBytes = 0;
-    this.#active = sortedTable();
+    this.#active = new WriteTable();
     this.#activeBytes = 0;
   }
 

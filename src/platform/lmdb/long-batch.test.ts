@@ -27,13 +27,19 @@ const open = (name: string): Promise<OrderedStore> =>
 const close = (store: OrderedStore): Promise<void> => act(world, (done) => store.close(done));
 
 /** Deletes every third key and gives the others batch-specific values, one larger than a chunk. */
-function* batchOf(number: number, began: () => void = () => {}): Generator<StoreWrite, void> {
+function* recordsOf(number: number, began: () => void): Generator<StoreWrite, void> {
   for (let at = 0; at < count; at++) {
     if (at % 1_000 === 0) began();
     const length = at === 5_000 ? 300_000 : 50;
     const value = new Uint8Array(length).fill(number);
     yield { key: keyOf(at), value: (at + number) % 3 === 0 ? undefined : value };
   }
+}
+
+/** @param began called at intervals during the first pass over the batch */
+function batchOf(number: number, began: () => void = () => {}): Iterable<StoreWrite> {
+  let passes = 0;
+  return { [Symbol.iterator]: () => recordsOf(number, passes++ === 0 ? began : () => {}) };
 }
 
 const shown = (records: Iterable<StoreWrite>): string =>
@@ -127,6 +133,7 @@ test('a multi-transaction batch reads a bounded number of small records per even
     }
   }
   await act(world, (done) => store.writeLong!(counted(), done));
+  expect(shown(store.range({})) === shown(batchOf(1))).toBe(true);
   await close(store);
   // Writing one chunk can complete within an event loop turn, so that turn may build two chunks.
   expect(taken.most).toBeLessThanOrEqual(1_001);

@@ -2,11 +2,13 @@
  * Writes a large batch incrementally but atomically, so that LMDB does not block the event loop.
  *
  * The batch is first staged as *chunks*: records under reserved keys. Writing their count to the
- * store's format record is the commit point. The chunks are then unpacked into their records. After
+ * store's format record is the commit point. The records are then written under their keys. After
  * a crash, startup deletes uncommitted chunks and finishes unpacking committed ones. Earlier releases
  * reject a store that has committed chunks.
  */
+import { ByteArena } from '../../base/byte-arena.ts';
 import { QuorateError } from '../../base/errors.ts';
+import { has } from '../../base/prototypes.ts';
 import type { StoreWrite } from '../../ports/store.ts';
 import { Pacer } from '../process/pacer.ts';
 import type { OpenFile } from './open-file.ts';
@@ -29,8 +31,11 @@ const slicesInFlight = { min: 8, max: 128 };
 /** The record header: the key length, then the value length plus one, or 0 for a deletion. */
 const headBytes = 6;
 
+/** The memory for staged chunks, while no batch uses it. */
+let idleArena: ByteArena | undefined;
+
 /**
- * Writes a batch, iterating over it incrementally.
+ * Writes a batch, iterating over it incrementally, and twice.
  * @param isClosing if true, unpacking a durable batch may be left to the next startup
  */
 export async function writeLongBatch(
@@ -39,30 +44,45 @@ export async function writeLongBatch(
   isClosing: () => boolean,
   pacer = new Pacer(),
 ): Promise<void> {
+  await pacer.next();
+  const count = await stage(file, batch, pacer);
+  await file.writer.keepForm(count);
+  // Reading the chunks back allocates as much again, but an iterator cannot be repeated.
+  const records = has(batch, 'next') ? stagedRecords(file, count) : batch;
+  await spread(file, records, count, { atOnce: spreadAtOnce, isClosing, pacer });
+}
+
+/** Writes the batch's chunks, and returns their count. */
+async function stage(file: OpenFile, batch: Iterable<StoreWrite>, pacer: Pacer): Promise<number> {
+  const arena = idleArena ?? new ByteArena();
+  idleArena = undefined;
   let count = 0;
   let staged: StoreWrite[] = [];
   let stagedBytes = 0;
-  await pacer.next();
-  for (const chunk of chunksOf(batch)) {
+  for (const records of slicesOf(batch, chunkRecordsMax, chunkBytes)) {
+    const chunk = encodeChunk(records, arena);
     staged.push({ key: chunkKey(count++), value: chunk });
     stagedBytes += chunk.length;
     if (stagedBytes < stagedBytesMax) await pacer.next();
     else {
       await file.writer.write(staged);
+      arena.reset();
       staged = [];
       stagedBytes = 0;
     }
   }
   if (staged.length > 0) await file.writer.write(staged);
-  await file.writer.keepForm(count);
-  await spread(file, count, { atOnce: spreadAtOnce, isClosing, pacer });
+  // After a failure the arena is dropped instead, because LMDB may still read it.
+  arena.reset();
+  idleArena = arena;
+  return count;
 }
 
 /** Recovers from a batch that a crash or close interrupted. Call it before using the store. */
 export async function endLongBatch(file: OpenFile): Promise<void> {
   const count = file.reader.findChunkCount();
   if (count > 0)
-    return spread(file, count, {
+    return spread(file, stagedRecords(file, count), count, {
       atOnce: spreadAtStart,
       isClosing: () => false,
       pacer: new Pacer(),
@@ -82,13 +102,14 @@ interface SpreadOptions {
 
 async function spread(
   file: OpenFile,
+  records: Iterable<StoreWrite>,
   count: number,
   { atOnce, isClosing, pacer }: SpreadOptions,
 ): Promise<void> {
   const inFlightMax = Math.min(Math.max(count / 2, slicesInFlight.min), slicesInFlight.max);
   const inFlight: Promise<Failure | undefined>[] = [];
   try {
-    for (const slice of slicesOf(file, count, atOnce)) {
+    for (const slice of slicesOf(records, atOnce, spreadBytesMax)) {
       inFlight.push(file.writer.write(slice).then(() => undefined, failureOf));
       if (inFlight.length < inFlightMax) await pacer.next();
       else {
@@ -120,26 +141,38 @@ async function committed(writes: readonly Promise<Failure | undefined>[]): Promi
   if (failure !== undefined) throw failure.error;
 }
 
-/** Reads the records of the staged chunks, in slices of bounded count and size. */
-function* slicesOf(file: OpenFile, count: number, atOnce: number): Generator<StoreWrite[], void> {
-  let records: StoreWrite[] = [];
-  let bytes = 0;
+function* stagedRecords(file: OpenFile, count: number): Generator<StoreWrite, void> {
   for (let number = 0; number < count; number++) {
     file.database.resetReadTxn();
     const chunk = file.reader.get(chunkKey(number));
     if (chunk === undefined) {
       throw new QuorateError('store-damaged', 'part of the last write is missing');
     }
-    for (const record of recordsOf(chunk)) {
-      records.push(record);
-      bytes += record.value?.length ?? 0;
-      if (records.length < atOnce && bytes < spreadBytesMax) continue;
-      yield records;
-      records = [];
+    yield* recordsOf(chunk);
+  }
+}
+
+/** Groups records by count and size. One that exceeds `bytesMax` is alone in its slice. */
+function* slicesOf(
+  records: Iterable<StoreWrite>,
+  countMax: number,
+  bytesMax: number,
+): Generator<StoreWrite[], void> {
+  const slice: StoreWrite[] = [];
+  let bytes = 0;
+  for (const record of records) {
+    if (slice.length === countMax || (bytes > 0 && bytes + sizeOf(record) > bytesMax)) {
+      yield slice.splice(0);
       bytes = 0;
     }
+    slice.push(record);
+    bytes += sizeOf(record);
   }
-  if (records.length > 0) yield records;
+  if (slice.length > 0) yield slice;
+}
+
+function sizeOf({ key, value }: StoreWrite): number {
+  return headBytes + key.length + (value?.length ?? 0);
 }
 
 /** Chunk keys sort after the format record and before all other keys. */
@@ -151,30 +184,20 @@ function chunkKey(number: number): Uint8Array {
   return key;
 }
 
-function* chunksOf(batch: Iterable<StoreWrite>): Generator<Uint8Array, void> {
-  let chunk = new Uint8Array(chunkBytes);
-  let head = new DataView(chunk.buffer);
+function encodeChunk(records: readonly StoreWrite[], arena: ByteArena): Uint8Array {
+  const bytes = records.reduce((sum, record) => sum + sizeOf(record), 0);
+  const chunk = arena.take(bytes) ?? new Uint8Array(bytes);
+  const head = new DataView(chunk.buffer, chunk.byteOffset, bytes);
   let used = 0;
-  let records = 0;
-  for (const { key, value } of batch) {
-    const bytes = headBytes + key.length + (value?.length ?? 0);
-    if (used + bytes > chunk.length || records === chunkRecordsMax) {
-      // Small records leave most of the buffer unused, so copy them out and reuse it.
-      const isReused = used < chunkBytes / 2 && bytes <= chunk.length;
-      if (used > 0) yield isReused ? chunk.slice(0, used) : chunk.subarray(0, used);
-      if (!isReused) chunk = new Uint8Array(Math.max(chunkBytes, bytes));
-      head = new DataView(chunk.buffer);
-      used = 0;
-      records = 0;
-    }
+  for (const record of records) {
+    const { key, value } = record;
     head.setUint16(used, key.length);
     head.setUint32(used + 2, value === undefined ? 0 : value.length + 1);
     chunk.set(key, used + headBytes);
     if (value !== undefined) chunk.set(value, used + headBytes + key.length);
-    used += bytes;
-    records++;
+    used += sizeOf(record);
   }
-  if (used > 0) yield chunk.subarray(0, used);
+  return chunk;
 }
 
 function* recordsOf(chunk: Uint8Array): Generator<StoreWrite, void> {

@@ -4,6 +4,7 @@
  * interrupted at any point.
  */
 import { ByteArena } from '../../base/byte-arena.ts';
+import { BytePair } from '../../base/byte-pair.ts';
 import type { StorePair, StoreWrite } from '../../ports/store.ts';
 import { type Database, scanRecords, writeBatch } from './database.ts';
 import { encodeForm, formKey, hasSum, isFormKey, type RecordForm, withSum } from './record-form.ts';
@@ -57,10 +58,9 @@ export class RecordWriter {
 
   #write(batch: readonly StoreWrite[], arena: ByteArena): Promise<unknown> {
     const form = this.#form;
-    const records = batch.map(({ key, value }) =>
-      value === undefined || !hasSum(form, key)
-        ? { key, value }
-        : { key, value: withSum(key, value, arena) },
+    const records = batch.map(
+      ({ key, value }) =>
+        new BytePair(key, value && hasSum(form, key) ? withSum(key, value, arena) : value),
     );
     const kept = this.#formKept;
     if (kept.isSo || batch.length === 0) return this.#apply(records);

@@ -3,29 +3,36 @@
 import { ByteSlab } from '../../base/byte-slab.ts';
 import { stringifyJson } from '../../base/json.ts';
 import { isolate } from '../../base/prototypes.ts';
+import { packedBytesMax } from '../../storage/byte-blocks.ts';
 
 const newline = 10;
 const encoder = new TextEncoder();
 const decoder = new TextDecoder();
 const slab = new ByteSlab();
 /** Saves allocating a buffer for each small record. */
-const scratch = new Uint8Array(32 * 1024);
+const scratch = new Uint8Array(4 * packedBytesMax);
+
+type Body = Uint8Array | readonly (Uint8Array | undefined)[];
 
 /** @param body the bytes, or their parts */
-export function encodeRecord(
-  value: unknown,
-  body?: Uint8Array | readonly (Uint8Array | undefined)[],
-): Uint8Array {
+export function encodeRecord(value: unknown, body?: Body): Uint8Array {
+  const bytes = encodeBorrowed(value, body);
+  return bytes.length > packedBytesMax ? bytes : slab.copy(bytes);
+}
+
+/** Like {@link encodeRecord}, but a result of up to `packedBytesMax` is valid only until the next call. */
+export function encodeBorrowed(value: unknown, body?: Body): Uint8Array {
   const json = stringifyJson(value);
   const line =
     3 * json.length <= scratch.length
       ? scratch.subarray(0, encoder.encodeInto(json, scratch).written)
       : encoder.encode(json);
-  if (body === undefined) return slab.copy(line);
+  if (body === undefined) return line.length > packedBytesMax ? line.slice() : line;
   const parts = ArrayBuffer.isView(body) ? [body] : body;
   let offset = line.length + 1;
-  const bytes = slab.take(parts.reduce((sum, part) => sum + (part?.length ?? 0), offset));
-  bytes.set(line);
+  const length = parts.reduce((sum, part) => sum + (part?.length ?? 0), offset);
+  const bytes = length > packedBytesMax ? new Uint8Array(length) : scratch.subarray(0, length);
+  if (length > packedBytesMax) bytes.set(line);
   bytes[line.length] = newline;
   for (const part of parts) {
     if (part === undefined) continue;

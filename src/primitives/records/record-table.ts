@@ -7,29 +7,25 @@
  * harmless.
  */
 import { ByteReader, ByteWriter } from '../../base/binary.ts';
-import { ByteSlab } from '../../base/byte-slab.ts';
 import { crc32c } from '../../base/crc32c.ts';
 import { latin1 } from '../../base/latin1.ts';
 import { recordPrefix } from '../../mvcc/layout.ts';
 import type { StoreView } from '../../ports/store.ts';
-import type { StoreEditor } from '../../storage/staged-layer.ts';
+import type { LayeredStore } from '../../storage/layered-store.ts';
 import { type ByteString, sortable, toBytes } from '../byte-string.ts';
 
 const shortKeyBytesMax = 1_800;
-/**
- * Row keys share buffers: the store holds thousands in memory, and a key with its own buffer is
- * three objects for the garbage collector.
- */
-const slab = new ByteSlab();
+/** Holds the latest row key. The store copies it. */
+const scratch = new Uint8Array(1 + shortKeyBytesMax);
 
 export function readRow(storage: StoreView, key: ByteString): Uint8Array | undefined {
   const row = storage.get(rowKey(key));
   return key.length <= shortKeyBytesMax ? row : pairsOf(row).get(key.slice(shortKeyBytesMax));
 }
 
-/** @param value undefined deletes the record */
+/** @param value undefined deletes the record. It is copied unless it exceeds `packedBytesMax`. */
 export function writeRow(
-  storage: StoreEditor,
+  storage: LayeredStore,
   key: ByteString,
   value: Uint8Array | undefined,
 ): void {
@@ -38,8 +34,8 @@ export function writeRow(
     key.length <= shortKeyBytesMax
       ? value
       : withPair(storage.get(place), key.slice(shortKeyBytesMax), value);
-  if (row === undefined) storage.remove(place);
-  else storage.put(place, row);
+  if (row === undefined) storage.remove(place, true);
+  else storage.put(place, row, true);
 }
 
 /** The records from `from` up to but excluding `to`, ordered by the first 1,800 bytes of their keys. */
@@ -62,15 +58,15 @@ export function* scanRows(
   }
 }
 
-function prefixed(key: ByteString): Uint8Array {
-  const bytes = slab.take(1 + key.length);
+function prefixed(key: ByteString, bytes: Uint8Array = new Uint8Array(1 + key.length)): Uint8Array {
   for (let at = 0; at < key.length; at++) bytes[1 + at] = key.charCodeAt(at);
   bytes[0] = recordPrefix;
   return bytes;
 }
 
+/** Valid until the next call. */
 function rowKey(key: ByteString): Uint8Array {
-  if (key.length <= shortKeyBytesMax) return prefixed(key);
+  if (key.length <= shortKeyBytesMax) return prefixed(key, scratch.subarray(0, 1 + key.length));
   const rest = toBytes(key.slice(shortKeyBytesMax));
   return prefixed(key.slice(0, shortKeyBytesMax) + sortable(crc32c(rest, 0, rest.length) >>> 0));
 }

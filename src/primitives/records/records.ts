@@ -11,7 +11,7 @@
 import { isExtended, isolate } from '../../base/prototypes.ts';
 import type { LayeredStore } from '../../storage/layered-store.ts';
 import type { ByteString } from '../byte-string.ts';
-import { decodeRecord, encodeRecord } from './record-codec.ts';
+import { decodeRecord, encodeBorrowed } from './record-codec.ts';
 import { readRow, writeRow } from './record-table.ts';
 
 class Cached {
@@ -213,7 +213,7 @@ export class Records {
   #write(cached: Cached): number {
     const { key, value } = cached;
     const body = value instanceof Composite ? value.parts : cached.body;
-    const bytes = value === undefined ? undefined : encodeRecord(value, body);
+    const bytes = value === undefined ? undefined : encodeBorrowed(value, body);
     if (bytes !== undefined || cached.maybeStored) writeRow(this.#storage, key, bytes);
     if (bytes === undefined) this.#young.delete(key);
     this.writes++;

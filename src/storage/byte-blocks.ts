@@ -1,0 +1,118 @@
+/**
+ * Keeps small byte strings in shared blocks, and refers to them by number. A `Uint8Array` for each
+ * would take about 100 bytes of the host's heap, which only a full collection frees.
+ *
+ * Blocks are reused after a flush, because V8 also counts new buffers towards its next full collection.
+ */
+import { ByteSlab } from '../base/byte-slab.ts';
+import type { TreeKind } from '../base/page-tree.ts';
+
+/** A byte string, or its place: block index × 2^16 + offset. Two bytes of length precede it there. */
+export type Bytes = Uint8Array | number;
+
+const offsetBits = 16;
+const offsetMask = 2 ** offsetBits - 1;
+const lengthBytes = 2;
+/** Blocks grow from this size, because a member can have thousands of nearly idle stores. */
+const firstBlockBytes = 2_048;
+const blockBytesMax = 2 ** offsetBits;
+/** A longer string would waste too much of a block. */
+export const packedBytesMax = 8 * 2 ** 10;
+/** Overwritten strings are not reclaimed, so this bounds the waste at 4 MiB. */
+const blocksMax = 64;
+
+/** Full-size blocks that no table uses, for all stores of the process. */
+const spareBlocks: Uint8Array[] = [];
+const slab = new ByteSlab();
+
+export class ByteBlocks implements TreeKind<Bytes, undefined> {
+  readonly missing = undefined;
+  /** V8 grows half a page to this size in one step, which leaves the least garbage. */
+  readonly pageEntriesMax = 60;
+  readonly #blocks: Uint8Array[] = [];
+  #used = 0;
+  #blockBytes = 0;
+
+  /** Copies `bytes`, unless it is longer than `packedBytesMax`. */
+  pack(bytes: Uint8Array): Bytes {
+    if (bytes.length > packedBytesMax) return bytes;
+    const length = bytes.length | 0;
+    const blocks = this.#blocks;
+    if (this.#used + lengthBytes + length >= this.#blockBytes) {
+      if (this.isFull) return slab.copy(bytes);
+      const wanted = Math.max(4 * this.#blockBytes, 2 * length, firstBlockBytes);
+      const spare = wanted >= blockBytesMax ? spareBlocks.pop() : undefined;
+      this.#blockBytes = Math.min(wanted, blockBytesMax);
+      this.#used = 0;
+      blocks.push(spare ?? new Uint8Array(this.#blockBytes));
+    }
+    const block = blocks[blocks.length - 1]!;
+    const from = this.#used + lengthBytes;
+    block[from - 2] = length;
+    block[from - 1] = length >> 8;
+    block.set(bytes, from);
+    this.#used = from + length;
+    return ((blocks.length - 1) << offsetBits) | from;
+  }
+
+  /** Whether it adds no more blocks. */
+  get isFull(): boolean {
+    return this.#blocks.length === blocksMax;
+  }
+
+  /** Lets other tables overwrite the blocks. No place or view may be used afterwards. */
+  release(): void {
+    for (const block of this.#blocks.splice(0))
+      if (block.length === blockBytesMax && spareBlocks.length < blocksMax) spareBlocks.push(block);
+  }
+
+  /** Returns the bytes at a place as a copy, and anything else as it is. */
+  read<Other>(bytes: number | Other): Uint8Array | Other {
+    if (typeof bytes !== 'number') return bytes;
+    const block = this.#blocks[bytes >> offsetBits]!;
+    const from = bytes & offsetMask;
+    return slab.copyRange(block, from, from + lengthAt(block, from));
+  }
+
+  /** Like `read` without copying, so the result is valid only until `release`. */
+  view<Other>(bytes: number | Other): Uint8Array | Other {
+    if (typeof bytes !== 'number') return bytes;
+    const block = this.#blocks[bytes >> offsetBits]!;
+    const from = bytes & offsetMask;
+    return block.subarray(from, from + lengthAt(block, from));
+  }
+
+  compare(a: Bytes, b: Bytes): number {
+    if (typeof b !== 'number') return this.#compare(a, b, 0, b.length);
+    const block = this.#blocks[b >> offsetBits]!;
+    return this.#compare(a, block, b & offsetMask, lengthAt(block, b & offsetMask));
+  }
+
+  after(keys: readonly Bytes[], key: Bytes): number {
+    let low = 0;
+    let high = keys.length;
+    while (low < high) {
+      const middle = (low + high) >>> 1;
+      if (this.compare(keys[middle]!, key) > 0) high = middle;
+      else low = middle + 1;
+    }
+    return low;
+  }
+
+  #compare(own: Bytes, other: Uint8Array, otherFrom: number, otherLength: number): number {
+    const isPacked = typeof own === 'number';
+    const bytes = isPacked ? this.#blocks[own >> offsetBits]! : own;
+    const from = isPacked ? own & offsetMask : 0;
+    const length = isPacked ? lengthAt(bytes, from) : own.length;
+    const shared = length < otherLength ? length : otherLength;
+    for (let at = 0; at < shared; at++) {
+      const difference = bytes[from + at]! - other[otherFrom + at]!;
+      if (difference !== 0) return difference;
+    }
+    return length - otherLength;
+  }
+}
+
+function lengthAt(block: Uint8Array, from: number): number {
+  return block[from - 2]! | (block[from - 1]! << 8);
+}
