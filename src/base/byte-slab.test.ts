@@ -26,3 +26,13 @@ test('small allocations share a buffer, and a large one gets its own', () => {
   expect(slab.take(10_000).buffer).not.toBe(first.buffer);
   expect(slab.take(100).buffer).toBe(first.buffer);
 });
+
+test('text() encodes UTF-8, and leaves the room that it did not need zeroed', () => {
+  const slab = new ByteSlab();
+  const texts = [0, 1, 900, 2_730, 2_731].flatMap((count) =>
+    ['a', 'é', '€', '😀'].map((character) => character.repeat(count)),
+  );
+  const parts = texts.map((text) => [slab.text(text), slab.take(5_000)] as const);
+  expect(parts.map(([bytes]) => new TextDecoder().decode(bytes))).toEqual(texts);
+  expect(parts.some(([, rest]) => rest.some(Boolean))).toBe(false);
+});

@@ -12,6 +12,8 @@ const SLAB_BYTES = 64 * 2 ** 10;
 /** Longer strings get their own buffer, because they would waste the rest of a slab. */
 const SHARED_BYTES_MAX = 8 * 2 ** 10;
 
+const encoder = new TextEncoder();
+
 export class ByteSlab {
   #slab = new ArrayBuffer(0);
   #at = 0;
@@ -31,6 +33,16 @@ export class ByteSlab {
     if (length < 48) for (let i = 0; i < length; i++) copy[i] = source[from + i]!;
     else copy.set(new Uint8Array(source.buffer, source.byteOffset + from, length));
     return copy;
+  }
+
+  /** Encodes a string as UTF-8. */
+  text(text: string): Uint8Array {
+    if (3 * text.length > SHARED_BYTES_MAX) return encoder.encode(text);
+    const room = this.take(3 * text.length);
+    const { written } = encoder.encodeInto(text, room);
+    const from = this.#at - room.length;
+    this.#at = from + written;
+    return new Uint8Array(this.#slab, from, written);
   }
 
   /** Allocates `length` zeroed bytes for the caller's exclusive use. */

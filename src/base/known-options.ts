@@ -125,6 +125,7 @@ export function notOptions(given: unknown, known: OptionTable): QuorateError {
 /** Describes the expected kind if the value does not match it. `null` selects the default. */
 export function mismatch(value: unknown, kind: unknown): string | undefined {
   if (kind === true || value === undefined || value === null) return undefined;
+  if (kind === 'number' && isNumber(value)) return undefined;
   if (Array.isArray(kind)) return kind.includes(value) ? undefined : `one of ${kind.join(', ')}`;
   const name = typeof kind === 'number' ? 'number' : kind;
   const rule = typeof name === 'string' ? kinds[name] : undefined;

@@ -152,6 +152,19 @@ export function addProperty(object: Record<string, unknown>, name: string, value
   } else object[name] = value;
 }
 
+const isOwn = Object.prototype.hasOwnProperty;
+
+/** Like `Object.values` without undefined ones. V8 compiles this loop, instead of calling its runtime. */
+export function definedValues(object: object): unknown[] {
+  const values: unknown[] = [];
+  for (const name in object) {
+    if (!isOwn.call(object, name)) continue;
+    const value = (object as Record<string, unknown>)[name];
+    if (value !== undefined) values.push(value);
+  }
+  return values;
+}
+
 /** Like `name in value`, but ignores what the host program added to built-in prototypes. */
 export function has<Value extends object, Name extends PropertyKey>(
   value: Value,

@@ -81,7 +81,9 @@ export function encodeCommand(command: Command, identity: AuthIdentity | undefin
     return encodeModelCommand(command, identity);
   }
   const writer =
-    command.type === 'store' ? ByteWriter.pooled(64 + command.batch.length) : new ByteWriter();
+    command.type === 'store'
+      ? ByteWriter.pooled((identity ? 64 : 16) + command.batch.length)
+      : new ByteWriter();
   writer.byte(kinds[command.type] | (identity === undefined ? 0 : identityFlag));
   if (identity !== undefined) text(writer, identity.user).number(identity.revision);
   if (command.type === 'token') {

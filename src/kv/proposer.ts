@@ -208,7 +208,7 @@ export class Proposer {
 
   async #handleLeaderCall(payload: Uint8Array): Promise<Uint8Array> {
     const answer = this.#handlers.get(payload[0] ?? 255);
-    if (answer !== undefined) return answer(payload);
+    if (answer !== undefined) return await answer(payload);
     // Other members match this text: see `isUnknownRequestKind` in `store/store-router.ts`.
     throw new QuorateError('malformed-message', `unknown leader request kind ${payload[0]}`);
   }

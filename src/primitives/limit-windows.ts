@@ -27,7 +27,7 @@ export interface Traits {
   readonly isCountdown?: true | undefined;
 }
 
-interface Call {
+export interface Call {
   readonly points: number;
   readonly perMs: number;
   readonly nowMs: number;
@@ -80,7 +80,7 @@ function unitOf(firstMs: number, perMs: number): number {
   return unitsMs.find((ms) => firstMs % ms === 0 && perMs % ms === 0) ?? Math.min(1_000, perMs);
 }
 
-function ageOf({ perMs = 0, endsMs }: Window, nowMs: number): number {
+export function ageOf({ perMs = 0, endsMs }: Window, nowMs: number): number {
   return Math.max(0, perMs - (endsMs - nowMs));
 }
 

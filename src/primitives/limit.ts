@@ -4,6 +4,8 @@
  */
 import type { ByteString } from './byte-string.ts';
 import {
+  ageOf,
+  type Call,
   newWindow,
   traitsAfter,
   type Window,
@@ -34,12 +36,24 @@ const limitKey = is.keyUnder(limitPrefix);
 export const takeLimit = rule({
   name: 'limit',
   args: is.tuple(limitKey, is.finite, is.duration, is.finite),
-  run(view, [key, points, perMs, cost]): readonly [allowed: boolean, used: number, leftMs: number] {
+  run(view, args): readonly [allowed: boolean, used: number, leftMs: number] {
+    // An array pattern would compile to an iterator, which is slow until V8 has fully optimized it.
+    const { 0: key, 1: points, 2: perMs, 3: cost } = args;
     view.authorize('read', key);
-    const windows = openWindows(view.record(key), view.nowMs);
+    const record = view.record(key);
     const { nowMs } = view;
     const call = { points, perMs, nowMs };
     const byEnd = view.has('limit-windows-by-end');
+    if (byEnd && view.native && fitsOnlyWindow(record, call, cost)) {
+      view.authorize('write', key);
+      view.requireSpace();
+      view.records.edit(key);
+      record.used += cost;
+      record.steadyMs = ageOf(record, nowMs);
+      armRemoval(view, key, record, record.endsMs);
+      return [true, record.used, record.endsMs - nowMs];
+    }
+    const windows = openWindows(record, nowMs);
     const indexes = byEnd ? windowsFor(windows, call) : [windowByLength(windows, perMs, nowMs)];
     const allowed = cost <= 0 || indexes.every((at) => (windows[at]?.used ?? 0) + cost <= points);
     let fullest: Window | undefined;
@@ -78,6 +92,19 @@ export const takeLimit = rule({
     return [allowed, fullest!.used, fullest!.endsMs - nowMs];
   },
 });
+
+/**
+ * Whether the key has one open window, of the same limit, with points to spare. That is the usual
+ * case, and needs no matching of windows.
+ */
+function fitsOnlyWindow(record: unknown, call: Call, cost: number): record is Stored {
+  if (typeof record !== 'object' || record === null) return false;
+  const { used, endsMs, perMs, points, others } = record as Stored;
+  if (others !== undefined || perMs !== call.perMs || points !== call.points) return false;
+  if (typeof used !== 'number' || typeof endsMs !== 'number') return false;
+  const isOpen = endsMs > call.nowMs && endsMs <= call.nowMs + perMs;
+  return isOpen && used >= 0 && used + cost > used && used + cost <= points;
+}
 
 export const resetLimit = rule({
   name: 'limit-reset',
@@ -139,8 +166,12 @@ export function saveWindows(view: View, key: ByteString, windows: readonly Windo
   stored.besideMs = besideMs;
   stored.isCountdown = isCountdown;
   stored.others = others;
+  armRemoval(view, key, stored, lastMs);
+}
+
+function armRemoval(view: NativeView, key: ByteString, stored: Stored, atMs: number): void {
   // Round up to whole seconds, so that one log entry can remove many expired records.
-  view.timers.arm(stored, Math.ceil(lastMs / 1000) * 1000, timerKinds.limit, key);
+  view.timers.arm(stored, Math.ceil(atMs / 1000) * 1000, timerKinds.limit, key);
 }
 
 export function onLimitTimer(view: NativeView, key: ByteString): void {

@@ -3,12 +3,12 @@
  * leader anyway, so the leader can return a small value with it. The read then waits neither for this
  * member's disk nor for it to catch up, and the leader can replicate to it in batches.
  */
+import { ByteReader } from '../../base/binary.ts';
 import type { Clock } from '../../ports/clock.ts';
 import { getCounter } from '../../primitives/counter.ts';
 import { getKey } from '../../primitives/keys.ts';
-import { decodeMessage, queriesShape } from '../../primitives/native/protocol.ts';
+import { sameCall } from '../../primitives/native/protocol.ts';
 
-const pointReads = [getKey.name, getCounter.name];
 /** Larger reads run on the follower, which spreads their cost over the members. */
 export const leaderReadLimits = {
   calls: 16,
@@ -17,6 +17,14 @@ export const leaderReadLimits = {
   /** How long the leader may wait for its own state. A follower with a faster disk can be ahead. */
   waitMs: 100,
 };
+const pointRead = String.raw`\["(?:${getKey.name}|${getCounter.name})","(?:[^"\\]|\\.)*",0\]`;
+/**
+ * The header that a client writes for a few point reads. Matching it is much cheaper than parsing it,
+ * which the member that serves the read does anyway.
+ */
+const fewPointReads = new RegExp(
+  String.raw`^\{"calls":\[(?:(?:${pointRead}|${sameCall}),?){0,${leaderReadLimits.calls}}\]\}$`,
+);
 /** How long reads stay local after the leader has declined or failed one. */
 const localReadsMs = 1_000;
 const busyRequestsPerSecond = 50;
@@ -69,10 +77,9 @@ export class FollowerPolicy {
     if (!this.hasCaughtUp || this.#isWatched) return false;
     if (request.length > leaderReadLimits.requestBytes) return false;
     if (this.#clock.monotonicMs() < this.#localUntilMs) return false;
-    const { calls } = decodeMessage(request, queriesShape).header;
-    return (
-      calls.length <= leaderReadLimits.calls && calls.every((call) => pointReads.includes(call[0]))
-    );
+    const reader = new ByteReader(request);
+    reader.byte();
+    return fewPointReads.test(reader.text());
   }
 
   preferLocalReads(): void {

@@ -17,7 +17,7 @@ export interface ForwardedRequest {
 }
 
 export function encodeForwarded({ sender, caller, request }: ForwardedRequest): Uint8Array {
-  const writer = ByteWriter.pooled(request.length + 64);
+  const writer = ByteWriter.pooled(request.length + (caller ? 64 : 16));
   if (sender === undefined) writer.byte(leaderRequestKinds.store);
   else {
     writer.byte(leaderRequestKinds.storeWithSender);

@@ -183,7 +183,7 @@ export class StoreRouter {
     const catchingUp = this.#catchUp(options);
     if (catchingUp !== undefined) await catchingUp;
     if (!this.#downtime.isCurrent) await this.#downtime.counted();
-    return this.#service.handle(request, options);
+    return await this.#service.handle(request, options);
   }
 
   /** Undefined if this leader has applied all earlier entries. @throws QuorateError `no-leader` */

@@ -98,9 +98,9 @@ export class StoreService {
   async handle(request: Uint8Array, options: CallOptions): Promise<Uint8Array> {
     switch (request[0]) {
       case messageKinds.commands:
-        return this.#execute(request, options);
+        return await this.#execute(request, options);
       case messageKinds.queries:
-        return this.#query(request, options);
+        return await this.#query(request, options);
       case messageKinds.poll:
         return this.#poll(request, options);
       case messageKinds.waits:

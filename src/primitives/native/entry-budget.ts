@@ -5,6 +5,7 @@
  * Every replica must stop at the same call. Costs therefore depend only on the entry and the state,
  * never on caches, and changing a number here needs a new cluster feature.
  */
+import { definedValues } from '../../base/prototypes.ts';
 import type { Records } from '../records/records.ts';
 
 /** The work allowed per log entry, in bytes. Other work counts as the bytes that take as long. */
@@ -47,7 +48,7 @@ export function sizeOf(value: unknown): number {
   // Objects still to visit. Allocated lazily, because most results are flat.
   let open: object[] | undefined;
   for (let next: object | undefined = value; next !== undefined; next = open?.pop()) {
-    const values: readonly unknown[] = Array.isArray(next) ? next : Object.values(next);
+    const values: readonly unknown[] = Array.isArray(next) ? next : definedValues(next);
     for (let at = 0; at < values.length; at++) {
       const inner = values[at];
       if (typeof inner === 'string') size += inner.length;

@@ -43,3 +43,10 @@ it('clears the cache when it reaches 16 MiB', () => {
   misses(...keys);
   expect(misses('1', '1')).toEqual(['1']);
 });
+
+it('returns every field of a cached key', () => {
+  const { cache, source } = setUp();
+  const read = cache.get(source, '3')!;
+  const cached = cache.get(source, '3')!;
+  expect({ ...cached, key: cached.key }).toEqual(read);
+});

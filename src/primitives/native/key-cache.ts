@@ -16,9 +16,35 @@ const bytesMax = 16 * 2 ** 20;
 const valueBytesMax = 4 * 1024;
 const overheadBytes = 400;
 
+/** Shares the cache's string for its key: bytes would add three objects, and few readers need them. */
+class CachedKey implements KeyValue {
+  readonly #key: ByteString;
+  readonly value: Uint8Array;
+  readonly createRevision: number;
+  readonly modRevision: number;
+  readonly version: number;
+  readonly lease: bigint;
+
+  constructor(key: ByteString, value: Uint8Array, found: KeyValue) {
+    this.#key = key;
+    this.value = value;
+    this.createRevision = found.createRevision;
+    this.modRevision = found.modRevision;
+    this.version = found.version;
+    this.lease = found.lease;
+  }
+
+  get key(): Uint8Array {
+    return toBytes(this.#key);
+  }
+}
+
 export class KeyCache {
-  /** Null stands for a key that does not exist. */
-  readonly #entries = new Map<ByteString, KeyValue | null>();
+  /**
+   * Null stands for a key that does not exist, and undefined for one that has changed. Deleting and
+   * adding it again would make the map reallocate its table.
+   */
+  readonly #entries = new Map<ByteString, KeyValue | null | undefined>();
   readonly #slab = new ByteSlab();
   /**
    * Includes deleted entries, because the shared buffer (slab) that held them may still be in use.
@@ -31,16 +57,12 @@ export class KeyCache {
     this.#revision = source.revision;
     const cached = this.#entries.get(key);
     if (cached !== undefined) return cached ?? undefined;
-    const bytes = toBytes(key);
-    const found = source.get(bytes);
+    const found = source.get(toBytes(key));
     const size = found?.value.length ?? 0;
     if (size > valueBytesMax) return found;
     this.#bytes += overheadBytes + 2 * key.length + size;
     // Copy the value, so that the larger buffer it was read into can be freed.
-    this.#entries.set(
-      key,
-      found ? { ...found, key: bytes, value: this.#slab.copy(found.value) } : null,
-    );
+    this.#entries.set(key, found ? new CachedKey(key, this.#slab.copy(found.value), found) : null);
     return found;
   }
 
@@ -50,7 +72,7 @@ export class KeyCache {
    */
   advance(revision: number, keys: readonly ByteString[]): void {
     if (this.#entries.size === 0 || revision !== this.#revision + 1) return;
-    for (const key of keys) this.#entries.delete(key);
+    for (const key of keys) if (this.#entries.has(key)) this.#entries.set(key, undefined);
     this.#revision = revision;
   }
 

@@ -75,6 +75,15 @@ export const rulesByName: ReadonlyMap<string, AnyRule> = new Map(
   rules.flat().map((rule) => [rule.name, rule]),
 );
 
+const respondingRules: ReadonlySet<string> = new Set(
+  rules.flat().flatMap((rule) => (rule.respond ? rule.name : [])),
+);
+
+/** Whether the response to any of the calls is more than its result. */
+export function needsResponder(calls: readonly WireCall[]): boolean {
+  return calls.some((call) => respondingRules.has(call[0]));
+}
+
 export const timerHandlers: Readonly<
   Record<TimerKind, (view: NativeView, subject: string) => void>
 > = {
@@ -96,11 +105,8 @@ export const timerHandlers: Readonly<
  * A call that needs an inactive feature fails exactly as it does on a member that lacks the feature.
  * @throws QuorateError `unknown-command`, `malformed-message`
  */
-export function ruleFor(
-  [name, args]: WireCall,
-  query: boolean,
-  features: Features = allFeatures,
-): AnyRule {
+export function ruleFor(call: WireCall, query: boolean, features: Features = allFeatures): AnyRule {
+  const { 0: name, 1: args } = call;
   const rule = rulesByName.get(name);
   const isActive = rule !== undefined && (rule.since === undefined || features.has(rule.since));
   if (!isActive || (rule.query === true) !== query) {

@@ -22,7 +22,7 @@ import { type KeyState, MachineView, spaceLevels } from './machine-view.ts';
 import { migrate } from './migration.ts';
 import { encodeResponse, isWireError, type WireCall, type WireResult } from './protocol.ts';
 import { isRejection, isRuleBug, unexpectedFailure, wireError } from './rejections.ts';
-import { ruleFor, rulesByName, timerHandlers } from './rule-table.ts';
+import { needsResponder, ruleFor, rulesByName, timerHandlers } from './rule-table.ts';
 
 /**
  * The kinds of log entries, in the order of their numbers in the log. `finalize` switches the store
@@ -171,6 +171,7 @@ export class StoreMachine {
   /** Drops everything cached, because a snapshot replaces the state. */
   reset(): void {
     this.records.reset();
+    this.#view.timers.reset();
     this.#view.cache.clear();
     this.locks.index.clear();
   }
@@ -223,6 +224,7 @@ export class StoreMachine {
   /** Builds the response to an applied batch. */
   respond(applied: AppliedBatch | undefined, nowMs: number): Uint8Array {
     if (applied === undefined) return encodeResponse({ nowMs });
+    if (!needsResponder(applied.calls)) return encodeResponse({ nowMs, results: applied.results });
     return withoutAdditions(() => this.#respond(applied, nowMs));
   }
 
@@ -234,7 +236,7 @@ export class StoreMachine {
     if (view.scans.size > 0) view.scans.clear();
     const blobs: Uint8Array[] = [];
     const results = applied.results.map((result, at): WireResult => {
-      const [name, args] = applied.calls[at]!;
+      const { 0: name, 1: args } = applied.calls[at]!;
       const rule = rulesByName.get(name);
       if (rule?.respond === undefined || isWireError(result)) return result;
       view.attached = [];

@@ -1,5 +1,5 @@
 /** Up to 16 queue items in one record. The stored layout must stay compatible. */
-import { isolate } from '../../base/prototypes.ts';
+import { definedValues, isolate } from '../../base/prototypes.ts';
 import type { ByteString } from '../byte-string.ts';
 import { Composite } from '../records/records.ts';
 import { itemStates } from './lifecycle.ts';
@@ -78,8 +78,7 @@ const isBrief = (slot: Slot | Brief): slot is Brief => Array.isArray(slot);
 function abbreviate(item: RecordItem, baseMs: number): RecordItem | Brief {
   if (item.hasSteps) return item;
   const { attempts, sequence, bytes, startedMs, by } = item;
-  let fields = 0;
-  for (const value of Object.values(item)) if (value !== undefined) fields++;
+  const fields = definedValues(item).length;
   const state = itemStates.indexOf(item.state);
   const pushed = item.pushedMs - baseMs;
   const since = item.sinceMs - baseMs;

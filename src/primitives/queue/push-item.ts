@@ -1,10 +1,6 @@
-/**
- * The store operation for a single push. In `push.ts` it would create an import cycle with
- * `changes.ts`.
- */
-import { applyChanges } from '../changes.ts';
-import { rule } from '../view.ts';
-import { featureOfPush, pushShape } from './push.ts';
+/** The store operation for a single push. */
+import { requireBlobs, rule } from '../view.ts';
+import { checkPush, featureOfPush, push, pushShape, rejectDuplicates } from './push.ts';
 
 /** A write of one push without conditions, in a form that is cheaper to parse. */
 export const pushItem = rule({
@@ -12,7 +8,11 @@ export const pushItem = rule({
   args: pushShape,
   needs: featureOfPush,
   run(view, item, blobs): null {
-    applyChanges(view, { pushes: [item] }, blobs, false);
+    requireBlobs(blobs, 1);
+    checkPush(view, item);
+    if (item.ifExists === 'throw') rejectDuplicates(view, [item]);
+    view.requireSpace();
+    push(view, item, blobs[0]!);
     return null;
   },
 });

@@ -21,6 +21,8 @@ export type TimerKind = (typeof timerKinds)[keyof typeof timerKinds];
 
 export class Timers {
   readonly #set: SortedSet;
+  /** Caches `nextMs`, which every log entry reads twice. Null if it is not known. */
+  #nextMs: number | undefined | null = null;
 
   constructor(records: Records) {
     this.#set = new SortedSet(records, '#timers');
@@ -28,15 +30,24 @@ export class Timers {
 
   /** When the earliest timer is due. */
   get nextMs(): number | undefined {
+    if (this.#nextMs !== null) return this.#nextMs;
     const first = this.#set.first();
-    return first === undefined ? undefined : leadingNumber(first);
+    this.#nextMs = first === undefined ? undefined : leadingNumber(first);
+    return this.#nextMs;
+  }
+
+  /** Call it when the records are replaced. */
+  reset(): void {
+    this.#nextMs = null;
   }
 
   add(atMs: number, kind: TimerKind, subject: ByteString): void {
+    this.#nextMs = null;
     this.#set.add(sortable(atMs) + kind + subject);
   }
 
   delete(atMs: number, kind: TimerKind, subject: ByteString): void {
+    this.#nextMs = null;
     this.#set.delete(sortable(atMs) + kind + subject);
   }
 
@@ -60,8 +71,10 @@ export class Timers {
 
   /** Removes and returns the earliest timer if it is due. */
   takeDue(nowMs: number): { kind: TimerKind; subject: ByteString } | undefined {
-    const first = this.#set.first();
-    if (first === undefined || leadingNumber(first) > nowMs) return undefined;
+    const { nextMs } = this;
+    if (nextMs === undefined || nextMs > nowMs) return undefined;
+    const first = this.#set.first()!;
+    this.#nextMs = null;
     this.#set.delete(first);
     return { kind: first[sortableLength] as TimerKind, subject: first.slice(sortableLength + 1) };
   }

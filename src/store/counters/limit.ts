@@ -60,13 +60,15 @@ function take(core: Core, key: string, options: LimitOptions): Promise<LimitAnsw
     wireDuration(perMs),
     cost,
   ] as const;
-  return core.executor.run(takeLimit, args, options).then(({ value: [allowed, used, leftMs] }) => ({
-    allowed,
-    used,
-    remaining: Math.max(0, points - used),
-    resetAt: new Date(core.clock.wallMs() + leftMs),
-    retryAfterMs: allowed ? 0 : leftMs,
-  }));
+  return core.executor
+    .run(takeLimit, args, options)
+    .then(({ value: { 0: allowed, 1: used, 2: leftMs } }) => ({
+      allowed,
+      used,
+      remaining: Math.max(0, points - used),
+      resetAt: new Date(core.clock.wallMs() + leftMs),
+      retryAfterMs: allowed ? 0 : leftMs,
+    }));
 }
 
 export async function reset(core: Core, key: string, options: CallOptions): Promise<void> {

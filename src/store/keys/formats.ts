@@ -1,9 +1,11 @@
 /** Value formats: text, JSON, bytes and schema-validated JSON. */
 
+import { ByteSlab } from '../../base/byte-slab.ts';
 import { QuorateError } from '../../base/errors.ts';
 import { stringifyJson } from '../../base/json.ts';
 import { has } from '../../base/prototypes.ts';
 import { checked, type StandardSchema } from '../../machine/standard-schema.ts';
+import { type ByteString, toText } from '../../primitives/byte-string.ts';
 import { isWellFormed, strictText } from '../key-layout.ts';
 import type { Json, Jsonified } from './jsonified.ts';
 
@@ -19,19 +21,23 @@ export type FormatLike<Value, Given = Value> = Format<Value, Given> | StandardSc
 export type { Json } from './jsonified.ts';
 
 const encoder = new TextEncoder();
+const slab = new ByteSlab();
 
 /** Stores values as UTF-8 text, compatible with etcd's tools. */
-export const text: Format<string> = {
-  encode(value) {
-    if (typeof value === 'string' && isWellFormed(value)) return encoder.encode(value);
-    const given =
-      typeof value === 'string'
-        ? 'one with a lone surrogate'
-        : `${typeof value}: use keyspace(prefix, json()) to store other types`;
-    throw new QuorateError('unsupported-value', `expected a string, got ${given}`);
-  },
-  decode: strictText,
-};
+export const text: Format<string> = { encode: textBytes, decode: strictText };
+
+function textBytes(value: unknown): Uint8Array {
+  return encoder.encode(checkedText(value));
+}
+
+function checkedText(value: unknown): string {
+  if (typeof value === 'string' && isWellFormed(value)) return value;
+  const given =
+    typeof value === 'string'
+      ? 'one with a lone surrogate'
+      : `${typeof value}: use keyspace(prefix, json()) to store other types`;
+  throw new QuorateError('unsupported-value', `expected a string, got ${given}`);
+}
 
 /** Stores values as raw bytes. */
 export const bytes: Format<Uint8Array> = {
@@ -115,6 +121,20 @@ function readableJson(
 }
 
 /**
+ * Encodes the value of a call that is sent at once. A native request copies it, so small values share
+ * a buffer: allocating one costs more than encoding them.
+ */
+export function encodeForCall<Given>(
+  format: Format<unknown, Given>,
+  value: Given,
+  cluster: { readonly mode: string | undefined },
+): Uint8Array | Promise<Uint8Array> {
+  if (cluster.mode !== 'native') return format.encode(value);
+  if (format.encode === textBytes) return slab.text(checkedText(value));
+  return format.encode === jsonBytes ? slab.text(jsonText(value)) : format.encode(value);
+}
+
+/**
  * Sends synchronously unless the format is asynchronous, so that the caller's writes stay in order.
  */
 export function whenEncoded<Result>(
@@ -138,8 +158,24 @@ export async function decoded<Value>(
   }
 }
 
+/** Like {@link decoded}, but a built-in format, which is synchronous, costs no promise. */
+export function decodeKeyValue<Value>(
+  format: Format<Value, never>,
+  key: ByteString,
+  value: Uint8Array,
+  revision: number,
+): Value | Promise<Value> {
+  if (format.decode !== strictText && format.decode !== parseJson)
+    return decoded(format, toText(key), value, { revision });
+  try {
+    return format.decode(value);
+  } catch (cause) {
+    throw invalidValue(toText(key), cause, { revision });
+  }
+}
+
 /** The error for a stored value that its format rejected. */
-export function invalidValue(key: string, cause: unknown, fields: object): QuorateError {
+function invalidValue(key: string, cause: unknown, fields: object): QuorateError {
   const reason = cause instanceof Error ? cause.message : String(cause);
   const message = `the value of "${key}" is invalid: ${reason}`;
   const details = { key, ...fields, ...(cause instanceof QuorateError ? cause.details : {}) };

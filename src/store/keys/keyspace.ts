@@ -9,7 +9,7 @@ import { latin1 } from '../../base/latin1.ts';
 import { has } from '../../base/prototypes.ts';
 import { rangeRequest } from '../../mvcc/make-request.ts';
 import type { KeyValue } from '../../mvcc/request.ts';
-import { type ByteString, toBytes, toText } from '../../primitives/byte-string.ts';
+import { type ByteString, toBytes } from '../../primitives/byte-string.ts';
 import type { Changes } from '../../primitives/changes.ts';
 import { deleteRange, getKey, putKey, write } from '../../primitives/keys.ts';
 import { isRecordKey, lockPrefix } from '../../primitives/record-keys.ts';
@@ -28,10 +28,11 @@ import { callOverheadBytes, valueCallOverheadBytes } from '../runtime/pending-by
 import { changesOf, checkRevision } from './changes.ts';
 import {
   decoded,
+  decodeKeyValue,
+  encodeForCall,
   type Format,
   type FormatLike,
   formatOf,
-  invalidValue,
   whenEncoded,
 } from './formats.ts';
 import { Pager } from './pager.ts';
@@ -178,7 +179,7 @@ export class Keyspace<Value, Given = Value> {
       const changes = putOf(at, options);
       const holding = fenceOf(options.holding);
       const { executor } = this.#core;
-      return whenEncoded(this.#format.encode(value), (body) =>
+      return whenEncoded(encodeForCall(this.#format, value, executor.cluster), (body) =>
         holding === undefined && changes.keepMs === undefined
           ? executor.runFor('revision', putKey, [at, changes.ttlMs ?? 0], options, [body])
           : executor.runFor('revision', write, { changes, holding }, options, [body]),
@@ -460,11 +461,9 @@ function readKey<Value>(
   format: Format<Value, never>,
   options: CallOptions,
 ): Promise<Value | undefined> {
-  return executor.run(getKey, at, options).then(async ({ value, blobs }) => {
-    try {
-      return value === null ? undefined : await format.decode(blobs[0]!);
-    } catch (cause) {
-      throw invalidValue(toText(at), cause, { revision: value![0] });
-    }
-  });
+  return executor
+    .run(getKey, at, options)
+    .then(({ value, blobs }) =>
+      value === null ? undefined : decodeKeyValue(format, at, blobs[0]!, value[0]),
+    );
 }

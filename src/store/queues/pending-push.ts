@@ -22,7 +22,11 @@ export class PendingPush implements Receiver<unknown>, Dependent {
   #resolve!: (id: string) => void;
   #reject!: (error: unknown) => void;
 
-  constructor(context: QueueContext, { id, push }: PreparedPush, options: PushOptions) {
+  constructor(
+    context: QueueContext,
+    { id, push }: Omit<PreparedPush, 'body'>,
+    options: PushOptions,
+  ) {
     this.#context = context;
     this.#id = id;
     this.#push = push;
@@ -39,7 +43,9 @@ export class PendingPush implements Receiver<unknown>, Dependent {
   proceed(): void {
     this.#wasSent = true;
     const { executor } = this.#context.core;
-    const [push, options, blobs] = [this.#push, this.#options, this.#blobs!];
+    const push = this.#push;
+    const options = this.#options;
+    const blobs = this.#blobs!;
     const holding = fenceOf(options.holding);
     if (holding === undefined) executor.send(pushItem, push, options, blobs, this);
     else executor.send(write, { changes: { pushes: [push] }, holding }, options, blobs, this);

@@ -26,7 +26,13 @@ import {
 import { sendEvent } from '../../primitives/queue/steps.ts';
 import { checkNumber } from '../check-number.ts';
 import { escaped, wireName } from '../key-layout.ts';
-import { type Format, type FormatLike, formatOf, type Json } from '../keys/formats.ts';
+import {
+  encodeForCall,
+  type Format,
+  type FormatLike,
+  formatOf,
+  type Json,
+} from '../keys/formats.ts';
 import {
   type EncodedWrites,
   type EventOptions,
@@ -140,9 +146,10 @@ export class Queue<Value, Given = Value> {
     return this.#context.core.pendingBytes.guard(valueCallOverheadBytes, () =>
       tracePush(this.name, () => {
         checkOptions(options, pushOptionNames, this.#isStrict);
-        const prepared = this.#prepare(value, options, this.#leniently);
-        const pending = new PendingPush(this.#context, prepared, options);
-        return pending.start(prepared.body, this.#settings);
+        const context = this.#context;
+        const described = describePush(context, options, this.#leniently);
+        const body = encodeForCall(this.#format, value, context.core.executor.cluster);
+        return new PendingPush(context, described, options).start(body, this.#settings);
       }),
     );
   }

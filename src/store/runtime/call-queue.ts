@@ -4,6 +4,9 @@
  */
 import type { StoreCall } from './calls.ts';
 
+/** The array is copied to drop the slots of sent calls only once there are this many. */
+const compactedMin = 1_024;
+
 export class CallQueue {
   #calls: (StoreCall | undefined)[] = [];
   #taken = 0;
@@ -41,7 +44,8 @@ export class CallQueue {
     this.#bytes -= call.bytes;
     if (call.settled) this.#settledBytes -= call.bytes;
     call.onSettled = undefined;
-    if (2 * this.#taken < this.#calls.length) return;
+    const left = this.#calls.length - this.#taken;
+    if (left > 0 && this.#taken < Math.max(left, compactedMin)) return;
     this.#calls = this.#calls.slice(this.#taken);
     this.#taken = 0;
   }

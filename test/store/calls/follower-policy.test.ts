@@ -73,3 +73,12 @@ it('a forwarded request keeps its sender and its authenticated user, or their ab
       expect([rest, [...request]]).toEqual([{ sender, caller }, [1, 2]]);
     }
 });
+
+it('recognizes point reads whatever their keys contain, and counts repeated calls', () => {
+  const { policy } = follower();
+  for (const key of ['"', '\\', '",0],["other","', 'é\n\u2028'])
+    expect(policy.readsOnLeader(reads([getKey.name], key)), key).toBe(true);
+  const repeated = (count: number) =>
+    encodeMessage(messageKinds.queries, `{"calls":[["get","k",0]${',0'.repeat(count)}]}`);
+  expect([15, 16].map((count) => policy.readsOnLeader(repeated(count)))).toEqual([true, false]);
+});

@@ -1,4 +1,5 @@
 /** The edges of hit counts, and of the rules that match a rate-limit call to the windows of its key. */
+import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { countHits, type Hit } from '../../../src/primitives/hit-count.ts';
 import { takeLimit } from '../../../src/primitives/limit.ts';
@@ -221,4 +222,31 @@ describe('choosing the window for a limit() call, whose perMs is either constant
       expect(t.run(takeLimit, [key, 5, 3_000, 1])).toEqual(answer);
     },
   );
+});
+
+it('the shortcut for a key with one window gives the same results and state as matching windows', () => {
+  const call = fc.tuple(
+    fc.constantFrom(0, 0, 1, 300, 999, 1_000),
+    fc.constantFrom(5, 5, 5, 6),
+    fc.constantFrom(1_000, 1_000, 1_000, 700, 60_000),
+    fc.constantFrom(1, 1, 4, 0.5, 1e-20, 0, -1),
+  );
+  const property = fc.property(fc.array(call, { minLength: 20 }), (calls) => {
+    const [short, general] = [false, true].map((isGeneral) => {
+      const t = new RuleRig();
+      const { store } = t.machine;
+      const stored = () => store.records.get<{ others?: Window[] }>(key);
+      return calls.map(([waitMs, ...limit]) => {
+        t.pass(waitMs);
+        const record = stored();
+        // An empty list of other windows means nothing, but rules out the shortcut.
+        if (isGeneral && record !== undefined) record.others ??= [];
+        const result = t.run(takeLimit, [key, ...limit]);
+        const state = { ...stored(), others: stored()?.others ?? [] };
+        return [result, state, store.records.changes, store.nextTimerMs];
+      });
+    });
+    expect(short).toEqual(general);
+  });
+  fc.assert(property, { numRuns: 30 });
 });
