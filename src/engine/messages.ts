@@ -86,14 +86,17 @@ export class Messages {
 
   #newDeferred({ id, raft }: Replica): DeferredAppends {
     const context = this.#context;
+    let hasSent = false;
     return new DeferredAppends(raft.core, {
       nowMs: () => context.nowMs,
       after: (delayMs, callback) =>
         context.after(delayMs, () => {
+          hasSent = false;
           callback();
-          context.emit({ type: 'turn' });
+          if (hasSent) context.emit({ type: 'turn' });
         }),
       send: (message) => {
+        hasSent = true;
         if (!this.standIn.replaces(message.to)) context.peers.send(message.to, id, message);
       },
     });

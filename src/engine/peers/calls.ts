@@ -60,6 +60,9 @@ const IN_PLACE_BYTES_MAX = 2048;
 /** The maximum size of a request or response, excluding its payload. */
 export const CALL_BYTES = 32;
 
+/** Holds the `meta` part of the latest request or response, until an outbox has copied it. */
+const scratch = new ByteWriter(IN_PLACE_BYTES_MAX + CALL_BYTES);
+
 const FAILED = 0;
 const IN_PLACE = 1;
 const IN_BULK = 2;
@@ -79,7 +82,7 @@ export class Calls {
     return this.#open.find((call) => call.link === link) !== undefined;
   }
 
-  /** Registers a call that is sent on `link` now, and returns the parts of its frame. */
+  /** Registers a call that is sent on `link` now, and returns its parts, to be framed at once. */
   open(link: LinkId, call: OutgoingCall, done: (result: CallResult) => void): Parts {
     return encodeCall(this.#note(link, call, done, undefined), call);
   }
@@ -94,7 +97,8 @@ export class Calls {
     const frames: Parts[] = [];
     for (const call of this.#open.values()) {
       if (call.link !== link || call.unsent === undefined) continue;
-      frames.push(encodeCall(call.id, call.unsent));
+      const { meta, bulk } = encodeCall(call.id, call.unsent);
+      frames.push({ meta: meta.slice(), bulk });
       call.unsent = undefined;
     }
     return frames;
@@ -175,6 +179,7 @@ function encodeCall(id: number, { kind, payload }: OutgoingCall): Parts {
   return withPayload(id, payload, (writer, place) => writer.byte(kind).byte(place));
 }
 
+/** Frame the result at once: the next request or response overwrites it. */
 export function encodeResponse(id: number, result: CallResult): Parts {
   if (result.ok) return withPayload(id, result.value, (writer, place) => writer.byte(place));
   const error = encodeError(result.error);
@@ -188,7 +193,7 @@ function withPayload(
   middle: (writer: ByteWriter, place: number) => void,
 ): Parts {
   const inPlace = payload.length < IN_PLACE_BYTES_MAX;
-  const writer = ByteWriter.pooled(inPlace ? payload.length + CALL_BYTES : CALL_BYTES).number(id);
+  const writer = scratch.clear().number(id);
   middle(writer, inPlace ? IN_PLACE : IN_BULK);
   if (inPlace) return { meta: writer.raw(payload).finish(), bulk: nothing };
   return { meta: writer.number(xxhash32Of(payload)).finish(), bulk: payload };
