@@ -82,6 +82,12 @@ export class ByteBlocks implements TreeKind<Bytes, undefined> {
     return block.subarray(from, from + lengthAt(block, from));
   }
 
+  /** Reverses `view`. */
+  placeOf(bytes: Uint8Array): Bytes {
+    const at = this.#blocks.findLastIndex(({ buffer }) => buffer === bytes.buffer);
+    return at < 0 ? bytes : (at << offsetBits) | bytes.byteOffset;
+  }
+
   compare(a: Bytes, b: Bytes): number {
     if (typeof b !== 'number') return this.#compare(a, b, 0, b.length);
     const block = this.#blocks[b >> offsetBits]!;

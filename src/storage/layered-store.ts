@@ -179,9 +179,8 @@ export class LayeredStore implements StoreView {
   /** Reverts all changes since the last commit, after a command was rejected. */
   rollback(): void {
     this.#undo.takeBack((key, before) => {
-      // Copy, because `before` may be a view of memory that the table reuses after a flush.
       const after =
-        before === undefined ? this.#active.delete(key) : this.#active.copy(key, before);
+        before === undefined ? this.#active.delete(key) : this.#active.revert(key, before);
       this.#activeBytes += entryBytes(key, before) - entryBytes(key, after);
     });
     this.#changes++;

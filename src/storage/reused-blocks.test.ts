@@ -54,12 +54,22 @@ test('later flushes allocate no blocks', async () => {
 
 test('values that were read stay intact, also after a rollback', async () => {
   const store = fill(new LayeredStore(new CopyingStore(setImmediate)), 1);
-  store.remove(keyOf(1));
+  store.remove(keyOf(1, 150));
   store.rollback();
   const read = [...store.range({}), { key: keyOf(1), value: store.get(keyOf(1, 150))! }];
   await flush(store);
   fill(store, 2);
   expect(intact(read)).toBe(count + 1);
+});
+
+test('a rollback copies no value', () => {
+  const store = new LayeredStore(new MemoryOrderedStore(setImmediate));
+  const value = new Uint8Array(2_000);
+  store.put(keyOf(1), value);
+  store.commit();
+  store.remove(keyOf(1));
+  store.rollback();
+  expect(store.get(keyOf(1))).toBe(value);
 });
 
 test.each(['before', 'during'])('a snapshot taken %s a flush stays intact', async (when) => {

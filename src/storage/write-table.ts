@@ -37,6 +37,11 @@ export class WriteTable implements LayerView {
     return this.#blocks.view(this.#tree.set(key, value));
   }
 
+  /** Gives an existing entry a previous value again, without using more memory. */
+  revert(key: Uint8Array, previous: Layered): Layered | undefined {
+    return this.#blocks.view(this.#tree.set(key, previous && this.#blocks.placeOf(previous)));
+  }
+
   delete(key: Uint8Array): Layered | undefined {
     return this.#blocks.view(this.#tree.delete(key));
   }

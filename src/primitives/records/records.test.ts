@@ -108,3 +108,18 @@ it.each([
     expect(records.get('hot')).toBe(1_000);
   },
 );
+
+it('cached bodies do not keep the buffers of other reads alive', () => {
+  const { storage, records } = open(1e6, 1e6);
+  const keys = [...'abcdefgh'];
+  for (const key of keys) records.set(key, 0, new Uint8Array(20));
+  records.save();
+  records.reset();
+  const other = Uint8Array.of(1);
+  storage.put(other, new Uint8Array(1_000));
+  const buffers = keys.map((key) => {
+    for (let reads = 0; reads < 70; reads++) storage.get(other);
+    return records.body(key)!.buffer;
+  });
+  expect(new Set(buffers).size).toBeLessThanOrEqual(2);
+});

@@ -8,7 +8,9 @@
  * Write-back runs in slices, oldest change first. The store may hold any mix of old and new records
  * in between, so it may be flushed or snapshotted only right after `save`.
  */
+import { ByteSlab } from '../../base/byte-slab.ts';
 import { isExtended, isolate } from '../../base/prototypes.ts';
+import { packedBytesMax } from '../../storage/byte-blocks.ts';
 import type { LayeredStore } from '../../storage/layered-store.ts';
 import type { ByteString } from '../byte-string.ts';
 import { decodeRecord, encodeBorrowed } from './record-codec.ts';
@@ -41,6 +43,7 @@ export interface RecordLimits {
 
 const defaultLimits: RecordLimits = { dirtyBytes: 3 * 2 ** 20, generationBytes: 8 * 2 ** 20 };
 const overheadBytes = 160;
+const bodies = new ByteSlab();
 /**
  * Write-back runs in slices of at least `dirtyBytes` divided by this: by default 8 KiB, or 40
  * records. Between requests it is 1 KiB, which adds less to a request than the request itself costs.
@@ -275,7 +278,8 @@ export class Records {
     if (bytes === undefined) return cached;
     const { value, body } = decodeRecord(bytes);
     cached.value = value;
-    cached.body = body;
+    // A small body is a view of a buffer that other reads share, and would keep all of it alive.
+    cached.body = body && body.length <= packedBytesMax ? bodies.copy(body) : body;
     return cached;
   }
 
