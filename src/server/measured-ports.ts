@@ -44,6 +44,9 @@ export function measured<Ports extends { clock: Clock; disk: Disk; stores: Store
     clear: (done) => opened.clear(done),
     snapshot: () => opened.snapshot(),
     size: () => opened.size(),
+    get hasCopiedWrites() {
+      return opened.hasCopiedWrites === true;
+    },
     get damage() {
       return opened.damage;
     },
