@@ -26,7 +26,7 @@ export const farBehindEntries = 1_000;
 /** How long a follower's consent lasts, and how long it is ignored after the follower has waited. */
 export const consentMs = 250;
 /** Larger batches would save little, and take a follower long to apply. */
-export const deferredBytesMax = 32 * 1024;
+export const deferredBytesMax = 128 * 1024;
 
 export interface DeferralHost {
   nowMs(): number;
