@@ -1,7 +1,7 @@
 import { expect, it } from 'vitest';
 import { TurnQueue } from './turn-queue.ts';
 
-const item = (name: string) => ({ name, isQueued: false });
+const item = (name: string) => ({ name, awaitsTurn: false });
 
 it('holds an item once, in order of arrival, and again after it was taken', () => {
   const [a, b] = [item('a'), item('b')];

@@ -52,9 +52,9 @@ export class Replica {
   /** Set once a follower has said whether it accepts replication in batches. */
   deferred: DeferredAppends | undefined;
   readonly #obstacle: () => string;
-  /** The replica adds itself to this set when it has work to flush. */
   /** Whether it is among the busy replicas. */
-  isQueued = false;
+  awaitsTurn = false;
+  /** The replica adds itself to this set when it has work to flush. */
   readonly #busy: TurnQueue<Replica>;
   /** Committed entries from the Raft core that are not applied yet, in order. */
   #applying: ApplyTask[] = [];

@@ -12,7 +12,7 @@ import { RecentTable } from '../../base/recent-table.ts';
 import { xxhash32Of } from '../../base/xxhash32.ts';
 import type { MemberId } from '../../raft/entry.ts';
 import { decodeError, encodeError } from './coded-error.ts';
-import type { FrameReader } from './frame.ts';
+import { COPIED_BYTES_MAX, type FrameReader } from './frame.ts';
 import type { LinkId } from './link.ts';
 
 export type CallResult =
@@ -56,7 +56,7 @@ interface OpenCall {
 }
 
 /** Payloads smaller than this are stored in the frame's meta part. */
-const IN_PLACE_BYTES_MAX = 2048;
+const IN_PLACE_BYTES_MAX = COPIED_BYTES_MAX / 2;
 /** The maximum size of a request or response, excluding its payload. */
 export const CALL_BYTES = 32;
 
