@@ -77,21 +77,16 @@ export function tuple<const Of extends readonly Shape<unknown>[]>(
   };
 }
 
-const isOwn = Object.prototype.hasOwnProperty;
-
 export function object<Of extends Fields>(fields: Of): Shape<ObjectOf<Of>> {
   const shapes = new Map(Object.entries(fields));
-  const required = new Set([...shapes.keys()].filter((field) => !fields[field]!(undefined)));
+  const required = [...shapes.keys()].filter((field) => !fields[field]!(undefined));
   return (value): value is ObjectOf<Of> => {
     if (typeof value !== 'object' || value === null) return false;
     const given = isolateShallow(value) as Record<string, unknown>;
-    let missing = required.size;
-    for (const field in given) {
-      if (!isOwn.call(given, field)) continue;
-      // An unknown field comes from a newer client. Ignoring it would silently drop an option.
+    // An unknown field comes from a newer client. Ignoring it would silently drop an option.
+    for (const field of Object.keys(given))
       if (shapes.get(field)?.(given[field]) !== true) return false;
-      if (required.has(field)) missing--;
-    }
-    return missing === 0 || [...required].every((field) => given[field] !== undefined);
+    for (const field of required) if (given[field] === undefined) return false;
+    return true;
   };
 }
