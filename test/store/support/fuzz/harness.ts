@@ -52,9 +52,9 @@ class Replica {
   constructor(build: Build, options: KvMachineOptions = {}) {
     const store = new build.LayeredStore(new build.MemoryOrderedStore(() => {}));
     const put = store.put.bind(store);
-    store.put = (key, value) => {
+    store.put = (key, value, ...rest) => {
       this.written += key.length + value.length;
-      put(key, value);
+      put(key, value, ...rest);
     };
     this.machine = new build.KvMachine(store, options);
     this.machine.store.onBug = (error) => {
