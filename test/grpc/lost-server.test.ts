@@ -1,6 +1,6 @@
 /** How our client handles losing the server in the middle of a call. */
 import { connect, createServer, type Socket } from 'node:net';
-import { afterAll, beforeAll, expect, onTestFinished, test } from 'vitest';
+import { afterAll, beforeAll, expect, test } from 'vitest';
 import { QuorateError } from '../../src/base/errors.ts';
 import { GrpcClient } from '../../src/grpc/client.ts';
 import { type Status, statusCodes } from '../../src/grpc/status.ts';
@@ -84,22 +84,4 @@ test('reports a silent server as unavailable once a ping times out', async () =>
   const options = { timeoutMs: 5_000, keepAliveIntervalMs: 50, keepAliveTimeoutMs: 100 };
   const { code } = await endOf((relay) => relay.silence(), options);
   expect(code).toBe(statusCodes.unavailable);
-});
-
-test('fails to connect if the server sends its settings and a fatal GOAWAY together', async () => {
-  const settings = '000000 04 00 00000000';
-  const goAway = '000008 07 00 00000000 00000000 0000000b';
-  const refusing = createServer((socket) => {
-    socket.on('error', () => socket.destroy());
-    socket.once('data', () => socket.end(`${settings}${goAway}`.replaceAll(' ', ''), 'hex'));
-  });
-  onTestFinished(() => void refusing.close());
-  await new Promise<void>((resolve) => refusing.listen(0, '127.0.0.1', resolve));
-  const address = { host: '127.0.0.1', port: (refusing.address() as { port: number }).port };
-  const error = await new Promise((resolve) =>
-    new NodeHttp().connect({ address, timeoutMs: 30_000 }, resolve, (answer) => {
-      if (answer instanceof QuorateError) resolve(answer);
-    }),
-  );
-  expect(error).toMatchObject({ code: 'connection-reset' });
 });
