@@ -171,12 +171,17 @@ describe.each([
       if (answers.includes('ack r1') && answers.includes('load of r1')) break;
     }
     expect(answers).toEqual(expect.arrayContaining(['ack r1', 'load of r1']));
-    gossip.answer('name', ({ payload }) => `${decoder.decode(payload)} q1`);
-    // Each command waits for its whole timeout, so they run together.
+    let isAsked = false;
+    gossip.answer('name', ({ payload }) => {
+      isAsked = true;
+      return `${decoder.decode(payload)} q1`;
+    });
+    // Each command waits for its whole timeout, so they overlap. They must not start together,
+    // because Serf can then drop the responses to one of them (hashicorp/serf#522).
     const query = (...args: string[]) => first.run('query', '-format=json', '-timeout=8s', ...args);
     const [{ output }, relayed] = await Promise.all([
       query('name', 'I am'),
-      query('-relay-factor=1', 'name', 'still'),
+      until('the first query', () => isAsked).then(() => query('-relay-factor=1', 'name', 'still')),
     ]);
     const parsed = JSON.parse(output) as { Acks: string[]; Responses: Record<string, string> };
     expect(parsed.Acks).toEqual(expect.arrayContaining(['q1', 'r1']));
