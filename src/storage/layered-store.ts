@@ -143,18 +143,27 @@ export class LayeredStore implements StoreView {
     );
   }
 
-  /**
-   * Writes a key as part of the current command.
-   * @param isBorrowed the caller reuses arrays of up to `packedBytesMax`. Such a write belongs to no
-   * command, and is not rolled back.
-   */
-  put(key: Uint8Array, value: Uint8Array, isBorrowed = false): void {
-    this.#set(key, value, isBorrowed);
+  /** Writes a key as part of the current command. */
+  put(key: Uint8Array, value: Uint8Array): void {
+    this.#set(key, value, false);
   }
 
   /** Removes a key as part of the current command. The key need not exist. */
-  remove(key: Uint8Array, isBorrowed = false): void {
-    this.#set(key, null, isBorrowed);
+  remove(key: Uint8Array): void {
+    this.#set(key, null, false);
+  }
+
+  /**
+   * Like `put`, but the caller may reuse arrays of up to `packedBytesMax`. The write belongs to no
+   * command, and is not rolled back.
+   */
+  putCopy(key: Uint8Array, value: Uint8Array): void {
+    this.#set(key, value, true);
+  }
+
+  /** The counterpart of `putCopy` for a removal. */
+  removeCopy(key: Uint8Array): void {
+    this.#set(key, null, true);
   }
 
   /** Publishes a command's staged writes. The store must not have changed since staging began. */

@@ -30,7 +30,7 @@ const flush = (store: LayeredStore) => new Promise((done) => store.flush(mark, d
 /** Writes every value from one array, and overwrites that afterwards. */
 function fill(store: LayeredStore, round: number, valueBytes = 2_000): LayeredStore {
   const value = new Uint8Array(valueBytes).fill(round);
-  for (let at = 0; at < count; at++) store.put(keyOf(round, at), value, true);
+  for (let at = 0; at < count; at++) store.putCopy(keyOf(round, at), value);
   value.fill(0);
   return store;
 }

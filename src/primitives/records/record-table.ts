@@ -34,8 +34,8 @@ export function writeRow(
     key.length <= shortKeyBytesMax
       ? value
       : withPair(storage.get(place), key.slice(shortKeyBytesMax), value);
-  if (row === undefined) storage.remove(place, true);
-  else storage.put(place, row, true);
+  if (row === undefined) storage.removeCopy(place);
+  else storage.putCopy(place, row);
 }
 
 /** The records from `from` up to but excluding `to`, ordered by the first 1,800 bytes of their keys. */

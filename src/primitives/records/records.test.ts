@@ -49,7 +49,7 @@ it('the record cache behaves like a map through evictions and restarts, also wit
 
 it('flushes changed records to storage once their size reaches the limit, except a record created and deleted since the last flush', () => {
   const { storage, records, stored } = open(2_000, 1e6);
-  const [put, remove] = [vi.spyOn(storage, 'put'), vi.spyOn(storage, 'remove')];
+  const [put, remove] = [vi.spyOn(storage, 'putCopy'), vi.spyOn(storage, 'removeCopy')];
   records.create('brief', 1);
   records.delete('brief');
   for (let round = 0; round < 20; round++) records.set('k', round, new Uint8Array(1_000));
@@ -90,7 +90,7 @@ it.each([
   'writes records to storage in small batches that keep up with new writes (trigger: %s)',
   (_, dirtyBytes, generationBytes) => {
     const { storage, records } = open(dirtyBytes, generationBytes);
-    const put = vi.spyOn(storage, 'put');
+    const put = vi.spyOn(storage, 'putCopy');
     let most = 0;
     for (let round = 0; round < 1_000; round++) {
       for (let at = 0; at < 10; at++) records.set(`${round}/${at}`, round);

@@ -51,11 +51,13 @@ class Replica {
 
   constructor(build: Build, options: KvMachineOptions = {}) {
     const store = new build.LayeredStore(new build.MemoryOrderedStore(() => {}));
-    const put = store.put.bind(store);
-    store.put = (key, value, ...rest) => {
-      this.written += key.length + value.length;
-      put(key, value, ...rest);
-    };
+    for (const method of ['put', 'putCopy'] as const) {
+      const put = store[method];
+      store[method] = (key, value) => {
+        this.written += key.length + value.length;
+        put.call(store, key, value);
+      };
+    }
     this.machine = new build.KvMachine(store, options);
     this.machine.store.onBug = (error) => {
       this.bugs.push(error);
