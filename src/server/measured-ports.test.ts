@@ -3,8 +3,8 @@ import { QuorateError } from '../base/errors.ts';
 import type { OrderedStore } from '../ports/store.ts';
 import { measured } from './measured-ports.ts';
 
-test('the store wrapper that measures latency passes on corruption that the underlying store detects after opening', () => {
-  const found: { damage?: QuorateError } = {};
+test('the store wrapper that measures latency passes on what the underlying store reports after opening', () => {
+  const found: { damage?: QuorateError; hasCopiedWrites?: boolean } = {};
   const ports = {
     clock: { monotonicMs: () => 0 },
     disk: {},
@@ -20,4 +20,7 @@ test('the store wrapper that measures latency passes on corruption that the unde
   expect(store?.damage).toBeUndefined();
   found.damage = new QuorateError('store-damaged', 'a record is not what was written');
   expect(store?.damage).toBe(found.damage);
+  expect(store?.hasCopiedWrites).toBe(false);
+  found.hasCopiedWrites = true;
+  expect(store?.hasCopiedWrites).toBe(true);
 });
