@@ -29,6 +29,8 @@ const slab = new ByteSlab();
 export class ItemTable {
   readonly #records: Records;
   readonly #prefix: ByteString;
+  /** Finished items are rarely read, so they should not fill the cache. */
+  readonly #isFinished: boolean;
   /** The id prefix of the pack used last. Reusing its key saves building and hashing a string. */
   #stem: ByteString | undefined;
   #packKey = '';
@@ -42,14 +44,19 @@ export class ItemTable {
   #ownId: ByteString | undefined;
   #ownKey = '';
 
-  constructor(records: Records, prefix: ByteString) {
+  constructor(records: Records, prefix: ByteString, isFinished: boolean) {
+    this.#isFinished = isFinished;
     this.#records = records;
     this.#prefix = prefix;
   }
 
   get(id: ByteString): RecordItem | undefined {
     const slot = this.#slot(id);
-    return slot === 'apart' ? this.#records.get(this.#keyOf(id)) : (slot ?? undefined);
+    const item = slot === 'apart' ? this.#records.get<RecordItem>(this.#keyOf(id)) : slot;
+    // Each push looks its id up among the finished items.
+    if (!item && this.#isFinished)
+      this.#records.markCold(slot === 'apart' ? this.#keyOf(id) : this.#packKey);
+    return item ?? undefined;
   }
 
   /** The item must exist. */
@@ -71,8 +78,10 @@ export class ItemTable {
     if (isApart) {
       this.#records.set(this.#keyOf(id), item, isBorrowed ? body?.slice() : body);
       this.#records.edit(this.#keyOf(id), item.result?.length);
+      if (this.#isFinished) this.#records.markCold(this.#keyOf(id));
     }
     if (!isPacked) return;
+    if (this.#isFinished) this.#records.markCold(this.#packKey);
     const pack = this.#pack() ?? this.#records.set(this.#packKey, new Pack(this.#stem!));
     this.#records.edit(this.#packKey, isApart ? 0 : itemBytes + bytes);
     pack.slots[this.#digit] = isApart ? 'apart' : item;
@@ -81,12 +90,17 @@ export class ItemTable {
 
   /** The item must exist. */
   delete(id: ByteString): void {
-    if (this.#slot(id) === 'apart') this.#records.delete(this.#keyOf(id));
+    if (this.#slot(id) === 'apart') this.#remove(this.#keyOf(id));
     if (!this.#select(id)) return;
     const pack = this.#records.edit<Pack>(this.#packKey);
     pack.slots[this.#digit] = null;
     pack.parts[this.#digit] = undefined;
-    if (pack.isEmpty) this.#records.delete(this.#packKey);
+    if (pack.isEmpty) this.#remove(this.#packKey);
+  }
+
+  #remove(key: ByteString): void {
+    this.#records.delete(key);
+    this.#records.markCold(key);
   }
 
   #keyOf(id: ByteString): ByteString {
@@ -132,7 +146,8 @@ export class ItemTable {
 
 /** A queue's table for each state. All unfinished states share one. */
 export function itemTables(records: Records, queue: ByteString): Record<ItemState, ItemTable> {
-  const table = (folder: string) => new ItemTable(records, `${queuePrefix}${queue}/${folder}/`);
+  const table = (folder: string) =>
+    new ItemTable(records, `${queuePrefix}${queue}/${folder}/`, folder !== 'waiting');
   const [waiting, done] = [table('waiting'), table('done')];
   const unfinished = { waiting, delayed: waiting, running: waiting, sleeping: waiting };
   return { ...unfinished, completed: done, cancelled: done, failed: table('failed') };

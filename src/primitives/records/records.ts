@@ -16,6 +16,8 @@ import type { ByteString } from '../byte-string.ts';
 import { decodeRecord, encodeBorrowed } from './record-codec.ts';
 import { readRow, writeRow } from './record-table.ts';
 
+const clean = -1;
+
 class Cached {
   readonly key: ByteString;
   /** Undefined if the record does not exist. */
@@ -23,7 +25,8 @@ class Cached {
   body: Uint8Array | undefined;
   /** Approximate size. */
   bytes: number;
-  dirty = false;
+  /** Its position in the list of dirty records, or `clean`. */
+  dirtyAt = clean;
   /** False if the record is known not to be on disk. Deleting it then needs no disk write. */
   maybeStored: boolean;
 
@@ -53,6 +56,12 @@ const slicesMax = { hurried: 384, paced: 3_072 };
  * Each slice writes at least this multiple of the bytes dirtied since the last, so write-back ends.
  */
 const paceFactor = 3;
+/**
+ * A cold record is evicted once `kept` newer ones follow it, so it is usually freed by a minor garbage
+ * collection. After an entry with over `busyChanges` changes they stay cached: at that rate, retention
+ * soon reads or deletes them.
+ */
+export const coldLimits = { kept: 32, busyChanges: 256, bytesPerEntry: 8 * 1024 };
 
 /** A value that keeps its body in parts, so that it can change one without copying the others. */
 export abstract class Composite {
@@ -93,6 +102,8 @@ export class Records {
   /** The bytes that became dirty since the last slice or `trim`. */
   #grownBytes = 0;
   #isTrimming = false;
+  readonly #cold: ByteString[] = [];
+  #changesAtTrim = 0;
 
   constructor(storage: LayeredStore, limits: RecordLimits = defaultLimits) {
     this.#storage = storage;
@@ -116,7 +127,7 @@ export class Records {
   /** Returns an existing record for modification in place. */
   edit<Value>(key: ByteString, addedBytes = 0): Value {
     const cached = this.#young.get(key) ?? this.#load(key);
-    if (cached.dirty && addedBytes === 0) this.changes++;
+    if (cached.dirtyAt !== clean && addedBytes === 0) this.changes++;
     else this.#changed(cached, addedBytes);
     return (isExtended ? isolated(cached.value) : cached.value) as Value;
   }
@@ -143,6 +154,12 @@ export class Records {
 
   delete(key: ByteString): void {
     this.set(key, undefined);
+  }
+
+  /** Hints that a record, or its absence, will not be needed again soon. */
+  markCold(key: ByteString): void {
+    const cold = this.#cold;
+    if (cold.length < 4 * coldLimits.kept && cold.at(-1) !== key) cold.push(key);
   }
 
   /** Adds one to a numeric record and returns the sum. */
@@ -172,6 +189,7 @@ export class Records {
    * what it must
    */
   trim(isRead = false): void {
+    if (!isRead) this.#evictCold();
     const isFull = this.#youngBytes > this.#limits.generationBytes;
     this.#isTrimming ||= isFull || this.#dirtyBytes > this.#limits.dirtyBytes;
     if (!this.#isTrimming) {
@@ -200,6 +218,32 @@ export class Records {
     this.#markClean();
   }
 
+  #evictCold(): void {
+    const cold = this.#cold;
+    if (this.changes - this.#changesAtTrim > coldLimits.busyChanges) cold.length = 0;
+    this.#changesAtTrim = this.changes;
+    for (let bytes = 0; cold.length > coldLimits.kept && bytes < coldLimits.bytesPerEntry; ) {
+      const cached = this.#young.get(cold.shift()!);
+      if (cached === undefined || cached.bytes > coldLimits.bytesPerEntry) continue;
+      // A part of its size still counts, so that generations end. Otherwise a few records that stay
+      // could each keep a slab of evicted bodies alive.
+      this.#youngBytes += cached.bytes >> 2;
+      if (cached.dirtyAt !== clean) bytes += this.#writeOutOfOrder(cached);
+      this.#young.delete(cached.key);
+      this.#youngBytes -= cached.bytes;
+    }
+  }
+
+  #writeOutOfOrder(cached: Cached): number {
+    const dirty = this.#dirty;
+    const last = dirty.pop()!;
+    last.dirtyAt = cached.dirtyAt;
+    if (last !== cached) dirty[last.dirtyAt] = last;
+    const bytes = this.#write(cached);
+    if (this.#written === dirty.length) this.#markClean();
+    return bytes;
+  }
+
   #writeBack(sliceBytes: number): void {
     const dirty = this.#dirty;
     // Count down two amounts: the slice's encoded bytes, and the estimated dirty bytes to clear.
@@ -220,7 +264,7 @@ export class Records {
     if (bytes !== undefined || cached.maybeStored) writeRow(this.#storage, key, bytes);
     if (bytes === undefined) this.#young.delete(key);
     this.writes++;
-    cached.dirty = false;
+    cached.dirtyAt = clean;
     cached.maybeStored = bytes !== undefined;
     // Optimized code reads a buffer's length as a float, which would make every size a float.
     const size = (overheadBytes + key.length + (bytes?.length ?? 0)) | 0;
@@ -247,9 +291,8 @@ export class Records {
 
   #changed(cached: Cached, addedBytes: number): void {
     this.changes++;
-    if (!cached.dirty) {
-      cached.dirty = true;
-      this.#dirty.push(cached);
+    if (cached.dirtyAt === clean) {
+      cached.dirtyAt = this.#dirty.push(cached) - 1;
       this.#dirtyBytes += cached.bytes;
       this.#grownBytes += cached.bytes;
     }

@@ -1,0 +1,69 @@
+/** Records that are marked as cold leave the cache early. */
+import { expect, it } from 'vitest';
+import { SeededRandom } from '../../base/seeded-random.ts';
+import { LayeredStore } from '../../storage/layered-store.ts';
+import { MemoryOrderedStore } from '../../storage/memory-ordered-store.ts';
+import { coldLimits, Records } from './records.ts';
+
+function open(dirtyBytes = 1e9, generationBytes = 1e9) {
+  const storage = new LayeredStore(new MemoryOrderedStore(() => {}));
+  const records = new Records(storage, { dirtyBytes, generationBytes });
+  let added = 0;
+  /** One entry that adds cold records. Returns the first one's value. */
+  const addCold = (count: number, bytes = 0): object => {
+    const values = Array.from({ length: count }, () => {
+      records.markCold(`${added}`);
+      return records.set(`${added++}`, {}, new Uint8Array(bytes));
+    });
+    records.trim();
+    return values[0]!;
+  };
+  return { storage, records, addCold };
+}
+
+it('a cold record is written and evicted once enough others follow it', () => {
+  const { records, addCold } = open();
+  const hot = records.set('hot', {});
+  const first = addCold(coldLimits.kept);
+  expect(records.get('0')).toBe(first);
+  addCold(1);
+  expect(records.get('0')).not.toBe(first);
+  expect(records.get('0')).toEqual(first);
+  expect(records.get('hot')).toBe(hot);
+  expect(records.writes).toBe(1);
+});
+
+it.each([
+  ['a busy entry', coldLimits.busyChanges + 1, 0, 0],
+  ['an entry with large records', 100, coldLimits.bytesPerEntry, 0],
+  ['an entry with many records', 100, coldLimits.bytesPerEntry / 4, 4],
+])('%s writes a bounded number of them', (_, count, bytes, writes) => {
+  const { records, addCold } = open();
+  addCold(count, bytes);
+  expect(records.writes).toBe(writes);
+});
+
+it('an unused record is evicted even if all later records are cold', () => {
+  const { records, addCold } = open(1e9, 100_000);
+  const unused = records.set('unused', {});
+  for (let entry = 0; entry < 1_000; entry++) addCold(1, 1_000);
+  expect(records.get('unused')).not.toBe(unused);
+});
+
+it.each([3, 200])('no change to %i keys is lost if evictions interrupt a write-back', (keys) => {
+  const { storage, records } = open(8_000, 40_000);
+  const random = new SeededRandom(keys);
+  const model = new Map<string, number | undefined>();
+  for (let entry = 1; entry <= 3_000; entry++) {
+    const key = `${random.below(keys)}`;
+    expect(records.get(key)).toBe(model.get(key));
+    model.set(key, records.set(key, random.below(4) === 0 ? undefined : entry));
+    records.markCold(`${random.below(keys)}`);
+    records.trim();
+    if (random.below(8) === 0) records.saveSome();
+    if (entry % 300 > 0) continue;
+    records.save();
+    const reopened = new Records(storage);
+    expect([...model.keys()].map((each) => reopened.get(each))).toEqual([...model.values()]);
+  }
+});
