@@ -135,7 +135,7 @@ export class BatchRunner {
     else if (isGuarded) next = { sequence, user, atMs, results, sum };
     else next = { sequence, user, atMs, results };
     addOverdraft(view, header, receipt, next);
-    saveReceipt(view, client, next);
+    saveReceipt(view, client, receipt, next);
     return { calls, results };
   }
 

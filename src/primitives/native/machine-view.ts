@@ -33,6 +33,7 @@ export interface KeyState {
 
 /** More contenders than this are counted without reading each of them. */
 const scannedKeysMax = 32;
+export const existingLeasesMax = 1_024;
 
 export class MachineView implements NativeView {
   readonly native = true;
@@ -48,11 +49,10 @@ export class MachineView implements NativeView {
   /** The binary values that the current call has added to the response. */
   attached: Uint8Array[] = [];
   notified = new Set<string>();
-  /**
-   * The leases already validated and authorized in this log entry. No lease can end within an
-   * entry.
-   */
-  readonly liveLeases = new Set<string>();
+  /** The leases that the caller of this log entry may use. */
+  readonly authorizedLeases = new Set<string>();
+  /** Leases that are known to exist. It saves a storage read in each entry that uses a session. */
+  readonly existingLeases = new Set<string>();
   /**
    * The scans made for the current response, by prefix, so that a lock's contenders share one scan.
    */
@@ -114,16 +114,16 @@ export class MachineView implements NativeView {
   }
 
   requireLease(lease: string): void {
-    if (this.liveLeases.has(lease)) return;
-    const id = leaseId(lease);
-    if (this.#state.model.lease(id) === undefined) {
-      throw new QuorateError('lease-not-found', `session lease ${lease} expired or was revoked`);
+    if (!this.existingLeases.has(lease)) {
+      if (this.#state.model.lease(leaseId(lease)) === undefined)
+        throw new QuorateError('lease-not-found', `session lease ${lease} expired or was revoked`);
+      if (this.existingLeases.size >= existingLeasesMax) this.existingLeases.clear();
+      this.existingLeases.add(lease);
     }
-    if (this.#state.rules.enabled) {
-      this.charge(rangeScanBytes);
-      this.#state.access(this.identity, this.features).lease(id);
-    }
-    this.liveLeases.add(lease);
+    if (!this.#state.rules.enabled || this.authorizedLeases.has(lease)) return;
+    this.charge(rangeScanBytes);
+    this.#state.access(this.identity, this.features).lease(leaseId(lease));
+    this.authorizedLeases.add(lease);
   }
 
   requireSpace(completion = false): void {

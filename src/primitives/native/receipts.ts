@@ -57,8 +57,13 @@ export function latestBatches(receipt: Receipt, count: number): BatchReceipt[] {
   return [...earlier, { sequence, results, sum }].slice(-count);
 }
 
-export function saveReceipt(view: NativeView, client: ByteString, receipt: Receipt): void {
-  if (receiptOf(view, client) === undefined) register(view, client);
+export function saveReceipt(
+  view: NativeView,
+  client: ByteString,
+  previous: Receipt | undefined,
+  receipt: Receipt,
+): void {
+  if (previous === undefined) register(view, client);
   view.records.set(`#client/${client}`, receipt);
 }
 

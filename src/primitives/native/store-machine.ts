@@ -173,6 +173,7 @@ export class StoreMachine {
     this.records.reset();
     this.#view.timers.reset();
     this.#view.cache.clear();
+    this.#view.existingLeases.clear();
     this.locks.index.clear();
   }
 
@@ -180,6 +181,7 @@ export class StoreMachine {
     if (this.format === undefined) return;
     this.#view.features = features;
     const lease = id.toString(16);
+    this.#view.existingLeases.delete(lease);
     this.#change(0, spaceLevels.free, () => {
       for (const holder of this.locks.all())
         if (holder.lease === lease) this.locks.release(holder.key, holder.token);
@@ -308,7 +310,7 @@ export class StoreMachine {
     const changesBefore = this.records.changes;
     format.nowMs = Math.max(format.nowMs, nowMs);
     view.nowMs = format.nowMs;
-    if (view.liveLeases.size > 0) view.liveLeases.clear();
+    if (view.authorizedLeases.size > 0) view.authorizedLeases.clear();
     view.budget.renew();
     view.space = Math.max(space, this.#state.model.isFull ? spaceLevels.full : spaceLevels.free);
     try {

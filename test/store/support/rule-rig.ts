@@ -34,7 +34,8 @@ export const body = Uint8Array.of(49);
 export const noRetention = { count: 0, ageMs: 0, bytes: 0 };
 
 export class RuleRig {
-  readonly machine = new KvMachine(new LayeredStore(new MemoryOrderedStore(() => {})));
+  readonly storage = new LayeredStore(new MemoryOrderedStore(() => {}));
+  readonly machine = new KvMachine(this.storage);
   readonly features: Set<Feature>;
   /** The channels that the latest entry notified. */
   notified: string[] = [];
@@ -42,6 +43,7 @@ export class RuleRig {
   blobs: readonly Uint8Array[] = [];
   nowMs = 100 * dayMs;
   space = 0;
+  keepsCaches = false;
   #sequence = 0;
 
   /** Opens the sessions `a` to `d`. */
@@ -138,6 +140,7 @@ export class RuleRig {
     const command = { type: 'store', action, nowMs: this.nowMs, space: this.space, batch } as const;
     const { store } = this.machine;
     const applied = store.apply(command, undefined, this.features);
+    if (this.keepsCaches) return applied;
     // As after a restart: a change is lost unless its operation has marked the record as modified.
     store.records.save();
     store.reset();
