@@ -63,7 +63,10 @@ export class RemoteBackend extends Backend {
   /** Sends a cluster status or administration request to a member. */
   async cluster(kind: ClusterRequest, options: AttemptOptions = {}): Promise<ClusterStatus> {
     const payload = joinBytes([Uint8Array.of(operatorRequestKinds.cluster), encodeJson(kind)]);
-    const answer = await this.#request(payload, options, 'ordinary', kind.type !== 'status');
+    const isRead = kind.type === 'status';
+    const answer = await this.#client.requests.run(options, (request) =>
+      request.request('operator', { group: '', bytes: payload }, !isRead, isRead),
+    );
     return parseJson(new TextDecoder().decode(answer)) as ClusterStatus;
   }
 
@@ -122,15 +125,10 @@ export class RemoteBackend extends Backend {
     return this.#request(joinBytes([head, request]), limits, lane).catch(rethrowLost);
   }
 
-  #request(
-    bytes: Uint8Array,
-    options: AttemptOptions,
-    lane: Lane,
-    namesMember = false,
-  ): Promise<Uint8Array> {
+  #request(bytes: Uint8Array, options: AttemptOptions, lane: Lane): Promise<Uint8Array> {
     return this.#client.requests.run(
       options,
-      (request) => request.request('operator', { group: '', bytes }, namesMember),
+      (request) => request.request('operator', { group: '', bytes }),
       lane,
     );
   }
