@@ -163,6 +163,12 @@ export class LayeredStore implements StoreView {
 
   /** The counterpart of `putCopy` for a removal. */
   removeCopy(key: Uint8Array): void {
+    // `memoryStore` never flushes, so it would keep each needless tombstone forever.
+    if (this.#mark === undefined) {
+      this.#changes++;
+      this.#activeBytes -= entryBytes(key, this.#active.delete(key));
+      if (this.get(key) === undefined) return;
+    }
     this.#set(key, null, true);
   }
 
