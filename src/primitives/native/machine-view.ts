@@ -49,7 +49,7 @@ export class MachineView implements NativeView {
   /** The binary values that the current call has added to the response. */
   attached: Uint8Array[] = [];
   notified = new Set<string>();
-  /** The leases that the caller of this log entry may use. */
+  /** The leases already authorized in this log entry. */
   readonly authorizedLeases = new Set<string>();
   /** Leases that are known to exist. It saves a storage read in each entry that uses a session. */
   readonly existingLeases = new Set<string>();

@@ -23,13 +23,14 @@ const inPack = /^quorate\/queue\/[^/]+\/[a-z]+\/\d{15}-[0-9a-z]+\./;
 const packedBytesMax = 1_024;
 /** The approximate size of an item without its payload. */
 const itemBytes = 100;
+/** While a queue retains fewer finished items, they stay cached, and most are never written. */
+export const cachedFinishedMax = 1_000;
 const slab = new ByteSlab();
 
 /** The items under one prefix. */
 export class ItemTable {
   readonly #records: Records;
   readonly #prefix: ByteString;
-  /** Finished items are rarely read, so they should not fill the cache. */
   readonly #isFinished: boolean;
   /** The id prefix of the pack used last. Reusing its key saves building and hashing a string. */
   #stem: ByteString | undefined;
@@ -53,7 +54,7 @@ export class ItemTable {
   get(id: ByteString): RecordItem | undefined {
     const slot = this.#slot(id);
     const item = slot === 'apart' ? this.#records.get<RecordItem>(this.#keyOf(id)) : slot;
-    // Each push looks its id up among the finished items.
+    // Evict cached misses early: each push's duplicate check creates them.
     if (!item && this.#isFinished)
       this.#records.markCold(slot === 'apart' ? this.#keyOf(id) : this.#packKey);
     return item ?? undefined;
@@ -78,10 +79,8 @@ export class ItemTable {
     if (isApart) {
       this.#records.set(this.#keyOf(id), item, isBorrowed ? body?.slice() : body);
       this.#records.edit(this.#keyOf(id), item.result?.length);
-      if (this.#isFinished) this.#records.markCold(this.#keyOf(id));
     }
     if (!isPacked) return;
-    if (this.#isFinished) this.#records.markCold(this.#packKey);
     const pack = this.#pack() ?? this.#records.set(this.#packKey, new Pack(this.#stem!));
     this.#records.edit(this.#packKey, isApart ? 0 : itemBytes + bytes);
     pack.slots[this.#digit] = isApart ? 'apart' : item;
@@ -96,6 +95,12 @@ export class ItemTable {
     pack.slots[this.#digit] = null;
     pack.parts[this.#digit] = undefined;
     if (pack.isEmpty) this.#remove(this.#packKey);
+  }
+
+  /** Hints that an existing item is not needed again soon. */
+  markCold(id: ByteString): void {
+    if (this.#slot(id) === 'apart') this.#records.markCold(this.#keyOf(id));
+    if (this.#select(id)) this.#records.markCold(this.#packKey);
   }
 
   #remove(key: ByteString): void {

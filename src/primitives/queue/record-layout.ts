@@ -9,7 +9,7 @@ import { durationMsMax } from '../shape.ts';
 import type { NativeView } from '../view.ts';
 import { onItemFinished, onItemRemoved } from './child-links.ts';
 import { addClaim, removeClaim, takeUntimed } from './claims.ts';
-import { type ItemTable, itemTables } from './item-table.ts';
+import { cachedFinishedMax, type ItemTable, itemTables } from './item-table.ts';
 import { storedInstance } from './item-texts.ts';
 import { deleteJournal } from './journal.ts';
 import {
@@ -353,6 +353,8 @@ export class RecordLayout implements QueueLayout<RecordItem> {
       // Draining a queue must free space in a full store. Failed items still need their payload.
       const dropsBody = isFull && (state === 'completed' || state === 'cancelled');
       this.#tables[state].add(item, dropsBody ? undefined : body);
+      if (isFinished(state) && queue.counts[state] > cachedFinishedMax)
+        this.#tables[state].markCold(item.id);
       from.delete(item.id);
     } else from.touch(item.id);
     item.state = state;

@@ -12,8 +12,9 @@ function open(dirtyBytes = 1e9, generationBytes = 1e9) {
   /** One entry that adds cold records. Returns the first one's value. */
   const addCold = (count: number, bytes = 0): object => {
     const values = Array.from({ length: count }, () => {
-      records.markCold(`${added}`);
-      return records.set(`${added++}`, {}, new Uint8Array(bytes));
+      const value = records.set(`${added}`, {}, new Uint8Array(bytes));
+      records.markCold(`${added++}`);
+      return value;
     });
     records.trim();
     return values[0]!;
@@ -41,6 +42,33 @@ it.each([
   const { records, addCold } = open();
   addCold(count, bytes);
   expect(records.writes).toBe(writes);
+});
+
+it.each(['markCold', 'set'] as const)('a later %s keeps a cold record cached', (method) => {
+  const { records, addCold } = open();
+  const first = addCold(coldLimits.kept);
+  records[method]('0', first);
+  addCold(2);
+  expect(records.get('0')).toBe(first);
+});
+
+it('a store that never flushes keeps nothing of a deleted record', () => {
+  const { storage, records } = open();
+  for (const value of [1, undefined]) {
+    records.set('k', value);
+    records.save();
+  }
+  expect(storage.layerBytes).toBe(0);
+});
+
+it('a record that is deleted during the first flush stays deleted', () => {
+  const { storage, records } = open();
+  records.set('k', 1);
+  records.save();
+  storage.flush({ position: { index: 1, term: 1 }, state: Uint8Array.of() }, () => {});
+  records.delete('k');
+  records.save();
+  expect(new Records(storage).get('k')).toBeUndefined();
 });
 
 it('an unused record is evicted even if all later records are cold', () => {

@@ -27,6 +27,7 @@ class Cached {
   bytes: number;
   /** Its position in the list of dirty records, or `clean`. */
   dirtyAt = clean;
+  isCold = false;
   /** False if the record is known not to be on disk. Deleting it then needs no disk write. */
   maybeStored: boolean;
 
@@ -57,7 +58,7 @@ const slicesMax = { hurried: 384, paced: 3_072 };
  */
 const paceFactor = 3;
 /**
- * A cold record is evicted once `kept` newer ones follow it, so it is usually freed by a minor garbage
+ * A cold record is evicted after `kept` later marks, so it is usually freed by a minor garbage
  * collection. After an entry with over `busyChanges` changes they stay cached: at that rate, retention
  * soon reads or deletes them.
  */
@@ -102,7 +103,7 @@ export class Records {
   /** The bytes that became dirty since the last slice or `trim`. */
   #grownBytes = 0;
   #isTrimming = false;
-  readonly #cold: ByteString[] = [];
+  readonly #cold: Cached[] = [];
   #changesAtTrim = 0;
 
   constructor(storage: LayeredStore, limits: RecordLimits = defaultLimits) {
@@ -156,10 +157,13 @@ export class Records {
     this.set(key, undefined);
   }
 
-  /** Hints that a record, or its absence, will not be needed again soon. */
+  /** Hints that a cached record, or its absence, is not needed again soon. `set` undoes that. */
   markCold(key: ByteString): void {
     const cold = this.#cold;
-    if (cold.length < 4 * coldLimits.kept && cold.at(-1) !== key) cold.push(key);
+    const cached = cold.length < 4 * coldLimits.kept ? this.#young.get(key) : undefined;
+    if (cached === undefined) return;
+    cached.isCold = true;
+    if (cold.at(-1) !== cached) cold.push(cached);
   }
 
   /** Adds one to a numeric record and returns the sum. */
@@ -223,10 +227,11 @@ export class Records {
     if (this.changes - this.#changesAtTrim > coldLimits.busyChanges) cold.length = 0;
     this.#changesAtTrim = this.changes;
     for (let bytes = 0; cold.length > coldLimits.kept && bytes < coldLimits.bytesPerEntry; ) {
-      const cached = this.#young.get(cold.shift()!);
-      if (cached === undefined || cached.bytes > coldLimits.bytesPerEntry) continue;
-      // A part of its size still counts, so that generations end. Otherwise a few records that stay
-      // could each keep a slab of evicted bodies alive.
+      const cached = cold.shift()!;
+      if (!cached.isCold || cached.bytes > coldLimits.bytesPerEntry) continue;
+      if (cold.includes(cached) || this.#young.get(cached.key) !== cached) continue;
+      // Keep counting a quarter of its size, so that the generations still rotate. Otherwise
+      // long-lived records could pin mostly unused slabs.
       this.#youngBytes += cached.bytes >> 2;
       if (cached.dirtyAt !== clean) bytes += this.#writeOutOfOrder(cached);
       this.#young.delete(cached.key);
@@ -286,6 +291,7 @@ export class Records {
     this.#changed(cached, (body?.length ?? 0) - (cached.body?.length ?? 0));
     cached.value = value;
     cached.body = body;
+    cached.isCold = false;
     return isolated(value);
   }
 

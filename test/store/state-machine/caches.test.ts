@@ -3,7 +3,9 @@ import { expect, it, vi } from 'vitest';
 import { encodeCommand } from '../../../src/kv/command.ts';
 import { acquireLock, openSession } from '../../../src/primitives/lock.ts';
 import { existingLeasesMax } from '../../../src/primitives/native/machine-view.ts';
+import { cachedFinishedMax } from '../../../src/primitives/queue/item-table.ts';
 import { completeItem } from '../../../src/primitives/queue/work.ts';
+import { scanRows } from '../../../src/primitives/records/record-table.ts';
 import { coldLimits } from '../../../src/primitives/records/records.ts';
 import { numbers } from '../support/rig.ts';
 import { RuleRig, throws } from '../support/rule-rig.ts';
@@ -54,8 +56,13 @@ it('remembers a bounded number of leases', () => {
 it.each([
   ['chosen', (at: number) => `job-${at}`, 'quorate/queue/q/*/job-0'],
   ['generated', (at: number) => `000000000000001-${at}.0`, '#quorate/queue/q/*/000000000000001-0.'],
-])('keeps nothing of an old finished item with a %s id, which stays readable', (_, idOf, key) => {
+])('evicts a finished item with a %s id only once many are retained', (_, idOf, key) => {
   const t = running();
+  for (const at of numbers(cachedFinishedMax + 1)) {
+    t.push(`early-${at}`);
+    t.run(completeItem, t.hold());
+  }
+  expect([...scanRows(t.storage, 'quorate/queue/q/done/', 'quorate/queue/q/e', false)]).toEqual([]);
   for (const at of numbers(2 * coldLimits.kept)) t.push(idOf(at));
   for (const _ of numbers(2 * coldLimits.kept)) t.run(completeItem, { ...t.hold(), result: '7' });
   const read = vi.spyOn(t.storage, 'get');
