@@ -57,7 +57,11 @@ export function operateMembers(
   options: StoreOptions & { readonly instance: string },
 ): Operator {
   const backend = new RemoteBackend({ ...ports, client });
-  return operator(new RemoteOperation(backend), new Store(backend, options), options);
+  return operator(
+    new RemoteOperation(backend, options.timeoutMs),
+    new Store(backend, options),
+    options,
+  );
 }
 
 function operator(

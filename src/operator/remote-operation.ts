@@ -12,21 +12,21 @@ import type { OperatedMember, Operation } from './operation.ts';
  * is closed.
  */
 const removalAttemptsMax = 3;
+/** Shorter timeouts leave status requests with the client's own, because members probe their peers. */
+const statusMsMin = 5_000;
 
 export class RemoteOperation implements Operation {
   readonly #backend: RemoteBackend;
+  readonly #statusLimits: { readonly timeoutMs?: number };
 
   /** @param backend is closed by its store */
-  constructor(backend: RemoteBackend) {
+  constructor(backend: RemoteBackend, timeoutMs = 0) {
+    this.#statusLimits = timeoutMs > statusMsMin ? { timeoutMs } : {};
     this.#backend = backend;
   }
 
   async members(): Promise<readonly OperatedMember[]> {
-    const {
-      members,
-      asked,
-      problems = [],
-    } = await this.#backend.cluster({ type: 'status', faults: true });
+    const { members, asked, problems = [] } = await this.#status({ faults: true });
     return members.map(({ id, name, address, role, leader, reachable, faults = [] }) => ({
       id: decimalId(id, members),
       name,
@@ -40,7 +40,7 @@ export class RemoteOperation implements Operation {
   }
 
   async managed(): Promise<ManagedStatus | undefined> {
-    return (await this.#backend.cluster({ type: 'status', roles: true })).managed;
+    return (await this.#status({ roles: true })).managed;
   }
 
   async add(address: string, { learner }: { readonly learner: boolean }): Promise<void> {
@@ -72,7 +72,7 @@ export class RemoteOperation implements Operation {
    * voter that did not respond may only have a blocked event loop.
    */
   async #othersAreConnected(leaving: number): Promise<boolean> {
-    const { members } = await this.#backend.cluster({ type: 'status' });
+    const { members } = await this.#status();
     const voters = members.filter(({ id, role }) => id !== leaving && role === 'voter');
     return 2 * voters.filter(({ reachable }) => reachable).length > voters.length;
   }
@@ -81,9 +81,13 @@ export class RemoteOperation implements Operation {
     await this.#backend.cluster({ type: 'promote', member: await this.#idOf(member) });
   }
 
+  #status(parts: { readonly faults?: true; readonly roles?: true } = {}) {
+    return this.#backend.cluster({ type: 'status', ...parts }, this.#statusLimits, true);
+  }
+
   async #idOf(member: string | number): Promise<number> {
     if (typeof member === 'number') return member;
-    return embeddedMemberId(await this.#backend.cluster({ type: 'status' }), String(member));
+    return embeddedMemberId(await this.#status(), String(member));
   }
 
   transact(request: TxnRequest, timeoutMs: number): Promise<unknown> {

@@ -5,23 +5,38 @@ import { encodeJson } from '../../src/base/json-bytes.ts';
 import { SeededRandom } from '../../src/base/seeded-random.ts';
 import { Client } from '../../src/client/client.ts';
 import { type ClientPorts, Connection } from '../../src/client/connection.ts';
+import { operateMembers } from '../../src/operator/operator.ts';
 import { silentLogger as logger } from '../../src/ports/logger.ts';
 import { ManualClock } from '../../src/store/backends/manual-clock.ts';
-import { RemoteBackend } from '../../src/store/backends/remote-backend.ts';
+
+/** An operator of a member that responds only after ten seconds. */
+function paused(timeoutMs: number) {
+  const clock = new ManualClock(0);
+  const call = vi.spyOn(Connection.prototype, 'call').mockImplementation(async (_, sent) => {
+    if (clock.monotonicMs() >= 10_000) return encodeJson({ members: [] });
+    await new Promise<void>((resolve) => clock.after(sent.timeoutMs, resolve));
+    throw new QuorateError('timeout', 'no response', { maybeApplied: true });
+  });
+  onTestFinished(() => call.mockRestore());
+  const ports = { clock, random: new SeededRandom(1), logger };
+  const client = new Client(ports as unknown as ClientPorts, { endpoints: ['127.0.0.1:1'] });
+  return { clock, call, operator: operateMembers(ports, client, { instance: 'a', timeoutMs }) };
+}
 
 it.each([
-  [{ type: 'status' }, 2, { members: [] }],
-  [{ type: 'promote', member: 1 }, 1, { code: 'timeout', maybeApplied: true }],
-] as const)('%j is sent %i times if one attempt times out', async (request, sent, outcome) => {
-  const call = vi
-    .spyOn(Connection.prototype, 'call')
-    .mockRejectedValueOnce(new QuorateError('timeout', 'no response', { maybeApplied: true }))
-    .mockResolvedValue(encodeJson({ members: [] }));
-  onTestFinished(() => call.mockRestore());
-  const ports = { clock: new ManualClock(0), random: new SeededRandom(1), logger };
-  const client = new Client(ports as unknown as ClientPorts, { endpoints: ['127.0.0.1:1'] });
-  const settled = new RemoteBackend({ ...ports, client }).cluster(request).catch((error) => error);
-  await ports.clock.advance(1_000);
+  [60_000, []],
+  [8_000, { code: 'timeout', maybeApplied: false }],
+])('a status request is repeated until a timeout of %i ms', async (timeoutMs, outcome) => {
+  const { clock, operator } = paused(timeoutMs);
+  const settled = operator.members().catch((error) => error);
+  await clock.advance(15_000);
   expect(await settled).toMatchObject(outcome);
-  expect(call).toHaveBeenCalledTimes(sent);
+});
+
+it('a membership change is not repeated', async () => {
+  const { clock, call, operator } = paused(60_000);
+  const settled = operator.add('127.0.0.1:2', { learner: true }).catch((error) => error);
+  await clock.advance(15_000);
+  expect(await settled).toMatchObject({ code: 'timeout', maybeApplied: true });
+  expect(call).toHaveBeenCalledTimes(1);
 });

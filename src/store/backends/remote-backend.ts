@@ -60,12 +60,18 @@ export class RemoteBackend extends Backend {
     });
   }
 
-  /** Sends a cluster status or administration request to a member. */
-  async cluster(kind: ClusterRequest, options: AttemptOptions = {}): Promise<ClusterStatus> {
+  /**
+   * Sends a cluster status or administration request to a member.
+   * @param isResent whether to send it again after a lost response. The store has its own retries.
+   */
+  async cluster(
+    kind: ClusterRequest,
+    options: AttemptOptions = {},
+    isResent = false,
+  ): Promise<ClusterStatus> {
     const payload = joinBytes([Uint8Array.of(operatorRequestKinds.cluster), encodeJson(kind)]);
-    const isRead = kind.type === 'status';
     const answer = await this.#client.requests.run(options, (request) =>
-      request.request('operator', { group: '', bytes: payload }, !isRead, isRead),
+      request.request('operator', { group: '', bytes: payload }, kind.type !== 'status', isResent),
     );
     return parseJson(new TextDecoder().decode(answer)) as ClusterStatus;
   }
