@@ -20,6 +20,11 @@ const blockBytesMax = 2 ** offsetBits;
 export const packedBytesMax = 8 * 2 ** 10;
 /** Overwritten strings are not reclaimed, so this bounds the waste at 4 MiB. */
 const blocksMax = 64;
+/**
+ * Beyond the blocks, this much goes into slabs. A table that is never flushed then uses a buffer per
+ * string, because each surviving one would pin its slab.
+ */
+const slabBytesMax = 16 * 2 ** 20;
 
 /** Full-size blocks that no table uses, for all stores of the process. */
 const spareBlocks: Uint8Array[] = [];
@@ -32,6 +37,7 @@ export class ByteBlocks implements TreeKind<Bytes, undefined> {
   readonly #blocks: Uint8Array[] = [];
   #used = 0;
   #blockBytes = 0;
+  #overflowBytes = 0;
 
   /** Copies `bytes`, unless it is longer than `packedBytesMax`. */
   pack(bytes: Uint8Array): Bytes {
@@ -39,7 +45,7 @@ export class ByteBlocks implements TreeKind<Bytes, undefined> {
     const length = bytes.length | 0;
     const blocks = this.#blocks;
     if (this.#used + lengthBytes + length >= this.#blockBytes) {
-      if (this.isFull) return slab.copy(bytes);
+      if (this.isFull) return this.#overflow(bytes);
       const wanted = Math.max(4 * this.#blockBytes, 2 * length, firstBlockBytes);
       const spare = wanted >= blockBytesMax ? spareBlocks.pop() : undefined;
       this.#blockBytes = Math.min(wanted, blockBytesMax);
@@ -103,6 +109,12 @@ export class ByteBlocks implements TreeKind<Bytes, undefined> {
       else low = middle + 1;
     }
     return low;
+  }
+
+  #overflow(bytes: Uint8Array): Uint8Array {
+    if (this.#overflowBytes >= slabBytesMax) return new Uint8Array(bytes);
+    this.#overflowBytes += bytes.length;
+    return slab.copy(bytes);
   }
 
   #compare(own: Bytes, other: Uint8Array, otherFrom: number, otherLength: number): number {

@@ -64,3 +64,12 @@ test('stops copying before overwritten values take 4 MiB, because it may never b
   expect(table.get(keyOf(0))).toBe(value);
   expect(table.get(keyOf(1))).toEqual(Uint8Array.of(7));
 });
+
+test('a value in a table that is never flushed does not pin the values that it replaced', () => {
+  const table = new WriteTable();
+  const value = new Uint8Array(packedBytesMax);
+  for (let left = 3_000; left > 0; left--) table.copy(keyOf(0), value);
+  value.fill(1);
+  expect(table.get(keyOf(0))!.buffer.byteLength).toBe(packedBytesMax);
+  expect(table.get(keyOf(0))![0]).toBe(0);
+});

@@ -161,7 +161,7 @@ export class Records {
   markCold(key: ByteString): void {
     const cold = this.#cold;
     const cached = cold.length < 4 * coldLimits.kept ? this.#young.get(key) : undefined;
-    if (cached === undefined) return;
+    if (cached === undefined || cached.bytes > coldLimits.bytesPerEntry) return;
     cached.isCold = true;
     if (cold.at(-1) !== cached) cold.push(cached);
   }
@@ -218,6 +218,7 @@ export class Records {
   reset(): void {
     this.#young = new Map();
     this.#old = new Map();
+    this.#cold.length = 0;
     this.#youngBytes = 0;
     this.#markClean();
   }
