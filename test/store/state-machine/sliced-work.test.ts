@@ -43,6 +43,18 @@ const stateOf = (machine: KvMachine) => [
   Array.from(scanRows(machine.recordSnapshot(), '', '\xff', false), String).join('\n'),
 ];
 
+function spyOnPuts(store: LayeredStore) {
+  const spy = vi.fn<LayeredStore['put']>();
+  for (const method of ['put', 'putCopy'] as const) {
+    const put = store[method].bind(store);
+    store[method] = (key, value) => {
+      spy(key, value);
+      put(key, value);
+    };
+  }
+  return spy;
+}
+
 it('flushes exactly the state at the requested log index, although commands ran during its preparation', async () => {
   const [t, twin] = [replica(), replica()];
   const pushToBoth = () => {
@@ -50,7 +62,7 @@ it('flushes exactly the state at the requested log index, although commands ran 
     twin.push();
   };
   for (let round = 0; round < 150; round++) pushToBoth();
-  const put = vi.spyOn(t.store, 'putCopy');
+  const put = spyOnPuts(t.store);
   const longBatches: StoreWrite[][] = [];
   Object.assign(t.disk, {
     writeLong(batch: Iterable<StoreWrite>, done: () => void) {
@@ -99,7 +111,7 @@ it("flushing cached records to storage counts towards the state machine's work b
   const t = replica();
   const { records } = t.machine.store;
   while (records.writes === 0) t.push();
-  const put = vi.spyOn(t.store, 'putCopy');
+  const put = spyOnPuts(t.store);
   for (const _ of numbers(100)) t.machine.store.query([['get', 'key', 0]], undefined, 1_000);
   expect(put.mock.calls.length).toBe(0);
   const before = t.machine.work;
@@ -117,7 +129,7 @@ it('pushes spread over many item groups write fewer bytes once all members suppo
     };
     for (const batch of numbers(6)) t.send(numbers(500).map((at) => pushOf(500 * batch + at)));
     t.machine.store.records.save();
-    const put = vi.spyOn(t.store, 'putCopy');
+    const put = spyOnPuts(t.store);
     t.send(numbers(20).map((at) => pushOf(3_000 + at)));
     t.machine.store.records.save();
     return put.mock.calls.reduce((sum, [, value]) => sum + value.length, 0) / 20;
