@@ -154,12 +154,12 @@ export class BatchAssembly {
     return (
       host.rebased.size > 0 ||
       this.#removed.length > 0 ||
-      (this.#isLong && this.#mover.ready(groups))
+      (this.#isLong() && this.#mover.ready(groups))
     );
   }
 
   /** Whether so many segments are in use that a few entries may be pinning the oldest. */
-  get #isLong(): boolean {
+  #isLong(): boolean {
     return this.#segments.count > (this.#segments.savesSpace ? 2 : segmentsKept);
   }
 
@@ -177,7 +177,7 @@ export class BatchAssembly {
     const { groups, host } = this.#parts;
     const segments = this.#segments;
     const encoder = this.#encoder;
-    const moves = this.#isLong ? this.#mover.take(groups) : noMoves;
+    const moves = this.#isLong() ? this.#mover.take(groups) : noMoves;
     const marks = (host.rebased.size + this.#removed.length) * recordBytesMax;
     const bytes = taken.bytes + marks + moves.bytes;
     if (!segments.fits(bytes)) {

@@ -140,14 +140,15 @@ export class BatchEncoder {
       dataBytes,
     };
     const { position } = this.#segments;
-    table.reserve(this.#copiedBytes + 2 * blockBytes);
+    const bytes = batchBytes(head);
+    const padding = this.#segments.paddingAfter(bytes);
+    table.reserve(this.#copiedBytes + 2 * blockBytes + padding);
     encodeHead(table.bytes, head, { seed, position });
     const headed = table.bytes.subarray(0, table.at);
     const buffers = this.#data(position + table.at);
-    const bytes = batchBytes(head);
     const start = table.at;
     encodeMark(table.bytes, start, headed);
-    const end = start + bytes - (blockBytes + tableBytes + dataBytes);
+    const end = start + bytes + padding - (blockBytes + tableBytes + dataBytes);
     table.bytes.fill(0, start + 8, end);
     buffers.push(table.bytes.subarray(this.#sliceFrom, end));
     assert(this.#segments.fits(bytes), 'the batch does not fit into its segment');

@@ -69,6 +69,7 @@ export interface ChainEvents {
 const growth = 4;
 /** A burst could fill a smaller segment before the next one is ready. */
 const pacedSegmentBytesMin = 16 * 2 ** 20;
+const pageBytes = 4096;
 
 export class Segments {
   readonly #disk: DiskRequests;
@@ -138,6 +139,18 @@ export class Segments {
    */
   fits(bytes: number): boolean {
     return this.#position + bytes + 2 * blockBytes <= this.current.sizeBytes;
+  }
+
+  /**
+   * How many zeros to write after the next batch, to complete a page that it is the first to use.
+   * The kernel would otherwise read that page from the disk before the commit. The last page is
+   * left alone, because it holds the twin.
+   */
+  paddingAfter(bytes: number): number {
+    const end = this.#position + bytes;
+    const pageEnd = Math.ceil(end / pageBytes) * pageBytes;
+    const isNew = pageEnd - pageBytes >= this.#position;
+    return isNew && pageEnd < this.current.sizeBytes ? pageEnd - end : 0;
   }
 
   /** Whether `bytes` would fit in the prepared segment. A full-size segment holds any batch. */
