@@ -14,7 +14,7 @@ import { lockDirectory } from './directory-lock.ts';
 import { rename, syncDirectory } from './durable-files.ts';
 import { unlinkGradually } from './gradual-unlink.ts';
 import { makeDirectory } from './make-directory.ts';
-import { NodeFile } from './node-file.ts';
+import { isUnsupported, NodeFile } from './node-file.ts';
 
 const { O_RDONLY, O_RDWR, O_CREAT, O_EXCL } = fs.constants;
 const flagsOf: Readonly<Record<OpenMode, number>> = {
@@ -71,7 +71,11 @@ export class NodeDisk implements Disk {
       if (error !== null) return answer(this.#failed('opening', place, error));
       fs.fstat(descriptor, (failed, stats) => {
         if (failed === null && stats.isFile()) {
-          answer(new NodeFile(place, descriptor, () => this.#openDurable(at, mode)));
+          const reopen = {
+            durable: () => this.#openDurable(at, mode),
+            direct: () => this.#openDirect(at, mode),
+          };
+          answer(new NodeFile(place, descriptor, reopen));
           return;
         }
         // Linux allows opening a directory for reading; the port does not.
@@ -226,6 +230,17 @@ export class NodeDisk implements Disk {
     const { durableWriteFlag } = this.#profile;
     if (durableWriteFlag === null || mode === 'read') return -1;
     return fs.openSync(at, O_RDWR | durableWriteFlag);
+  }
+
+  #openDirect(at: string, mode: OpenMode): number {
+    const { directWriteFlag } = this.#profile;
+    if (directWriteFlag === null || mode === 'read') return -1;
+    try {
+      return fs.openSync(at, O_RDWR | directWriteFlag);
+    } catch (error) {
+      if (isUnsupported(error)) return -1;
+      throw error;
+    }
   }
 
   #failed(doing: string, place: Place, error: unknown): QuorateError {

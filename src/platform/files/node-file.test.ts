@@ -1,8 +1,9 @@
 import fs from 'node:fs';
-import { expect, onTestFinished, test, vi } from 'vitest';
+import { describe, expect, onTestFinished, test, vi } from 'vitest';
 import { act, ask, failure, untilReal } from '../../../test/ports/harness.ts';
 import type { DiskFile } from '../../ports/disk.ts';
 import { NodeDisk } from './node-disk.ts';
+import { fillPauseMs } from './node-file.ts';
 import { temporaryDirectory } from './temporary-directory.ts';
 
 const world = { until: untilReal };
@@ -14,12 +15,12 @@ async function watchedFile(syncError: Error | null) {
   const disk = new NodeDisk(folder.path);
   const file = await ask<DiskFile>(world, (answer) => disk.open('segment', 'create', answer));
   const sizes: number[] = [];
-  const spy = vi.spyOn(fs, 'fdatasync').mockImplementation((descriptor, done) => {
+  vi.spyOn(fs, 'fdatasync').mockImplementation((descriptor, done) => {
     sizes.push(fs.fstatSync(descriptor).size);
     setImmediate(done, syncError);
   });
   onTestFinished(async () => {
-    spy.mockRestore();
+    vi.restoreAllMocks();
     await act(world, (done) => file.close(done));
     await folder.remove();
   });
@@ -43,7 +44,55 @@ test('preallocation pauses after a sync only while its caller allows that', asyn
   const timers = vi.spyOn(globalThis, 'setTimeout');
   onTestFinished(() => timers.mockRestore());
   await act(world, (done) => file.preallocate(5 * mebibyte, done, () => sizes.length <= 2));
-  // Only the pauses pass an argument to their callback.
-  expect(timers.mock.calls.filter((call) => call.at(2) === null)).toHaveLength(2);
+  expect(timers.mock.calls.filter((call) => call[1] === fillPauseMs)).toHaveLength(2);
   expect(sizes).toHaveLength(5);
+});
+
+describe.runIf(process.platform === 'linux')('preallocation with direct I/O', () => {
+  const systemError = (code: string) => Object.assign(new Error(code), { code });
+
+  /** Replaces the direct descriptor with an ordinary one, so that any file system will do. */
+  function watchDirect(fails: { open?: string; write?: string }) {
+    const { openSync, write } = fs;
+    const direct = { descriptor: -1, writes: 0, close: vi.spyOn(fs, 'close') };
+    vi.spyOn(fs, 'openSync').mockImplementation((path, flags, mode) => {
+      if ((Number(flags) & fs.constants.O_DIRECT) === 0) return openSync(path, flags, mode);
+      if (fails.open !== undefined) throw systemError(fails.open);
+      direct.descriptor = openSync(path, 'r+');
+      return direct.descriptor;
+    });
+    vi.spyOn(fs, 'write').mockImplementation((...args: unknown[]) => {
+      const isDirect = args[0] === direct.descriptor;
+      if (isDirect) direct.writes++;
+      if (!isDirect || fails.write === undefined) return Reflect.apply(write, fs, args);
+      setImmediate(args.at(-1) as (error: Error) => void, systemError(fails.write));
+    });
+    return direct;
+  }
+
+  test.each([
+    [{}, 2],
+    [{ open: 'EINVAL' }, 0],
+    [{ write: 'EINVAL' }, 1],
+  ])('fills the file if %j fails, after %i direct writes', async (fails, writes) => {
+    const { file, sizes } = await watchedFile(null);
+    const direct = watchDirect(fails);
+    await act(world, (done) => file.preallocate(2 * mebibyte, done));
+    expect([sizes, direct.writes]).toEqual([[mebibyte, 2 * mebibyte], writes]);
+    expect(direct.close).toHaveBeenCalledTimes(Math.min(writes, 1));
+  });
+
+  test('reports a full disk, and closes its descriptor', async () => {
+    const { file } = await watchedFile(null);
+    const direct = watchDirect({ write: 'ENOSPC' });
+    expect(await failure(world, (done) => file.preallocate(2 * mebibyte, done))).toBe('disk-full');
+    expect(direct.close).toHaveBeenCalledExactlyOnceWith(direct.descriptor, expect.any(Function));
+  });
+
+  test('uses memory that the kernel accepts, so no write is repeated', async () => {
+    const { file } = await watchedFile(null);
+    const write = vi.spyOn(fs, 'write');
+    await act(world, (done) => file.preallocate(2 * mebibyte, done));
+    expect(write).toHaveBeenCalledTimes(2);
+  });
 });

@@ -13,37 +13,53 @@ import { type DiskFile, fileBytesMax, transferBytesMax } from '../../ports/disk.
 import { diskError, type Place, syncError } from '../system-errors.ts';
 
 /**
- * How many zeros are written at once while a file is preallocated. Linux sizes page-cache folios by the
- * write that creates them, and each later sync scans a whole folio: after small pieces a synced write
- * takes a quarter less CPU. Large pieces keep up when the event loop turns slowly.
+ * Preallocation writes and syncs this much at a time. One sync of a whole segment would occupy the disk
+ * for hundreds of milliseconds, and every commit would queue behind it.
  */
-const chunkBytes = { small: 128 * 1024, large: 1024 * 1024 };
-const slowChunkMs = 4;
-/**
- * Preallocation syncs at multiples of this. One sync of a whole segment would occupy the disk for
- * hundreds of milliseconds, and every commit would queue behind it.
- */
-const fillSyncBytes = chunkBytes.large;
-const fillPauseMs = 50;
+const chunkBytes = 1024 * 1024;
+export const fillPauseMs = 100;
 
 let zeros: Uint8Array | undefined;
+
+/** Direct I/O needs aligned memory, and V8 starts a resizable buffer on a page boundary. */
+function alignedZeros(): Uint8Array {
+  const buffer: ArrayBuffer = Reflect.construct(ArrayBuffer, [
+    chunkBytes,
+    { maxByteLength: chunkBytes },
+  ]);
+  return new Uint8Array(buffer, 0, chunkBytes);
+}
+
+/** Opens further descriptors for a file. Each function returns −1 if that is not supported. */
+export interface Reopen {
+  /** Writes are durable on return. */
+  durable(): number;
+  /** Writes bypass the page cache. */
+  direct(): number;
+}
+
+interface Fill {
+  descriptor: number;
+  readonly end: number;
+  readonly mayPause: () => boolean;
+  readonly done: Done;
+}
 
 /** See {@link DiskFile}. */
 export class NodeFile implements DiskFile {
   readonly path: string;
   readonly #place: Place;
   readonly #descriptor: number;
-  /** Opens a second descriptor whose writes are durable on return, or returns −1 if it cannot. */
-  readonly #openDurable: () => number;
+  readonly #reopen: Reopen;
   #durableDescriptor: number | undefined;
   #pending = 0;
   #closed = false;
 
-  constructor(place: Place, descriptor: number, openDurable: () => number) {
+  constructor(place: Place, descriptor: number, reopen: Reopen) {
     this.path = place.path;
     this.#place = place;
     this.#descriptor = descriptor;
-    this.#openDurable = openDurable;
+    this.#reopen = reopen;
   }
 
   write(buffers: readonly Uint8Array[], position: number, done: Done): void {
@@ -56,7 +72,7 @@ export class NodeFile implements DiskFile {
     this.#check(position);
     let durable: number;
     try {
-      this.#durableDescriptor ??= this.#openDurable();
+      this.#durableDescriptor ??= this.#reopen.durable();
       durable = this.#durableDescriptor;
     } catch (error) {
       process.nextTick(done, this.#failed('opening', error));
@@ -90,7 +106,7 @@ export class NodeFile implements DiskFile {
     this.size((answer) => {
       if (answer instanceof QuorateError) done(answer);
       else if (answer >= sizeBytes) done(null);
-      else this.#fill(answer, sizeBytes, done, mayPause);
+      else this.#extend(answer, sizeBytes, done, mayPause);
     });
   }
 
@@ -136,31 +152,40 @@ export class NodeFile implements DiskFile {
     else fs.close(durable, closeFirst);
   }
 
-  /** Writes zeros from `position` up to `end`, and syncs. */
-  #fill(
-    position: number,
-    end: number,
-    done: Done,
-    mayPause: () => boolean,
-    bytes = chunkBytes.small,
-  ): void {
-    if (position === end) {
-      this.sync(done);
-      return;
+  /**
+   * Writes zeros past the page cache if possible. That takes a third of the CPU time, and does not
+   * count towards a container's memory or evict the application's pages.
+   */
+  #extend(position: number, end: number, done: Done, mayPause: () => boolean): void {
+    let descriptor: number;
+    try {
+      descriptor = end - position < chunkBytes ? -1 : this.#reopen.direct();
+    } catch (error) {
+      return done(this.#failed('opening', error));
     }
-    zeros ??= new Uint8Array(chunkBytes.large);
+    if (descriptor === -1)
+      return this.#fill(position, { descriptor: this.#descriptor, end, mayPause, done });
+    const close: Done = (failed) =>
+      fs.close(descriptor, (error) =>
+        done(failed ?? (error ? this.#failed('closing', error) : null)),
+      );
+    this.#fill(position, { descriptor, end, mayPause, done: close });
+  }
+
+  #fill(position: number, fill: Fill): void {
+    zeros ??= alignedZeros();
     // Align the chunks, so that only the first and last can cover partial pages.
-    const length = Math.min(bytes - (position % bytes), end - position);
-    const startMs = performance.now();
-    this.write([zeros.subarray(0, length)], position, (error) => {
-      const next = performance.now() - startMs > slowChunkMs ? chunkBytes.large : chunkBytes.small;
-      const reached = position + length;
-      const proceed: Done = (failed) =>
-        failed === null ? this.#fill(reached, end, done, mayPause, next) : done(failed);
-      if (error !== null || reached === end || reached % fillSyncBytes !== 0) return proceed(error);
+    const reached = Math.min(position + chunkBytes - (position % chunkBytes), fill.end);
+    this.#write(fill.descriptor, [zeros.subarray(0, reached - position)], position, (error) => {
+      if (error !== null && fill.descriptor !== this.#descriptor && isUnsupported(error)) {
+        fill.descriptor = this.#descriptor;
+        return this.#fill(position, fill);
+      }
+      if (error !== null) return fill.done(this.#failed('writing', error));
       this.sync((failed) => {
-        if (failed === null && mayPause()) setTimeout(proceed, fillPauseMs, null);
-        else proceed(failed);
+        if (failed !== null || reached === fill.end) fill.done(failed);
+        else if (fill.mayPause()) setTimeout(() => this.#fill(reached, fill), fillPauseMs);
+        else this.#fill(reached, fill);
       });
     });
   }
@@ -212,4 +237,10 @@ export class NodeFile implements DiskFile {
       { details: { path: this.path, wanted, written } },
     );
   }
+}
+
+/** Whether the file system rejected direct I/O, or its alignment. */
+export function isUnsupported(error: unknown): boolean {
+  const { code } = error as NodeJS.ErrnoException;
+  return code === 'EINVAL' || code === 'ENOTSUP';
 }

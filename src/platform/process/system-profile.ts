@@ -17,6 +17,8 @@ export interface SystemProfile {
    * it as their fsync (F_FULLFSYNC, FlushFileBuffers) does.
    */
   readonly durableWriteFlag: number | null;
+  /** The flag that makes writes bypass the page cache, or `null`. */
+  readonly directWriteFlag: number | null;
   /**
    * Flags that make `open` take an exclusive kernel lock until the file is closed, or `null` if
    * unsupported. macOS: O_EXLOCK with O_NONBLOCK, a flock. Windows: libuv's UV_FS_O_EXLOCK, which
@@ -37,17 +39,23 @@ export interface SystemProfile {
 const posix: SystemProfile = {
   syncsDirectories: true,
   durableWriteFlag: null,
+  directWriteFlag: null,
   exclusiveOpenFlags: null,
   renameRetryMsMax: 0,
   renamesOpenFiles: true,
   inUseErrors: ['EBUSY', 'ETXTBSY'],
 };
 
-const linux: SystemProfile = { ...posix, durableWriteFlag: constants.O_DSYNC };
+const linux: SystemProfile = {
+  ...posix,
+  durableWriteFlag: constants.O_DSYNC,
+  directWriteFlag: constants.O_DIRECT,
+};
 const macos: SystemProfile = { ...posix, exclusiveOpenFlags: 0x20 | 0x4 };
 const windows: SystemProfile = {
   syncsDirectories: false,
   durableWriteFlag: null,
+  directWriteFlag: null,
   exclusiveOpenFlags: 0x10000000,
   renameRetryMsMax: 2_000,
   renamesOpenFiles: false,
