@@ -18,16 +18,16 @@ const WAIT_MS_MAX = 500;
 const REQUESTS_MAX = 10_000;
 
 export class ClientRequests {
+  readonly defaultTimeoutMs: number;
   readonly #ports: ClientPorts;
   readonly #connection: Connection;
-  readonly #defaultTimeoutMs: number;
   readonly #open = new Set<Request>();
   #closed = false;
 
   constructor(ports: ClientPorts, connection: Connection, defaultTimeoutMs: number) {
     this.#ports = ports;
     this.#connection = connection;
-    this.#defaultTimeoutMs = defaultTimeoutMs;
+    this.defaultTimeoutMs = defaultTimeoutMs;
   }
 
   /** Runs `work` until it settles, the deadline passes or the caller aborts. */
@@ -36,7 +36,7 @@ export class ClientRequests {
     work: (request: Request) => Promise<Value>,
     lane: Lane = 'ordinary',
   ): Promise<Value> {
-    const { signal, timeoutMs = this.#defaultTimeoutMs } = options;
+    const { signal, timeoutMs = this.defaultTimeoutMs } = options;
     if (this.#closed) {
       // Yield first, so that a caller retrying in a tight loop cannot starve the event loop.
       await new Promise<void>((resolve) => this.#ports.clock.endOfTurn(resolve));
@@ -127,14 +127,14 @@ export class Request {
 
   /**
    * Sends the call until a member responds.
-   * @param namesMember the call names a member, so `unknown-member` is a final result. For other
-   *   calls it means that the contacted process is still starting.
+   * @param changesMembers the call is a membership change, so `unknown-member` is a final result.
+   *   For other calls it means that the contacted process is still starting.
    * @param isIdempotent the call may be sent again whatever became of an earlier attempt
    */
   async request(
     type: ClientCallType,
     call: Omit<ClientCall, 'timeoutMs'>,
-    namesMember = false,
+    changesMembers = false,
     isIdempotent = false,
   ): Promise<Uint8Array> {
     const changesNothing = isIdempotent || type === 'query' || type === 'backup';
@@ -143,7 +143,9 @@ export class Request {
     this.attempts = 0;
     for (let waitMs = WAIT_MS_MIN; ; waitMs = Math.min(2 * waitMs, WAIT_MS_MAX)) {
       const leftMs = Math.max(1, this.#deadlineMs - this.#ports.clock.monotonicMs());
-      const timeoutMs = Math.min(leftMs, ATTEMPT_MS_MAX);
+      // A membership change is not sent twice, so it waits longer. Half of the time remains for
+      // other members, in case this one never accepts the connection.
+      const timeoutMs = Math.min(leftMs, Math.max(ATTEMPT_MS_MAX, changesMembers ? leftMs / 2 : 0));
       this.attempts++;
       this.#isInFlight = !changesNothing;
       try {
@@ -151,7 +153,8 @@ export class Request {
       } catch (error) {
         if (!(error instanceof QuorateError) || error === this.#over) throw error;
         if (error.maybeApplied && !repeatable) throw error;
-        const mayPass = isWorthAnother(error) && !(namesMember && error.code === 'unknown-member');
+        const mayPass =
+          isWorthAnother(error) && !(changesMembers && error.code === 'unknown-member');
         const isHopeless = !mayPass && ++hopeless >= this.#connection.endpointCount;
         if (isHopeless || final.has(error.code)) throw this.#afterEarlierAttempts(error);
         if (type === 'operator' && finalOfOperator.has(error.code))

@@ -57,11 +57,9 @@ export function operateMembers(
   options: StoreOptions & { readonly instance: string },
 ): Operator {
   const backend = new RemoteBackend({ ...ports, client });
-  return operator(
-    new RemoteOperation(backend, options.timeoutMs),
-    new Store(backend, options),
-    options,
-  );
+  // A short timeout does not apply to cluster requests, because members first probe their peers.
+  const timeoutMs = Math.max(options.timeoutMs ?? 0, client.requests.defaultTimeoutMs);
+  return operator(new RemoteOperation(backend, timeoutMs), new Store(backend, options), options);
 }
 
 function operator(

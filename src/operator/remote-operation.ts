@@ -12,16 +12,14 @@ import type { OperatedMember, Operation } from './operation.ts';
  * is closed.
  */
 const removalAttemptsMax = 3;
-/** Shorter timeouts leave status requests with the client's own, because members probe their peers. */
-const statusMsMin = 5_000;
 
 export class RemoteOperation implements Operation {
   readonly #backend: RemoteBackend;
-  readonly #statusLimits: { readonly timeoutMs?: number };
+  readonly #limits: { readonly timeoutMs: number };
 
   /** @param backend is closed by its store */
-  constructor(backend: RemoteBackend, timeoutMs = 0) {
-    this.#statusLimits = timeoutMs > statusMsMin ? { timeoutMs } : {};
+  constructor(backend: RemoteBackend, timeoutMs: number) {
+    this.#limits = { timeoutMs };
     this.#backend = backend;
   }
 
@@ -49,14 +47,17 @@ export class RemoteOperation implements Operation {
         'embedded members cannot be added remotely: open the new member with "join" and the secret';
       throw new QuorateError('invalid-config', text);
     }
-    await this.#backend.cluster({ type: 'announce-learner', address });
+    await this.#backend.cluster({ type: 'announce-learner', address }, this.#limits);
   }
 
   async remove(member: string, { force }: { readonly force?: boolean } = {}): Promise<void> {
     const id = await this.#idOf(member);
     for (let attempt = 1; ; attempt++) {
       try {
-        await this.#backend.cluster({ type: 'remove', member: id, force: force === true });
+        await this.#backend.cluster(
+          { type: 'remove', member: id, force: force === true },
+          this.#limits,
+        );
         return;
       } catch (error) {
         const isRejected =
@@ -78,11 +79,14 @@ export class RemoteOperation implements Operation {
   }
 
   async promote(member: string): Promise<void> {
-    await this.#backend.cluster({ type: 'promote', member: await this.#idOf(member) });
+    await this.#backend.cluster(
+      { type: 'promote', member: await this.#idOf(member) },
+      this.#limits,
+    );
   }
 
   #status(parts: { readonly faults?: true; readonly roles?: true } = {}) {
-    return this.#backend.cluster({ type: 'status', ...parts }, this.#statusLimits, true);
+    return this.#backend.cluster({ type: 'status', ...parts }, this.#limits, true);
   }
 
   async #idOf(member: string | number): Promise<number> {

@@ -29,7 +29,7 @@ export const removeMemberOptionNames: NamesOf<RemoveMemberOptions> = {
   force: true,
 };
 
-/** How long members get to connect and respond. A remote operator's attempt ends after 2 s. */
+/** How long members get to connect and respond. A remote operator's attempt can end after 2 s. */
 const RESPONSE_MS = 1_500;
 const PROBE_EVERY_MS = 25;
 
