@@ -95,7 +95,7 @@ export class ResponseSender {
       this.#waiting.add(stream);
       return;
     }
-    while (stream.waits && this.#canSend && stream.sendWindowBytes > 0) this.#sendData(stream);
+    while (stream.waits && this.#canSend() && stream.sendWindowBytes > 0) this.#sendData(stream);
     this.#sent(stream);
   }
 
@@ -105,7 +105,7 @@ export class ResponseSender {
     this.#inTurns = true;
     try {
       for (const stream of this.#waiting) {
-        if (!this.#canSend) break;
+        if (!this.#canSend()) break;
         if (stream.sendWindowBytes <= 0) continue;
         this.#waiting.delete(stream);
         this.#sendData(stream);
@@ -123,7 +123,7 @@ export class ResponseSender {
   }
 
   /** Whether the connection can send any body data. */
-  get #canSend(): boolean {
+  #canSend(): boolean {
     return !this.#congested && this.#windowBytes > 0 && this.#out.bytes < outgoingBytesHigh;
   }
 

@@ -113,14 +113,14 @@ export class KvMachine implements Machine {
           if (error === null) this.#written = wanted;
           done(error);
         };
-        storage.flush(mark, flushed, () => !this.#needsFlush && mayPause?.() === true);
+        storage.flush(mark, flushed, () => !this.#needsFlush() && mayPause?.() === true);
       },
       clear: (done) => {
         storage.clear(done);
         this.#appliedIndex = 0;
         this.#reload();
       },
-      pressure: () => (this.#needsFlush ? 'much' : storage.pressure()),
+      pressure: () => (this.#needsFlush() ? 'much' : storage.pressure()),
     };
   }
 
@@ -180,7 +180,7 @@ export class KvMachine implements Machine {
   }
 
   /** Whether to flush early. Freed space counts only once it has been flushed to the store. */
-  get #needsFlush(): boolean {
+  #needsFlush(): boolean {
     const lacksSpace = this.model.alarms.some(({ alarm }) => alarm === 'no-space');
     const isWanted = this.#written < this.#wanted || (lacksSpace && this.#storage.layerBytes > 0);
     return isWanted && this.#storage.pressure() === 'little';

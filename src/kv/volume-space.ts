@@ -48,16 +48,16 @@ export class VolumeSpace {
   }
 
   get isFull(): boolean {
-    return this.#availableBytes < this.#bytesMin;
+    return this.#availableBytes() < this.#bytesMin;
   }
 
   /** Whether there is enough space to clear the alarm. */
   get hasRecovered(): boolean {
-    return this.#availableBytes >= 2 * this.#bytesMin;
+    return this.#availableBytes() >= 2 * this.#bytesMin;
   }
 
   /** Free pages in the store do not help once the log has run out of space. */
-  get #availableBytes(): number {
+  #availableBytes(): number {
     return this.freeBytes + (this.#log.space === 'enough' ? this.#reusableBytes : 0);
   }
 }

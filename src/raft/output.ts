@@ -34,7 +34,7 @@ export class Output {
       reads.dropped.length > 0 ||
       core.leader !== this.#softState.leader ||
       core.role !== this.#softState.role ||
-      (log.hasCommitted(this.#appliesUnstable) && !core.awaitingStorage) ||
+      (log.hasCommitted(this.#appliesUnstable()) && !core.awaitingStorage) ||
       (!this.#mustWait() &&
         (core.messagesAfterAppend.length > 0 ||
           log.unstable.hasUnwritten ||
@@ -85,7 +85,7 @@ export class Output {
    * Without `asyncStorageWrites`, entries may be applied before they are reported durable, because
    * `advance` confirms both together.
    */
-  get #appliesUnstable(): boolean {
+  #appliesUnstable(): boolean {
     return !this.#core.settings.asyncStorageWrites;
   }
 
@@ -108,10 +108,10 @@ export class Output {
   #takeCommitted(): readonly Entry[] {
     const core = this.#core;
     if (core.awaitingStorage) return nothing;
-    const entries = core.log.nextCommitted(this.#appliesUnstable);
+    const entries = core.log.nextCommitted(this.#appliesUnstable());
     if (entries === undefined) core.awaitingStorage = true;
     if (entries === undefined || entries.length === 0) return nothing;
-    core.log.markApplying(entries, this.#appliesUnstable);
+    core.log.markApplying(entries, this.#appliesUnstable());
     return entries;
   }
 

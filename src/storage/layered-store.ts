@@ -207,11 +207,11 @@ export class LayeredStore implements StoreView {
    * @throws QuorateError `store-damaged`, or any other error that made the store unusable
    */
   checkHealth(): void {
-    const failure = this.#failed;
+    const failure = this.#failed();
     if (failure !== undefined) throw failure;
   }
 
-  get #failed(): QuorateError | undefined {
+  #failed(): QuorateError | undefined {
     return this.#failure ?? this.#store.damage;
   }
 
@@ -245,7 +245,7 @@ export class LayeredStore implements StoreView {
    */
   pressure(): 'little' | 'much' | 'full' {
     // Trigger a flush, which reports the failure.
-    if (this.#failed !== undefined) return 'much';
+    if (this.#failed() !== undefined) return 'much';
     // Frozen layers that are not being written failed with `disk-full`, and join the next batch.
     const gathered = this.#activeBytes + this.#belowBytes;
     const next = gathered + (this.#writing ? 0 : this.#frozenBytes);
@@ -270,7 +270,7 @@ export class LayeredStore implements StoreView {
 
   /** Returns unused file space to the file system. The store remains usable meanwhile. */
   shrink(done: Done): void {
-    if (this.#store.shrink === undefined || this.#failed !== undefined) this.#later(done);
+    if (this.#store.shrink === undefined || this.#failed() !== undefined) this.#later(done);
     else this.#store.shrink(done);
   }
 
@@ -328,10 +328,10 @@ export class LayeredStore implements StoreView {
 
   /** Whether a restore may overwrite the buffers of everything that it has put so far. */
   get hasReleasedBuffers(): boolean {
-    return this.#hasCopiedWrites && this.layerBytes === 0 && !this.#hasSharedLayers;
+    return this.#hasCopiedWrites() && this.layerBytes === 0 && !this.#hasSharedLayers;
   }
 
-  get #hasCopiedWrites(): boolean {
+  #hasCopiedWrites(): boolean {
     return has(this.#store, 'hasCopiedWrites') && this.#store.hasCopiedWrites === true;
   }
 
@@ -371,7 +371,7 @@ export class LayeredStore implements StoreView {
 
   /** Freezes the current layers and writes them, after any pending clear has finished. */
   #write(mark: StoreMark | undefined, done: Done): void {
-    if (this.#failed !== undefined) return this.#later(done);
+    if (this.#failed() !== undefined) return this.#later(done);
     const isIdle = this.#waiting === undefined && (!this.#writing || this.#masked);
     assert(isIdle, 'a flush is already in progress');
     this.#freeze();
@@ -395,7 +395,7 @@ export class LayeredStore implements StoreView {
       this.#writesLong = false;
       this.#changes++;
       if (error === null) {
-        if (this.#hasCopiedWrites) this.#flushedTable?.release();
+        if (this.#hasCopiedWrites()) this.#flushedTable?.release();
         this.#flushedTable = undefined;
         this.#frozen = [];
         this.#frozenBytes = 0;
@@ -454,7 +454,7 @@ export class LayeredStore implements StoreView {
 
   /** Calls `done` asynchronously, with the store's failure if there is one. */
   #later(done: Done): void {
-    const failure = this.#failed;
+    const failure = this.#failed();
     if (failure === undefined) this.#store.write([], done);
     else this.#store.write([], () => done(failure));
   }

@@ -98,7 +98,7 @@ export class StoreCheckpoints {
     if (kept === undefined) return false;
     const due =
       bytesSinceSnapshot >= flushAfterBytes ||
-      replica.appliedIndex - savedIndex(kept) >= this.#flushAfterEntries ||
+      replica.appliedIndex - savedIndex(kept) >= this.#flushAfterEntries() ||
       (bytesSinceSnapshot >= lowSpaceBytes && this.#context.log.savesSpace) ||
       (bytesSinceSnapshot > 0 && this.#context.log.space !== 'enough') ||
       (kept.pressure?.() ?? 'little') !== 'little' ||
@@ -120,7 +120,7 @@ export class StoreCheckpoints {
    * Small writes to few keys fill no buffer. Without this limit, a restarted or new member would
    * replay hundreds of thousands of them.
    */
-  get #flushAfterEntries(): number {
+  #flushAfterEntries(): number {
     return Math.max(flushAfterEntriesMin, 2 * this.#context.settings.keptEntries);
   }
 

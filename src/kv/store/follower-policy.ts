@@ -52,7 +52,7 @@ export class FollowerPolicy {
    * Watches, settings and lock waiters follow the local state, and must not be older than a read that
    * has returned.
    */
-  get #isWatched(): boolean {
+  #isWatched(): boolean {
     return this.#watches.watchCount > 0;
   }
 
@@ -69,12 +69,12 @@ export class FollowerPolicy {
       this.#requests = 0;
     }
     this.#requests++;
-    return this.#isBusy && !this.#isWatched;
+    return this.#isBusy && !this.#isWatched();
   }
 
   /** @throws QuorateError `malformed-message` */
   readsOnLeader(request: Uint8Array): boolean {
-    if (!this.hasCaughtUp || this.#isWatched) return false;
+    if (!this.hasCaughtUp || this.#isWatched()) return false;
     if (request.length > leaderReadLimits.requestBytes) return false;
     if (this.#clock.monotonicMs() < this.#localUntilMs) return false;
     const reader = new ByteReader(request);

@@ -54,7 +54,7 @@ export class GroupCommit {
     const isStale = this.#clock.monotonicMs() - this.#respondedMs > holdMsMax;
     this.#returning = isStale ? 0 : Math.max(0, this.#returning - 1);
     const isPaused = this.#pausedFor > 0 && this.#pausedFor-- > 0;
-    if (isPaused || !this.#isBusy || this.#isComplete) {
+    if (isPaused || !this.#isBusy || this.#isComplete()) {
       this.#release(1);
       this.#inFlight++;
       return undefined;
@@ -73,10 +73,10 @@ export class GroupCommit {
     if (this.#isBusy) {
       this.#returning++;
       this.#respondedMs = this.#clock.monotonicMs();
-    } else if (this.#isComplete) this.#release(0);
+    } else if (this.#isComplete()) this.#release(0);
   }
 
-  get #isComplete(): boolean {
+  #isComplete(): boolean {
     return this.#inFlight + this.#returning === 0 || this.#held.length + 1 >= heldMax;
   }
 

@@ -116,7 +116,7 @@ export class StoreRouter {
   }
 
   /** Undefined if the member has closed, or some member lacks the feature `store-forwarding`. */
-  get #forwardingReplica(): Replica | undefined {
+  #forwardingReplica(): Replica | undefined {
     const { member, proposer } = this.#init;
     if (member.isClosing || proposer.closed || !member.engine.knows('store-forwarding'))
       return undefined;
@@ -124,7 +124,7 @@ export class StoreRouter {
   }
 
   #sender(): Sender | undefined {
-    const replica = this.#forwardingReplica;
+    const replica = this.#forwardingReplica();
     if (replica === undefined) return undefined;
     const { core } = replica.raft;
     // A member that is recording the loss of its log has not told Raft yet.
@@ -133,7 +133,7 @@ export class StoreRouter {
   }
 
   async #readAsFollower(request: Uint8Array, options: CallOptions): Promise<Uint8Array> {
-    if (this.#forwardingReplica?.leader && this.#policy.readsOnLeader(request)) {
+    if (this.#forwardingReplica()?.leader && this.#policy.readsOnLeader(request)) {
       const { clock, logger } = this.#init;
       const endsMs = clock.monotonicMs() + (options.timeoutMs ?? Number.POSITIVE_INFINITY);
       try {

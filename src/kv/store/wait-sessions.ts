@@ -127,7 +127,7 @@ class WaitSession {
         unlisten();
         resolve(response);
       };
-      if (waitMs === 0 || this.#hasNews) return this.#respond();
+      if (waitMs === 0 || this.#hasNews()) return this.#respond();
       this.#cancelTimer();
       this.#cancelTimer = this.#clock.after(waitMs, () => this.#respond());
       unlisten = whenFired([signal], () => this.end());
@@ -142,7 +142,7 @@ class WaitSession {
     this.#onEnd();
   }
 
-  get #hasNews(): boolean {
+  #hasNews(): boolean {
     return this.#ended.length + this.#failed.length + this.#backlog.size > 0;
   }
 
@@ -211,7 +211,7 @@ class WaitSession {
     this.#isResponseDue = true;
     void Promise.resolve().then(() => {
       this.#isResponseDue = false;
-      if (this.#hasNews) this.#respond();
+      if (this.#hasNews()) this.#respond();
     });
   }
 

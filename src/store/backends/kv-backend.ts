@@ -61,7 +61,7 @@ export class KvBackend extends Backend {
   }
 
   /** After this member's removal, the store finishes its work through the remaining members. */
-  get #remote(): Backend | undefined {
+  #remote(): Backend | undefined {
     this.#successors ??= this.#connectSuccessors?.();
     return this.#successors;
   }
@@ -75,7 +75,7 @@ export class KvBackend extends Backend {
   }
 
   native(request: Uint8Array, limits: AttemptLimits): Promise<Uint8Array> {
-    return this.#remote?.native(request, limits) ?? this.#kv.storeRequest(request, limits);
+    return this.#remote()?.native(request, limits) ?? this.#kv.storeRequest(request, limits);
   }
 
   override expectRequest(): void {
@@ -83,10 +83,11 @@ export class KvBackend extends Backend {
   }
 
   readonly call: BackendCall = (name, input, { signal, timeoutMs }) =>
-    (this.#remote?.call ?? this.#localCall)(name, input, { signal, timeoutMs });
+    (this.#remote()?.call ?? this.#localCall)(name, input, { signal, timeoutMs });
 
   watch(range: WatchedRange, receiver: WatchReceiver): BackendWatch {
-    if (this.#remote !== undefined) return this.#remote.watch(range, receiver);
+    const remote = this.#remote();
+    if (remote !== undefined) return remote.watch(range, receiver);
     const stop = keepProgressing(this.clock, () => watch.progress());
     let watch: KvWatch;
     try {

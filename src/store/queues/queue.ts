@@ -145,7 +145,7 @@ export class Queue<Value, Given = Value> {
   push(value: Given, options: PushOptions = noOptions): Promise<string> {
     return this.#context.core.pendingBytes.guard(valueCallOverheadBytes, () =>
       tracePush(this.name, () => {
-        checkOptions(options, pushOptionNames, this.#isStrict);
+        checkOptions(options, pushOptionNames, this.#isStrict());
         const context = this.#context;
         const described = describePush(context, options, this.#leniently);
         const body = encodeForCall(this.#format, value, context.core.executor.cluster);
@@ -164,7 +164,7 @@ export class Queue<Value, Given = Value> {
   ): Promise<string[]> {
     const { core } = this.#context;
     const start = (): Promise<string[]> => {
-      checkOptions(options, writeOptionNames, this.#isStrict);
+      checkOptions(options, writeOptionNames, this.#isStrict());
       const buffer = new WriteBuffer(core, 0);
       const writes = buffer.root();
       const ids = Array.from(items, (item) => {
@@ -184,7 +184,7 @@ export class Queue<Value, Given = Value> {
 
   /** Used by `writes.push`; it does not push anything by itself. */
   prepare(value: Given, options: ItemOptions): PreparedPush {
-    checkOptions(options, itemOptionNames, this.#isStrict);
+    checkOptions(options, itemOptionNames, this.#isStrict());
     return this.#prepare(value, options, strictly);
   }
 
@@ -198,7 +198,7 @@ export class Queue<Value, Given = Value> {
     work: (value: Value, run: ItemRun) => unknown,
     options: QueueWorkOptions<Value> = {},
   ): Promise<void> {
-    checkOptions(options, workOptionNames, this.#isStrict);
+    checkOptions(options, workOptionNames, this.#isStrict());
     checkWork(work);
     const { concurrency = 1, signal } = options;
     checkNumber('concurrency', concurrency, { min: 1, max: concurrencyMax });
@@ -254,13 +254,13 @@ export class Queue<Value, Given = Value> {
 
   /** The number of retained items in each state. */
   async counts(options: CallOptions = {}): Promise<QueueInfo['counts']> {
-    checkOptions(options, callOptionNames, this.#isStrict);
+    checkOptions(options, callOptionNames, this.#isStrict());
     return (await queueInfo(this.#context.core, this.#context.queue, options)).counts;
   }
 
   /** The item, or undefined if the queue does not retain one with this id. */
   async get(id: string, options: CallOptions = {}): Promise<ItemInfo<Value> | undefined> {
-    checkOptions(options, callOptionNames, this.#isStrict);
+    checkOptions(options, callOptionNames, this.#isStrict());
     const { core, queue } = this.#context;
     const reply = await core.executor.run(getItem, { queue, id: wireName(idText(id)) }, options);
     return reply.value === null ? undefined : itemInfo(this.#context, reply.value, reply);
@@ -276,14 +276,14 @@ export class Queue<Value, Given = Value> {
     options: CallOptions = {},
   ): Promise<Jsonified<Result>> {
     return this.#context.core.pendingBytes.during('result', () => {
-      checkOptions(options, callOptionNames, this.#isStrict);
+      checkOptions(options, callOptionNames, this.#isStrict());
       return resultOf(this.#context, idText(id), options) as Promise<Jsonified<Result>>;
     });
   }
 
   /** The items in a state, in the order in which they entered it. Pages are read as they are needed. */
   async *list(state: ItemState, options: ListOptions = {}): AsyncGenerator<ItemInfo<Value>, void> {
-    checkOptions(options, listOptionNames, this.#isStrict);
+    checkOptions(options, listOptionNames, this.#isStrict());
     if (!itemStates.includes(state))
       throw wrongValue('state', state, `one of ${itemStates.join(', ')}`);
     checkNumber('limit', options.limit);
@@ -311,7 +311,7 @@ export class Queue<Value, Given = Value> {
 
   /** The dead-lettered items, oldest first. */
   async *failed(options: CallOptions = {}): AsyncGenerator<FailedItem<Value>, void> {
-    checkOptions(options, callOptionNames, this.#isStrict);
+    checkOptions(options, callOptionNames, this.#isStrict());
     const { signal, timeoutMs } = options;
     for await (const { id, attempts, error = '', value, code, cause, errors } of this.list(
       'failed',
@@ -334,7 +334,7 @@ export class Queue<Value, Given = Value> {
    * @throws QuorateError `invalid-name` if the item has no step named `from`
    */
   async retry(id: string, options: RetryOptions = {}): Promise<boolean> {
-    checkOptions(options, { ...writeOptionNames, from: true }, this.#isStrict);
+    checkOptions(options, { ...writeOptionNames, from: true }, this.#isStrict());
     const { from, ...rest } = options;
     if (from !== undefined) escaped(from);
     return this.#manage(retryItem, id, rest, from === undefined ? {} : { from });
@@ -388,7 +388,7 @@ export class Queue<Value, Given = Value> {
     event: unknown = null,
     options: SendOptions = {},
   ): Promise<boolean> {
-    checkOptions(options, { ...writeOptionNames, idempotencyKey: true }, this.#isStrict);
+    checkOptions(options, { ...writeOptionNames, idempotencyKey: true }, this.#isStrict());
     const args = {
       ...describeEvent(this.#context.queue, [id, name, event], options),
       holding: fenceOf(options.holding),
@@ -398,7 +398,7 @@ export class Queue<Value, Given = Value> {
 
   /** Used by `writes.send`; it does not send anything by itself. */
   prepareEvent(id: string, name: string, event: unknown, options: EventOptions): ItemEvent {
-    checkOptions(options, { idempotencyKey: true }, this.#isStrict);
+    checkOptions(options, { idempotencyKey: true }, this.#isStrict());
     return describeEvent(this.#context.queue, [id, name, event], options);
   }
 
@@ -438,12 +438,12 @@ export class Queue<Value, Given = Value> {
     });
   }
 
-  get #isStrict(): boolean {
+  #isStrict(): boolean {
     return this.#context.core.isStrict;
   }
 
   async #setPaused(paused: boolean, options: WriteOptions): Promise<void> {
-    checkOptions(options, writeOptionNames, this.#isStrict);
+    checkOptions(options, writeOptionNames, this.#isStrict());
     const { core, queue } = this.#context;
     await core.executor.run(
       configureQueue,
@@ -458,7 +458,7 @@ export class Queue<Value, Given = Value> {
     options: WriteOptions,
     more = {},
   ): Promise<boolean> {
-    checkOptions(options, writeOptionNames, this.#isStrict);
+    checkOptions(options, writeOptionNames, this.#isStrict());
     const id = idText(given);
     if (typeof id !== 'string' || id === '') return false;
     const { core, queue } = this.#context;
