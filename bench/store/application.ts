@@ -2,7 +2,7 @@
 import { createRequire } from 'node:module';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
-import * as current from '../../src/store.ts';
+import type * as current from '../../src/store.ts';
 import type { Measured, Setup } from './protocol.ts';
 
 export const { contender, at, ports, remotePorts, directory, libraries, build } = JSON.parse(
@@ -16,7 +16,10 @@ export const any = (): number => Math.floor(Math.random() * 10_000);
 export const connection = { host: '127.0.0.1', port: (at === 0 ? ports : remotePorts)[0] };
 
 export async function connectQuorate(): Promise<current.Store> {
-  const quorate: typeof current = build === undefined ? current : await import(build);
+  // Load only the measured build: unused code would change when and how long V8 collects garbage.
+  const quorate: typeof current = await (build === undefined
+    ? import('../../src/store.ts')
+    : import(build));
   const options = { name: `m${at}`, timeoutMs: 60_000 };
   if (contender === 'etcd')
     return quorate.connectStore({ ...options, endpoints: `127.0.0.1:${ports[0]}` });

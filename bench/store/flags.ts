@@ -7,6 +7,7 @@ const { values } = parseArgs({
     ms: { type: 'string' },
     stored: { type: 'string', default: '0' },
     scale: { type: 'string', default: '1' },
+    rounds: { type: 'string', default: '5' },
     against: { type: 'string' },
     profile: { type: 'boolean', default: false },
   },

@@ -31,7 +31,9 @@ const contenders: readonly Subject[] = [
 /**
  * The compared systems take turns in short rounds, so a slowdown of the machine affects all alike.
  */
-const rounds = 5;
+const rounds = Number(flags.rounds);
+if (!Number.isInteger(rounds) || rounds < 1)
+  throw new Error(`--rounds must be a positive integer, not "${flags.rounds}"`);
 const roundMs = durationMs / 3;
 
 const median = (values: readonly number[]): number =>
@@ -55,8 +57,11 @@ async function measureInterleaved(
   measure: (run: Run<WorkerCommand>, round: number) => Promise<number>,
 ): Promise<number[][]> {
   const results = runs.map((): number[] => []);
-  for (let round = 0; round < rounds; round++)
-    for (const [at, run] of runs.entries()) results[at]!.push(await measure(run, round));
+  for (let round = 0; round < rounds; round++) {
+    // Background work spills into the next turn, so the two Quorate systems alternate in going first.
+    for (const at of round % 2 === 0 ? [0, 1, 2, 3] : [1, 0, 2, 3])
+      results[at]!.push(await measure(runs[at]!, round));
+  }
   return results;
 }
 
@@ -71,12 +76,17 @@ async function throughput(runs: readonly Run<WorkerCommand>[], row: Row): Promis
   const rates = await measureInterleaved(runs, async (run, round) =>
     rateOf(await run(() => ({ row, lanes, durationMs: roundMs }), round === 0 ? row : undefined)),
   );
-  const [synced, single] = rates
-    .slice(2)
-    .map((theirs) => theirs.map((rate, round) => rates[0]![round]! / rate)) as [number[], number[]];
+  const [other, synced, single] = rates
+    .slice(1)
+    .map((theirs) => theirs.map((rate, round) => rates[0]![round]! / rate)) as [
+    number[],
+    number[],
+    number[],
+  ];
   return [
     row,
     ...rates.map((each) => Math.round(median(each)).toLocaleString('en')),
+    median(other).toFixed(2),
     `${median(synced).toFixed(2)} (${Math.min(...synced).toFixed(2)}–${Math.max(...synced).toFixed(2)})`,
     median(single).toFixed(2),
     `${targets[row]}`,
@@ -100,7 +110,7 @@ async function latency(runs: readonly Run<WorkerCommand>[]): Promise<string[]> {
   return [
     'median ms of one `limit()`, others idle / blocking for 50 ms',
     ...idle.map((each, at) => `${each} / ${blocking[at]}`),
-    ...['', '', '`thread`: ≤ 2 × idle'],
+    ...['', '', '', '`thread`: ≤ 2 × idle'],
   ];
 }
 
@@ -109,7 +119,7 @@ export async function printOperations(): Promise<void> {
   if (rows.length === 0) return;
   const print = (cells: readonly string[]): void => console.log(`| ${cells.join(' | ')} |`);
   console.log(
-    `| Operations per second | Quorate | ${against ?? 'with `thread`'} | Synced Redis | Default Redis | × synced (range) | × default | Target |\n|---|--:|--:|--:|--:|--:|--:|--:|`,
+    `| Operations per second | Quorate | ${against ?? 'with `thread`'} | Synced Redis | Default Redis | × ${against === undefined ? '`thread`' : 'that build'} | × synced (range) | × default | Target |\n|---|--:|--:|--:|--:|--:|--:|--:|--:|`,
   );
   await withContenders(contenders, async (runs) => {
     for (const row of rows) print(await throughput(runs, row));
