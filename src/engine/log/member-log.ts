@@ -59,8 +59,6 @@ export interface LogStatus {
 const twinsPerTick = 4;
 /** With more batches than this per tick, the log counts as under load. */
 const batchesPerTickFew = 8;
-/** It also does after more consecutive ticks with a batch than this. */
-const busyTicksFew = 10;
 
 /** While segments are still small, the ballast file for a full disk is the size of this many. */
 const reservedSegments = 8;
@@ -94,7 +92,6 @@ export class MemberLog {
    */
   #twinsLeft = twinsPerTick;
   #batchesAtTick = 0;
-  #busyTicks = 0;
   #starting: ((error: QuorateError | null) => void) | undefined;
   #closing: (() => void) | undefined;
   #counts = { batches: 0, entries: 0, bytes: 0, seals: 0, voteWrites: 0 };
@@ -292,10 +289,7 @@ export class MemberLog {
   tick(): void {
     if (this.fault !== undefined) return;
     const { batches } = this.#counts;
-    this.#busyTicks = batches > this.#batchesAtTick ? this.#busyTicks + 1 : 0;
-    const isLoaded =
-      batches - this.#batchesAtTick > batchesPerTickFew || this.#busyTicks > busyTicksFew;
-    this.#twinsLeft = isLoaded ? 0 : twinsPerTick;
+    this.#twinsLeft = batches - this.#batchesAtTick > batchesPerTickFew ? 0 : twinsPerTick;
     this.#batchesAtTick = batches;
     if (this.#segments.full) this.#segments.prepare();
     if (this.savesSpace && this.#closing === undefined) this.#segments.retire(0);

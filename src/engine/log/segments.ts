@@ -10,13 +10,13 @@
  * locations.
  *
  * 1. When the queue is empty, the twin at the end of the segment is written without a sync. It does
- *    not delay the next batch, and survives a process crash.
+ *    not delay the next batch, and survives a process crash. A log under load skips this step.
  * 2. After an idle tick, the seal after the batch and the twin are written and synced. Both the
  *    batch and its proof then survive a power loss.
  *
- * So an acknowledged batch can be mistaken for a torn one only if the power fails within a tick of
- * its sync and the disk corrupts that batch. The member learns this from its leader and stops with
- * `log-damaged`; see guards/lost-logs.ts.
+ * So an acknowledged batch can be mistaken for a torn one only if the power fails, or a process under
+ * load crashes, within a tick of its sync, and the disk corrupts that batch. The member learns this
+ * from its leader and stops with `log-damaged`; see guards/lost-logs.ts.
  */
 import { assert } from '../../base/assert.ts';
 import type { QuorateError } from '../../base/errors.ts';

@@ -59,17 +59,11 @@ test.each([700, 5_000, 40_000])(
   },
 );
 
-test('under steady traffic only ticks write the twin, until the traffic stops', () => {
+test('under light but steady traffic, every batch gets its twin before the next tick', () => {
   const { writes, append, tick } = watchedLog();
-  /** Appends and ticks, and returns for each twin whether it was synced. */
-  const twins = (): boolean[] => {
+  for (let ticks = 0; ticks < 50; ticks++) {
     append();
+    expect(writes.at(-1)).toMatchObject({ from: twinAt, sync: false });
     tick();
-    return writes.splice(0).flatMap(({ from, sync }) => (from === twinAt ? [sync] : []));
-  };
-  expect(twins()).toEqual([false, true]);
-  for (let ticks = 0; ticks < 10; ticks++) twins();
-  expect(twins()).toEqual([true]);
-  tick();
-  expect(twins()).toEqual([false, true]);
+  }
 });
