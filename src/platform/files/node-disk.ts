@@ -14,7 +14,7 @@ import { lockDirectory } from './directory-lock.ts';
 import { rename, syncDirectory } from './durable-files.ts';
 import { unlinkGradually } from './gradual-unlink.ts';
 import { makeDirectory } from './make-directory.ts';
-import { isUnsupported, NodeFile } from './node-file.ts';
+import { NodeFile } from './node-file.ts';
 
 const { O_RDONLY, O_RDWR, O_CREAT, O_EXCL } = fs.constants;
 const flagsOf: Readonly<Record<OpenMode, number>> = {
@@ -237,9 +237,9 @@ export class NodeDisk implements Disk {
     if (directWriteFlag === null || mode === 'read') return -1;
     try {
       return fs.openSync(at, O_RDWR | directWriteFlag);
-    } catch (error) {
-      if (isUnsupported(error)) return -1;
-      throw error;
+    } catch {
+      // The file is already open, so the caller can use ordinary writes, which report any real fault.
+      return -1;
     }
   }
 

@@ -3,7 +3,7 @@ import { describe, expect, onTestFinished, test, vi } from 'vitest';
 import { act, ask, failure, untilReal } from '../../../test/ports/harness.ts';
 import type { DiskFile } from '../../ports/disk.ts';
 import { NodeDisk } from './node-disk.ts';
-import { fillPauseMs } from './node-file.ts';
+import { fillPause } from './node-file.ts';
 import { temporaryDirectory } from './temporary-directory.ts';
 
 const world = { until: untilReal };
@@ -43,8 +43,14 @@ test('preallocation pauses after a sync only while its caller allows that', asyn
   const { file, sizes } = await watchedFile(null);
   const timers = vi.spyOn(globalThis, 'setTimeout');
   onTestFinished(() => timers.mockRestore());
-  await act(world, (done) => file.preallocate(5 * mebibyte, done, () => sizes.length <= 2));
-  expect(timers.mock.calls.filter((call) => call[1] === fillPauseMs)).toHaveLength(2);
+  // One whole pause, and the first step of the next.
+  let steps = 0;
+  await act(world, (done) =>
+    file.preallocate(5 * mebibyte, done, () => steps++ <= fillPause.steps),
+  );
+  expect(timers.mock.calls.filter((call) => call[1] === fillPause.stepMs)).toHaveLength(
+    fillPause.steps + 1,
+  );
   expect(sizes).toHaveLength(5);
 });
 
@@ -64,7 +70,8 @@ describe.runIf(process.platform === 'linux')('preallocation with direct I/O', ()
     vi.spyOn(fs, 'write').mockImplementation((...args: unknown[]) => {
       const isDirect = args[0] === direct.descriptor;
       if (isDirect) direct.writes++;
-      if (!isDirect || fails.write === undefined) return Reflect.apply(write, fs, args);
+      const isSpared = !isDirect && fails.write !== 'ENOSPC';
+      if (isSpared || fails.write === undefined) return Reflect.apply(write, fs, args);
       setImmediate(args.at(-1) as (error: Error) => void, systemError(fails.write));
     });
     return direct;
@@ -73,7 +80,9 @@ describe.runIf(process.platform === 'linux')('preallocation with direct I/O', ()
   test.each([
     [{}, 2],
     [{ open: 'EINVAL' }, 0],
+    [{ open: 'EPERM' }, 0],
     [{ write: 'EINVAL' }, 1],
+    [{ write: 'ENOMEM' }, 1],
   ])('fills the file if %j fails, after %i direct writes', async (fails, writes) => {
     const { file, sizes } = await watchedFile(null);
     const direct = watchDirect(fails);

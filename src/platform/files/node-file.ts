@@ -17,7 +17,8 @@ import { diskError, type Place, syncError } from '../system-errors.ts';
  * for hundreds of milliseconds, and every commit would queue behind it.
  */
 const chunkBytes = 1024 * 1024;
-export const fillPauseMs = 100;
+/** The pause between chunks has steps, so that it ends soon after something starts to wait. */
+export const fillPause = { steps: 7, stepMs: 15 };
 
 let zeros: Uint8Array | undefined;
 
@@ -157,12 +158,7 @@ export class NodeFile implements DiskFile {
    * count towards a container's memory or evict the application's pages.
    */
   #extend(position: number, end: number, done: Done, mayPause: () => boolean): void {
-    let descriptor: number;
-    try {
-      descriptor = end - position < chunkBytes ? -1 : this.#reopen.direct();
-    } catch (error) {
-      return done(this.#failed('opening', error));
-    }
+    const descriptor = end - position < chunkBytes ? -1 : this.#reopen.direct();
     if (descriptor === -1)
       return this.#fill(position, { descriptor: this.#descriptor, end, mayPause, done });
     const close: Done = (failed) =>
@@ -177,17 +173,22 @@ export class NodeFile implements DiskFile {
     // Align the chunks, so that only the first and last can cover partial pages.
     const reached = Math.min(position + chunkBytes - (position % chunkBytes), fill.end);
     this.#write(fill.descriptor, [zeros.subarray(0, reached - position)], position, (error) => {
-      if (error !== null && fill.descriptor !== this.#descriptor && isUnsupported(error)) {
+      if (error !== null && fill.descriptor !== this.#descriptor) {
+        // File systems reject direct I/O with many codes. A real fault also fails the ordinary write.
         fill.descriptor = this.#descriptor;
         return this.#fill(position, fill);
       }
       if (error !== null) return fill.done(this.#failed('writing', error));
       this.sync((failed) => {
         if (failed !== null || reached === fill.end) fill.done(failed);
-        else if (fill.mayPause()) setTimeout(() => this.#fill(reached, fill), fillPauseMs);
-        else this.#fill(reached, fill);
+        else this.#pause(reached, fill, fillPause.steps);
       });
     });
+  }
+
+  #pause(position: number, fill: Fill, steps: number): void {
+    if (steps === 0 || !fill.mayPause()) this.#fill(position, fill);
+    else setTimeout(() => this.#pause(position, fill, steps - 1), fillPause.stepMs);
   }
 
   #write(
@@ -237,10 +238,4 @@ export class NodeFile implements DiskFile {
       { details: { path: this.path, wanted, written } },
     );
   }
-}
-
-/** Whether the file system rejected direct I/O, or its alignment. */
-export function isUnsupported(error: unknown): boolean {
-  const { code } = error as NodeJS.ErrnoException;
-  return code === 'EINVAL' || code === 'ENOTSUP';
 }
