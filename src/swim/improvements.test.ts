@@ -293,10 +293,10 @@ describe('join and leave intent messages', () => {
     world.command(world.members[2]!, { type: 'leave', request: 1 });
     world.run(15_000);
     const [member] = world.members;
-    effectsOf(world, member!, leave('m2', 50));
+    effectsOf(world, member!, leave('m2', 5_000));
     expect(member!.core!.statistics().intentQueue).toBe(1);
     world.run(10_000);
-    effectsOf(world, member!, leave('m2', 50));
+    effectsOf(world, member!, leave('m2', 5_000));
     expect(member!.core!.statistics().intentQueue).toBe(0);
   });
 
@@ -305,7 +305,7 @@ describe('join and leave intent messages', () => {
     const [a, b, c] = world.members;
     // c never learns that it is said to be leaving: only b gets the intent, and b's gossip is lost.
     world.loss = 1;
-    effectsOf(world, b!, leave('m2', 50));
+    effectsOf(world, b!, leave('m2', 5_000));
     expect(b!.statuses().get('m2')).toBe('leaving');
     world.loss = 0;
     world.run(60_000);
@@ -320,6 +320,40 @@ describe('join and leave intent messages', () => {
     expect(counter(member!, 'leave-refuted')).toBe(1);
     effectsOf(world, member!, leave('m1', lamportTime));
     expect(counter(member!, 'leave-refuted')).toBe(1);
+  });
+
+  it.each([0, 1, 2, 3, 20])(
+    'for a join supersede a leave that is %i ahead of the clock of the seed (serf #359)',
+    (ahead) => {
+      const world = cluster(2);
+      const [seed, other] = world.members;
+      world.run(5_000);
+      // A leave that is learned by push/pull is not gossiped, so the seed never hears of it.
+      world.loss = 1;
+      effectsOf(world, other!, leave('back', seed!.core!.lamportTimes.member + ahead));
+      world.run(1_000);
+      expect(other!.core!.statistics().intentQueue).toBe(0);
+      world.loss = 0;
+      world.command(world.add('back'), { type: 'join', request: 1, addresses: [seed!.address] });
+      world.run(800);
+      expect(other!.statuses().get('back')).toBe('alive');
+    },
+  );
+
+  it('that force a live member to leave are refuted if only a push/pull reveals them', () => {
+    const world = cluster(2);
+    const [observer, member] = world.members;
+    // Outlast the early state syncs that follow a join.
+    world.run(20_000);
+    world.loss = 1;
+    effectsOf(world, observer!, leave('m1', 5_000));
+    world.run(1_000);
+    world.loss = 0;
+    world.run(1_000);
+    expect(observer!.statuses().get('m1')).toBe('leaving');
+    world.command(observer!, { type: 'join', request: 1, addresses: [member!.address] });
+    world.run(1_000);
+    expect(observer!.statuses().get('m1')).toBe('alive');
   });
 
   it('that force a live member to leave are refuted', () => {

@@ -17,6 +17,13 @@ import { encodeUser } from './wire/messages.ts';
 import { encodeJoin, encodeLeave, type LeaveIntent, type SerfState } from './wire/serf-messages.ts';
 import { WireError } from './wire/wire-error.ts';
 
+/**
+ * How far ahead of our clock a join intent is dated. Every push/pull adds one to the time of a
+ * leave, so some members hold a later time for our last leave than the one we joined through. A
+ * Serf agent that does would ignore the join and list us as leaving forever (serf #359).
+ */
+const joinLead = 64;
+
 /** Serf's state for one member. It outlives the SWIM record. */
 interface SerfMember {
   /** The last known SWIM record, which holds the address and tags. */
@@ -179,6 +186,7 @@ export class SerfMembers {
 
   /** Broadcasts a join intent that is newer than any known intent about this member. */
   announceJoin(): void {
+    this.#clock.witness(this.#clock.time + joinLead);
     const lamportTime = this.#clock.tick();
     this.joinIntent(this.#self, lamportTime);
     this.#gossip(encodeJoin({ lamportTime, node: this.#self }));
@@ -214,7 +222,10 @@ export class SerfMembers {
       this.leaveIntent({ node, lamportTime, prune: false });
     }
     for (const [node, lamportTime] of state.statusTimes) {
-      if (!left.has(node)) this.joinIntent(node, lamportTime);
+      if (left.has(node)) continue;
+      const isNew = this.joinIntent(node, lamportTime);
+      // We never announced this time, so it may be that of a leave that the peer has applied.
+      if (isNew && node === this.#self && !this.leaving) this.announceJoin();
     }
   }
 

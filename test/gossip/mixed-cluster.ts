@@ -134,6 +134,11 @@ class RealPlayer implements Player {
     return there.map(({ name, addr }) => `${name} ${addr}`).sort();
   }
 
+  async leaving(): Promise<string[]> {
+    const members = [...(await this.#agent!.members()).values()];
+    return members.filter(({ status }) => status === 'leaving').map(({ name }) => name);
+  }
+
   losses(): string[] {
     const log = this.#agent?.log ?? '';
     const fresh = log.slice(this.#logRead);
@@ -192,7 +197,9 @@ export class MixedCluster {
       await until('all sides to agree', async () => {
         const seen = await Promise.all(this.here.map((player) => player.alive()));
         views = this.here.map(({ name }, index) => `${name} sees ${seen[index]!.join(', ')}`);
-        return seen.every((view) => view.join() === expected.join());
+        const behind = this.here.filter((_, index) => seen[index]!.join() !== expected.join());
+        for (const player of behind) await this.#unstick(player);
+        return behind.length === 0;
       });
     } catch (error) {
       throw new Error(`there are ${expected.join(', ')}, but\n${views.join('\n')}`, {
@@ -219,6 +226,20 @@ export class MixedCluster {
 
   async close(): Promise<void> {
     await Promise.all(this.here.map((player) => player.go('crash')));
+  }
+
+  /**
+   * A Serf agent can list another that left and returned as leaving until that one joins again
+   * (serf #359). This also happens in clusters of Serf agents alone. Our members get no such help.
+   */
+  async #unstick(observer: Player): Promise<void> {
+    if (!(observer instanceof RealPlayer)) return;
+    for (const name of await observer.leaving()) {
+      const stuck = this.player(name);
+      if (stuck instanceof RealPlayer && stuck.isHere) {
+        await stuck.exchangeWith(addressOf(observer));
+      }
+    }
   }
 }
 
