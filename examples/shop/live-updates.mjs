@@ -4,6 +4,8 @@
  */
 export function streamTopic(topic) {
   return async (request, response) => {
+    // The browser may have left while earlier middleware ran.
+    if (response.destroyed) return;
     const closed = new AbortController();
     response.on('close', () => closed.abort());
     response.type('text/event-stream').write('retry: 500\n\n');
