@@ -8,6 +8,7 @@ import { consoleListener, type Rights } from '../../src/console.ts';
 import { machine, map, type TestCluster, testCluster } from '../../src/index.ts';
 import { temporaryDirectory } from '../../src/platform/files/temporary-directory.ts';
 import { memoryStore, openStore, type Store } from '../../src/store.ts';
+import { until } from '../processes/waiting.ts';
 
 let directory: Awaited<ReturnType<typeof temporaryDirectory>>;
 let store: Store;
@@ -91,6 +92,28 @@ test('can be mounted in Express before or after a body parser', async () => {
     expect(policy).toMatch(/^default-src 'none'; script-src 'sha256-[^']+'; style-src 'sha256-/);
     expect(policy).toMatch(/; frame-ancestors 'none'$/);
   }
+  served.close();
+  listener.close();
+});
+
+test('browsers that disconnect during earlier middleware do not use up the viewer limit', async () => {
+  const listener = consoleListener({ store, authorize: () => 'read' });
+  const application = express().use(express.json());
+  let abandoned = 0;
+  application.use('/abandoned', (request, response) => {
+    response.once('close', () => {
+      listener(request, response);
+      abandoned++;
+    });
+    request.socket.destroy();
+  });
+  const served = await serve(application.use(listener));
+  for (let i = 0; i < 110; i++)
+    await expect(served.ask('/abandoned/api/live', {})).rejects.toThrow('fetch failed');
+  await until('the abandoned requests', () => abandoned === 110);
+  const live = await served.ask('/api/live', {});
+  expect(live.status).toBe(200);
+  await live.body!.cancel();
   served.close();
   listener.close();
 });

@@ -228,6 +228,8 @@ export class Http1Exchange implements HttpExchange {
 
   subscribe(events: ExchangeEvents): void {
     assert(this.#events === undefined, 'the HTTP exchange already has a subscriber');
+    // The client can disconnect while an application's middleware still holds the request.
+    if (this.#response.destroyed) return queueMicrotask(() => events.closed(false));
     this.#events = events;
     this.#message.on('data', (bytes: Buffer) => events.received(plainBytes(bytes)));
     this.#message.on('end', () => events.ended());
