@@ -43,7 +43,7 @@ export function App() {
       <main>
         {sessionError.value !== undefined && (
           <Notice kind="bad">
-            <p>{sessionError.value.code === 'unreachable' ? text.offline : text.accessDenied}</p>
+            <p>{sessionError.value.isTemporary ? text.offline : text.accessDenied}</p>
             <p class="soft">{sessionError.value.message}</p>
           </Notice>
         )}

@@ -33,6 +33,17 @@ test('shows members and their connections, and transfers leadership', async () =
     .waitFor();
 });
 
+test('loads once a proxy stops responding with errors', async () => {
+  const page = await pages.open('about:blank');
+  await page.route('**/api/session', (route) =>
+    route.fulfill({ status: 502, body: 'no upstream' }),
+  );
+  await page.goto(cluster.page());
+  await page.getByText('Reconnecting').waitFor();
+  await page.unrouteAll({ behavior: 'wait' });
+  await page.getByText('3 of 3 voters online, 2 needed').waitFor();
+});
+
 test('creates keys, edits them despite concurrent writes, and restores earlier values', async () => {
   const page = await pages.open(cluster.page('keys'));
   await page.getByRole('button', { name: 'New key' }).click();

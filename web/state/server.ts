@@ -6,10 +6,13 @@ const tokenStorageKey = 'quorate-token';
 /** An error response from the server, or a network failure (code `unreachable`). */
 export class CallError extends Error {
   readonly code: string;
+  /** Whether the member, or a proxy in front of it, is unavailable or overloaded. */
+  readonly isTemporary: boolean;
 
-  constructor({ code, message }: Failure) {
+  constructor({ code, message }: Failure, status = 0) {
     super(message);
     this.code = code;
+    this.isTemporary = code === 'unreachable' || status === 429 || status >= 500;
   }
 
   /** Whether the user must log in, or log in again. */
@@ -41,7 +44,7 @@ export async function request(
     throw new CallError({ code: 'unreachable', message: String(error) });
   }
   if (response.ok) return response;
-  throw new CallError(await failureOf(response));
+  throw new CallError(await failureOf(response), response.status);
 }
 
 async function failureOf(response: Response): Promise<Failure> {

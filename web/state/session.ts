@@ -34,8 +34,8 @@ export async function loadSession(): Promise<void> {
     if (!(error instanceof CallError)) throw error;
     if (error.wantsLogin) return logout();
     sessionError.value = error;
-    // Retry, because the member may still be starting.
-    if (error.code === 'unreachable') setTimeout(() => void loadSession(), retryDelayMs);
+    // Retry, because the member may still be starting or electing a leader.
+    if (error.isTemporary) setTimeout(() => void loadSession(), retryDelayMs);
   }
 }
 
