@@ -356,6 +356,23 @@ describe('join and leave intent messages', () => {
     expect(observer!.statuses().get('m1')).toBe('alive');
   });
 
+  it('that force a failed member to leave take effect although the sender missed its last join', () => {
+    const world = cluster(3);
+    const [sender, other, crashed] = world.members;
+    world.run(20_000);
+    world.partition([sender!]);
+    world.join(crashed!, other!);
+    world.run(2_000);
+    world.crash(crashed!);
+    world.heal();
+    const statuses = () => [sender!, other!].map((each) => each.statuses().get('m2'));
+    world.runUntil(() => statuses().every((status) => status === 'failed'), 60_000);
+    world.command(sender!, { type: 'force-leave', request: world.nextRequest(), name: 'm2' });
+    expect(sender!.core!.lamportTimes.member).toBeLessThan(other!.core!.lamportTimes.member);
+    world.run(120_000);
+    expect(statuses()).toEqual(['left', 'left']);
+  });
+
   it('that force a live member to leave are refuted', () => {
     const world = cluster(3);
     world.command(world.members[0]!, { type: 'force-leave', request: 1, name: 'm2' });

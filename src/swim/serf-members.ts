@@ -37,6 +37,8 @@ interface SerfMember {
   prune: boolean;
   /** Whether the member left but has since announced a new join. SWIM will soon report it alive. */
   returning: boolean;
+  /** Whether we forced it to leave after it had failed. */
+  forced: boolean;
   /** The cached public view, valid until the member changes. */
   snapshot: Member | undefined;
 }
@@ -97,6 +99,7 @@ export class SerfMembers {
       known.status = 'alive';
       known.prune = false;
       known.returning = false;
+      known.forced = false;
       this.#emit('join', known);
       return;
     }
@@ -110,6 +113,7 @@ export class SerfMembers {
       leavingSinceMs: this.#context.nowMs,
       prune: false,
       returning: false,
+      forced: false,
       snapshot: undefined,
     };
     this.#members.set(record.name, member);
@@ -194,6 +198,8 @@ export class SerfMembers {
 
   /** Broadcasts a leave intent. Calls `sent` when it reaches the retransmit limit. */
   announceLeave(node: string, options: { prune: boolean; sent: () => void }): void {
+    const member = this.#members.get(node);
+    if (member?.status === 'failed') member.forced = true;
     const lamportTime = this.#clock.tick();
     const intent = { lamportTime, node, prune: options.prune };
     this.leaveIntent(intent);
@@ -222,10 +228,11 @@ export class SerfMembers {
       this.leaveIntent({ node, lamportTime, prune: false });
     }
     for (const [node, lamportTime] of state.statusTimes) {
-      if (left.has(node)) continue;
-      const isNew = this.joinIntent(node, lamportTime);
+      if (left.has(node) || !this.joinIntent(node, lamportTime)) continue;
       // We never announced this time, so it may be that of a leave that the peer has applied.
-      if (isNew && node === this.#self && !this.leaving) this.announceJoin();
+      if (node === this.#self && !this.leaving) this.announceJoin();
+      // We had missed this join, so the peer ignored our older leave.
+      if (this.#members.get(node)?.forced) this.announceLeave(node, { prune: false, sent() {} });
     }
   }
 
