@@ -6,13 +6,13 @@ const tokenStorageKey = 'quorate-token';
 /** An error response from the server, or a network failure (code `unreachable`). */
 export class CallError extends Error {
   readonly code: string;
-  /** Whether the member, or a proxy in front of it, is unavailable or overloaded. */
+  /** Whether the member, or a proxy in front of it, is unavailable. */
   readonly isTemporary: boolean;
 
   constructor({ code, message }: Failure, status = 0) {
     super(message);
     this.code = code;
-    this.isTemporary = code === 'unreachable' || status === 429 || status >= 500;
+    this.isTemporary = code === 'unreachable' || [502, 503, 504].includes(status);
   }
 
   /** Whether the user must log in, or log in again. */
@@ -48,7 +48,7 @@ export async function request(
 }
 
 async function failureOf(response: Response): Promise<Failure> {
-  const text = await response.text();
+  const text = await response.text().catch(String);
   try {
     return JSON.parse(text) as Failure;
   } catch {

@@ -48,5 +48,6 @@ export async function login(name: string, password: string): Promise<void> {
 export function logout(): void {
   setToken('');
   session.value = undefined;
+  sessionError.value = undefined;
   loginNeeded.value = true;
 }
