@@ -31,6 +31,7 @@ export class Viewers {
   readonly #clock: Clock;
   readonly #source: UpdateSource;
   readonly #open = new Set<PageRequest>();
+  #isClosed = false;
 
   constructor(clock: Clock, source: UpdateSource) {
     this.#clock = clock;
@@ -43,14 +44,12 @@ export class Viewers {
 
   /** Streams updates until the viewer disconnects or loses access. */
   async serve(request: PageRequest, fields: Fields, identify: Identify): Promise<void> {
-    if (this.#open.size >= viewersMax) {
-      throw new QuorateError(
-        'too-many-requests',
-        `this process already has the maximum of ${viewersMax} console viewers`,
-      );
-    }
+    this.#checkLimit();
     const options = await identify();
     const first = await this.#source.update(options);
+    if (this.#isClosed) return sendOnce(request, first);
+    // Other viewers may have connected meanwhile.
+    this.#checkLimit();
     const ranges = fields.has('watch') ? fields.list('watch', watchesMax) : [];
     const watched = ranges.map((range) => ({
       key: range.bytes('key'),
@@ -83,8 +82,29 @@ export class Viewers {
   }
 
   close(): void {
+    this.#isClosed = true;
     for (const { exchange } of this.#open) exchange.reset('none');
   }
+
+  #checkLimit(): void {
+    if (this.#open.size < viewersMax) return;
+    throw new QuorateError(
+      'too-many-requests',
+      `this process already has the maximum of ${viewersMax} console viewers`,
+    );
+  }
+}
+
+/**
+ * Responds for a closed console. Browsers reconnect every second, so a new stream, or even a
+ * keep-alive connection, would keep the application's server from closing.
+ */
+function sendOnce(request: PageRequest, update: Update): void {
+  const { exchange } = request;
+  const headers = exchange.request.version === 1 ? { connection: 'close' } : {};
+  request.beginStream('text/event-stream', headers);
+  send(request, update);
+  exchange.end();
 }
 
 function send({ exchange }: PageRequest, update: Update): void {

@@ -2,7 +2,7 @@
 import http from 'node:http';
 import type { AddressInfo } from 'node:net';
 import express from 'express';
-import { afterAll, beforeAll, expect, test } from 'vitest';
+import { afterAll, beforeAll, expect, onTestFinished, test } from 'vitest';
 import type { MachinePart, MachineState, Session } from '../../src/console/protocol.ts';
 import { consoleListener, type Rights } from '../../src/console.ts';
 import { machine, map, type TestCluster, testCluster } from '../../src/index.ts';
@@ -116,6 +116,52 @@ test('browsers that disconnect during earlier middleware do not use up the viewe
   await live.body!.cancel();
   served.close();
   listener.close();
+});
+
+/** A listener that holds each stream back while it is authorized again, before it opens. */
+function gatedListener() {
+  const held: (() => void)[] = [];
+  let isHolding = true;
+  const seen = new WeakSet<object>();
+  const listener = consoleListener({
+    store,
+    async authorize(request) {
+      if (isHolding && seen.has(request)) await new Promise<void>((resolve) => held.push(resolve));
+      seen.add(request);
+      return 'read' as const;
+    },
+  });
+  onTestFinished(() => listener.close());
+  const release = (): void => {
+    isHolding = false;
+    for (const resume of held) resume();
+  };
+  return { listener, held, release };
+}
+
+test('the viewer limit holds when browsers connect at the same time', async () => {
+  const { listener, held, release } = gatedListener();
+  const served = await serve(listener);
+  onTestFinished(served.close);
+  const requests = Array.from({ length: 105 }, () => served.ask('/api/live', {}));
+  await until('all requests to arrive', () => held.length === 105);
+  release();
+  const statuses = (await Promise.all(requests)).map(({ status }) => status).sort();
+  expect(statuses).toEqual([...Array(100).fill(200), ...Array(5).fill(429)]);
+});
+
+test("browsers that connect during or after close() do not keep the application's server open", async () => {
+  const { listener, held, release } = gatedListener();
+  const served = await serve(listener);
+  onTestFinished(served.close);
+  const during = served.ask('/api/live', {});
+  await until('the request to arrive', () => held.length === 1);
+  listener.close();
+  release();
+  for (const response of [await during, await served.ask('/api/live', {})]) {
+    expect(response.headers.get('connection')).toBe('close');
+    expect(await response.text()).toMatch(/^data: .*\n\n$/);
+  }
 });
 
 test('shows and edits the keys of a store without a member, within the granted rights', async () => {
