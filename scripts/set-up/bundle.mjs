@@ -63,7 +63,7 @@ export async function bundleProgram(root, program, into) {
 
 /**
  * Replaces the compiled entry points in dist/src with bundles that share the chunks in dist/lib.
- * The other modules in dist/src stay for the benchmarks and the planted bugs.
+ * The other modules in dist/src stay for the benchmarks and the tests, and are not published.
  * @param {string} root
  */
 export async function bundleLibrary(root) {

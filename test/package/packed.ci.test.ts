@@ -59,6 +59,11 @@ describe('the package', () => {
     }
   });
 
+  it('contains no unbundled copies of the internal modules', () => {
+    const nested = run('tar', ['-tzf', tarball]).match(/(?<=dist\/src\/).*\/.*\.js$/gm);
+    expect(nested?.sort()).toEqual(['base/errors.js', 'worker/main.js']);
+  });
+
   it("compiles and runs in a user's project through every entry point", () => {
     expect(entryPoints.length).toBeGreaterThan(0);
     const user = join(folder, 'user');
@@ -92,5 +97,11 @@ describe('the package', () => {
       run(process.execPath, [tsc, ...options, ...how], { cwd: user });
     }
     run(process.execPath, ['main.js'], { cwd: user });
+    // The worker thread's entry point is loaded by its path, and no import leads to it.
+    const threaded = `import { openStore } from 'quorate/store';
+      const store = await openStore({ name: 'a', dataDir: 'a', listen: '127.0.0.1:0', thread: true });
+      await store.close();`;
+    writeFileSync(join(user, 'threaded.js'), threaded);
+    run(process.execPath, ['threaded.js'], { cwd: user });
   });
 });

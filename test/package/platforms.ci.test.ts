@@ -32,7 +32,8 @@ describe.each([
   it('enforces each TLS option, or rejects it as unsupported', async () => {
     const output = await new RuntimeProcesses(runtime, project.folder).run(
       fileURLToPath(new URL('./programs/tls-options.mjs', import.meta.url)),
-      project.tool('quorate'),
+      // The program loads internal modules, which the package has only in bundled form.
+      fileURLToPath(new URL('../..', import.meta.url)),
       fileURLToPath(new URL('../ports/certificates', import.meta.url)),
       process.execPath,
     );

@@ -2,7 +2,7 @@
  * Checks every TLS security option on the runtime that runs this program. Prints a JSON object that maps
  * each option to `enforced`, `unsupported` (rejected before any connection) or what went wrong.
  *
- * Arguments: the package's directory, the directory of the test certificates, and a Node binary. The
+ * Arguments: a built checkout, the directory of the test certificates, and a Node binary. The
  * other end of each connection runs on that Node, so that it does what it is configured to do.
  */
 import { spawn } from 'node:child_process';
