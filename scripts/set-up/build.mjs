@@ -1,6 +1,7 @@
 /**
  * Compiles into dist/ with tsc and bundles the CLI. The build is skipped if a fingerprint of the
- * sources' names, sizes and times matches that of the last successful build.
+ * sources' names, sizes and times matches that of the last successful build. Types are not checked
+ * here, which halves tsc's time: `npm test` checks them.
  */
 import { spawnSync } from 'node:child_process';
 import { createHash } from 'node:crypto';
