@@ -1,6 +1,6 @@
-import { join } from 'node:path';
 import { defineConfig, type TestProjectInlineConfiguration } from 'vitest/config';
 import { constantExports } from './scripts/test-runner/constant-exports.mjs';
+import { portableCache } from './scripts/test-runner/portable-cache.mjs';
 import { SlowestFirst } from './scripts/test-runner/slowest-first.mjs';
 
 /**
@@ -87,10 +87,8 @@ const env = {
  * The vitest projects share a cache of transformed modules in this folder. scripts/test.mjs creates
  * a new folder for each run, so nothing in it can be stale.
  */
-const { QUORATE_TEST_SHARED: shared } = process.env;
-const experimental = shared
-  ? { fsModuleCache: true, fsModuleCachePath: join(shared, 'modules') }
-  : {};
+const { QUORATE_TEST_MODULES: modules } = process.env;
+const experimental = modules ? { fsModuleCache: true, fsModuleCachePath: modules } : {};
 
 function project(
   name: string,
@@ -100,7 +98,7 @@ function project(
 }
 
 export default defineConfig({
-  plugins: [constantExports],
+  plugins: [constantExports, portableCache],
   test: {
     projects:
       tier === 'soak'

@@ -141,6 +141,7 @@ async function runVitest(suite, { tier, coverage, minutes }, paths, how = {}) {
           QUORATE_SOAK_MINUTES: String(minutes),
           QUORATE_TEST_RESULTS: resultsPath,
           QUORATE_TEST_SHARED: folder,
+          QUORATE_TEST_MODULES: moduleCache(),
         },
       },
     );
@@ -148,6 +149,19 @@ async function runVitest(suite, { tier, coverage, minutes }, paths, how = {}) {
   } finally {
     rmSync(folder, { recursive: true, force: true });
   }
+}
+
+/** @type {string | undefined} */
+let moduleFolder;
+
+/** The folder for transformed modules, which the suites of one run share. */
+function moduleCache() {
+  if (moduleFolder !== undefined) return moduleFolder;
+  mkdirSync(join(root, '.cache'), { recursive: true });
+  const folder = mkdtempSync(join(root, '.cache', 'test-modules-'));
+  process.once('exit', () => rmSync(folder, { recursive: true, force: true, maxRetries: 5 }));
+  moduleFolder = folder;
+  return folder;
 }
 
 /**

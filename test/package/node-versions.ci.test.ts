@@ -35,7 +35,7 @@ function run(node: string, results: string) {
   const reporter = join(root, 'scripts', 'test-runner', 'vitest-reporter.mjs');
   const args = [script, 'run', ...files, `--reporter=${reporter}`];
   const env = {
-    QUORATE_TEST_SHARED: project.folder,
+    QUORATE_TEST_MODULES: join(project.folder, 'modules'),
     ...process.env,
     PATH: `${dirname(node)}${delimiter}${process.env.PATH}`,
     QUORATE_TIER: 'test',
