@@ -121,6 +121,7 @@ export default defineConfig({
             }),
           ],
     pool: 'forks',
+    setupFiles: ['test/runner/byte-equality.ts'],
     sequence: { sequencer: SlowestFirst },
     env,
     experimental,

@@ -20,7 +20,11 @@ import { importsResolve, noCycles, noDeadFiles } from './rules/reach.ts';
 import { hostIndependence } from './rules/replicated.ts';
 
 const root = fileURLToPath(new URL('../..', import.meta.url));
-const startedByPath = ['src/worker/main.ts', 'test/soak/property-seed.ts'];
+const startedByPath = [
+  'src/worker/main.ts',
+  'test/soak/property-seed.ts',
+  'test/runner/byte-equality.ts',
+];
 const project = readProject(root, [...Object.values(programs), ...startedByPath]);
 
 it('loads the source and configuration files of the repository', () => {
