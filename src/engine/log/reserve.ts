@@ -43,8 +43,10 @@ export class Reserve {
         // If the file cannot grow to the wanted size, keep it at its current size.
         if (space instanceof QuorateError) return end(found, space);
         if (space.freeBytes + found < bytes + besidesBytes) return end(found);
+        // The file grows with the log, so under load, when it competes with commits for the disk.
+        const mayPause = (): boolean => found > 0 && !this.wasNeeded && this.#waiting.length === 0;
         const create = (): void =>
-          this.#create(bytes, (error) => {
+          this.#create(bytes, mayPause, (error) => {
             if (error === null) end(bytes);
             else end(0, isFull(error) ? null : error);
           });
@@ -55,8 +57,12 @@ export class Reserve {
     });
   }
 
-  #create(bytes: number, then: (error: QuorateError | null) => void): void {
-    const create = { type: 'create' as const, path: reservePath, sizeBytes: bytes };
+  #create(
+    bytes: number,
+    mayPause: () => boolean,
+    then: (error: QuorateError | null) => void,
+  ): void {
+    const create = { type: 'create' as const, path: reservePath, sizeBytes: bytes, mayPause };
     this.#disk.run(create, (error) => {
       if (error === null) then(null);
       else this.#remove(() => then(error));
