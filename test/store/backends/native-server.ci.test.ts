@@ -37,7 +37,7 @@ async function directory(): Promise<string> {
 
 it('does not report long polls as slow requests', async () => {
   const slow = new Set<unknown>();
-  const { endpoint, stop } = await startServer(['--warning-unary-request-duration', '1ms'], {
+  const { endpoint, stop } = await startServer(['--warning-unary-request-duration', '1us'], {
     logger: { ...logger, warn: ({ method }) => void slow.add(method) },
   });
   onTestFinished(stop);
