@@ -27,6 +27,15 @@ test('small allocations share a buffer, and a large one gets its own', () => {
   expect(slab.take(100).buffer).toBe(first.buffer);
 });
 
+test.each([
+  [1, 8_192],
+  [300, 8_192],
+  [1_024, 16_384],
+  [8_192, 65_536],
+])('a string of %i bytes keeps a slab of %i bytes alive', (length, slabBytes) => {
+  expect(new ByteSlab().take(length).buffer.byteLength).toBe(slabBytes);
+});
+
 test('text() encodes UTF-8, and leaves the room that it did not need zeroed', () => {
   const slab = new ByteSlab();
   const texts = [0, 1, 900, 2_730, 2_731].flatMap((count) =>

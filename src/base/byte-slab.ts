@@ -6,8 +6,13 @@
  * lifetimes.
  */
 
-/** The size of a slab. */
-const SLAB_BYTES = 64 * 2 ** 10;
+/**
+ * A slab is sized for this many strings, within the bounds below. One that fills slowly reaches V8's
+ * old generation, where all of it counts towards the host's next full collection.
+ */
+const SLAB_STRINGS = 16;
+const SLAB_BYTES_MIN = 8 * 2 ** 10;
+const SLAB_BYTES_MAX = 64 * 2 ** 10;
 
 /** Longer strings get their own buffer, because they would waste the rest of a slab. */
 const SHARED_BYTES_MAX = 8 * 2 ** 10;
@@ -49,7 +54,8 @@ export class ByteSlab {
   take(length: number): Uint8Array {
     if (length > SHARED_BYTES_MAX) return new Uint8Array(length);
     if (this.#at + length > this.#slab.byteLength) {
-      this.#slab = new ArrayBuffer(SLAB_BYTES);
+      const wanted = Math.max(SLAB_BYTES_MIN, SLAB_STRINGS * length);
+      this.#slab = new ArrayBuffer(Math.min(wanted, SLAB_BYTES_MAX));
       this.#at = 0;
     }
     const from = this.#at;

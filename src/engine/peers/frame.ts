@@ -223,7 +223,7 @@ export const COPIED_BYTES_MAX = 4096;
 
 /** Slabs start small, for links that close after the handshake, and double up to the maximum. */
 const SLAB_BYTES_MIN = 1024;
-const SLAB_BYTES_MAX = 32 * 1024;
+const SLAB_BYTES_MAX = 8 * 1024;
 
 export class Outbox {
   /** The number of queued bytes. */
