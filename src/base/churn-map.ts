@@ -34,3 +34,11 @@ export class ChurnMap<Key, Value> {
     return this.#entries.values();
   }
 }
+
+/**
+ * The same for a plain map that is often drained: replaces it if it is empty. In V8's old generation,
+ * it would allocate a new table there for almost every deletion.
+ */
+export function renewed<Key, Value>(map: Map<Key, Value>): Map<Key, Value> {
+  return map.size === 0 ? new Map() : map;
+}

@@ -49,3 +49,8 @@ function toJsonOf(value: unknown): unknown {
   if (owner === Object.prototype || owner === Array.prototype) return undefined;
   return (value as { toJSON?: unknown }).toJSON;
 }
+
+/** A template would put the text in V8's cache of numbers, which allocates in the old generation. */
+export function numberJson(value: number): string {
+  return JSON.stringify(value);
+}

@@ -216,7 +216,8 @@ export class SnapshotWork {
   }
 
   tick(): void {
-    this.#failing.clear();
+    // Clearing allocates in V8's old generation, even if there is nothing to clear.
+    if (this.#failing.size > 0) this.#failing.clear();
     this.#kept.tick();
     for (const { pace } of this.making.values()) pace?.tick();
     for (const pace of this.#sendPaces) pace.tick();

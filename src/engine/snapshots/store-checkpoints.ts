@@ -143,7 +143,7 @@ export class StoreCheckpoints {
 
   /** Allows another flush of stores that were full, and speeds up slow preparations. */
   tick(): void {
-    this.#full.clear();
+    if (this.#full.size > 0) this.#full.clear();
     for (const replica of this.#context.replicas.values()) {
       const pace = this.#preparing.get(replica);
       if (pace === undefined || pace.isHurried) continue;

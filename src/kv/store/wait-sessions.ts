@@ -3,6 +3,7 @@
  * result. The messages are described in primitives/native/wait-protocol.ts.
  */
 import { type CancelSignal, whenFired } from '../../base/cancel-signal.ts';
+import { renewed } from '../../base/churn-map.ts';
 import { QuorateError } from '../../base/errors.ts';
 import { stringifyJson } from '../../base/json.ts';
 import type { Cancel } from '../../ports/callbacks.ts';
@@ -88,7 +89,7 @@ class WaitSession {
   readonly #source: WaitSource;
   readonly #onEnd: () => void;
   /** Waits that the client has added, but that have not been started yet. */
-  readonly #backlog = new Map<number, unknown>();
+  #backlog = new Map<number, unknown>();
   readonly #running = new Map<number, Cancel>();
   #ended: number[] = [];
   #results: Uint8Array[] = [];
@@ -123,10 +124,12 @@ class WaitSession {
     if (!isLatest) return Promise.resolve(encodeWaits({ ended: [], failed: [] }));
     return new Promise((resolve) => {
       let unlisten: Cancel = () => {};
-      this.#held = (response) => {
+      // Assigned directly to a property, it would keep every response until a full collection.
+      const held = (response: Uint8Array): void => {
         unlisten();
         resolve(response);
       };
+      this.#held = held;
       if (waitMs === 0 || this.#hasNews()) return this.#respond();
       this.#cancelTimer();
       this.#cancelTimer = this.#clock.after(waitMs, () => this.#respond());
@@ -153,6 +156,7 @@ class WaitSession {
       this.#backlog.delete(id);
       this.#start(id, subject);
     }
+    this.#backlog = renewed(this.#backlog);
     if (this.#backlog.size > 0) this.#respondSoon();
   }
 

@@ -3,7 +3,7 @@ import { definedValues, isolate } from '../../base/prototypes.ts';
 import type { ByteString } from '../byte-string.ts';
 import { Composite } from '../records/records.ts';
 import { itemStates } from './lifecycle.ts';
-import { newItem, type RecordItem } from './queue-state.ts';
+import { PlainItem, type RecordItem } from './queue-state.ts';
 
 export const packItems = 16;
 
@@ -91,7 +91,7 @@ function abbreviate(item: RecordItem, baseMs: number): RecordItem | Brief {
 
 function expand(id: ByteString, brief: Brief, baseMs: number): RecordItem {
   const [state, attempts, sequence, bytes, pushed, since, started, by] = brief;
-  const item = newItem({ id }, sequence, baseMs + pushed, bytes);
+  const item = new PlainItem({ id }, sequence, baseMs + pushed, bytes);
   item.state = itemStates[state]!;
   item.attempts = attempts;
   item.sinceMs = baseMs + since;

@@ -2,6 +2,7 @@
  * What a native queue stores about itself and about each item. The stored layout must stay
  * compatible.
  */
+import { isolateShallow } from '../../base/prototypes.ts';
 import { type ByteString, sortable, sortableLength } from '../byte-string.ts';
 import * as is from '../shape.ts';
 import { storedError, storedTrace } from './item-texts.ts';
@@ -140,40 +141,46 @@ export type NewItem = Pick<RecordItem, 'id' | 'priority' | 'group' | 'trace' | '
   readonly ifExists?: 'replace' | 'throw' | undefined;
 };
 
-/**
- * Creates a waiting item. It sets the fields that most items get later, so that V8 sees one shape.
- */
-export function newItem(
+/** Sets the fields that most items get later too, so that V8 sees one shape. */
+function initItem(
+  this: { -readonly [Field in keyof RecordItem]: RecordItem[Field] },
   { id, priority, group, trace, attemptsMax, ifExists }: NewItem,
   sequence: number,
   pushedMs: number,
   bytes: number,
-): RecordItem {
-  const item: RecordItem = {
-    id,
-    attempts: 0,
-    state: 'waiting',
-    sequence,
-    pushedMs,
-    sinceMs: pushedMs,
-    bytes,
-    priority,
-    group,
-    trace: storedTrace(trace),
-    startedMs: undefined,
-    by: undefined,
-    claim: undefined,
-    timerMs: undefined,
-    result: undefined,
-    error: undefined,
-    stack: undefined,
-    hasSteps: undefined,
-    tickets: undefined,
-  };
-  if (attemptsMax !== undefined) item.attemptsMax = attemptsMax;
-  if (ifExists === 'replace') item.generation = `${pushedMs.toString(36)}-${sequence.toString(36)}`;
-  return item;
+): void {
+  isolateShallow(this);
+  this.id = id;
+  this.attempts = 0;
+  this.state = 'waiting';
+  this.sequence = sequence;
+  this.pushedMs = pushedMs;
+  this.sinceMs = pushedMs;
+  this.bytes = bytes;
+  this.priority = priority;
+  this.group = group;
+  this.trace = storedTrace(trace);
+  this.startedMs = undefined;
+  this.by = undefined;
+  this.claim = undefined;
+  this.timerMs = undefined;
+  this.result = undefined;
+  this.error = undefined;
+  this.stack = undefined;
+  this.hasSteps = undefined;
+  this.tickets = undefined;
+  if (attemptsMax !== undefined) this.attemptsMax = attemptsMax;
+  if (ifExists === 'replace') this.generation = `${pushedMs.toString(36)}-${sequence.toString(36)}`;
 }
+initItem.prototype = Object.prototype;
+
+/**
+ * Constructs a waiting item as a plain object, like one read from disk. With a literal, one backlog
+ * would make V8 allocate all later items in its old generation, although most live for milliseconds.
+ */
+export const PlainItem = initItem as unknown as new (
+  ...args: Parameters<typeof initItem>
+) => RecordItem;
 
 /** The approximate size of an item's payload and steps, and of the texts that a claim returns. */
 export function weightOf({ bytes, trace, error }: RecordItem): number {

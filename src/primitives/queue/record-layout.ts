@@ -33,7 +33,7 @@ import {
   idOfEntry,
   isFinished,
   type NewItem,
-  newItem,
+  PlainItem,
   type QueueSettings,
   type QueueState,
   queueKey,
@@ -175,7 +175,7 @@ export class RecordLayout implements QueueLayout<RecordItem> {
   /** The id must not be in use. */
   insert(push: NewItem, body: Uint8Array, delayMs: number): RecordItem {
     const queue = this.#edit();
-    const item = newItem(push, ++queue.sequence, this.view.nowMs, body.length);
+    const item = new PlainItem(push, ++queue.sequence, this.view.nowMs, body.length);
     if (delayMs > 0) item.state = 'delayed';
     this.#tables.waiting.add(item, body, true);
     this.#enter(queue, item, delayMs > 0 ? delayMs : undefined);

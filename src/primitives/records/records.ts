@@ -94,7 +94,7 @@ export class Records {
   // Assigned in the constructor, so that V8 does not take them for constants. It would inline them
   // into every store operation, and discard all of that code at the first write-back.
   #young!: Map<ByteString, Cached>;
-  #old!: Map<ByteString, Cached>;
+  #old!: Map<ByteString, Cached | undefined>;
   #dirty!: Cached[];
   #youngBytes = 0;
   /** How many records at the start of `#dirty` are written. */
@@ -314,7 +314,8 @@ export class Records {
     if (young !== undefined) return young;
     const old = this.#old.get(key);
     if (old === undefined) return undefined;
-    this.#old.delete(key);
+    // Deleting would make the map reallocate its table as it shrinks.
+    this.#old.set(key, undefined);
     this.#young.set(key, old);
     this.#youngBytes += old.bytes;
     return old;

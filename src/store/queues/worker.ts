@@ -276,11 +276,13 @@ export class Worker implements AttemptOwner {
     const cancel =
       timeoutMs === undefined ? undefined : clock.after(timeoutMs, () => this.#changed());
     return new Promise((resolve) => {
-      this.#onChange = () => {
+      // Assigned directly to a property, it would stay in memory until a full collection.
+      const onChange = (): void => {
         cancel?.();
         // Wait for the end of the turn, so that one claim refills all slots freed during it.
         clock.endOfTurn(resolve);
       };
+      this.#onChange = onChange;
     });
   }
 

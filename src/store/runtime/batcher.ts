@@ -11,7 +11,7 @@
 
 import { QuorateError } from '../../base/errors.ts';
 import type { Feature } from '../../base/features.ts';
-import { stringifyJson } from '../../base/json.ts';
+import { numberJson, stringifyJson } from '../../base/json.ts';
 import {
   batchCallsMax,
   batchesInFlightMax,
@@ -296,7 +296,9 @@ export class Batcher {
   }
 
   #encodeCommands(calls: string, blobs: readonly Uint8Array[]): Uint8Array {
-    let head = `"client":"${this.#id}","sequence":${++this.#sequence},"sinceMs":${this.#init.cluster.nowMs}`;
+    const sequence = numberJson(++this.#sequence);
+    const sinceMs = numberJson(this.#init.cluster.nowMs);
+    let head = `"client":"${this.#id}","sequence":${sequence},"sinceMs":${sinceMs}`;
     if (this.#window.length > 0) head += `,"unacknowledged":${this.#window.length}`;
     return encodeMessage(messageKinds.commands, `{${head},"calls":[${calls}]}`, blobs);
   }

@@ -3,6 +3,8 @@
  * removed. The messages are described in primitives/native/wait-protocol.ts.
  */
 import { CancelController, type CancelSignal, whenFired } from '../../base/cancel-signal.ts';
+import { renewed } from '../../base/churn-map.ts';
+import { numberJson } from '../../base/json.ts';
 import type { Cancel } from '../../ports/callbacks.ts';
 import type { Clock } from '../../ports/clock.ts';
 import type { Random } from '../../ports/random.ts';
@@ -87,7 +89,7 @@ const responseMsMax = 7_000;
 
 export class WaitMultiplexer<Position> {
   readonly #init: WaitMultiplexerInit;
-  readonly #unsent = new Map<number, Wait<Position>>();
+  #unsent = new Map<number, Wait<Position>>();
   #session: Session<Position> | undefined;
   #lastId = 0;
   #failures = 0;
@@ -171,12 +173,13 @@ export class WaitMultiplexer<Position> {
       this.#unsent.delete(id);
       wait.sequence = sequence;
       session.waits.set(id, wait);
-      added.push(`[${id},${wait.subject}]`);
+      added.push(`[${numberJson(id)},${wait.subject}]`);
       length += wait.subject.length;
     }
+    this.#unsent = renewed(this.#unsent);
     const removed = session.removed.splice(-waitChangesMax);
     const waitMs = session.waits.size > 0 ? this.#init.waitMs : 0;
-    const head = `"session":"${session.id}","sequence":${sequence},"waitMs":${waitMs}`;
+    const head = `"session":"${session.id}","sequence":${numberJson(sequence)},"waitMs":${waitMs}`;
     const json = `{${head},"added":[${added.join()}],"removed":[${removed.join()}]}`;
     return encodeMessage(messageKinds.waits, json);
   }

@@ -68,11 +68,13 @@ export class OptimisticExecutor {
     if (spec === undefined) return void this.#run([call]);
     const lane = this.#lanes.get(spec.name) ?? this.#newLane(spec);
     lane.queue.push(call);
-    call.onSettled = () => {
+    // Assigned directly to a property, it would stay in memory until a full collection.
+    const onSettled = (): void => {
       if (2 * ++lane.abandoned < lane.queue.length) return;
       lane.queue = lane.queue.filter(({ settled }) => !settled);
       lane.abandoned = 0;
     };
+    call.onSettled = onSettled;
     if (!lane.running) void this.#drain(lane);
   }
 
