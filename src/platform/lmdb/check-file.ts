@@ -43,7 +43,8 @@ function* checkPages(file: PageFile): Generator<void, void> {
   const { free, records, lastPage } = header;
   checkTree(file, free, { flags: numberedFlag, lastPage });
   checkTree(file, records, { flags: 0, lastPage });
-  const pages: Pages = { file, ...header, met: new Uint8Array(lastPage + 1) };
+  const met = new Uint8Array(lastPage + 1);
+  const pages: Pages = { file, ...header, visit: (page) => met[page]!++ === 0 };
   yield* walkTree(pages, records, new Records(file));
   const numbers = new FreePages(pages);
   yield* walkTree(pages, free, numbers);

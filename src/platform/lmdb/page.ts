@@ -22,8 +22,8 @@ export interface Pages {
   readonly pageBytes: number;
   readonly lastPage: number;
   readonly transaction: number;
-  /** Whether each page has been visited, by page number. */
-  readonly met: Uint8Array;
+  /** Marks a page as visited. Returns false if it already was. */
+  visit(page: number): boolean;
 }
 
 /** The location of a value. */
@@ -34,13 +34,12 @@ export interface FoundValue {
 }
 
 /** Marks pages as used. @throws QuorateError `store-damaged` if already marked or out of range */
-export function meet({ file, lastPage, met }: Pages, first: number, count = 1): void {
+export function meet({ file, lastPage, visit }: Pages, first: number, count = 1): void {
   if (first < 2 || count < 1 || first + count - 1 > lastPage) {
     throw file.corruptError(`invalid reference to page ${first}`);
   }
   for (let number = first; number < first + count; number++) {
-    if (met[number] !== 0) throw file.corruptError(`page ${number} is in use twice`);
-    met[number] = 1;
+    if (!visit(number)) throw file.corruptError(`page ${number} is in use twice`);
   }
 }
 

@@ -7,9 +7,9 @@ import type { Span } from './record-form.ts';
 import { Records } from './records.ts';
 import { type TreeKind, walkTree } from './tree-walk.ts';
 
-/** How long a step blocks the event loop. */
-const stepMs = 4;
-const stepEveryMs = 1_000;
+/** How long a step blocks the event loop: less than a request takes. */
+const stepMs = 1;
+const stepEveryMs = 250;
 /** The pause between complete passes. */
 const restMs = 600_000;
 
@@ -31,20 +31,22 @@ export class Scrubbing {
   }
 
   /** No write may run concurrently. @throws QuorateError `store-damaged` */
-  step(leavesMin = 2): void {
+  step(): void {
     const file = new PageFile(this.#path, this.#name);
     try {
-      this.#since = this.#walk(file, leavesMin);
+      this.#since = this.#walk(file);
     } finally {
       file.close();
     }
   }
 
   /** Scans for one time slice. Returns the last key seen, or undefined at the end. */
-  #walk(file: PageFile, leavesMin: number): Span | undefined {
+  #walk(file: PageFile): Span | undefined {
     const endsMs = performance.now() + stepMs;
     const header = file.header();
-    const pages = { file, ...header, met: new Uint8Array(header.lastPage + 1) };
+    // A step visits few pages, and a table of all would take a megabyte for each 4 GiB stored.
+    const met = new Set<number>();
+    const pages = { file, ...header, visit: (page: number) => met.size < met.add(page).size };
     const records = new Records(file, 'all');
     let last: Span | undefined;
     const kind: TreeKind = {
@@ -54,12 +56,10 @@ export class Scrubbing {
         last = key;
       },
     };
-    let leaves = 0;
     for (const _ of walkTree(pages, header.records, kind, this.#since)) {
-      // Scan at least `leavesMin` leaves to make progress: the first was covered by the previous
-      // step.
-      if (++leaves < leavesMin || performance.now() < endsMs) continue;
-      const { bytes, from, end } = last!;
+      // Check at least one record, so that the pass ends.
+      if (last === undefined || performance.now() < endsMs) continue;
+      const { bytes, from, end } = last;
       return { bytes: bytes.slice(from, end), from: 0, end: end - from };
     }
     return undefined;

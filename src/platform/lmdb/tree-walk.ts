@@ -27,8 +27,8 @@ interface Branch {
 }
 
 /**
- * Yields after each leaf, so that the caller can let other work run.
- * @param since skips the leaves whose keys all sort before this one
+ * Yields after each leaf and each value larger than a page, so that the caller can let other work run.
+ * @param since skips the entries up to and including this key
  * @throws QuorateError `store-damaged`
  */
 export function* walkTree(
@@ -42,6 +42,7 @@ export function* walkTree(
   if (root === undefined) return;
   const leaf = new Page(pages);
   const branches: Branch[] = [];
+  let isFirstLeaf = true;
   let number = root;
   let from: Span | undefined;
   let to: Span | undefined;
@@ -52,8 +53,12 @@ export function* walkTree(
       branches.push({ page, next: 0, from, to });
     } else {
       leaf.read(number, true);
-      walkLeaf(leaf, { from, to }, kind, wrong);
-      yield;
+      const bounds = { from, to, since: isFirstLeaf ? since : undefined };
+      isFirstLeaf = false;
+      for (let index = 0; index < leaf.count; ) {
+        index = walkLeaf(leaf, index, bounds, { kind, wrong });
+        yield;
+      }
     }
     do {
       while (branches.at(-1)?.next === branches.at(-1)?.page.count && branches.length > 0) {
@@ -72,20 +77,26 @@ export function* walkTree(
   }
 }
 
+/** Checks entries from `first` until the end of the leaf or a large value. Returns the next index. */
 function walkLeaf(
   page: Page,
-  { from, to }: { readonly from: Span | undefined; readonly to: Span | undefined },
-  kind: TreeKind,
-  wrong: () => Error,
-): void {
-  let before: Span | undefined;
-  for (let index = 0; index < page.count; index++) {
+  first: number,
+  { from, to, since }: Readonly<Record<'from' | 'to' | 'since', Span | undefined>>,
+  { kind, wrong }: { readonly kind: TreeKind; wrong(): Error },
+): number {
+  let before = first === 0 ? undefined : page.lentKey(first - 1);
+  let index = first;
+  for (let isLarge = false; index < page.count && !isLarge; index++) {
     const key = page.lentKey(index);
     if (before !== undefined) {
       if (kind.compare(before, key) >= 0) throw wrong();
     } else if (from !== undefined && kind.compare(from, key) > 0) throw wrong();
-    kind.found(key, page.value(index, key));
     before = key;
+    if (since !== undefined && kind.compare(key, since) <= 0) continue;
+    const value = page.value(index, key);
+    kind.found(key, value);
+    isLarge = value.end - value.from > page.bytes.length;
   }
   if (to !== undefined && kind.compare(before!, to) >= 0) throw wrong();
+  return index;
 }
