@@ -11,6 +11,7 @@ import { equalBytes } from '../base/compare-bytes.ts';
 import { readEntry, sliceBytes } from './key-index.ts';
 import { type Revision, revisionKey, revisionOf } from './layout.ts';
 import type { PresentParts } from './model-parts.ts';
+import { sizeCost } from './read-cost.ts';
 import { decodeRecord } from './record.ts';
 
 /** The background sweep and its progress. */
@@ -59,7 +60,7 @@ export class Compaction {
       if (record.deleted && revision.main < target) deleted.push({ key: record.key, at });
       last = revision;
       // Long keys count extra: the index splits them into slices, each of which takes a lookup.
-      scanned += 1 + Math.floor(record.key.length / sliceBytes);
+      scanned += 1 + Math.floor(record.key.length / sliceBytes) + sizeCost(value);
       if (scanned >= recordsMax) break;
     }
     for (const at of obsolete) storage.remove(at);

@@ -8,9 +8,10 @@
  * It scans a snapshot incrementally, so it blocks no requests.
  */
 import { crc32c } from '../base/crc32c.ts';
-import type { StorePair, StoreSnapshot } from '../ports/store.ts';
+import type { StorePair, StoreSnapshot, StoreView } from '../ports/store.ts';
 import { readEntry } from './key-index.ts';
 import { type Revision, revisionKey, revisionOf } from './layout.ts';
+import { metered, sizeCost } from './read-cost.ts';
 import { decodeRecord, type KeyRecord } from './record.ts';
 import { stateAt } from './states.ts';
 
@@ -41,15 +42,20 @@ export class KeyHashing {
 
   /** Hashes up to `recordsMax` more records. Returns the result once all are hashed. */
   step(recordsMax: number): HashKv | undefined {
-    for (let scanned = 0; scanned < recordsMax; scanned++) {
+    let scanned = 0;
+    const view = metered(this.#snapshot, (cost) => {
+      scanned += cost;
+    });
+    for (; scanned < recordsMax; scanned++) {
       const step = this.#walk.next();
       if (step.done === true) {
         this.#snapshot.close();
         return { hash: this.#hash, ...this.#metadata };
       }
+      scanned += sizeCost(step.value.value);
       const revision = revisionOf(step.value.key);
       const record = decodeRecord(step.value.value);
-      if (!this.#counts(revision, record)) continue;
+      if (!this.#counts(view, revision, record)) continue;
       this.#add(etcdRevisionKey(revision, record.deleted));
       this.#add(etcdKeyValue(revision, record));
     }
@@ -62,12 +68,12 @@ export class KeyHashing {
     this.#snapshot.close();
   }
 
-  #counts(revision: Revision, record: KeyRecord): boolean {
+  #counts(view: StoreView, revision: Revision, record: KeyRecord): boolean {
     const { compactRevision, hashRevision } = this.#metadata;
     if (revision.main > compactRevision) return true;
     if (record.deleted) return false;
-    const entry = readEntry(this.#snapshot, record.key);
-    const kept = entry && stateAt(this.#snapshot, entry, hashRevision);
+    const entry = readEntry(view, record.key);
+    const kept = entry && stateAt(view, entry, hashRevision);
     return kept?.at.main === revision.main && kept.at.sub === revision.sub;
   }
 

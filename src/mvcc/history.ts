@@ -5,6 +5,7 @@
 import { QuorateError } from '../base/errors.ts';
 import { type ModelParts, readPrevious } from './key-writer.ts';
 import { type Revision, revisionKey, revisionOf } from './layout.ts';
+import { sizeCost } from './read-cost.ts';
 import { decodeRecord, type KeyRecord } from './record.ts';
 import type { KeyEvent, KeyEvents } from './request.ts';
 import { keyValue, recordAt } from './states.ts';
@@ -58,7 +59,7 @@ export function readHistory(parts: HistoryParts, request: HistoryRequest): Histo
       return { events, next: revision.main };
     }
     present = revision.main;
-    scanned++;
+    scanned += 1 + sizeCost(value);
     const record = decodeRecord(value);
     const wanted = request.interest === undefined ? 1 : request.interest(record.key);
     if (wanted === 0) continue;

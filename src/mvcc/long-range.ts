@@ -18,6 +18,7 @@ import {
   visitKey,
   withoutValue,
 } from './range.ts';
+import { metered, sizeCost } from './read-cost.ts';
 import type { KeyValue, RangeRequest, RangeResponse } from './request.ts';
 
 /** Ranges with fewer keys are read at once. */
@@ -111,11 +112,14 @@ export class LongRange {
     // If the result is sorted afterwards, etcd first truncates it to limit + 1 keys.
     const most = cutFirst ? limit + (sorted ? 1 : 0) : Number.POSITIVE_INFINITY;
     const toSort: KeyValue[] = [];
+    const view = metered(this.#state.snapshot, (cost) => {
+      this.#keysLeft -= cost;
+    });
     let met = 0;
     let fitting = 0;
     for (const pair of this.#walk) {
       if (this.#keysLeft-- <= 0) yield;
-      const found = visitKey(this.#state.snapshot, pair, this.#plan, this.#state.revision);
+      const found = visitKey(view, pair, this.#plan, this.#state.revision);
       if (found === 'absent') continue;
       met++;
       if (found === 'outside' || countOnly) continue;
@@ -129,6 +133,7 @@ export class LongRange {
       const ordered = yield* sortedInSteps(toSort, comparePairs(this.#plan));
       for (const found of ordered.slice(0, limit)) {
         if (this.#keysLeft-- <= 0) yield;
+        this.#keysLeft -= sizeCost(found.value);
         this.#add(found);
       }
     }

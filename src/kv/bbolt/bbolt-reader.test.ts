@@ -193,3 +193,9 @@ function plain({ key, value }: Entry): Entry & { readonly isBucket: boolean } {
 function normal(result: number | string): number | string {
   return typeof result === 'number' ? 43 : result;
 }
+
+it('pauses between a few large entries, as it does between many small ones', () => {
+  const value = new Uint8Array(2 ** 20);
+  const entries = Array.from({ length: 40 }, (_, at) => ({ key: Uint8Array.of(at), value }));
+  expect([...layOut([{ name: 'key', entries: () => entries }])].length).toBeGreaterThanOrEqual(10);
+});

@@ -162,7 +162,8 @@ function* leaves(source: BucketSource): Generator<Leaf | undefined> {
     }
     elements.push({ key, value, isBucket: false });
     bytes += size;
-    if (--left === 0) {
+    left -= pagesFor(size);
+    if (left <= 0) {
       left = ENTRIES_A_STEP;
       yield undefined;
     }

@@ -7,6 +7,7 @@
 import { QuorateError } from '../../base/errors.ts';
 import type { AuthPermission, AuthRole, AuthUser } from '../../mvcc/auth-table.ts';
 import type { Revision } from '../../mvcc/layout.ts';
+import { sizeCost } from '../../mvcc/read-cost.ts';
 import { StateImport } from '../../mvcc/state-import.ts';
 import { bcryptCost, bcryptCostMax } from '../../ports/bcrypt.ts';
 import type { LayeredStore } from '../../storage/layered-store.ts';
@@ -55,14 +56,20 @@ export function* importDatabase(
     if (++leases % RECORDS_A_STEP === 0) yield;
   }
   let records = 0;
+  let cost = 0;
+  const endsStep = (value: Uint8Array): boolean => {
+    cost += 1 + sizeCost(value);
+    if (cost >= RECORDS_A_STEP) cost = 0;
+    return cost === 0;
+  };
   for (const { key, value } of database.bucket('key')) {
     importRecord(target, key, value);
-    if (++records % RECORDS_A_STEP === 0) yield;
+    records++;
+    if (endsStep(value)) yield;
   }
-  let rows = 0;
   for (const { key, value } of database.bucket('quorate')) {
     target.record(key, value);
-    if (++rows % RECORDS_A_STEP === 0) yield;
+    if (endsStep(value)) yield;
   }
   const rules = readRules(database, options.withoutAuth);
   if (rules.users.length + rules.roles.length > 0 || rules.revision > 1) target.rules(rules);

@@ -1,0 +1,50 @@
+import { expect, test } from 'vitest';
+import { apply, fresh } from '../../test/mvcc/actions.ts';
+import { all, put } from '../../test/mvcc/requests.ts';
+import type { Model } from './model.ts';
+
+const keys = 40;
+const recordsMax = 100;
+
+/** Each starts a job, and returns a function that runs a step and returns whether more are left. */
+const jobs: Record<string, (model: Model) => () => boolean> = {
+  compaction(model) {
+    apply(model, { type: 'compact', revision: model.revision });
+    return () => model.compactionStep(recordsMax);
+  },
+  hashing(model) {
+    const hashing = model.hashKv(0);
+    return () => hashing.step(recordsMax) === undefined;
+  },
+  'a range that reads values without returning them'(model) {
+    const range = model.longRange(all({ countOnly: true, revision: 1 }), 0)!;
+    return () => range.step(recordsMax);
+  },
+  'a watch that skips other keys'(model) {
+    const request = {
+      to: model.revision,
+      interest: () => 0,
+      eventsMax: 1,
+      bytesMax: 1,
+      recordsMax,
+    };
+    let from = 1;
+    return () => {
+      from = model.history({ ...request, from }).next;
+      return from <= request.to;
+    };
+  },
+};
+
+test.each(Object.keys(jobs))('%s takes more steps for large values', (name) => {
+  const [small, large] = [100, 100_000].map((bytes) => {
+    const model = fresh();
+    for (let at = 0; at < keys; at++) apply(model, put(`k${at}`, 'x'.repeat(bytes)));
+    const step = jobs[name]!(model);
+    let steps = 1;
+    while (step()) steps++;
+    return steps;
+  });
+  expect(small).toBeLessThanOrEqual(2);
+  expect(large).toBeGreaterThanOrEqual(keys / 5);
+});
