@@ -10,6 +10,7 @@ import type { Clock } from '../ports/clock.ts';
 import type { Disk } from '../ports/disk.ts';
 import type { Logger } from '../ports/logger.ts';
 import { EarlyCompaction } from './early-compaction.ts';
+import { HistorySweeper } from './history-sweeper.ts';
 import type { KvMachine } from './machine.ts';
 import type { Proposer } from './proposer.ts';
 import { VolumeSpace } from './volume-space.ts';
@@ -28,7 +29,8 @@ const STORE_TURNS_MAX = 20;
 const STORE_TURN_MS = 25;
 /** The number of polls while waiting for the store to flush: a few seconds in total. */
 const WRITING_TURNS_MAX = 200;
-const COMPACTION_RECORDS_A_STEP = 500;
+/** Above this fraction of the quota, compacted revisions are removed at full speed. */
+const HURRY_FROM = 0.5;
 /** The fraction of the quota that must be free for the alarm to clear. */
 const FREE_AGAIN = 0.1;
 /**
@@ -61,8 +63,7 @@ export class Housekeeping {
   #raisedByHand = false;
   #cancel: Cancel = () => {};
   #closed = false;
-  #sweeping = false;
-  #waiting: (() => void)[] = [];
+  readonly #sweeper: HistorySweeper;
   readonly #stop: () => void;
   /** Past revisions with their times, oldest first, for periodic compaction. */
   #marks: { readonly atMs: number; readonly revision: number }[] = [];
@@ -93,21 +94,28 @@ export class Housekeeping {
     this.#quotaBytes = init.quotaBytes;
     this.#autoCompaction = init.autoCompaction;
     this.#compactedMs = init.clock.monotonicMs();
+    this.#sweeper = new HistorySweeper({
+      machine: init.machine,
+      clock: init.clock,
+      needsSpace: () =>
+        init.member.engine.log.savesSpace || this.#usedBytes > HURRY_FROM * init.quotaBytes,
+      onSwept: () => this.#forceFlush(),
+    });
     const stopHearing = init.machine.onApplied(({ command, byMember }) => {
-      if (command.type === 'compact') this.#sweep();
+      if (command.type === 'compact') this.#sweeper.start();
       else if (command.type === 'alarm' && command.memberId === this.#memberId()) {
         // Derive this from the log entry, not from memory: after a restart, the member replays its
         // own alarms.
         this.#raisedByHand = command.action === 'activate' && !byMember;
       }
     });
-    const stopWaiting = init.machine.onReplaced(() => this.#sweep());
+    const stopWaiting = init.machine.onReplaced(() => this.#sweeper.start());
     this.#stop = () => {
       stopHearing();
       stopWaiting();
     };
     this.#schedule();
-    this.#sweep();
+    this.#sweeper.start();
   }
 
   get quotaBytes(): number {
@@ -118,7 +126,7 @@ export class Housekeeping {
     this.#closed = true;
     this.#stop();
     this.#cancel();
-    for (const done of this.#waiting.splice(0)) done();
+    this.#sweeper.close();
   }
 
   /**
@@ -126,9 +134,7 @@ export class Housekeeping {
    * briefly for the freed space to be counted, so that the caller can write at once.
    */
   async compacted(): Promise<void> {
-    if (this.#machine.model.compacting && !this.#closed) {
-      await new Promise<void>((resolve) => void this.#waiting.push(resolve));
-    }
+    await this.#sweeper.finish();
     // Wait for the store to flush the removals, which happens shortly after.
     for (let turn = 0; turn < STORE_TURNS_MAX && !this.#closed; turn++) {
       this.#usedBytes = this.#machine.model.size().usedBytes;
@@ -284,23 +290,6 @@ export class Housekeeping {
     } catch (error) {
       this.#logger.debug({ err: error }, 'could not raise an alarm');
     }
-  }
-
-  /** Removes compacted revisions in small steps, so that requests are not blocked. */
-  #sweep(): void {
-    // The state is unavailable while a snapshot is being installed.
-    if (this.#sweeping || this.#closed || !this.#machine.isComplete) return;
-    if (!this.#machine.model.compacting) {
-      for (const done of this.#waiting.splice(0)) done();
-      return;
-    }
-    this.#sweeping = true;
-    this.#clock.after(0, () => {
-      this.#sweeping = false;
-      if (this.#closed || !this.#machine.isComplete) return;
-      if (!this.#machine.model.compactionStep(COMPACTION_RECORDS_A_STEP)) this.#forceFlush();
-      this.#sweep();
-    });
   }
 
   /** Forces a flush. Removed records count as used until then, and an idle store flushes rarely. */
