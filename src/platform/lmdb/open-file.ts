@@ -1,4 +1,5 @@
 /** An open store file: its reads, its writes and the snapshots still in use. */
+import fs from 'node:fs';
 import type { Transaction } from 'lmdb';
 import { QuorateError } from '../../base/errors.ts';
 import type { StorePair, StoreRange, StoreSnapshot } from '../../ports/store.ts';
@@ -13,6 +14,7 @@ export class OpenFile {
   readonly writer: RecordWriter;
   readonly #snapshots = new Set<LmdbSnapshot>();
   #left: (() => void) | undefined;
+  #lastHandle: fs.promises.FileHandle | undefined;
   #closing: Promise<void> | undefined;
 
   /** Opens the file in a directory, and leaves nothing open if it cannot be read. */
@@ -48,11 +50,19 @@ export class OpenFile {
     return snapshot;
   }
 
+  /**
+   * Closing the last descriptor of an unlinked file frees its blocks, and LMDB closes on the main
+   * thread. This opens one more, which {@link close} closes last, in the thread pool.
+   */
+  async prepareUnlink(path: string): Promise<void> {
+    this.#lastHandle ??= await fs.promises.open(path, 'r');
+  }
+
   /** Closes the file and ends any open snapshots. */
   close(): Promise<void> {
     this.#left = undefined;
     for (const snapshot of this.#snapshots) snapshot.end();
-    this.#closing ??= this.database.close();
+    this.#closing ??= this.database.close().finally(() => this.#lastHandle?.close());
     return this.#closing;
   }
 

@@ -229,3 +229,15 @@ test('on Windows the store stays usable if another program keeps its file open',
   expect(keysOf(store)).toEqual([...left, 10]);
   await close();
 });
+
+test.skipIf(isWindows)('the replaced file is freed by an asynchronous close', async () => {
+  const opened = vi.spyOn(fs.promises, 'open');
+  const snapshot = store.snapshot();
+  await act(world, shrink);
+  const at = opened.mock.calls.findIndex(([path]) => path === join(root, 'kv', 'data.mdb'));
+  const handle: fs.promises.FileHandle = await opened.mock.results[at]!.value;
+  expect((await handle.stat()).nlink).toBe(0);
+  snapshot.close();
+  await close();
+  expect(handle.fd).toBe(-1);
+});

@@ -342,8 +342,9 @@ class LmdbStore implements OrderedStore {
 
   /** Switches to the defragmented copy. Call it only while no write is in flight. */
   async #replace(copy: StoreCopy): Promise<void> {
-    const file = copy.takePlace();
     const before = this.#file;
+    await before.prepareUnlink(this.#path);
+    const file = copy.takePlace();
     this.#use(file);
     this.#replaced.add(before);
     before.whenLeft(() => {
