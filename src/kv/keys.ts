@@ -30,6 +30,7 @@ import type { LongLivedCallers } from './long-lived-callers.ts';
 import { LongReads } from './long-reads.ts';
 import type { KvMachine } from './machine.ts';
 import type { Proposer } from './proposer.ts';
+import { RemainingCounts } from './remaining-counts.ts';
 import { coversRecords, withRecords } from './store/record-range.ts';
 import type { WatchHub } from './watch/watch-hub.ts';
 
@@ -45,6 +46,7 @@ export class Keys implements KvKeys {
   readonly #operationsMax: number;
   readonly #clock: Clock;
   readonly #longReads: LongReads;
+  readonly #remaining = new RemainingCounts();
 
   constructor(init: {
     readonly proposer: Proposer;
@@ -63,6 +65,7 @@ export class Keys implements KvKeys {
     this.#operationsMax = init.operationsMax;
     this.#clock = init.clock;
     this.#longReads = new LongReads(init.clock);
+    init.machine.onReplaced(() => this.#remaining.clear());
   }
 
   async range(request: RangeRequest, options: ReadOptions = {}): Promise<RangeResponse> {
@@ -78,10 +81,15 @@ export class Keys implements KvKeys {
     const { model } = this.#machine;
     if (coversRecords(this.#machine, request))
       return withRecords(this.#machine, request, model.range(request), () => this.#pause(options));
-    const long = model.longRange(request);
-    if (long === undefined) return model.range(request);
-    const answer = await this.#longReads.read(long, () => this.#rejectIfEnded(options));
-    return answer ?? this.range(request, options);
+    const count = this.#remaining.take(request);
+    const long = model.longRange(request, undefined, count);
+    let answer = long === undefined ? model.shortRange(request, count) : undefined;
+    answer ??= await this.#longReads.read(long ?? model.longRange(request, 0, count)!, () =>
+      this.#rejectIfEnded(options),
+    );
+    if (answer === undefined) return this.range(request, options);
+    this.#remaining.remember(request, answer);
+    return answer;
   }
 
   /** Waits until local state is complete and, unless the read is serializable, up to date. */

@@ -5,7 +5,6 @@
 import { QuorateError } from '../base/errors.ts';
 import { type ModelParts, readPrevious } from './key-writer.ts';
 import { type Revision, revisionKey, revisionOf } from './layout.ts';
-import { sizeCost } from './read-cost.ts';
 import { decodeRecord, type KeyRecord } from './record.ts';
 import type { KeyEvent, KeyEvents } from './request.ts';
 import { keyValue, recordAt } from './states.ts';
@@ -19,7 +18,7 @@ export interface HistoryRequest {
   readonly interest?: (key: Uint8Array) => number;
   /** Stops after the revision that reaches this many events, counted once per watcher. */
   readonly eventsMax: number;
-  /** Stops after the revision that reaches this many scanned records, or bytes of values. */
+  /** Stops after the revision that reaches this many scanned records, or scanned bytes. */
   readonly recordsMax: number;
   readonly bytesMax: number;
 }
@@ -59,12 +58,12 @@ export function readHistory(parts: HistoryParts, request: HistoryRequest): Histo
       return { events, next: revision.main };
     }
     present = revision.main;
-    scanned += 1 + sizeCost(value);
+    scanned++;
+    bytes += value.length;
     const record = decodeRecord(value);
     const wanted = request.interest === undefined ? 1 : request.interest(record.key);
     if (wanted === 0) continue;
     delivered += wanted;
-    bytes += value.length;
     events.push(eventOf(parts, revision, record));
   }
   return { events, next: Math.max(to + 1, request.from) };

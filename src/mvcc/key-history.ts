@@ -51,7 +51,10 @@ export function readKeyHistory(
     // Compacted records may still exist until they are swept, so stop here.
     const isLast = at.main <= compactRevision;
     if (isLast) return { changes, more: false, compacted: record.previous !== undefined };
-    at = record.previous;
+    const { jump } = record;
+    const canSkip =
+      before > 0 && jump !== undefined && jump.main >= Math.max(before, compactRevision + 1);
+    at = canSkip ? jump : record.previous;
   }
   return { changes, more: false, compacted: false };
 }

@@ -115,11 +115,13 @@ export class LongRange {
     const view = metered(this.#state.snapshot, (cost) => {
       this.#keysLeft -= cost;
     });
+    const counting = { ...this.#plan, valueNeeded: false };
     let met = 0;
     let fitting = 0;
     for (const pair of this.#walk) {
       if (this.#keysLeft-- <= 0) yield;
-      const found = visitKey(view, pair, this.#plan, this.#state.revision);
+      const plan = countOnly || fitting >= most ? counting : this.#plan;
+      const found = visitKey(view, pair, plan, this.#state.revision);
       if (found === 'absent') continue;
       met++;
       if (found === 'outside' || countOnly) continue;

@@ -48,6 +48,7 @@ import { type IndexEntry, isLive } from './record.ts';
 import { checkRepeatedReads } from './repeated-reads.ts';
 import type {
   CompactRequest,
+  KeyChange,
   KeyEvents,
   KeyValue,
   LeaseGrantRequest,
@@ -57,6 +58,7 @@ import type {
   TxnRequest,
   TxnResponse,
 } from './request.ts';
+import { readShortRange } from './short-range.ts';
 import { valueAt } from './states.ts';
 
 /** The maximum lease TTL, as in etcd: about 285 years. */
@@ -68,20 +70,6 @@ export interface Applied {
   /** The changes of keys, all of one revision, in the order in which they were made. */
   readonly events: KeyEvents;
 }
-
-/** A put or a deletion that the caller has already checked. */
-export type KeyChange =
-  | {
-      readonly key: Uint8Array;
-      readonly value: Uint8Array;
-      readonly lease: bigint;
-      /**
-       * The creation revision of a new key, if an earlier revision was reserved for it with
-       * `skipRevision`.
-       */
-      readonly createRevision?: number;
-    }
-  | { readonly key: Uint8Array; readonly rangeEnd: Uint8Array };
 
 /** How a model is set up; the same on every replica. */
 export interface ModelOptions {
@@ -155,12 +143,23 @@ export class Model {
     return readRange(this.#readable(), request);
   }
 
+  /** Like {@link Model.range}; see {@link readShortRange}. */
+  shortRange(request: RangeRequest, count?: number): RangeResponse | undefined {
+    checkRequest(request);
+    this.rejectIfCorrupt();
+    return readShortRange(this.#readable(), request, count);
+  }
+
   /**
    * An incremental {@link Model.range}, for a range too large to read at once; otherwise undefined.
    * The caller must close it.
    * @throws QuorateError as {@link Model.range}
    */
-  longRange(request: RangeRequest, keysMin = longRangeKeysMin): LongRange | undefined {
+  longRange(
+    request: RangeRequest,
+    keysMin = longRangeKeysMin,
+    pastCount?: number,
+  ): LongRange | undefined {
     const count = longCount(this.#parts.counts, request, keysMin);
     if (count === undefined) return undefined;
     checkRequest(request);
@@ -169,7 +168,7 @@ export class Model {
     const revision = request.revision <= 0 ? present : request.revision;
     checkRevision(this.#readable(), revision);
     const snapshot = this.#snapshot();
-    const known = revision === present ? count : undefined;
+    const known = revision === present ? count : pastCount;
     const state = { snapshot, present, revision, count: known };
     return new LongRange(request, state, () => snapshot.close());
   }

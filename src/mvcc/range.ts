@@ -9,10 +9,11 @@ import { compareBytes } from '../base/compare-bytes.ts';
 import { QuorateError } from '../base/errors.ts';
 import type { StoreView } from '../ports/store.ts';
 import { countLive, type KeyCounts } from './key-counts.ts';
-import { type IndexPair, readEntry, scanIndex } from './key-index.ts';
+import { type IndexPair, type KeyBounds, readEntry, scanIndex } from './key-index.ts';
 import { type KeyPages, type PagedPairs, paddingBytes } from './key-pages.ts';
 import { rangeEndOf, revisionKey, revisionsEnd } from './layout.ts';
 import { readPairs } from './pair-bytes.ts';
+import { sizeCost } from './read-cost.ts';
 import { decodeEntry, decodeRecord } from './record.ts';
 import type { KeyValue, RangeRequest, RangeResponse, SortTarget } from './request.ts';
 import { keyValue, recordAt, stateAt } from './states.ts';
@@ -33,8 +34,17 @@ export interface Readable {
 /** Up to this many changes, deriving a historical count from them is cheaper than an index scan. */
 const changesMax = 10_000;
 
+interface ScanOptions {
+  /** The number of keys in the range, if known. */
+  readonly count: number | undefined;
+  /** Called with the `sizeCost` of each scanned row. It may throw to end the read. */
+  onRow(cost: number): void;
+}
+
+const unlimited: ScanOptions = { count: undefined, onRow() {} };
+
 /** @throws QuorateError `compacted`, `future-revision` */
-export function readRange(state: Readable, request: RangeRequest): RangeResponse {
+export function readRange(state: Readable, request: RangeRequest, scan = unlimited): RangeResponse {
   const revision = request.revision <= 0 ? state.revision : request.revision;
   checkRevision(state, revision);
   const end = rangeEndOf(request.rangeEnd);
@@ -56,7 +66,7 @@ export function readRange(state: Readable, request: RangeRequest): RangeResponse
   const to = end === 'no end' ? undefined : end;
   const from = request.key;
   if (to !== undefined && compareBytes(from, to) >= 0) return answer([], 0, false);
-  if (request.countOnly) return answer([], countAt(state, from, to, revision), false);
+  if (request.countOnly) return answer([], countAt(state, { from, to }, revision, scan), false);
 
   const plan = planOf(request);
   const { sorted, reverse, cutFirst } = plan;
@@ -74,6 +84,7 @@ export function readRange(state: Readable, request: RangeRequest): RangeResponse
   const kvs: KeyValue[] = [];
   let met = 0;
   for (const pair of scanIndex(state.view, { from, to, reverse })) {
+    scan.onRow(0);
     const found = visitKey(state.view, pair, plan, revision);
     if (found === 'absent') continue;
     met++;
@@ -82,7 +93,7 @@ export function readRange(state: Readable, request: RangeRequest): RangeResponse
     if (kvs.length >= enough) break;
   }
   const cutShort = kvs.length >= enough;
-  const count = cutShort ? countAt(state, from, to, revision) : met;
+  const count = cutShort ? countAt(state, { from, to }, revision, scan) : met;
   if (sorted) kvs.sort(comparePairs(plan));
   const more = request.limit > 0 && kvs.length > request.limit;
   if (more) kvs.length = request.limit;
@@ -145,16 +156,18 @@ function oneKey(state: Readable, key: Uint8Array, revision: number): KeyValue | 
 
 function countAt(
   state: Readable,
-  from: Uint8Array,
-  to: Uint8Array | undefined,
+  { from, to }: KeyBounds,
   revision: number,
+  scan: ScanOptions,
 ): number {
+  if (scan.count !== undefined) return scan.count;
   const { counts, view } = state;
   if (revision === state.revision) return counts?.count(from, to) ?? countLive(view, from, to);
-  const changed = counts && changeSince(state, from, to, revision);
+  const changed = counts && changeSince(state, { from, to }, revision, scan);
   if (counts !== undefined && changed !== undefined) return counts.count(from, to) - changed;
   let count = 0;
   for (const { entry: bytes } of scanIndex(view, { from, to })) {
+    scan.onRow(0);
     const entry = decodeEntry(bytes);
     if (entry.latest.main <= revision) {
       if (!entry.deleted) count++;
@@ -168,9 +181,9 @@ function countAt(
  */
 function changeSince(
   state: Readable,
-  from: Uint8Array,
-  to: Uint8Array | undefined,
+  { from, to }: KeyBounds,
   revision: number,
+  scan: ScanOptions,
 ): number | undefined {
   if (state.revision - revision > changesMax) return undefined;
   let left = changesMax;
@@ -178,6 +191,7 @@ function changeSince(
   const changes = state.view.range({ from: revisionKey(revision + 1, 0), to: revisionsEnd });
   for (const { value } of changes) {
     if (left-- === 0) return undefined;
+    scan.onRow(sizeCost(value));
     const { key, deleted, version } = decodeRecord(value);
     if (compareBytes(key, from) < 0 || (to !== undefined && compareBytes(key, to) >= 0)) continue;
     if (deleted) grown--;

@@ -1,5 +1,6 @@
-import { expect, test } from 'vitest';
+import { expect, test, vi } from 'vitest';
 import { apply, fresh } from '../../test/mvcc/actions.ts';
+import { ModelWorld } from '../../test/mvcc/model-world.ts';
 import { all, put } from '../../test/mvcc/requests.ts';
 import type { Model } from './model.ts';
 
@@ -25,7 +26,7 @@ const jobs: Record<string, (model: Model) => () => boolean> = {
       to: model.revision,
       interest: () => 0,
       eventsMax: 1,
-      bytesMax: 1,
+      bytesMax: 400_000,
       recordsMax,
     };
     let from = 1;
@@ -47,4 +48,16 @@ test.each(Object.keys(jobs))('%s takes more steps for large values', (name) => {
   });
   expect(small).toBeLessThanOrEqual(2);
   expect(large).toBeGreaterThanOrEqual(keys / 5);
+});
+
+test("an old page of a key's history does not read every later change", () => {
+  const { model, store } = new ModelWorld();
+  for (let at = 0; at < 1_000; at++) apply(model, put('a'));
+  const reads = vi.spyOn(store, 'get');
+  for (const before of [5, 64, 65, 66, 700]) {
+    reads.mockClear();
+    const { changes } = model.keyHistory({ key: put('a').key, before, changesMax: 2 });
+    expect(changes.map(({ kv }) => kv.modRevision)).toEqual([before - 1, before - 2]);
+    expect(reads.mock.calls.length).toBeLessThan(40);
+  }
 });

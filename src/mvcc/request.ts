@@ -153,3 +153,17 @@ export interface KeyEvents extends Iterable<KeyEvent> {
   readonly length: number;
   at(index: number): KeyEvent | undefined;
 }
+
+/** A put or a deletion that the caller has already checked. */
+export type KeyChange =
+  | {
+      readonly key: Uint8Array;
+      readonly value: Uint8Array;
+      readonly lease: bigint;
+      /**
+       * The creation revision of a new key, if an earlier revision was reserved for it with
+       * `skipRevision`.
+       */
+      readonly createRevision?: number;
+    }
+  | { readonly key: Uint8Array; readonly rangeEnd: Uint8Array };

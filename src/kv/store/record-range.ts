@@ -6,6 +6,7 @@
 import { compareBytes } from '../../base/compare-bytes.ts';
 import { latin1 } from '../../base/latin1.ts';
 import { comparePairs, planOf } from '../../mvcc/range.ts';
+import { sizeCost } from '../../mvcc/read-cost.ts';
 import type { KeyValue, RangeRequest, RangeResponse } from '../../mvcc/request.ts';
 import type { StoreView } from '../../ports/store.ts';
 import { endOf, toBytes } from '../../primitives/byte-string.ts';
@@ -45,10 +46,16 @@ export async function withRecords(
   const limit = request.limit > 0 ? request.limit : Number.POSITIVE_INFINITY;
   const kvs: KeyValue[] = [...keys.kvs];
   let count = 0;
+  let cost = 0;
   const snapshot = machine.recordSnapshot();
   try {
     for (const [key, stored] of documentedRows(snapshot, ...boundsOf(request), plan.reverse)) {
-      if (++count % rowsPerTurn === 0) await pause();
+      count++;
+      cost += 1 + sizeCost(stored);
+      if (cost >= rowsPerTurn) {
+        cost = 0;
+        await pause();
+      }
       if (request.countOnly) continue;
       if (count > limit + countedBeyondLimit) break;
       if (count > limit) continue;

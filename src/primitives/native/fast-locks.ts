@@ -8,7 +8,8 @@
  * etcd's clients therefore only ever see keys. A lock never has both a fast-path holder and keys.
  */
 import { ChurnMap } from '../../base/churn-map.ts';
-import type { KeyChange, Model } from '../../mvcc/model.ts';
+import type { Model } from '../../mvcc/model.ts';
+import type { KeyChange } from '../../mvcc/request.ts';
 import { type ByteString, toBytes } from '../byte-string.ts';
 import { lockOf } from '../record-keys.ts';
 import type { Records } from '../records/records.ts';

@@ -5,8 +5,8 @@ import { type Feature, type Features, noFeatures } from '../../base/features.ts'
 import { latin1 } from '../../base/latin1.ts';
 import type { Access } from '../../mvcc/auth-access.ts';
 import type { AuthIdentity, AuthRules } from '../../mvcc/auth-rules.ts';
-import type { KeyChange, Model } from '../../mvcc/model.ts';
-import type { KeyEvents, KeyValue } from '../../mvcc/request.ts';
+import type { Model } from '../../mvcc/model.ts';
+import type { KeyChange, KeyEvents, KeyValue } from '../../mvcc/request.ts';
 import { type ByteString, endOf, toBytes } from '../byte-string.ts';
 import type { Downtime } from '../downtime.ts';
 import { setExpiry } from '../key-expiry.ts';

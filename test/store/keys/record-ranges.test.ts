@@ -72,3 +72,10 @@ it('yields after 500 records, and stops there if the caller is gone', async () =
   await t.store.counter('last').add();
   await expect(t.list()).rejects.toThrow('gone');
 });
+
+it('pauses between a few large records, even if it only counts them', async () => {
+  const { store, list, pause } = await withCounters(0);
+  for (const _ of numbers(6)) await store.queue('large').push('x'.repeat(800_000));
+  await list({ countOnly: true });
+  expect(pause).toHaveBeenCalledTimes(2);
+});
