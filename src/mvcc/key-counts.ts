@@ -18,6 +18,8 @@ import { isLive } from './record.ts';
 
 /** A bucket with more keys is split in two. */
 const bucketKeysMax = 128;
+/** A bucket with more rows consists mostly of tombstones. */
+const rowsMax = 8 * bucketKeysMax;
 /** A split stops early after reading this many slices of long keys, about 1 MB. */
 const splitSlicesMax = 512;
 
@@ -150,7 +152,26 @@ export class KeyCounts {
     if (bucket.count === 0 || (wholeEnd && compareBytes(bucket.from, from) === 0)) {
       return bucket.count;
     }
-    return countLive(this.#storage, from, to);
+    let [count, rows] = [0, 0];
+    for (const { entry } of scanIndex(this.#storage, { from, to })) {
+      if (isLive(entry)) count++;
+      if (++rows > rowsMax) break;
+    }
+    return rows > rowsMax ? this.#beforeTombstones(bucket, from, to) : count;
+  }
+
+  /**
+   * An emptied bucket joins its predecessor, so after a large deletion a bucket ends in a long run of
+   * tombstones. Counting from its start can stop at its last live key.
+   */
+  #beforeTombstones(bucket: Bucket, from: Uint8Array, to: Uint8Array | undefined): number {
+    let [count, left] = [0, bucket.count];
+    for (const pair of scanIndex(this.#storage, { from: bucket.from, to })) {
+      if (!isLive(pair.entry)) continue;
+      if (compareBytes(pair.key, from) >= 0) count++;
+      if (--left === 0) break;
+    }
+    return count;
   }
 
   get buckets(): number {

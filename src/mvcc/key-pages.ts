@@ -161,13 +161,17 @@ export class KeyPages {
     this.#bytes -= page.bytes.length;
   }
 
-  #build(at: number, { from, shape }: Bucket): Page {
+  #build(at: number, { from, shape, count }: Bucket): Page {
     const to = at + 1 < this.#counts.buckets ? this.#counts.bucketAt(at + 1).from : undefined;
     const writer = this.#writer;
     let tooLarge = false;
+    let left = count;
     for (const { entry: bytes } of scanIndex(this.#view, { from, to })) {
+      // After a large deletion, any number of tombstones may follow the last live key.
+      if (left === 0) break;
       const entry = decodeEntry(bytes);
       if (entry.deleted) continue;
+      left--;
       this.#write(entry);
       tooLarge = writer.length > pageBytesMax;
       if (tooLarge) break;

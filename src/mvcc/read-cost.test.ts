@@ -1,7 +1,7 @@
 import { expect, test, vi } from 'vitest';
 import { apply, fresh } from '../../test/mvcc/actions.ts';
 import { ModelWorld } from '../../test/mvcc/model-world.ts';
-import { all, put } from '../../test/mvcc/requests.ts';
+import { all, del, get, put } from '../../test/mvcc/requests.ts';
 import type { Model } from './model.ts';
 
 const keys = 40;
@@ -60,4 +60,23 @@ test("an old page of a key's history does not read every later change", () => {
     expect(changes.map(({ kv }) => kv.modRevision)).toEqual([before - 1, before - 2]);
     expect(reads.mock.calls.length).toBeLessThan(40);
   }
+});
+
+test('counting and caching keys skips the tombstones of a large deletion', () => {
+  const { model, store } = new ModelWorld();
+  for (let at = 1_000; at < 5_000; at++) apply(model, put(`k${at}`));
+  apply(model, del('k1050', 'k4990'));
+  const scan = store.range.bind(store);
+  let rows = 0;
+  vi.spyOn(store, 'range').mockImplementation(function* (range) {
+    for (const pair of scan(range)) {
+      rows++;
+      yield pair;
+    }
+  });
+  expect(model.range(get('k1020', { end: 'l', countOnly: true })).count).toBe(40);
+  expect(model.range(all()).kvs).toHaveLength(60);
+  expect(rows).toBeLessThan(1_500);
+  apply(model, put('k3000'));
+  expect(model.range(get('k1020', { end: 'k4000', countOnly: true })).count).toBe(31);
 });
