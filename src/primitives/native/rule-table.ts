@@ -26,6 +26,7 @@ import {
 import { cancelItem, configureQueue, discardItem, purgeItems, retryItem } from '../queue/manage.ts';
 import { pushItem } from '../queue/push-item.ts';
 import { RecordLayout } from '../queue/record-layout.ts';
+import { parseScan, type ScanPosition } from '../queue/running-scan.ts';
 import {
   readSteps,
   recordResult,
@@ -41,6 +42,7 @@ import {
   completeItem,
   failItem,
   onItemTimer,
+  onLostScanTimer,
   releaseItem,
   reportProgress,
   whenReady,
@@ -84,6 +86,13 @@ export function needsResponder(calls: readonly WireCall[]): boolean {
   return calls.some((call) => respondingRules.has(call[0]));
 }
 
+function scanHandler(resume: (layout: RecordLayout, from: ScanPosition) => void) {
+  return (view: NativeView, subject: string): void => {
+    const { queue, from } = parseScan(subject);
+    resume(RecordLayout.of(view, queue), from);
+  };
+}
+
 export const timerHandlers: Readonly<
   Record<TimerKind, (view: NativeView, subject: string) => void>
 > = {
@@ -95,6 +104,9 @@ export const timerHandlers: Readonly<
   [timerKinds.orphan]: (view, subject) =>
     cancelOrphan(RecordLayout.of(view, subject.split('/', 1)[0]!), subject),
   [timerKinds.claims]: (view, queue) => RecordLayout.of(view, queue).onClaimsTimer(),
+  [timerKinds.timeoutScan]: scanHandler((layout, from) => layout.onClaimsTimer(from)),
+  [timerKinds.lostScan]: scanHandler(onLostScanTimer),
+  [timerKinds.groupScan]: scanHandler((layout, from) => layout.onGroupScanTimer(from)),
   [timerKinds.queue]: (view, queue) => RecordLayout.of(view, queue).onTimer(),
   [timerKinds.topic]: onTopicTimer,
   [timerKinds.ticket]: onTicketTimer,

@@ -9,10 +9,32 @@ import { SortedSet } from '../records/sorted-set.ts';
 import { timerKinds } from '../records/timers.ts';
 import type { NativeView } from '../view.ts';
 import { ownerOf } from './notices.ts';
-import type { Claim, QueueState } from './queue-state.ts';
+import { type Claim, type QueueState, queueKey } from './queue-state.ts';
 
 /** Entries: `lease/queue`, for each session with running items in the queue. */
 const sessions = (view: NativeView): SortedSet => new SortedSet(view.records, '#claims');
+
+export function nextToken(view: NativeView): number {
+  // Add the revision, so the token exceeds those from before the switch to native commands (which
+  // were revisions) and from before a restore that bumped the revision. Both terms only grow.
+  return view.revision + view.records.increment('#tokens');
+}
+
+/** Invalidates the claims that an ended session still has in a queue, without reading its items. */
+export function markLost(view: NativeView, name: ByteString, lease: string): void {
+  const queue = view.records.edit<QueueState | undefined>(queueKey(name));
+  const worker = queue?.workers.find((each) => each.lease === lease);
+  if (worker !== undefined) worker.lostToken = nextToken(view);
+}
+
+/** Whether the claim's session has ended, although its item has not been requeued yet. */
+export function isLost({ workers }: Readonly<QueueState>, { lease, token }: Claim): boolean {
+  for (let at = 0; at < workers.length; at++) {
+    const worker = workers[at]!;
+    if (worker.lostToken !== undefined && worker.lease === lease) return token <= worker.lostToken;
+  }
+  return false;
+}
 
 export function addClaim(
   view: NativeView,

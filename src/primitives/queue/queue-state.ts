@@ -48,8 +48,16 @@ export interface QueueState {
   starts: { readonly firstMs: number; lastMs: number; count: number }[];
   /** How many groups have waiting, running or retrying items. */
   groups: number;
-  /** The sessions that have running items. */
-  readonly workers: { readonly lease: string; running: number }[];
+  /**
+   * The sessions that have running items. If one ended before all were requeued, its claims up to
+   * `lostToken` are invalid. A flag would not do: a lease id can be granted again.
+   */
+  readonly workers: { readonly lease: string; running: number; lostToken?: number }[];
+  /**
+   * The position of the scan that applies a changed `groupConcurrency`. No item starts until it
+   * ends, because a group that it has not reached could exceed the new limit.
+   */
+  groupScan?: string | undefined;
   /**
    * Items that started from `sinceMs` on have no timeout timer of their own. They get one at
    * `timerMs`, when the first of them could time out.

@@ -8,7 +8,7 @@ import { timerKinds } from '../records/timers.ts';
 import { durationMsMax } from '../shape.ts';
 import type { NativeView } from '../view.ts';
 import { onItemFinished, onItemRemoved } from './child-links.ts';
-import { addClaim, removeClaim, takeUntimed } from './claims.ts';
+import { addClaim, isLost, nextToken, removeClaim, takeUntimed } from './claims.ts';
 import { cachedFinishedMax, type ItemTable, itemTables } from './item-table.ts';
 import { storedInstance } from './item-texts.ts';
 import { deleteJournal } from './journal.ts';
@@ -41,6 +41,7 @@ import {
   timeoutOf,
   weightOf,
 } from './queue-state.ts';
+import { scanRunning, startScan } from './running-scan.ts';
 import { isFresh, StartOrder } from './start-order.ts';
 import { countStart, throttledUntil } from './start-rate.ts';
 import { takeSuccessor } from './successors.ts';
@@ -142,19 +143,6 @@ export class RecordLayout implements QueueLayout<RecordItem> {
     this.#tables[state].touch(id, addedBytes);
   }
 
-  /** The running items, from an entry of their index on. */
-  running(after = ''): RecordItem[] {
-    return this.#index('running')
-      .slice(after, Number.POSITIVE_INFINITY)
-      .flatMap((entry) => {
-        const item = this.at('running', entry);
-        // With `store-guards`, skip an entry whose item is gone. Without, fail as release 0.3 did.
-        return (
-          item ?? (this.view.has('store-guards') ? [] : this.get('running', idOfEntry(entry))!)
-        );
-      });
-  }
-
   /** The item of an index entry. Release 0.3 let a push reuse an id, which could leave entries without one. */
   at(state: ItemState, entry: string): RecordItem | undefined {
     const item = this.get(state, idOfEntry(entry));
@@ -167,9 +155,22 @@ export class RecordLayout implements QueueLayout<RecordItem> {
     queue.settings = { ...queue.settings, ...settings };
     if (queue.settings.groupConcurrency !== limitBefore) {
       this.#order.refreshRetrying(queue);
-      for (const { group } of this.running()) this.#order.refresh(queue, group);
+      this.#refreshGroups(queue, startScan(this.view));
     }
     this.#maintain(queue);
+  }
+
+  #refreshGroups(queue: QueueState, from: string): void {
+    const refresh = ({ group }: RecordItem) => this.#order.refresh(queue, group);
+    const rest = scanRunning(this, timerKinds.groupScan, from, refresh);
+    if (rest !== queue.groupScan) queue.groupScan = rest;
+  }
+
+  /** Continues to apply a changed `groupConcurrency`, unless a later change has started over. */
+  onGroupScanTimer(from: string): void {
+    if (from !== this.state.groupScan) return;
+    this.#refreshGroups(this.#edit(), from);
+    this.view.notify(this.#channels.ready);
   }
 
   /** The id must not be in use. */
@@ -207,7 +208,8 @@ export class RecordLayout implements QueueLayout<RecordItem> {
   #hasRoom(): boolean {
     const queue = this.state;
     const { paused = false, concurrency = Number.POSITIVE_INFINITY } = queue.settings;
-    if (paused || queue.counts.running >= concurrency) return false;
+    if (paused || queue.groupScan !== undefined || queue.counts.running >= concurrency)
+      return false;
     return throttledUntil(queue, this.view.nowMs) === undefined;
   }
 
@@ -216,9 +218,7 @@ export class RecordLayout implements QueueLayout<RecordItem> {
   }
 
   start(item: RecordItem, { lease, by, policy }: ClaimRequest): Grant {
-    // Add the revision, so the token exceeds those from before the switch to native commands (which
-    // were revisions) and from before a restore that bumped the revision. Both terms only grow.
-    const token = this.view.revision + this.view.records.increment('#tokens');
+    const token = nextToken(this.view);
     item.by = storedInstance(by);
     this.assign(item, { lease, token, policy });
     const queue = this.#edit();
@@ -238,7 +238,7 @@ export class RecordLayout implements QueueLayout<RecordItem> {
 
   claimed({ id, token }: Pick<ClaimRef, 'id' | 'token'>): RecordItem | undefined {
     const item = this.get('running', id);
-    return item?.claim?.token === token ? item : undefined;
+    return item?.claim?.token === token && !isLost(this.state, item.claim) ? item : undefined;
   }
 
   /** Restarts the visibility timeout of a running item. */
@@ -262,11 +262,11 @@ export class RecordLayout implements QueueLayout<RecordItem> {
   }
 
   /** Gives each running item that lacks a timeout timer its own, which may be due already. */
-  onClaimsTimer(): void {
-    for (const item of this.running(takeUntimed(this.#edit()))) {
+  onClaimsTimer(from = startScan(this.view, takeUntimed(this.#edit()))): void {
+    scanRunning(this, timerKinds.timeoutScan, from, (item) => {
       this.touch(item);
       this.#setTimer(item, timeoutOf(item) - this.view.nowMs);
-    }
+    });
   }
 
   requeue(item: RecordItem, delayMs: number): void {

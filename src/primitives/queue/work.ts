@@ -2,9 +2,10 @@
 import { QuorateError } from '../../base/errors.ts';
 import { type ByteString, toText } from '../byte-string.ts';
 import { applyChanges, changesShape, featureOfChanges } from '../changes.ts';
+import { timerKinds } from '../records/timers.ts';
 import * as is from '../shape.ts';
 import { type NativeView, rule } from '../view.ts';
-import { forgetWorker, noteWorker, queuesOf } from './claims.ts';
+import { forgetWorker, isLost, markLost, noteWorker, queuesOf } from './claims.ts';
 import { deadlineShape, markDeadlines } from './deadlines.ts';
 import {
   checkLength,
@@ -34,6 +35,7 @@ import { openNativeQueue, openQueue } from './open-queue.ts';
 import { yieldToSuccessor } from './push.ts';
 import { type RecordItem, timeoutOf } from './queue-state.ts';
 import { RecordLayout } from './record-layout.ts';
+import { type ScanPosition, scanRunning, startScan } from './running-scan.ts';
 import { takeTurn } from './suspect-turns.ts';
 
 export interface Claimed {
@@ -291,6 +293,7 @@ export function onItemTimer(view: NativeView, subject: ByteString): void {
   // Release 0.3 could overwrite an item with another of the same id, which left its timer behind.
   if (item === undefined && view.has('store-guards')) return;
   if (item.claim === undefined) return layout.wake(item);
+  if (isLost(layout.state, item.claim)) return requeueLost(layout, item);
   if (layout.renewAfterDowntime(item)) return;
   const { policy } = item.claim;
   const errorDetails = view.has('queue-controls') ? timeoutDetails : undefined;
@@ -303,13 +306,25 @@ export function onSessionEnd(view: NativeView, lease: string): void {
   forgetWorker(view, lease);
   for (const queue of queuesOf(view, lease)) {
     const layout = RecordLayout.of(view, queue);
-    for (const item of layout.running()) {
-      if (item.claim!.lease !== lease) continue;
-      if (item.claim!.policy.isWorkflow) noteLostRun(layout, item);
-      noteCrash(item);
-      layout.requeue(item, 0);
-    }
+    const rest = scanRunning(layout, timerKinds.lostScan, startScan(view), (item) => {
+      if (item.claim!.lease === lease) requeueLost(layout, item);
+    });
+    if (rest !== undefined) markLost(view, queue, lease);
   }
+}
+
+/** Continues to requeue the items of ended sessions. */
+export function onLostScanTimer(layout: RecordLayout, from: ScanPosition): void {
+  if (layout.state.workers.every(({ lostToken }) => lostToken === undefined)) return;
+  scanRunning(layout, timerKinds.lostScan, from, (item) => {
+    if (isLost(layout.state, item.claim!)) requeueLost(layout, item);
+  });
+}
+
+function requeueLost(layout: RecordLayout, item: RecordItem): void {
+  if (item.claim!.policy.isWorkflow) noteLostRun(layout, item);
+  noteCrash(item);
+  layout.requeue(item, 0);
 }
 
 /**
