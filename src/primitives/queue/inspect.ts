@@ -12,7 +12,7 @@ import { ownerOf } from './notices.ts';
 import { authorizeQueue, openNativeQueue } from './open-queue.ts';
 import { emptyQueue, isFinished, type QueueState, type RecordItem } from './queue-state.ts';
 import { queueNames, RecordLayout } from './record-layout.ts';
-import { type SavedOutcome, savedOutcome } from './tickets.ts';
+import { isAttached, type SavedOutcome, savedOutcome } from './tickets.ts';
 
 export interface Stats extends Pick<QueueState, 'counts' | 'totals' | 'settings'> {
   /** How long the oldest waiting item has been due. */
@@ -34,6 +34,8 @@ export interface Page {
 
 const pageBytesMax = 2 ** 20;
 const pageItemsMax = 100;
+/** Reading an item loads its payload. Applies to finished and unfinished items separately. */
+const loadedBytesMax = 2 * 2 ** 20;
 
 export const queueStats = rule({
   name: 'queue-stats',
@@ -118,7 +120,10 @@ export interface Outcome extends Omit<SavedOutcome, 'state'> {
   readonly state?: ItemState | undefined;
 }
 
-/** The outcomes of those items that are finished or unknown, or null if all are still unfinished. */
+/**
+ * The outcomes of those items that are finished or unknown. `finished` is null if the response was cut
+ * short. Clients then ask again at once for all that is unanswered, so only outcomes may cut it short.
+ */
 export const itemOutcomes = rule({
   name: 'outcomes',
   query: true,
@@ -133,12 +138,21 @@ export const itemOutcomes = rule({
     const layout = openNativeQueue(view, 'read', queue, 'result()');
     const outcomes: Outcome[] = [];
     let bytes = 0;
+    let finishedBytes = 0;
+    let unfinishedBytes = 0;
     for (const [at, id] of ids.entries()) {
-      if (bytes > pageBytesMax) return { outcomes, finished: null };
+      if (bytes > pageBytesMax || finishedBytes > loadedBytesMax)
+        return { outcomes, finished: null };
       const ticket = tickets?.[at];
-      const item =
-        (ticket ? savedOutcome(layout.view, queue, ticket) : undefined) ?? layout.find(id);
-      if (item !== undefined && !isFinished(item.state)) continue;
+      if (unfinishedBytes > loadedBytesMax && ticket && isPending(layout, id, ticket)) continue;
+      const saved = ticket ? savedOutcome(layout.view, queue, ticket) : undefined;
+      const found = saved === undefined ? layout.find(id) : undefined;
+      if (found !== undefined && !isFinished(found.state)) {
+        unfinishedBytes += found.bytes;
+        continue;
+      }
+      finishedBytes += found?.bytes ?? 0;
+      const item = saved ?? found;
       const [result, error, stack, errorDetails] = [
         item?.result,
         item?.error,
@@ -176,6 +190,13 @@ export const claimStatus = rule({
     return layout.wasCancelled(claim) ? 'cancelled' : 'lost';
   },
 });
+
+/** Recognizes an unfinished item without loading it. For a small item, loading it is cheaper. */
+function isPending(layout: RecordLayout, id: ByteString, ticket: number): boolean {
+  if (!isAttached(layout.view, layout.name, ticket)) return false;
+  // Cancelled items share the table of completed ones.
+  return (layout.get('completed', id) ?? layout.failed(id)) === undefined;
+}
 
 function finishedTotal({ state: { totals } }: RecordLayout): number {
   return totals.completed + totals.failed + totals.cancelled;

@@ -146,6 +146,12 @@ export function claimOutcome(view: NativeView, queue: ByteString, id: ByteString
   return ticket;
 }
 
+/** Whether a ticket's item still exists: removing it would have saved its outcome. */
+export function isAttached({ records }: NativeView, queue: ByteString, ticket: number): boolean {
+  const record = records.get<Ticket>(keyOf(queue, ticket));
+  return record !== undefined && record.outcome === undefined;
+}
+
 export function savedOutcome(
   { records }: NativeView,
   queue: ByteString,

@@ -2,7 +2,7 @@
  * Tickets are records that keep an item's outcome for `result()`. Tests which callers share one,
  * and how long it lasts.
  */
-import { describe, expect, it } from 'vitest';
+import { describe, expect, it, vi } from 'vitest';
 import { awaitItems, stopAwaiting } from '../../../src/primitives/queue/awaiting.ts';
 import { itemOutcomes } from '../../../src/primitives/queue/inspect.ts';
 import { cancelItem, configureQueue } from '../../../src/primitives/queue/manage.ts';
@@ -175,4 +175,33 @@ it('a response with item outcomes is cut off after 1 MiB, and then omits the cou
     [5, 1],
     [5, null],
   ]);
+});
+
+describe('a query for the outcomes of large items', () => {
+  const ids = [...'abcdefghij'];
+  function awaited() {
+    const t = new RuleRig();
+    for (const id of ids) t.push(id, {}, new Uint8Array(800_000));
+    return { t, tickets: ids.flatMap((id) => t.run(awaitItems, { queue, ids: [id] })) };
+  }
+
+  it('loads few of the unfinished ones, and still reports all others', () => {
+    const { t, tickets } = awaited();
+    t.run(cancelItem, { queue, id: 'j' });
+    const get = vi.spyOn(t.storage, 'get');
+    const args = { queue, ids: [...ids, 'gone'], tickets: [...tickets, 999] };
+    const expected = { outcomes: [{ id: 'j', state: 'cancelled' }, { id: 'gone' }], finished: 1 };
+    expect(t.run(itemOutcomes, args)).toMatchObject(expected);
+    expect(get.mock.results.filter(({ value }) => value?.length > 800_000).length).toBe(4);
+    get.mockRestore();
+    // Release 0.3 sends no tickets, and would repeat a query that was cut short forever.
+    expect(t.run(itemOutcomes, { queue, ids: args.ids })).toMatchObject(expected);
+  });
+
+  it('is cut short after a few finished ones', () => {
+    const { t, tickets } = awaited();
+    for (const id of ids) t.run(cancelItem, { queue, id });
+    const { outcomes, finished } = t.run(itemOutcomes, { queue, ids, tickets });
+    expect([outcomes.length, finished]).toEqual([3, null]);
+  });
 });
