@@ -11,7 +11,10 @@ import { hasCode, isRejection, isTransient } from '../runtime/failures.ts';
 import type { RetryingClient } from '../runtime/retrying-client.ts';
 import { SeenHistory } from './seen-history.ts';
 
-/** Changes buffered for a slow reader. The rest stay in the cluster's history. */
+/**
+ * Changes buffered for a slow reader. The rest stay in the cluster's history. A limit in bytes would
+ * let a compaction fail a reader that is only a few large values behind.
+ */
 const bufferedMax = 1_000;
 /** The abort reason that ends a watch so that its replacement first checks for a restore. */
 const verifyFirst = Symbol('verify first');

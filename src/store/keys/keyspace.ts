@@ -353,6 +353,8 @@ export class Keyspace<Value, Given = Value> {
       for (const found of page.kvs) {
         if (!this.#ranges.isShown(found.key, range)) continue;
         left--;
+        const turn = this.#core.deliveries.take(found.key.length + found.value.length);
+        if (turn !== undefined) await turn;
         yield await this.#entry(found);
       }
       const last = page.kvs.at(-1);
@@ -385,20 +387,29 @@ export class Keyspace<Value, Given = Value> {
     const range = this.#ranges.range(options);
     warnIfWatchingRecords(this.#core, range);
     const changes = changesOf(this.#core.client, range, { signal, after, mayBeAhead: true });
+    let isClosed = false;
+    const close = async (): Promise<IteratorResult<Change<Value>>> => {
+      isClosed = true;
+      await changes.return();
+      return { done: true, value: undefined };
+    };
     const next = async (): Promise<IteratorResult<Change<Value>>> => {
       for (;;) {
-        const turn = this.#core.deliveries.take();
-        if (turn !== undefined) await turn;
         const result = await changes.next();
         if (result.done === true) return { done: true, value: undefined };
         const { type, kv } = result.value;
+        const turn = this.#core.deliveries.take(kv.key.length + kv.value.length);
+        if (turn !== undefined) {
+          await turn;
+          if (isClosed) return { done: true, value: undefined };
+        }
         if (!this.#ranges.isShown(kv.key, range)) continue;
         if (type === 'put') {
           try {
             return { done: false, value: { type, ...(await this.#entry(kv)) } };
           } catch (error) {
             // `for await` does not call `return()` when `next()` rejects, so close the watch here.
-            await changes.return();
+            await close();
             throw error;
           }
         }
@@ -408,10 +419,7 @@ export class Keyspace<Value, Given = Value> {
     };
     return {
       next,
-      return: async () => {
-        await changes.return();
-        return { done: true, value: undefined };
-      },
+      return: close,
       [Symbol.asyncIterator]() {
         return this;
       },

@@ -6,6 +6,10 @@ import type { Clock } from '../../ports/clock.ts';
 
 /** A few milliseconds of work, without the consumers' own. */
 export const deliveriesPerTurnMax = 1_000;
+/** Each consumer decodes its own copy of a value. The last delivery of a turn may exceed this. */
+export const deliveredBytesPerTurnMax = 4 * 2 ** 20;
+/** How far publishers may get ahead of waiting iterators, as a share of a topic's retention. */
+const leadMax = 1 / 8;
 
 export class DeliveryBudget {
   /** True for the rest of the turn in which `flush` released waiting iterators. */
@@ -13,31 +17,57 @@ export class DeliveryBudget {
   readonly #clock: Clock;
   /** Renewed only once it is spent, so that light traffic schedules nothing. */
   #left = deliveriesPerTurnMax;
-  readonly #waiting: (() => void)[] = [];
+  #bytesLeft = deliveredBytesPerTurnMax;
+  #lead = 0;
+  readonly #waiting: { readonly bytes: number; readonly proceed: () => void }[] = [];
 
   constructor(clock: Clock) {
     this.#clock = clock;
   }
 
   /** Counts a delivery. If it returns a promise, wait for that first. Callers proceed in order. */
-  take(): Promise<void> | undefined {
-    if (this.isFlushing) return undefined;
-    if (this.#left > 0) return void this.#left--;
+  take(bytes: number): Promise<void> | undefined {
+    if (this.isFlushing || this.#spend(bytes)) return undefined;
     if (this.#waiting.length === 0) this.#clock.endOfTurn(this.#renew);
-    return new Promise((resolve) => this.#waiting.push(resolve));
+    return new Promise((proceed) => this.#waiting.push({ bytes, proceed }));
+  }
+
+  /**
+   * Counts a message that takes this share of its topic's retention. Publishers run while iterators
+   * wait, so the byte limit gives way before they can push unread messages out.
+   */
+  published(share: number): void {
+    if (this.#waiting.length > 0) this.#lead += share;
   }
 
   /** Lifts the limit for this turn, so that closing the store drops nothing that it held back. */
   flush(): void {
     this.isFlushing ||= this.#waiting.length > 0;
-    for (const proceed of this.#waiting.splice(0)) proceed();
+    for (const { proceed } of this.#waiting.splice(0)) proceed();
+  }
+
+  #spend(bytes: number): boolean {
+    if (this.#left === 0 || this.#bytesLeft <= 0) return false;
+    this.#left--;
+    this.#bytesLeft -= bytes;
+    return true;
   }
 
   readonly #renew = (): void => {
     this.isFlushing = false;
-    const next = this.#waiting.splice(0, deliveriesPerTurnMax);
-    this.#left = deliveriesPerTurnMax - next.length;
+    this.#left = deliveriesPerTurnMax;
+    this.#bytesLeft = deliveredBytesPerTurnMax;
+    if (this.#lead > leadMax) {
+      this.#bytesLeft = Number.POSITIVE_INFINITY;
+      this.#clock.endOfTurn(() => {
+        this.#bytesLeft = Math.min(this.#bytesLeft, deliveredBytesPerTurnMax);
+      });
+    }
+    let count = 0;
+    while (count < this.#waiting.length && this.#spend(this.#waiting[count]!.bytes)) count++;
+    const next = this.#waiting.splice(0, count);
     if (this.#waiting.length > 0) this.#clock.endOfTurn(this.#renew);
-    for (const proceed of next) proceed();
+    else this.#lead = 0;
+    for (const { proceed } of next) proceed();
   };
 }

@@ -6,6 +6,7 @@ import { MemoryBackend } from '../../../src/store/backends/memory-backend.ts';
 import { MemoryCluster } from '../../../src/store/backends/memory-cluster.ts';
 import {
   DeliveryBudget,
+  deliveredBytesPerTurnMax,
   deliveriesPerTurnMax,
 } from '../../../src/store/runtime/delivery-budget.ts';
 import { samplesPerTurn, slicedRegistry } from '../../../src/store/sliced-registry.ts';
@@ -53,13 +54,57 @@ it.each<[string, (store: Store) => AsyncIterable<object>]>([
   expect(most()).toBeLessThanOrEqual(deliveriesPerTurnMax + readers.length);
 });
 
+const large = 'x'.repeat(deliveredBytesPerTurnMax / 8);
+
+it.each<[string, (store: Store) => AsyncIterator<object>]>([
+  ['subscribers', (store) => store.topic('t').subscribe()],
+  ['watches', (store) => store.watch({ key: 'k' })],
+])('many %s receive one large value over several turns', async (_, open) => {
+  const { store, clock, count, most } = counting();
+  const readers = numbers(30).map(() => open(store).next().then(count));
+  await clock.settle();
+  await Promise.all([store.put('k', large), store.topic('t').publish(large), ...readers]);
+  expect(most()).toBe(8);
+});
+
+it('a paused watch drains large values over several turns, and stops at return()', async () => {
+  const { store, clock, count, most } = counting();
+  const watch = store.watch({ key: 'k' });
+  for (const _ of numbers(17)) await store.put('k', large);
+  await clock.settle();
+  for (const _ of numbers(16)) await watch.next().then(count);
+  expect(most()).toBe(8);
+  const [held] = await Promise.all([watch.next(), watch.return!()]);
+  expect(held.done).toBe(true);
+});
+
+it('entries() decodes a page of large values over several turns', async () => {
+  const { store, count, most } = counting();
+  for (const at of numbers(30)) await store.put(`k${at}`, large);
+  for await (const _ of store.entries()) count();
+  expect(most()).toBe(8);
+});
+
+it('the byte limit does not let a publisher outrun the subscribers of its store', async () => {
+  const { store, clock } = counting();
+  const lengths = { encode: (length: number) => new Uint8Array(length), decode: () => 0 };
+  const topic = store.topic('t', lengths, { keep: { count: 6 } });
+  const readers = numbers(200).map(async () => {
+    for await (const { offset } of topic.subscribe()) if (offset === 20) break;
+  });
+  const ends = Promise.allSettled(readers);
+  await clock.settle();
+  for (const _ of numbers(20)) await topic.publish(large.length);
+  expect((await ends).filter(({ status }) => status === 'rejected').length).toBe(0);
+});
+
 it('serves more waiting iterators than fit in a turn, oldest first', async () => {
   const budget = new DeliveryBudget(new ManualClock(0));
   const served: number[] = [];
   const all = numbers(3.5 * deliveriesPerTurnMax);
-  await Promise.all(all.map((at) => Promise.resolve(budget.take()).then(() => served.push(at))));
+  await Promise.all(all.map((at) => Promise.resolve(budget.take(1)).then(() => served.push(at))));
   expect(served).toEqual(all);
-  expect(budget.take()).toBeUndefined();
+  expect(budget.take(1)).toBeUndefined();
 });
 
 it('renders a large metric in slices, with the text that prom-client gives', async () => {
