@@ -34,7 +34,7 @@ export interface Page {
 
 const pageBytesMax = 2 ** 20;
 const pageItemsMax = 100;
-/** Reading an item loads its payload. Applies to finished and unfinished items separately. */
+/** Reading an item loads its payload. Counted for finished items, and for unfinished ones with tickets. */
 const loadedBytesMax = 2 * 2 ** 20;
 
 export const queueStats = rule({

@@ -353,7 +353,7 @@ export class Keyspace<Value, Given = Value> {
       for (const found of page.kvs) {
         if (!this.#ranges.isShown(found.key, range)) continue;
         left--;
-        const turn = this.#core.deliveries.take(found.key.length + found.value.length);
+        const turn = this.#core.keyDeliveries.take(found.key.length + found.value.length);
         if (turn !== undefined) await turn;
         yield await this.#entry(found);
       }
@@ -387,9 +387,7 @@ export class Keyspace<Value, Given = Value> {
     const range = this.#ranges.range(options);
     warnIfWatchingRecords(this.#core, range);
     const changes = changesOf(this.#core.client, range, { signal, after, mayBeAhead: true });
-    let isClosed = false;
     const close = async (): Promise<IteratorResult<Change<Value>>> => {
-      isClosed = true;
       await changes.return();
       return { done: true, value: undefined };
     };
@@ -398,11 +396,8 @@ export class Keyspace<Value, Given = Value> {
         const result = await changes.next();
         if (result.done === true) return { done: true, value: undefined };
         const { type, kv } = result.value;
-        const turn = this.#core.deliveries.take(kv.key.length + kv.value.length);
-        if (turn !== undefined) {
-          await turn;
-          if (isClosed) return { done: true, value: undefined };
-        }
+        const turn = this.#core.keyDeliveries.take(kv.key.length + kv.value.length);
+        if (turn !== undefined) await turn;
         if (!this.#ranges.isShown(kv.key, range)) continue;
         if (type === 'put') {
           try {

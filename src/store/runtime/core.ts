@@ -31,7 +31,10 @@ export class Core {
   readonly sessionTtlMs: number;
   readonly sessions: SessionKeeper;
   readonly pendingBytes: PendingBytes;
+  /** For topics. It counts no bytes: a subscriber does not read while it waits, and races the retention. */
   readonly deliveries: DeliveryBudget;
+  /** For watches and listings. Separate, so that their large values hold up no subscriber. */
+  readonly keyDeliveries: DeliveryBudget;
   readonly executor: Executor;
   readonly tasks: TaskTracker;
   readonly lockWatches: LockWatches;
@@ -63,9 +66,11 @@ export class Core {
     });
     this.pendingBytes = new PendingBytes(backend.clock, pendingBytesMax);
     this.deliveries = new DeliveryBudget(backend.clock);
+    this.keyDeliveries = new DeliveryBudget(backend.clock);
     this.executor = new Executor(this.client, this.sessions, this.pendingBytes);
     this.tasks = new TaskTracker(this.client);
     this.tasks.ending.subscribe(() => this.deliveries.flush());
+    this.tasks.ending.subscribe(() => this.keyDeliveries.flush());
     this.lockWatches = new LockWatches(this.client);
     this.itemIds = new ItemIds(backend);
   }

@@ -8,8 +8,6 @@ import type { Clock } from '../../ports/clock.ts';
 export const deliveriesPerTurnMax = 1_000;
 /** Each consumer decodes its own copy of a value. The last delivery of a turn may exceed this. */
 export const deliveredBytesPerTurnMax = 4 * 2 ** 20;
-/** How far publishers may get ahead of waiting iterators, as a share of a topic's retention. */
-const leadMax = 1 / 8;
 
 export class DeliveryBudget {
   /** True for the rest of the turn in which `flush` released waiting iterators. */
@@ -18,7 +16,6 @@ export class DeliveryBudget {
   /** Renewed only once it is spent, so that light traffic schedules nothing. */
   #left = deliveriesPerTurnMax;
   #bytesLeft = deliveredBytesPerTurnMax;
-  #lead = 0;
   readonly #waiting: { readonly bytes: number; readonly proceed: () => void }[] = [];
 
   constructor(clock: Clock) {
@@ -26,18 +23,10 @@ export class DeliveryBudget {
   }
 
   /** Counts a delivery. If it returns a promise, wait for that first. Callers proceed in order. */
-  take(bytes: number): Promise<void> | undefined {
+  take(bytes = 0): Promise<void> | undefined {
     if (this.isFlushing || this.#spend(bytes)) return undefined;
     if (this.#waiting.length === 0) this.#clock.endOfTurn(this.#renew);
     return new Promise((proceed) => this.#waiting.push({ bytes, proceed }));
-  }
-
-  /**
-   * Counts a message that takes this share of its topic's retention. Publishers run while iterators
-   * wait, so the byte limit gives way before they can push unread messages out.
-   */
-  published(share: number): void {
-    if (this.#waiting.length > 0) this.#lead += share;
   }
 
   /** Lifts the limit for this turn, so that closing the store drops nothing that it held back. */
@@ -57,17 +46,10 @@ export class DeliveryBudget {
     this.isFlushing = false;
     this.#left = deliveriesPerTurnMax;
     this.#bytesLeft = deliveredBytesPerTurnMax;
-    if (this.#lead > leadMax) {
-      this.#bytesLeft = Number.POSITIVE_INFINITY;
-      this.#clock.endOfTurn(() => {
-        this.#bytesLeft = Math.min(this.#bytesLeft, deliveredBytesPerTurnMax);
-      });
-    }
     let count = 0;
     while (count < this.#waiting.length && this.#spend(this.#waiting[count]!.bytes)) count++;
     const next = this.#waiting.splice(0, count);
     if (this.#waiting.length > 0) this.#clock.endOfTurn(this.#renew);
-    else this.#lead = 0;
     for (const { proceed } of next) proceed();
   };
 }

@@ -28,8 +28,6 @@ export function hasTopicRemoval(core: Core): boolean {
 export class TopicReader {
   /** The topic offset up to which messages have been read. */
   offset: number;
-  /** Whether the last page is known to have reached the end of the topic. */
-  isAtEnd = false;
   readonly #core: Core;
   readonly #topic: string;
   readonly #stop: CancelSignal;
@@ -76,7 +74,6 @@ export class TopicReader {
     if (value === null) return;
     this.offset = value.from + blobs.length;
     this.#mark = value.mark;
-    this.isAtEnd = value.isEnd;
   }
 
   /**

@@ -94,14 +94,7 @@ export class Topic<Value, Given = Value> {
       retention: this.#retention,
       removeAfterMs: this.#removeAfterMs,
     };
-    const body = this.#format.encode(value);
-    // The caller reports a failure to encode.
-    if (body instanceof Uint8Array) this.#countPublished(body);
-    else
-      Promise.resolve(body)
-        .then((bytes) => this.#countPublished(bytes))
-        .catch(() => {});
-    return { message, body };
+    return { message, body: this.#format.encode(value) };
   }
 
   /** @internal Publishes a message that is already encoded. */
@@ -110,13 +103,7 @@ export class Topic<Value, Given = Value> {
     const args = { topic: this.#topic, retention: this.#retention };
     const removeAfterMs = this.#removeAfterMs;
     const sent = removeAfterMs === undefined ? args : withRemoval(core, args, removeAfterMs);
-    this.#countPublished(body);
     return core.executor.runFor('value', publish, sent, limits, [body]);
-  }
-
-  #countPublished(body: Uint8Array): void {
-    const { count, bytes } = this.#retention;
-    this.#core.deliveries.published(Math.max(1 / count, body.length / (bytes || 1)));
   }
 
   /**
@@ -204,8 +191,7 @@ export class Topic<Value, Given = Value> {
         }
         let offset = reader.offset - bodies.length;
         for (const body of bodies) {
-          // A subscriber that is behind races the retention, so only the page size limits its bytes.
-          const turn = deliveries.take(reader.isAtEnd ? body.length : 0);
+          const turn = deliveries.take();
           if (turn !== undefined) await turn;
           if (stop.aborted && !(deliveries.isFlushing && stop.reason === tasks.ending.reason))
             return;

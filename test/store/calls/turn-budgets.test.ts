@@ -56,26 +56,22 @@ it.each<[string, (store: Store) => AsyncIterable<object>]>([
 
 const large = 'x'.repeat(deliveredBytesPerTurnMax / 8);
 
-it.each<[string, (store: Store) => AsyncIterator<object>]>([
-  ['subscribers', (store) => store.topic('t').subscribe()],
-  ['watches', (store) => store.watch({ key: 'k' })],
-])('many %s receive one large value over several turns', async (_, open) => {
+it('many watches receive one large value over several turns', async () => {
   const { store, clock, count, most } = counting();
-  const readers = numbers(30).map(() => open(store).next().then(count));
+  const readers = numbers(30).map(() => store.watch({ key: 'k' }).next().then(count));
   await clock.settle();
-  await Promise.all([store.put('k', large), store.topic('t').publish(large), ...readers]);
+  await Promise.all([store.put('k', large), ...readers]);
   expect(most()).toBe(8);
 });
 
-it('a paused watch drains large values over several turns, and stops at return()', async () => {
+it('a paused watch drains large values over several turns', async () => {
   const { store, clock, count, most } = counting();
   const watch = store.watch({ key: 'k' });
   for (const _ of numbers(17)) await store.put('k', large);
   await clock.settle();
   for (const _ of numbers(16)) await watch.next().then(count);
   expect(most()).toBe(8);
-  const [held] = await Promise.all([watch.next(), watch.return!()]);
-  expect(held.done).toBe(true);
+  await watch.return!();
 });
 
 it('entries() decodes a page of large values over several turns', async () => {
@@ -85,15 +81,17 @@ it('entries() decodes a page of large values over several turns', async () => {
   expect(most()).toBe(8);
 });
 
-it('the byte limit does not let a publisher outrun the subscribers of its store', async () => {
+it('large messages and watched values do not let a publisher outrun subscribers', async () => {
   const { store, clock } = counting();
   const lengths = { encode: (length: number) => new Uint8Array(length), decode: () => 0 };
-  const topic = store.topic('t', lengths, { keep: { count: 6 } });
+  const topic = store.topic('t', lengths, { keep: { count: 2 } });
   const readers = numbers(200).map(async () => {
     for await (const { offset } of topic.subscribe()) if (offset === 20) break;
   });
-  const ends = Promise.allSettled(readers);
+  const watches = numbers(200).map(() => store.watch({ key: 'k' }).next());
+  const ends = Promise.allSettled([...readers, ...watches]);
   await clock.settle();
+  await store.put('k', large);
   for (const _ of numbers(20)) await topic.publish(large.length);
   expect((await ends).filter(({ status }) => status === 'rejected').length).toBe(0);
 });
