@@ -153,20 +153,34 @@ export class KeyCounts {
       return bucket.count;
     }
     let [count, rows] = [0, 0];
-    for (const { entry } of scanIndex(this.#storage, { from, to })) {
-      if (isLive(entry)) count++;
-      if (++rows > rowsMax) break;
+    let fromStart: Generator<void, number> | undefined;
+    try {
+      for (const { entry } of scanIndex(this.#storage, { from, to })) {
+        if (isLive(entry)) count++;
+        if (++rows <= rowsMax) continue;
+        // Either scan can be far longer than the other, so they take turns.
+        fromStart ??= this.#beforeTombstones(bucket, from, to);
+        const { done, value } = fromStart.next();
+        if (done === true) return value;
+      }
+      return count;
+    } finally {
+      fromStart?.return(0);
     }
-    return rows > rowsMax ? this.#beforeTombstones(bucket, from, to) : count;
   }
 
   /**
    * An emptied bucket joins its predecessor, so after a large deletion a bucket ends in a long run of
    * tombstones. Counting from its start can stop at its last live key.
    */
-  #beforeTombstones(bucket: Bucket, from: Uint8Array, to: Uint8Array | undefined): number {
+  *#beforeTombstones(
+    bucket: Bucket,
+    from: Uint8Array,
+    to: Uint8Array | undefined,
+  ): Generator<void, number> {
     let [count, left] = [0, bucket.count];
     for (const pair of scanIndex(this.#storage, { from: bucket.from, to })) {
+      yield;
       if (!isLive(pair.entry)) continue;
       if (compareBytes(pair.key, from) >= 0) count++;
       if (--left === 0) break;

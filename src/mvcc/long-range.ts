@@ -11,6 +11,7 @@ import { paddingBytes } from './key-pages.ts';
 import { rangeEndOf } from './layout.ts';
 import { PairWriter } from './pair-bytes.ts';
 import {
+  changeSince,
   comparePairs,
   encodedAnswer,
   planOf,
@@ -45,7 +46,7 @@ function canBeLong(request: RangeRequest, keysMin: number): boolean {
   if (end === 'one key' || (end !== 'no end' && compareBytes(key, end) >= 0)) return false;
   // A count at the current revision needs no scan, so only a count at an earlier one can be slow.
   if (request.countOnly) return request.revision > 0;
-  return limit === 0 || limit >= keysMin || !planOf(request).endsWithLimit;
+  return !(limit > 0) || limit >= keysMin || !planOf(request).endsWithLimit;
 }
 
 /** The snapshot to read from, taken at the time of the request. */
@@ -56,6 +57,8 @@ export interface LongRangeState {
   readonly revision: number;
   /** The number of keys in the range, if known. */
   readonly count: number | undefined;
+  /** The same at the snapshot's revision. */
+  readonly presentCount?: number;
 }
 
 /** An incremental range read. The caller must close it. */
@@ -70,6 +73,7 @@ export class LongRange {
   readonly #chunks: Uint8Array[] = [];
   /** How many more keys this step may visit. */
   #keysLeft = 0;
+  #changes: ReturnType<typeof changeSince> | undefined;
   #answer: RangeResponse | undefined;
 
   /** @param closed called on close, when the snapshot is no longer needed */
@@ -102,6 +106,7 @@ export class LongRange {
 
   close(): void {
     this.#walk.return?.();
+    this.#changes?.return(undefined);
     this.#closed();
   }
 
@@ -116,9 +121,11 @@ export class LongRange {
       this.#keysLeft -= cost;
     });
     const counting = { ...this.#plan, valueNeeded: false };
+    const count = this.#state.count ?? (yield* this.#pastCount());
     let met = 0;
     let fitting = 0;
     for (const pair of this.#walk) {
+      if (countOnly && count !== undefined) break;
       if (this.#keysLeft-- <= 0) yield;
       const plan = countOnly || fitting >= most ? counting : this.#plan;
       const found = visitKey(view, pair, plan, this.#state.revision);
@@ -127,7 +134,7 @@ export class LongRange {
       if (found === 'outside' || countOnly) continue;
       // Keys beyond the limit are still counted.
       if (++fitting > most) {
-        if (endsWithLimit && this.#state.count !== undefined) break;
+        if (endsWithLimit && count !== undefined) break;
       } else if (sorted) toSort.push(found);
       else this.#add(found);
     }
@@ -140,8 +147,28 @@ export class LongRange {
       }
     }
     const bytes = yield* this.#joined();
-    const count = this.#state.count ?? met;
-    return encodedAnswer(this.#state.present, { bytes, count, more: fitting > limit });
+    return encodedAnswer(this.#state.present, {
+      bytes,
+      count: count ?? met,
+      more: fitting > limit,
+    });
+  }
+
+  /** Derives the count from the later changes, if that saves visiting every key. */
+  *#pastCount(): Generator<void, number | undefined> {
+    const { snapshot: view, present, revision, presentCount } = this.#state;
+    const { key: from, rangeEnd, limit, countOnly } = this.#request;
+    if (presentCount === undefined || presentCount < present - revision) return undefined;
+    if (!countOnly && !(limit > 0 && this.#plan.endsWithLimit)) return undefined;
+    const end = rangeEndOf(rangeEnd);
+    const to = typeof end === 'string' ? undefined : end;
+    this.#changes = changeSince({ view, revision: present }, { from, to }, revision);
+    for (;;) {
+      const { done, value } = this.#changes.next();
+      if (done === true) return value === undefined ? undefined : presentCount - value;
+      this.#keysLeft -= 1 + value;
+      if (this.#keysLeft <= 0) yield;
+    }
   }
 
   #add(found: KeyValue): void {

@@ -169,7 +169,7 @@ export class Model {
     checkRevision(this.#readable(), revision);
     const snapshot = this.#snapshot();
     const known = revision === present ? count : pastCount;
-    const state = { snapshot, present, revision, count: known };
+    const state = { snapshot, present, revision, count: known, presentCount: count };
     return new LongRange(request, state, () => snapshot.close());
   }
 

@@ -163,8 +163,18 @@ function countAt(
   if (scan.count !== undefined) return scan.count;
   const { counts, view } = state;
   if (revision === state.revision) return counts?.count(from, to) ?? countLive(view, from, to);
-  const changed = counts && changeSince(state, { from, to }, revision, scan);
-  if (counts !== undefined && changed !== undefined) return counts.count(from, to) - changed;
+  if (counts !== undefined) {
+    const changes = changeSince(state, { from, to }, revision);
+    let step = changes.next();
+    for (; step.done !== true; step = changes.next()) {
+      try {
+        scan.onRow(step.value);
+      } catch (error) {
+        changes.throw(error);
+      }
+    }
+    if (step.value !== undefined) return counts.count(from, to) - step.value;
+  }
   let count = 0;
   for (const { entry: bytes } of scanIndex(view, { from, to })) {
     scan.onRow(0);
@@ -178,20 +188,20 @@ function countAt(
 
 /**
  * The net change in a range's key count since a revision; undefined if there are too many changes.
+ * Yields the `sizeCost` of each change.
  */
-function changeSince(
-  state: Readable,
+export function* changeSince(
+  state: Pick<Readable, 'view' | 'revision'>,
   { from, to }: KeyBounds,
   revision: number,
-  scan: ScanOptions,
-): number | undefined {
+): Generator<number, number | undefined> {
   if (state.revision - revision > changesMax) return undefined;
   let left = changesMax;
   let grown = 0;
   const changes = state.view.range({ from: revisionKey(revision + 1, 0), to: revisionsEnd });
   for (const { value } of changes) {
     if (left-- === 0) return undefined;
-    scan.onRow(sizeCost(value));
+    yield sizeCost(value);
     const { key, deleted, version } = decodeRecord(value);
     if (compareBytes(key, from) < 0 || (to !== undefined && compareBytes(key, to) >= 0)) continue;
     if (deleted) grown--;

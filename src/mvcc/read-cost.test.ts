@@ -79,4 +79,8 @@ test('counting and caching keys skips the tombstones of a large deletion', () =>
   expect(rows).toBeLessThan(1_500);
   apply(model, put('k3000'));
   expect(model.range(get('k1020', { end: 'k4000', countOnly: true })).count).toBe(31);
+  apply(model, put('k4500'));
+  rows = 0;
+  expect(model.range(get('k3500', { end: 'k4600', countOnly: true })).count).toBe(1);
+  expect(rows).toBeLessThan(1_500);
 });
