@@ -62,6 +62,14 @@ test('stops pausing when it falls behind, until it has caught up', () => {
   expect(run()).toBeGreaterThanOrEqual(10);
 });
 
+test('takes larger steps the further it is behind, up to a limit', () => {
+  const { machine, compact, run } = sweeping();
+  const step = vi.spyOn(machine.model, 'compactionStep');
+  for (let missed = 0; missed < 10; missed++) compact();
+  run();
+  expect(step).toHaveBeenLastCalledWith(4_000);
+});
+
 test('waits while a snapshot is installed, and then continues', async () => {
   const { sweeper, machine, run } = sweeping();
   const finished = sweeper.finish();

@@ -9,6 +9,7 @@ import type { KvMachine } from './machine.ts';
 /** A paced sweep takes about a tenth of the time, and scans up to 20,000 records per second. */
 const paced = { records: 100, pauseMs: 5 };
 const hurried = { records: 500, pauseMs: 0 };
+const stepFactorMax = 8;
 
 export interface SweeperInit {
   readonly machine: Pick<KvMachine, 'model' | 'isComplete'>;
@@ -23,8 +24,8 @@ export class HistorySweeper {
   readonly #waiting: (() => void)[] = [];
   /** Cancels the next step, if one is scheduled. */
   #cancel: Cancel | undefined;
-  /** Whether another compaction came before the sweep ended. Pausing could then let history grow. */
-  #isBehind = false;
+  /** The compactions that came before the sweep ended. Each speeds it up, so that history cannot grow. */
+  #missed = 0;
   #isClosed = false;
 
   constructor(init: SweeperInit) {
@@ -34,7 +35,7 @@ export class HistorySweeper {
   /** Call it after a compaction, and after the state was loaded or replaced. */
   start(): void {
     if (this.#cancel === undefined) this.#schedule();
-    else this.#isBehind = true;
+    else this.#missed = Math.min(this.#missed + 1, stepFactorMax);
   }
 
   /** Sweeps at full speed, and resolves when nothing is left or the sweeper closes. */
@@ -54,17 +55,18 @@ export class HistorySweeper {
     // The state is unavailable while a snapshot is being installed.
     if (this.#isClosed || !machine.isComplete) return;
     if (!machine.model.compacting) return this.#release();
-    const isHurried = this.#isBehind || this.#waiting.length > 0 || needsSpace();
+    const isHurried = this.#missed > 0 || this.#waiting.length > 0 || needsSpace();
     const { records, pauseMs } = isHurried ? hurried : paced;
     this.#cancel = clock.after(pauseMs, () => {
       this.#cancel = undefined;
-      if (machine.isComplete && !machine.model.compactionStep(records)) onSwept();
+      const step = records * Math.max(1, this.#missed);
+      if (machine.isComplete && !machine.model.compactionStep(step)) onSwept();
       this.#schedule();
     });
   }
 
   #release(): void {
-    this.#isBehind = false;
+    this.#missed = 0;
     for (const done of this.#waiting.splice(0)) done();
   }
 }
