@@ -240,6 +240,7 @@ export class Segments {
     this.#retiring = true;
     const tasks: DiskTask[] = [];
     const spares: string[] = [];
+    const mayPause = this.#removalPace();
     if (dropsSpares)
       for (const path of this.#spares.splice(0)) tasks.push({ type: 'remove', path });
     while (this.oldest.sequence < this.#retireBelow) {
@@ -251,7 +252,7 @@ export class Segments {
         spares.push(to);
         tasks.push({ type: 'rename', from: path, to });
       } else {
-        tasks.push({ type: 'remove', path });
+        tasks.push({ type: 'remove', path, mayPause });
       }
     }
     tasks.push({ type: 'sync-directory', path: logDirectory });
@@ -263,6 +264,16 @@ export class Segments {
       this.retire(this.#retireBelow);
       this.#events.ready();
     });
+  }
+
+  /** Freeing a segment at once stalls commits, so it is slow unless the log grows fast or needs space. */
+  #removalPace(): () => boolean {
+    const { current } = this;
+    const end = this.#position + current.sizeBytes / 8;
+    return () =>
+      this.current === current &&
+      this.#position < end &&
+      !(this.#isAwaited || this.full || this.savesSpace || this.#reserve.wasNeeded);
   }
 
   /** Prepares the next segment, unless it is ready or being prepared. */
@@ -303,7 +314,7 @@ export class Segments {
     });
   }
 
-  /** Makes the preparation of the next segment run at full speed, because something waits for it. */
+  /** Prepares and removes segments at full speed, because something waits for that. */
   hurry(): void {
     this.#isAwaited = true;
   }

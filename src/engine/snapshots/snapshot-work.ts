@@ -414,7 +414,9 @@ export class SnapshotWork {
       if (error === null) return;
       this.#context.logLine('warn', { group, err: error }, 'removing old snapshots failed');
     };
-    removeSnapshots(this.#context.disk, group, beforeIndex, removed, this.#context.mayPause);
+    // A removed group may return, and receive a file whose name still awaits its removal.
+    const mayPause = beforeIndex === Infinity ? undefined : this.#context.mayPause;
+    removeSnapshots(this.#context.disk, group, beforeIndex, removed, mayPause);
   }
 }
 

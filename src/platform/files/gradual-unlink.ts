@@ -1,14 +1,15 @@
 /**
- * Deletes a large file a few megabytes at a time. On a journaling file system, freeing hundreds of
- * megabytes at once stalls every sync on the volume, including the log's, for hundreds of milliseconds.
+ * Deletes a large file a few megabytes at a time. Freeing blocks can stall every sync on the volume,
+ * including the log's, for about a millisecond per megabyte.
  */
 import fs from 'node:fs';
 import { setTimeout as sleep } from 'node:timers/promises';
 
 /** Freeing a file up to this size at once causes no noticeable stall. */
-export const atOnceBytesMax = 64 * 2 ** 20;
-export const stepBytes = 8 * 2 ** 20;
-const pauseMs = 5;
+export const atOnceBytesMax = 8 * 2 ** 20;
+export const stepBytes = 2 * 2 ** 20;
+/** Some of the cost is deferred and paid in one piece, so the rate matters as well as the step. */
+const pauseMs = 50;
 
 /** The name disappears first, so a crash never leaves a truncated file. */
 export async function unlinkGradually(
