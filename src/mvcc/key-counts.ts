@@ -152,40 +152,32 @@ export class KeyCounts {
     if (bucket.count === 0 || (wholeEnd && compareBytes(bucket.from, from) === 0)) {
       return bucket.count;
     }
-    let [count, rows] = [0, 0];
-    let fromStart: Generator<void, number> | undefined;
-    try {
-      for (const { entry } of scanIndex(this.#storage, { from, to })) {
-        if (isLive(entry)) count++;
-        if (++rows <= rowsMax) continue;
-        // Either scan can be far longer than the other, so they take turns.
-        fromStart ??= this.#beforeTombstones(bucket, from, to);
-        const { done, value } = fromStart.next();
-        if (done === true) return value;
-      }
-      return count;
-    } finally {
-      fromStart?.return(0);
-    }
+    return this.#scan(bucket, from, to);
   }
 
   /**
    * An emptied bucket joins its predecessor, so after a large deletion a bucket ends in a long run of
-   * tombstones. Counting from its start can stop at its last live key.
+   * tombstones. A long scan therefore also counts the keys before its range, one row per row of its
+   * own, and stops once it has seen all live keys.
    */
-  *#beforeTombstones(
-    bucket: Bucket,
-    from: Uint8Array,
-    to: Uint8Array | undefined,
-  ): Generator<void, number> {
-    let [count, left] = [0, bucket.count];
-    for (const pair of scanIndex(this.#storage, { from: bucket.from, to })) {
-      yield;
-      if (!isLive(pair.entry)) continue;
-      if (compareBytes(pair.key, from) >= 0) count++;
-      if (--left === 0) break;
+  #scan(bucket: Bucket, from: Uint8Array, to: Uint8Array | undefined): number {
+    let [count, countBefore, rows] = [0, 0, 0];
+    let before: ReturnType<typeof scanIndex> | undefined;
+    let hasBefore = compareBytes(bucket.from, from) < 0;
+    try {
+      for (const { entry } of scanIndex(this.#storage, { from, to })) {
+        if (isLive(entry)) count++;
+        if (count + countBefore === bucket.count) break;
+        if (++rows <= rowsMax || !hasBefore) continue;
+        before ??= scanIndex(this.#storage, { from: bucket.from, to: from });
+        const row = before.next();
+        if (row.done === true) hasBefore = false;
+        else if (isLive(row.value.entry)) countBefore++;
+      }
+      return count;
+    } finally {
+      before?.return?.();
     }
-    return count;
   }
 
   get buckets(): number {
