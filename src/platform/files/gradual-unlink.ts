@@ -8,7 +8,7 @@ import { setTimeout as sleep } from 'node:timers/promises';
 /** Freeing a file up to this size at once causes no noticeable stall. */
 export const atOnceBytesMax = 8 * 2 ** 20;
 export const stepBytes = 2 * 2 ** 20;
-/** Some of the cost is deferred and paid in one piece, so the rate matters as well as the step. */
+/** Long compared with a step, so that few commits wait for one. */
 const pauseMs = 50;
 
 /** The name disappears first, so a crash never leaves a truncated file. */
