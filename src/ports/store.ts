@@ -38,6 +38,8 @@ export interface StoreView {
 
 /** A point-in-time view. It prevents space reuse, so call {@link StoreSnapshot.close} soon. */
 export interface StoreSnapshot extends StoreView {
+  /** Like `range`, but each step may overwrite all earlier pairs except the latest. */
+  borrowedRange?(range: StoreRange): IterableIterator<StorePair>;
   close(): void;
 }
 

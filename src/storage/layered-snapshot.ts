@@ -24,7 +24,15 @@ export class LayeredSnapshot implements StoreSnapshot {
   range(range: StoreRange): IterableIterator<StorePair> {
     const bounds = withoutMark(range);
     const cursors = this.#layers.map((layer) => layer.cursor(bounds));
-    return new MergedIterator(cursors, this.#store, bounds, () => {});
+    return new MergedIterator(cursors, this.#store?.range(bounds), bounds, () => {});
+  }
+
+  /** All pairs. Each is valid only until the next step, because merging reads one pair ahead. */
+  borrowedPairs(): IterableIterator<StorePair> {
+    const bounds = withoutMark({});
+    const cursors = this.#layers.map((layer) => layer.cursor(bounds));
+    const stored = this.#store?.borrowedRange?.(bounds) ?? this.#store?.range(bounds);
+    return new MergedIterator(cursors, stored, bounds, () => {});
   }
 
   close(): void {

@@ -21,7 +21,6 @@ import {
   type StorePair,
   type StoreRange,
   type StoreSize,
-  type StoreSnapshot,
   type StoreView,
   storeKeyBytesMax,
 } from '../ports/store.ts';
@@ -137,7 +136,7 @@ export class LayeredStore implements StoreView {
     const layers = [...above, this.#active, ...this.#below, ...this.#frozen];
     return new MergedIterator(
       layers.map((layer) => layer.cursor(withoutMark(range))),
-      this.#masked ? undefined : this.#store,
+      this.#masked ? undefined : this.#store.range(withoutMark(range)),
       withoutMark(range),
       () => assert(this.#changes === changes, 'the state was modified during iteration'),
     );
@@ -254,7 +253,7 @@ export class LayeredStore implements StoreView {
   }
 
   /** Returns a point-in-time view of the committed state. The caller must close it. */
-  snapshot(): StoreSnapshot {
+  snapshot(): LayeredSnapshot {
     assert(!this.uncommitted, 'cannot take a snapshot during a command');
     this.#hasSharedLayers = true;
     this.#flushedTable = undefined;

@@ -3,7 +3,7 @@
  * hides the entry.
  */
 import { compareBytes } from '../base/compare-bytes.ts';
-import type { StorePair, StoreRange, StoreView } from '../ports/store.ts';
+import type { StorePair, StoreRange } from '../ports/store.ts';
 import type { TableCursor, TableRange } from './sorted-table.ts';
 
 /** A layer's value for a key. `null` is a tombstone. */
@@ -78,11 +78,11 @@ export class MergedIterator implements IterableIterator<StorePair> {
   /** @param check called before each step; it should throw if the state has changed */
   constructor(
     layers: readonly TableCursor<Layered>[],
-    store: StoreView | undefined,
+    stored: IterableIterator<StorePair> | undefined,
     range: StoreRange,
     check: () => void,
   ) {
-    this.#store = new StoreCursor(store?.range(range));
+    this.#store = new StoreCursor(stored);
     this.#sources = [...layers, this.#store];
     this.#sign = range.reverse === true ? -1 : 1;
     this.#check = check;

@@ -7,7 +7,8 @@ import { ByteArena } from '../base/byte-arena.ts';
 import { QuorateError } from '../base/errors.ts';
 import { joinBytes } from '../base/join-bytes.ts';
 import type { Done } from '../ports/callbacks.ts';
-import { type StoreSnapshot, storeKeyBytesMax } from '../ports/store.ts';
+import { storeKeyBytesMax } from '../ports/store.ts';
+import type { LayeredSnapshot } from './layered-snapshot.ts';
 import type { LayeredStore } from './layered-store.ts';
 
 /** The target size of a chunk passed to the engine. */
@@ -27,7 +28,7 @@ export function streamState(store: LayeredStore, mayReuse = false): Iterator<Uin
   return chunksOf(store.snapshot(), mayReuse);
 }
 
-function* chunksOf(snapshot: StoreSnapshot, mayReuse: boolean): Generator<Uint8Array, void> {
+function* chunksOf(snapshot: LayeredSnapshot, mayReuse: boolean): Generator<Uint8Array, void> {
   try {
     let writer = new ByteWriter(chunkBytes + 4096);
     let length = 0;
@@ -40,7 +41,7 @@ function* chunksOf(snapshot: StoreSnapshot, mayReuse: boolean): Generator<Uint8A
       entries = 0;
       return chunk;
     };
-    for (const { key, value } of snapshot.range({})) {
+    for (const { key, value } of snapshot.borrowedPairs()) {
       if (entries === chunkEntriesMax) yield take();
       entries++;
       for (const field of [key, value]) {

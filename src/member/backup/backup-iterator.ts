@@ -43,11 +43,11 @@ export class BackupIterator {
       ...(hash === undefined ? {} : { hash }),
     };
     this.#engine = state.encode();
-    this.#chunks = machine.snapshot();
+    this.#chunks = machine.borrowedSnapshot?.() ?? machine.snapshot();
   }
 
   /**
-   * Returns the next chunk, or undefined at the end.
+   * Returns the next chunk, which may overwrite the previous one, or undefined at the end.
    * @throws QuorateError the reason passed to `end()`, if it was ended early
    */
   next(): BackupChunk | undefined {

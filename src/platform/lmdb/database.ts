@@ -72,7 +72,18 @@ export function openDatabase(
 }
 
 /** LMDB's read buffers are valid only until the next read, so copy them to plain Uint8Arrays. */
-const slab = new ByteSlab();
+const sharedSlab = new ByteSlab();
+let slab = sharedSlab;
+
+/** Takes one step of a scan, and copies the record to `target`. */
+export function nextInto(target: ByteSlab, scan: Iterator<StorePair>): IteratorResult<StorePair> {
+  slab = target;
+  try {
+    return scan.next();
+  } finally {
+    slab = sharedSlab;
+  }
+}
 
 const valueCode = {
   encode: (value: Uint8Array): Uint8Array => value,

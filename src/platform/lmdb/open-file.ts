@@ -95,9 +95,17 @@ class LmdbSnapshot implements StoreSnapshot {
     return this.#reader.get(key);
   }
 
-  *range(range: StoreRange): IterableIterator<StorePair> {
+  range(range: StoreRange): IterableIterator<StorePair> {
+    return this.#scan(range, false);
+  }
+
+  borrowedRange(range: StoreRange): IterableIterator<StorePair> {
+    return this.#scan(range, true);
+  }
+
+  *#scan(range: StoreRange, mayReuse: boolean): IterableIterator<StorePair> {
     this.#refuseIfEnded();
-    const iterator = this.#reader.range(range);
+    const iterator = this.#reader.range(range, mayReuse);
     this.#walks.add(iterator);
     try {
       for (const pair of iterator) {

@@ -2,7 +2,7 @@
 import type { Transaction } from 'lmdb';
 import { QuorateError } from '../../base/errors.ts';
 import type { StorePair, StoreRange } from '../../ports/store.ts';
-import { type Database, readRecord, scanRecords } from './database.ts';
+import { type Database, nextInto, readRecord, scanRecords } from './database.ts';
 import {
   decodeChunkCount,
   decodeForm,
@@ -14,6 +14,7 @@ import {
   sumBytes,
   withoutSums,
 } from './record-form.ts';
+import { ScanBuffer } from './scan-buffer.ts';
 import { storeError } from './store-error.ts';
 
 /** The database and its health, shared by all readers. */
@@ -80,10 +81,10 @@ export class RecordReader {
   }
 
   /** @throws QuorateError `store-damaged`, `disk-failed`, on reaching an unreadable record */
-  range(range: StoreRange): IterableIterator<StorePair> {
+  range(range: StoreRange, mayReuse = false): IterableIterator<StorePair> {
     const iterator = scanRecords(this.#source.database, range, this.#transaction);
     const form = this.form ?? this.findForm();
-    return new Scan(iterator, {
+    return new Scan(iterator, mayReuse ? new ScanBuffer() : undefined, {
       opened: (key, record) => this.#valueOf(key, record, form),
       failure: (error) => this.#failure(error),
     });
@@ -114,10 +115,16 @@ interface ScanReader {
 
 class Scan implements IterableIterator<StorePair> {
   readonly #records: IterableIterator<StorePair>;
+  readonly #buffer: ScanBuffer | undefined;
   readonly #reader: ScanReader;
 
-  constructor(records: IterableIterator<StorePair>, reader: ScanReader) {
+  constructor(
+    records: IterableIterator<StorePair>,
+    buffer: ScanBuffer | undefined,
+    reader: ScanReader,
+  ) {
     this.#records = records;
+    this.#buffer = buffer;
     this.#reader = reader;
   }
 
@@ -126,6 +133,7 @@ class Scan implements IterableIterator<StorePair> {
   }
 
   next(): IteratorResult<StorePair, undefined> {
+    this.#buffer?.advance();
     for (;;) {
       const step = this.#step();
       if (step.done === true) return { done: true, value: undefined };
@@ -137,7 +145,7 @@ class Scan implements IterableIterator<StorePair> {
 
   #step(): IteratorResult<StorePair> {
     try {
-      return this.#records.next();
+      return this.#buffer ? nextInto(this.#buffer, this.#records) : this.#records.next();
     } catch (error) {
       throw this.#reader.failure(error);
     }
