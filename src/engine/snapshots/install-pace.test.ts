@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest';
-import { InstallPace, periodTicks } from './install-pace.ts';
+import { InstallPace, periodTicks, warmUpPeriods } from './install-pace.ts';
 
 const backlog = 50_000;
 
@@ -17,7 +17,7 @@ function following(isInstalling: boolean) {
     if (!isBehind) return 'done';
     return pace.isSlow ? 'slow' : 'fast';
   };
-  return { period };
+  return { period, pace };
 }
 
 test('an install pauses from when the group is busy until it commits nothing', () => {
@@ -30,8 +30,23 @@ test('an install stops pausing before the leader could drop the entries that fol
   expect([period(199_000), period(1_000)].join()).toBe('slow,done');
 });
 
-test('replay pauses only while it is twice as fast as the group', () => {
+test.each([
+  ['early in an install', true, 99_000, 8],
+  ['late in an install', true, 100_000, 4],
+  ['in a replay', false, 400, 4],
+])('the length of a pause %s', (_, isInstalling, committed, pauseMs) => {
+  const { period, pace } = following(isInstalling);
+  expect([period(committed), pace.pauseMs]).toEqual(['slow', pauseMs]);
+});
+
+test('replay does not pause for its warm-up in a group that commits nothing', () => {
   const { period } = following(false);
+  expect([period(400), period(0)].join()).toBe('slow,fast');
+});
+
+test('after a warm-up, replay pauses only while it is twice as fast as the group', () => {
+  const { period } = following(false);
+  for (let at = 0; at < warmUpPeriods; at++) expect(period(400, 100)).toBe('slow');
   expect([period(400, 800), period(400, 799)].join()).toBe('slow,fast');
 });
 

@@ -6,24 +6,34 @@
  * majority does not wait for this member. Pausing must never keep it from catching up:
  *
  * - Pauses end once the log has grown by as many entries as the leader allowed with the snapshot.
- * - Replay pauses only while it is at least twice as fast as the group.
+ * - After a warm-up, replay pauses only while it is at least twice as fast as the group.
  */
-import { busyEntriesPerTick, quietTicksMin } from './snapshot-pace.ts';
+import {
+  busyEntriesPerTick,
+  longPauseMs,
+  type Pace,
+  quietTicksMin,
+  shortPauseMs,
+} from './snapshot-pace.ts';
 
 /** The commit index arrives at least with every heartbeat, so a period spans several. */
 export const periodTicks = 8;
+/** Replay is slow until V8 has compiled it, and compiling already takes much of a core. */
+export const warmUpPeriods = 10;
 
 interface Installer {
   readonly isInstalling: boolean;
   readonly appliedIndex: number;
 }
 
-export class InstallPace {
-  /** Whether to pause after each slice of work. */
+export class InstallPace implements Pace {
   isSlow = false;
+  pauseMs = shortPauseMs;
   /** Replay is between two slices. */
   isPaused = false;
+  readonly #spareEntries: number;
   #entriesLeft: number;
+  #replayPeriods = 0;
   #isBusy = false;
   #ticks = 0;
   #commit = 0;
@@ -31,6 +41,7 @@ export class InstallPace {
 
   /** @param spareEntries see `SnapshotPace.spareEntries` */
   constructor(spareEntries: number) {
+    this.#spareEntries = spareEntries;
     this.#entriesLeft = spareEntries;
   }
 
@@ -50,7 +61,10 @@ export class InstallPace {
     this.#entriesLeft -= committed;
     this.#isBusy =
       committed / periodTicks >= (this.#isBusy ? 1 / quietTicksMin : busyEntriesPerTick);
-    this.isSlow = this.#isBusy && (isInstalling || isGaining);
+    const isWarm = !isInstalling && ++this.#replayPeriods > warmUpPeriods;
+    this.isSlow = this.#isBusy && (!isWarm || isGaining);
+    const isEarly = isInstalling && 2 * this.#entriesLeft > this.#spareEntries;
+    this.pauseMs = isEarly ? longPauseMs : shortPauseMs;
     return this.#entriesLeft > 0 && (isInstalling || appliedIndex < previous.commit);
   }
 }

@@ -100,7 +100,7 @@ it('a transfer reads one frame ahead, and ends once if it fails during that read
   expect([responders.length, ends]).toEqual([3, [error]]);
 });
 
-it('writes and sends a snapshot of any length through a few buffers', () => {
+it('writes and sends a snapshot of any length through a few buffers, pausing every 64 KiB', () => {
   const [theirs, sending] = [new DiskModel(), new DiskRequests()];
   const run = vi.spyOn(sending, 'run');
   const writer = new SnapshotWriter(sending, metadata);
@@ -117,9 +117,10 @@ it('writes and sends a snapshot of any length through a few buffers', () => {
   const { group, term, index } = metadata;
   const snapshot = { term, index, configuration, data: emptyBytes };
   const ended = vi.fn();
+  const betweenChunks = vi.fn((proceed: () => void) => proceed());
   const transfer = new SnapshotSend({
     spareEntries: () => 0,
-    betweenChunks: (proceed) => proceed(),
+    betweenChunks,
     disk: sending,
     group,
     message: { type: 'snapshot', from: 1, to: 2, term, snapshot },
@@ -141,4 +142,5 @@ it('writes and sends a snapshot of any length through a few buffers', () => {
   expect(ended.mock.calls).toEqual([[null]]);
   expect(Buffer.compare(model.content(path), theirs.content(path))).toBe(0);
   expect(new Set(parts.map(({ buffer }) => buffer)).size).toBeLessThan(12);
+  expect(betweenChunks).toHaveBeenCalledTimes(15);
 });

@@ -29,6 +29,9 @@ interface TransferKey {
 type CallSender = (kind: number, payload: Uint8Array, done: (result: CallResult) => void) => void;
 type RespondToCall = (result: CallResult) => void;
 
+/** Sending costs time by the byte, so small frames share a pause. */
+const bytesPerPauseMin = 64 * 2 ** 10;
+
 /** The leader's side of a snapshot transfer. */
 export class SnapshotSend {
   readonly message: InstallSnapshot;
@@ -50,6 +53,7 @@ export class SnapshotSend {
   #allowance = frameBytesMax;
   /** A request is in flight, or the transfer has paused or ended. */
   #waiting = true;
+  #bytesSincePause = 0;
 
   constructor(init: {
     readonly disk: DiskRequests;
@@ -113,10 +117,14 @@ export class SnapshotSend {
       if (!result.ok) return this.#end(result.error);
       this.#allowance -= bytes.length;
       if (kind === 'end') return this.#finish();
-      this.#betweenChunks(() => {
+      const proceed = (): void => {
         this.#waiting = false;
         this.#next();
-      });
+      };
+      this.#bytesSincePause += bytes.length;
+      if (this.#bytesSincePause < bytesPerPauseMin) return proceed();
+      this.#bytesSincePause = 0;
+      this.#betweenChunks(proceed);
     });
   }
 

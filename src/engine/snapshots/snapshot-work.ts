@@ -19,7 +19,7 @@ import { CatchingUp } from './catching-up.ts';
 import { InstallPace } from './install-pace.ts';
 import { findSnapshots, removeSnapshots } from './snapshot-files.ts';
 import type { SnapshotMetadata } from './snapshot-format.ts';
-import { afterPause, SnapshotPace } from './snapshot-pace.ts';
+import { afterPause, type Pace, SnapshotPace } from './snapshot-pace.ts';
 import { type RestoreTarget, restoreBeginning, restoreFile } from './snapshot-restore.ts';
 import { SnapshotReceive, SnapshotSend } from './snapshot-transfer.ts';
 import { SnapshotWriter } from './snapshot-writer.ts';
@@ -152,8 +152,12 @@ export class SnapshotWork {
     );
   }
 
-  #pausing(pace: () => { readonly isSlow: boolean } | undefined): (proceed: () => void) => void {
-    return (proceed) => (pace()?.isSlow ? afterPause(this.#context, proceed) : proceed());
+  #pausing(paceOf: () => Pace | undefined): (proceed: () => void) => void {
+    return (proceed) => {
+      const pace = paceOf();
+      if (pace?.isSlow) afterPause(this.#context, pace.pauseMs, proceed);
+      else proceed();
+    };
   }
 
   /** Handles a transfer request, or returns false. `received` gets each completed snapshot. */
@@ -309,7 +313,7 @@ export class SnapshotWork {
     if (writer.failed === undefined) {
       const part = engine.next();
       if (part.done !== true) return writer.writeEngine(part.value);
-      if (making.pace?.isSlow) this.#pause(making);
+      if (making.pace?.isSlow) this.#pause(making, making.pace);
       const chunk = chunks.next();
       if (chunk.done !== true) return writer.write(chunk.value);
     } else {
@@ -319,9 +323,9 @@ export class SnapshotWork {
     writer.finish((error) => this.#finished(making, error));
   }
 
-  #pause(making: Making): void {
+  #pause(making: Making, { pauseMs }: Pace): void {
     making.isPaused = true;
-    afterPause(this.#context, () => {
+    afterPause(this.#context, pauseMs, () => {
       making.isPaused = false;
     });
   }
