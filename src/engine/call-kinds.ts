@@ -41,6 +41,8 @@ export const callKinds = {
   replace: 17,
   /** Requests a member's faults, as a JSON list of texts. Needs the feature `member-checks`. */
   faults: 18,
+  /** A follower has a long log to apply. Needs the feature `store-forwarding`. */
+  replaying: 19,
 } as const;
 
 export interface ForwardCall {
@@ -82,4 +84,17 @@ export function encodeLeaderCall(group: GroupId, payload: Uint8Array): Uint8Arra
 export function decodeLeaderCall(request: Uint8Array): { group: GroupId; payload: Uint8Array } {
   const reader = new ByteReader(request);
   return { group: reader.number(), payload: reader.raw(reader.remaining) };
+}
+
+/** The payload of a call that only names a group. */
+export function encodeGroupCall(group: GroupId): Uint8Array {
+  return new ByteWriter(8).number(group).finish();
+}
+
+/** @throws QuorateError `malformed-message` */
+export function decodeGroupCall(payload: Uint8Array): GroupId {
+  const reader = new ByteReader(payload);
+  const group = reader.number();
+  reader.end();
+  return group;
 }

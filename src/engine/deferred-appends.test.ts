@@ -87,6 +87,38 @@ test('nothing is deferred once the consent of the follower has expired', () => {
   expect(indexes()[0]).toEqual([2]);
 });
 
+test('a replaying follower is deferred although it waits, until its report expires', () => {
+  const { deferred, clock, propose, indexes } = leading();
+  deferred.replaying(2);
+  deferred.hurry(2);
+  propose('a');
+  expect(indexes()).toEqual([]);
+  clock.nowMs = consentMs;
+  propose('b');
+  expect(indexes().flat()).toEqual([2, 3]);
+});
+
+test.each([
+  ['is deferred behind a faster one', false, []],
+  ['is not deferred behind one that replays', true, [3]],
+])('a voter %s', (_, isReplaying, alsoSentTo) => {
+  const lone = new Lone({ voters: [1, 2, 3] });
+  lone.becomeLeader();
+  const sentTo: number[] = [];
+  const send = ({ to }: Message) => sentTo.push(to);
+  const deferred = new DeferredAppends(lone.core, { nowMs: () => 0, after: () => {}, send });
+  for (const from of [2, 3]) {
+    lone.acknowledge(from, 1);
+    deferred.received(message('heartbeat-reply', { from, to: 1, term: 1 }));
+    deferred.consent(from);
+  }
+  if (isReplaying) deferred.replaying(2);
+  lone.sent();
+  lone.propose('a');
+  for (const each of lone.sent()) if (!deferred.take(each)) send(each);
+  expect(sentTo).toEqual([2, ...alsoSentTo]);
+});
+
 test('nothing is deferred for a follower that has just waited for entries', () => {
   const { deferred, propose, indexes } = leading();
   deferred.hurry(2);

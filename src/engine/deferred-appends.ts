@@ -6,6 +6,7 @@
  * complete the majority, its appends and heartbeats are merged, and sent after `deferMs`, or up to
  * `deferMsMax` while commits keep coming. Otherwise only updates of the commit index wait. Heartbeats to a
  * follower that is far behind are merged without its consent: the leader sends one for each of its own reads.
+ * A follower with a long log to apply is treated as if it had opted in, and never counts as faster.
  *
  * Safety: Raft tolerates delayed and lost messages, and consecutive appends of one term merge into
  * an append that the leader could have sent. Liveness: the timer releases everything. If a faster
@@ -36,6 +37,7 @@ export interface DeferralHost {
 
 class Follower {
   consentUntilMs = Number.NEGATIVE_INFINITY;
+  replaysUntilMs = Number.NEGATIVE_INFINITY;
   waitsUntilMs = Number.NEGATIVE_INFINITY;
   /** Orders the followers that have the same entries: the lowest acknowledged them first. */
   arrival = 0;
@@ -72,6 +74,12 @@ export class DeferredAppends {
       follower.consentUntilMs = nowMs + consentMs;
   }
 
+  /** The member has a long log to apply. It must repeat this within `consentMs`. */
+  replaying(member: MemberId): void {
+    const follower = this.#follower(member);
+    if (follower !== undefined) follower.replaysUntilMs = this.#host.nowMs() + consentMs;
+  }
+
   /** The member is waiting to apply entries, and will probably do so again soon. */
   hurry(member: MemberId): void {
     const follower = this.#follower(member);
@@ -87,7 +95,7 @@ export class DeferredAppends {
     if (follower === undefined) return false;
     const isMergeable = message.type === 'append' || message.type === 'heartbeat';
     const mayLag =
-      follower.consentUntilMs > this.#host.nowMs() ||
+      Math.max(follower.consentUntilMs, follower.replaysUntilMs) > this.#host.nowMs() ||
       (message.type === 'heartbeat' && this.#isFarBehind(message.to));
     if (!isMergeable || !mayLag) {
       this.#release(follower);
@@ -176,10 +184,10 @@ export class DeferredAppends {
     let ahead = 0;
     for (const voter of voters) {
       const other = core.progressOf(voter)!;
+      const known = this.#followers.get(voter);
+      if (known !== undefined && known.replaysUntilMs > this.#host.nowMs()) continue;
       const isFirst =
-        other.match === own.match
-          ? (this.#followers.get(voter)?.arrival ?? arrival) < arrival
-          : other.match > own.match;
+        other.match === own.match ? (known?.arrival ?? arrival) < arrival : other.match > own.match;
       const counts = other.state === 'replicate' && !other.suspect;
       if (voter === core.id || (isFirst && counts && other.roundConfirmed >= own.roundConfirmed))
         ahead++;

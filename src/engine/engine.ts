@@ -46,6 +46,7 @@ import type { CallResult } from './peers/calls.ts';
 import type { Self } from './peers/handshake.ts';
 import { Peers } from './peers/peers.ts';
 import { PendingCalls } from './pending-calls.ts';
+import { ReplayReports } from './replay-reports.ts';
 import { GroupRequests } from './requests.ts';
 import type { SnapshotMetadata } from './snapshots/snapshot-format.ts';
 import type { SnapshotWork } from './snapshots/snapshot-work.ts';
@@ -74,6 +75,7 @@ export class Engine {
   readonly system: SystemMachine;
   readonly longestTurn = new LongestTurn();
   readonly #context: Context;
+  readonly #replays: ReplayReports;
   readonly #snapshots: SnapshotWork;
   readonly #quarantine: Quarantine;
   readonly #lost: LostLogs;
@@ -102,6 +104,7 @@ export class Engine {
     const { context, system, snapshots, quarantine, keepBeginning, admits } = init;
     this.#context = context;
     this.system = system;
+    this.#replays = new ReplayReports(context);
     this.#snapshots = snapshots;
     this.#quarantine = quarantine;
     const lost = new LostLogs(context, quarantine);
@@ -296,7 +299,11 @@ export class Engine {
     context.wallMs = wallMs;
     this.#lost.tick();
     this.#quarantine.tick();
-    for (const replica of context.replicas.values()) if (!replica.isHeld) replica.tick(nowMs);
+    for (const replica of context.replicas.values()) {
+      if (replica.isHeld) continue;
+      replica.tick(nowMs);
+      this.#replays.tick(replica);
+    }
     this.cluster.tick();
     this.#features.tick();
     this.#opening.tick();

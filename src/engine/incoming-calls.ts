@@ -2,7 +2,7 @@
 import { QuorateError } from '../base/errors.ts';
 import { encodeJson } from '../base/json-bytes.ts';
 import { emptyBytes, NO_MEMBER } from '../raft/entry.ts';
-import { callKinds, decodeForward, decodeLeaderCall } from './call-kinds.ts';
+import { callKinds, decodeForward, decodeGroupCall, decodeLeaderCall } from './call-kinds.ts';
 import type { ClientCalls } from './client-calls.ts';
 import type { Cluster } from './cluster/cluster.ts';
 import type { FeatureSwitch } from './cluster/feature-switch.ts';
@@ -17,7 +17,7 @@ import {
 import type { Context } from './context.ts';
 import { asCoded, noLeaderError } from './errors.ts';
 import type { HashChecks } from './guards/hash-checks.ts';
-import { decodeTermCall, encodeTerm } from './guards/lost-logs.ts';
+import { encodeTerm } from './guards/lost-logs.ts';
 import type { Messages } from './messages.ts';
 import type { CallResult, IncomingRequest } from './peers/calls.ts';
 import type { PendingCalls } from './pending-calls.ts';
@@ -96,7 +96,10 @@ export class IncomingCalls {
       case callKinds.hash:
         return hashes.report(from, payload, answer);
       case callKinds.term:
-        return answer({ ok: true, value: encodeTerm(this.#termOf(decodeTermCall(payload))) });
+        return answer({ ok: true, value: encodeTerm(this.#termOf(decodeGroupCall(payload))) });
+      case callKinds.replaying:
+        messages.replaying(decodeGroupCall(payload), from);
+        return answer({ ok: true, value: emptyBytes });
       case callKinds.join:
         return this.#join(payload, answer);
       case callKinds.faults:

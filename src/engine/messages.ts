@@ -84,6 +84,14 @@ export class Messages {
     else replica.deferred.hurry(member);
   }
 
+  /** Records that a follower has a long log to apply; see replay-reports.ts. */
+  replaying(group: GroupId, member: MemberId): void {
+    const replica = this.#context.replicas.get(group);
+    if (replica?.role !== 'leader') return;
+    replica.deferred ??= this.#newDeferred(replica);
+    replica.deferred.replaying(member);
+  }
+
   #newDeferred({ id, raft }: Replica): DeferredAppends {
     const context = this.#context;
     let hasSent = false;

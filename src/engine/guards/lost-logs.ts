@@ -10,14 +10,12 @@
  * - If votes may also be lost, every other voter is asked for its term.
  */
 
-import { ByteReader, ByteWriter } from '../../base/binary.ts';
 import type { QuorateError } from '../../base/errors.ts';
 import type { MemberId } from '../../raft/entry.ts';
-import { callKinds } from '../call-kinds.ts';
+import { callKinds, decodeGroupCall, encodeGroupCall } from '../call-kinds.ts';
 import type { Context } from '../context.ts';
 import { noPeers } from '../errors.ts';
 import type { Replica } from '../group/replica.ts';
-import type { GroupId } from '../ids.ts';
 import type { Quarantine } from './quarantine.ts';
 
 /** The terms reported by the other voters; `undefined` while a request is in flight. */
@@ -100,7 +98,7 @@ export class LostLogs {
     const { self } = this.#context;
     const { voters, votersOutgoing } = replica.configuration;
     const others = [...new Set([...voters, ...votersOutgoing])].filter((id) => id !== self);
-    const payload = encodeTermCall(replica.id);
+    const payload = encodeGroupCall(replica.id);
     for (const peer of others) {
       if (terms.has(peer)) continue;
       terms.set(peer, undefined);
@@ -115,18 +113,6 @@ export class LostLogs {
   }
 }
 
-export function encodeTermCall(group: GroupId): Uint8Array {
-  return new ByteWriter(8).number(group).finish();
-}
-
-/** @throws QuorateError `malformed-message` */
-export function decodeTermCall(payload: Uint8Array): GroupId {
-  const reader = new ByteReader(payload);
-  const group = reader.number();
-  reader.end();
-  return group;
-}
-
-/** The response to {@link encodeTermCall} has the same encoding: a single number. */
-export const encodeTerm: (term: number) => Uint8Array = encodeTermCall;
-const decodeTerm: (answer: Uint8Array) => number = decodeTermCall;
+/** The response to a term call has the same encoding as the call: a single number. */
+export const encodeTerm: (term: number) => Uint8Array = encodeGroupCall;
+const decodeTerm: (answer: Uint8Array) => number = decodeGroupCall;

@@ -1,8 +1,7 @@
 /** Checks that another member responds now. An open connection doesn't prove that: it may be paused. */
 import { parseJson } from '../../base/json.ts';
-import { callKinds } from '../../engine/call-kinds.ts';
+import { callKinds, encodeGroupCall } from '../../engine/call-kinds.ts';
 import type { Engine } from '../../engine/engine.ts';
-import { encodeTermCall } from '../../engine/guards/lost-logs.ts';
 import { SYSTEM_GROUP } from '../../engine/ids.ts';
 import type { Cancel } from '../../ports/callbacks.ts';
 import { emptyBytes, type MemberId } from '../../raft/entry.ts';
@@ -25,7 +24,7 @@ export function probeMember(
   const reportsFaults = peers.allKnow([member], 'member-checks');
   const request = reportsFaults
     ? { kind: callKinds.faults, payload: emptyBytes }
-    : { kind: callKinds.term, payload: encodeTermCall(SYSTEM_GROUP) };
+    : { kind: callKinds.term, payload: encodeGroupCall(SYSTEM_GROUP) };
   return new Promise((resolve) => {
     // Use a timer too, because this member no longer times out its calls once it has stopped.
     const cancel = host.after(timeoutMs, () => resolve(undefined));

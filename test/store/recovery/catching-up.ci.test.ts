@@ -1,10 +1,12 @@
 /** A follower that needs a snapshot works in slices while the group is busy, and still catches up. */
 import { expect, it, vi } from 'vitest';
+import { DeferredAppends } from '../../../src/engine/deferred-appends.ts';
 import { receivedBy, replicaOf } from '../support/simulation/follower-world.ts';
 import { medianGapMs, returning } from '../support/simulation/returning-follower.ts';
 
 it('pauses between the slices of every phase in a busy group', async () => {
   const t = await returning();
+  const reports = vi.spyOn(DeferredAppends.prototype, 'replaying');
   const served = t.serve();
   await t.until(() => t.restored.length > 0);
   const [heartbeats, before] = [receivedBy(t.late, 'heartbeat'), t.traffic.requests];
@@ -24,6 +26,10 @@ it('pauses between the slices of every phase in a busy group', async () => {
   expect([...appliedAt.values()].filter((count) => count > 0).length).toBeGreaterThan(10);
   expect(Math.max(...appliedAt.values())).toBeLessThan(50);
   await t.until(() => replicaOf(t.late).installPace === undefined);
+  expect(new Set(reports.mock.calls.flat())).toEqual(new Set([t.late.member.id]));
+  reports.mockClear();
+  await t.w.pass(200);
+  expect(reports).not.toHaveBeenCalled();
   t.traffic.isOn = false;
   await t.w.run(served);
   expect(await t.w.run(t.late.store.health())).toMatchObject({ ok: true });
