@@ -391,13 +391,18 @@ export class Keyspace<Value, Given = Value> {
       await changes.return();
       return { done: true, value: undefined };
     };
+    let held = 0;
     const next = async (): Promise<IteratorResult<Change<Value>>> => {
       for (;;) {
         const result = await changes.next();
         if (result.done === true) return { done: true, value: undefined };
         const { type, kv } = result.value;
         const turn = this.#core.keyDeliveries.take(kv.key.length + kv.value.length);
-        if (turn !== undefined) await turn;
+        if (turn !== undefined) {
+          held++;
+          await turn;
+          held--;
+        }
         if (!this.#ranges.isShown(kv.key, range)) continue;
         if (type === 'put') {
           try {
@@ -412,9 +417,19 @@ export class Keyspace<Value, Given = Value> {
         return { done: false, value };
       }
     };
+    let latest: Promise<unknown> | undefined;
     return {
-      next,
-      return: close,
+      next() {
+        const result = next();
+        latest = result;
+        return result;
+      },
+      async return() {
+        const result = await close();
+        // A change that waits for its turn is delivered first. Its caller gets any error.
+        if (held > 0) await Promise.allSettled([latest]);
+        return result;
+      },
       [Symbol.asyncIterator]() {
         return this;
       },

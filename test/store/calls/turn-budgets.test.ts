@@ -64,14 +64,20 @@ it('many watches receive one large value over several turns', async () => {
   expect(most()).toBe(8);
 });
 
-it('a paused watch drains large values over several turns', async () => {
+it('a paused watch drains large values over several turns, and none after return()', async () => {
   const { store, clock, count, most } = counting();
   const watch = store.watch({ key: 'k' });
   for (const _ of numbers(17)) await store.put('k', large);
   await clock.settle();
   for (const _ of numbers(16)) await watch.next().then(count);
   expect(most()).toBe(8);
+  let isDelivered = false;
+  void watch.next().then(({ done }) => {
+    isDelivered = !done;
+  });
+  for (const _ of numbers(20)) await undefined;
   await watch.return!();
+  expect(isDelivered).toBe(true);
 });
 
 it('entries() decodes a page of large values over several turns', async () => {
