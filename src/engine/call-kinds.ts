@@ -43,6 +43,8 @@ export const callKinds = {
   faults: 18,
   /** A follower has a long log to apply. Needs the feature `store-forwarding`. */
   replaying: 19,
+  /** The leader asks a voter to retain its log. Needs the feature `store-forwarding`. */
+  retainLog: 20,
 } as const;
 
 export interface ForwardCall {

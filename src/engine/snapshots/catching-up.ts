@@ -28,6 +28,19 @@ export class CatchingUp {
     });
   }
 
+  /** The lowest index of the connected members that are still far behind, or infinity. */
+  lowestIndex(replica: Replica): number {
+    const { peers, settings } = this.#context;
+    const nearIndex = replica.appliedIndex - settings.keptEntries;
+    let lowest = Number.POSITIVE_INFINITY;
+    for (const [member, index] of this.#sent.get(replica) ?? []) {
+      const match = replica.raft.core.progressOf(member)?.match;
+      if (match !== undefined && match < Math.max(index, nearIndex) && peers.isUp(member))
+        lowest = Math.min(lowest, Math.max(index, match));
+    }
+    return lowest;
+  }
+
   /**
    * The lowest index that these members have, or infinity. Forgets those that have acknowledged
    * `upTo`, are disconnected, or no longer follow this member.

@@ -17,6 +17,7 @@ import type { GroupLog } from '../log/group-log.ts';
 import type { CallResult, IncomingRequest } from '../peers/calls.ts';
 import { CatchingUp } from './catching-up.ts';
 import { InstallPace } from './install-pace.ts';
+import { SharedRetention } from './shared-retention.ts';
 import { findSnapshots, removeSnapshots } from './snapshot-files.ts';
 import type { SnapshotMetadata } from './snapshot-format.ts';
 import { afterPause, type Pace, SnapshotPace } from './snapshot-pace.ts';
@@ -38,13 +39,16 @@ export class SnapshotWork {
   readonly #sends = new Map<string, SnapshotSend>();
   readonly #sendPaces = new Set<SnapshotPace>();
   readonly #catchingUp: CatchingUp;
+  readonly #retention: SharedRetention;
 
   constructor(context: Context) {
     this.#context = context;
     this.receive = new SnapshotReceive(context.disk, context.clusterId);
     this.#catchingUp = new CatchingUp(context);
+    this.#retention = new SharedRetention(context, this.#catchingUp, (id) => this.#neededFrom(id));
     this.#kept = new StoreCheckpoints(context, {
-      catchingUpFrom: (group, upTo) => this.#catchingUp.neededFrom(group, upTo),
+      catchingUpFrom: (group, upTo) =>
+        Math.min(this.#catchingUp.neededFrom(group, upTo), this.#retention.neededFrom(group)),
       neededFrom: (group) => this.#neededFrom(group),
       compacted: (group, firstIndex) => this.#removeOld(group, firstIndex - 1),
     });
@@ -178,6 +182,9 @@ export class SnapshotWork {
           replica.installPace = spareEntries > 0 ? new InstallPace(spareEntries) : undefined;
         received(group, { ...message, from, to });
       });
+    } else if (kind === callKinds.retainLog) {
+      this.#retention.received(payload);
+      answer({ ok: true, value: emptyBytes });
     } else return false;
     return true;
   }
@@ -223,6 +230,7 @@ export class SnapshotWork {
     // Clearing allocates in V8's old generation, even if there is nothing to clear.
     if (this.#failing.size > 0) this.#failing.clear();
     this.#kept.tick();
+    this.#retention.tick();
     for (const { pace } of this.making.values()) pace?.tick();
     for (const pace of this.#sendPaces) pace.tick();
     const { snapshotBytesPerSecondMax, tickMs } = this.#context.settings;

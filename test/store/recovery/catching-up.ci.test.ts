@@ -2,7 +2,7 @@
 import { expect, it, vi } from 'vitest';
 import { DeferredAppends } from '../../../src/engine/deferred-appends.ts';
 import { receivedBy, replicaOf } from '../support/simulation/follower-world.ts';
-import { medianGapMs, returning } from '../support/simulation/returning-follower.ts';
+import { logOf, medianGapMs, returning } from '../support/simulation/returning-follower.ts';
 
 it('pauses between the slices of every phase in a busy group', async () => {
   const t = await returning();
@@ -12,6 +12,7 @@ it('pauses between the slices of every phase in a busy group', async () => {
   const [heartbeats, before] = [receivedBy(t.late, 'heartbeat'), t.traffic.requests];
   await t.until(() => !replicaOf(t.late).isInstalling);
   expect(heartbeats.length).toBeLessThan((t.traffic.requests - before) / 2);
+  expect(logOf(t.other).firstIndex()).toBeLessThanOrEqual(logOf(t.late).lastIndex() + 1);
   expect(medianGapMs(t.received)).toBeGreaterThan(4);
   expect(medianGapMs(t.restored.slice(-50))).toBeGreaterThan(4);
   const appliedAt = new Map<number, number>();

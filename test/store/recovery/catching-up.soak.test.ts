@@ -2,7 +2,7 @@
 import { expect, it } from 'vitest';
 import { numbers } from '../support/rig.ts';
 import { replicaOf } from '../support/simulation/follower-world.ts';
-import { medianGapMs, returning } from '../support/simulation/returning-follower.ts';
+import { logOf, medianGapMs, returning } from '../support/simulation/returning-follower.ts';
 
 it('transfers and installs a snapshot without pauses in a quiet group', async () => {
   const t = await returning();
@@ -22,6 +22,38 @@ it.each(['received', 'restored'] as const)(
     expect(medianGapMs(t[phase].slice(-20))).toBeLessThan(3);
   },
 );
+
+it('needs no second snapshot if the leader fails during the install', async () => {
+  const t = await returning();
+  const served = t.serve();
+  await t.until(() => t.restored.length > 200);
+  t.traffic.isOn = false;
+  await t.w.run(served);
+  const frames = t.received.length;
+  t.nodeOf(t.leader).pause();
+  await t.w.run(t.other.store.put('key', 'new'));
+  expect(t.received).toHaveLength(frames);
+});
+
+it('a new leader retains the log for as long as the install takes, and no longer', async () => {
+  const t = await returning();
+  const served = t.serve();
+  await t.until(() => t.restored.length > 100);
+  const frames = t.received.length;
+  t.setSyncMs(t.late, 900);
+  t.nodeOf(t.leader).pause();
+  await t.w.pass(3_000);
+  t.nodeOf(t.leader).resume();
+  await t.w.pass(15_000);
+  expect([replicaOf(t.other).role, replicaOf(t.late).isInstalling]).toEqual(['leader', true]);
+  t.setSyncMs(t.late, 2);
+  await t.until(t.isCaughtUp);
+  expect(t.received).toHaveLength(frames);
+  const logs = [t.leader, t.other, t.late].map(logOf);
+  await t.until(() => logs.every((log) => log.lastIndex() - log.firstIndex() < 2_000));
+  t.traffic.isOn = false;
+  await t.w.run(served);
+});
 
 it('does not pause for a second snapshot after the first one came too late', async () => {
   const t = await returning({ keptBytes: 2 ** 23 });

@@ -4,6 +4,9 @@ import { SnapshotReceiver } from '../../../../src/engine/snapshots/snapshot-rece
 import { StateRestore } from '../../../../src/storage/state-stream.ts';
 import { numbers } from '../rig.ts';
 import { followerWorld, replicaOf } from './follower-world.ts';
+import type { Instance } from './membership-world.ts';
+
+export const logOf = (instance: Instance) => replicaOf(instance).raft.core.log;
 
 /** Cuts a follower off until the log has been compacted, and reconnects it. */
 export async function returning(settings = {}) {
