@@ -423,7 +423,7 @@ export class Store extends Keyspace<string> {
    * with `quorate restore`, or with `quorate snapshot restore` if the store connects to `endpoints`.
    *
    * @param options `timeoutMs` limits each wait for the cluster, not the whole backup.
-   *   Default 120,000.
+   *   Default: the store's timeout for the first wait, and 120,000 for each chunk.
    * @throws QuorateError while iterating: `timeout`, `aborted`, `closing`, `access-denied`
    *
    * @example
