@@ -64,7 +64,7 @@ export class Turn {
     const isWorkLeft = replica.hasUnapplied && !replica.storeIsFull;
     if (!isWorkLeft || !pace?.isSlow) return isWorkLeft;
     pace.isPaused = true;
-    afterPause(this.#context, pace.pauseMs, () => {
+    afterPause(this.#context, () => {
       pace.isPaused = false;
       replica.resume();
     });

@@ -17,7 +17,7 @@ function following(isInstalling: boolean) {
     if (!isBehind) return 'done';
     return pace.isSlow ? 'slow' : 'fast';
   };
-  return { period, pace };
+  return { period };
 }
 
 test('an install pauses from when the group is busy until it commits nothing', () => {
@@ -28,15 +28,6 @@ test('an install pauses from when the group is busy until it commits nothing', (
 test('an install stops pausing before the leader could drop the entries that follow', () => {
   const { period } = following(true);
   expect([period(199_000), period(1_000)].join()).toBe('slow,done');
-});
-
-test.each([
-  ['early in an install', true, 99_000, 8],
-  ['late in an install', true, 100_000, 4],
-  ['in a replay', false, 400, 4],
-])('the length of a pause %s', (_, isInstalling, committed, pauseMs) => {
-  const { period, pace } = following(isInstalling);
-  expect([period(committed), pace.pauseMs]).toEqual(['slow', pauseMs]);
 });
 
 test('replay does not pause for its warm-up in a group that commits nothing', () => {

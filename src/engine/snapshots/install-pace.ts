@@ -8,13 +8,7 @@
  * - Pauses end once the log has grown by as many entries as the leader allowed with the snapshot.
  * - After a warm-up, replay pauses only while it is at least twice as fast as the group.
  */
-import {
-  busyEntriesPerTick,
-  longPauseMs,
-  type Pace,
-  quietTicksMin,
-  shortPauseMs,
-} from './snapshot-pace.ts';
+import { busyEntriesPerTick, quietTicksMin } from './snapshot-pace.ts';
 
 /** The commit index arrives at least with every heartbeat, so a period spans several. */
 export const periodTicks = 8;
@@ -26,12 +20,11 @@ interface Installer {
   readonly appliedIndex: number;
 }
 
-export class InstallPace implements Pace {
+export class InstallPace {
+  /** Whether to pause after each slice of work. */
   isSlow = false;
-  pauseMs = shortPauseMs;
   /** Replay is between two slices. */
   isPaused = false;
-  readonly #spareEntries: number;
   #entriesLeft: number;
   #replayPeriods = 0;
   #isBusy = false;
@@ -41,7 +34,6 @@ export class InstallPace implements Pace {
 
   /** @param spareEntries see `SnapshotPace.spareEntries` */
   constructor(spareEntries: number) {
-    this.#spareEntries = spareEntries;
     this.#entriesLeft = spareEntries;
   }
 
@@ -63,8 +55,6 @@ export class InstallPace implements Pace {
       committed / periodTicks >= (this.#isBusy ? 1 / quietTicksMin : busyEntriesPerTick);
     const isWarm = !isInstalling && ++this.#replayPeriods > warmUpPeriods;
     this.isSlow = this.#isBusy && (!isWarm || isGaining);
-    const isEarly = isInstalling && 2 * this.#entriesLeft > this.#spareEntries;
-    this.pauseMs = isEarly ? longPauseMs : shortPauseMs;
     return this.#entriesLeft > 0 && (isInstalling || appliedIndex < previous.commit);
   }
 }

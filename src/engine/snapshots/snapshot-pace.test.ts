@@ -15,18 +15,6 @@ test.each([
   expect(pace.isSlow).toBe(isSlow);
 });
 
-test.each([
-  [49_999, 2 ** 24 - 1, 8],
-  [50_000, 0, 4],
-  [1_000, 2 ** 24, 4],
-])('after %i entries and %i bytes, a pause takes %i ms', (entries, bytes, pauseMs) => {
-  let written = { entries: 1e9, bytes: 1e9 };
-  const pace = new SnapshotPace(() => written, engineDefaults);
-  written = { entries: 1e9 + entries, bytes: 1e9 + bytes };
-  pace.tick();
-  expect(pace).toMatchObject({ isSlow: true, pauseMs });
-});
-
 test('keeps pausing when overload makes the entries fewer, until the log is quiet', () => {
   let written = { entries: 0, bytes: 0 };
   const pace = new SnapshotPace(() => written, engineDefaults);

@@ -6,9 +6,7 @@
 import type { EngineSettings } from '../settings.ts';
 
 /** About twice the time that a chunk takes. */
-export const shortPauseMs = 4;
-/** The pause until the log has grown by half of what pacing allows. */
-export const longPauseMs = 8;
+const chunkPauseMs = 4;
 export const busyEntriesPerTick = 10;
 /**
  * A busy group counts as busy until it writes nothing for this long. An overloaded one writes fewer,
@@ -34,22 +32,16 @@ interface Scheduler {
 }
 
 /** Runs the next slice of paced work, and a turn that issues its effects. */
-export function afterPause(context: Scheduler, pauseMs: number, resume: () => void): void {
-  context.after(pauseMs, () => {
+export function afterPause(context: Scheduler, resume: () => void): void {
+  context.after(chunkPauseMs, () => {
     resume();
     context.emit({ type: 'turn' });
   });
 }
 
-export interface Pace {
-  /** Whether to pause after each slice of work. */
-  readonly isSlow: boolean;
-  readonly pauseMs: number;
-}
-
-export class SnapshotPace implements Pace {
+export class SnapshotPace {
+  /** Whether to pause after each chunk. */
   isSlow = false;
-  pauseMs = longPauseMs;
   readonly #written: () => Written;
   readonly #settings: Retention;
   readonly #start: Written;
@@ -84,11 +76,7 @@ export class SnapshotPace implements Pace {
 
   tick(): void {
     const { entries, bytes } = this.#written();
-    const [start, limit] = [this.#start, this.#limit];
-    const isEarly =
-      2 * entries < start.entries + limit.entries && 2 * bytes < start.bytes + limit.bytes;
-    this.pauseMs = isEarly ? longPauseMs : shortPauseMs;
-    const hasTime = entries < limit.entries && bytes < limit.bytes;
+    const hasTime = entries < this.#limit.entries && bytes < this.#limit.bytes;
     const written = entries - this.#entriesAtTick;
     this.#quietTicks = written === 0 ? this.#quietTicks + 1 : 0;
     const isBusy = this.isSlow ? this.#quietTicks < quietTicksMin : written >= busyEntriesPerTick;

@@ -20,7 +20,7 @@ import { InstallPace } from './install-pace.ts';
 import { SharedRetention } from './shared-retention.ts';
 import { findSnapshots, removeSnapshots } from './snapshot-files.ts';
 import type { SnapshotMetadata } from './snapshot-format.ts';
-import { afterPause, type Pace, SnapshotPace } from './snapshot-pace.ts';
+import { afterPause, SnapshotPace } from './snapshot-pace.ts';
 import { type RestoreTarget, restoreBeginning, restoreFile } from './snapshot-restore.ts';
 import { SnapshotReceive, SnapshotSend } from './snapshot-transfer.ts';
 import { SnapshotWriter } from './snapshot-writer.ts';
@@ -156,12 +156,8 @@ export class SnapshotWork {
     );
   }
 
-  #pausing(paceOf: () => Pace | undefined): (proceed: () => void) => void {
-    return (proceed) => {
-      const pace = paceOf();
-      if (pace?.isSlow) afterPause(this.#context, pace.pauseMs, proceed);
-      else proceed();
-    };
+  #pausing(pace: () => { readonly isSlow: boolean } | undefined): (proceed: () => void) => void {
+    return (proceed) => (pace()?.isSlow ? afterPause(this.#context, proceed) : proceed());
   }
 
   /** Handles a transfer request, or returns false. `received` gets each completed snapshot. */
@@ -321,7 +317,7 @@ export class SnapshotWork {
     if (writer.failed === undefined) {
       const part = engine.next();
       if (part.done !== true) return writer.writeEngine(part.value);
-      if (making.pace?.isSlow) this.#pause(making, making.pace);
+      if (making.pace?.isSlow) this.#pause(making);
       const chunk = chunks.next();
       if (chunk.done !== true) return writer.write(chunk.value);
     } else {
@@ -331,9 +327,9 @@ export class SnapshotWork {
     writer.finish((error) => this.#finished(making, error));
   }
 
-  #pause(making: Making, { pauseMs }: Pace): void {
+  #pause(making: Making): void {
     making.isPaused = true;
-    afterPause(this.#context, pauseMs, () => {
+    afterPause(this.#context, () => {
       making.isPaused = false;
     });
   }
