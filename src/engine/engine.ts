@@ -10,6 +10,7 @@
 import type { QuorateError } from '../base/errors.ts';
 import { type Feature, knownFeatures } from '../base/features.ts';
 import { Appends } from './appends.ts';
+import { releasableIndex } from './cache-release.ts';
 import { ClientCalls } from './client-calls.ts';
 import { Cluster, type ClusterInit } from './cluster/cluster.ts';
 import { Failover } from './cluster/failover.ts';
@@ -334,7 +335,7 @@ export class Engine {
     for (const replica of turning) {
       if (this.#turn.end(replica)) busy.add(replica);
       observer?.turned(replica);
-      log.group(replica.id)?.release(replica.settledIndex);
+      log.group(replica.id)?.release(releasableIndex(replica, this.#context));
     }
     this.#saveStates(turning);
     log.flush();

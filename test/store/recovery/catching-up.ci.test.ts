@@ -1,6 +1,7 @@
 /** A follower that needs a snapshot works in slices while the group is busy, and still catches up. */
 import { expect, it, vi } from 'vitest';
 import { DeferredAppends } from '../../../src/engine/deferred-appends.ts';
+import { MemberLog } from '../../../src/engine/log/member-log.ts';
 import { receivedBy, replicaOf } from '../support/simulation/follower-world.ts';
 import { logOf, medianGapMs, returning } from '../support/simulation/returning-follower.ts';
 
@@ -8,6 +9,10 @@ it('pauses between the slices of every phase in a busy group', async () => {
   const t = await returning();
   const reports = vi.spyOn(DeferredAppends.prototype, 'replaying');
   const served = t.serve();
+  const status = vi.spyOn(MemberLog.prototype, 'status');
+  await t.until(() => status.mock.calls.length > 0 && t.received.length > 0);
+  // No member has cached the 75 MB that this follower missed.
+  expect(Math.max(...status.mock.results.map(({ value }) => value.cacheBytes))).toBeLessThan(9e6);
   await t.until(() => t.restored.length > 0);
   const [heartbeats, before] = [receivedBy(t.late, 'heartbeat'), t.traffic.requests];
   await t.until(() => !replicaOf(t.late).isInstalling);
