@@ -32,8 +32,8 @@ interface Scheduler {
 }
 
 /** Runs the next slice of paced work, and a turn that issues its effects. */
-export function afterPause(context: Scheduler, resume: () => void): void {
-  context.after(chunkPauseMs, () => {
+export function afterPause(context: Scheduler, resume: () => void, pauseMs = chunkPauseMs): void {
+  context.after(pauseMs, () => {
     resume();
     context.emit({ type: 'turn' });
   });

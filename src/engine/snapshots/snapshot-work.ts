@@ -15,6 +15,7 @@ import type { Replica } from '../group/replica.ts';
 import type { GroupId } from '../ids.ts';
 import type { GroupLog } from '../log/group-log.ts';
 import type { CallResult, IncomingRequest } from '../peers/calls.ts';
+import { BacklogPace } from './backlog-pace.ts';
 import { CatchingUp } from './catching-up.ts';
 import { InstallPace } from './install-pace.ts';
 import { SharedRetention } from './shared-retention.ts';
@@ -39,12 +40,14 @@ export class SnapshotWork {
   readonly #sends = new Map<string, SnapshotSend>();
   readonly #sendPaces = new Set<SnapshotPace>();
   readonly #catchingUp: CatchingUp;
+  readonly #backlog: BacklogPace;
   readonly #retention: SharedRetention;
 
   constructor(context: Context) {
     this.#context = context;
     this.receive = new SnapshotReceive(context.disk, context.clusterId);
     this.#catchingUp = new CatchingUp(context);
+    this.#backlog = new BacklogPace(context, this.#catchingUp, (each) => this.#newPace(each));
     this.#retention = new SharedRetention(context, this.#catchingUp, (id) => this.#neededFrom(id));
     this.#kept = new StoreCheckpoints(context, {
       catchingUpFrom: (group, upTo) =>
@@ -136,7 +139,9 @@ export class SnapshotWork {
         if (failed)
           context.logLine('warn', { group, member, err: error }, 'sending a snapshot failed');
         else this.#catchingUp.sent(group, member, snapshot.index);
-        context.replicas.get(group)?.step({ type: 'report-snapshot', member, failed });
+        const replica = context.replicas.get(group);
+        if (!failed && replica !== undefined) this.#backlog.begin(replica);
+        replica?.step({ type: 'report-snapshot', member, failed });
       },
     });
     // Register the transfer first, because `begin` ends it synchronously if the member is not
@@ -227,6 +232,7 @@ export class SnapshotWork {
     if (this.#failing.size > 0) this.#failing.clear();
     this.#kept.tick();
     this.#retention.tick();
+    this.#backlog.tick();
     for (const { pace } of this.making.values()) pace?.tick();
     for (const pace of this.#sendPaces) pace.tick();
     const { snapshotBytesPerSecondMax, tickMs } = this.#context.settings;

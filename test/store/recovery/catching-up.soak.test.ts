@@ -23,6 +23,23 @@ it.each(['received', 'restored'] as const)(
   },
 );
 
+it('sends the log after the snapshot in spaced reads, and still catches up', async () => {
+  const t = await returning();
+  const served = t.serve();
+  await t.until(() => t.restored.length > 0);
+  for (const _ of numbers(100)) await t.w.run(t.leader.store.put('large', 'x'.repeat(32_000)));
+  await t.until(() => !replicaOf(t.late).isInstalling);
+  const arrivedAt = new Map<number, number>();
+  await t.until(() => {
+    const index = logOf(t.late).lastIndex();
+    if (!arrivedAt.has(index)) arrivedAt.set(index, t.w.world.nowMs);
+    return t.isCaughtUp();
+  });
+  expect(medianGapMs([...arrivedAt.values()].slice(0, 10))).toBeGreaterThan(90);
+  t.traffic.isOn = false;
+  await t.w.run(served);
+});
+
 it('needs no second snapshot if the leader fails during the install', async () => {
   const t = await returning();
   const served = t.serve();
