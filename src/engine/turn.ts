@@ -23,8 +23,6 @@ import { afterPause } from './snapshots/snapshot-pace.ts';
 
 /** The work that a group applies in one turn, in the units of `Machine.work`: about 5 ms. */
 const workPerTurnMax = 1_000;
-/** The same for a replica that pauses between turns, so that each is about as long as a pause. */
-const pacedWorkMax = 125;
 const workPerEntry = 0.5;
 
 /** The components that a turn drives. */
@@ -58,7 +56,7 @@ export class Turn {
     if (replica.wasApplyDeferred) return true;
     const pace = replica.role === 'follower' ? replica.installPace : undefined;
     if (pace?.isPaused) return false;
-    this.#apply(replica, pace?.isSlow ? pacedWorkMax : workPerTurnMax);
+    this.#apply(replica, pace?.isSlow ? pace.sliceWork : workPerTurnMax);
     // Applying may unblock the core. Any further committed entries are applied in the next turn.
     this.#drain(replica);
     const isWorkLeft = replica.hasUnapplied && !replica.storeIsFull;

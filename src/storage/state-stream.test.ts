@@ -102,13 +102,12 @@ test('does not copy an entry that lies within one chunk', () => {
   expect(target.get(Uint8Array.of(2))!.buffer).toBe(second.buffer);
 });
 
-test('streams and restores small entries a bounded number at a time', () => {
+test('restores small entries a bounded number at a time', () => {
   const [source, target] = [open('small'), open('small-copy')];
   for (let at = 0; at < 5_000; at++) source.put(Uint8Array.of(1, at >> 8, at), Uint8Array.of(at));
   source.commit();
   const restore = new StateRestore(target);
   const chunks = [...{ [Symbol.iterator]: () => streamState(source) }];
-  expect(chunks).toHaveLength(10);
   for (const chunk of chunks) {
     restore.chunk(chunk);
     wait((done) => restore.drain(done));
@@ -116,6 +115,16 @@ test('streams and restores small entries a bounded number at a time', () => {
   }
   restore.finish();
   expect(entries(target)).toEqual(entries(source));
+});
+
+test('chunks of small entries grow from 32 entries to 512', () => {
+  const source = open('growing');
+  for (let at = 0; at < 34_000; at++) source.put(Uint8Array.of(1, at >> 8, at), Uint8Array.of(at));
+  source.commit();
+  const chunks = { [Symbol.iterator]: () => streamState(source) };
+  const counts = Array.from(chunks, ({ length }) => length / 6);
+  expect(counts.slice(0, 2)).toEqual([32, 36]);
+  expect(counts.slice(-3, -1)).toEqual([512, 512]);
 });
 
 test('rejects a truncated stream or data after the end marker', () => {

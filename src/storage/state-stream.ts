@@ -15,6 +15,9 @@ import type { LayeredStore } from './layered-store.ts';
 const chunkBytes = 128 * 2 ** 10;
 /** Small entries end a chunk sooner. Each chunk is read, and later restored, without yielding. */
 const chunkEntriesMax = 512;
+/** Chunks grow to that in these steps, because both ends are slow until V8 has compiled their code. */
+const chunkEntriesStep = 4;
+const firstChunkEntries = 32;
 
 /** The maximum size of a key or value, used to detect a corrupt length. */
 const fieldBytesMax = 2 ** 30;
@@ -33,16 +36,18 @@ function* chunksOf(snapshot: LayeredSnapshot, mayReuse: boolean): Generator<Uint
     let writer = new ByteWriter(chunkBytes + 4096);
     let length = 0;
     let entries = 0;
+    let entriesMax = firstChunkEntries;
     const take = (): Uint8Array => {
       const chunk = writer.finish();
       // The next chunk probably has a similar size.
       writer = mayReuse ? writer.clear() : new ByteWriter(Math.min(length, chunkBytes) + 4096);
       length = 0;
       entries = 0;
+      entriesMax = Math.min(entriesMax + chunkEntriesStep, chunkEntriesMax);
       return chunk;
     };
     for (const { key, value } of snapshot.borrowedPairs()) {
-      if (entries === chunkEntriesMax) yield take();
+      if (entries === entriesMax) yield take();
       entries++;
       for (const field of [key, value]) {
         writer.number(field.length);

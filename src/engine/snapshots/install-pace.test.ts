@@ -17,7 +17,7 @@ function following(isInstalling: boolean) {
     if (!isBehind) return 'done';
     return pace.isSlow ? 'slow' : 'fast';
   };
-  return { period };
+  return { pace, period };
 }
 
 test('an install pauses from when the group is busy until it commits nothing', () => {
@@ -35,10 +35,24 @@ test('replay does not pause for its warm-up in a group that commits nothing', ()
   expect([period(400), period(0)].join()).toBe('slow,fast');
 });
 
-test('after a warm-up, replay pauses only while it is twice as fast as the group', () => {
-  const { period } = following(false);
+test('after a warm-up, replay speeds up in steps until it is twice as fast as the group', () => {
+  const { pace, period } = following(false);
   for (let at = 0; at < warmUpPeriods; at++) expect(period(400, 100)).toBe('slow');
-  expect([period(400, 800), period(400, 799)].join()).toBe('slow,fast');
+  const steps = [800, 799, 799, 799, 799, 800, 800, 800, 800].map((applied) =>
+    period(400, applied) === 'slow' ? pace.sliceWork : 'fast',
+  );
+  expect(steps).toEqual([125, 250, 500, 'fast', 'fast', 500, 250, 125, 125]);
+});
+
+test('slices of replay start small, and reach their full size before speed is judged', () => {
+  const { pace, period } = following(false);
+  const slices = Array.from({ length: warmUpPeriods + 2 }, () => {
+    const { sliceWork } = pace;
+    period(400, 800);
+    return sliceWork;
+  });
+  expect(slices.slice(0, 2)).toEqual([12.5, 25]);
+  expect(slices.slice(warmUpPeriods)).toEqual([125, 125]);
 });
 
 test('pacing ends with the backlog', () => {

@@ -6,7 +6,8 @@
  * majority does not wait for this member. Pausing must never keep it from catching up:
  *
  * - Pauses end once the log has grown by as many entries as the leader allowed with the snapshot.
- * - After a warm-up, replay pauses only while it is at least twice as fast as the group.
+ * - After a warm-up, replay must be twice as fast as the group. While it is not, its slices double,
+ *   and then it stops pausing.
  */
 import { busyEntriesPerTick, quietTicksMin } from './snapshot-pace.ts';
 
@@ -14,6 +15,10 @@ import { busyEntriesPerTick, quietTicksMin } from './snapshot-pace.ts';
 export const periodTicks = 8;
 /** Replay is slow until V8 has compiled it, and compiling already takes much of a core. */
 export const warmUpPeriods = 10;
+/** The work between two pauses, in the units of `Machine.work`: about as long as a pause. */
+const usualSliceWork = 125;
+/** A slice that has doubled this often is a full turn. */
+const doublingsMax = 3;
 
 interface Installer {
   readonly isInstalling: boolean;
@@ -27,6 +32,7 @@ export class InstallPace {
   isPaused = false;
   #entriesLeft: number;
   #replayPeriods = 0;
+  #doublings = 0;
   #isBusy = false;
   #ticks = 0;
   #commit = 0;
@@ -35,6 +41,12 @@ export class InstallPace {
   /** @param spareEntries see `SnapshotPace.spareEntries` */
   constructor(spareEntries: number) {
     this.#entriesLeft = spareEntries;
+  }
+
+  /** The work to replay before the next pause. It grows during the warm-up. */
+  get sliceWork(): number {
+    const share = Math.min(1, (this.#replayPeriods + 1) / warmUpPeriods);
+    return usualSliceWork * share * 2 ** this.#doublings;
   }
 
   /** Notes the commit index of a leader's message, which may be far beyond the local log. */
@@ -54,7 +66,9 @@ export class InstallPace {
     this.#isBusy =
       committed / periodTicks >= (this.#isBusy ? 1 / quietTicksMin : busyEntriesPerTick);
     const isWarm = !isInstalling && ++this.#replayPeriods > warmUpPeriods;
-    this.isSlow = this.#isBusy && (!isWarm || isGaining);
+    const doublings = this.#doublings + (isWarm && !isGaining ? 1 : -1);
+    this.#doublings = Math.max(0, Math.min(doublings, doublingsMax));
+    this.isSlow = this.#isBusy && this.#doublings < doublingsMax;
     return this.#entriesLeft > 0 && (isInstalling || appliedIndex < previous.commit);
   }
 }
