@@ -130,6 +130,8 @@ export interface ConnectOptions extends StreamLimits {
   readonly tls?: ConnectTls;
   /** The timeout for name resolution, connecting and the handshake together: 1 … 2^31 − 1. */
   readonly timeoutMs: number;
+  /** Allows reading into a reused buffer; see {@link StreamEvents.borrowed}. Default false. */
+  readonly mayReuseBuffer?: boolean;
 }
 
 /** The event handlers of a listener. */
@@ -159,6 +161,8 @@ export interface Listener {
 export interface StreamEvents {
   /** Delivers the next non-empty chunk. The receiver owns the buffer. */
   received(bytes: Uint8Array): void;
+  /** May replace `received` for a large chunk, whose buffer is overwritten after the call. */
+  borrowed?(bytes: Uint8Array): void;
   /** The send buffer has emptied after `write()` returned false. */
   drained?(): void;
   /** The peer has finished sending. This side can still write. */

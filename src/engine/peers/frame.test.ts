@@ -147,3 +147,20 @@ test('a buffer that was handed back serves one later frame, and never overwrites
   expect(kept[0]!.bulk.buffer).toBe(spent.bulk.buffer);
   expect([inPlace, ...kept]).toEqual([1, 3, 4].map(frameOf).map(plain));
 });
+
+test('frames from borrowed chunks outlive them, however the stream is split', () => {
+  const lengths = fc.array(fc.integer({ min: 1, max: 400 }), { minLength: 1 });
+  fc.assert(
+    fc.property(fc.array(drawn), lengths, (sent, lengths) => {
+      const reader = new FrameReader(2 ** 20);
+      const frames: Frame[] = [];
+      for (const piece of pieces(bytesOf(sent), lengths)) {
+        const isBorrowed = piece.length % 4 > 0;
+        reader.push(piece, isBorrowed);
+        for (let next = reader.next(); next !== undefined; next = reader.next()) frames.push(next);
+        if (isBorrowed) piece.fill(255);
+      }
+      expect(frames).toEqual(sent.map(plain));
+    }),
+  );
+});

@@ -81,6 +81,7 @@ export class FrameReader {
   #chunk: Uint8Array = empty;
   #view = viewOf(empty);
   #at = 0;
+  #isBorrowed = false;
   /** Reassembles a frame that spans chunks. It holds `#joinedBytes` so far. */
   #joined: Uint8Array = empty;
   #joinedBytes = 0;
@@ -96,8 +97,12 @@ export class FrameReader {
     return this.#joinedBytes + this.#chunk.length - this.#at;
   }
 
-  /** Adds received bytes. The caller must then call {@link next} until it returns undefined. */
-  push(bytes: Uint8Array): void {
+  /**
+   * Adds received bytes. The caller must then call {@link next} until it returns undefined.
+   * @param isBorrowed the caller overwrites the bytes after that, so frames are copied
+   */
+  push(bytes: Uint8Array, isBorrowed = false): void {
+    this.#isBorrowed = isBorrowed;
     // Use a plain Uint8Array, because creating views of a subclass such as Buffer is slower.
     this.#chunk = new Uint8Array(bytes.buffer, bytes.byteOffset, bytes.length);
     this.#view = viewOf(bytes);
@@ -136,7 +141,18 @@ export class FrameReader {
       return undefined;
     }
     this.#at += frameBytes;
-    return cut(this.#chunk, this.#view, at, frameBytes);
+    if (!this.#isBorrowed) return cut(this.#chunk, this.#view, at, frameBytes);
+    const copy = this.#allocate(frameBytes);
+    copy.set(this.#chunk.subarray(at, this.#at));
+    return cut(copy, viewOf(copy), 0, frameBytes);
+  }
+
+  /** Returns a buffer of at least that size. */
+  #allocate(bytes: number): Uint8Array {
+    const spare = this.#spare;
+    if (bytes > spare.length || 2 * bytes <= spare.length) return new Uint8Array(bytes);
+    this.#spare = empty;
+    return spare;
   }
 
   /** Buffers the rest of the chunk as the start of a frame. */
@@ -144,9 +160,7 @@ export class FrameReader {
     const rest = this.#chunk.length - this.#at;
     if (rest === 0) return;
     const bytes = Math.min(frameBytes, Math.max(2 * rest, JOINED_BYTES_AT_ONCE));
-    const fits = bytes <= this.#spare.length && 2 * bytes > this.#spare.length;
-    this.#joined = fits ? this.#spare : new Uint8Array(bytes);
-    if (fits) this.#spare = empty;
+    this.#joined = this.#allocate(bytes);
     this.#joined.set(this.#chunk.subarray(this.#at));
     this.#joinedBytes = rest;
     this.#at = this.#chunk.length;

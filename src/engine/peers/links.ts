@@ -13,7 +13,7 @@ import { Handshake, type PeerRecord, type Self } from './handshake.ts';
 import { type Hello, magic } from './hello.ts';
 import { IdentityClaims } from './identity-claims.ts';
 import { Link, type LinkId } from './link.ts';
-import type { LinkAccepted, PeerEffect, PeerEvent } from './peer-event.ts';
+import type { LinkAccepted, LinkReceived, PeerEffect, PeerEvent } from './peer-event.ts';
 import type { RejectionOrigin } from './peer-handler.ts';
 import { PeerLinks } from './peer-links.ts';
 import type { PeerSettings } from './peer-settings.ts';
@@ -125,7 +125,7 @@ export class Links {
     if (link?.stream !== event.link) return;
     if (link.state === 'closed' && event.type !== 'link-closed') return;
     if (event.type === 'link-connected') this.#connected(link, event.certifiedNames);
-    else if (event.type === 'link-received') this.#received(link, event.bytes);
+    else if (event.type === 'link-received') this.#received(link, event);
     else if (event.type === 'link-blocked') link.blocked = event.blocked;
     else this.#closed(link, event.error);
     this.#decideClaims();
@@ -250,7 +250,7 @@ export class Links {
     link.outbox.frame('hello', this.handshake.greet(link));
   }
 
-  #received(link: Link, bytes: Uint8Array): void {
+  #received(link: Link, { bytes, isBorrowed }: LinkReceived): void {
     link.receivedMs = this.nowMs;
     link.bytesIn += bytes.length;
     this.attempt(link, () => {
@@ -260,7 +260,7 @@ export class Links {
         this.#effects.push({ type: 'hand-over', link: link.id, bytes: link.preamble });
         return;
       }
-      link.reader.push(own);
+      link.reader.push(own, isBorrowed);
       for (let next = link.reader.next(); next !== undefined; next = link.reader.next()) {
         if (link.state === 'greeting') this.#greeting(link, next);
         else this.#frame(link, next);

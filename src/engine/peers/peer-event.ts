@@ -27,8 +27,10 @@ export interface LinkConnected {
 export interface LinkReceived {
   readonly type: 'link-received';
   readonly link: LinkId;
-  /** Ownership passes to the engine. */
+  /** Ownership passes to the engine, unless `isBorrowed`. */
   readonly bytes: Uint8Array;
+  /** The bytes are overwritten once this event is handled. Only on a dialed link. */
+  readonly isBorrowed?: boolean;
 }
 
 /** The stream's send buffer is full (`blocked` is true) or has drained (false). */

@@ -212,7 +212,13 @@ export class LinkDriver {
     }
     const tls = this.#connectTls(effect);
     driven.cancel = this.#init.streams.connect(
-      { address, timeoutMs: connectMsMax, bufferedBytesMax, ...(tls && { tls }) },
+      {
+        address,
+        timeoutMs: connectMsMax,
+        bufferedBytesMax,
+        mayReuseBuffer: true,
+        ...(tls && { tls }),
+      },
       (stream) => {
         if (stream instanceof QuorateError) this.#over(driven, stream);
         else this.#connected(driven, stream);
@@ -273,8 +279,13 @@ export class LinkDriver {
       received: (bytes) => {
         if (driven.handedOver !== undefined) driven.handedOver.received(bytes);
         else if (!driven.finished) {
-          this.#init.deliver({ type: 'link-received', link: driven.id, bytes });
+          this.#init.deliver({ type: 'link-received', link: driven.id, bytes, isBorrowed: false });
         }
+      },
+      // Only dialed streams lend their buffer, and those are never handed over.
+      borrowed: (bytes) => {
+        if (!driven.finished)
+          this.#init.deliver({ type: 'link-received', link: driven.id, bytes, isBorrowed: true });
       },
       drained: () => {
         if (driven.handedOver !== undefined) driven.handedOver.drained();

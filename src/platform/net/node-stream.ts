@@ -2,6 +2,7 @@
 import type net from 'node:net';
 import type { TLSSocket } from 'node:tls';
 import { assert } from '../../base/assert.ts';
+import { ByteSlab } from '../../base/byte-slab.ts';
 import { QuorateError } from '../../base/errors.ts';
 import {
   type Address,
@@ -18,6 +19,10 @@ import { socketError } from '../system-errors.ts';
 
 /** The TCP keep-alive delay. It detects dead peers where no higher layer sends heartbeats. */
 const keepAliveMs = 60_000;
+
+/** Smaller chunks are cheap to copy, because they share a slab. */
+const borrowedBytesMin = 4 * 2 ** 10;
+const slab = new ByteSlab();
 
 /** See {@link Stream}. */
 export class NodeStream implements Stream {
@@ -74,6 +79,13 @@ export class NodeStream implements Stream {
       this.#over = true;
       events.closed(this.#error);
     });
+  }
+
+  /** Delivers the first `length` bytes of a buffer that the next read overwrites. */
+  deliver(buffer: Uint8Array, length: number): void {
+    const events = this.#events;
+    if (length >= borrowedBytesMin && events?.borrowed) events.borrowed(buffer.subarray(0, length));
+    else events?.received(slab.copyRange(buffer, 0, length));
   }
 
   write(buffers: readonly Uint8Array[]): boolean {

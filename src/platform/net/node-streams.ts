@@ -30,6 +30,12 @@ import { contextOptions, disallowed, listenerOptions, tlsError } from '../tls/tl
 import { makeWay, placeOptions, placeText, serverNameOf } from './node-place.ts';
 import { NodeStream, remoteOf } from './node-stream.ts';
 
+/**
+ * Shared by outgoing connections. With a new buffer per read, V8 runs a full collection for every few
+ * megabytes received. Node has no such option for accepted connections.
+ */
+const readBuffer = new Uint8Array(64 * 2 ** 10);
+
 /** See {@link Streams}. */
 export class NodeStreams implements Streams {
   listen(options: ListenOptions, events: ListenerEvents, answer: Answer<Listener>): void {
@@ -49,8 +55,16 @@ export class NodeStreams implements Streams {
     );
     const doing = `connecting to ${placeText(address)}`;
     let socket: net.Socket;
+    let stream: NodeStream | undefined;
+    const onread = {
+      buffer: readBuffer,
+      callback(length: number): boolean {
+        stream?.deliver(readBuffer, length);
+        return true;
+      },
+    };
     try {
-      socket = openSocket(options);
+      socket = openSocket(options, options.mayReuseBuffer ? onread : undefined);
     } catch (error) {
       // The TLS credentials are unreadable, so nothing was sent. Report that asynchronously.
       const timer = setImmediate(answer, tlsError(error, doing));
@@ -88,7 +102,9 @@ export class NodeStreams implements Streams {
       );
     });
     socket.once(options.tls === undefined ? 'connect' : 'secureConnect', () => {
-      if (settle()) answer(new NodeStream(socket, options));
+      if (!settle()) return;
+      stream = new NodeStream(socket, options);
+      answer(stream);
     });
     return () => {
       if (settle()) socket.destroy();
@@ -291,8 +307,11 @@ function tlsServer(options: ListenOptions, events: SocketEvents): Server {
 }
 
 /** Creates a socket and starts connecting. */
-export function openSocket({ address, tls: wanted }: ConnectOptions): net.Socket {
-  const where = { ...placeOptions(address), allowHalfOpen: true, noDelay: true };
+export function openSocket(
+  { address, tls: wanted }: ConnectOptions,
+  onread?: net.OnReadOpts,
+): net.Socket {
+  const where = { ...placeOptions(address), allowHalfOpen: true, noDelay: true, onread };
   if (wanted === undefined) return net.connect(where);
   return openTlsSocket(where, { serverName: serverNameOf(address), ...wanted });
 }
