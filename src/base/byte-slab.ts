@@ -19,11 +19,10 @@ const SHARED_BYTES_MAX = 8 * 2 ** 10;
 
 const encoder = new TextEncoder();
 
-export class ByteSlab {
-  #slab = new ArrayBuffer(0);
-  #at = 0;
+/** Copies bytes into memory that a subclass provides. */
+export abstract class ByteAllocator {
+  abstract take(length: number): Uint8Array;
 
-  /** Copies the bytes into the slab. */
   copy(bytes: Uint8Array): Uint8Array {
     const copy = this.take(bytes.length);
     copy.set(bytes);
@@ -39,6 +38,11 @@ export class ByteSlab {
     else copy.set(new Uint8Array(source.buffer, source.byteOffset + from, length));
     return copy;
   }
+}
+
+export class ByteSlab extends ByteAllocator {
+  #slab = new ArrayBuffer(0);
+  #at = 0;
 
   /** Encodes a string as UTF-8. */
   text(text: string): Uint8Array {

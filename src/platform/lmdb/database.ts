@@ -4,12 +4,13 @@
 import path from 'node:path';
 import type { open, RootDatabase, Transaction } from 'lmdb';
 import { assert } from '../../base/assert.ts';
-import { ByteSlab } from '../../base/byte-slab.ts';
+import { type ByteAllocator, ByteSlab } from '../../base/byte-slab.ts';
 import { QuorateError } from '../../base/errors.ts';
 import { withoutAdditions } from '../../base/prototypes.ts';
 import { type StorePair, type StoreRange, storeKeyBytesMax } from '../../ports/store.ts';
 import { withCloseOnExec } from '../files/close-on-exec.ts';
 import { ownReadBuffer, reuseLoadedAddon } from './second-copy.ts';
+import { asRange } from './value-range.ts';
 
 export const dataFileName = 'data.mdb';
 
@@ -73,10 +74,13 @@ export function openDatabase(
 
 /** LMDB's read buffers are valid only until the next read, so copy them to plain Uint8Arrays. */
 const sharedSlab = new ByteSlab();
-let slab = sharedSlab;
+let slab: ByteAllocator = sharedSlab;
 
 /** Takes one step of a scan, and copies the record to `target`. */
-export function nextInto(target: ByteSlab, scan: Iterator<StorePair>): IteratorResult<StorePair> {
+export function nextInto(
+  target: ByteAllocator,
+  scan: Iterator<StorePair>,
+): IteratorResult<StorePair> {
   slab = target;
   try {
     return scan.next();
@@ -86,7 +90,7 @@ export function nextInto(target: ByteSlab, scan: Iterator<StorePair>): IteratorR
 }
 
 const valueCode = {
-  encode: (value: Uint8Array): Uint8Array => value,
+  encode: asRange,
   decode: (lent: Uint8Array): Uint8Array => slab.copyRange(lent, 0, lent.length),
 };
 

@@ -4,7 +4,7 @@ import { join } from 'node:path';
 import { expect, onTestFinished, test, vi } from 'vitest';
 import { act, ask, untilReal } from '../../../test/ports/harness.ts';
 import { ByteWriter } from '../../base/binary.ts';
-import { ByteSlab } from '../../base/byte-slab.ts';
+import { ByteAllocator } from '../../base/byte-slab.ts';
 import type { OrderedStore } from '../../ports/store.ts';
 import { LayeredStore } from '../../storage/layered-store.ts';
 import { streamState } from '../../storage/state-stream.ts';
@@ -58,7 +58,7 @@ test('interleaved streams and reads of a store do not overwrite each other', asy
 
 test('streaming a store reads its records through a few buffers', async () => {
   const store = await filled();
-  const copies = vi.spyOn(ByteSlab.prototype, 'copyRange');
+  const copies = vi.spyOn(ByteAllocator.prototype, 'copyRange');
   onTestFinished(() => copies.mockRestore());
   for (const stream = streamState(store, true); !stream.next().done; );
   expect(copies.mock.calls.length).toBeGreaterThanOrEqual(1_200);

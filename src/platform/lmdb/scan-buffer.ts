@@ -2,11 +2,11 @@
  * Holds the two latest records of a scan, so that reading a whole store allocates almost no buffers.
  * V8 runs a full collection of the host's heap for every few megabytes of new ones.
  */
-import { ByteSlab } from '../../base/byte-slab.ts';
+import { ByteAllocator } from '../../base/byte-slab.ts';
 
 const halfBytesMin = 4 * 2 ** 10;
 
-export class ScanBuffer extends ByteSlab {
+export class ScanBuffer extends ByteAllocator {
   #buffer = new ArrayBuffer(0);
   #halfBytes = 0;
   /** The half that is being filled, 0 or 1. */
@@ -20,7 +20,7 @@ export class ScanBuffer extends ByteSlab {
   }
 
   /** Unlike a slab's, the bytes are not zeroed. */
-  override take(length: number): Uint8Array {
+  take(length: number): Uint8Array {
     const at = this.#usedBytes;
     this.#usedBytes += length;
     if (this.#usedBytes > this.#halfBytes) {
