@@ -30,34 +30,35 @@ export class CatchingUp {
 
   /** The lowest index of the connected members that are still far behind, or infinity. */
   lowestIndex(replica: Replica): number {
-    const { peers, settings } = this.#context;
-    const nearIndex = replica.appliedIndex - settings.keptEntries;
-    let lowest = Number.POSITIVE_INFINITY;
-    for (const [member, index] of this.#sent.get(replica) ?? []) {
-      const match = replica.raft.core.progressOf(member)?.match;
-      if (match !== undefined && match < Math.max(index, nearIndex) && peers.isUp(member))
-        lowest = Math.min(lowest, Math.max(index, match));
-    }
+    const nearIndex = replica.appliedIndex - this.#context.settings.keptEntries;
+    let lowest = Infinity;
+    for (const [member, index] of this.#sent.get(replica) ?? [])
+      lowest = Math.min(lowest, this.#indexBefore(nearIndex, replica, member, index));
     return lowest;
   }
 
-  /**
-   * The lowest index that these members have, or infinity. Forgets those that have acknowledged
-   * `upTo`, are disconnected, or no longer follow this member.
-   */
+  /** The lowest index of the members that are behind `upTo`, or infinity. Forgets the others. */
   neededFrom(group: GroupId, upTo: number): number {
-    const { replicas, peers } = this.#context;
-    const replica = replicas.get(group);
+    const replica = this.#context.replicas.get(group);
     const sent = replica && this.#sent.get(replica);
-    let needed = Number.POSITIVE_INFINITY;
+    let needed = Infinity;
     if (replica === undefined || sent === undefined) return needed;
     for (const [member, index] of sent) {
-      const progress = replica.role === 'leader' ? replica.raft.core.progressOf(member) : undefined;
-      const isOver =
-        progress === undefined || progress.match >= Math.max(index, upTo) || !peers.isUp(member);
-      if (isOver) sent.delete(member);
-      else needed = Math.min(needed, Math.max(index, progress.match));
+      const reached = this.#indexBefore(upTo, replica, member, index);
+      if (reached === Infinity) sent.delete(member);
+      needed = Math.min(needed, reached);
     }
     return needed;
+  }
+
+  /**
+   * The index that a member has. Infinity if it has acknowledged its snapshot and `upTo`, is
+   * disconnected, or no longer follows this member.
+   */
+  #indexBefore(upTo: number, replica: Replica, member: MemberId, snapshotIndex: number): number {
+    const progress = replica.role === 'leader' ? replica.raft.core.progressOf(member) : undefined;
+    if (progress === undefined || !this.#context.peers.isUp(member)) return Infinity;
+    const { match } = progress;
+    return match < Math.max(snapshotIndex, upTo) ? Math.max(snapshotIndex, match) : Infinity;
   }
 }
