@@ -28,6 +28,13 @@ export interface Moves {
 
 export const noMoves: Moves = { groups: [], bytes: 0 };
 
+/** The first entries of a group, which are valid until its log is truncated or compacted. */
+interface Gathered {
+  readonly cuts: number;
+  readonly baseIndex: number;
+  readonly entries: Entry[];
+}
+
 export class Mover {
   readonly #segments: Segments;
   /**
@@ -39,6 +46,8 @@ export class Mover {
    * changes.
    */
   #seen = '';
+  /** Kept between attempts, because scattered entries take one read each. */
+  #gathered = new WeakMap<GroupLog, Gathered>();
 
   constructor(segments: Segments, settings: LogSettings) {
     this.#segments = segments;
@@ -50,7 +59,7 @@ export class Mover {
    * more than {@link segmentsKept} segments are in use.
    */
   ready(groups: ReadonlyMap<GroupId, GroupLog>): boolean {
-    return this.take(groups).groups.length > 0;
+    return this.#plan(groups).groups.length > 0;
   }
 
   /**
@@ -58,17 +67,24 @@ export class Mover {
    * It has the same precondition as {@link ready}.
    */
   take(groups: ReadonlyMap<GroupId, GroupLog>): Moves {
+    const moves = this.#plan(groups);
+    for (const { group } of moves.groups) this.#gathered.delete(group);
+    return moves;
+  }
+
+  #plan(groups: ReadonlyMap<GroupId, GroupLog>): Moves {
     const segments = this.#segments;
     const seen = this.#stateKey(groups);
     if (seen === this.#seen) return noMoves;
     const moves: Move[] = [];
     let bytes = 0;
     for (const group of segments.holdersOfOldest(groups)) {
-      const move = movable(group, this.#bytesMax);
+      const move = movable(group, this.#bytesMax, this.#gatheredOf(group));
       bytes += recordBytesMax + (move?.bytes ?? Number.POSITIVE_INFINITY);
       if (bytes > this.#bytesMax) {
         // Retry when a new segment is started or the oldest one is deleted.
         this.#seen = seen;
+        this.#gathered = new WeakMap();
         return noMoves;
       }
       // The entries are still being read from disk, so retry with the next batch.
@@ -76,6 +92,15 @@ export class Mover {
       moves.push({ group, entries: move.entries });
     }
     return { groups: moves, bytes };
+  }
+
+  #gatheredOf(group: GroupLog): Entry[] {
+    const { cuts, base } = group;
+    const known = this.#gathered.get(group);
+    if (known?.cuts === cuts && known.baseIndex === base.index) return known.entries;
+    const entries: Entry[] = [];
+    this.#gathered.set(group, { cuts, baseIndex: base.index, entries });
+    return entries;
   }
 
   #stateKey(groups: ReadonlyMap<GroupId, GroupLog>): string {
@@ -92,10 +117,12 @@ export class Mover {
 /**
  * All entries of a group, if they fit `bytesMax` and it has no queued writes. `entries` is
  * undefined while they are being read from disk.
+ * @param all the entries gathered so far, to which it adds
  */
 function movable(
   group: GroupLog,
   bytesMax: number,
+  all: Entry[],
 ): { bytes: number; entries: readonly Entry[] | undefined } | undefined {
   if (group.queued > 0) return undefined;
   const { base, written, places } = group;
@@ -105,12 +132,13 @@ function movable(
     bytes += entryHeadBytesMax + places.lengthBytes(index);
     if (bytes > bytesMax) return undefined;
   }
-  const all: Entry[] = [];
   while (all.length < group.lastIndex() - base.index) {
     const from = group.firstIndex() + all.length;
     const some = group.entries(from, group.lastIndex() + 1, bytesMax);
     if (some === undefined) return { bytes, entries: undefined };
-    all.push(...some);
+    // A view would keep its whole read in memory, with the data of other groups.
+    for (const { type, term, index, data } of some)
+      all.push({ type, term, index, data: new Uint8Array(data) });
   }
   return { bytes, entries: all };
 }

@@ -123,6 +123,8 @@ export class ReadBack {
     if (result instanceof QuorateError) return this.#failed(result);
     const entries = decode(stretch, result);
     if (entries instanceof QuorateError) return this.#failed(entries);
+    // All of them were relocated meanwhile, so the retry reads them from their new place.
+    if (entries.length === 0) return;
     let bytes = 0;
     for (const entry of entries) bytes += cachedBytes(entry);
     this.#windows.push({ group, entries, bytes, cuts });
