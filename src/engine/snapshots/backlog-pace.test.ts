@@ -47,6 +47,8 @@ test('delays the first read after a long install, but none that the leader must 
 
 test.each<[string, (t: ReturnType<typeof leading>) => unknown]>([
   ['commits stop', (t) => Array.from({ length: quietTicksMin - 1 }, () => t.tick(0))],
+  ['writes only trickle', (t) => Array.from({ length: 20 }, () => t.tick(1))],
+  ['it has paused for 20 seconds', (t) => Array.from({ length: 198 }, () => t.delays())],
   ['the log has grown to its limit', (t) => t.tick(100_000)],
   ['no member is far behind', (t) => Object.assign(t.state, { memberIndex: Infinity })],
   ['the leader closes or lacks space', (t) => Object.assign(t.state, { mayPause: false })],
@@ -54,7 +56,7 @@ test.each<[string, (t: ReturnType<typeof leading>) => unknown]>([
 ])('stops delaying when %s', (_, change) => {
   const t = leading();
   t.delays();
-  t.tick(1);
+  t.tick(100);
   expect(t.delays()).toBe(true);
   change(t);
   t.tick(0);

@@ -8,10 +8,25 @@
 import type { Context } from '../context.ts';
 import type { Replica } from '../group/replica.ts';
 import type { CatchingUp } from './catching-up.ts';
-import { afterPause, type SnapshotPace } from './snapshot-pace.ts';
+import {
+  afterPause,
+  busyEntriesPerTick,
+  quietTicksMin,
+  type SnapshotPace,
+} from './snapshot-pace.ts';
 
 /** A read is at most 256 KiB, so this allows 2.5 MiB/s. */
 const readPauseMs = 100;
+
+/** The member is unusable meanwhile, so a very long log is not paced to its end. */
+const pausesMax = 200;
+
+interface Sending {
+  readonly pace: SnapshotPace;
+  /** The index that the group would have applied by now if it were busy. */
+  busyIndex: number;
+  pauses: number;
+}
 
 type NewPace = (replica: Replica) => SnapshotPace | undefined;
 
@@ -20,7 +35,7 @@ export class BacklogPace {
   readonly #catchingUp: CatchingUp;
   readonly #newPace: NewPace;
   /** A pace starts with the first read, so that the member's install does not use up its limit. */
-  readonly #paces = new Map<Replica, SnapshotPace | undefined>();
+  readonly #paces = new Map<Replica, Sending | undefined>();
 
   constructor(context: Context, catchingUp: CatchingUp, newPace: NewPace) {
     this.#context = context;
@@ -34,25 +49,34 @@ export class BacklogPace {
     if (log === undefined || this.#paces.has(replica)) return;
     this.#paces.set(replica, undefined);
     log.delayRead = (from, proceed) => {
-      const pace = this.#paces.get(replica) ?? this.#startPace(replica);
-      const mayPause = pace?.isSlow && from <= replica.appliedIndex && this.#context.mayPause();
-      if (mayPause) afterPause(this.#context, proceed, readPauseMs);
-      else proceed();
+      const sending = this.#paces.get(replica) ?? this.#start(replica);
+      const { appliedIndex } = replica;
+      const isBusy = sending?.pace.isSlow && appliedIndex >= sending.busyIndex;
+      const mayPause = from <= appliedIndex && this.#context.mayPause();
+      if (!isBusy || !mayPause || sending.pauses === pausesMax) return proceed();
+      sending.pauses++;
+      afterPause(this.#context, proceed, readPauseMs);
     };
   }
 
-  #startPace(replica: Replica): SnapshotPace | undefined {
+  #start(replica: Replica): Sending | undefined {
     const pace = this.#newPace(replica);
-    // Without pauses, the group would be too slow from the start to count as busy.
-    if (pace !== undefined) pace.isSlow = true;
-    this.#paces.set(replica, pace);
-    return pace;
+    if (pace === undefined) return undefined;
+    // The group counts as busy for a few ticks. Without pauses, it would be too slow to show that.
+    pace.isSlow = true;
+    const busyIndex = replica.appliedIndex - quietTicksMin * busyEntriesPerTick;
+    const sending = { pace, busyIndex, pauses: 0 };
+    this.#paces.set(replica, sending);
+    return sending;
   }
 
   tick(): void {
     const { log, replicas } = this.#context;
-    for (const [replica, pace] of this.#paces) {
-      pace?.tick();
+    for (const [replica, sending] of this.#paces) {
+      if (sending !== undefined) {
+        sending.pace.tick();
+        sending.busyIndex += busyEntriesPerTick;
+      }
       const isOpen = replicas.get(replica.id) === replica;
       if (isOpen && this.#catchingUp.lowestIndex(replica) !== Infinity) continue;
       this.#paces.delete(replica);
