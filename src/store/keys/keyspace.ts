@@ -391,17 +391,19 @@ export class Keyspace<Value, Given = Value> {
       await changes.return();
       return { done: true, value: undefined };
     };
-    let held = 0;
-    const next = async (): Promise<IteratorResult<Change<Value>>> => {
+    type Call = { result: Promise<IteratorResult<Change<Value>>> | undefined };
+    /** The calls whose change waits for its turn. */
+    const held = new Set<Call>();
+    const next = async (call: Call): Promise<IteratorResult<Change<Value>>> => {
       for (;;) {
         const result = await changes.next();
         if (result.done === true) return { done: true, value: undefined };
         const { type, kv } = result.value;
         const turn = this.#core.keyDeliveries.take(kv.key.length + kv.value.length);
         if (turn !== undefined) {
-          held++;
+          held.add(call);
           await turn;
-          held--;
+          held.delete(call);
         }
         if (!this.#ranges.isShown(kv.key, range)) continue;
         if (type === 'put') {
@@ -417,17 +419,16 @@ export class Keyspace<Value, Given = Value> {
         return { done: false, value };
       }
     };
-    let latest: Promise<unknown> | undefined;
     return {
       next() {
-        const result = next();
-        latest = result;
-        return result;
+        const call: Call = { result: undefined };
+        call.result = next(call);
+        return call.result;
       },
       async return() {
         const result = await close();
-        // A change that waits for its turn is delivered first. Its caller gets any error.
-        if (held > 0) await Promise.allSettled([latest]);
+        // Held changes are delivered first. Their callers get any error.
+        if (held.size > 0) await Promise.allSettled([...held].map((call) => call.result));
         return result;
       },
       [Symbol.asyncIterator]() {

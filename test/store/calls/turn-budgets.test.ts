@@ -75,9 +75,11 @@ it('a paused watch drains large values over several turns, and none after return
   void watch.next().then(({ done }) => {
     isDelivered = !done;
   });
+  const following = watch.next();
   for (const _ of numbers(20)) await undefined;
   await watch.return!();
   expect(isDelivered).toBe(true);
+  expect(await following).toMatchObject({ done: true });
 });
 
 it('entries() decodes a page of large values over several turns', async () => {
