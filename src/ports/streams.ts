@@ -130,7 +130,10 @@ export interface ConnectOptions extends StreamLimits {
   readonly tls?: ConnectTls;
   /** The timeout for name resolution, connecting and the handshake together: 1 … 2^31 − 1. */
   readonly timeoutMs: number;
-  /** Allows reading into a reused buffer; see {@link StreamEvents.borrowed}. Default false. */
+  /**
+   * Allows reading into a reused buffer; see {@link StreamEvents.borrowed}. With TLS, chunks that
+   * were already read then still arrive after `pause()`. Default false.
+   */
   readonly mayReuseBuffer?: boolean;
 }
 
@@ -161,7 +164,7 @@ export interface Listener {
 export interface StreamEvents {
   /** Delivers the next non-empty chunk. The receiver owns the buffer. */
   received(bytes: Uint8Array): void;
-  /** May replace `received` for a large chunk, whose buffer is overwritten after the call. */
+  /** May replace `received` for a large chunk. Copy it before returning or writing to a stream. */
   borrowed?(bytes: Uint8Array): void;
   /** The send buffer has emptied after `write()` returned false. */
   drained?(): void;
