@@ -345,7 +345,7 @@ export class KvMachine implements Machine {
   #save(): void {
     withoutAdditions(() => {
       this.store.records.save();
-      this.model.save();
+      this.model.save(this.#features.has('short-steps'));
     });
   }
 

@@ -6,15 +6,21 @@
  * the first) and a count. A range's count is the sum of its inner buckets plus a scan of the two at
  * its ends. The table has about one entry per hundred keys and is held in memory; its changes are
  * saved with the model.
+ *
+ * A stored bucket is its count, optionally followed by its tombstone estimate and then its live keys
+ * (`sparse-buckets.ts`). Releases up to 0.3 read only the count, and overwrite the whole value when a
+ * key of the bucket is added or deleted, so a stored list is never stale.
  */
 import { assert } from '../base/assert.ts';
 import { ByteReader, ByteWriter } from '../base/binary.ts';
 import { compareBytes, equalBytes } from '../base/compare-bytes.ts';
 import type { StoreView } from '../ports/store.ts';
 import type { StoreEditor } from '../storage/staged-layer.ts';
-import { headOf, scanIndex } from './key-index.ts';
+import { headOf, type IndexPair, type KeyBounds, narrowed, scanIndex } from './key-index.ts';
 import { countPrefix, prefixed } from './layout.ts';
+import { LiveKeys } from './live-keys.ts';
 import { isLive } from './record.ts';
+import { isSparse, needsRecount, type Occupancy, recount } from './sparse-buckets.ts';
 
 /** A bucket with more keys is split in two. */
 const bucketKeysMax = 128;
@@ -22,10 +28,11 @@ const bucketKeysMax = 128;
 const rowsMax = 8 * bucketKeysMax;
 /** A split stops early after reading this many slices of long keys, about 1 MB. */
 const splitSlicesMax = 512;
+/** Up to this many consecutive buckets without a list share one scan of the index. */
+const scannedBucketsMax = 32;
 
-export interface Bucket {
+export interface Bucket extends Occupancy {
   readonly from: Uint8Array;
-  count: number;
   /**
    * A version number, incremented when a split moves some of the bucket's keys to another bucket.
    */
@@ -49,7 +56,7 @@ export class KeyCounts {
   constructor(storage: StoreEditor, like?: KeyCounts) {
     this.#storage = storage;
     if (like !== undefined) {
-      const copies = new Map(like.#buckets.map((bucket) => [bucket, { ...bucket }]));
+      const copies = new Map(like.#buckets.map((bucket) => [bucket, copyOf(bucket)]));
       this.#buckets = [...copies.values()];
       this.#unsaved = new Set(Array.from(like.#unsaved, (bucket) => copies.get(bucket)!));
       this.#removed = [...like.#removed];
@@ -60,18 +67,13 @@ export class KeyCounts {
       from: Uint8Array.of(countPrefix),
       to: Uint8Array.of(countPrefix + 1),
     })) {
-      const count = new ByteReader(value).number();
-      this.#buckets.push({ from: key.subarray(1), count, shape: 0, splitAbove: bucketKeysMax });
-      this.#total += count;
+      const bucket = decodeBucket(key.subarray(1), value);
+      this.#buckets.push(bucket);
+      this.#total += bucket.count;
     }
     if (this.#buckets[0]?.from.length !== 0) {
       assert(this.#buckets.length === 0, 'the first bucket of keys is missing');
-      this.#buckets.push({
-        from: new Uint8Array(0),
-        count: 0,
-        shape: 0,
-        splitAbove: bucketKeysMax,
-      });
+      this.#buckets.push(newBucket(new Uint8Array(0), 0));
     }
   }
 
@@ -87,10 +89,12 @@ export class KeyCounts {
     bucket.count++;
     this.#total++;
     this.#unsaved.add(bucket);
+    if (isSparse(bucket.count, bucket.tombstones)) bucket.live?.add(key);
+    else bucket.live = undefined;
     if (bucket.count > bucket.splitAbove) this.#split(at);
   }
 
-  /** Stops counting a deleted key. */
+  /** Stops counting a deleted key, whose tombstone must already be in the index. */
   removed(key: Uint8Array): void {
     const at = this.find(key);
     const bucket = this.#buckets[at]!;
@@ -98,11 +102,22 @@ export class KeyCounts {
     bucket.count--;
     this.#total--;
     bucket.splitAbove = Math.min(bucket.splitAbove, Math.max(bucketKeysMax, 2 * bucket.count));
-    this.#unsaved.add(bucket);
-    if (bucket.count > 0 || at === 0) return;
+    bucket.live?.remove(key);
+    if (bucket.count > 0 || at === 0) return this.#addTombstones(at, 1);
     this.#buckets.splice(at, 1);
     this.#unsaved.delete(bucket);
     this.#removed.push(bucket);
+    this.#addTombstones(at - 1, Math.abs(bucket.tombstones) + 1);
+  }
+
+  /**
+   * Like `scanIndex` on the current state, but omits most tombstones where they far outnumber the live
+   * keys. Nothing may be written during the iteration.
+   */
+  scanLive(bounds: KeyBounds): IterableIterator<IndexPair> {
+    const first = this.find(bounds.from);
+    const last = bounds.to === undefined ? this.#buckets.length - 1 : this.find(bounds.to);
+    return first < last ? this.#scanBuckets(bounds, first, last) : this.#scanPart(first, bounds);
   }
 
   /** Switches to another store, which must hold the same keys. */
@@ -131,14 +146,45 @@ export class KeyCounts {
     return count + this.#within(last, this.#buckets[last]!.from, to);
   }
 
-  /** Writes what has changed to the store. */
-  save(): void {
+  /**
+   * Writes what has changed to the store.
+   * @param savesLiveKeys whether every member supports more than the count
+   */
+  save(savesLiveKeys = false): void {
     for (const { from } of this.#removed) this.#storage.remove(prefixed(countPrefix, from));
-    for (const { from, count } of this.#unsaved) {
-      this.#storage.put(prefixed(countPrefix, from), new ByteWriter(8).number(count).finish());
-    }
+    for (const bucket of this.#unsaved)
+      this.#storage.put(prefixed(countPrefix, bucket.from), encodeBucket(bucket, savesLiveKeys));
     this.#removed.length = 0;
     this.#unsaved.clear();
+  }
+
+  *#scanBuckets(bounds: KeyBounds, first: number, last: number): IterableIterator<IndexPair> {
+    const step = bounds.reverse ? -1 : 1;
+    const isDense = (at: number): boolean =>
+      first <= at && at <= last && this.#buckets[at]!.live === undefined;
+    for (let at = step > 0 ? first : last; first <= at && at <= last; at += step) {
+      const start = at;
+      while (isDense(at) && isDense(at + step) && Math.abs(at + step - start) < scannedBucketsMax)
+        at += step;
+      const { from } = this.#buckets[Math.min(start, at)]!;
+      const to = this.#buckets[Math.max(start, at) + 1]?.from;
+      yield* this.#scanPart(at, narrowed(bounds, from, to));
+    }
+  }
+
+  #scanPart(at: number, bounds: KeyBounds): IterableIterator<IndexPair> {
+    return this.#buckets[at]!.live?.scan(this.#storage, bounds) ?? scanIndex(this.#storage, bounds);
+  }
+
+  #boundsOf(at: number): KeyBounds {
+    return { from: this.#buckets[at]!.from, to: this.#buckets[at + 1]?.from, reverse: false };
+  }
+
+  #addTombstones(at: number, count: number): void {
+    const bucket = this.#buckets[at]!;
+    bucket.tombstones += count;
+    this.#unsaved.add(bucket);
+    if (needsRecount(bucket)) recount(this.#storage, this.#boundsOf(at), bucket);
   }
 
   /** Counts within one bucket, without a scan if the range covers all of it. */
@@ -152,20 +198,21 @@ export class KeyCounts {
     if (bucket.count === 0 || (wholeEnd && compareBytes(bucket.from, from) === 0)) {
       return bucket.count;
     }
-    return this.#scan(bucket, from, to);
+    return this.#countRows(at, from, to);
   }
 
   /**
-   * An emptied bucket joins its predecessor, so after a large deletion a bucket ends in a long run of
+   * An emptied bucket joins its predecessor, so one that could not be listed may end in a long run of
    * tombstones. A long scan therefore also counts the keys before its range, one row per row of its
    * own, and stops once it has seen all live keys.
    */
-  #scan(bucket: Bucket, from: Uint8Array, to: Uint8Array | undefined): number {
+  #countRows(at: number, from: Uint8Array, to: Uint8Array | undefined): number {
+    const bucket = this.#buckets[at]!;
     let [count, countBefore, rows] = [0, 0, 0];
     let before: ReturnType<typeof scanIndex> | undefined;
     let hasBefore = compareBytes(bucket.from, from) < 0;
     try {
-      for (const { entry } of scanIndex(this.#storage, { from, to })) {
+      for (const { entry } of this.#scanPart(at, { from, to })) {
         if (isLive(entry)) count++;
         if (count + countBefore === bucket.count) break;
         if (++rows <= rowsMax || !hasBefore) continue;
@@ -202,8 +249,7 @@ export class KeyCounts {
 
   #split(at: number): void {
     const bucket = this.#buckets[at]!;
-    const to = this.#buckets[at + 1]?.from;
-    const found = findBorder(this.#storage, bucket, to);
+    const found = findBorder(this.#scanPart(at, this.#boundsOf(at)), bucket.count);
     if (found === undefined) {
       // No split point exists. Retry at twice the count, so that the scans cost constant time per
       // key.
@@ -211,14 +257,43 @@ export class KeyCounts {
       return;
     }
     const { border, lower } = found;
-    const count = bucket.count - lower;
-    const upper = { from: border.slice(), count, shape: 0, splitAbove: bucketKeysMax };
+    const upper = newBucket(border.slice(), bucket.count - lower);
+    upper.tombstones = bucket.tombstones;
     bucket.count = lower;
     bucket.splitAbove = lower > bucketKeysMax ? 2 * lower : bucketKeysMax;
     bucket.shape++;
     this.#buckets.splice(at + 1, 0, upper);
     this.#unsaved.add(bucket).add(upper);
+    if (bucket.live === undefined) return;
+    [bucket.live, upper.live] = bucket.live.split(lower);
+    recount(this.#storage, this.#boundsOf(at), bucket);
+    // If the lower half has few of the tombstones, the upper one has the rest.
+    if (bucket.live !== undefined) recount(this.#storage, this.#boundsOf(at + 1), upper);
   }
+}
+
+function newBucket(from: Uint8Array, count: number): Bucket {
+  return { from, count, shape: 0, splitAbove: bucketKeysMax, tombstones: 0, live: undefined };
+}
+
+function copyOf(bucket: Bucket): Bucket {
+  return { ...bucket, live: bucket.live && new LiveKeys(bucket.live.packed) };
+}
+
+function encodeBucket({ count, tombstones, live }: Bucket, savesLiveKeys: boolean): Uint8Array {
+  const writer = new ByteWriter(8).number(count);
+  if (!savesLiveKeys || tombstones <= 0) return writer.finish();
+  writer.number(tombstones);
+  if (live !== undefined) writer.bytes(live.packed);
+  return writer.finish();
+}
+
+function decodeBucket(from: Uint8Array, value: Uint8Array): Bucket {
+  const reader = new ByteReader(value);
+  const bucket = newBucket(from, reader.number());
+  if (reader.remaining > 0) bucket.tombstones = reader.number();
+  if (reader.remaining > 0) bucket.live = new LiveKeys(reader.bytes());
+  return bucket;
 }
 
 /**
@@ -226,15 +301,14 @@ export class KeyCounts {
  * key, so it must fall between keys that differ within their first `sliceBytes` bytes.
  */
 function findBorder(
-  view: StoreView,
-  { from, count }: Bucket,
-  to: Uint8Array | undefined,
+  rows: Iterable<IndexPair>,
+  count: number,
 ): { readonly border: Uint8Array; readonly lower: number } | undefined {
   let found: ReturnType<typeof findBorder>;
   let previous: Uint8Array | undefined;
   let lower = 0;
   let slices = 0;
-  for (const pair of scanIndex(view, { from, to })) {
+  for (const pair of rows) {
     const { head, depth } = headOf(pair);
     if (previous === undefined || (head !== previous && !equalBytes(head, previous))) {
       if (lower > 0) found = { border: head, lower };

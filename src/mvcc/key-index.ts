@@ -35,6 +35,21 @@ export interface KeyBounds {
   readonly reverse?: boolean;
 }
 
+/** The part of a range that lies within [from, to). */
+export function narrowed(
+  bounds: KeyBounds,
+  from: Uint8Array,
+  to: Uint8Array | undefined,
+): KeyBounds {
+  const endsFirst =
+    to !== undefined && (bounds.to === undefined || compareBytes(to, bounds.to) < 0);
+  return {
+    from: compareBytes(from, bounds.from) > 0 ? from : bounds.from,
+    to: endsFirst ? to : bounds.to,
+    reverse: bounds.reverse ?? false,
+  };
+}
+
 /** Returns a key's encoded index entry. */
 export function findEntry(view: StoreView, key: Uint8Array): Uint8Array | undefined {
   const place = findPlace(view, key);

@@ -9,7 +9,7 @@
 import { compareBytes } from '../base/compare-bytes.ts';
 import type { StoreView } from '../ports/store.ts';
 import type { Bucket, KeyCounts } from './key-counts.ts';
-import { readEntry, scanIndex, sliceBytes } from './key-index.ts';
+import { readEntry, sliceBytes } from './key-index.ts';
 import { comparePairKey, type Pairs, PairWriter } from './pair-bytes.ts';
 import { decodeEntry, type IndexEntry } from './record.ts';
 import { keyValue, recordAt } from './states.ts';
@@ -166,7 +166,7 @@ export class KeyPages {
     const writer = this.#writer;
     let tooLarge = false;
     let left = count;
-    for (const { entry: bytes } of scanIndex(this.#view, { from, to })) {
+    for (const { entry: bytes } of this.#counts.scanLive({ from, to })) {
       // After a large deletion, any number of tombstones may follow the last live key.
       if (left === 0) break;
       const entry = decodeEntry(bytes);

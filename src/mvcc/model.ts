@@ -363,12 +363,12 @@ export class Model {
     return new ModelSnapshot(this.#snapshot(), this.#parts.metadata);
   }
 
-  /** Must be called right before the store is flushed or snapshotted. */
-  save(): void {
+  /** Must be called right before the store is flushed or snapshotted. See `KeyCounts.save`. */
+  save(savesLiveKeys = false): void {
     const { metadata, counts, index } = this.#parts;
     metadata.layers = index.layers;
     metadata.save();
-    counts.save();
+    counts.save(savesLiveKeys);
     this.#storage.commit();
   }
 

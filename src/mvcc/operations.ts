@@ -10,7 +10,7 @@ import { compareBytes } from '../base/compare-bytes.ts';
 import { type ErrorCode, QuorateError } from '../base/errors.ts';
 import { joinBytes } from '../base/join-bytes.ts';
 import { has } from '../base/prototypes.ts';
-import { findPlace, scanIndex } from './key-index.ts';
+import { findPlace } from './key-index.ts';
 import { type FoundKey, KeyWriter, type ModelParts } from './key-writer.ts';
 import { rangeEndOf } from './layout.ts';
 import { checkRevision, type Readable, readRange } from './range.ts';
@@ -291,7 +291,7 @@ function verdict({ result }: Compare, difference: number): boolean {
 
 /** The live keys of a range, in order; at most `keysMax`. */
 export function liveEntries(
-  { storage }: ModelParts,
+  { storage, counts }: ModelParts,
   key: Uint8Array,
   rangeEnd: Uint8Array,
   keysMax = Number.POSITIVE_INFINITY,
@@ -307,8 +307,7 @@ export function liveEntries(
   }
   const to = end === 'no end' ? undefined : end;
   if (to !== undefined && compareBytes(key, to) >= 0) return entries;
-  const bounds = { from: key, to };
-  for (const pair of scanIndex(storage, bounds)) {
+  for (const pair of counts.scanLive({ from: key, to })) {
     const entry = decodeEntry(pair.entry);
     if (entry.deleted) continue;
     entries.push({ key: pair.key, place: pair.place.slice(), entry });

@@ -83,7 +83,7 @@ export function readRange(state: Readable, request: RangeRequest, scan = unlimit
   const enough = request.limit > 0 && cutFirst ? request.limit + 1 : Number.POSITIVE_INFINITY;
   const kvs: KeyValue[] = [];
   let met = 0;
-  for (const pair of scanIndex(state.view, { from, to, reverse })) {
+  for (const pair of scanAt(state, { from, to, reverse }, revision)) {
     scan.onRow(0);
     const found = visitKey(state.view, pair, plan, revision);
     if (found === 'absent') continue;
@@ -98,6 +98,12 @@ export function readRange(state: Readable, request: RangeRequest, scan = unlimit
   const more = request.limit > 0 && kvs.length > request.limit;
   if (more) kvs.length = request.limit;
   return answer(request.keysOnly ? kvs.map(withoutValue) : kvs, count, more);
+}
+
+/** The index rows of a range, which include every key that existed at the revision. */
+export function scanAt(state: Readable, bounds: KeyBounds, revision: number): Iterable<IndexPair> {
+  const counts = revision === state.revision ? state.counts : undefined;
+  return counts?.scanLive(bounds) ?? scanIndex(state.view, bounds);
 }
 
 const encoded = new WeakMap<RangeResponse, Uint8Array>();

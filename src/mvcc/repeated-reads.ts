@@ -7,10 +7,9 @@
  */
 import { compareBytes } from '../base/compare-bytes.ts';
 import { QuorateError } from '../base/errors.ts';
-import { scanIndex } from './key-index.ts';
 import { type KeyInterval, keyInterval } from './key-intervals.ts';
 import { rangeRequest } from './make-request.ts';
-import { planOf, type Readable, visitKey } from './range.ts';
+import { planOf, type Readable, scanAt, visitKey } from './range.ts';
 import type { Compare, PutRequest, RangeRequest, TxnOperation, TxnRequest } from './request.ts';
 
 /**
@@ -139,7 +138,7 @@ function costOf(state: Readable, { from, to, needsValues, range }: Read, bytesMa
   let keysLeft = isPresent && plan?.endsWithLimit && range!.limit > 0 ? range!.limit : Infinity;
   const visit = planOf(rangeRequest(from, { keysOnly: !needsValues }));
   let bytes = 0;
-  for (const pair of scanIndex(state.view, { from, to, reverse: plan?.reverse ?? false })) {
+  for (const pair of scanAt(state, { from, to, reverse: plan?.reverse ?? false }, revision)) {
     const found = visitKey(state.view, pair, visit, revision);
     if (typeof found === 'string') continue;
     bytes += keyBytes + found.key.length + (needsValues ? found.value.length : 0);

@@ -32,7 +32,7 @@ export class ModelWorld {
 
   /** Starts flushing the applied state, labelled as the state at `index`. */
   startFlush(index: number, done: () => void = () => {}): void {
-    this.model.save();
+    this.model.save(true);
     const mark = { position: { index, term: 1 }, state: new Uint8Array(0) };
     this.store.flush(mark, (error) => {
       if (error !== null) throw error;
