@@ -62,7 +62,7 @@ export class BacklogPace {
   #start(replica: Replica): Sending | undefined {
     const pace = this.#newPace(replica);
     if (pace === undefined) return undefined;
-    // The group counts as busy for a few ticks. Without pauses, it would be too slow to show that.
+    // The first reads precede any measurement, so the group counts as busy for a few ticks.
     pace.isSlow = true;
     const busyIndex = replica.appliedIndex - quietTicksMin * busyEntriesPerTick;
     const sending = { pace, busyIndex, pauses: 0 };

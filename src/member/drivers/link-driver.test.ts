@@ -1,7 +1,7 @@
 /** The link driver on real loopback streams, and in the simulated world. */
 import { readFileSync } from 'node:fs';
 import net from 'node:net';
-import { afterEach, describe, expect, test } from 'vitest';
+import { afterEach, describe, expect, test, vi } from 'vitest';
 import { recordsOf } from '../../../test/peers/wired-peers.ts';
 import { untilReal } from '../../../test/ports/harness.ts';
 import { QuorateError } from '../../base/errors.ts';
@@ -178,6 +178,19 @@ describe('links on loopback', () => {
     await untilReal(() => a.driver.openConnections === 1 && b.driver.openConnections === 1);
     await stop(running.shift()!);
     await untilReal(() => !b.peers.isUp(1) && b.driver.openConnections === 0);
+  });
+
+  test('lend their read buffer for large chunks, on the side that dialed', async () => {
+    const { a, b } = await pair();
+    await untilReal(() => a.peers.isUp(2) && b.peers.isUp(1));
+    const spies = [a, b].map(({ peers }) => vi.spyOn(peers, 'handle'));
+    const done = vi.fn();
+    const deadlineMs = Number.MAX_SAFE_INTEGER;
+    a.peers.call(2, { kind: 1, payload: new Uint8Array(2 ** 20), deadlineMs }, done);
+    a.run();
+    await untilReal(() => done.mock.calls.length > 0);
+    const events = spies.flatMap(({ mock }) => mock.calls.flat());
+    expect(events.some((event) => event.type === 'link-received' && event.isBorrowed)).toBe(true);
   });
 
   test('resolve host names, and report a bad address as a failed dial', async () => {
