@@ -16,21 +16,21 @@ import { decodeRecord } from './record.ts';
 
 /** The background sweep and its progress. */
 export class Compaction {
-  readonly #parts: Pick<PresentParts, 'storage' | 'metadata' | 'index'>;
+  /** A function, because a long write replaces the key counts. */
+  readonly #parts: () => PresentParts;
   /**
    * The cleanup in progress: its target revision, which later compactions do not move, and its next
    * record.
    */
   #sweep: { readonly target: number; readonly next: Revision } | undefined;
 
-  constructor(parts: Pick<PresentParts, 'storage' | 'metadata' | 'index'>) {
+  constructor(parts: () => PresentParts) {
     this.#parts = parts;
   }
 
   /** Whether anything is left to be removed. */
   get pending(): boolean {
-    const { metadata } = this.#parts;
-    return metadata.compactedThrough < metadata.compactRevision;
+    return this.#hasRecords || this.#parts().counts.isRecounting;
   }
 
   /**
@@ -38,8 +38,18 @@ export class Compaction {
    * Returns whether there is more to do.
    */
   step(recordsMax: number): boolean {
-    if (!this.pending) return false;
-    const { storage, metadata, index } = this.#parts;
+    if (this.#hasRecords) this.#removeRecords(recordsMax);
+    else this.#parts().counts.recountSome(recordsMax);
+    return this.pending;
+  }
+
+  get #hasRecords(): boolean {
+    const { metadata } = this.#parts();
+    return metadata.compactedThrough < metadata.compactRevision;
+  }
+
+  #removeRecords(recordsMax: number): void {
+    const { storage, metadata, index, counts } = this.#parts();
     const target = this.#sweep?.target ?? metadata.compactRevision;
     // Start at the previous compaction's revision, not after it: its tombstones were kept until
     // now.
@@ -72,8 +82,8 @@ export class Compaction {
     if (scanned < recordsMax || last === undefined) {
       metadata.compactedThrough = target;
       this.#sweep = undefined;
+      counts.compacted();
     } else this.#sweep = { target, next: { main: last.main, sub: last.sub + 1 } };
     storage.commit();
-    return this.pending;
   }
 }

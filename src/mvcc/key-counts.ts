@@ -20,7 +20,7 @@ import { headOf, type IndexPair, type KeyBounds, narrowed, scanIndex } from './k
 import { countPrefix, prefixed } from './layout.ts';
 import { LiveKeys } from './live-keys.ts';
 import { isLive } from './record.ts';
-import { isSparse, needsRecount, type Occupancy, recount } from './sparse-buckets.ts';
+import { addTombstones, listKey, type Occupancy, recount, unlistKey } from './sparse-buckets.ts';
 
 /** A bucket with more keys is split in two. */
 const bucketKeysMax = 128;
@@ -51,6 +51,8 @@ export class KeyCounts {
   #unsaved = new Set<Bucket>();
   #removed: Bucket[] = [];
   #total = 0;
+  /** The start keys of the buckets that may have stopped being sparse. */
+  #doubtful: Uint8Array[] = [];
 
   /** @param like the counts to copy; by default they are loaded from the store */
   constructor(storage: StoreEditor, like?: KeyCounts) {
@@ -61,6 +63,7 @@ export class KeyCounts {
       this.#unsaved = new Set(Array.from(like.#unsaved, (bucket) => copies.get(bucket)!));
       this.#removed = [...like.#removed];
       this.#total = like.#total;
+      this.#doubtful = [...like.#doubtful];
       return;
     }
     for (const { key, value } of storage.range({
@@ -89,8 +92,7 @@ export class KeyCounts {
     bucket.count++;
     this.#total++;
     this.#unsaved.add(bucket);
-    if (isSparse(bucket.count, bucket.tombstones)) bucket.live?.add(key);
-    else bucket.live = undefined;
+    listKey(bucket, key);
     if (bucket.count > bucket.splitAbove) this.#split(at);
   }
 
@@ -102,12 +104,12 @@ export class KeyCounts {
     bucket.count--;
     this.#total--;
     bucket.splitAbove = Math.min(bucket.splitAbove, Math.max(bucketKeysMax, 2 * bucket.count));
-    bucket.live?.remove(key);
+    unlistKey(bucket, key);
     if (bucket.count > 0 || at === 0) return this.#addTombstones(at, 1);
     this.#buckets.splice(at, 1);
     this.#unsaved.delete(bucket);
     this.#removed.push(bucket);
-    this.#addTombstones(at - 1, Math.abs(bucket.tombstones) + 1);
+    this.#addTombstones(at - 1, bucket.tombstones + 1);
   }
 
   /**
@@ -118,6 +120,26 @@ export class KeyCounts {
     const first = this.find(bounds.from);
     const last = bounds.to === undefined ? this.#buckets.length - 1 : this.find(bounds.to);
     return first < last ? this.#scanBuckets(bounds, first, last) : this.#scanPart(first, bounds);
+  }
+
+  /** Call it when a compaction has removed tombstones, and then {@link recountSome}. */
+  compacted(): void {
+    this.#doubtful = this.#buckets.filter(({ live }) => live !== undefined).map(({ from }) => from);
+  }
+
+  get isRecounting(): boolean {
+    return this.#doubtful.length > 0;
+  }
+
+  /** Drops lists that are no longer needed. The last bucket may exceed the number of rows. */
+  recountSome(rows: number): void {
+    for (let left = rows; left > 0 && this.isRecounting; left--) {
+      const at = this.find(this.#doubtful.pop()!);
+      const bucket = this.#buckets[at]!;
+      if (bucket.live === undefined) continue;
+      left -= recount(this.#storage, this.#boundsOf(at), bucket);
+      if (bucket.live === undefined) this.#unsaved.add(bucket);
+    }
   }
 
   /** Switches to another store, which must hold the same keys. */
@@ -182,9 +204,8 @@ export class KeyCounts {
 
   #addTombstones(at: number, count: number): void {
     const bucket = this.#buckets[at]!;
-    bucket.tombstones += count;
     this.#unsaved.add(bucket);
-    if (needsRecount(bucket)) recount(this.#storage, this.#boundsOf(at), bucket);
+    if (addTombstones(bucket, count)) recount(this.#storage, this.#boundsOf(at), bucket);
   }
 
   /** Counts within one bucket, without a scan if the range covers all of it. */
@@ -202,7 +223,7 @@ export class KeyCounts {
   }
 
   /**
-   * An emptied bucket joins its predecessor, so one that could not be listed may end in a long run of
+   * An emptied bucket joins its predecessor, so one that is not listed yet may end in a long run of
    * tombstones. A long scan therefore also counts the keys before its range, one row per row of its
    * own, and stops once it has seen all live keys.
    */
@@ -262,6 +283,7 @@ export class KeyCounts {
     bucket.count = lower;
     bucket.splitAbove = lower > bucketKeysMax ? 2 * lower : bucketKeysMax;
     bucket.shape++;
+    bucket.unfinished = undefined;
     this.#buckets.splice(at + 1, 0, upper);
     this.#unsaved.add(bucket).add(upper);
     if (bucket.live === undefined) return;
@@ -273,16 +295,28 @@ export class KeyCounts {
 }
 
 function newBucket(from: Uint8Array, count: number): Bucket {
-  return { from, count, shape: 0, splitAbove: bucketKeysMax, tombstones: 0, live: undefined };
+  return {
+    from,
+    count,
+    shape: 0,
+    splitAbove: bucketKeysMax,
+    tombstones: 0,
+    live: undefined,
+    unfinished: undefined,
+  };
 }
 
 function copyOf(bucket: Bucket): Bucket {
-  return { ...bucket, live: bucket.live && new LiveKeys(bucket.live.packed) };
+  return {
+    ...bucket,
+    live: bucket.live && new LiveKeys(bucket.live.packed),
+    unfinished: undefined,
+  };
 }
 
 function encodeBucket({ count, tombstones, live }: Bucket, savesLiveKeys: boolean): Uint8Array {
   const writer = new ByteWriter(8).number(count);
-  if (!savesLiveKeys || tombstones <= 0) return writer.finish();
+  if (!savesLiveKeys || tombstones === 0) return writer.finish();
   writer.number(tombstones);
   if (live !== undefined) writer.bytes(live.packed);
   return writer.finish();

@@ -2,7 +2,7 @@
  * The live keys of one bucket of `key-counts.ts`. Looking them up one by one avoids a scan of the
  * tombstones between them.
  *
- * The keys are packed into one buffer in no order, each after a length byte. A longer key is listed by
+ * The keys are packed into one buffer in order, each after a length byte. A longer key is listed by
  * its first {@link headBytes}, once for each live key that begins with them.
  */
 import { assert } from '../base/assert.ts';
@@ -27,67 +27,88 @@ export class LiveKeys {
     return this.#bytes.subarray(0, this.#length);
   }
 
+  get size(): number {
+    return this.#offsets().length - 1;
+  }
+
   add(key: Uint8Array): void {
-    const head = key.length > headBytes ? key.subarray(0, headBytes) : key;
+    const head = shortened(key);
+    const offsets = this.#offsets();
+    const at = offsets[this.#rankOf(head, offsets)]!;
     const end = this.#length + 1 + head.length;
     if (end > this.#bytes.length) {
       const larger = new Uint8Array(end + (end >>> 1));
       larger.set(this.#bytes);
       this.#bytes = larger;
     }
-    this.#bytes[this.#length] = head.length;
-    this.#bytes.set(head, this.#length + 1);
+    this.#bytes.copyWithin(at + 1 + head.length, at, this.#length);
+    this.#bytes[at] = head.length;
+    this.#bytes.set(head, at + 1);
     this.#length = end;
   }
 
   remove(key: Uint8Array): void {
-    const bytes = this.#bytes;
-    const length = Math.min(key.length, headBytes);
-    for (let at = 0; ; at += 1 + bytes[at]!) {
-      assert(at < this.#length, 'a deleted key is missing from the live keys of its bucket');
-      if (bytes[at] !== length) continue;
-      // Neighbouring keys share a prefix, so compare from the end.
-      let left = length;
-      while (left > 0 && bytes[at + left] === key[left - 1]) left--;
-      if (left > 0) continue;
-      bytes.copyWithin(at, at + 1 + length, this.#length);
-      this.#length -= 1 + length;
-      return;
-    }
+    const head = shortened(key);
+    const offsets = this.#offsets();
+    const at = offsets[this.#rankOf(head, offsets)]!;
+    assert(
+      at < this.#length && equalBytes(this.#headAt(at), head),
+      'a deleted key is missing from the live keys of its bucket',
+    );
+    this.#bytes.copyWithin(at, at + 1 + head.length, this.#length);
+    this.#length -= 1 + head.length;
   }
 
   /** Returns a list of the `count` lowest keys, and one of the rest. */
   split(count: number): [LiveKeys, LiveKeys] {
-    const [lower, upper] = [new LiveKeys(), new LiveKeys()];
-    for (const [at, head] of this.#heads().sort(compareBytes).entries())
-      (at < count ? lower : upper).add(head);
-    return [lower, upper];
+    const at = this.#offsets()[count]!;
+    return [new LiveKeys(this.packed.subarray(0, at)), new LiveKeys(this.packed.subarray(at))];
   }
 
   /** Like `scanIndex`, for bounds within the bucket. Only long keys may include tombstones. */
   *scan(view: StoreView, bounds: KeyBounds): IterableIterator<IndexPair> {
-    const { to, reverse } = bounds;
-    const from = bounds.from.subarray(0, headBytes);
-    const isWithin = (head: Uint8Array): boolean =>
-      compareBytes(from, head) <= 0 && (to === undefined || compareBytes(head, to) < 0);
-    const heads = this.#heads().filter(isWithin).sort(compareBytes);
-    if (reverse) heads.reverse();
-    for (const [at, head] of heads.entries()) {
+    const { from, to, reverse } = bounds;
+    const offsets = this.#offsets();
+    const end = to === undefined ? offsets.length - 1 : this.#rankOf(to, offsets);
+    const within = offsets.slice(this.#rankOf(shortened(from), offsets), end);
+    let previous: Uint8Array | undefined;
+    for (const at of reverse ? within.reverse() : within) {
+      const head = this.#headAt(at);
       if (head.length < headBytes) {
         const place = findPlace(view, head)!;
         const entry = view.get(place);
         assert(entry !== undefined, 'a live key of a bucket is missing from the index');
         yield { key: head.slice(), place, entry };
-      } else if (at === 0 || !equalBytes(head, heads[at - 1]!))
+      } else if (previous === undefined || !equalBytes(head, previous))
         yield* scanIndex(view, narrowed(bounds, head, prefixEnd(head)));
+      previous = head;
     }
   }
 
-  #heads(): Uint8Array[] {
-    const bytes = this.#bytes;
-    const heads: Uint8Array[] = [];
-    for (let at = 0; at < this.#length; at += 1 + bytes[at]!)
-      heads.push(bytes.subarray(at + 1, at + 1 + bytes[at]!));
-    return heads;
+  /** Where each key begins, and where the last one ends. */
+  #offsets(): number[] {
+    const offsets: number[] = [];
+    for (let at = 0; at < this.#length; at += 1 + this.#bytes[at]!) offsets.push(at);
+    offsets.push(this.#length);
+    return offsets;
   }
+
+  #headAt(at: number): Uint8Array {
+    return this.#bytes.subarray(at + 1, at + 1 + this.#bytes[at]!);
+  }
+
+  /** The number of listed keys below `key`. */
+  #rankOf(key: Uint8Array, offsets: readonly number[]): number {
+    let [low, high] = [0, offsets.length - 1];
+    while (low < high) {
+      const middle = (low + high) >>> 1;
+      if (compareBytes(this.#headAt(offsets[middle]!), key) < 0) low = middle + 1;
+      else high = middle;
+    }
+    return low;
+  }
+}
+
+function shortened(key: Uint8Array): Uint8Array {
+  return key.length > headBytes ? key.subarray(0, headBytes) : key;
 }

@@ -98,14 +98,14 @@ export class Model {
     this.#operationsMax = options.transactionOperationsMax ?? transactionOperationsMax;
     this.#pageLimits = options.pages ?? defaultPageLimits;
     this.#parts = partsOf(storage, this.#pageLimits);
-    this.#compaction = new Compaction(this.#parts);
+    this.#compaction = new Compaction(() => this.#parts);
   }
 
   /** Discards in-memory state after the store's contents were replaced. */
   reload(): void {
     this.#ahead = undefined;
     this.#parts = partsOf(this.#storage, this.#pageLimits);
-    this.#compaction = new Compaction(this.#parts);
+    this.#compaction = new Compaction(() => this.#parts);
   }
 
   /** The latest revision. */

@@ -108,13 +108,33 @@ test('drops the lists of a range that is filled again', () => {
   expect(extraBytes(world)).toBeLessThan(size / 4);
 });
 
-test('deletions among uncounted tombstones scan them rarely', () => {
+test('drops the lists once compaction has removed the tombstones', () => {
   const world = new ModelWorld();
-  histories['a sliding window']!(world.model);
-  world.model.save();
-  world.model.reload();
-  const churn = () => each(500, () => apply(world.model, put('z'), del('z')));
-  expect(rowsScanned(world, churn)).toBeLessThan(size);
+  const { model } = world;
+  histories['deleting all but scattered keys']!(model);
+  world.flush(1);
+  expect(extraBytes(world)).toBeGreaterThan(500);
+  apply(model, put('z'));
+  apply(model, { type: 'compact', revision: model.revision });
+  while (model.compactionStep(50));
+  world.flush(2);
+  expect(extraBytes(world)).toBe(0);
+});
+
+test('lists a bucket in steps if its tombstones were never counted', () => {
+  const world = new ModelWorld();
+  const { model } = world;
+  histories['a sliding window']!(model);
+  apply(model, put('a'), put('b'));
+  model.save();
+  model.reload();
+  const churn = (count: number) => () => each(count, () => apply(model, put('z'), del('z')));
+  expect(rowsScanned(world, churn(300))).toBeLessThan(size);
+  apply(model, del('a'), put('c'), del(key(size - 1)), put('y'));
+  expect(rowsScanned(world, churn(500))).toBeLessThan(size);
+  const expected = ['b', 'c', ...[5, 4, 3, 2].map((back) => key(size - back)), 'y'];
+  const read = () => expect(model.range(all()).kvs.map((kv) => text(kv.key))).toEqual(expected);
+  expect(rowsScanned(world, read)).toBe(0);
 });
 
 test.each([251, 1_797])('ranges match a set, with a prefix of %i bytes', (length) => {
