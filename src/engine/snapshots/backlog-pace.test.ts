@@ -48,6 +48,7 @@ test('delays the first read after a long install, but none that the leader must 
 test.each<[string, (t: ReturnType<typeof leading>) => unknown]>([
   ['commits stop', (t) => Array.from({ length: quietTicksMin - 1 }, () => t.tick(0))],
   ['writes only trickle', (t) => Array.from({ length: 20 }, () => t.tick(1))],
+  ['a trickle follows a burst', (t) => [2_000, ...Array(25).fill(1)].map(t.tick)],
   ['it has paused for 20 seconds', (t) => Array.from({ length: 198 }, () => t.delays())],
   ['the log has grown to its limit', (t) => t.tick(100_000)],
   ['no member is far behind', (t) => Object.assign(t.state, { memberIndex: Infinity })],

@@ -20,6 +20,7 @@ const readPauseMs = 100;
 
 /** The member is unusable meanwhile, so a very long log is not paced to its end. */
 const pausesMax = 200;
+const creditTicksMax = 20;
 
 interface Sending {
   readonly pace: SnapshotPace;
@@ -75,7 +76,9 @@ export class BacklogPace {
     for (const [replica, sending] of this.#paces) {
       if (sending !== undefined) {
         sending.pace.tick();
-        sending.busyIndex += busyEntriesPerTick;
+        // A burst must not make the group count as busy long after it.
+        const lowest = replica.appliedIndex - creditTicksMax * busyEntriesPerTick;
+        sending.busyIndex = Math.max(sending.busyIndex + busyEntriesPerTick, lowest);
       }
       const isOpen = replicas.get(replica.id) === replica;
       if (isOpen && this.#catchingUp.lowestIndex(replica) !== Infinity) continue;
