@@ -26,6 +26,7 @@ import {
 } from '../runtime/options.ts';
 import { callOverheadBytes, valueCallOverheadBytes } from '../runtime/pending-bytes.ts';
 import { changesOf, checkRevision } from './changes.ts';
+import { DecodePacer } from './decode-pacer.ts';
 import {
   decoded,
   decodeKeyValue,
@@ -341,6 +342,7 @@ export class Keyspace<Value, Given = Value> {
     const range = this.#ranges.range(options);
     let { key, rangeEnd } = range;
     const pager = new Pager(listedAtOnce);
+    const pacer = new DecodePacer(this.#core.clock);
     const order = reverse ? ({ sortOrder: 'descend' } as const) : {};
     for (let left = limit; left > 0; ) {
       const page = await pager.read(left, (count) =>
@@ -355,7 +357,7 @@ export class Keyspace<Value, Given = Value> {
         left--;
         const turn = this.#core.keyDeliveries.take(found.key.length + found.value.length);
         if (turn !== undefined) await turn;
-        yield await this.#entry(found);
+        yield await pacer.run(() => this.#entry(found));
       }
       const last = page.kvs.at(-1);
       if (!page.more || last === undefined) return;
