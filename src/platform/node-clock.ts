@@ -2,6 +2,9 @@
 import { assert } from '../base/assert.ts';
 import type { Cancel } from '../ports/callbacks.ts';
 import { type Clock, timerDelayMsMax } from '../ports/clock.ts';
+import { nextTurn } from './process/next-turn.ts';
+
+const setImmediateAtLoad = globalThis.setImmediate;
 
 /** See {@link Clock}. */
 export class NodeClock implements Clock {
@@ -28,7 +31,9 @@ export class NodeClock implements Clock {
   }
 
   endOfTurn(callback: () => void): void {
-    setImmediate(callback);
+    // Fake timers must not stop work that merely yields. `nextTurn` avoids them, but costs a promise.
+    if (setImmediate === setImmediateAtLoad) setImmediate(callback);
+    else nextTurn(callback);
   }
 
   idleMs(): number | undefined {

@@ -81,7 +81,7 @@ test('fails with an error code and leaves no file if the server is unreachable',
 });
 
 test('a download fails and cancels its call after ten minutes of silence', async () => {
-  // Fake timers would also capture the running server's next turn, and it could never stop.
+  // Fake timers would also capture those of the running server.
   const clock = new ManualClock(0);
   const call = { send() {}, end() {}, resume() {}, cancel: vi.fn() };
   const responses = downloadSnapshot(clock, () => call as never);
