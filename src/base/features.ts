@@ -52,7 +52,7 @@ export const knownFeatures = [
   'store-pipelining',
   /**
    * A log entry of the store fires fewer timers, converts fewer keys and changes smaller pages, so
-   * that it blocks the event loop only briefly.
+   * that it blocks the event loop only briefly. Stored key counts may list their live keys.
    */
   'short-steps',
   /**

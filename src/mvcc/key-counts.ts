@@ -131,7 +131,7 @@ export class KeyCounts {
     return this.#doubtful.length > 0;
   }
 
-  /** Drops lists that are no longer needed. The last bucket may exceed the number of rows. */
+  /** Drops lists that are no longer needed. It finishes its last bucket, even beyond `rows`. */
   recountSome(rows: number): void {
     for (let left = rows; left > 0 && this.isRecounting; left--) {
       const at = this.find(this.#doubtful.pop()!);
