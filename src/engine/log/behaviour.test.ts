@@ -13,6 +13,7 @@ import {
 } from '../../../test/engine/log-harness.ts';
 import { QuorateError } from '../../base/errors.ts';
 import { engineDefaults } from '../settings.ts';
+import { keptInMemoryBytes } from './group-log.ts';
 
 const tight = { ...small, segmentBytes: 8192, groupsMax: 10, reserveBytes: 0 };
 
@@ -138,6 +139,25 @@ describe('the entry cache', () => {
     expect(sameEntries(first, entriesOf(0, 1, first.length, 1, 600))).toBe(true);
     expect(sameEntries(allEntries(one, model, 0), entriesOf(0, 1, 60, 1, 600))).toBe(true);
     for (let index = 1; index <= 60; index++) expect(group.term(index)).toBe(1);
+  });
+
+  it.each([
+    ['all small entries', 100, 20, 1],
+    ['only the newest large entries', 0.3 * keptInMemoryBytes, 20, 18],
+    ['large entries that are still needed', 0.3 * keptInMemoryBytes, 5, 6],
+  ])('keeps %s after a release', (_, bytes, released, first) => {
+    const model = new DiskModel();
+    const one = opened(model, { segmentBytes: 16 * keptInMemoryBytes, reserveBytes: 0 });
+    const group = one.log.openGroup(0);
+    const entries = entriesOf(0, 1, 20, 1, Math.floor(bytes));
+    // Truncated entries must not count.
+    one.log.append({ group: 0, entries: entriesOf(0, 1, 4, 1, Math.floor(bytes)) });
+    one.log.append({ group: 0, entries });
+    one.log.flush();
+    model.settle(one.disk);
+    group.release(released);
+    expect(group.cacheFirst()).toBe(first);
+    expect(sameEntries(allEntries(one, model, 0), entries)).toBe(true);
   });
 
   it('never evicts entries that are not durable, whatever the limit', () => {

@@ -34,6 +34,8 @@ import type { Ticket } from './log-write.ts';
  * How many entries stay cached after `release`, because the next leader may have to resend them.
  */
 const keptInMemory = 256;
+/** Large entries are cheap to read again, and would stay in the host's memory until the next writes. */
+export const keptInMemoryBytes = 2 ** 20;
 /** Limits the entries retained for a backup, because the location of each stays in memory. */
 const neededEntriesMax = 1_000_000;
 
@@ -74,6 +76,7 @@ export class GroupLog implements LogStorage, CachedEntries {
   /** The newest entries. Elements before `#cacheHead` are already evicted. */
   #cache: Entry[] = [];
   #cacheHead = 0;
+  #cacheBytes = 0;
   /** The last write that replaced entries, and the lowest index replaced by any pending write. */
   #replaced = { index: 0, ticket: 0 };
   /**
@@ -237,7 +240,12 @@ export class GroupLog implements LogStorage, CachedEntries {
    * almost free for the garbage collector, so this is worth calling every turn.
    */
   release(index: number): void {
-    this.uncacheDurable(index - keptInMemory, this.#host.cache.durableTicket);
+    const { durableTicket } = this.#host.cache;
+    this.uncacheDurable(index - keptInMemory, durableTicket);
+    let last = this.cacheFirst() - 1;
+    for (let bytes = this.#cacheBytes; bytes > keptInMemoryBytes && last < index; )
+      bytes -= cachedBytes(this.cached(++last)!);
+    this.uncacheDurable(last, durableTicket);
   }
 
   uncacheDurable(index: number, durableTicket: Ticket): void {
@@ -253,7 +261,7 @@ export class GroupLog implements LogStorage, CachedEntries {
       bytes += cachedBytes(this.#cache[i]!);
       this.#cache[i] = blankEntry;
     }
-    this.#host.cache.dropped(bytes);
+    this.#dropped(bytes);
     this.#cacheHead += drop;
     // Amortized, so that evicting one entry does not copy the entire array.
     if (this.#cacheHead * 2 > this.#cache.length) {
@@ -261,6 +269,11 @@ export class GroupLog implements LogStorage, CachedEntries {
       this.#cache.splice(0, this.#cacheHead);
       this.#cacheHead = 0;
     }
+  }
+
+  #dropped(bytes: number): void {
+    this.#cacheBytes -= bytes;
+    this.#host.cache.dropped(bytes);
   }
 
   // The remaining methods are internal to the log.
@@ -289,6 +302,7 @@ export class GroupLog implements LogStorage, CachedEntries {
       bytes += cachedBytes(entry);
       next++;
     }
+    this.#cacheBytes += bytes;
     this.#host.cache.added(this, next - 1, ticket, bytes);
   }
 
@@ -316,7 +330,7 @@ export class GroupLog implements LogStorage, CachedEntries {
     const keep = Math.max(0, index - first) + this.#cacheHead;
     let bytes = 0;
     for (let i = keep; i < this.#cache.length; i++) bytes += cachedBytes(this.#cache[i]!);
-    if (bytes > 0) this.#host.cache.dropped(bytes);
+    this.#dropped(bytes);
     this.#cache.length = Math.min(this.#cache.length, keep);
     this.#terms.cutFrom(index);
     this.segments.cutFrom(index);
