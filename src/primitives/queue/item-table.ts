@@ -103,6 +103,17 @@ export class ItemTable {
     if (this.#select(id)) this.#records.markCold(this.#packKey);
   }
 
+  /**
+   * Keeps a new item from displacing other records if the cache cannot hold the items before it,
+   * judging by its own size.
+   */
+  noteBacklog({ id, bytes }: RecordItem, itemsBefore: number): void {
+    const records = this.#records;
+    if (itemsBefore * (itemBytes + bytes) <= records.capacityBytes) return;
+    if (this.#slot(id) === 'apart') records.evictOnWrite(this.#keyOf(id));
+    if (this.#select(id)) records.evictOnWrite(this.#packKey);
+  }
+
   #remove(key: ByteString): void {
     this.#records.delete(key);
     this.#records.markCold(key);

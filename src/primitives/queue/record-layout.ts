@@ -179,6 +179,7 @@ export class RecordLayout implements QueueLayout<RecordItem> {
     const item = new PlainItem(push, ++queue.sequence, this.view.nowMs, body.length);
     if (delayMs > 0) item.state = 'delayed';
     this.#tables.waiting.add(item, body, true);
+    this.#tables.waiting.noteBacklog(item, queue.counts[item.state]);
     this.#enter(queue, item, delayMs > 0 ? delayMs : undefined);
     return item;
   }

@@ -52,6 +52,19 @@ it.each(['markCold', 'set'] as const)('a later %s keeps a cold record cached', (
   expect(records.get('0')).toBe(first);
 });
 
+it('evictOnWrite keeps a record until it is written, and affects no other', () => {
+  const { records } = open();
+  const [hot, distant] = [records.set('hot', {}), records.set('distant', { n: 1 })];
+  records.evictOnWrite('distant');
+  records.trim();
+  expect(records.get('distant')).toBe(distant);
+  records.edit<{ n: number }>('distant').n = 2;
+  records.save();
+  expect(records.get('hot')).toBe(hot);
+  expect(records.get('distant')).not.toBe(distant);
+  expect(records.get('distant')).toEqual({ n: 2 });
+});
+
 it('a store that never flushes keeps nothing of a deleted record', () => {
   const { storage, records } = open();
   for (const value of [1, undefined]) {
@@ -87,6 +100,7 @@ it.each([3, 200])('no change to %i keys is lost if evictions interrupt a write-b
     expect(records.get(key)).toBe(model.get(key));
     model.set(key, records.set(key, random.below(4) === 0 ? undefined : entry));
     records.markCold(`${random.below(keys)}`);
+    records.evictOnWrite(`${random.below(keys)}`);
     records.trim();
     if (random.below(8) === 0) records.saveSome();
     if (entry % 300 > 0) continue;

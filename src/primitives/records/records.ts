@@ -28,6 +28,7 @@ class Cached {
   /** Its position in the list of dirty records, or `clean`. */
   dirtyAt = clean;
   isCold = false;
+  leavesOnWrite = false;
   /** False if the record is known not to be on disk. Deleting it then needs no disk write. */
   maybeStored: boolean;
 
@@ -166,6 +167,17 @@ export class Records {
     if (cold.at(-1) !== cached) cold.push(cached);
   }
 
+  /** Hints that a changed record is not needed again soon, so it leaves the cache once it is written. */
+  evictOnWrite(key: ByteString): void {
+    const cached = this.#young.get(key);
+    if (cached !== undefined && cached.dirtyAt !== clean) cached.leavesOnWrite = true;
+  }
+
+  /** The size of the records that the cache can hold. */
+  get capacityBytes(): number {
+    return 2 * this.#limits.generationBytes;
+  }
+
   /** Adds one to a numeric record and returns the sum. */
   increment(key: ByteString): number {
     return this.set(key, (this.get<number>(key) ?? 0) + 1);
@@ -231,13 +243,16 @@ export class Records {
       const cached = cold.shift()!;
       if (!cached.isCold || cached.bytes > coldLimits.bytesPerEntry) continue;
       if (cold.includes(cached) || this.#young.get(cached.key) !== cached) continue;
-      // Keep counting a quarter of its size, so that the generations still rotate. Otherwise
-      // long-lived records could pin mostly unused slabs.
-      this.#youngBytes += cached.bytes >> 2;
       if (cached.dirtyAt !== clean) bytes += this.#writeOutOfOrder(cached);
-      this.#young.delete(cached.key);
-      this.#youngBytes -= cached.bytes;
+      this.#evict(cached);
     }
+  }
+
+  #evict({ key, bytes }: Cached): void {
+    this.#young.delete(key);
+    // Keep counting a quarter of its size, so that the generations still rotate. Otherwise
+    // long-lived records could pin mostly unused slabs.
+    this.#youngBytes -= bytes - (bytes >> 2);
   }
 
   #writeOutOfOrder(cached: Cached): number {
@@ -255,8 +270,14 @@ export class Records {
     // Count down two amounts: the slice's encoded bytes, and the estimated dirty bytes to clear.
     const dirtyBytesMax = this.#dirtyBytes - paceFactor * this.#grownBytes;
     let bytes = 0;
-    while (this.#written < dirty.length && (bytes < sliceBytes || this.#dirtyBytes > dirtyBytesMax))
-      bytes += this.#write(dirty[this.#written++]!);
+    while (
+      this.#written < dirty.length &&
+      (bytes < sliceBytes || this.#dirtyBytes > dirtyBytesMax)
+    ) {
+      const cached = dirty[this.#written++]!;
+      bytes += this.#write(cached);
+      if (cached.leavesOnWrite) this.#evict(cached);
+    }
     this.#grownBytes = 0;
     if (this.#written === dirty.length) this.#markClean();
     this.#storage.commit();

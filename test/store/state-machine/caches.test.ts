@@ -71,3 +71,23 @@ it.each([
   expect(read).toHaveBeenCalledTimes(3);
   expect(t.item(idOf(0))).toMatchObject({ state: 'completed', result: '7' });
 });
+
+it.each([
+  ['chosen', (at: number) => `job-${at}`, 'quorate/queue/q/waiting/'],
+  ['generated', (at: number) => `000000000000001-${at}.0`, '#quorate/queue/q/waiting/'],
+])('caches a new item with a %s id only if the backlog before it fits', (_, idOf, prefix) => {
+  const t = running();
+  const { records } = t.machine.store;
+  const payload = new Uint8Array(900);
+  const isCached = (id: string): boolean => {
+    t.push(id, {}, payload);
+    records.save();
+    const read = vi.spyOn(t.storage, 'get').mockClear();
+    expect(records.get(prefix + id.replace(/\.0$/, '.'))).toBeDefined();
+    return read.mock.calls.length === 0;
+  };
+  expect(isCached(idOf(0))).toBe(true);
+  for (const at of numbers(Math.ceil(records.capacityBytes / payload.length))) t.push(`x${at}`);
+  expect(isCached(idOf(1))).toBe(false);
+  expect(t.item(idOf(1))).toMatchObject({ state: 'waiting' });
+});
