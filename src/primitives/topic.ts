@@ -46,6 +46,8 @@ export interface TopicPage {
   readonly mark: string | undefined;
   /** Whether the topic has no further messages. */
   readonly isEnd: boolean;
+  /** The latest publisher's retention. Only with messages, and older members omit it. */
+  readonly retention?: TopicState['retention'];
 }
 
 const removedBuckets = 256;
@@ -162,7 +164,8 @@ export const followTopic = rule({
     if (peek) return { from, mark: state && markAt(view, topic, state, from), isEnd };
     if (state !== undefined && !isEnd) {
       const to = from + attachMessages(view, topic, state, from);
-      return { from, mark: markAt(view, topic, state, to), isEnd: to === state.last };
+      const { last, retention } = state;
+      return { from, mark: markAt(view, topic, state, to), isEnd: to === last, retention };
     }
     if (from !== after) return { from, mark: undefined, isEnd };
     waiting.add(args);

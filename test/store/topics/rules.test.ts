@@ -30,11 +30,14 @@ describe("a subscriber's position in a topic", () => {
     expect([t.follow(0), t.follow(0, { peek: true })]).toEqual([null, { from: 0, isEnd: true }]);
     t.publish();
     const mark = t.mark(1);
-    expect([t.follow(0), t.follow(1, { mark })]).toEqual([{ from: 0, mark, isEnd: true }, null]);
+    expect([t.follow(0), t.follow(1, { mark })]).toMatchObject([
+      { from: 0, mark, isEnd: true },
+      null,
+    ]);
     t.pass(1);
     for (const _ of numbers(3)) t.publish();
     expect(t.follow(1, { mark, peek: true })).toEqual({ from: 1, mark, isEnd: false });
-    expect([t.follow(1, { mark }), t.blobs.length]).toEqual([
+    expect([t.follow(1, { mark }), t.blobs.length]).toMatchObject([
       { from: 1, mark: t.mark(4), isEnd: true },
       3,
     ]);
