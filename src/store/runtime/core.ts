@@ -5,6 +5,7 @@ import { openSession } from '../../primitives/lock.ts';
 import type { Backend } from '../backends/backend.ts';
 import { LockWatches } from '../locks/lock-watch.ts';
 import { ItemIds } from '../queues/item-ids.ts';
+import { TopicPacing } from '../topics/pacing.ts';
 import { DeliveryBudget } from './delivery-budget.ts';
 import { Executor } from './executor.ts';
 import { PendingBytes, pendingBytesDefault } from './pending-bytes.ts';
@@ -31,8 +32,7 @@ export class Core {
   readonly sessionTtlMs: number;
   readonly sessions: SessionKeeper;
   readonly pendingBytes: PendingBytes;
-  /** For topics. It counts no bytes: a subscriber does not read while it waits, and races the retention. */
-  readonly deliveries: DeliveryBudget;
+  readonly topicPacing: TopicPacing;
   /** For watches and listings. Separate, so that their large values hold up no subscriber. */
   readonly keyDeliveries: DeliveryBudget;
   readonly executor: Executor;
@@ -65,11 +65,11 @@ export class Core {
       await this.executor.run(openSession, { lease, ttlSeconds });
     });
     this.pendingBytes = new PendingBytes(backend.clock, pendingBytesMax);
-    this.deliveries = new DeliveryBudget(backend.clock);
+    this.topicPacing = new TopicPacing(backend.clock);
     this.keyDeliveries = new DeliveryBudget(backend.clock);
     this.executor = new Executor(this.client, this.sessions, this.pendingBytes);
     this.tasks = new TaskTracker(this.client);
-    this.tasks.ending.subscribe(() => this.deliveries.flush());
+    this.tasks.ending.subscribe(() => this.topicPacing.flush());
     this.tasks.ending.subscribe(() => this.keyDeliveries.flush());
     this.lockWatches = new LockWatches(this.client);
     this.itemIds = new ItemIds(backend);

@@ -9,24 +9,46 @@ export const deliveriesPerTurnMax = 1_000;
 /** Each consumer decodes its own copy of a value. The last delivery of a turn may exceed this. */
 export const deliveredBytesPerTurnMax = 4 * 2 ** 20;
 
+/** A caller that may have to stop waiting early. */
+export interface Pausable {
+  /** Called when it has to wait. `endWait` lets it proceed at once, uncounted. */
+  pause(endWait: () => void): void;
+}
+
+interface Waiter {
+  readonly bytes: number;
+  readonly proceed: () => void;
+  hasLeft: boolean;
+}
+
 export class DeliveryBudget {
   /** True for the rest of the turn in which `flush` released waiting iterators. */
   isFlushing = false;
   readonly #clock: Clock;
   /** Renewed only once it is spent, so that light traffic schedules nothing. */
   #left = deliveriesPerTurnMax;
-  #bytesLeft = deliveredBytesPerTurnMax;
-  readonly #waiting: { readonly bytes: number; readonly proceed: () => void }[] = [];
+  #bytesLeft: number;
+  readonly #bytesPerTurnMax: number;
+  readonly #waiting: Waiter[] = [];
 
-  constructor(clock: Clock) {
+  constructor(clock: Clock, bytesPerTurnMax = deliveredBytesPerTurnMax) {
     this.#clock = clock;
+    this.#bytesPerTurnMax = bytesPerTurnMax;
+    this.#bytesLeft = bytesPerTurnMax;
   }
 
   /** Counts a delivery. If it returns a promise, wait for that first. Callers proceed in order. */
-  take(bytes = 0): Promise<void> | undefined {
+  take(bytes: number, caller?: Pausable): Promise<void> | undefined {
     if (this.isFlushing || this.#spend(bytes)) return undefined;
     if (this.#waiting.length === 0) this.#clock.endOfTurn(this.#renew);
-    return new Promise((proceed) => this.#waiting.push({ bytes, proceed }));
+    return new Promise((proceed) => {
+      const waiter = { bytes, proceed, hasLeft: false };
+      this.#waiting.push(waiter);
+      caller?.pause(() => {
+        waiter.hasLeft = true;
+        proceed();
+      });
+    });
   }
 
   /** Lifts the limit for this turn, so that closing the store drops nothing that it held back. */
@@ -45,9 +67,12 @@ export class DeliveryBudget {
   readonly #renew = (): void => {
     this.isFlushing = false;
     this.#left = deliveriesPerTurnMax;
-    this.#bytesLeft = deliveredBytesPerTurnMax;
+    this.#bytesLeft = this.#bytesPerTurnMax;
     let count = 0;
-    while (count < this.#waiting.length && this.#spend(this.#waiting[count]!.bytes)) count++;
+    for (const { bytes, hasLeft } of this.#waiting) {
+      if (!hasLeft && !this.#spend(bytes)) break;
+      count++;
+    }
     const next = this.#waiting.splice(0, count);
     if (this.#waiting.length > 0) this.#clock.endOfTurn(this.#renew);
     for (const { proceed } of next) proceed();

@@ -28,6 +28,8 @@ export function hasTopicRemoval(core: Core): boolean {
 export class TopicReader {
   /** The topic offset up to which messages have been read. */
   offset: number;
+  /** The topic's retention as of the last page, if the member reported it. */
+  retention: TopicPage['retention'];
   readonly #core: Core;
   readonly #topic: string;
   readonly #stop: CancelSignal;
@@ -74,6 +76,7 @@ export class TopicReader {
     if (value === null) return;
     this.offset = value.from + blobs.length;
     this.#mark = value.mark;
+    this.retention = value.retention;
   }
 
   /**

@@ -14,6 +14,7 @@ import type { Limits } from '../runtime/deadline.ts';
 import { hasCode, isRejection } from '../runtime/failures.ts';
 import { type CallOptions, callOptionNames } from '../runtime/options.ts';
 import { valueCallOverheadBytes } from '../runtime/pending-bytes.ts';
+import { type Page, ReadAhead } from './read-ahead.ts';
 import { hasTopicRemoval, TopicReader } from './topic-reader.ts';
 
 /** Options of a topic. */
@@ -171,30 +172,25 @@ export class Topic<Value, Given = Value> {
     history: number,
     stop: CancelController,
   ): AsyncGenerator<Message<Value>, void> {
-    const { deliveries, tasks } = this.#core;
+    const { topicPacing: pacing, tasks } = this.#core;
+    // Closing the store still delivers what only waited for its turn.
+    const isOver = (): boolean =>
+      stop.aborted && !(pacing.isFlushing && stop.reason === tasks.ending.reason);
     try {
-      const { offset: start, reader } = await started;
-      if (history > 0) reader.skipTo(Math.max(0, start - history));
-      for (let isHistory = history > 0; !stop.aborted; ) {
-        const after = reader.offset;
-        isHistory &&= after < start;
-        let bodies: readonly Uint8Array[] = [];
-        try {
-          bodies = await this.#supervise(stop, () => reader.read());
-        } catch (error) {
-          if (!isHistory || !hasCode(error, 'subscriber-behind')) throw error;
-          const oldest = Number((error as QuorateError).details?.oldestOffset);
-          // A full topic keeps dropping its oldest messages, so on a retry skip half of the
-          // remaining history to get ahead of that.
-          const isRetry = after > Math.max(0, start - history);
-          reader.skipTo(Math.min(start, isRetry ? Math.ceil((oldest + start) / 2) : oldest - 1));
-        }
-        let offset = reader.offset - bodies.length;
-        for (const body of bodies) {
-          const turn = deliveries.take();
-          if (turn !== undefined) await turn;
-          if (stop.aborted && !(deliveries.isFlushing && stop.reason === tasks.ending.reason))
-            return;
+      const read = this.#pageReader(await started, history, stop);
+      const pages = new ReadAhead(read, pacing.held, stop);
+      while (!isOver()) {
+        const page = await pages.next();
+        if (page === undefined) return;
+        let offset = page.after;
+        for (const body of page.bodies) {
+          if (isOver()) return;
+          const turn = pacing.take(body.length, pages);
+          if (turn !== undefined) {
+            await turn;
+            pages.resume();
+            if (isOver()) return;
+          }
           offset++;
           yield {
             offset,
@@ -209,6 +205,29 @@ export class Topic<Value, Given = Value> {
     } finally {
       stop.fire(undefined);
     }
+  }
+
+  /** Returns a function that reads the next page. It skips history that is no longer retained. */
+  #pageReader({ offset: start, reader }: Start, history: number, stop: CancelController) {
+    let isHistory = history > 0;
+    if (isHistory) reader.skipTo(Math.max(0, start - history));
+    return async (): Promise<Page> => {
+      const after = reader.offset;
+      isHistory &&= after < start;
+      let bodies: readonly Uint8Array[] = [];
+      try {
+        bodies = await this.#supervise(stop, () => reader.read());
+      } catch (error) {
+        if (!isHistory || !hasCode(error, 'subscriber-behind')) throw error;
+        const oldest = Number((error as QuorateError).details?.oldestOffset);
+        // A full topic keeps dropping its oldest messages, so on a retry skip half of the
+        // remaining history to get ahead of that.
+        const isRetry = after > Math.max(0, start - history);
+        reader.skipTo(Math.min(start, isRetry ? Math.ceil((oldest + start) / 2) : oldest - 1));
+      }
+      const retention = reader.retention ?? this.#retention;
+      return { after: reader.offset - bodies.length, bodies, retention };
+    };
   }
 
   #supervise<T>(signal: CancelController, attempt: () => Promise<T>): Promise<T> {

@@ -1,0 +1,148 @@
+/**
+ * The pages that a subscriber has read but not begun to deliver. Publishers keep running while it waits
+ * for its turn, so it must keep reading, or they would push its next messages out of the retention.
+ */
+import { type CancelSignal, whenFired } from '../../base/cancel-signal.ts';
+import type { Retention } from '../retention.ts';
+
+/** Consecutive messages. There may be none. */
+export interface Page {
+  /** The offset before the first message. */
+  readonly after: number;
+  /** The same array for all subscribers that shared the poll. */
+  readonly bodies: readonly Uint8Array[];
+  readonly retention: Required<Retention>;
+}
+
+/** For each subscriber. The last page may exceed these. */
+export const readAheadBytesMax = 4 * 2 ** 20;
+export const readAheadMessagesMax = 10_000;
+/** For all subscribers of a store. Above it, each reads a page only in place of one that it took. */
+export const storeReadAheadBytesMax = 64 * 2 ** 20;
+/**
+ * A read takes several turns, in each of which a publisher's timer can fire. So waiting is safe only if
+ * the topic retains this many pages like the current one, and for this long.
+ */
+export const retainedPagesMin = 8;
+const retainedMsMin = 1_000;
+
+/** The memory that a store's subscribers hold in pages read ahead. A shared page counts once. */
+export class HeldPages {
+  bytes = 0;
+  readonly #holders = new WeakMap<Page['bodies'], number>();
+
+  add({ bodies }: Page, bytes: number): void {
+    const holders = this.#holders.get(bodies) ?? 0;
+    this.#holders.set(bodies, holders + 1);
+    if (holders === 0) this.bytes += bytes;
+  }
+
+  remove({ bodies }: Page, bytes: number): void {
+    const holders = this.#holders.get(bodies)! - 1;
+    this.#holders.set(bodies, holders);
+    if (holders === 0) this.bytes -= bytes;
+  }
+}
+
+export class ReadAhead {
+  /** False while reading ahead cannot protect the subscriber from the retention. */
+  mayWait = true;
+  readonly #read: () => Promise<Page>;
+  readonly #held: HeldPages;
+  readonly #stop: CancelSignal;
+  readonly #pages: { readonly page: Page; readonly bytes: number }[] = [];
+  #bytes = 0;
+  #messages = 0;
+  /** Never rejects. */
+  #reading: Promise<void> | undefined;
+  #failure: { readonly error: unknown } | undefined;
+  /** Set while the subscriber waits for its turn. */
+  #endWait: (() => void) | undefined;
+
+  constructor(read: () => Promise<Page>, held: HeldPages, stop: CancelSignal) {
+    this.#read = read;
+    this.#held = held;
+    this.#stop = stop;
+    whenFired([stop], () => {
+      // The pages stay, because closing the store delivers them.
+      for (const { page, bytes } of this.#pages) held.remove(page, bytes);
+      this.#endWait?.();
+    });
+  }
+
+  /** The next page, or undefined after the last. A read's error follows the pages read before it. */
+  async next(): Promise<Page | undefined> {
+    const wasAhead = this.#pages.length > 0;
+    if (!wasAhead && this.#reading !== undefined) await this.#reading;
+    const first = this.#pages.shift();
+    if (first === undefined) {
+      if (this.#stop.aborted) return undefined;
+      if (this.#failure !== undefined) throw this.#failure.error;
+      const page = await this.#read();
+      this.mayWait = isRetentionAmple(page);
+      return page;
+    }
+    const { page, bytes } = first;
+    if (!this.#stop.aborted) this.#held.remove(page, bytes);
+    this.#bytes -= bytes;
+    this.#messages -= page.bodies.length;
+    this.mayWait = this.#hasCapacity();
+    // A slow consumer would otherwise read nothing until it has worked off the whole backlog.
+    if (wasAhead) this.#readOn();
+    return page;
+  }
+
+  /** Reads until `resume`. Calls `endWait` when it may no longer wait or the subscription stops. */
+  pause(endWait: () => void): void {
+    this.#endWait = endWait;
+    this.#readOn();
+  }
+
+  resume(): void {
+    this.#endWait = undefined;
+  }
+
+  #readOn(): void {
+    if (this.#reading || this.#failure || !this.mayWait || this.#stop.aborted) return;
+    this.#reading = this.#read().then(
+      (page) => {
+        this.#reading = undefined;
+        if (page.bodies.length > 0 && !this.#stop.aborted) this.#add(page);
+        if (!this.mayWait) this.#endWait?.();
+        else if (this.#endWait !== undefined) this.#readOn();
+      },
+      (error: unknown) => {
+        this.#reading = undefined;
+        this.#failure = { error };
+      },
+    );
+  }
+
+  #add(page: Page): void {
+    const bytes = bytesOf(page);
+    this.#pages.push({ page, bytes });
+    this.#held.add(page, bytes);
+    this.#bytes += bytes;
+    this.#messages += page.bodies.length;
+    this.mayWait = this.#hasCapacity() && this.#held.bytes < storeReadAheadBytesMax;
+  }
+
+  #hasCapacity(): boolean {
+    return this.#bytes < readAheadBytesMax && this.#messages < readAheadMessagesMax;
+  }
+}
+
+function isRetentionAmple(page: Page): boolean {
+  const { count, bytes, ageMs } = page.retention;
+  return (
+    count >= retainedPagesMin * page.bodies.length &&
+    bytes >= retainedPagesMin * bytesOf(page) &&
+    ageMs >= retainedMsMin
+  );
+}
+
+function bytesOf({ bodies }: Page): number {
+  let bytes = 0;
+  for (const body of bodies) bytes += body.length;
+  return bytes;
+}

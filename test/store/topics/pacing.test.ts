@@ -1,0 +1,192 @@
+/** Subscribers decode a bounded amount per turn, and no publisher outruns them while they wait. */
+import { expect, it, onTestFinished, vi } from 'vitest';
+import { QuorateError } from '../../../src/base/errors.ts';
+import { ManualClock } from '../../../src/store/backends/manual-clock.ts';
+import { MemoryBackend } from '../../../src/store/backends/memory-backend.ts';
+import { MemoryCluster } from '../../../src/store/backends/memory-cluster.ts';
+import type { Retention } from '../../../src/store/retention.ts';
+import { Store } from '../../../src/store/store.ts';
+import { messageBytesPerTurnMax } from '../../../src/store/topics/pacing.ts';
+import { readAheadBytesMax, retainedPagesMin } from '../../../src/store/topics/read-ahead.ts';
+import type { Subscription } from '../../../src/store/topics/topic.ts';
+import { TopicReader } from '../../../src/store/topics/topic-reader.ts';
+import { numbers } from '../support/rig.ts';
+
+const perTurn = 8;
+const size = messageBytesPerTurnMax / perTurn;
+const subscribers = 100;
+const upTo = (last: number): number[] => numbers(last).map((at) => at + 1);
+
+/** A topic that counts decodes per turn. Only the publisher's handle has the retention. */
+function setUp(keep: Retention = {}) {
+  const clock = new ManualClock(0);
+  const store = new Store(new MemoryBackend(new MemoryCluster(clock), 1), { instance: 'a' });
+  const turn = () => new Promise<void>((resolve) => setImmediate(resolve));
+  const counts = [0];
+  let ticker = setImmediate(function tick() {
+    counts.unshift(0);
+    ticker = setImmediate(tick);
+  });
+  onTestFinished(() => {
+    clearImmediate(ticker);
+    return store.close();
+  });
+  const format = {
+    encode: (length: number) => new Uint8Array(length),
+    decode: () => counts[0]!++,
+  };
+  const topic = store.topic('t', format);
+  const decodes = () => counts.reduce((sum, count) => sum + count);
+  return {
+    store,
+    topic,
+    turn,
+    decodes,
+    most: () => Math.max(...counts),
+    publish: () => store.topic('t', format, { keep }).publish(size),
+    async subscribe(signal?: AbortSignal) {
+      const all = numbers(subscribers).map(() => topic.subscribe({ signal }));
+      await Promise.all(all.map(({ ready }) => ready));
+      return all;
+    },
+  };
+}
+type Rig = ReturnType<typeof setUp>;
+
+/** The offsets up to `last`, followed by the code of the error if there is one. */
+async function offsets(from: Subscription<unknown>, last = 0, handle?: () => Promise<void>) {
+  const seen: unknown[] = [];
+  try {
+    for await (const { offset } of from) {
+      seen.push(offset);
+      if (offset === last) break;
+      if (handle) await handle();
+    }
+  } catch (error) {
+    seen.push((error as QuorateError).code);
+  }
+  return seen;
+}
+
+async function awaited(t: Rig, count: number): Promise<void> {
+  for (const _ of numbers(count)) await t.publish();
+}
+
+async function unawaited(t: Rig, count: number): Promise<void> {
+  for (const at of numbers(count)) {
+    void t.publish();
+    await t.turn();
+    if (at % 2 === 0) await t.turn();
+  }
+}
+
+function timerDriven(t: Rig, count: number): Promise<void> {
+  return new Promise((resolve) => {
+    let left = count;
+    const timer = setInterval(() => {
+      void t.publish();
+      if (--left > 0) return;
+      clearInterval(timer);
+      resolve();
+    }, 1);
+  });
+}
+
+it.each([awaited, unawaited, timerDriven])(
+  'many subscribers decode over several turns and keep up with a publisher: %o',
+  async (publish) => {
+    const t = setUp({ count: 2 * retainedPagesMin });
+    const readers = (await t.subscribe()).map((each) => offsets(each, 50));
+    await publish(t, 50);
+    expect(await Promise.all(readers)).toEqual(readers.map(() => upTo(50)));
+    // A turn can spend the rest of one budget and all of the next.
+    expect(t.most()).toBeLessThanOrEqual(2 * perTurn);
+  },
+);
+
+it.each(['fast', 'slow'])('%s consumers stop waiting at the read-ahead bound', async (speed) => {
+  const t = setUp({ count: 2 * retainedPagesMin });
+  const last = (3 * readAheadBytesMax) / size;
+  const handle = speed === 'slow' ? t.turn : undefined;
+  const readers = (await t.subscribe()).map((each) => offsets(each, last, handle));
+  await awaited(t, last);
+  const backlog = last - t.decodes() / subscribers;
+  expect(await Promise.all(readers)).toEqual(readers.map(() => upTo(last)));
+  expect(backlog).toBeGreaterThan(readAheadBytesMax / size / 2);
+  expect(backlog).toBeLessThan(readAheadBytesMax / size + retainedPagesMin);
+  // They catch up by a page, not by their whole backlog.
+  expect(t.most()).toBeLessThan(5 * subscribers);
+});
+
+it.each<[Retention, Retention]>([
+  [{ count: retainedPagesMin - 1 }, { count: retainedPagesMin }],
+  [{ bytes: retainedPagesMin * size - 1 }, { bytes: retainedPagesMin * size }],
+  [{ ageMs: 999 }, { ageMs: 1_000 }],
+])('subscribers do not wait with the retention %o, but do with %o', async (...keeps) => {
+  const isPaced: boolean[] = [];
+  for (const keep of keeps) {
+    const t = setUp(keep);
+    const readers = (await t.subscribe()).map((each) => offsets(each, 1));
+    await Promise.all([t.publish(), ...readers]);
+    isPaced.push(t.most() < subscribers);
+  }
+  expect(isPaced).toEqual([false, true]);
+});
+
+it('reports a failed read after the messages that were read before it', async () => {
+  const t = setUp();
+  const { read } = TopicReader.prototype;
+  let decodesAtFailure = 0;
+  const spy = vi.spyOn(TopicReader.prototype, 'read').mockImplementation(async function (
+    this: TopicReader,
+  ) {
+    if (this.offset < 5) return read.call(this);
+    decodesAtFailure = t.decodes();
+    throw new QuorateError('out-of-range', 'injected');
+  });
+  onTestFinished(() => spy.mockRestore());
+  const readers = (await t.subscribe()).map((each) => offsets(each));
+  await awaited(t, 5);
+  expect(await Promise.all(readers)).toEqual(readers.map(() => [...upTo(5), 'out-of-range']));
+  expect(decodesAtFailure).toBeLessThan(4 * subscribers);
+});
+
+/** Publishes ten messages, and waits until the subscribers have read but not decoded them. */
+async function withBacklog(signal?: AbortSignal) {
+  const t = setUp();
+  const spy = vi.spyOn(TopicReader.prototype, 'read');
+  onTestFinished(() => spy.mockRestore());
+  const all = await t.subscribe(signal);
+  const readers = all.map((each) => offsets(each));
+  await awaited(t, 10);
+  while (spy.mock.contexts.some((reader) => (reader as TopicReader).offset < 10)) await t.turn();
+  await t.turn();
+  expect(t.decodes()).toBeLessThan(5 * subscribers);
+  return { t, all, readers, reads: spy.mock.settledResults };
+}
+
+it('close() delivers the messages that were read ahead', async () => {
+  const { t, readers } = await withBacklog();
+  await t.store.close();
+  expect(await Promise.all(readers)).toEqual(readers.map(() => upTo(10)));
+});
+
+it.each(['abort', 'return'])('%s ends waiting subscribers and their reads', async (how) => {
+  const controller = new AbortController();
+  const { t, all, readers, reads } = await withBacklog(controller.signal);
+  const before = [t.decodes(), reads.length];
+  if (how === 'abort') controller.abort();
+  else for (const each of all) void each.return!();
+  await Promise.all(readers);
+  await t.turn();
+  expect([t.decodes(), reads.length]).toEqual(before);
+  expect(reads.filter(({ type }) => type !== 'fulfilled')).toEqual([]);
+});
+
+it('small messages do not queue after large ones', async () => {
+  const { t } = await withBacklog();
+  const small = t.store.topic('small');
+  await Promise.all(numbers(50).map((at) => small.publish(at)));
+  await offsets(small.subscribe({ after: 0 }), 50);
+  expect(t.decodes()).toBeLessThan(10 * subscribers);
+});
