@@ -8,7 +8,8 @@
  */
 import { compareBytes } from '../base/compare-bytes.ts';
 import type { StoreView } from '../ports/store.ts';
-import type { Bucket, KeyCounts } from './key-counts.ts';
+import type { Bucket } from './key-bucket.ts';
+import type { KeyCounts } from './key-counts.ts';
 import { readEntry, sliceBytes } from './key-index.ts';
 import { comparePairKey, type Pairs, PairWriter } from './pair-bytes.ts';
 import { decodeEntry, type IndexEntry } from './record.ts';
