@@ -2,9 +2,10 @@
  * The latency that a web service sees, on `quorate/store` and on Redis. Each request takes a rate limit
  * and reads a session. One in ten also saves the session, and one in ten pushes a job that a worker runs.
  *
- * `npm run bench -- service [--ms N] [--stored N] [--only REGEX]`. `--ms` is the length of each load,
- * `--stored` first adds that many keys and as many waiting items, and `--only` matches the parts `900`,
- * `catch-up` (with `900`), `90`, `zones` and `failover`. It needs Linux and `redis-server`.
+ * `npm run bench -- service [--ms N] [--stored N] [--only REGEX] [--synced-only]`. `--ms` is the length of
+ * each load, `--stored` first adds that many keys and as many waiting items, and `--only` matches the parts
+ * `900`, `catch-up` (with `900`), `90`, `zones` and `failover`. `--synced-only` leaves out default Redis,
+ * on which no ratio depends. It needs Linux and `redis-server`.
  */
 import { readFileSync } from 'node:fs';
 import { setTimeout as sleep } from 'node:timers/promises';
@@ -23,6 +24,7 @@ import type { Reply } from './store/protocol.ts';
 
 const durationMs = Number(flags.ms ?? 15_000);
 const stored = Number(flags.stored);
+const peerNames = flags['synced-only'] ? (['synced'] as const) : (['synced', 'single'] as const);
 const stealRow = 'steal time, % of a core';
 const catchUpMsMax = 900_000;
 const worker = new URL('./service/worker.js', import.meta.url);
@@ -108,7 +110,7 @@ function measureCatchUp(perSecond: number): Promise<{ figures: Figures; tookMs: 
 
 function printRows(load: string, ours: Figures, peers: readonly Figures[]): void {
   for (const row of Object.keys(ours) as (keyof Figures)[]) {
-    const cells = [ours, ...peers].map((each) => each[row].toFixed(1));
+    const cells = [ours, peers[0], peers[1]].map((each) => each?.[row].toFixed(1) ?? '');
     const ratio = row === stealRow ? '' : (ours[row] / peers[0]![row]).toFixed(2);
     console.log(`| ${load}: ${[row, ...cells, ratio].join(' | ')} |`);
   }
@@ -135,7 +137,7 @@ const loads = [
 ];
 for (const { part, perSecond, hasZones } of loads.filter(({ part }) => only.test(part))) {
   const figures: Figures[] = [];
-  for (const contender of ['quorate', 'synced', 'single'] as const)
+  for (const contender of ['quorate', ...peerNames] as const)
     figures.push(await measure({ contender, hasZones }, perSecond));
   const [ours, ...peers] = figures;
   printRows(`${perSecond} requests/s${hasZones ? ', 1 ms added each way' : ''}`, ours!, peers);

@@ -9,6 +9,7 @@ const { values } = parseArgs({
     scale: { type: 'string', default: '1' },
     rounds: { type: 'string', default: '5' },
     against: { type: 'string' },
+    'synced-only': { type: 'boolean', default: false },
     profile: { type: 'boolean', default: false },
   },
 });
