@@ -25,11 +25,11 @@ export class DeliveryBudget {
   /** True for the rest of the turn in which `flush` released waiting iterators. */
   isFlushing = false;
   readonly #clock: Clock;
-  /** Renewed only once it is spent, so that light traffic schedules nothing. */
   #left = deliveriesPerTurnMax;
   #bytesLeft: number;
   readonly #bytesPerTurnMax: number;
   readonly #waiting: Waiter[] = [];
+  #isRenewalDue = false;
 
   constructor(clock: Clock, bytesPerTurnMax = deliveredBytesPerTurnMax) {
     this.#clock = clock;
@@ -39,8 +39,12 @@ export class DeliveryBudget {
 
   /** Counts a delivery. If it returns a promise, wait for that first. Callers proceed in order. */
   take(bytes: number, caller?: Pausable): Promise<void> | undefined {
-    if (this.isFlushing || this.#spend(bytes)) return undefined;
-    if (this.#waiting.length === 0) this.#clock.endOfTurn(this.#renew);
+    if (this.isFlushing) return undefined;
+    const mayProceed = this.#spend(bytes);
+    // Renewing at half schedules little, and light traffic still never has to wait.
+    if (2 * this.#left < deliveriesPerTurnMax || 2 * this.#bytesLeft < this.#bytesPerTurnMax)
+      this.#renewSoon();
+    if (mayProceed) return undefined;
     return new Promise((proceed) => {
       const waiter = { bytes, proceed, hasLeft: false };
       this.#waiting.push(waiter);
@@ -64,7 +68,14 @@ export class DeliveryBudget {
     return true;
   }
 
+  #renewSoon(): void {
+    if (this.#isRenewalDue) return;
+    this.#isRenewalDue = true;
+    this.#clock.endOfTurn(this.#renew);
+  }
+
   readonly #renew = (): void => {
+    this.#isRenewalDue = false;
     this.isFlushing = false;
     this.#left = deliveriesPerTurnMax;
     this.#bytesLeft = this.#bytesPerTurnMax;
@@ -74,7 +85,7 @@ export class DeliveryBudget {
       count++;
     }
     const next = this.#waiting.splice(0, count);
-    if (this.#waiting.length > 0) this.#clock.endOfTurn(this.#renew);
+    if (count > 0) this.#renewSoon();
     for (const { proceed } of next) proceed();
   };
 }

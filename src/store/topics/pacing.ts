@@ -12,28 +12,30 @@ const smallBytesMax = messageBytesPerTurnMax / deliveriesPerTurnMax;
 export class TopicPacing {
   readonly held = new HeldPages();
   /** Separate, so that small messages do not queue after large ones. */
-  readonly #small: DeliveryBudget;
-  readonly #large: DeliveryBudget;
+  readonly #messages: DeliveryBudget;
+  readonly #bytes: DeliveryBudget;
 
   constructor(clock: Clock) {
-    this.#small = new DeliveryBudget(clock);
-    this.#large = new DeliveryBudget(clock, messageBytesPerTurnMax);
+    this.#messages = new DeliveryBudget(clock);
+    this.#bytes = new DeliveryBudget(clock, messageBytesPerTurnMax);
   }
 
   /** True for the rest of the turn in which `flush` released waiting subscribers. */
   get isFlushing(): boolean {
-    return this.#small.isFlushing || this.#large.isFlushing;
+    return this.#messages.isFlushing || this.#bytes.isFlushing;
   }
 
   /** Counts a message. If it returns a promise, wait for that and then resume `pages`. */
   take(bytes: number, pages: ReadAhead): Promise<void> | undefined {
-    if (!pages.mayWait || this.isFlushing) return undefined;
-    return (bytes > smallBytesMax ? this.#large : this.#small).take(bytes, pages);
+    if (this.isFlushing) return undefined;
+    const share = bytes > smallBytesMax && pages.mayWait ? pages.shareFor(bytes) : 0;
+    pages.delivered(bytes);
+    return share > 0 ? this.#bytes.take(share, pages) : this.#messages.take(0);
   }
 
-  /** Lifts the limits for this turn, so that closing the store drops nothing that they held back. */
+  /** Lifts the limits for this turn, so that closing the store delivers what they held back. */
   flush(): void {
-    this.#small.flush();
-    this.#large.flush();
+    this.#messages.flush();
+    this.#bytes.flush();
   }
 }

@@ -19,7 +19,7 @@ async function fill(
   bodiesAt: (at: number) => Uint8Array[],
 ) {
   let reads = 0;
-  const read = async () => ({ after: 0, bodies: bodiesAt(reads++), retention });
+  const read = async () => ({ after: 0, bodies: bodiesAt(reads++), retention, isEnd: true });
   await new Promise<void>((resolve) => new ReadAhead(read, held, stop).pause(resolve));
   return reads;
 }

@@ -12,6 +12,8 @@ export interface Page {
   /** The same array for all subscribers that shared the poll. */
   readonly bodies: readonly Uint8Array[];
   readonly retention: Required<Retention>;
+  /** Whether the topic had no later message. */
+  readonly isEnd: boolean;
 }
 
 /** For each subscriber. The last page may exceed these. */
@@ -25,6 +27,8 @@ export const storeReadAheadBytesMax = 64 * 2 ** 20;
  */
 export const retainedPagesMin = 8;
 const retainedMsMin = 1_000;
+/** One wait covers this much, so that subscribers share the turns by bytes and not by messages. */
+export const shareBytes = 64 * 1024;
 
 /** The memory that a store's subscribers hold in pages read ahead. A shared page counts once. */
 export class HeldPages {
@@ -45,7 +49,7 @@ export class HeldPages {
 }
 
 export class ReadAhead {
-  /** False while reading ahead cannot protect the subscriber from the retention. */
+  /** False while it catches up, or while reading ahead cannot protect it from the retention. */
   mayWait = true;
   readonly #read: () => Promise<Page>;
   readonly #held: HeldPages;
@@ -53,6 +57,10 @@ export class ReadAhead {
   readonly #pages: { readonly page: Page; readonly bytes: number }[] = [];
   #bytes = 0;
   #messages = 0;
+  /** What is left of the page that `next` returned last. */
+  #currentBytes = 0;
+  /** What is left of the latest share. */
+  #shareBytes = 0;
   /** Never rejects. */
   #reading: Promise<void> | undefined;
   #failure: { readonly error: unknown } | undefined;
@@ -79,17 +87,31 @@ export class ReadAhead {
       if (this.#stop.aborted) return undefined;
       if (this.#failure !== undefined) throw this.#failure.error;
       const page = await this.#read();
-      this.mayWait = isRetentionAmple(page);
+      this.#currentBytes = bytesOf(page);
+      this.mayWait = page.isEnd && isRetentionAmple(page, this.#currentBytes);
       return page;
     }
     const { page, bytes } = first;
     if (!this.#stop.aborted) this.#held.remove(page, bytes);
     this.#bytes -= bytes;
+    this.#currentBytes = bytes;
     this.#messages -= page.bodies.length;
     this.mayWait = this.#hasCapacity();
     // A slow consumer would otherwise read nothing until it has worked off the whole backlog.
     if (wasAhead) this.#readOn();
     return page;
+  }
+
+  /** The bytes to wait for before the next message, or 0 if the latest share covers it. */
+  shareFor(bytes: number): number {
+    if (bytes <= this.#shareBytes) return 0;
+    this.#shareBytes = Math.max(bytes, Math.min(shareBytes, this.#currentBytes + this.#bytes));
+    return this.#shareBytes;
+  }
+
+  delivered(bytes: number): void {
+    this.#currentBytes -= bytes;
+    this.#shareBytes = Math.max(0, this.#shareBytes - bytes);
   }
 
   /** Reads until `resume`. Calls `endWait` when it may no longer wait or the subscription stops. */
@@ -132,11 +154,11 @@ export class ReadAhead {
   }
 }
 
-function isRetentionAmple(page: Page): boolean {
+function isRetentionAmple(page: Page, pageBytes: number): boolean {
   const { count, bytes, ageMs } = page.retention;
   return (
     count >= retainedPagesMin * page.bodies.length &&
-    bytes >= retainedPagesMin * bytesOf(page) &&
+    bytes >= retainedPagesMin * pageBytes &&
     ageMs >= retainedMsMin
   );
 }

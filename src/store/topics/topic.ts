@@ -226,7 +226,7 @@ export class Topic<Value, Given = Value> {
         reader.skipTo(Math.min(start, isRetry ? Math.ceil((oldest + start) / 2) : oldest - 1));
       }
       const retention = reader.retention ?? this.#retention;
-      return { after: reader.offset - bodies.length, bodies, retention };
+      return { after: reader.offset - bodies.length, bodies, retention, isEnd: reader.isAtEnd };
     };
   }
 

@@ -5,9 +5,18 @@ import { ManualClock } from '../../../src/store/backends/manual-clock.ts';
 import { MemoryBackend } from '../../../src/store/backends/memory-backend.ts';
 import { MemoryCluster } from '../../../src/store/backends/memory-cluster.ts';
 import type { Retention } from '../../../src/store/retention.ts';
+import {
+  DeliveryBudget,
+  deliveriesPerTurnMax,
+} from '../../../src/store/runtime/delivery-budget.ts';
 import { Store } from '../../../src/store/store.ts';
 import { messageBytesPerTurnMax } from '../../../src/store/topics/pacing.ts';
-import { readAheadBytesMax, retainedPagesMin } from '../../../src/store/topics/read-ahead.ts';
+import {
+  ReadAhead,
+  readAheadBytesMax,
+  retainedPagesMin,
+  shareBytes,
+} from '../../../src/store/topics/read-ahead.ts';
 import type { Subscription } from '../../../src/store/topics/topic.ts';
 import { TopicReader } from '../../../src/store/topics/topic-reader.ts';
 import { numbers } from '../support/rig.ts';
@@ -43,7 +52,7 @@ function setUp(keep: Retention = {}) {
     turn,
     decodes,
     most: () => Math.max(...counts),
-    publish: () => store.topic('t', format, { keep }).publish(size),
+    publish: (bytes = size) => store.topic('t', format, { keep }).publish(bytes),
     async subscribe(signal?: AbortSignal) {
       const all = numbers(subscribers).map(() => topic.subscribe({ signal }));
       await Promise.all(all.map(({ ready }) => ready));
@@ -113,7 +122,8 @@ it.each(['fast', 'slow'])('%s consumers stop waiting at the read-ahead bound', a
   const backlog = last - t.decodes() / subscribers;
   expect(await Promise.all(readers)).toEqual(readers.map(() => upTo(last)));
   expect(backlog).toBeGreaterThan(readAheadBytesMax / size / 2);
-  expect(backlog).toBeLessThan(readAheadBytesMax / size + retainedPagesMin);
+  // The current page and the unread messages come on top.
+  expect(backlog).toBeLessThan(readAheadBytesMax / size + 2 * retainedPagesMin);
   // They catch up by a page, not by their whole backlog.
   expect(t.most()).toBeLessThan(5 * subscribers);
 });
@@ -189,4 +199,53 @@ it('small messages do not queue after large ones', async () => {
   await Promise.all(numbers(50).map((at) => small.publish(at)));
   await offsets(small.subscribe({ after: 0 }), 50);
   expect(t.decodes()).toBeLessThan(10 * subscribers);
+});
+
+it('a subscriber of medium messages gets as many bytes per wait as one of large ones', async () => {
+  const { t } = await withBacklog();
+  const medium = t.store.topic('medium');
+  const count = Math.floor(shareBytes / 1_100);
+  await Promise.all(numbers(count).map(() => medium.publish('x'.repeat(1_000))));
+  await offsets(medium.subscribe({ after: 0 }), count);
+  expect(t.decodes()).toBeLessThan(10 * subscribers);
+});
+
+it('a lone subscriber of occasional large messages never waits', async () => {
+  const t = setUp();
+  const pause = vi.spyOn(ReadAhead.prototype, 'pause');
+  onTestFinished(() => pause.mockRestore());
+  const subscription = t.topic.subscribe({ after: 0 });
+  for (const offset of upTo(3 * perTurn)) {
+    await t.publish();
+    expect((await subscription.next()).value.offset).toBe(offset);
+  }
+  expect(pause).not.toHaveBeenCalled();
+});
+
+it.each<[string, Retention, number]>([
+  ['a short retention', { count: 400 }, 200],
+  ['a catch-up', {}, 1_200],
+])(
+  'with %s, subscribers read nothing ahead and keep the limit on messages',
+  async (_, keep, count) => {
+    const t = setUp(keep);
+    const pause = vi.spyOn(ReadAhead.prototype, 'pause');
+    onTestFinished(() => pause.mockRestore());
+    await Promise.all(numbers(count).map(() => t.publish(600)));
+    const last = Math.min(count, 1_000);
+    await Promise.all(numbers(20).map(() => offsets(t.topic.subscribe({ after: 0 }), last)));
+    expect(t.most()).toBeLessThanOrEqual(2 * deliveriesPerTurnMax);
+    expect(pause).not.toHaveBeenCalled();
+  },
+);
+
+it('a lone subscriber of a steady stream never waits for the limit on messages', async () => {
+  const t = setUp();
+  const take = vi.spyOn(DeliveryBudget.prototype, 'take');
+  onTestFinished(() => take.mockRestore());
+  const reader = offsets(t.topic.subscribe({ after: 0 }), 2 * deliveriesPerTurnMax);
+  for (const _ of numbers(20))
+    await Promise.all(numbers(deliveriesPerTurnMax / 10).map(() => t.publish(1)));
+  expect(await reader).toHaveLength(2 * deliveriesPerTurnMax);
+  expect(take.mock.results.filter(({ value }) => value !== undefined)).toEqual([]);
 });

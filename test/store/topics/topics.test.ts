@@ -52,8 +52,7 @@ it.each([
     const topic = t.store.topic('t', bytes);
     await Promise.all(numbers(count).map(() => topic.publish(new Uint8Array(size))));
     for await (const { offset } of topic.subscribe({ after: 0 })) if (offset === count) break;
-    // Two pages, and a poll for more while the subscriber waits for its turn.
-    expect(t.sent('topic-follow')).toBe(3);
+    expect(t.sent('topic-follow')).toBe(2);
     await t.store.topic('t', json(), { keep: { count: 1 } }).publish(1);
     const messages = () => t.records().filter((key) => key.startsWith('#message')).length;
     expect([messages(), await t.pass(1).then(messages)]).toEqual([count > 1_000 ? 4 : 1, 1]);
