@@ -25,12 +25,17 @@ export class TopicPacing {
     return this.#messages.isFlushing || this.#bytes.isFlushing;
   }
 
-  /** Counts a message. If it returns a promise, wait for that and then resume `pages`. */
+  /** Counts a message, whatever its size. If it returns a promise, wait for that first. */
+  takeMessage(): Promise<void> | undefined {
+    return this.#messages.take(0);
+  }
+
+  /** Counts a paced subscriber's message. If it returns a promise, wait for that and then resume `pages`. */
   take(bytes: number, pages: ReadAhead): Promise<void> | undefined {
     if (this.isFlushing) return undefined;
     const share = bytes > smallBytesMax && pages.mayWait ? pages.shareFor(bytes) : 0;
     pages.delivered(bytes);
-    return share > 0 ? this.#bytes.take(share, pages) : this.#messages.take(0);
+    return share > 0 ? this.#bytes.take(share, pages) : this.takeMessage();
   }
 
   /** Lifts the limits for this turn, so that closing the store delivers what they held back. */

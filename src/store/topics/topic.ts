@@ -34,6 +34,11 @@ export interface SubscribeOptions {
   readonly after?: number | undefined;
   /** Ends the subscription. Default: none. */
   readonly signal?: AbortSignal | undefined;
+  /**
+   * Spreads the decoding of large messages over turns of the event loop. An abort or `close()` can then
+   * come before messages that were already published. Default false.
+   */
+  readonly paced?: boolean | undefined;
 }
 
 /** A published message. */
@@ -54,7 +59,7 @@ interface Start {
   readonly reader: TopicReader;
 }
 
-const subscribeOptionNames: NamesOf<SubscribeOptions> = { after: true, signal: 'signal' };
+const subscribeOptionNames: NamesOf<SubscribeOptions> = { after: true, signal: 'signal', paced: true };
 const defaultRetention = { count: 10_000, ageMs: 3_600_000, bytes: 32 * 2 ** 20 };
 
 /** An ordered stream of messages that every subscriber receives. */
@@ -130,7 +135,7 @@ export class Topic<Value, Given = Value> {
     const ready = started.then(({ offset }) => offset);
     // The iterator reports the same error to callers that do not use `ready`.
     ready.catch(() => {});
-    const messages = this.#messages(started, history, stop);
+    const messages = this.#messages(started, history, stop, options.paced === true);
     return {
       ready,
       next: () => messages.next(),
@@ -171,6 +176,7 @@ export class Topic<Value, Given = Value> {
     started: Promise<Start>,
     history: number,
     stop: CancelController,
+    isPaced: boolean,
   ): AsyncGenerator<Message<Value>, void> {
     const { topicPacing: pacing, tasks } = this.#core;
     // Closing the store still delivers what only waited for its turn.
@@ -185,7 +191,7 @@ export class Topic<Value, Given = Value> {
         let offset = page.after;
         for (const body of page.bodies) {
           if (isOver()) return;
-          const turn = pacing.take(body.length, pages);
+          const turn = isPaced ? pacing.take(body.length, pages) : pacing.takeMessage();
           if (turn !== undefined) {
             await turn;
             pages.resume();

@@ -24,6 +24,7 @@ import { numbers } from '../support/rig.ts';
 const perTurn = 8;
 const size = messageBytesPerTurnMax / perTurn;
 const subscribers = 100;
+const paced = true;
 const upTo = (last: number): number[] => numbers(last).map((at) => at + 1);
 
 /** A topic that counts decodes per turn. Only the publisher's handle has the retention. */
@@ -54,7 +55,7 @@ function setUp(keep: Retention = {}) {
     most: () => Math.max(...counts),
     publish: (bytes = size) => store.topic('t', format, { keep }).publish(bytes),
     async subscribe(signal?: AbortSignal) {
-      const all = numbers(subscribers).map(() => topic.subscribe({ signal }));
+      const all = numbers(subscribers).map(() => topic.subscribe({ signal, paced }));
       await Promise.all(all.map(({ ready }) => ready));
       return all;
     },
@@ -112,6 +113,22 @@ it.each([awaited, unawaited, timerDriven])(
     expect(t.most()).toBeLessThanOrEqual(2 * perTurn);
   },
 );
+
+it('without `paced`, close() comes after the large messages that were published', async () => {
+  const t = setUp();
+  const all = numbers(subscribers).map(() => t.topic.subscribe());
+  await Promise.all(all.map(({ ready }) => ready));
+  const readers = all.map((each) => offsets(each, 0, t.turn));
+  for (const _ of numbers(10)) {
+    await t.publish();
+    await t.turn();
+    await t.turn();
+  }
+  await t.turn();
+  await t.turn();
+  await t.store.close();
+  expect(await Promise.all(readers)).toEqual(readers.map(() => upTo(10)));
+});
 
 it.each(['fast', 'slow'])('%s consumers stop waiting at the read-ahead bound', async (speed) => {
   const t = setUp({ count: 2 * retainedPagesMin });
@@ -197,7 +214,7 @@ it('small messages do not queue after large ones', async () => {
   const { t } = await withBacklog();
   const small = t.store.topic('small');
   await Promise.all(numbers(50).map((at) => small.publish(at)));
-  await offsets(small.subscribe({ after: 0 }), 50);
+  await offsets(small.subscribe({ after: 0, paced }), 50);
   expect(t.decodes()).toBeLessThan(10 * subscribers);
 });
 
@@ -206,7 +223,7 @@ it('a subscriber of medium messages gets as many bytes per wait as one of large 
   const medium = t.store.topic('medium');
   const count = Math.floor(shareBytes / 1_100);
   await Promise.all(numbers(count).map(() => medium.publish('x'.repeat(1_000))));
-  await offsets(medium.subscribe({ after: 0 }), count);
+  await offsets(medium.subscribe({ after: 0, paced }), count);
   expect(t.decodes()).toBeLessThan(10 * subscribers);
 });
 
@@ -214,7 +231,7 @@ it('a lone subscriber of occasional large messages never waits', async () => {
   const t = setUp();
   const pause = vi.spyOn(ReadAhead.prototype, 'pause');
   onTestFinished(() => pause.mockRestore());
-  const subscription = t.topic.subscribe({ after: 0 });
+  const subscription = t.topic.subscribe({ after: 0, paced });
   for (const offset of upTo(3 * perTurn)) {
     await t.publish();
     expect((await subscription.next()).value.offset).toBe(offset);
@@ -233,7 +250,7 @@ it.each<[string, Retention, number]>([
     onTestFinished(() => pause.mockRestore());
     await Promise.all(numbers(count).map(() => t.publish(600)));
     const last = Math.min(count, 1_000);
-    await Promise.all(numbers(20).map(() => offsets(t.topic.subscribe({ after: 0 }), last)));
+    await Promise.all(numbers(20).map(() => offsets(t.topic.subscribe({ after: 0, paced }), last)));
     expect(t.most()).toBeLessThanOrEqual(2 * deliveriesPerTurnMax);
     expect(pause).not.toHaveBeenCalled();
   },
@@ -243,7 +260,7 @@ it('a lone subscriber of a steady stream never waits for the limit on messages',
   const t = setUp();
   const take = vi.spyOn(DeliveryBudget.prototype, 'take');
   onTestFinished(() => take.mockRestore());
-  const reader = offsets(t.topic.subscribe({ after: 0 }), 2 * deliveriesPerTurnMax);
+  const reader = offsets(t.topic.subscribe({ after: 0, paced }), 2 * deliveriesPerTurnMax);
   for (const _ of numbers(20))
     await Promise.all(numbers(deliveriesPerTurnMax / 10).map(() => t.publish(1)));
   expect(await reader).toHaveLength(2 * deliveriesPerTurnMax);
