@@ -28,6 +28,12 @@ export class LockIndex {
     return this.#counts?.has(lock) ?? this.#model.keys(...boundsOf(lock), 1).length > 0;
   }
 
+  /** The number of keys under a prefix. Undefined if it is not a lock's, or the index is not built. */
+  keyCount(prefix: ByteString): number | undefined {
+    if (this.#counts === undefined || lockOf(prefix) !== prefix) return undefined;
+    return this.#counts.get(prefix) ?? 0;
+  }
+
   /** Call it with the events of every revision that may have changed a lock's keys. */
   observe(events: KeyEvents): void {
     if (events.length > indexedKeysMax) this.clear();

@@ -152,6 +152,8 @@ export class MachineView implements NativeView {
   }
 
   hasAtMost(prefix: ByteString, count: number): boolean {
+    const indexed = this.locks.index.keyCount(prefix);
+    if (indexed !== undefined) return indexed <= count;
     let scan = this.scans.get(prefix);
     if (scan === undefined) {
       if (this.budget.isSpent) return false;

@@ -59,7 +59,11 @@ interface Start {
   readonly reader: TopicReader;
 }
 
-const subscribeOptionNames: NamesOf<SubscribeOptions> = { after: true, signal: 'signal', paced: true };
+const subscribeOptionNames: NamesOf<SubscribeOptions> = {
+  after: true,
+  signal: 'signal',
+  paced: true,
+};
 const defaultRetention = { count: 10_000, ageMs: 3_600_000, bytes: 32 * 2 ** 20 };
 
 /** An ordered stream of messages that every subscriber receives. */

@@ -34,6 +34,16 @@ it('the lock index reads the keys once, and then follows their creation and dele
   expect(t.scans).not.toHaveBeenCalled();
 });
 
+it("the lock index counts a lock's keys once it is built, and no other prefix", () => {
+  const t = lockIndex();
+  const counts = () => ['a/', 'b/', 'a/x/'].map((rest) => t.index.keyCount(`quorate/lock/${rest}`));
+  for (const name of ['a/1', 'a/x/2']) t.put(name);
+  expect(counts()).toEqual([undefined, undefined, undefined]);
+  t.has('a');
+  expect(counts()).toEqual([2, 0, undefined]);
+  expect(t.index.keyCount('other/a/')).toBeUndefined();
+});
+
 it('with too many keys to index, 10,000 lookups scan their own lock before the next attempt to index', () => {
   const t = lockIndex();
   t.put('a/1');

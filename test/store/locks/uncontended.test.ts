@@ -241,6 +241,15 @@ it('the check for whether a lock has keys uses an in-memory index, and scans the
   expect([answers(), scan.mock.calls.length]).toEqual([[true, false, true], 3]);
 });
 
+it('locks beyond the fast path are granted without a scan or a watch', async () => {
+  const t = await locks();
+  const scan = vi.spyOn(t.machine.model, 'keys');
+  await Promise.all(numbers(holdersMax + 50).map((at) => hold(t.store, `l${at}`)));
+  expect(t.keys()).toHaveLength(50);
+  expect([scan.mock.calls.length, t.sent('range')]).toEqual([0, 0]);
+  await rejects(t.within(0, tryLock(t.other, `l${holdersMax}`)), 'lock-taken');
+});
+
 it('replicas reach the same state whether or not they precompute a large range deletion', async () => {
   const t = rig();
   const { machine } = t.cluster.memory;
@@ -284,8 +293,9 @@ it('the index of lock keys agrees with a scan after random lock calls and direct
     await t.pass(random.below(50));
     const { locks } = t.machine.store;
     for (const lock of names.map((each) => `${prefix}${each}/`)) {
-      const hasKeys = t.keys().some((kv) => latin1(kv.key).startsWith(lock));
-      expect(locks.index.hasKeys(lock)).toBe(hasKeys);
+      const count = t.keys().filter((kv) => latin1(kv.key).startsWith(lock)).length;
+      const hasKeys = count > 0;
+      expect([locks.index.hasKeys(lock), locks.index.keyCount(lock)]).toEqual([hasKeys, count]);
       expect(hasKeys && locks.holderOf(lock) !== undefined).toBe(false);
     }
   }

@@ -177,16 +177,20 @@ it('bounds the deduplication records and sessions that a non-root user can add o
   expect(send('app', 'later', 1, rejected).ok).toBe(true);
 });
 
-it("scans a semaphore's keys once for all the lock calls in a batch", () => {
+it.each([
+  ['once without the lock index', 2],
+  ['never with the lock index', 0],
+])("a batch of lock calls scans each semaphore's keys %s", (_, scanCount) => {
   const t = replica();
   t.finalize();
   const join = (name: string, permits: number) =>
     numbers(50).map((at) => ['lock', [`quorate/lock/${name}/a-${at}`, '', 'a', permits], 0]);
   const applied = t.send([...join('wide', 50), ...join('narrow', 49)]);
+  if (scanCount > 0) t.machine.store.locks.index.clear();
   const scans = vi.spyOn(t.machine.model, 'keys');
   // The first caller of each semaphore needs no scan, because it is uncontended.
   expect(t.values(applied)).toEqual([...Array(51).fill(true), ...Array(49).fill(false)]);
-  expect(scans).toHaveBeenCalledTimes(2);
+  expect(scans).toHaveBeenCalledTimes(scanCount);
   t.send([
     ['unlock', ['quorate/lock/narrow/a-0', (applied.results[50] as [true, number, 0])[1]], 0],
   ]);
