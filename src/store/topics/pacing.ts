@@ -25,17 +25,21 @@ export class TopicPacing {
     return this.#messages.isFlushing || this.#bytes.isFlushing;
   }
 
-  /** Counts a message, whatever its size. If it returns a promise, wait for that first. */
-  takeMessage(): Promise<void> | undefined {
-    return this.#messages.take(0);
-  }
-
-  /** Counts a paced subscriber's message. If it returns a promise, wait for that and then resume `pages`. */
-  take(bytes: number, pages: ReadAhead): Promise<void> | undefined {
+  /**
+   * Counts a message. If it returns a promise, wait for that and then resume `pages`.
+   * @param countsBytes whether a large message also counts by its size
+   */
+  take(bytes: number, pages: ReadAhead, countsBytes: boolean): Promise<void> | undefined {
     if (this.isFlushing) return undefined;
-    const share = bytes > smallBytesMax && pages.mayWait ? pages.shareFor(bytes) : 0;
+    const { mayWait, isCatchingUp } = pages;
+    const isLarge = countsBytes && bytes > smallBytesMax && mayWait && !isCatchingUp;
+    const share = isLarge ? pages.shareFor(bytes) : 0;
     pages.delivered(bytes);
-    return share > 0 ? this.#bytes.take(share, pages) : this.takeMessage();
+    if (share > 0) return this.#bytes.take(share, pages);
+    // A stored backlog can be too long for one turn, so it waits even if it cannot read ahead.
+    if (isCatchingUp) return this.#messages.take(0, mayWait ? pages : undefined);
+    // A long turn is better than a subscriber that misses messages because it had to wait.
+    return mayWait ? this.#messages.take(0, pages) : undefined;
   }
 
   /** Lifts the limits for this turn, so that closing the store delivers what they held back. */

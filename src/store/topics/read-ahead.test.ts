@@ -3,6 +3,7 @@ import { expect, it } from 'vitest';
 import { CancelController } from '../../base/cancel-signal.ts';
 import {
   HeldPages,
+  messageOverheadBytes,
   ReadAhead,
   readAheadBytesMax,
   readAheadMessagesMax,
@@ -33,7 +34,7 @@ it('counts a shared page once, and releases it when the subscribers stop', async
   const [held, stop] = [new HeldPages(), new CancelController()];
   const pages = [[body], [body], [body], [body]];
   for (let at = 0; at < 100; at++) expect(await fill(held, stop, (page) => pages[page]!)).toBe(4);
-  expect(held.bytes).toBe(readAheadBytesMax);
+  expect(held.bytes).toBe(readAheadBytesMax + 4 * messageOverheadBytes);
   stop.fire(undefined);
   expect(held.bytes).toBe(0);
 });

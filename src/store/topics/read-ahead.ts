@@ -16,11 +16,20 @@ export interface Page {
   readonly isEnd: boolean;
 }
 
+interface HeldPage {
+  readonly page: Page;
+  readonly bytes: number;
+  /** Read while catching up. Closing the store does not deliver it. */
+  readonly isBacklog: boolean;
+}
+
 /** For each subscriber. The last page may exceed these. */
 export const readAheadBytesMax = 4 * 2 ** 20;
 export const readAheadMessagesMax = 10_000;
 /** For all subscribers of a store. Above it, each reads a page only in place of one that it took. */
 export const storeReadAheadBytesMax = 64 * 2 ** 20;
+/** The heap that a message's `Uint8Array` takes, which exceeds the size of a small message. */
+export const messageOverheadBytes = 100;
 /**
  * A read takes several turns, in each of which a publisher's timer can fire. So waiting is safe only if
  * the topic retains this many pages like the current one, and for this long.
@@ -38,23 +47,25 @@ export class HeldPages {
   add({ bodies }: Page, bytes: number): void {
     const holders = this.#holders.get(bodies) ?? 0;
     this.#holders.set(bodies, holders + 1);
-    if (holders === 0) this.bytes += bytes;
+    if (holders === 0) this.bytes += bytes + bodies.length * messageOverheadBytes;
   }
 
   remove({ bodies }: Page, bytes: number): void {
     const holders = this.#holders.get(bodies)! - 1;
     this.#holders.set(bodies, holders);
-    if (holders === 0) this.bytes -= bytes;
+    if (holders === 0) this.bytes -= bytes + bodies.length * messageOverheadBytes;
   }
 }
 
 export class ReadAhead {
-  /** False while it catches up, or while reading ahead cannot protect it from the retention. */
+  /** False while reading ahead cannot protect it from the retention. */
   mayWait = true;
+  /** True if it started behind, until it reaches the topic's end or reads that with capacity to spare. */
+  isCatchingUp: boolean;
   readonly #read: () => Promise<Page>;
   readonly #held: HeldPages;
   readonly #stop: CancelSignal;
-  readonly #pages: { readonly page: Page; readonly bytes: number }[] = [];
+  readonly #pages: HeldPage[] = [];
   #bytes = 0;
   #messages = 0;
   /** What is left of the page that `next` returned last. */
@@ -67,7 +78,8 @@ export class ReadAhead {
   /** Set while the subscriber waits for its turn. */
   #endWait: (() => void) | undefined;
 
-  constructor(read: () => Promise<Page>, held: HeldPages, stop: CancelSignal) {
+  constructor(read: () => Promise<Page>, held: HeldPages, stop: CancelSignal, isBehind = false) {
+    this.isCatchingUp = isBehind;
     this.#read = read;
     this.#held = held;
     this.#stop = stop;
@@ -88,15 +100,18 @@ export class ReadAhead {
       if (this.#failure !== undefined) throw this.#failure.error;
       const page = await this.#read();
       this.#currentBytes = bytesOf(page);
-      this.mayWait = page.isEnd && isRetentionAmple(page, this.#currentBytes);
+      this.mayWait = isRetentionAmple(page, this.#currentBytes);
+      this.isCatchingUp &&= !page.isEnd;
       return page;
     }
-    const { page, bytes } = first;
+    const { page, bytes, isBacklog } = first;
+    if (isBacklog && this.#stop.aborted) return undefined;
     if (!this.#stop.aborted) this.#held.remove(page, bytes);
     this.#bytes -= bytes;
     this.#currentBytes = bytes;
     this.#messages -= page.bodies.length;
     this.mayWait = this.#hasCapacity();
+    this.isCatchingUp &&= !page.isEnd;
     // A slow consumer would otherwise read nothing until it has worked off the whole backlog.
     if (wasAhead) this.#readOn();
     return page;
@@ -130,7 +145,8 @@ export class ReadAhead {
       (page) => {
         this.#reading = undefined;
         if (page.bodies.length > 0 && !this.#stop.aborted) this.#add(page);
-        if (!this.mayWait) this.#endWait?.();
+        this.isCatchingUp &&= !(page.isEnd && this.mayWait);
+        if (!this.mayWait && !this.isCatchingUp) this.#endWait?.();
         else if (this.#endWait !== undefined) this.#readOn();
       },
       (error: unknown) => {
@@ -142,7 +158,7 @@ export class ReadAhead {
 
   #add(page: Page): void {
     const bytes = bytesOf(page);
-    this.#pages.push({ page, bytes });
+    this.#pages.push({ page, bytes, isBacklog: this.isCatchingUp });
     this.#held.add(page, bytes);
     this.#bytes += bytes;
     this.#messages += page.bodies.length;

@@ -35,8 +35,8 @@ export interface SubscribeOptions {
   /** Ends the subscription. Default: none. */
   readonly signal?: AbortSignal | undefined;
   /**
-   * Spreads the decoding of large messages over turns of the event loop. An abort or `close()` can then
-   * come before messages that were already published. Default false.
+   * Also limits the bytes that subscriptions decode in one turn of the event loop, not only the messages.
+   * Large messages then take longer to arrive, and an abort or `close()` may come first. Default false.
    */
   readonly paced?: boolean | undefined;
 }
@@ -56,6 +56,7 @@ export interface Subscription<Value> extends AsyncIterableIterator<Message<Value
 
 interface Start {
   readonly offset: number;
+  readonly isBehind: boolean;
   readonly reader: TopicReader;
 }
 
@@ -139,7 +140,7 @@ export class Topic<Value, Given = Value> {
     const ready = started.then(({ offset }) => offset);
     // The iterator reports the same error to callers that do not use `ready`.
     ready.catch(() => {});
-    const messages = this.#messages(started, history, stop, options.paced === true);
+    const messages = this.#messages(started, history, stop, Boolean(options.paced));
     return {
       ready,
       next: () => messages.next(),
@@ -173,7 +174,7 @@ export class Topic<Value, Given = Value> {
         { details: { lastOffset: last } },
       );
     }
-    return { offset, reader };
+    return { offset, isBehind: offset < last, reader };
   }
 
   async *#messages(
@@ -187,15 +188,16 @@ export class Topic<Value, Given = Value> {
     const isOver = (): boolean =>
       stop.aborted && !(pacing.isFlushing && stop.reason === tasks.ending.reason);
     try {
-      const read = this.#pageReader(await started, history, stop);
-      const pages = new ReadAhead(read, pacing.held, stop);
+      const start = await started;
+      const read = this.#pageReader(start, history, stop);
+      const pages = new ReadAhead(read, pacing.held, stop, start.isBehind || history > 0);
       while (!isOver()) {
         const page = await pages.next();
         if (page === undefined) return;
         let offset = page.after;
         for (const body of page.bodies) {
           if (isOver()) return;
-          const turn = isPaced ? pacing.take(body.length, pages) : pacing.takeMessage();
+          const turn = pacing.take(body.length, pages, isPaced);
           if (turn !== undefined) {
             await turn;
             pages.resume();

@@ -239,22 +239,57 @@ it('a lone subscriber of occasional large messages never waits', async () => {
   expect(pause).not.toHaveBeenCalled();
 });
 
-it.each<[string, Retention, number]>([
-  ['a short retention', { count: 400 }, 200],
-  ['a catch-up', {}, 1_200],
-])(
-  'with %s, subscribers read nothing ahead and keep the limit on messages',
-  async (_, keep, count) => {
-    const t = setUp(keep);
-    const pause = vi.spyOn(ReadAhead.prototype, 'pause');
-    onTestFinished(() => pause.mockRestore());
-    await Promise.all(numbers(count).map(() => t.publish(600)));
-    const last = Math.min(count, 1_000);
-    await Promise.all(numbers(20).map(() => offsets(t.topic.subscribe({ after: 0, paced }), last)));
-    expect(t.most()).toBeLessThanOrEqual(2 * deliveriesPerTurnMax);
-    expect(pause).not.toHaveBeenCalled();
-  },
-);
+it.each<[string, Retention, number, number]>([
+  ['a short retention', { count: 4_000 }, 3_001, 1],
+  ['the default retention', {}, 3_000, 1],
+  ['more than it can read ahead', {}, 3_000, 4_000],
+])('a catch-up with %s keeps the limit on messages', async (_, keep, count, bytes) => {
+  const t = setUp(keep);
+  await Promise.all(numbers(count).map(() => t.publish(bytes)));
+  await Promise.all(numbers(20).map(() => offsets(t.topic.subscribe({ after: 0 }), count)));
+  expect(t.most()).toBeLessThanOrEqual(2 * deliveriesPerTurnMax);
+});
+
+it('close() does not deliver the backlog that a catch-up has read ahead', async () => {
+  const t = setUp();
+  await Promise.all(numbers(5_000).map(() => t.publish(1)));
+  const read = vi.spyOn(TopicReader.prototype, 'read');
+  onTestFinished(() => read.mockRestore());
+  const readers = numbers(subscribers).map(() => offsets(t.topic.subscribe({ after: 0 })));
+  while (!read.mock.contexts.some((reader) => (reader as TopicReader).isAtEnd)) await t.turn();
+  await t.store.close();
+  expect(Math.max(...(await Promise.all(readers)).map(({ length }) => length))).toBe(1_000);
+});
+
+it.each<[string, Retention, number, number]>([
+  ['the default retention', {}, 500, 0],
+  ['the default retention and a backlog', {}, 500, 4],
+  ['a short retention', { count: 100 }, 50, 0],
+])('with %s, bursts do not outrun subscribers that wait', async (_, keep, burst, stored) => {
+  const t = setUp(keep);
+  const publish = async (bursts: number): Promise<void> => {
+    for (const _ of numbers(bursts)) await Promise.all(numbers(burst).map(() => t.publish(1)));
+  };
+  await publish(stored);
+  const all = numbers(10_000 / burst).map(() => t.topic.subscribe({ after: 0 }));
+  await Promise.all(all.map(({ ready }) => ready));
+  const readers = all.map(async (each) => (await offsets(each, 30 * burst)).at(-1));
+  await publish(30 - stored);
+  expect(await Promise.all(readers)).toEqual(all.map(() => 30 * burst));
+});
+
+it('a subscriber that starts up to date is not held back by a burst that fills its read-ahead', async () => {
+  const t = setUp();
+  const count = 9_000;
+  const all = numbers(20).map(() => t.topic.subscribe());
+  await Promise.all(all.map(({ ready }) => ready));
+  const readers = all.map(async (each) => (await offsets(each, 3 * count)).at(-1));
+  for (const _ of numbers(3)) {
+    await Promise.all(numbers(count).map(() => t.publish(2_000)));
+    for (const _ of numbers(50)) await t.turn();
+  }
+  expect(await Promise.all(readers)).toEqual(all.map(() => 3 * count));
+});
 
 it('a lone subscriber of a steady stream never waits for the limit on messages', async () => {
   const t = setUp();
