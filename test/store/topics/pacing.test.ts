@@ -283,10 +283,12 @@ it('a subscriber that starts up to date is not held back by a burst that fills i
   const count = 9_000;
   const all = numbers(20).map(() => t.topic.subscribe());
   await Promise.all(all.map(({ ready }) => ready));
+  const burst = () => Promise.all(numbers(count).map(() => t.publish(2_000)));
+  await burst();
   const readers = all.map(async (each) => (await offsets(each, 3 * count)).at(-1));
-  for (const _ of numbers(3)) {
-    await Promise.all(numbers(count).map(() => t.publish(2_000)));
+  for (const _ of numbers(2)) {
     for (const _ of numbers(50)) await t.turn();
+    await burst();
   }
   expect(await Promise.all(readers)).toEqual(all.map(() => 3 * count));
 });
