@@ -13,15 +13,22 @@ import {
 const retention = { count: 10_000, ageMs: 3_600_000, bytes: 2 ** 25 };
 const body = new Uint8Array(readAheadBytesMax / 4);
 
-/** The number of pages that a waiting subscriber reads before it must stop waiting. */
+/** The number of pages that an up-to-date subscriber reads before it must stop waiting. */
 async function fill(
   held: HeldPages,
   stop: CancelController,
   bodiesAt: (at: number) => Uint8Array[],
 ) {
   let reads = 0;
-  const read = async () => ({ after: 0, bodies: bodiesAt(reads++), retention, isEnd: true });
-  await new Promise<void>((resolve) => new ReadAhead(read, held, stop).pause(resolve));
+  const read = async () => ({
+    after: 0,
+    bodies: bodiesAt(reads++),
+    retention,
+    isPastBacklog: true,
+  });
+  const pages = new ReadAhead(read, held, stop);
+  pages.isCatchingUp = false;
+  await new Promise<void>((resolve) => pages.pause(resolve));
   return reads;
 }
 

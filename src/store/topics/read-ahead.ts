@@ -12,8 +12,8 @@ export interface Page {
   /** The same array for all subscribers that shared the poll. */
   readonly bodies: readonly Uint8Array[];
   readonly retention: Required<Retention>;
-  /** Whether the topic had no later message. */
-  readonly isEnd: boolean;
+  /** Whether it reaches the offset at which the topic ended when the subscription started. */
+  readonly isPastBacklog: boolean;
 }
 
 interface HeldPage {
@@ -60,8 +60,8 @@ export class HeldPages {
 export class ReadAhead {
   /** False while reading ahead cannot protect it from the retention. */
   mayWait = true;
-  /** True if it started behind, until it reaches the topic's end or reads that with capacity to spare. */
-  isCatchingUp: boolean;
+  /** True until it takes a page that is past the backlog, or reads one with capacity to spare. */
+  isCatchingUp = true;
   readonly #read: () => Promise<Page>;
   readonly #held: HeldPages;
   readonly #stop: CancelSignal;
@@ -78,8 +78,7 @@ export class ReadAhead {
   /** Set while the subscriber waits for its turn. */
   #endWait: (() => void) | undefined;
 
-  constructor(read: () => Promise<Page>, held: HeldPages, stop: CancelSignal, isBehind = false) {
-    this.isCatchingUp = isBehind;
+  constructor(read: () => Promise<Page>, held: HeldPages, stop: CancelSignal) {
     this.#read = read;
     this.#held = held;
     this.#stop = stop;
@@ -101,7 +100,7 @@ export class ReadAhead {
       const page = await this.#read();
       this.#currentBytes = bytesOf(page);
       this.mayWait = isRetentionAmple(page, this.#currentBytes);
-      this.isCatchingUp &&= !page.isEnd;
+      this.isCatchingUp &&= !page.isPastBacklog;
       return page;
     }
     const { page, bytes, isBacklog } = first;
@@ -111,7 +110,7 @@ export class ReadAhead {
     this.#currentBytes = bytes;
     this.#messages -= page.bodies.length;
     this.mayWait = this.#hasCapacity();
-    this.isCatchingUp &&= !page.isEnd;
+    this.isCatchingUp &&= !page.isPastBacklog;
     // A slow consumer would otherwise read nothing until it has worked off the whole backlog.
     if (wasAhead) this.#readOn();
     return page;
@@ -145,7 +144,7 @@ export class ReadAhead {
       (page) => {
         this.#reading = undefined;
         if (page.bodies.length > 0 && !this.#stop.aborted) this.#add(page);
-        this.isCatchingUp &&= !(page.isEnd && this.mayWait);
+        this.isCatchingUp &&= !(page.isPastBacklog && this.mayWait);
         if (!this.mayWait && !this.isCatchingUp) this.#endWait?.();
         else if (this.#endWait !== undefined) this.#readOn();
       },

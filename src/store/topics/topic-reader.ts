@@ -30,8 +30,6 @@ export class TopicReader {
   offset: number;
   /** The topic's retention as of the last page, if the member reported it. */
   retention: TopicPage['retention'];
-  /** Whether the last page ended with the topic's latest message. */
-  isAtEnd = false;
   readonly #core: Core;
   readonly #topic: string;
   readonly #stop: CancelSignal;
@@ -79,7 +77,6 @@ export class TopicReader {
     this.offset = value.from + blobs.length;
     this.#mark = value.mark;
     this.retention = value.retention;
-    this.isAtEnd = value.isEnd;
   }
 
   /**

@@ -56,7 +56,8 @@ export interface Subscription<Value> extends AsyncIterableIterator<Message<Value
 
 interface Start {
   readonly offset: number;
-  readonly isBehind: boolean;
+  /** The topic's last offset at that time. */
+  readonly last: number;
   readonly reader: TopicReader;
 }
 
@@ -174,7 +175,7 @@ export class Topic<Value, Given = Value> {
         { details: { lastOffset: last } },
       );
     }
-    return { offset, isBehind: offset < last, reader };
+    return { offset, last, reader };
   }
 
   async *#messages(
@@ -188,9 +189,8 @@ export class Topic<Value, Given = Value> {
     const isOver = (): boolean =>
       stop.aborted && !(pacing.isFlushing && stop.reason === tasks.ending.reason);
     try {
-      const start = await started;
-      const read = this.#pageReader(start, history, stop);
-      const pages = new ReadAhead(read, pacing.held, stop, start.isBehind || history > 0);
+      const read = this.#pageReader(await started, history, stop);
+      const pages = new ReadAhead(read, pacing.held, stop);
       while (!isOver()) {
         const page = await pages.next();
         if (page === undefined) return;
@@ -220,7 +220,7 @@ export class Topic<Value, Given = Value> {
   }
 
   /** Returns a function that reads the next page. It skips history that is no longer retained. */
-  #pageReader({ offset: start, reader }: Start, history: number, stop: CancelController) {
+  #pageReader({ offset: start, last, reader }: Start, history: number, stop: CancelController) {
     let isHistory = history > 0;
     if (isHistory) reader.skipTo(Math.max(0, start - history));
     return async (): Promise<Page> => {
@@ -238,7 +238,8 @@ export class Topic<Value, Given = Value> {
         reader.skipTo(Math.min(start, isRetry ? Math.ceil((oldest + start) / 2) : oldest - 1));
       }
       const retention = reader.retention ?? this.#retention;
-      return { after: reader.offset - bodies.length, bodies, retention, isEnd: reader.isAtEnd };
+      const isPastBacklog = reader.offset >= last;
+      return { after: reader.offset - bodies.length, bodies, retention, isPastBacklog };
     };
   }
 

@@ -256,7 +256,8 @@ it('close() does not deliver the backlog that a catch-up has read ahead', async 
   const read = vi.spyOn(TopicReader.prototype, 'read');
   onTestFinished(() => read.mockRestore());
   const readers = numbers(subscribers).map(() => offsets(t.topic.subscribe({ after: 0 })));
-  while (!read.mock.contexts.some((reader) => (reader as TopicReader).isAtEnd)) await t.turn();
+  while (!read.mock.contexts.some((reader) => (reader as TopicReader).offset === 5_000))
+    await t.turn();
   await t.store.close();
   expect(Math.max(...(await Promise.all(readers)).map(({ length }) => length))).toBe(1_000);
 });
@@ -291,6 +292,22 @@ it('a subscriber that starts up to date is not held back by a burst that fills i
     await burst();
   }
   expect(await Promise.all(readers)).toEqual(all.map(() => 3 * count));
+});
+
+it('a subscriber that starts one message behind keeps up with a publisher that stays ahead', async () => {
+  const t = setUp();
+  await t.publish(1);
+  const all = numbers(20).map(() => t.topic.subscribe({ after: 0 }));
+  await Promise.all(all.map(({ ready }) => ready));
+  const burst = () => numbers(2_000).map(() => t.publish(1));
+  const published = burst();
+  const readers = all.map(async (each) => (await offsets(each, 24_001)).at(-1));
+  for (const _ of numbers(11)) {
+    await t.turn();
+    published.push(...burst());
+  }
+  await Promise.all(published);
+  expect(await Promise.all(readers)).toEqual(all.map(() => 24_001));
 });
 
 it('a lone subscriber of a steady stream never waits for the limit on messages', async () => {
