@@ -101,12 +101,34 @@ export class ByteBlocks implements TreeKind<Bytes, undefined> {
   }
 
   after(keys: readonly Bytes[], key: Bytes): number {
+    const blocks = this.#blocks;
+    const isPacked = typeof key === 'number';
+    const sought = isPacked ? blocks[key >> offsetBits]! : key;
+    const soughtFrom = isPacked ? key & offsetMask : 0;
+    const soughtLength = isPacked ? lengthAt(sought, soughtFrom) : key.length | 0;
     let low = 0;
     let high = keys.length;
+    // The prefix that `key` shares with each bound. Keys between the bounds share the shorter one.
+    let lowShared = 0;
+    let highShared = 0;
     while (low < high) {
       const middle = (low + high) >>> 1;
-      if (this.compare(keys[middle]!, key) > 0) high = middle;
-      else low = middle + 1;
+      const own = keys[middle]!;
+      const bytes = typeof own === 'number' ? blocks[own >> offsetBits]! : own;
+      const from = typeof own === 'number' ? own & offsetMask : 0;
+      const length = typeof own === 'number' ? lengthAt(bytes, from) : own.length | 0;
+      const end = length < soughtLength ? length : soughtLength;
+      let at = lowShared < highShared ? lowShared : highShared;
+      while (at < end && bytes[from + at] === sought[soughtFrom + at]) at++;
+      const order = at < end ? bytes[from + at]! - sought[soughtFrom + at]! : length - soughtLength;
+      if (order === 0) return middle + 1;
+      if (order > 0) {
+        high = middle;
+        highShared = at;
+      } else {
+        low = middle + 1;
+        lowShared = at;
+      }
     }
     return low;
   }

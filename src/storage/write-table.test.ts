@@ -41,6 +41,25 @@ test('behaves like a table of byte arrays, and so do its snapshots', () => {
   fc.assert(property, { numRuns: 15 });
 });
 
+test('finds and orders keys that share long prefixes, or are prefixes of each other', () => {
+  const key = fc
+    .tuple(fc.constantFrom(0, 9, 40), fc.array(fc.constantFrom(0, 7, 255), { maxLength: 6 }))
+    .map(([shared, rest]) => Uint8Array.from([...new Array(shared).fill(7), ...rest]));
+  const steps = fc.array(fc.tuple(fc.constantFrom(...(['copy', 'link'] as const)), key, key), {
+    minLength: 300,
+    maxLength: 600,
+  });
+  const property = fc.property(steps, (steps) => {
+    const [table, model] = [new WriteTable(), sortedTable<Layered>()];
+    for (const [action, written, sought] of steps) {
+      expect(shown(table[action](written, written))).toBe(shown(model.set(written, written)));
+      expect(shown(table.get(sought))).toBe(shown(model.get(sought)));
+    }
+    expect(entriesOf(table)).toEqual(entriesOf(model));
+  });
+  fc.assert(property, { numRuns: 10 });
+});
+
 test('keeps an empty value that comes at the very end of a block', () => {
   const table = new WriteTable();
   // Each entry takes eight bytes, so they fill a block exactly.
