@@ -24,6 +24,7 @@ import {
   type StoreView,
   storeKeyBytesMax,
 } from '../ports/store.ts';
+import { HotReads } from './hot-reads.ts';
 import { KeyFilter } from './key-filter.ts';
 import { joined, writesOf } from './layer-writes.ts';
 import { LayeredSnapshot, withoutMark } from './layered-snapshot.ts';
@@ -84,10 +85,11 @@ export class LayeredStore implements StoreView {
    */
   #gatheredKeys = new KeyFilter();
   #frozenKeys = new KeyFilter();
+  readonly #hot = new HotReads();
   /** The undo log of changes since the last commit. */
   readonly #undo = new UndoList();
   #mark: StoreMark | undefined;
-  /** Incremented by anything that invalidates an open iterator. */
+  /** Incremented by anything that invalidates an open iterator or a cached read. */
   #changes = 0;
   /** Hides the store's contents from reads while an old state is being cleared. */
   #masked = false;
@@ -119,8 +121,11 @@ export class LayeredStore implements StoreView {
     const bit = KeyFilter.bitOf(key);
     let found: Layered | undefined;
     if (this.#gatheredKeys.mayHave(bit)) {
+      const hot = this.#hot.get(key, bit, this.#changes);
+      if (hot !== undefined) return hot;
       found = this.#active.get(key);
       if (found === undefined) found = firstIn(this.#below, key);
+      else if (found !== null) this.#hot.note(key, bit, this.#changes, found);
     }
     if (found === undefined && this.#frozenKeys.mayHave(bit)) found = firstIn(this.#frozen, key);
     if (found !== undefined) return found ?? undefined;
