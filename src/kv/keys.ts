@@ -93,12 +93,17 @@ export class Keys implements KvKeys {
   }
 
   /** Waits until local state is complete and, unless the read is serializable, up to date. */
-  async #readable(options: ReadOptions): Promise<void> {
-    if (options.serializable !== true) await this.#proposer.readIndex(options);
+  #readable(options: ReadOptions): Promise<void> {
+    return options.serializable === true
+      ? this.#complete(options)
+      : this.#proposer.readIndex(options);
+  }
+
+  async #complete(options: ReadOptions): Promise<void> {
     // Wait for a snapshot that is being installed. It is at least as new as the state that it
     // replaces.
     while (!this.#machine.isComplete) await this.#proposer.untilComplete(options);
-    if (options.serializable === true) rejectIfGone(options);
+    rejectIfGone(options);
   }
 
   /**

@@ -191,11 +191,16 @@ export class Proposer {
     }
   }
 
-  /** Waits until local reads are linearizable. */
+  /** Waits until local reads are linearizable, and no snapshot is being installed. */
   async readIndex(options: CallOptions = {}): Promise<void> {
     const sinceMs = this.#clock.monotonicMs();
     try {
-      await this.group.read(() => {}, this.#waiting(options));
+      // Like `group.read`, with one promise less for each read.
+      const { group } = this;
+      const limits = this.#waiting(options);
+      await group.readIndex(limits);
+      for (let whole = group.whole(limits); whole !== undefined; whole = group.whole(limits))
+        await whole;
     } catch (error) {
       throw this.#toEtcdError(error, sinceMs);
     }
