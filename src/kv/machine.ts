@@ -145,10 +145,13 @@ export class KvMachine implements Machine {
       events,
       value,
     };
+    const notify = (): void => {
+      for (const listener of this.#applied) listener(applied);
+    };
     try {
-      withAdditions(() => {
-        for (const listener of this.#applied) listener(applied);
-      });
+      // After `withAdditions`, the next entry must check the prototypes again, which slows puts by 3%.
+      if (command.type === 'put' || command.type === 'txn') notify();
+      else withAdditions(notify);
     } catch (cause) {
       // The command has taken effect, so this error must not look like the command's rejection.
       const text = `a listener failed while entry ${this.#appliedIndex} was applied: ${cause}`;
@@ -206,7 +209,10 @@ export class KvMachine implements Machine {
     return this.#appliedIndex;
   }
 
-  /** Calls `listener` after each command that took effect. Returns an unsubscribe function. */
+  /**
+   * Calls `listener` after each command that took effect. Returns an unsubscribe function. For a put
+   * or transaction, the listener must call the host's code through `withAdditions`.
+   */
   onApplied(listener: (applied: AppliedCommand) => void): () => void {
     this.#applied.add(listener);
     return () => this.#applied.delete(listener);

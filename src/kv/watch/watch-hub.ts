@@ -7,7 +7,9 @@
  * All events of a revision arrive together, and a progress notification never reports a revision
  * before all events up to it were sent.
  */
+
 import { QuorateError } from '../../base/errors.ts';
+import { withAdditions } from '../../base/prototypes.ts';
 import type { HistoryPart, HistoryRequest } from '../../mvcc/history.ts';
 import type { KeyEvent, KeyEvents } from '../../mvcc/request.ts';
 import type { Cancel } from '../../ports/callbacks.ts';
@@ -112,8 +114,9 @@ export class WatchHub implements StreamHost {
   applied(revision: number, events: KeyEvents): void {
     if (this.#fanout !== undefined) this.#later.push({ revision, events });
     else if (this.#subscribers.size === 0) this.#revision = revision;
-    else if (events.length === 1) this.#appliedOne(revision, events.at(0)!);
-    else this.#appliedSeveral(revision, events);
+    // A watch's listener may be the host's code.
+    else if (events.length === 1) withAdditions(() => this.#appliedOne(revision, events.at(0)!));
+    else withAdditions(() => this.#appliedSeveral(revision, events));
   }
 
   /** Advances to `revision` over revisions that have no events. */
