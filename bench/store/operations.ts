@@ -65,7 +65,8 @@ async function measureInterleaved(
   return results;
 }
 
-async function throughput(runs: readonly Run<WorkerCommand>[], row: Row): Promise<string[]> {
+/** Each system's rate in each round. */
+async function throughput(runs: readonly Run<WorkerCommand>[], row: Row): Promise<number[][]> {
   const lanes = row === 'lock, one name' ? 8 : 32;
   for (const run of runs) {
     if (row === 'drain')
@@ -73,9 +74,29 @@ async function throughput(runs: readonly Run<WorkerCommand>[], row: Row): Promis
     // Warm up, and discard the result.
     await run(() => ({ row, lanes, durationMs }));
   }
-  const rates = await measureInterleaved(runs, async (run, round) =>
+  return measureInterleaved(runs, async (run, round) =>
     rateOf(await run(() => ({ row, lanes, durationMs: roundMs }), round === 0 ? row : undefined)),
   );
+}
+
+/**
+ * The rates on new processes, with the two builds in each other's place. The one that starts first
+ * idles longer before its first turn, so V8 may shrink its heap, which slows it from then on.
+ */
+async function swappedThroughput(rows: readonly Row[]): Promise<Map<Row, number[][]>> {
+  const swapped = <Each>([first, second, ...others]: readonly Each[]) => [
+    second!,
+    first!,
+    ...others,
+  ];
+  return withContenders(swapped(contenders), async (runs) => {
+    const rates = new Map<Row, number[][]>();
+    for (const row of rows) rates.set(row, swapped(await throughput(runs, row)));
+    return rates;
+  });
+}
+
+function cellsOf(row: Row, rates: readonly number[][]): string[] {
   const [other, synced, single] = rates
     .slice(1)
     .map((theirs) => theirs.map((rate, round) => rates[0]![round]! / rate)) as [
@@ -121,8 +142,13 @@ export async function printOperations(): Promise<void> {
   console.log(
     `| Operations per second | Quorate | ${against ?? 'with `thread`'} | Synced Redis | Default Redis | × ${against === undefined ? '`thread`' : 'that build'} | × synced (range) | × default | Target |\n|---|--:|--:|--:|--:|--:|--:|--:|--:|`,
   );
+  const swapped = against === undefined ? undefined : await swappedThroughput(rows);
   await withContenders(contenders, async (runs) => {
-    for (const row of rows) print(await throughput(runs, row));
+    for (const row of rows) {
+      const rates = await throughput(runs, row);
+      for (const [at, more] of swapped?.get(row)?.entries() ?? []) rates[at]!.push(...more);
+      print(cellsOf(row, rates));
+    }
     if (rows.includes('rate limit, one key')) print(await latency(runs));
   });
 }
