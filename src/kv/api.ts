@@ -10,7 +10,8 @@
  * `user-name-empty` (no caller), `auth-revision-old` or `access-denied`.
  *
  * Cluster, member and lease ids are unsigned 64 bits (leases signed), hence bigint. Revisions,
- * counts and sizes are exact numbers.
+ * counts and sizes are exact numbers. Keys and values in results may be views of the member's state,
+ * so copy them before changing them.
  *
  * Length: one interface and its types, which are read together.
  */

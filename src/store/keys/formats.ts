@@ -12,6 +12,7 @@ import type { Json, Jsonified } from './jsonified.ts';
 /** Encodes and decodes values. Both methods may throw or return a promise. */
 export interface Format<Value, Given = Value> {
   encode(value: Given): Uint8Array | Promise<Uint8Array>;
+  /** Gets its own copy of the bytes, which it may keep or change. */
   decode(bytes: Uint8Array): Value | Promise<Value>;
 }
 
@@ -152,7 +153,11 @@ export async function decoded<Value>(
   fields: { readonly revision?: number; readonly offset?: number } = {},
 ): Promise<Value> {
   try {
-    return await format.decode(value);
+    const { decode } = format;
+    const isBuiltIn = decode === strictText || decode === parseJson || decode === bytes.decode;
+    // The value may be a view of the member's state, or shared by subscribers. Unlike a `Buffer`'s own
+    // `slice`, this one copies.
+    return await format.decode(isBuiltIn ? value : Uint8Array.prototype.slice.call(value));
   } catch (cause) {
     throw invalidValue(key, cause, fields);
   }

@@ -69,3 +69,23 @@ it.each(['get', 'entry'] as const)(
     });
   },
 );
+
+it.each([5, 3_000])('a format may change the %d bytes that it decodes', async (length) => {
+  const mask = (value: Uint8Array): Uint8Array => {
+    for (const at of value.keys()) value[at]! ^= 1;
+    return value;
+  };
+  const keys = rig().store.keyspace('k/', {
+    encode: (value: string) => mask(new TextEncoder().encode(value)),
+    decode: (value: Uint8Array) => new TextDecoder().decode(mask(value)),
+  });
+  const value = 'h'.repeat(length);
+  await keys.put('a', value);
+  const seen = [];
+  for (let read = 0; read < 5; read++) {
+    seen.push(await keys.transaction((transaction) => transaction.get('a')));
+    for await (const entry of keys.entries()) seen.push(entry.value);
+    seen.push(await keys.get('a'));
+  }
+  expect(seen).toEqual(new Array(15).fill(value));
+});
