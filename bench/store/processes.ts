@@ -1,5 +1,5 @@
 /** Runs three application processes and the servers that they use, on fresh data. */
-import { type ChildProcess, fork } from 'node:child_process';
+import { type ChildProcess, execFileSync, fork } from 'node:child_process';
 import { once } from 'node:events';
 import { mkdtempSync, readFileSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
@@ -43,6 +43,8 @@ export async function withProcesses<WorkerCommand, Result>(
   { contender, build, hasZones = false }: Subject,
   use: (run: Run<WorkerCommand>, processes: Processes) => Promise<Result>,
 ): Promise<Result> {
+  // The kernel would write a preceding build or installation back during the first measurement.
+  execFileSync('sync');
   const directory = mkdtempSync(join(tmpdir(), 'quorate-bench-'));
   const free = await freePorts(hasZones ? 6 : 3);
   const [ports, remotePorts] = [free.slice(0, 3), free.slice(-3)];
