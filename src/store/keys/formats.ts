@@ -8,9 +8,11 @@ import { checked, type StandardSchema } from '../../machine/standard-schema.ts';
 import { type ByteString, toText } from '../../primitives/byte-string.ts';
 import { isWellFormed, strictText } from '../key-layout.ts';
 import type { Json, Jsonified } from './jsonified.ts';
+import { ownBytes } from './own-bytes.ts';
 
 /** Encodes and decodes values. Both methods may throw or return a promise. */
 export interface Format<Value, Given = Value> {
+  /** The result is copied, so a synchronous `encode` may reuse its buffer. */
   encode(value: Given): Uint8Array | Promise<Uint8Array>;
   /** Gets its own copy of the bytes, which it may keep or change. */
   decode(bytes: Uint8Array): Value | Promise<Value>;
@@ -121,6 +123,17 @@ function readableJson(
   }
 }
 
+/** Encodes a value into bytes that the caller cannot change while the write waits for its batch. */
+export function encodeValue<Given>(
+  format: Format<unknown, Given>,
+  value: Given,
+): Uint8Array | Promise<Uint8Array> {
+  const result = format.encode(value);
+  if (format.encode === textBytes || format.encode === jsonBytes) return result;
+  const isAsync = !ArrayBuffer.isView(result) && has(Object(result), 'then');
+  return isAsync ? Promise.resolve(result).then(ownBytes) : ownBytes(result);
+}
+
 /**
  * Encodes the value of a call that is sent at once. A native request copies it, so small values share
  * a buffer: allocating one costs more than encoding them.
@@ -130,9 +143,9 @@ export function encodeForCall<Given>(
   value: Given,
   cluster: { readonly mode: string | undefined },
 ): Uint8Array | Promise<Uint8Array> {
-  if (cluster.mode !== 'native') return format.encode(value);
+  if (cluster.mode !== 'native') return encodeValue(format, value);
   if (format.encode === textBytes) return slab.text(checkedText(value));
-  return format.encode === jsonBytes ? slab.text(jsonText(value)) : format.encode(value);
+  return format.encode === jsonBytes ? slab.text(jsonText(value)) : encodeValue(format, value);
 }
 
 /**
@@ -155,9 +168,8 @@ export async function decoded<Value>(
   try {
     const { decode } = format;
     const isBuiltIn = decode === strictText || decode === parseJson || decode === bytes.decode;
-    // The value may be a view of the member's state, or shared by subscribers. Unlike a `Buffer`'s own
-    // `slice`, this one copies.
-    return await format.decode(isBuiltIn ? value : Uint8Array.prototype.slice.call(value));
+    // The value may be a view of the member's state, or shared by subscribers.
+    return await format.decode(isBuiltIn ? value : ownBytes(value));
   } catch (cause) {
     throw invalidValue(key, cause, fields);
   }

@@ -31,6 +31,7 @@ import {
   decoded,
   decodeKeyValue,
   encodeForCall,
+  encodeValue,
   type Format,
   type FormatLike,
   formatOf,
@@ -266,7 +267,7 @@ export class Keyspace<Value, Given = Value> {
     checkOptions(options, putOptionNames, this.#core.isStrict);
     const at = this.#ranges.written(key);
     const { value } = change;
-    const bytes = value === undefined ? undefined : await this.#format.encode(value);
+    const bytes = value === undefined ? undefined : await encodeValue(this.#format, value);
     const changes = bytes === undefined ? { deletes: [at] } : putOf(at, options);
     const { client, clock, executor } = this.#core;
     const endsMs = clock.monotonicMs() + (options.timeoutMs ?? client.timeoutMs);

@@ -16,7 +16,7 @@ import type { Key } from '../key-layout.ts';
 import type { ItemOptions } from '../queues/options.ts';
 import { hasFeature } from '../runtime/active-features.ts';
 import type { Core } from '../runtime/core.ts';
-import { text } from './formats.ts';
+import { encodeValue, text } from './formats.ts';
 import type { Part, Parted } from './part.ts';
 import { Ranges } from './ranges.ts';
 
@@ -130,7 +130,7 @@ export class WriteBuffer {
   view<Given>({ ranges, format }: Part<unknown, Given>): Writes<Given> {
     return {
       put: (key, value, options) =>
-        this.#set(ranges.written(key), format.encode(value), this.#ttlOf(options)),
+        this.#set(ranges.written(key), encodeValue(format, value), this.#ttlOf(options)),
       delete: (key) => this.#set(ranges.written(key), undefined),
       push: (queue, value, options = {}) => {
         const prepared = queue.prepare(value, options);

@@ -28,6 +28,7 @@ import { checkNumber } from '../check-number.ts';
 import { escaped, wireName } from '../key-layout.ts';
 import {
   encodeForCall,
+  encodeValue,
   type Format,
   type FormatLike,
   formatOf,
@@ -434,7 +435,7 @@ export class Queue<Value, Given = Value> {
 
   #prepare(value: Given, options: ItemOptions, read: OptionReader): PreparedPush {
     return Object.assign(describePush(this.#context, options, read), {
-      body: this.#format.encode(value),
+      body: encodeValue(this.#format, value),
     });
   }
 

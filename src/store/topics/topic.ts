@@ -6,7 +6,14 @@ import { checkOptions, type NamesOf } from '../../base/known-options.ts';
 import { lastOffset, publish } from '../../primitives/topic.ts';
 import { checkInteger, checkNumber, wireDuration } from '../check-number.ts';
 import { wireName } from '../key-layout.ts';
-import { decoded, type Format, type FormatLike, formatOf, whenEncoded } from '../keys/formats.ts';
+import {
+  decoded,
+  encodeValue,
+  type Format,
+  type FormatLike,
+  formatOf,
+  whenEncoded,
+} from '../keys/formats.ts';
 import type { PreparedMessage } from '../keys/write-buffer.ts';
 import { type Retention, retentionOf } from '../retention.ts';
 import type { Core } from '../runtime/core.ts';
@@ -95,7 +102,7 @@ export class Topic<Value, Given = Value> {
   publish(value: Given, options: CallOptions = {}): Promise<number> {
     return this.#core.pendingBytes.guard(valueCallOverheadBytes, () => {
       checkOptions(options, callOptionNames, this.#core.isStrict);
-      return whenEncoded(this.#format.encode(value), (body) => this.append(body, options));
+      return whenEncoded(encodeValue(this.#format, value), (body) => this.append(body, options));
     });
   }
 
@@ -106,7 +113,7 @@ export class Topic<Value, Given = Value> {
       retention: this.#retention,
       removeAfterMs: this.#removeAfterMs,
     };
-    return { message, body: this.#format.encode(value) };
+    return { message, body: encodeValue(this.#format, value) };
   }
 
   /** @internal Publishes a message that is already encoded. */

@@ -1,7 +1,8 @@
 /** Value formats: what they reject, and what their errors tell the caller. */
+import { runInNewContext } from 'node:vm';
 import * as v from 'valibot';
-import { expect, it } from 'vitest';
-import { bytes, json, text } from '../../../src/store.ts';
+import { describe, expect, it } from 'vitest';
+import { bytes, json, type Keyspace, text } from '../../../src/store.ts';
 import { rejects, rig } from '../support/rig.ts';
 
 it.each([
@@ -88,4 +89,141 @@ it.each([5, 3_000])('a format may change the %d bytes that it decodes', async (l
     seen.push(await keys.get('a'));
   }
   expect(seen).toEqual(new Array(15).fill(value));
+});
+
+describe('a format that reuses its buffer', () => {
+  const scratch = new Uint8Array(16);
+  const reusing = {
+    encode: (value: string) =>
+      scratch.subarray(0, new TextEncoder().encodeInto(value, scratch).written),
+    decode: (value: Uint8Array) => new TextDecoder().decode(value),
+  };
+  const values = ['AAA', 'BBB'];
+  const each = <Result>(call: (value: string) => Result) => Promise.all(values.map(call));
+
+  it.each<[string, (keys: Keyspace<string>) => Promise<unknown>]>([
+    ['put', (keys) => each((value) => keys.put(value, value))],
+    [
+      'compareAndSet',
+      (keys) => each((value) => keys.compareAndSet(value, { expected: undefined, value })),
+    ],
+    [
+      'a transaction',
+      (keys) =>
+        keys.transaction((transaction) => {
+          for (const value of values) transaction.put(value, value);
+        }),
+    ],
+  ])('stores each value of %s', async (_, write) => {
+    const keys = rig().store.keyspace('k/', reusing);
+    // The first calls are made before the store knows whether the cluster has native commands.
+    for (let round = 0; round < 2; round++) {
+      await write(keys);
+      expect(await each((key) => keys.get(key))).toEqual(values);
+      await each((key) => keys.delete(key));
+    }
+  });
+
+  it('stores each value of push and pushMany', async () => {
+    const queue = rig().store.queue('q', reusing);
+    const ids = [
+      ...(await each((value) => queue.push(value))),
+      ...(await queue.pushMany(values.map((value) => ({ value })))),
+    ];
+    const items = await Promise.all(ids.map((id) => queue.get(id)));
+    expect(items.map((item) => item?.value)).toEqual([...values, ...values]);
+  });
+
+  it('publishes each value, also in a transaction', async () => {
+    const { store } = rig();
+    const topic = store.topic('t', reusing);
+    const subscription = topic.subscribe();
+    await subscription.ready;
+    await each((value) => topic.publish(value));
+    await store.transaction((transaction) => {
+      for (const value of values) transaction.publish(topic, value);
+    });
+    const seen = [];
+    for await (const { value } of subscription) if (seen.push(value) === 4) break;
+    expect(seen).toEqual([...values, ...values]);
+  });
+
+  it('sets each setting', async () => {
+    const { store } = rig();
+    const settings = await each((name) => store.setting(name, reusing, { initial: '' }));
+    await Promise.all(settings.map((setting, at) => setting.set(values[at]!)));
+    expect(settings.map(({ value }) => value)).toEqual(values);
+  });
+});
+
+it.each([
+  ['bytes', bytes],
+  ['an asynchronous format', { ...bytes, encode: async (value: Uint8Array) => value }],
+])('a caller may reuse the buffer that it gave to %s', async (_, format) => {
+  const keys = rig().store.keyspace('k/', format);
+  const buffer = Buffer.alloc(1);
+  await keys.transaction(async (transaction) => {
+    for (const byte of [1, 2]) {
+      transaction.put(`${byte}`, buffer.fill(byte));
+      await Promise.resolve();
+    }
+  });
+  expect([await keys.get('1'), await keys.get('2')]).toEqual([Uint8Array.of(1), Uint8Array.of(2)]);
+});
+
+describe.each([
+  ['synchronously', (result: unknown) => result],
+  ['in a promise', async (result: unknown) => result],
+])('a result that encode returns %s', (_, wrap) => {
+  const returning = (result: unknown) => ({
+    encode: () => wrap(result) as Uint8Array,
+    decode: (value: Uint8Array) => [...value],
+  });
+  class Pair extends Uint8Array {
+    constructor(first: number) {
+      super([first, first + 1]);
+    }
+  }
+
+  it.each([
+    ['an ArrayBuffer', Uint8Array.of(1, 2).buffer, [1, 2]],
+    ['a DataView', new DataView(Uint8Array.of(0, 1, 2, 3).buffer, 1, 2), [1, 2]],
+    ['an array', [1, 2], [1, 2]],
+    ['a subclass with its own constructor', new Pair(1), [1, 2]],
+    ['a Uint8Array of another realm', runInNewContext('Uint8Array.of(1, 2)'), [1, 2]],
+    ['an empty string', '', []],
+  ])('is stored if it is %s', async (_, result, stored) => {
+    const keys = rig().store.keyspace('k/', returning(result));
+    await keys.put('a', []);
+    const own = await keys.transaction((transaction) => {
+      transaction.put('b', []);
+      return transaction.get('b');
+    });
+    expect([await keys.get('a'), await keys.get('b'), own]).toEqual([stored, stored, stored]);
+  });
+
+  it.each(['{"n":1}', undefined, null, 7, {}])('is rejected if it is %j', async (result) => {
+    const { store } = rig();
+    await store.put('k/a', 'kept');
+    const keys = store.keyspace('k/', returning(result));
+    for (const write of [
+      () => keys.put('a', []),
+      () => keys.transaction((transaction) => transaction.put('a', [])),
+      () => store.queue('q', returning(result)).push([]),
+    ])
+      await expect(write()).rejects.toMatchObject({ code: 'unsupported-value' });
+    expect(await store.get('k/a')).toBe('kept');
+  });
+});
+
+it('gives decode a Buffer when a transaction reads one that it wrote', async () => {
+  const keys = rig().store.keyspace('k/', {
+    encode: (value: string) => Buffer.from(value),
+    decode: (value: Uint8Array) => value.toString(),
+  });
+  const own = await keys.transaction((transaction) => {
+    transaction.put('a', 'text');
+    return transaction.get('a');
+  });
+  expect(own).toBe('text');
 });
