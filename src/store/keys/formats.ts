@@ -12,7 +12,7 @@ import { ownBytes } from './own-bytes.ts';
 
 /** Encodes and decodes values. Both methods may throw or return a promise. */
 export interface Format<Value, Given = Value> {
-  /** The result is copied, so a synchronous `encode` may reuse its buffer. */
+  /** A synchronous result is copied, so its buffer may be reused. An asynchronous one is not. */
   encode(value: Given): Uint8Array | Promise<Uint8Array>;
   /** Gets its own copy of the bytes, which it may keep or change. */
   decode(bytes: Uint8Array): Value | Promise<Value>;
@@ -131,7 +131,23 @@ export function encodeValue<Given>(
   const result = format.encode(value);
   if (format.encode === textBytes || format.encode === jsonBytes) return result;
   const isAsync = !ArrayBuffer.isView(result) && has(Object(result), 'then');
-  return isAsync ? Promise.resolve(result).then(ownBytes) : ownBytes(result);
+  return isAsync ? Promise.resolve(result).then(asBytes) : ownBytes(result);
+}
+
+/** Copying would come too late for an asynchronous result: other calls have run since. */
+function asBytes(result: Uint8Array): Uint8Array {
+  return result instanceof Uint8Array ? result : ownBytes(result);
+}
+
+/** Like {@link encodeValue}, for an operation that waits before it sends the value. */
+export function encodeCounted<Given>(
+  format: Format<unknown, Given>,
+  value: Given,
+  pendingBytes: { countEncoded(bytes: number): void },
+): Uint8Array | Promise<Uint8Array> {
+  const result = encodeValue(format, value);
+  if (ArrayBuffer.isView(result)) pendingBytes.countEncoded(result.length);
+  return result;
 }
 
 /**

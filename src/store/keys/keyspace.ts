@@ -30,13 +30,14 @@ import { DecodePacer } from './decode-pacer.ts';
 import {
   decoded,
   decodeKeyValue,
+  encodeCounted,
   encodeForCall,
-  encodeValue,
   type Format,
   type FormatLike,
   formatOf,
   whenEncoded,
 } from './formats.ts';
+import { sameKindCopy } from './own-bytes.ts';
 import { Pager } from './pager.ts';
 import type { Part } from './part.ts';
 import { type KeyRange, keyRangeNames, type Place, Ranges } from './ranges.ts';
@@ -267,9 +268,13 @@ export class Keyspace<Value, Given = Value> {
     checkOptions(options, putOptionNames, this.#core.isStrict);
     const at = this.#ranges.written(key);
     const { value } = change;
-    const bytes = value === undefined ? undefined : await encodeValue(this.#format, value);
+    const { client, clock, executor, pendingBytes } = this.#core;
+    const given = has(change, 'expected') ? change.expected : undefined;
+    // The caller may reuse its buffer before the comparison.
+    const expected = given instanceof Uint8Array ? sameKindCopy(given) : given;
+    const bytes =
+      value === undefined ? undefined : await encodeCounted(this.#format, value, pendingBytes);
     const changes = bytes === undefined ? { deletes: [at] } : putOf(at, options);
-    const { client, clock, executor } = this.#core;
     const endsMs = clock.monotonicMs() + (options.timeoutMs ?? client.timeoutMs);
     const limits = (): CallOptions => ({
       signal: options.signal,
@@ -277,9 +282,9 @@ export class Keyspace<Value, Given = Value> {
     });
     for (;;) {
       let revision = has(change, 'revision') ? Number(change.revision ?? 0) : 0;
-      if (has(change, 'expected') && change.expected !== undefined) {
+      if (expected !== undefined) {
         const present = await this.entry(key, limits());
-        if (present === undefined || !sameValue(present.value, change.expected)) return false;
+        if (present === undefined || !sameValue(present.value, expected)) return false;
         revision = present.revision;
       }
       // No key has such a revision, for example the `NaN` of a missing header.

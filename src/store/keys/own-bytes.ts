@@ -15,12 +15,26 @@ export function ownBytes(given: unknown): Uint8Array {
   const type = Object.prototype.toString.call(given).slice('[object '.length, -1);
   if (type === 'ArrayBuffer' || type === 'SharedArrayBuffer')
     return new Uint8Array(given as ArrayBuffer).slice();
-  if (typeof given === 'object' && given !== null && has(given, 'length'))
-    return new Uint8Array(given as ArrayLike<number>);
-  if (ArrayBuffer.isView(given))
-    return new Uint8Array(given.buffer, given.byteOffset, given.byteLength).slice();
+  if (type === 'DataView') {
+    const { buffer, byteOffset, byteLength } = given as DataView;
+    return new Uint8Array(buffer, byteOffset, byteLength).slice();
+  }
+  if (type === 'Uint8Array' || isByteList(given)) return new Uint8Array(given as ArrayLike<number>);
   throw new QuorateError(
     'unsupported-value',
-    `the format's encode() returned ${given === null ? 'null' : typeof given} instead of a Uint8Array: convert text with TextEncoder, or use json()`,
+    `the format's encode() returned a value of type ${type} instead of a Uint8Array: convert text with TextEncoder, or use json()`,
   );
+}
+
+function isByteList(given: unknown): boolean {
+  if (typeof given !== 'object' || given === null || !has(given, 'length')) return false;
+  const list = given as ArrayLike<number>;
+  for (let at = 0; at < list.length; at++)
+    if (!Number.isInteger(list[at]) || list[at]! < -128 || list[at]! > 255) return false;
+  return true;
+}
+
+/** Returns other subclasses than `Buffer` as they are, because a copy would not equal them. */
+export function sameKindCopy(given: Uint8Array): Uint8Array {
+  return Buffer.isBuffer(given) || given.constructor === Uint8Array ? ownBytes(given) : given;
 }

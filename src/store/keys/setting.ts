@@ -20,7 +20,7 @@ import {
   writeOptionNames,
 } from '../runtime/options.ts';
 import { changesOf } from './changes.ts';
-import { decoded, encodeValue, type Format, type FormatLike, formatOf } from './formats.ts';
+import { decoded, encodeCounted, type Format, type FormatLike, formatOf } from './formats.ts';
 
 /** Options of `setting()`. */
 export interface SettingOptions<Value> extends CallOptions {
@@ -79,7 +79,7 @@ export class Setting<Value, Given = Value> {
   /** Sets the value for all instances. The local `value` is updated before the promise resolves. */
   async set(value: Given, options: WriteOptions = {}): Promise<void> {
     checkOptions(options, writeOptionNames, this.#core.isStrict);
-    const bytes = await encodeValue(this.#format, value);
+    const bytes = await encodeCounted(this.#format, value, this.#core.pendingBytes);
     const args = { changes: { puts: [fromText(this.#key)] }, holding: fenceOf(options.holding) };
     const { revision } = await this.#core.executor.run(write, args, options, [bytes]);
     await this.#take(bytes, revision);

@@ -33,7 +33,7 @@ class Attempt {
   #first: Promise<{ readonly revision: number }> | undefined;
 
   constructor(core: Core, limits: () => Limits) {
-    this.writes = new WriteBuffer(core, 0);
+    this.writes = new WriteBuffer(core, 0, true);
     this.#core = core;
     this.#limits = limits;
   }

@@ -99,6 +99,7 @@ const envelopeBytes = 2_048;
 export class WriteBuffer {
   readonly #core: Core;
   readonly #spareOperations: number;
+  readonly #mayOverload: boolean;
   /** The buffered value of each key; undefined for a deletion. */
   readonly #keys = new Map<ByteString, Encoding | undefined>();
   readonly #pushes: PreparedPush[] = [];
@@ -107,8 +108,12 @@ export class WriteBuffer {
   readonly #events: ItemEvent[] = [];
   #bytes = envelopeBytes;
 
-  /** @param ownOperations how many operations the store itself adds to the same etcd transaction */
-  constructor(core: Core, ownOperations = 1) {
+  /**
+   * @param ownOperations how many operations the store itself adds to the same etcd transaction
+   * @param mayOverload whether a write may fail with `store-overloaded`
+   */
+  constructor(core: Core, ownOperations = 1, mayOverload = false) {
+    this.#mayOverload = mayOverload;
     this.#core = core;
     this.#spareOperations = 1 - ownOperations;
   }
@@ -129,8 +134,11 @@ export class WriteBuffer {
 
   view<Given>({ ranges, format }: Part<unknown, Given>): Writes<Given> {
     return {
-      put: (key, value, options) =>
-        this.#set(ranges.written(key), encodeValue(format, value), this.#ttlOf(options)),
+      put: (key, value, options) => {
+        // Check these first: nothing would handle the rejection of an asynchronous format.
+        const [at, ttlMs] = [ranges.written(key), this.#ttlOf(options)];
+        this.#set(at, encodeValue(format, value), ttlMs);
+      },
       delete: (key) => this.#set(ranges.written(key), undefined),
       push: (queue, value, options = {}) => {
         const prepared = queue.prepare(value, options);
@@ -224,6 +232,7 @@ export class WriteBuffer {
     }
     if (cluster.isNative && this.#bytes + bytes > cluster.requestBytesMax)
       throw tooLarge(this.#bytes + bytes, cluster.requestBytesMax);
+    if (this.#mayOverload) this.#core.pendingBytes.countEncoded(bytes);
     this.#bytes += bytes;
   }
 }

@@ -60,6 +60,11 @@ const enteringSoonReset = 4;
 /** A call has encoded its value after this many microtasks, unless its schema does I/O. */
 const enteringMicrotasks = 12;
 
+/** Smaller values cost little beside their operation, so `countEncoded` ignores them. */
+const largeValueBytes = 4_096;
+/** What a burst may encode beyond the limit, so that a low limit never rejects a lone operation. */
+export const encodedSlackBytes = 64 * 2 ** 20;
+
 /** Set by the entry point, because this layer cannot import Node's modules. */
 export const pendingBytesDefault = { max: 2 ** 30 };
 
@@ -108,6 +113,8 @@ export class PendingBytes {
 
   /** Whether values have stopped fitting in this turn. Further ones are rejected without being encoded. */
   #isFull = false;
+  /** The large values that `countEncoded` has seen in the last few microtasks. */
+  #encodedBytes = 0;
 
   constructor(clock: Clock, max: number) {
     this.#clock = clock;
@@ -146,6 +153,19 @@ export class PendingBytes {
   /** Counts an operation while it runs, or rejects it. An exception becomes a rejection. */
   during<Result>(kind: Operation, start: () => Promise<Result>): Promise<Result> {
     return this.reserve(kind) ?? this.#runReserved(kind, start);
+  }
+
+  /**
+   * Counts a value of an operation that yields before `admit` sees it. A synchronous loop would
+   * otherwise encode all of its values before the first is rejected.
+   * @throws QuorateError `store-overloaded`
+   */
+  countEncoded(bytes: number): void {
+    if (bytes < largeValueBytes) return;
+    if (this.#encodedBytes > this.#max + encodedSlackBytes)
+      throw this.#overloaded(this.#encodedBytes).error;
+    if (this.#encodedBytes === 0) void this.#forgetEncodedSoon();
+    this.#encodedBytes += bytes;
   }
 
   /** Counts a call and returns its size, or returns the error to reject it with. */
@@ -203,6 +223,12 @@ export class PendingBytes {
   async #resetSoon(): Promise<void> {
     for (let left = enteringMicrotasks; left > 0; left--) await undefined;
     this.#entering = 0;
+  }
+
+  /** Does not wait for the end of the turn, which a caller that retries at once would never reach. */
+  async #forgetEncodedSoon(): Promise<void> {
+    for (let left = enteringMicrotasks; left > 0; left--) await undefined;
+    this.#encodedBytes = 0;
   }
 
   #overloaded(bytes: number): { readonly error: QuorateError; rejection?: Promise<never> } {

@@ -6,9 +6,13 @@ import { ManualClock } from '../../../src/store/backends/manual-clock.ts';
 import { MemoryBackend } from '../../../src/store/backends/memory-backend.ts';
 import { MemoryCluster } from '../../../src/store/backends/memory-cluster.ts';
 import { Executor } from '../../../src/store/runtime/executor.ts';
-import { operationBytes, PendingBytes } from '../../../src/store/runtime/pending-bytes.ts';
+import {
+  encodedSlackBytes,
+  operationBytes,
+  PendingBytes,
+} from '../../../src/store/runtime/pending-bytes.ts';
 import { Store } from '../../../src/store/store.ts';
-import { json, memoryStore } from '../../../src/store.ts';
+import { bytes, json, memoryStore } from '../../../src/store.ts';
 import { numbers, rejects, rig } from '../support/rig.ts';
 
 const pendingBytesMax = 100_000;
@@ -247,3 +251,32 @@ it('one value that is too large does not keep small ones out of a nearly empty s
   const puts = [1, pendingBytesMax, 1].map((length) => store.put('key', 'x'.repeat(length)));
   expect(await codesOf(puts)).toEqual(['ok', ...overloaded, 'ok']);
 });
+
+it.each(['compareAndSet', 'transaction', 'set'] as const)(
+  'a burst of %s() calls keeps a bounded number of large values',
+  async (kind) => {
+    const store = memoryStore({ pendingBytesMax: 2 ** 22 });
+    const value = new Uint8Array(2 ** 20);
+    const keys = store.keyspace('k/', bytes);
+    const setting = await store.setting('s', bytes, { initial: value });
+    const call = (at: number): Promise<unknown> => {
+      if (kind === 'set') return setting.set(value);
+      if (kind === 'transaction') return keys.transaction((txn) => txn.put(`${at}`, value));
+      return keys.compareAndSet(`${at}`, { expected: undefined, value });
+    };
+    // Every value that reaches `admit` was held in memory since the loop.
+    const admit = vi.spyOn(PendingBytes.prototype, 'admit');
+    onTestFinished(() => admit.mockRestore());
+    const codes = await codesOf(numbers(100).map(call));
+    expect(new Set(codes)).toEqual(new Set(['ok', ...overloaded]));
+    const held = admit.mock.calls.filter(([{ blobs }]) => blobs.length > 0);
+    expect(held.length).toBeLessThanOrEqual(encodedSlackBytes / value.length + 5);
+    // A caller that retries at once must not keep the accepted calls from finishing.
+    const retried = async (at: number): Promise<void> => {
+      for (let left = 200; left > 0; left--) if ((await codesOf([call(at)]))[0] === 'ok') return;
+      throw new Error(`call ${at} was never accepted`);
+    };
+    admit.mockRestore();
+    await Promise.all([codesOf(numbers(70).map(call)), retried(100)]);
+  },
+);

@@ -1,8 +1,8 @@
 /** Value formats: what they reject, and what their errors tell the caller. */
 import { runInNewContext } from 'node:vm';
 import * as v from 'valibot';
-import { describe, expect, it } from 'vitest';
-import { bytes, json, type Keyspace, text } from '../../../src/store.ts';
+import { describe, expect, it, vi } from 'vitest';
+import { bytes, json, type Keyspace, memoryStore, text } from '../../../src/store.ts';
 import { rejects, rig } from '../support/rig.ts';
 
 it.each([
@@ -156,19 +156,24 @@ describe('a format that reuses its buffer', () => {
   });
 });
 
-it.each([
-  ['bytes', bytes],
-  ['an asynchronous format', { ...bytes, encode: async (value: Uint8Array) => value }],
-])('a caller may reuse the buffer that it gave to %s', async (_, format) => {
-  const keys = rig().store.keyspace('k/', format);
-  const buffer = Buffer.alloc(1);
-  await keys.transaction(async (transaction) => {
-    for (const byte of [1, 2]) {
-      transaction.put(`${byte}`, buffer.fill(byte));
-      await Promise.resolve();
-    }
+it('a caller may reuse the buffers that it gave to the bytes format', async () => {
+  const keys = rig().store.keyspace('k/', bytes);
+  const buffer = new Uint8Array(1);
+  await keys.transaction((transaction) => {
+    for (const byte of [1, 2]) transaction.put(`${byte}`, buffer.fill(byte));
   });
+  const swapped = keys.compareAndSet('2', { expected: buffer.fill(1), value: Uint8Array.of(3) });
+  buffer.fill(2);
+  expect(await swapped).toBe(false);
   expect([await keys.get('1'), await keys.get('2')]).toEqual([Uint8Array.of(1), Uint8Array.of(2)]);
+});
+
+it('does not start an asynchronous encode whose write has an invalid lifetime', async () => {
+  const encode = vi.fn(() => Promise.reject(new Error('nothing awaits this')));
+  const keys = memoryStore({ strict: true }).keyspace('k/', { ...text, encode });
+  const done = keys.transaction((transaction) => transaction.put('a', '', { ttlMs: 0 }));
+  await expect(done).rejects.toMatchObject({ code: 'invalid-config' });
+  expect(encode).not.toHaveBeenCalled();
 });
 
 describe.each([
@@ -202,7 +207,16 @@ describe.each([
     expect([await keys.get('a'), await keys.get('b'), own]).toEqual([stored, stored, stored]);
   });
 
-  it.each(['{"n":1}', undefined, null, 7, {}])('is rejected if it is %j', async (result) => {
+  it.each([
+    ['{"n":1}'],
+    [undefined],
+    [null],
+    [7],
+    [{}],
+    [['a']],
+    [Uint16Array.of(258)],
+    [Float32Array.of(0.5)],
+  ])('is rejected if it is %j', async (result) => {
     const { store } = rig();
     await store.put('k/a', 'kept');
     const keys = store.keyspace('k/', returning(result));
