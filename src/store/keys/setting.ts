@@ -20,7 +20,14 @@ import {
   writeOptionNames,
 } from '../runtime/options.ts';
 import { changesOf } from './changes.ts';
-import { decoded, encodeCounted, type Format, type FormatLike, formatOf } from './formats.ts';
+import {
+  decoded,
+  encodeCounted,
+  encodeValue,
+  type Format,
+  type FormatLike,
+  formatOf,
+} from './formats.ts';
 
 /** Options of `setting()`. */
 export interface SettingOptions<Value> extends CallOptions {
@@ -105,7 +112,7 @@ export class Setting<Value, Given = Value> {
     const initial: unknown = this.#initial;
     if (initial === undefined || initial === null) return;
     try {
-      await this.#format.encode(initial as Given);
+      await encodeValue(this.#format, initial as Given);
     } catch (error) {
       const text = "the setting's `initial` value is invalid";
       this.#core.client.backend.logger.warn({ err: error, key: this.#key }, text);

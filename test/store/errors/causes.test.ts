@@ -47,6 +47,17 @@ const positive: StandardSchema<number> = {
   },
 };
 
+it("warns if a setting's format does not encode its initial value to bytes", async () => {
+  const warnings: object[] = [];
+  const warn = (fields: object): void => void warnings.push(fields);
+  const logger: Logger = { ...silentLogger, warn, child: () => logger };
+  const store = await openStore({ name: 'a', dataDir: await directory(), tickMs: 10, logger });
+  ends.push(() => store.close());
+  await store.setting('s', { encode: () => 'text' as never, decode: () => 1 }, { initial: 1 });
+  const err = expect.objectContaining({ code: 'unsupported-value' });
+  expect(warnings).toContainEqual(expect.objectContaining({ err }));
+});
+
 it('warnings include the due time of a failed scheduled run, and the key of a setting whose initial value is invalid', async () => {
   const lines: { readonly facts: object; readonly text: string }[] = [];
   const warn = (facts: object, text: string): void => void lines.push({ facts, text });
