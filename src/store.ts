@@ -62,6 +62,7 @@ export type { Counter } from './store/counters/counter.ts';
 export type { LimitAnswer, LimitOptions } from './store/counters/limit.ts';
 export type { StoreHealth } from './store/health.ts';
 export type { Key } from './store/key-layout.ts';
+export type { CompareAndSet } from './store/keys/compare-and-set.ts';
 export {
   bytes,
   type Format,
@@ -72,13 +73,12 @@ export {
 } from './store/keys/formats.ts';
 export type {
   Change,
-  CompareAndSet,
   EntriesOptions,
   Entry,
   Keyspace,
-  PutOptions,
   WatchOptions,
 } from './store/keys/keyspace.ts';
+export type { PutOptions } from './store/keys/put-options.ts';
 export type { KeyRange } from './store/keys/ranges.ts';
 export type { Setting, SettingOptions } from './store/keys/setting.ts';
 export type { Transaction } from './store/keys/transaction.ts';

@@ -4,7 +4,8 @@ import { checkOptions } from './base/known-options.ts';
 import { warnOnce } from './base/warnings.ts';
 import { callOptionsOf } from './store/adapters/options.ts';
 import { bytes } from './store/keys/formats.ts';
-import type { Keyspace, PutOptions } from './store/keys/keyspace.ts';
+import type { Keyspace } from './store/keys/keyspace.ts';
+import type { PutOptions } from './store/keys/put-options.ts';
 import type { Store } from './store/store.ts';
 
 /** Options of {@link storageDriver}. */

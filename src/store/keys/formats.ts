@@ -7,6 +7,7 @@ import { has } from '../../base/prototypes.ts';
 import { checked, type StandardSchema } from '../../machine/standard-schema.ts';
 import { type ByteString, toText } from '../../primitives/byte-string.ts';
 import { isWellFormed, strictText } from '../key-layout.ts';
+import type { Hold } from '../runtime/held-bytes.ts';
 import type { Json, Jsonified } from './jsonified.ts';
 import { ownBytes } from './own-bytes.ts';
 
@@ -143,11 +144,14 @@ function asBytes(result: Uint8Array): Uint8Array {
 export function encodeCounted<Given>(
   format: Format<unknown, Given>,
   value: Given,
-  pendingBytes: { countEncoded(bytes: number): void },
+  hold: Hold,
 ): Uint8Array | Promise<Uint8Array> {
   const result = encodeValue(format, value);
-  if (ArrayBuffer.isView(result)) pendingBytes.countEncoded(result.length);
-  return result;
+  const count = (encoded: Uint8Array): Uint8Array => {
+    hold.add(encoded.length);
+    return encoded;
+  };
+  return ArrayBuffer.isView(result) ? count(result) : result.then(count);
 }
 
 /**

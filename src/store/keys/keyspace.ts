@@ -6,14 +6,12 @@
 import { joinBytes } from '../../base/join-bytes.ts';
 import { checkOptions, checkOptionsStrictly, type NamesOf } from '../../base/known-options.ts';
 import { latin1 } from '../../base/latin1.ts';
-import { has } from '../../base/prototypes.ts';
 import { rangeRequest } from '../../mvcc/make-request.ts';
 import type { KeyValue } from '../../mvcc/request.ts';
 import { type ByteString, toBytes } from '../../primitives/byte-string.ts';
-import type { Changes } from '../../primitives/changes.ts';
 import { deleteRange, getKey, putKey, write } from '../../primitives/keys.ts';
 import { isRecordKey, lockPrefix } from '../../primitives/record-keys.ts';
-import { checkNumber, durationMsMax, wholeSeconds } from '../check-number.ts';
+import { checkNumber } from '../check-number.ts';
 import { type Key, keyText } from '../key-layout.ts';
 import type { Core } from '../runtime/core.ts';
 import { withOutcome } from '../runtime/failures.ts';
@@ -26,23 +24,22 @@ import {
 } from '../runtime/options.ts';
 import { callOverheadBytes, valueCallOverheadBytes } from '../runtime/pending-bytes.ts';
 import { changesOf, checkRevision } from './changes.ts';
+import { type CompareAndSet, compareAndSet } from './compare-and-set.ts';
 import { DecodePacer } from './decode-pacer.ts';
 import {
   decoded,
   decodeKeyValue,
-  encodeCounted,
   encodeForCall,
   type Format,
   type FormatLike,
   formatOf,
   whenEncoded,
 } from './formats.ts';
-import { sameKindCopy } from './own-bytes.ts';
 import { Pager } from './pager.ts';
 import type { Part } from './part.ts';
+import { type PutOptions, putOf, putOptionNames } from './put-options.ts';
 import { type KeyRange, keyRangeNames, type Place, Ranges } from './ranges.ts';
 import { warnIfWatchingRecords } from './record-watch.ts';
-import { sameValue } from './same-value.ts';
 import { type Transaction, transact } from './transaction.ts';
 
 /** A key with its value and revisions. */
@@ -63,26 +60,6 @@ export type Change<Value> =
   | ({ readonly type: 'put' } & Entry<Value>)
   | { readonly type: 'delete'; readonly key: string; readonly revision: number };
 
-/** Options of `put()`. */
-export interface PutOptions extends WriteOptions {
-  /** Deletes the key after this time, rounded up to whole seconds. Default: no expiry. */
-  readonly ttlMs?: number;
-  /**
-   * On plain etcd, an approximate TTL that is much cheaper than `ttlMs`: keys share leases, and expire
-   * after one to four times this duration. On a native store it is the same as `ttlMs`. Default: no expiry.
-   */
-  readonly keepMs?: number | undefined;
-}
-
-/**
- * The new value of a key and its expected current state. `undefined` means that the key is absent.
- */
-export type CompareAndSet<Value, Given> = { readonly value: Given | undefined } & (
-  | { readonly expected: Value | undefined }
-  /** The `revision` of an {@link Entry}; 0 or undefined: there must be no such key. */
-  | { readonly revision: number | undefined }
-);
-
 /** Options of `entries()`. */
 export interface EntriesOptions extends CallOptions, KeyRange {
   /** The maximum number of entries. Default: no limit. */
@@ -101,7 +78,6 @@ export interface WatchOptions extends KeyRange {
   readonly after?: number;
 }
 
-const putOptionNames: NamesOf<PutOptions> = { ...writeOptionNames, ttlMs: true, keepMs: true };
 const entriesOptionNames: NamesOf<EntriesOptions> = {
   ...callOptionNames,
   ...keyRangeNames,
@@ -115,7 +91,6 @@ const watchOptionNames: NamesOf<WatchOptions> = {
   after: 'number',
 };
 
-const lifetimeBounds = { min: 1, max: durationMsMax };
 const listedAtOnce = 500;
 /** The most keys deleted in one batch. More would block other requests for too long. */
 const deletedAtOnce = 1_000;
@@ -256,48 +231,8 @@ export class Keyspace<Value, Given = Value> {
     options: PutOptions = {},
   ): Promise<boolean> {
     return this.#core.pendingBytes.during('compareAndSet', () =>
-      this.#compareAndSet(key, change, options),
+      compareAndSet(this.#core, this, key, change, options),
     );
-  }
-
-  async #compareAndSet(
-    key: Key,
-    change: CompareAndSet<Value, Given>,
-    options: PutOptions,
-  ): Promise<boolean> {
-    checkOptions(options, putOptionNames, this.#core.isStrict);
-    const at = this.#ranges.written(key);
-    const { value } = change;
-    const { client, clock, executor, pendingBytes } = this.#core;
-    const given = has(change, 'expected') ? change.expected : undefined;
-    // The caller may reuse its buffer before the comparison.
-    const expected = given instanceof Uint8Array ? sameKindCopy(given) : given;
-    const bytes =
-      value === undefined ? undefined : await encodeCounted(this.#format, value, pendingBytes);
-    const changes = bytes === undefined ? { deletes: [at] } : putOf(at, options);
-    const endsMs = clock.monotonicMs() + (options.timeoutMs ?? client.timeoutMs);
-    const limits = (): CallOptions => ({
-      signal: options.signal,
-      timeoutMs: endsMs - clock.monotonicMs(),
-    });
-    for (;;) {
-      let revision = has(change, 'revision') ? Number(change.revision ?? 0) : 0;
-      if (expected !== undefined) {
-        const present = await this.entry(key, limits());
-        if (present === undefined || !sameValue(present.value, expected)) return false;
-        revision = present.revision;
-      }
-      // No key has such a revision, for example the `NaN` of a missing header.
-      if (!Number.isInteger(revision)) return false;
-      const args = {
-        changes,
-        unchanged: [{ key: at, revision }],
-        holding: fenceOf(options.holding),
-      };
-      const { value: succeeded } = await executor.run(write, args, limits(), bytes && [bytes]);
-      // After a conflict, compare again: another instance may have rewritten the same value.
-      if (succeeded || has(change, 'revision') || change.expected === undefined) return succeeded;
-    }
   }
 
   /**
@@ -461,12 +396,6 @@ export class Keyspace<Value, Given = Value> {
     const decodedValue = await decoded(this.#format, keyText(key), value, fields);
     return { key: name, value: decodedValue, revision: modRevision, createRevision };
   }
-}
-
-function putOf(key: ByteString, { ttlMs, keepMs }: PutOptions): Changes {
-  checkNumber('ttlMs', ttlMs, lifetimeBounds);
-  checkNumber('keepMs', keepMs, lifetimeBounds);
-  return { puts: [key], ttlMs: wholeSeconds(ttlMs), keepMs: wholeSeconds(keepMs) };
 }
 
 /**

@@ -19,6 +19,7 @@ import {
   type WriteOptions,
   writeOptionNames,
 } from '../runtime/options.ts';
+import { valueCallOverheadBytes } from '../runtime/pending-bytes.ts';
 import { changesOf } from './changes.ts';
 import {
   decoded,
@@ -86,10 +87,18 @@ export class Setting<Value, Given = Value> {
   /** Sets the value for all instances. The local `value` is updated before the promise resolves. */
   async set(value: Given, options: WriteOptions = {}): Promise<void> {
     checkOptions(options, writeOptionNames, this.#core.isStrict);
-    const bytes = await encodeCounted(this.#format, value, this.#core.pendingBytes);
-    const args = { changes: { puts: [fromText(this.#key)] }, holding: fenceOf(options.holding) };
-    const { revision } = await this.#core.executor.run(write, args, options, [bytes]);
-    await this.#take(bytes, revision);
+    const hold = this.#core.pendingBytes.hold();
+    try {
+      hold.add(valueCallOverheadBytes);
+      const bytes = await encodeCounted(this.#format, value, hold);
+      const args = { changes: { puts: [fromText(this.#key)] }, holding: fenceOf(options.holding) };
+      const { revision } = await this.#core.executor.run(write, args, options, [bytes]);
+      await this.#take(bytes, revision);
+    } catch (error) {
+      return hold.fail(error);
+    } finally {
+      hold.end();
+    }
   }
 
   /** Calls `listener` with each new value. Returns a function that unsubscribes. */

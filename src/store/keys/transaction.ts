@@ -10,6 +10,7 @@ import { counterPrefix, isRecordKey } from '../../primitives/record-keys.ts';
 import type { Key } from '../key-layout.ts';
 import type { Core } from '../runtime/core.ts';
 import { Deadline, type Limits } from '../runtime/deadline.ts';
+import type { Hold } from '../runtime/held-bytes.ts';
 import { fenceOf, type WriteOptions } from '../runtime/options.ts';
 import { decoded } from './formats.ts';
 import type { Part, Parted } from './part.ts';
@@ -32,8 +33,8 @@ class Attempt {
   /** The first read fixes the revision of all others. */
   #first: Promise<{ readonly revision: number }> | undefined;
 
-  constructor(core: Core, limits: () => Limits) {
-    this.writes = new WriteBuffer(core, 0, true);
+  constructor(core: Core, limits: () => Limits, hold: Hold) {
+    this.writes = new WriteBuffer(core, 0, hold);
     this.#core = core;
     this.#limits = limits;
   }
@@ -105,13 +106,18 @@ export async function transact<Value, Given, Result>(
     signal,
     timeoutMs: timeoutMs === undefined ? defaultLeftMs : deadline.leftMs,
   });
+  let hold = core.pendingBytes.hold();
   try {
     for (let runs = 1; ; runs++) {
       if (deadline.over !== undefined) await deadline.fail();
-      const attempt = new Attempt(core, limits);
+      const attempt = new Attempt(core, limits, hold);
       const result = await deadline.for(Promise.resolve(work(attempt.view(part))));
+      // The callback may have caught the rejection, or not have seen it.
+      hold.throwIfRejected();
       if (attempt.writes.size === 0 && holding === undefined) return result;
       const { changes, blobs } = await deadline.for(Promise.resolve(attempt.writes.encode()));
+      hold.throwIfRejected();
+      hold.evict = undefined;
       const { unchanged, counters } = conditionsOf(attempt.reads);
       const sentMs = clock.monotonicMs();
       if (
@@ -119,6 +125,8 @@ export async function transact<Value, Given, Result>(
           .value
       )
         return result;
+      hold.end();
+      hold = core.pendingBytes.hold();
       defaultLeftMs -= clock.monotonicMs() - sentMs;
       const record = unchanged.find(({ key }) => isRecordKey(key));
       if (record !== undefined && core.executor.cluster.isNative) {
@@ -135,7 +143,10 @@ export async function transact<Value, Given, Result>(
         );
       }
     }
+  } catch (error) {
+    return hold.fail(error);
   } finally {
+    hold.end();
     deadline.end();
   }
 }

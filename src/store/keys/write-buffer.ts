@@ -16,6 +16,7 @@ import type { Key } from '../key-layout.ts';
 import type { ItemOptions } from '../queues/options.ts';
 import { hasFeature } from '../runtime/active-features.ts';
 import type { Core } from '../runtime/core.ts';
+import type { Hold } from '../runtime/held-bytes.ts';
 import { encodeValue, text } from './formats.ts';
 import type { Part, Parted } from './part.ts';
 import { Ranges } from './ranges.ts';
@@ -95,11 +96,14 @@ const rootPart = { ranges: new Ranges({ prefix: new Uint8Array(0), own: false })
 const lifetimeNames = { ttlMs: true };
 /** Space for the command that wraps the writes. */
 const envelopeBytes = 2_048;
+/** The heap that a buffered write uses besides its data, and what having a value adds to that. */
+const writeOverheadBytes = 64;
+const valueOverheadBytes = 224;
 
 export class WriteBuffer {
   readonly #core: Core;
   readonly #spareOperations: number;
-  readonly #mayOverload: boolean;
+  readonly #hold: Hold | undefined;
   /** The buffered value of each key; undefined for a deletion. */
   readonly #keys = new Map<ByteString, Encoding | undefined>();
   readonly #pushes: PreparedPush[] = [];
@@ -110,10 +114,11 @@ export class WriteBuffer {
 
   /**
    * @param ownOperations how many operations the store itself adds to the same etcd transaction
-   * @param mayOverload whether a write may fail with `store-overloaded`
+   * @param hold counts the writes, which may then throw `store-overloaded`, and are ignored once it ends
    */
-  constructor(core: Core, ownOperations = 1, mayOverload = false) {
-    this.#mayOverload = mayOverload;
+  constructor(core: Core, ownOperations = 1, hold?: Hold) {
+    this.#hold = hold;
+    if (hold !== undefined) hold.evict = () => this.#clear();
     this.#core = core;
     this.#spareOperations = 1 - ownOperations;
   }
@@ -124,6 +129,7 @@ export class WriteBuffer {
 
   /** What the buffer holds for a key, if anything. */
   pending(key: ByteString): { readonly value: Encoding | undefined } | undefined {
+    this.#hold?.throwIfRejected();
     return this.#keys.has(key) ? { value: this.#keys.get(key) } : undefined;
   }
 
@@ -142,19 +148,17 @@ export class WriteBuffer {
       delete: (key) => this.#set(ranges.written(key), undefined),
       push: (queue, value, options = {}) => {
         const prepared = queue.prepare(value, options);
-        this.#grow(1, stringifyJson(prepared.push).length + 4 + sizeOf(prepared.body));
-        this.#pushes.push(prepared);
+        this.#append(this.#pushes, prepared, stringifyJson(prepared.push).length);
         return prepared.id;
       },
       publish: (topic, value) => {
         const prepared = topic.prepareMessage(value);
-        this.#grow(1, stringifyJson(prepared.message).length + 4 + sizeOf(prepared.body));
-        this.#messages.push(prepared);
+        this.#append(this.#messages, prepared, stringifyJson(prepared.message).length);
       },
       send: (queue, id, name, ...[event = null, options = {}]) => {
         const prepared = queue.prepareEvent(id, name, event, options);
-        this.#grow(1, stringifyJson(prepared).length);
-        this.#events.push(prepared);
+        if (this.#grow({ operations: 1, values: 1, bytes: stringifyJson(prepared).length }))
+          this.#events.push(prepared);
       },
       in: (keyspace) => this.view(keyspace.part()),
     };
@@ -216,14 +220,53 @@ export class WriteBuffer {
   #set(key: ByteString, value: Encoding | undefined, ttlMs?: number): void {
     const ttlBytes =
       (Number(ttlMs !== undefined) - Number(this.#ttls.has(key))) * (key.length + 20);
-    if (this.#keys.has(key)) this.#grow(0, ttlBytes + sizeOf(value) - sizeOf(this.#keys.get(key)));
-    else this.#grow(1, ttlBytes + key.length + 6 + sizeOf(value));
-    this.#keys.set(key, value);
+    const previous = this.#keys.get(key);
+    const operations = this.#keys.has(key) ? 0 : 1;
+    const values = Number(value !== undefined) - Number(previous !== undefined);
+    const bytes = ttlBytes + operations * (key.length + 6) + sizeOf(value) - sizeOf(previous);
+    if (!this.#grow({ operations, values, bytes })) return;
+    this.#keys.set(key, value && this.#countLater(value, key));
     if (ttlMs === undefined) this.#ttls.delete(key);
     else this.#ttls.set(key, ttlMs);
   }
 
-  #grow(operations: number, bytes: number): void {
+  #append<Item extends { readonly body: Encoding }>(
+    list: Item[],
+    item: Item,
+    headerBytes: number,
+  ): void {
+    if (!this.#grow({ operations: 1, values: 1, bytes: headerBytes + 4 + sizeOf(item.body) }))
+      return;
+    const body = this.#countLater(item.body);
+    list.push(body === item.body ? item : { ...item, body });
+  }
+
+  /** Counts an asynchronous value when it arrives, unless its key has been written again. */
+  #countLater(value: Encoding, key?: ByteString): Encoding {
+    const hold = this.#hold;
+    if (hold === undefined || ArrayBuffer.isView(value)) return value;
+    const counted: Promise<Uint8Array> = value.then((encoded) => {
+      hold.throwIfRejected();
+      if (key !== undefined && this.#keys.get(key) !== counted) return encoded;
+      hold.add(encoded.length);
+      this.#bytes += encoded.length;
+      if (key !== undefined) this.#keys.set(key, encoded);
+      return encoded;
+    });
+    // `encode()` reports the error.
+    counted.catch(() => {});
+    return counted;
+  }
+
+  #clear(): void {
+    this.#keys.clear();
+    this.#ttls.clear();
+    for (const list of [this.#pushes, this.#messages, this.#events]) list.length = 0;
+    this.#bytes = envelopeBytes;
+  }
+
+  /** Returns false if the write must be ignored, because its transaction has ended. */
+  #grow({ operations, values, bytes }: Record<'operations' | 'values' | 'bytes', number>): boolean {
     const { cluster } = this.#core.executor;
     const operationsMax = cluster.operationsMax + (cluster.isNative ? 0 : this.#spareOperations);
     if (this.size + operations > operationsMax) {
@@ -232,8 +275,10 @@ export class WriteBuffer {
     }
     if (cluster.isNative && this.#bytes + bytes > cluster.requestBytesMax)
       throw tooLarge(this.#bytes + bytes, cluster.requestBytesMax);
-    if (this.#mayOverload) this.#core.pendingBytes.countEncoded(bytes);
+    const overheadBytes = operations * writeOverheadBytes + values * valueOverheadBytes;
+    if (this.#hold?.add(bytes + overheadBytes) === false) return false;
     this.#bytes += bytes;
+    return true;
   }
 }
 

@@ -30,6 +30,7 @@ import {
   stopStep,
 } from '../../primitives/queue/workflow-steps.ts';
 import { lastOffset } from '../../primitives/topic.ts';
+import { type HeldBytes, Hold, heldBytesFloor } from './held-bytes.ts';
 
 /**
  * The size charged per call in addition to its data. A call uses about two thirds of that on the
@@ -59,11 +60,6 @@ const guaranteedShare = 1 / 8;
 const enteringSoonReset = 4;
 /** A call has encoded its value after this many microtasks, unless its schema does I/O. */
 const enteringMicrotasks = 12;
-
-/** Smaller values cost little beside their operation, so `countEncoded` ignores them. */
-const largeValueBytes = 4_096;
-/** What a burst may encode beyond the limit, so that a low limit never rejects a lone operation. */
-export const encodedSlackBytes = 64 * 2 ** 20;
 
 /** Set by the entry point, because this layer cannot import Node's modules. */
 export const pendingBytesDefault = { max: 2 ** 30 };
@@ -113,12 +109,17 @@ export class PendingBytes {
 
   /** Whether values have stopped fitting in this turn. Further ones are rejected without being encoded. */
   #isFull = false;
-  /** The large values that `countEncoded` has seen in the last few microtasks. */
-  #encodedBytes = 0;
+  readonly #held: HeldBytes;
 
   constructor(clock: Clock, max: number) {
     this.#clock = clock;
     this.#max = max;
+    this.#held = {
+      total: 0,
+      max: Math.max(max, heldBytesFloor),
+      clock,
+      overloaded: (bytes) => this.#overloaded(bytes).error,
+    };
   }
 
   /**
@@ -155,17 +156,9 @@ export class PendingBytes {
     return this.reserve(kind) ?? this.#runReserved(kind, start);
   }
 
-  /**
-   * Counts a value of an operation that yields before `admit` sees it. A synchronous loop would
-   * otherwise encode all of its values before the first is rejected.
-   * @throws QuorateError `store-overloaded`
-   */
-  countEncoded(bytes: number): void {
-    if (bytes < largeValueBytes) return;
-    if (this.#encodedBytes > this.#max + encodedSlackBytes)
-      throw this.#overloaded(this.#encodedBytes).error;
-    if (this.#encodedBytes === 0) void this.#forgetEncodedSoon();
-    this.#encodedBytes += bytes;
+  /** Starts counting the values of an operation that yields before `admit` sees them. */
+  hold(): Hold {
+    return new Hold(this.#held);
   }
 
   /** Counts a call and returns its size, or returns the error to reject it with. */
@@ -223,12 +216,6 @@ export class PendingBytes {
   async #resetSoon(): Promise<void> {
     for (let left = enteringMicrotasks; left > 0; left--) await undefined;
     this.#entering = 0;
-  }
-
-  /** Does not wait for the end of the turn, which a caller that retries at once would never reach. */
-  async #forgetEncodedSoon(): Promise<void> {
-    for (let left = enteringMicrotasks; left > 0; left--) await undefined;
-    this.#encodedBytes = 0;
   }
 
   #overloaded(bytes: number): { readonly error: QuorateError; rejection?: Promise<never> } {

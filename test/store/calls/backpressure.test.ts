@@ -6,11 +6,8 @@ import { ManualClock } from '../../../src/store/backends/manual-clock.ts';
 import { MemoryBackend } from '../../../src/store/backends/memory-backend.ts';
 import { MemoryCluster } from '../../../src/store/backends/memory-cluster.ts';
 import { Executor } from '../../../src/store/runtime/executor.ts';
-import {
-  encodedSlackBytes,
-  operationBytes,
-  PendingBytes,
-} from '../../../src/store/runtime/pending-bytes.ts';
+import { headroomBytes, heldBytesFloor } from '../../../src/store/runtime/held-bytes.ts';
+import { operationBytes, PendingBytes } from '../../../src/store/runtime/pending-bytes.ts';
 import { Store } from '../../../src/store/store.ts';
 import { bytes, json, memoryStore } from '../../../src/store.ts';
 import { numbers, rejects, rig } from '../support/rig.ts';
@@ -270,7 +267,7 @@ it.each(['compareAndSet', 'transaction', 'set'] as const)(
     const codes = await codesOf(numbers(100).map(call));
     expect(new Set(codes)).toEqual(new Set(['ok', ...overloaded]));
     const held = admit.mock.calls.filter(([{ blobs }]) => blobs.length > 0);
-    expect(held.length).toBeLessThanOrEqual(encodedSlackBytes / value.length + 5);
+    expect(held.length).toBeLessThanOrEqual((heldBytesFloor + headroomBytes) / value.length + 1);
     // A caller that retries at once must not keep the accepted calls from finishing.
     const retried = async (at: number): Promise<void> => {
       for (let left = 200; left > 0; left--) if ((await codesOf([call(at)]))[0] === 'ok') return;
