@@ -83,18 +83,20 @@ export class RemoteWatches {
         startRevision = Math.max(startRevision, revision + 1);
         return receiver.received(events, startRevision - 1);
       };
-      while (!stopped.aborted) {
+      // A function of its own, so that the next poll does not retain the changes of this one.
+      const pollOnce = async (): Promise<void> => {
         const next = { ...range, startRevision };
         const { changes, isLost, error } = await this.#poll(next, stopped, deliver);
         const hasCapacity = changes === undefined || stopped.aborted || deliver(changes);
         if (error !== undefined) throw error;
         if (stopped.aborted) return;
         if (isLost && previous !== undefined) receiver.servedBy?.(previous.clusterId, true);
-        if (hasCapacity) continue;
+        if (hasCapacity) return;
         await new Promise<void>((resolve) => {
           wake = resolve;
         });
-      }
+      };
+      while (!stopped.aborted) await pollOnce();
     };
     run().catch((error: unknown) => {
       if (stopped.aborted) return;

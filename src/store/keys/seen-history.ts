@@ -3,12 +3,30 @@
  * changes.
  */
 import type { CancelSignal } from '../../base/cancel-signal.ts';
-import { compareBytes } from '../../base/compare-bytes.ts';
 import { QuorateError } from '../../base/errors.ts';
+import { xxhash32Of } from '../../base/xxhash32.ts';
 import { rangeRequest } from '../../mvcc/make-request.ts';
-import type { KeyEvent, KeyValue } from '../../mvcc/request.ts';
+import type { KeyEvent } from '../../mvcc/request.ts';
 import { hasCode } from '../runtime/failures.ts';
 import type { RetryingClient } from '../runtime/retrying-client.ts';
+
+/** Identifies a put without retaining its value, or the response that it is a view of. */
+interface SeenPut {
+  readonly key: Uint8Array;
+  readonly revision: number;
+  readonly checksum: number;
+}
+
+/** The watches of an embedded store get the same value in one turn, and hash a large one only once. */
+const checksums = new WeakMap<Uint8Array, number>();
+const sharedBytesMin = 1_024;
+
+function checksumOf(value: Uint8Array): number {
+  if (value.length < sharedBytesMin) return xxhash32Of(value);
+  const checksum = checksums.get(value) ?? xxhash32Of(value);
+  checksums.set(value, checksum);
+  return checksum;
+}
 
 export class SeenHistory {
   readonly #client: RetryingClient;
@@ -20,7 +38,7 @@ export class SeenHistory {
    * The latest put that the watch saw. A recreated cluster can have the same id and a higher
    * revision, but it lacks this write.
    */
-  #lastPut: KeyValue | undefined;
+  #lastPut: SeenPut | undefined;
 
   /** @param key any key that the watcher may read, used to fetch the current revision */
   constructor(client: RetryingClient, key: Uint8Array) {
@@ -31,7 +49,13 @@ export class SeenHistory {
   /** Records a revision that the cluster is known to have had, and the latest event up to it. */
   reached(revision: number, event?: KeyEvent): void {
     this.#revision = Math.max(this.#revision, revision);
-    if (event?.type === 'put') this.#lastPut = event.kv;
+    if (event?.type !== 'put') return;
+    const { key, value, modRevision } = event.kv;
+    this.#lastPut = {
+      key: new Uint8Array(key),
+      revision: modRevision,
+      checksum: checksumOf(value),
+    };
   }
 
   /** Whether all responses so far came from this cluster. */
@@ -59,10 +83,10 @@ export class SeenHistory {
 
   async #hasLastPut(signal: CancelSignal): Promise<boolean> {
     if (this.#lastPut === undefined) return true;
-    const { key, value, modRevision: revision } = this.#lastPut;
+    const { key, revision, checksum } = this.#lastPut;
     try {
       const [found] = (await this.#client.range(rangeRequest(key, { revision }), { signal })).kvs;
-      return found?.modRevision === revision && compareBytes(found.value, value) === 0;
+      return found?.modRevision === revision && checksumOf(found.value) === checksum;
     } catch (error) {
       if (hasCode(error, 'compacted')) return true;
       throw error;

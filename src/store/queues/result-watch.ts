@@ -160,24 +160,30 @@ class ResultWatch {
   async #follow(): Promise<void> {
     const { core, queue } = this.#context;
     while (!this.#stopped.aborted) {
-      const waiters = [...this.#waiters].filter(({ ticket }) => ticket !== undefined);
-      const startedMs = core.clock.monotonicMs();
-      // The total of finished items; -1 if a response was cut short, to check again at once.
-      let known = Number.POSITIVE_INFINITY;
-      // Check at least once, even without waiters: the poll below needs the total of finished
-      // items.
-      for (let at = 0; at === 0 || at < waiters.length; at += idsPerQuery) {
-        known = Math.min(known, (await this.#check(waiters.slice(at, at + idsPerQuery))) ?? -1);
-      }
-      if (known < 0) continue;
-      const restMs = Math.min(restFactor * (core.clock.monotonicMs() - startedMs), restMsMax);
-      const left = waiters.filter(({ isAnswered }) => !isAnswered).length;
-      // Pause only after a pass in which few waiters got a result. A productive pass is worth its
-      // cost.
-      if (left > idsPerQuery && left > 0.9 * waiters.length && restMs > 0)
-        await core.client.rest(restMs, this.#stopped);
-      await core.executor.poll(whenFinished, { queue, known }, this.#stopped);
+      const known = await this.#checkAll();
+      if (known >= 0) await core.executor.poll(whenFinished, { queue, known }, this.#stopped);
     }
+  }
+
+  /**
+   * Returns the total of finished items, or -1 if a response was cut short. It is a separate method, so
+   * that the long poll does not retain the waiters that got their results.
+   */
+  async #checkAll(): Promise<number> {
+    const { clock, client } = this.#context.core;
+    const waiters = [...this.#waiters].filter(({ ticket }) => ticket !== undefined);
+    const startedMs = clock.monotonicMs();
+    let known = Number.POSITIVE_INFINITY;
+    // Check at least once, even without waiters: the long poll needs the total.
+    for (let at = 0; at === 0 || at < waiters.length; at += idsPerQuery)
+      known = Math.min(known, (await this.#check(waiters.slice(at, at + idsPerQuery))) ?? -1);
+    if (known < 0) return known;
+    const restMs = Math.min(restFactor * (clock.monotonicMs() - startedMs), restMsMax);
+    const left = waiters.filter(({ isAnswered }) => !isAnswered).length;
+    // Pause only after a pass in which few waiters got a result. A productive pass is worth its cost.
+    if (left > idsPerQuery && left > 0.9 * waiters.length && restMs > 0)
+      await client.rest(restMs, this.#stopped);
+    return known;
   }
 
   /** Returns the total of finished items, or null if the response was cut short. */

@@ -134,8 +134,7 @@ export class Worker implements AttemptOwner {
     if (offered === isolations.process) core.quarantine.taken = true;
     let reply: Reply<Claimed>;
     try {
-      reply = await this.#claim(session, offered);
-      this.#start(session, reply);
+      reply = this.#start(session, await this.#claim(session, offered));
     } finally {
       if (offered === isolations.process && this.#isolation < isolations.process)
         core.quarantine.taken = false;
@@ -227,7 +226,8 @@ export class Worker implements AttemptOwner {
     }
   }
 
-  #start(session: Session, { value, revision, blobs }: Reply<Claimed>): void {
+  /** Returns the reply without its payloads, which would stay in memory while the worker is idle. */
+  #start(session: Session, { value, revision, blobs, nowMs }: Reply<Claimed>): Reply<Claimed> {
     const { core, name } = this.context;
     for (const { id, error } of value.failed) {
       core.logger.error(
@@ -261,9 +261,14 @@ export class Worker implements AttemptOwner {
     core.clock.endOfTurn(() => {
       const elapsedMs = core.clock.monotonicMs() - startedMs;
       for (const attempt of started) attempt.watchTimeout(elapsedMs);
+      if (started.some(({ undecided }) => undecided)) this.#cancels.start();
     });
-    this.#cancels.start();
-    if (session === this.#session) return;
+    if (session !== this.#session) this.#followSession(session);
+    return { value, revision, blobs: [], nowMs };
+  }
+
+  /** A separate method, so that the listener does not retain the attempts of the first claim. */
+  #followSession(session: Session): void {
     this.#session = session;
     this.#unlistenSession = whenFired([session.lost], (reason) => {
       for (const attempt of this.#attempts) if (attempt.session === session) attempt.abort(reason);

@@ -199,25 +199,25 @@ export class Topic<Value, Given = Value> {
       const read = this.#pageReader(await started, history, stop);
       const pages = new ReadAhead(read, pacing.held, stop);
       while (!isOver()) {
-        const page = await pages.next();
+        let page = await pages.next();
         if (page === undefined) return;
-        let offset = page.after;
-        for (const body of page.bodies) {
+        for (let at = 0; at < page.bodies.length; at++) {
           if (isOver()) return;
-          const turn = pacing.take(body.length, pages, isPaced);
+          const turn = pacing.take(page.bodies[at]!.length, pages, isPaced);
           if (turn !== undefined) {
             await turn;
             pages.resume();
             if (isOver()) return;
           }
-          offset++;
+          const offset = page.after + at + 1;
+          const subject = `message ${offset} of ${this.name}`;
           yield {
             offset,
-            value: await decoded(this.#format, `message ${offset} of ${this.name}`, body, {
-              offset,
-            }),
+            value: await decoded(this.#format, subject, page.bodies[at]!, { offset }),
           };
         }
+        // A suspended generator retains its variables, even those that are out of scope.
+        page = undefined;
       }
     } catch (error) {
       if (!stop.aborted) throw error;
