@@ -171,7 +171,7 @@ export const whenFinished = rule({
   name: 'queue-finished',
   query: true,
   args: is.object({ queue: is.name, known: is.count, onlyCancelled: is.optional(is.flag) }),
-  channel: ({ queue }) => `finished/${queue}`,
+  channel: ({ queue, onlyCancelled }) => `${onlyCancelled ? 'cancelled' : 'finished'}/${queue}`,
   run(view, { queue, known, onlyCancelled }): number | null {
     const layout = openNativeQueue(view, 'read', queue, 'long polls');
     const total = onlyCancelled ? layout.state.totals.cancelled : finishedTotal(layout);

@@ -193,21 +193,21 @@ export class RecordLayout implements QueueLayout<RecordItem> {
    * The item that should start next, leaving out suspects (items that were running during a crash).
    */
   nextRegular(): RecordItem | undefined {
-    const id = this.#hasRoom() ? this.#order.nextId() : undefined;
+    const queue = this.state;
+    const id = this.#hasRoom(queue) ? this.#order.nextId(queue) : undefined;
     return id === undefined ? undefined : this.get('waiting', id);
   }
 
   firstSuspect(): RecordItem | undefined {
-    const id = this.#order.firstSuspectId();
+    const id = this.#order.firstSuspectId(this.state);
     return id === undefined ? undefined : this.get('waiting', id);
   }
 
   mayStart(suspect: RecordItem): boolean {
-    return this.#hasRoom() && this.#order.admitsSuspect(this.state, suspect.group);
+    return this.#hasRoom(this.state) && this.#order.admitsSuspect(this.state, suspect.group);
   }
 
-  #hasRoom(): boolean {
-    const queue = this.state;
+  #hasRoom(queue: Readonly<QueueState>): boolean {
     const { paused = false, concurrency = Number.POSITIVE_INFINITY } = queue.settings;
     if (paused || queue.groupScan !== undefined || queue.counts.running >= concurrency)
       return false;
@@ -370,6 +370,7 @@ export class RecordLayout implements QueueLayout<RecordItem> {
     queue.totals[state]++;
     queue.retainedBytes[state] += item.bytes;
     view.notify(this.#channels.finished);
+    if (state === 'cancelled') view.notify(`cancelled/${name}`);
     if (state !== 'completed') {
       const notices = noticeQueueOf(name, state);
       if (view.records.get(subscriptionKey(notices)) !== undefined)
@@ -409,6 +410,7 @@ export class RecordLayout implements QueueLayout<RecordItem> {
     queueNames(this.view).delete(this.name);
     // The totals restart at 0, so wake long polls: comparing with an old total could miss a change.
     this.view.notify(this.#channels.finished);
+    this.view.notify(`cancelled/${this.name}`);
   }
 
   #maintain(queue: QueueState): void {

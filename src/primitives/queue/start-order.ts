@@ -11,7 +11,7 @@ import { type ByteString, sortable, sortableLength } from '../byte-string.ts';
 import type { Records } from '../records/records.ts';
 import { SortedSet } from '../records/sorted-set.ts';
 import type { NativeView } from '../view.ts';
-import { entryOf, type QueueState, type RecordItem } from './queue-state.ts';
+import { entryOf, idOfEntry, type QueueState, type RecordItem } from './queue-state.ts';
 import { turnsKey } from './suspect-turns.ts';
 
 interface Group {
@@ -91,7 +91,8 @@ export class StartOrder {
     this.#turnsKey = turnsKey(queue);
   }
 
-  firstSuspectId(): ByteString | undefined {
+  firstSuspectId(queue: Readonly<QueueState>): ByteString | undefined {
+    if (this.#isAllFresh(queue)) return undefined;
     return this.#suspects.first()?.slice(2 * sortableLength);
   }
 
@@ -104,7 +105,9 @@ export class StartOrder {
     return this.#records.get<Group>(this.#groupPrefix + name)!.running < settings.groupConcurrency;
   }
 
-  nextId(): ByteString | undefined {
+  nextId(queue: Readonly<QueueState>): ByteString | undefined {
+    if (this.#isAllFresh(queue))
+      return queue.counts.waiting === 0 ? undefined : idOfEntry(this.fresh.first()!);
     const name = this.#rotation.first()?.slice(2 * sortableLength);
     if (name === undefined) return undefined;
     const ready = this.#firstReady(name);
@@ -160,7 +163,7 @@ export class StartOrder {
   /** Adds the group to the round-robin index if it may start an item, and otherwise removes it. */
   refresh(queue: QueueState, name: ByteString = ''): void {
     const group = this.#edit(queue, name);
-    const priority = this.#firstPriority(name);
+    const priority = this.#firstPriority(queue, name);
     const limit = name === '' ? undefined : queue.settings.groupConcurrency;
     const reserved = group.suspects ? 1 : 0;
     const used = group.running + reserved + (limit === 1 ? group.retrying : 0);
@@ -179,8 +182,19 @@ export class StartOrder {
     }
   }
 
+  /**
+   * Whether the count of waiting items shows that `fresh` holds them all. The other indexes are then
+   * empty, and looking one up would read the disk if there are more queues than the cache holds.
+   */
+  #isAllFresh({ counts: { waiting } }: Readonly<QueueState>): boolean {
+    // Release 0.3 could leave stale index entries, and its log must replay to the same state.
+    return (waiting === 0 || this.fresh.isPageOf(waiting)) && this.#view.has('queue-controls');
+  }
+
   /** The priority of the group's next item, if it has one. */
-  #firstPriority(name: ByteString): string | undefined {
+  #firstPriority(queue: Readonly<QueueState>, name: ByteString): string | undefined {
+    if (this.#isAllFresh(queue))
+      return name === '' && queue.counts.waiting > 0 ? noPriority : undefined;
     const priority = this.#firstReady(name)?.slice(0, sortableLength);
     if (name !== '' || this.fresh.isEmpty) return priority;
     return priority !== undefined && priority < noPriority ? priority : noPriority;

@@ -29,6 +29,13 @@ export class SortedSet {
     return this.#records.get(this.#root) === undefined;
   }
 
+  /** Whether the set is a single page of exactly `size` entries. */
+  isPageOf(size: number): boolean {
+    if (size > pageKeysMax) return false;
+    const root = this.#records.get<Page>(this.#root);
+    return root?.keys.length === size && root.children === undefined;
+  }
+
   /** The first entry greater than `after`. */
   first(after = ''): string | undefined {
     let page = this.#records.get<Page>(this.#root);
