@@ -129,13 +129,17 @@ export class Worker implements AttemptOwner {
       core.sessions.live ??
       (await core.client.retry({ signal: this.#quit }, () => core.sessions.current()));
     if (this.#mayLackFeatures()) await this.#checkFeatures();
-    if (this.#quit.aborted || this.#freeSlots() <= 0) return;
+    const queued = core.claimSlots.acquire();
+    if (queued !== undefined) await queued;
+    const isStale = queued !== undefined && !session.alive;
+    if (isStale || this.#quit.aborted || this.#freeSlots() <= 0) return core.claimSlots.release();
     const offered = this.#offer();
     if (offered === isolations.process) core.quarantine.taken = true;
     let reply: Reply<Claimed>;
     try {
       reply = this.#start(session, await this.#claim(session, offered));
     } finally {
+      core.claimSlots.release();
       if (offered === isolations.process && this.#isolation < isolations.process)
         core.quarantine.taken = false;
     }

@@ -4,6 +4,7 @@ import type { Logger } from '../../ports/logger.ts';
 import { openSession } from '../../primitives/lock.ts';
 import type { Backend } from '../backends/backend.ts';
 import { LockWatches } from '../locks/lock-watch.ts';
+import { ClaimSlots } from '../queues/claim-slots.ts';
 import { ItemIds } from '../queues/item-ids.ts';
 import { TopicPacing } from '../topics/pacing.ts';
 import { DeliveryBudget } from './delivery-budget.ts';
@@ -39,6 +40,7 @@ export class Core {
   readonly tasks: TaskTracker;
   readonly lockWatches: LockWatches;
   readonly itemIds: ItemIds;
+  readonly claimSlots = new ClaimSlots();
   /**
    * A mutex for running an item that has crashed several times, so only one such item runs at once.
    */
