@@ -166,7 +166,10 @@ export const itemOutcomes = rule({
   },
 });
 
-/** Waits until the total of finished, or of cancelled, items differs from `known`, and returns it. */
+/**
+ * Waits until the total of finished, or of cancelled, items differs from `known`, and returns it. A
+ * worker checks all of its claims when the latter changes, so only a running item wakes that wait.
+ */
 export const whenFinished = rule({
   name: 'queue-finished',
   query: true,

@@ -345,6 +345,7 @@ export class RecordLayout implements QueueLayout<RecordItem> {
       const tokens = [...(queue.cancelledTokens ?? []), item.claim.token];
       queue.cancelledTokens = tokens.slice(-cancelledTokensMax);
     }
+    if (state === 'cancelled' && item.claim) this.view.notify(`cancelled/${this.name}`);
     const body = isFinished(item.state) || isFinished(state) ? from.body(item.id) : undefined;
     this.#leave(queue, item);
     // Delete the timer before the sequence number changes, because the timer's key includes it.
@@ -370,7 +371,6 @@ export class RecordLayout implements QueueLayout<RecordItem> {
     queue.totals[state]++;
     queue.retainedBytes[state] += item.bytes;
     view.notify(this.#channels.finished);
-    if (state === 'cancelled') view.notify(`cancelled/${name}`);
     if (state !== 'completed') {
       const notices = noticeQueueOf(name, state);
       if (view.records.get(subscriptionKey(notices)) !== undefined)

@@ -82,10 +82,13 @@ it('a completion does not recheck the workers that watch for cancellations', asy
   expect(checks.mock.calls.length).toBeLessThanOrEqual(1);
 });
 
-it('a cancellation and the removal of an unused queue wake the watch for cancellations', () => {
+it('only a running item and the removal of its queue wake the watch for cancellations', () => {
   const t = new RuleRig();
   const channel = whenFinished.channel!({ queue: 'q', known: 0, onlyCancelled: true });
-  t.push('a');
+  for (const id of 'ab') t.push(id);
+  t.hold();
+  t.run(cancelItem, { queue: 'q', id: 'b' });
+  expect(t.notified).not.toContain(channel);
   t.run(cancelItem, { queue: 'q', id: 'a' });
   expect(t.notified).toContain(channel);
   t.nowMs += 2 * dayMs;
