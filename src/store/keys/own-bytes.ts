@@ -29,8 +29,11 @@ export function ownBytes(given: unknown): Uint8Array {
 function isByteList(given: unknown): boolean {
   if (typeof given !== 'object' || given === null || !has(given, 'length')) return false;
   const list = given as ArrayLike<number>;
-  for (let at = 0; at < list.length; at++)
-    if (!Number.isInteger(list[at]) || list[at]! < -128 || list[at]! > 255) return false;
+  for (let at = 0; at < list.length; at++) {
+    // Release 0.3 converted holes, booleans and numeric strings in the same way.
+    const byte = Number(list[at] ?? 0);
+    if (!Number.isInteger(byte) || byte < -128 || byte > 255) return false;
+  }
   return true;
 }
 

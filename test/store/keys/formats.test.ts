@@ -241,3 +241,10 @@ it('gives decode a Buffer when a transaction reads one that it wrote', async () 
   });
   expect(own).toBe('text');
 });
+
+it('converts a list from encode() as release 0.3 did, if nothing is lost', async () => {
+  const encode = () => ['7', true, undefined] as never;
+  const keys = rig().store.keyspace('k/', { encode, decode: (value) => [...value] });
+  await keys.put('a', []);
+  expect(await keys.get('a')).toEqual([7, 1, 0]);
+});
