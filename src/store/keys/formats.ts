@@ -149,6 +149,7 @@ export function encodeCounted<Given>(
   const result = encodeValue(format, value);
   const count = (encoded: Uint8Array): Uint8Array => {
     hold.add(encoded.length);
+    hold.throwIfRejected();
     return encoded;
   };
   return ArrayBuffer.isView(result) ? count(result) : result.then(count);

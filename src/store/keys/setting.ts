@@ -19,7 +19,6 @@ import {
   type WriteOptions,
   writeOptionNames,
 } from '../runtime/options.ts';
-import { valueCallOverheadBytes } from '../runtime/pending-bytes.ts';
 import { changesOf } from './changes.ts';
 import {
   decoded,
@@ -85,11 +84,14 @@ export class Setting<Value, Given = Value> {
   }
 
   /** Sets the value for all instances. The local `value` is updated before the promise resolves. */
-  async set(value: Given, options: WriteOptions = {}): Promise<void> {
+  set(value: Given, options: WriteOptions = {}): Promise<void> {
+    return this.#core.pendingBytes.during('setting', () => this.#set(value, options));
+  }
+
+  async #set(value: Given, options: WriteOptions): Promise<void> {
     checkOptions(options, writeOptionNames, this.#core.isStrict);
     const hold = this.#core.pendingBytes.hold();
     try {
-      hold.add(valueCallOverheadBytes);
       const bytes = await encodeCounted(this.#format, value, hold);
       const args = { changes: { puts: [fromText(this.#key)] }, holding: fenceOf(options.holding) };
       const { revision } = await this.#core.executor.run(write, args, options, [bytes]);

@@ -29,6 +29,7 @@ class Attempt {
   readonly writes: WriteBuffer;
   readonly reads = new Map<ByteString, KeyValue | undefined>();
   readonly #core: Core;
+  readonly #hold: Hold;
   readonly #limits: () => Limits;
   /** The first read fixes the revision of all others. */
   #first: Promise<{ readonly revision: number }> | undefined;
@@ -36,19 +37,30 @@ class Attempt {
   constructor(core: Core, limits: () => Limits, hold: Hold) {
     this.writes = new WriteBuffer(core, 0, hold);
     this.#core = core;
+    this.#hold = hold;
     this.#limits = limits;
   }
 
   view<Value, Given>(part: Part<Value, Given>): Transaction<Value, Given> {
     return {
       ...this.writes.view(part),
-      get: async (name) => {
-        const key = part.ranges.wireKey(name);
-        const value = await (this.writes.pending(key) ?? (await this.#read(key)))?.value;
-        return value === undefined ? undefined : decoded(part.format, toText(key), value);
-      },
+      get: (name) => (this.#hold.error === undefined ? this.#get(part, name) : this.#failRead()),
       in: (keyspace) => this.view(keyspace.part()),
     };
+  }
+
+  async #get<Value>(part: Part<Value, never>, name: Key): Promise<Value | undefined> {
+    const key = part.ranges.wireKey(name);
+    const value = await (this.writes.pending(key) ?? (await this.#read(key)))?.value;
+    return value === undefined ? undefined : decoded(part.format, toText(key), value);
+  }
+
+  /** A read after an overload would miss the discarded writes. */
+  #failRead(): Promise<never> {
+    const read = this.#hold.fail(this.#hold.error);
+    // The transaction reports the same error, so a read that is never awaited may go unhandled.
+    read.catch(() => {});
+    return read;
   }
 
   async #read(key: ByteString): Promise<KeyValue | undefined> {
@@ -111,8 +123,12 @@ export async function transact<Value, Given, Result>(
     for (let runs = 1; ; runs++) {
       if (deadline.over !== undefined) await deadline.fail();
       const attempt = new Attempt(core, limits, hold);
+      hold.evict = (error) => {
+        attempt.writes.clear();
+        deadline.abort(error);
+      };
       const result = await deadline.for(Promise.resolve(work(attempt.view(part))));
-      // The callback may have caught the rejection, or not have seen it.
+      // An asynchronous value may have been rejected since the callback ended.
       hold.throwIfRejected();
       if (attempt.writes.size === 0 && holding === undefined) return result;
       const { changes, blobs } = await deadline.for(Promise.resolve(attempt.writes.encode()));

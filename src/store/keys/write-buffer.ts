@@ -114,11 +114,10 @@ export class WriteBuffer {
 
   /**
    * @param ownOperations how many operations the store itself adds to the same etcd transaction
-   * @param hold counts the writes, which may then throw `store-overloaded`, and are ignored once it ends
+   * @param hold counts the writes, which are ignored once it is rejected
    */
   constructor(core: Core, ownOperations = 1, hold?: Hold) {
     this.#hold = hold;
-    if (hold !== undefined) hold.evict = () => this.#clear();
     this.#core = core;
     this.#spareOperations = 1 - ownOperations;
   }
@@ -129,7 +128,6 @@ export class WriteBuffer {
 
   /** What the buffer holds for a key, if anything. */
   pending(key: ByteString): { readonly value: Encoding | undefined } | undefined {
-    this.#hold?.throwIfRejected();
     return this.#keys.has(key) ? { value: this.#keys.get(key) } : undefined;
   }
 
@@ -143,7 +141,7 @@ export class WriteBuffer {
       put: (key, value, options) => {
         // Check these first: nothing would handle the rejection of an asynchronous format.
         const [at, ttlMs] = [ranges.written(key), this.#ttlOf(options)];
-        this.#set(at, encodeValue(format, value), ttlMs);
+        if (this.#hold?.error === undefined) this.#set(at, encodeValue(format, value), ttlMs);
       },
       delete: (key) => this.#set(ranges.written(key), undefined),
       push: (queue, value, options = {}) => {
@@ -189,6 +187,13 @@ export class WriteBuffer {
       });
     if (values.every((value) => ArrayBuffer.isView(value))) return { changes, blobs: values };
     return Promise.all(values).then((blobs) => ({ changes, blobs }));
+  }
+
+  clear(): void {
+    this.#keys.clear();
+    this.#ttls.clear();
+    for (const list of [this.#pushes, this.#messages, this.#events]) list.length = 0;
+    this.#bytes = envelopeBytes;
   }
 
   /** Releases up to 0.3 ignored any third argument, so an invalid one only warns. */
@@ -246,9 +251,8 @@ export class WriteBuffer {
     const hold = this.#hold;
     if (hold === undefined || ArrayBuffer.isView(value)) return value;
     const counted: Promise<Uint8Array> = value.then((encoded) => {
-      hold.throwIfRejected();
       if (key !== undefined && this.#keys.get(key) !== counted) return encoded;
-      hold.add(encoded.length);
+      if (!hold.add(encoded.length)) return encoded;
       this.#bytes += encoded.length;
       if (key !== undefined) this.#keys.set(key, encoded);
       return encoded;
@@ -258,14 +262,7 @@ export class WriteBuffer {
     return counted;
   }
 
-  #clear(): void {
-    this.#keys.clear();
-    this.#ttls.clear();
-    for (const list of [this.#pushes, this.#messages, this.#events]) list.length = 0;
-    this.#bytes = envelopeBytes;
-  }
-
-  /** Returns false if the write must be ignored, because its transaction has ended. */
+  /** Returns false if the write must be ignored, because its transaction was rejected. */
   #grow({ operations, values, bytes }: Record<'operations' | 'values' | 'bytes', number>): boolean {
     const { cluster } = this.#core.executor;
     const operationsMax = cluster.operationsMax + (cluster.isNative ? 0 : this.#spareOperations);
@@ -273,7 +270,7 @@ export class WriteBuffer {
       const message = `at most ${operationsMax} writes can commit together on this backend: split the work`;
       throw new QuorateError('too-many-operations', message, { details: { operationsMax } });
     }
-    if (cluster.isNative && this.#bytes + bytes > cluster.requestBytesMax)
+    if (cluster.isNative && bytes > 0 && this.#bytes + bytes > cluster.requestBytesMax)
       throw tooLarge(this.#bytes + bytes, cluster.requestBytesMax);
     const overheadBytes = operations * writeOverheadBytes + values * valueOverheadBytes;
     if (this.#hold?.add(bytes + overheadBytes) === false) return false;

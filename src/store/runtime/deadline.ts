@@ -46,11 +46,11 @@ export class Deadline {
     checkNumber('timeoutMs', timeoutMs, { min: Number.NEGATIVE_INFINITY });
     this.#clock = clock;
     this.#endsMs = clock.monotonicMs() + timeoutMs;
-    if (timeoutMs <= 0) this.#finish(timedOut(timeoutMs));
-    else this.#cleanUp.push(after(clock, timeoutMs, () => this.#finish(timedOut(timeoutMs))));
+    if (timeoutMs <= 0) this.abort(timedOut(timeoutMs));
+    else this.#cleanUp.push(after(clock, timeoutMs, () => this.abort(timedOut(timeoutMs))));
     this.#cleanUp.push(
       whenFired([signal, closed], (reason) =>
-        this.#finish(signal?.aborted ? aborted(reason) : storeClosed()),
+        this.abort(signal?.aborted ? aborted(reason) : storeClosed()),
       ),
     );
   }
@@ -97,7 +97,8 @@ export class Deadline {
     for (const clean of this.#cleanUp.splice(0)) clean();
   }
 
-  #finish(error: QuorateError): void {
+  /** Ends the wait with this error. */
+  abort(error: QuorateError): void {
     if (this.over !== undefined) return;
     this.over = error;
     this.end();

@@ -26,8 +26,8 @@ export interface HeldBytes {
 
 /** One operation's part of the count. Its owner must call {@link Hold.end} on every path. */
 export class Hold {
-  /** Discards the values on rejection. Set while they wait for the application's code. */
-  evict: (() => void) | undefined;
+  /** Discards the values and fails the operation. Set while it waits for the application's code. */
+  evict: ((error: QuorateError) => void) | undefined;
   readonly #held: HeldBytes;
   #bytes = 0;
   #isOver = false;
@@ -38,14 +38,18 @@ export class Hold {
     this.#held = held;
   }
 
+  /** The `store-overloaded` error, once the operation has been rejected. */
+  get error(): QuorateError | undefined {
+    return this.#error;
+  }
+
   /**
-   * Changes the count by `bytes`, which may be negative. Returns false if the operation has ended.
-   * @throws QuorateError `store-overloaded`, and so does every later call
+   * Changes the count by `bytes`, which may be negative. Returns false if the operation is rejected. It
+   * does not throw, because a transaction may write from a timer or an event listener.
    */
   add(bytes: number): boolean {
     if (bytes > 0 && !this.#isOver) this.#checkSpace();
-    this.throwIfRejected();
-    if (this.#isOver) return false;
+    if (this.#isOver) return this.#error === undefined;
     this.#bytes += bytes;
     this.#held.total += bytes;
     return true;
@@ -64,7 +68,6 @@ export class Hold {
 
   /** Rejects with `error`: after an overload in a later turn, so retries cannot starve the event loop. */
   fail(error: unknown): Promise<never> {
-    this.evict?.();
     if (this.#error === undefined) return Promise.reject(error);
     return new Promise((_, reject) => this.#held.clock.endOfTurn(() => reject(error)));
   }
@@ -86,7 +89,7 @@ export class Hold {
 
   #reject(): void {
     this.#error = this.#held.overloaded(this.#held.total);
-    this.evict?.();
+    this.evict?.(this.#error);
     this.end();
   }
 }

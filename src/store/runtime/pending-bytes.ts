@@ -30,7 +30,7 @@ import {
   stopStep,
 } from '../../primitives/queue/workflow-steps.ts';
 import { lastOffset } from '../../primitives/topic.ts';
-import { type HeldBytes, Hold, heldBytesFloor } from './held-bytes.ts';
+import { type HeldBytes, Hold, headroomBytes, heldBytesFloor } from './held-bytes.ts';
 
 /**
  * The size charged per call in addition to its data. A call uses about two thirds of that on the
@@ -46,8 +46,10 @@ export const operationBytes = {
   transaction: 6_144,
   result: 5_120,
   compareAndSet: 3_072,
+  setting: 3_072,
 };
 type Operation = keyof typeof operationBytes;
+const holdsValues: ReadonlySet<Operation> = new Set(['transaction', 'compareAndSet', 'setting']);
 /**
  * The share of the limit that each operation may always use. Otherwise callers that wait for a result
  * or lock would keep out the transactions that they wait for.
@@ -94,7 +96,14 @@ export class PendingBytes {
   #bytes = 0;
   /** Counted apart from `#bytes`, so that accepted operations leave room for their own calls. */
   #reservedBytes = 0;
-  readonly #reservedBy = { lock: 0, once: 0, transaction: 0, result: 0, compareAndSet: 0 };
+  readonly #reservedBy = {
+    lock: 0,
+    once: 0,
+    transaction: 0,
+    result: 0,
+    compareAndSet: 0,
+    setting: 0,
+  };
   /** Calls that have passed {@link PendingBytes.guard}, and are still encoding their values. */
   #entering = 0;
   /**
@@ -137,6 +146,9 @@ export class PendingBytes {
 
   /** Counts an operation until `unreserve`, or returns its rejection. */
   reserve(kind: Operation): Promise<never> | undefined {
+    const { total, max } = this.#held;
+    // Reject before the operation encodes a value that could not be held.
+    if (total > max + headroomBytes && holdsValues.has(kind)) return this.#rejection(total);
     const bytes = operationBytes[kind];
     const hasShare = this.#reservedBy[kind] >= guaranteedShare * this.#max;
     if (hasShare && this.#reservedBytes + bytes > this.#max)

@@ -92,7 +92,7 @@ describe.each(formats)('with %s format', (_, format) => {
     expect(await capacity()).toBe(waitingMax - 3);
   });
 
-  it('releases the values however an operation ends, and ignores later writes', async () => {
+  it('releases the values however an operation ends, and does not count later writes', async () => {
     const { store, keys, capacity } = setUp(format);
     const ended: Transaction<Uint8Array>[] = [];
     const run = (rest: (txn: Transaction<Uint8Array>) => unknown, options = {}) =>
@@ -164,17 +164,70 @@ describe('transactions that fill the allowance', () => {
     expect(codes.filter((code) => code !== overloaded)).toEqual(Array(waitingMax).fill('ok'));
   });
 
-  it('fail another one entirely, even if its callback catches the error', async () => {
+  it('fail another one entirely and at once, without throwing in its callback', async () => {
     const { store, keys } = setUp();
     const fill = (txn: Transaction<Uint8Array>): Promise<never> => {
       txn.put('key', mebibyte);
       return never();
     };
+    let read: Promise<string> | undefined;
     const call = store.transaction((txn) => {
       txn.put('first', '');
       for (const _ of numbers(heldMax)) void codeOf(keys.transaction(fill));
-      expect(() => txn.put('second', '')).toThrow('pendingBytesMax');
+      txn.put('second', '');
+      // Nothing awaits this read, and the runner fails on an unhandled rejection.
+      void txn.get('second');
+      read = codeOf(txn.get('first'));
+      return never();
     });
-    expect([await codeOf(call), await store.get('first')]).toEqual([overloaded, undefined]);
+    expect(await Promise.all([read, codeOf(call)])).toEqual([overloaded, overloaded]);
+    expect(await store.get('first')).toBeUndefined();
   });
+});
+
+it('rejects the rest of a burst without encoding its values', async () => {
+  const encode = vi.fn(bytes.encode);
+  const { store, keys } = setUp({ ...bytes, encode });
+  const setting = await store.setting('s', { ...bytes, encode }, { initial: mebibyte });
+  for (const call of [
+    () => keys.transaction((txn) => txn.put('key', mebibyte)),
+    () => keys.compareAndSet('key', { expected: undefined, value: mebibyte }),
+    () => setting.set(mebibyte),
+  ]) {
+    encode.mockClear();
+    await Promise.allSettled(numbers(100).map<unknown>(call));
+    expect(encode.mock.calls.length).toBeLessThanOrEqual(heldMax + 1);
+  }
+});
+
+it('the rejected calls in a burst of small settings share one promise', async () => {
+  const { store } = setUp(bytes, 100_000);
+  const value = Uint8Array.of(1);
+  const setting = await store.setting('s', bytes, { initial: value });
+  const calls = new Set(numbers(1_000).map(() => setting.set(value)));
+  expect(new Set(await Promise.all([...calls].map(codeOf)))).toEqual(new Set(['ok', overloaded]));
+  expect(calls.size).toBeLessThan(40);
+});
+
+it('a failed transaction still reads its own writes, as in release 0.3', async () => {
+  let failed!: Transaction<string>;
+  const call = setUp().store.transaction((txn) => {
+    failed = txn;
+    txn.put('early', 'a');
+    throw new Error('thrown');
+  });
+  expect(await codeOf(call)).toBe('thrown');
+  failed.put('late', 'b');
+  expect([await failed.get('early'), await failed.get('late')]).toEqual(['a', 'b']);
+});
+
+it('a transaction may delete asynchronous values that exceed the request limit', async () => {
+  const { keys } = setUp(asyncBytes);
+  await keys.get('0');
+  await keys.transaction(async (txn) => {
+    for (const at of numbers(10)) txn.put(`${at}`, mebibyte);
+    await nextTurn();
+    for (const at of numbers(9)) txn.delete(`${at}`);
+  });
+  expect((await keys.get('9'))?.length).toBe(mebibyte.length);
 });
