@@ -1,6 +1,13 @@
 import { expect, it, onTestFinished, vi } from 'vitest';
 import { parseJson, stringifyJson } from './json.ts';
-import { checkPrototypes, has, isolate, withAdditions, withoutAdditions } from './prototypes.ts';
+import {
+  checkPrototypes,
+  has,
+  isolate,
+  withAdditions,
+  withoutAdditions,
+  withoutCollisions,
+} from './prototypes.ts';
 
 /**
  * Runs `run` with a property added to a prototype. It is synchronous, so that the test runner never
@@ -78,4 +85,33 @@ it('nested withoutAdditions() calls inspect Object.prototype only once, and agai
   const read = () => withoutAdditions(() => (({}) as { ttlMs?: number }).ttlMs);
   const host = () => extended(Object.prototype, 'ttlMs', 1, read);
   expect([withoutAdditions(() => withAdditions(host)), host()]).toEqual([undefined, undefined]);
+});
+
+it('withoutCollisions() inspects Object.prototype only for nested withoutAdditions() calls, and then once', () => {
+  const checks = vi.spyOn(Object, 'getOwnPropertyNames');
+  onTestFinished(() => checks.mockRestore());
+  withoutCollisions(() => {});
+  const alone = checks.mock.calls.length;
+  withoutCollisions(() => [1, 2, 3].map(() => withoutAdditions(() => {})));
+  expect([alone, checks.mock.calls.length]).toEqual([0, 1]);
+});
+
+it.each([
+  ['session', false],
+  ['suspect', false],
+  ['finalized', false],
+  ['anyName', true],
+])('withoutCollisions() hides a new property %s (enumerable: %s)', (name, enumerable) => {
+  const seen = extended(Object.prototype, name, 1, () => {
+    Object.defineProperty(Object.prototype, name, { enumerable });
+    return withoutCollisions(() => Reflect.get({}, name));
+  });
+  expect(seen).toBeUndefined();
+});
+
+it('withoutAdditions() hides a property that was added during or after withoutCollisions()', () => {
+  const read = () => withoutAdditions(() => Reflect.get({}, 'anyName'));
+  const host = () => [read(), extended(Object.prototype, 'anyName', 1, read)];
+  const seen = [...withoutCollisions(() => [read(), ...withAdditions(host), read()]), ...host()];
+  expect(new Set(seen)).toEqual(new Set([undefined]));
 });

@@ -2,6 +2,7 @@
  * Keeps what the host program adds to `Object.prototype` out of our data, where an absent optional
  * field would otherwise take the inherited value. While nothing is added, objects are left as they are.
  */
+import { inheritsField } from './gen/field-probe.ts';
 
 const standardNames: ReadonlySet<string> = new Set([
   ...['constructor', 'hasOwnProperty', 'isPrototypeOf', 'propertyIsEnumerable', 'toLocaleString'],
@@ -21,6 +22,8 @@ for (const name of standardNames) {
 export let isExtended = false;
 /** Set while only our code has run since a check that found no additions. */
 let isKnownClean = false;
+/** Set inside {@link withoutCollisions}, where the result of a check lasts until host code runs. */
+let keepsResult = false;
 
 /**
  * Looks for additions to `Object.prototype`, and returns whether there are any. {@link isolate} relies
@@ -101,20 +104,50 @@ export function withoutAdditions<Result>(run: () => Result): Result {
   try {
     return run();
   } finally {
-    isKnownClean = false;
+    isKnownClean &&= keepsResult;
     if (hides) reveal();
+  }
+}
+
+const empty = {};
+
+/**
+ * A cheap test that misses only additions which are new since the last {@link checkPrototypes}, not
+ * enumerable, and not named like an optional field of the engine.
+ */
+export function mayCollide(): boolean {
+  if (isExtended) return true;
+  for (const _ in empty) return true;
+  return inheritsField();
+}
+
+/**
+ * Like {@link withoutAdditions}, but only if {@link mayCollide}. For the engine's frequent events, on
+ * which the full check is too slow. Commands still need that check.
+ */
+export function withoutCollisions<Result>(run: () => Result): Result {
+  if (isKnownClean || keepsResult || mayCollide()) return withoutAdditions(run);
+  keepsResult = true;
+  try {
+    return run();
+  } finally {
+    keepsResult = false;
+    isKnownClean = false;
   }
 }
 
 /** Runs code that may be the host's with its additions in place. */
 export function withAdditions<Result>(run: () => Result): Result {
+  const wasHidden = hidden !== undefined;
+  const keptResult = keepsResult;
   isKnownClean = false;
-  if (hidden === undefined) return run();
-  reveal();
+  keepsResult = false;
+  if (wasHidden) reveal();
   try {
     return run();
   } finally {
-    hide();
+    keepsResult = keptResult;
+    if (wasHidden) hide();
   }
 }
 

@@ -150,7 +150,7 @@ export class KvMachine implements Machine {
     };
     try {
       // After `withAdditions`, the next entry must check the prototypes again, which slows puts by 3%.
-      if (command.type === 'put' || command.type === 'txn') notify();
+      if (command.type === 'store' || command.type === 'put' || command.type === 'txn') notify();
       else withAdditions(notify);
     } catch (cause) {
       // The command has taken effect, so this error must not look like the command's rejection.
@@ -210,8 +210,8 @@ export class KvMachine implements Machine {
   }
 
   /**
-   * Calls `listener` after each command that took effect. Returns an unsubscribe function. For a put
-   * or transaction, the listener must call the host's code through `withAdditions`.
+   * Calls `listener` after each command that took effect. Returns an unsubscribe function. For a put,
+   * transaction or store command, the listener must call the host's code through `withAdditions`.
    */
   onApplied(listener: (applied: AppliedCommand) => void): () => void {
     this.#applied.add(listener);

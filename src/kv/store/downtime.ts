@@ -9,6 +9,7 @@
  */
 import { ByteReader, ByteWriter } from '../../base/binary.ts';
 import { CancelController } from '../../base/cancel-signal.ts';
+import { withAdditions } from '../../base/prototypes.ts';
 import type { Cancel } from '../../ports/callbacks.ts';
 import type { Clock } from '../../ports/clock.ts';
 import type { Logger } from '../../ports/logger.ts';
@@ -66,7 +67,7 @@ export class Downtime {
 
   /** Call it when the state or the features may have changed. It is cheap. */
   start(): void {
-    if (this.#cancelTimer === undefined && !this.#isSyncing) this.#sync();
+    if (this.#cancelTimer === undefined && !this.#isSyncing) withAdditions(() => this.#sync());
   }
 
   leaderChanged(): void {

@@ -1,5 +1,6 @@
 /** Queries that wait on the leader until they have a result. Waiting writes nothing to the log. */
 import { type CancelSignal, whenFired } from '../../base/cancel-signal.ts';
+import { withAdditions } from '../../base/prototypes.ts';
 import type { Cancel } from '../../ports/callbacks.ts';
 import type { Clock } from '../../ports/clock.ts';
 import type { WaitSink } from './wait-sessions.ts';
@@ -61,7 +62,9 @@ export class LongPolls {
   /** Checks the channel's polls once the entries of this turn are applied. */
   notify(channel: string): void {
     if (!this.#channels.has(channel)) return;
-    if (this.#notified.size === 0) void Promise.resolve().then(() => this.wake());
+    // A new promise runs the host's async hooks.
+    if (this.#notified.size === 0)
+      withAdditions(() => void Promise.resolve().then(() => this.wake()));
     this.#notified.add(channel);
   }
 

@@ -5,7 +5,7 @@
 
 import { QuorateError } from '../../base/errors.ts';
 import { type Feature, knownFeatures } from '../../base/features.ts';
-import { has, isolateShallow, withoutAdditions } from '../../base/prototypes.ts';
+import { has, isolateShallow, withAdditions, withoutAdditions } from '../../base/prototypes.ts';
 import type { Cancel } from '../../ports/callbacks.ts';
 import { type Clock, timerDelayMsMax } from '../../ports/clock.ts';
 import type { Logger } from '../../ports/logger.ts';
@@ -284,7 +284,7 @@ export class StoreService {
 
   /** Follows the logged time and, on the leader, schedules the next tick. */
   #advance(): void {
-    const { machine, clock, tickMs } = this.#host;
+    const { machine, tickMs } = this.#host;
     const format = this.#closed || !machine.isComplete ? undefined : machine.store.format;
     if (format === undefined) return;
     const isLeader = this.#host.isLeader();
@@ -300,9 +300,14 @@ export class StoreService {
     // If the last entry left overdue timers or a migration, the next tick follows at once.
     const pauseMs = leftMs < 0 ? 0 : Math.max(leftMs, tickMs.min);
     const atMs = format.nowMs + Math.min(pauseMs, regularMs);
-    const delayMs = atMs - this.#time.nowMs;
     if (this.#tick !== undefined && this.#tick.atMs <= atMs) return;
-    this.#tick?.cancel();
+    withAdditions(() => this.#scheduleTick(atMs));
+  }
+
+  #scheduleTick(atMs: number): void {
+    const { clock } = this.#host;
+    const delayMs = atMs - this.#time.nowMs;
+    if (typeof this.#tick === 'object') this.#tick.cancel();
     // The timer rechecks instead of ticking: under load, commands advance the time and no tick is
     // needed.
     const cancel = clock.after(Math.min(Math.max(0, delayMs), timerDelayMsMax), () => {

@@ -6,10 +6,11 @@
 import { QuorateError } from '../../base/errors.ts';
 import { allFeatures, type Features } from '../../base/features.ts';
 import { latin1 } from '../../base/latin1.ts';
-import { withAdditions, withoutAdditions } from '../../base/prototypes.ts';
+import { withAdditions, withoutAdditions, withoutCollisions } from '../../base/prototypes.ts';
 import type { AuthIdentity } from '../../mvcc/auth-rules.ts';
 import type { TxnOperation } from '../../mvcc/request.ts';
 import type { ByteString } from '../byte-string.ts';
+import { getKey } from '../keys.ts';
 import { sessionKeys } from '../queue/claims.ts';
 import { onSessionEnd } from '../queue/work.ts';
 import { rejectRecordKey } from '../record-keys.ts';
@@ -87,7 +88,10 @@ const ownPrefix = new TextEncoder().encode('quorate/');
 export class StoreMachine {
   readonly records: Records;
   readonly locks: FastLocks;
-  /** Called after each entry that may have changed time or state. */
+  /**
+   * Called after each entry that may have changed time or state. It must call the host's code, timers
+   * included, through `withAdditions`.
+   */
   onApplied: (notified: ReadonlySet<string>) => void = () => {};
   /** Called for an unexpected exception that does not stop the member. */
   onBug: (error: unknown) => void = () => {};
@@ -260,7 +264,10 @@ export class StoreMachine {
     identity: AuthIdentity | undefined,
     nowMs: number,
   ): QueryResults {
-    return withoutAdditions(() => this.#query(calls, identity, nowMs));
+    const isPointRead = calls.every((call) => call[0] === getKey.name);
+    return (isPointRead ? withoutCollisions : withoutAdditions)(() =>
+      this.#query(calls, identity, nowMs),
+    );
   }
 
   #query(
@@ -322,7 +329,7 @@ export class StoreMachine {
       this.records.trim();
       const { notified } = view;
       if (notified.size > 0) view.notified = new Set();
-      withAdditions(() => this.onApplied(notified));
+      this.onApplied(notified);
     }
   }
 
