@@ -169,7 +169,11 @@ export class ByteReader {
   }
 
   text(): string {
-    const bytes = this.bytes();
+    return this.textOf(this.bytes());
+  }
+
+  /** Decodes the UTF-8 string that {@link bytes} has just returned. */
+  textOf(bytes: Uint8Array): string {
     try {
       return textDecoder.decode(bytes);
     } catch (error) {

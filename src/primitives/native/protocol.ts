@@ -7,8 +7,9 @@ import { ByteReader, ByteWriter } from '../../base/binary.ts';
 import { ByteSlab } from '../../base/byte-slab.ts';
 import { type ErrorCode, QuorateError } from '../../base/errors.ts';
 import { parseJson, stringifyJson } from '../../base/json.ts';
-import { ordinary } from '../../base/prototypes.ts';
+import { mayCollide, ordinary } from '../../base/prototypes.ts';
 import * as is from '../shape.ts';
+import { readFlatHeader } from './flat-reader.ts';
 
 export const messageKinds = {
   response: 0,
@@ -175,7 +176,8 @@ export function decodeMessage<Header>(
   reader.byte();
   let header: unknown;
   try {
-    header = parseJson(reader.text());
+    const json = reader.bytes();
+    header = (mayCollide() ? undefined : readFlatHeader(json)) ?? parseJson(reader.textOf(json));
   } catch (cause) {
     // Other errors, such as a failed allocation, do not mean that the message is malformed.
     if (!(cause instanceof SyntaxError || cause instanceof QuorateError)) throw cause;
