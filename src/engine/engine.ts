@@ -75,6 +75,8 @@ export interface EngineInit extends Omit<ClusterInit, 'removedGroups'> {
 export class Engine {
   readonly system: SystemMachine;
   readonly longestTurn = new LongestTurn();
+  /** A replica whose callers need low latency more than large batches; see `Turn.respondEarly`. */
+  urgent: Replica | undefined;
   readonly #context: Context;
   readonly #replays: ReplayReports;
   readonly #snapshots: SnapshotWork;
@@ -104,6 +106,7 @@ export class Engine {
   constructor(init: EngineInit) {
     const { context, system, snapshots, quarantine, keepBeginning, admits } = init;
     this.#context = context;
+    context.log.awaitsFlush = true;
     this.system = system;
     this.#replays = new ReplayReports(context);
     this.#snapshots = snapshots;
@@ -272,7 +275,8 @@ export class Engine {
         return this.#context.timerElapsed(event.timer);
       case 'disk':
         this.#context.disk.complete(event.operation, event.result);
-        return this.#appends.settle();
+        this.#appends.settle();
+        return this.#respondEarly();
       case 'propose':
       case 'read':
       case 'await-applied':
@@ -289,8 +293,14 @@ export class Engine {
       case 'close':
         return this.#beginClose();
       default:
-        return this.#context.peers.handle(event);
+        this.#context.peers.handle(event);
+        if (event.type === 'link-received') this.#respondEarly();
     }
+  }
+
+  #respondEarly(): void {
+    if (this.urgent !== undefined && this.#context.state === 'running')
+      this.#turn.respondEarly(this.urgent);
   }
 
   #tick(nowMs: number, wallMs: number): void {
@@ -341,9 +351,10 @@ export class Engine {
     log.flush();
     // A flush with nothing to write completes immediately, so settle it in this turn.
     this.#appends.settle();
-    for (const operation of disk.take()) this.#context.emit({ type: 'disk', operation });
     notes.join(peers);
     for (const effect of peers.flush()) this.#context.emit(effect);
+    // Sending comes first, because a peer's round trip includes a disk write too.
+    for (const operation of disk.take()) this.#context.emit({ type: 'disk', operation });
     const isWorkLeft = busy.size > 0 || notes.isDue || this.#snapshots.canWrite;
     if (isWorkLeft) this.#context.emit({ type: 'turn' });
     this.messages.remind();

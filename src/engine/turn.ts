@@ -24,6 +24,8 @@ import { afterPause } from './snapshots/snapshot-pace.ts';
 /** The work that a group applies in one turn, in the units of `Machine.work`: about 5 ms. */
 const workPerTurnMax = 1_000;
 const workPerEntry = 0.5;
+/** A follower that may lag leaves fewer committed entries than this unapplied while it writes. */
+export const postponedEntriesMax = 16;
 
 /** The components that a turn drives. */
 export interface TurnParts {
@@ -44,15 +46,43 @@ export class Turn {
     this.#parts = parts;
   }
 
+  /**
+   * Applies what a leader has just committed, and completes its confirmed reads. The responses and the
+   * callers' next requests then leave at the end of this turn, instead of the next.
+   */
+  respondEarly(replica: Replica): void {
+    const { role, log, reads } = replica.raft.core;
+    if (role !== 'leader' || !replica.awaitsTurn || replica.isRemoved) return;
+    if (log.committed === replica.appliedIndex && reads.states.length === 0) return;
+    this.#drain(replica);
+    this.#apply(replica, workPerTurnMax);
+  }
+
   /** Flushes the replica's buffered work. Returns whether work remains for the next turn. */
   end(replica: Replica): boolean {
+    const isWorkLeft = this.#flush(replica);
+    replica.turnBytes = 0;
+    replica.turnWork = 0;
+    return isWorkLeft;
+  }
+
+  #flush(replica: Replica): boolean {
     this.#offerProposals(replica);
     requestReads(replica);
     const hasAppended = this.#drain(replica);
-    // On a follower that has just appended, apply in the next turn. The leader waits for that
-    // write, so it starts first, and applying overlaps with it.
+    // The leader waits for a follower's acknowledgement. If nothing waits for the follower's state,
+    // it sends that first. The end of the write, or the next tick, starts another turn.
+    const mayWait = mayPostpone(replica);
+    if (mayWait && !this.#context.log.idle) {
+      replica.wasApplyDeferred = false;
+      return false;
+    }
+    // Otherwise a follower that has just appended starts its write first, and applies meanwhile.
     replica.wasApplyDeferred =
-      hasAppended && replica.role !== 'leader' && replica.hasUnapplied && !replica.wasApplyDeferred;
+      (hasAppended || mayWait) &&
+      replica.role !== 'leader' &&
+      replica.hasUnapplied &&
+      !replica.wasApplyDeferred;
     if (replica.wasApplyDeferred) return true;
     const pace = replica.role === 'follower' ? replica.installPace : undefined;
     if (pace?.isPaused) return false;
@@ -125,25 +155,28 @@ export class Turn {
   }
 
   /** Applies committed entries, up to a turn's limits of bytes and work. */
-  #apply(replica: Replica, work: number): void {
+  #apply(replica: Replica, workMax: number): void {
     if (replica.storeIsFull) return;
-    let bytesLeft = this.#context.settings.replica.applyBytesPerTurnMax;
+    const bytesMax = this.#context.settings.replica.applyBytesPerTurnMax;
     const { machine } = replica;
-    let workMax = (machine.work ?? 0) + work;
-    while (bytesLeft > 0 && (machine.work ?? 0) < workMax) {
+    while (replica.turnBytes < bytesMax && replica.turnWork < workMax) {
+      const workBefore = machine.work ?? 0;
       const entry = replica.upcoming;
       if (entry === undefined) break;
       const isCommand = entry.type !== 'configuration' && entry.data.length > 0;
       const envelope = isCommand ? unwrap(entry.data) : undefined;
-      if (envelope !== undefined && takesLonger(replica, envelope, entry)) break;
+      if (envelope !== undefined && takesLonger(replica, envelope, entry)) {
+        replica.turnWork = workMax;
+        break;
+      }
       replica.next(entry);
-      bytesLeft -= entryBytes(entry);
-      workMax -= workPerEntry;
       if (entry.type === 'configuration') {
         replica.raft.applyChange(decodeChange(entry.data));
         this.#parts.cluster.configured(replica);
       } else if (envelope !== undefined) this.#command(replica, envelope, entry);
       replica.applied();
+      replica.turnBytes += entryBytes(entry);
+      replica.turnWork += workPerEntry + (machine.work ?? 0) - workBefore;
     }
     if (replica.reads.size > 0) replica.reads.advance(replica.appliedIndex);
   }
@@ -156,6 +189,11 @@ export class Turn {
       replica.proposals.applied(envelope.sequence, outcome);
     }
   }
+}
+
+function mayPostpone({ mayLag, role, reads, proposals, raft, appliedIndex }: Replica): boolean {
+  if (!mayLag || role !== 'follower' || reads.size + proposals.size > 0) return false;
+  return raft.core.log.committed - appliedIndex < postponedEntriesMax;
 }
 
 /** Whether the machine needs more time to prepare a command. If so, other work runs first. */

@@ -49,6 +49,11 @@ export class Replica {
   isRemoved = false;
   /** The previous turn deferred applying its committed entries to this one. */
   wasApplyDeferred = false;
+  /** Nothing on this follower depends on its state being current. It lasts until the next tick. */
+  mayLag = false;
+  /** What this turn has applied so far, in bytes and in the units of `Machine.work`. */
+  turnBytes = 0;
+  turnWork = 0;
   /** Set once a follower has said whether it accepts replication in batches. */
   deferred: DeferredAppends | undefined;
   readonly #obstacle: () => string;
@@ -180,7 +185,12 @@ export class Replica {
     if (this.installPace?.tick(this) === false) this.installPace = undefined;
     this.proposals.expire(nowMs, this.#obstacle);
     this.reads.expire(nowMs, this.#obstacle);
-    if (this.raft.hasReady() || this.hasQueued) this.#busy.add(this);
+    if (this.raft.hasReady() || this.hasQueued || this.#isLagging) this.#busy.add(this);
+    this.mayLag = false;
+  }
+
+  get #isLagging(): boolean {
+    return this.mayLag && this.hasUnapplied;
   }
 
   /**
@@ -232,7 +242,7 @@ export class Replica {
     for (const reply of replies) if (reply.to === self) this.raft.step(reply);
     if (done !== undefined) this.raft.step(done);
     // A task that only records the commit index completes immediately and produces no output.
-    if (this.raft.hasReady()) this.#busy.add(this);
+    if (this.raft.hasReady() || this.#isLagging) this.#busy.add(this);
   }
 
   /** The machine was restored from a snapshot, as part of an append task. */

@@ -52,6 +52,30 @@ describe('group commit', () => {
     expect(disk.take().map(({ task }) => task.type)).toEqual(['write']);
   });
 
+  it.each(['flush', 'close'])(
+    'with awaitsFlush, one write takes all that is queued by %s',
+    (call) => {
+      const model = new DiskModel();
+      const { log, disk } = opened(model);
+      log.awaitsFlush = true;
+      log.openGroup(1);
+      const append = (index: number) =>
+        log.append({ group: 1, entries: entriesOf(1, index, index, 1) });
+      const { batches } = log.status();
+      append(1);
+      log.flush();
+      let ticket = append(2);
+      if (call === 'close') log.close(() => {});
+      else {
+        model.settle(disk);
+        ticket = append(3);
+        log.flush();
+      }
+      model.settle(disk);
+      expect([log.durableTicket, log.status().batches]).toEqual([ticket, batches + 2]);
+    },
+  );
+
   it('syncs a vote before writing the batch that depends on it', () => {
     const model = new DiskModel();
     const { log, disk } = opened(model);

@@ -82,6 +82,11 @@ export class MemberLog {
   /** All writes up to this sequence number are durable. */
   durableTicket: Ticket = 0;
   /**
+   * Set by an owner that calls {@link flush} after every disk operation. The next batch then starts
+   * there and includes that turn's writes, which would otherwise wait for one more sync.
+   */
+  awaitsFlush = false;
+  /**
    * Writes taken from the queue for the next batch, which wait for the vote file or for a segment.
    */
   #taken: Taken | undefined;
@@ -383,7 +388,7 @@ export class MemberLog {
       this.#host.cache.trim(this.durableTicket);
       this.#segments.retire(batch.oldestSegment);
       this.#started(null);
-      this.#advance();
+      if (!this.awaitsFlush || this.#closing !== undefined) this.#advance();
     });
   }
 

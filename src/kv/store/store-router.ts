@@ -129,7 +129,9 @@ export class StoreRouter {
     const { core } = replica.raft;
     // A member that is recording the loss of its log has not told Raft yet.
     const term = replica.isHeld ? 0 : confirmableTerm(core);
-    return { member: core.id, term, mayLag: this.#policy.countRequest() };
+    const mayLag = this.#policy.countRequest();
+    replica.mayLag ||= mayLag;
+    return { member: core.id, term, mayLag };
   }
 
   async #readAsFollower(request: Uint8Array, options: CallOptions): Promise<Uint8Array> {
@@ -240,8 +242,16 @@ export class StoreRouter {
       return applied;
     } finally {
       this.#groupCommit.finished(applied?.calls.length ?? 0);
-      if (this.#groupCommit.expectsBatch) this.#init.member.expectAppend();
+      this.#adaptToLoad();
     }
+  }
+
+  #adaptToLoad(): void {
+    const { member, proposer } = this.#init;
+    const isBusy = this.#groupCommit.expectsBatch;
+    if (isBusy) member.expectAppend();
+    if (!member.isClosing)
+      member.engine.urgent = isBusy ? undefined : member.engine.replica(proposer.group.id);
   }
 
   #propose(

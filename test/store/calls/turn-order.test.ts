@@ -1,0 +1,162 @@
+/** What members do first within a turn, and which work a small call avoids. */
+import { describe, expect, it, onTestFinished, vi } from 'vitest';
+import type { Effect } from '../../../src/engine/effect.ts';
+import { postponedEntriesMax } from '../../../src/engine/turn.ts';
+import { numbers } from '../support/rig.ts';
+import { followerWorld, replicaOf } from '../support/simulation/follower-world.ts';
+import type { Instance } from '../support/simulation/membership-world.ts';
+
+interface Step {
+  readonly event: string;
+  readonly effects: readonly Effect['type'][];
+  readonly applied: number;
+  readonly unapplied: number;
+  readonly isWriting: boolean;
+}
+
+/** Records every event that a member's engine handles. */
+function stepsOf(instance: Instance): Step[] {
+  const { engine } = instance.member;
+  const replica = replicaOf(instance);
+  const handle = engine.handle.bind(engine);
+  const steps: Step[] = [];
+  engine.handle = (event) => {
+    const before = replica.appliedIndex;
+    const effects = handle(event);
+    steps.push({
+      event: event.type,
+      effects: effects.map(({ type }) => type),
+      applied: replica.appliedIndex - before,
+      unapplied: replica.raft.core.log.committed - replica.appliedIndex,
+      isWriting: !engine.log.idle,
+    });
+    return effects;
+  };
+  return steps;
+}
+
+const isTurnEnd = ({ event }: Step): boolean => event === 'end-of-turn';
+
+describe('the leader', () => {
+  it.each([
+    ['link-received', 0.05],
+    ['disk', 3],
+  ])('responds in the turn whose %s event completes a write', async (event, syncMs) => {
+    const { w, leader, followers, setSyncMs } = await followerWorld('ab');
+    setSyncMs(leader, syncMs);
+    const steps = stepsOf(leader);
+    await w.run(followers[0]!.store.put('key', 'new'));
+    const rest = steps.slice(steps.findIndex(({ applied }) => applied > 0));
+    expect(rest[0]!.event).toBe(event);
+    expect(rest.find(isTurnEnd)!.effects).toContain('write');
+  });
+
+  it('completes a read as soon as it is confirmed', async () => {
+    const { w, leader } = await followerWorld();
+    const steps = stepsOf(leader);
+    await w.run(leader.store.get('key'));
+    expect(steps.find(({ effects }) => effects.includes('answer'))!.event).toBe('link-received');
+  });
+
+  it('applies the batches of a busy client at the end of the turn', async () => {
+    const { w, leader } = await followerWorld();
+    const burst = () => w.run(Promise.all(numbers(50).map((at) => leader.store.put(`${at}`, ''))));
+    await burst();
+    const steps = stepsOf(leader);
+    await burst();
+    expect(steps.find(({ applied }) => applied > 0)!.event).toBe('end-of-turn');
+  });
+
+  it('sends an entry before it writes it', async () => {
+    const { w, leader } = await followerWorld('ab');
+    const steps = stepsOf(leader);
+    await w.run(leader.store.put('key', 'new'));
+    const { effects } = steps.find(({ effects }) => effects.includes('disk'))!;
+    expect(effects.filter((type) => type === 'disk' || type === 'write')).toEqual([
+      'write',
+      'disk',
+    ]);
+  });
+
+  it("shares one turn's budget between applying early and at the end", async () => {
+    const { w, leader } = await followerWorld();
+    const replica = replicaOf(leader);
+    // Each entry now uses up the budget.
+    vi.spyOn(replica.machine, 'work', 'get').mockImplementation(() => 1e6 * replica.appliedIndex);
+    const steps = stepsOf(leader);
+    const { kv } = leader.store.served!;
+    const put = {
+      type: 'put',
+      lease: 0n,
+      prevKv: false,
+      ignoreValue: false,
+      ignoreLease: false,
+    } as const;
+    await w.run(
+      Promise.all(
+        numbers(5).map((at) =>
+          kv.put({ ...put, key: Uint8Array.of(1 + at), value: Uint8Array.of(0) }),
+        ),
+      ),
+    );
+    const perTurn = [0];
+    for (const step of steps) {
+      perTurn[0]! += step.applied;
+      if (isTurnEnd(step)) perTurn.unshift(0);
+    }
+    expect(perTurn.filter((count) => count > 0)).toEqual([1, 1, 1, 1, 1]);
+  });
+});
+
+describe('a follower under steady traffic', () => {
+  async function started(hasWatch: boolean) {
+    const world = await followerWorld('ab');
+    const { w, followers } = world;
+    const follower = followers[0]!;
+    if (hasWatch) void follower.store.watch({ prefix: 'other' }).next();
+    for (const _ of numbers(130))
+      await w.run(Promise.all([w.sleep(15), follower.store.get('key')]));
+    const steps = stepsOf(follower);
+    // Two writers keep an entry in flight whenever another commits.
+    const write = async ({ store }: Instance) => {
+      for (const _ of numbers(40)) await store.put('key', 'new');
+    };
+    await w.run(Promise.all([write(follower), write(world.leader)]));
+    const turns = steps.filter(({ applied, isWriting }) => applied > 0 && isWriting).length;
+    return { ...world, follower, steps, turns };
+  }
+
+  it('rarely applies during a write, unless it has a watch', async () => {
+    expect((await started(false)).turns).toBeLessThan((await started(true)).turns / 3);
+  });
+
+  it('stays within a few entries, and catches up when the traffic ends', async () => {
+    const { w, leader, follower, steps } = await started(false);
+    expect(Math.max(...steps.map(({ unapplied }) => unapplied))).toBeLessThan(
+      postponedEntriesMax + 4,
+    );
+    await w.pass(15);
+    expect(replicaOf(follower).appliedIndex).toBe(replicaOf(leader).appliedIndex);
+  });
+
+  it('applies committed entries while its disk is stalled', async () => {
+    const { w, leader, follower, setSyncMs } = await started(false);
+    await w.run(follower.store.put('key', 'committed'));
+    const { appliedIndex } = replicaOf(leader);
+    setSyncMs(follower, 700);
+    const stalled = leader.store.put('key', 'stalled');
+    await w.pass(250);
+    expect(replicaOf(follower).appliedIndex).toBe(appliedIndex);
+    await w.run(stalled);
+  });
+});
+
+it('a rate limit and a read need no JSON.parse on any member', async () => {
+  const { w, followers } = await followerWorld();
+  const { store } = followers[0]!;
+  const parse = vi.spyOn(JSON, 'parse');
+  onTestFinished(() => parse.mockRestore());
+  await w.run(store.limit('user', { points: 5, perMs: 1_000 }));
+  await w.run(store.get('key'));
+  expect(parse).not.toHaveBeenCalled();
+});
