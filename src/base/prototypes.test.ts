@@ -100,6 +100,8 @@ it.each([
   ['session', false],
   ['suspect', false],
   ['finalized', false],
+  ['idempotencyKey', false],
+  ['asMember', false],
   ['anyName', true],
 ])('withoutCollisions() hides a new property %s (enumerable: %s)', (name, enumerable) => {
   const seen = extended(Object.prototype, name, 1, () => {
@@ -114,4 +116,12 @@ it('withoutAdditions() hides a property that was added during or after withoutCo
   const host = () => [read(), extended(Object.prototype, 'anyName', 1, read)];
   const seen = [...withoutCollisions(() => [read(), ...withAdditions(host), read()]), ...host()];
   expect(new Set(seen)).toEqual(new Set([undefined]));
+});
+
+it('withoutCollisions() hides a new getter that throws', () => {
+  const seen = extended(Object.prototype, 'session', 1, () => {
+    Object.defineProperty(Object.prototype, 'session', { get: () => JSON.parse('') });
+    return withoutCollisions(() => Reflect.get({}, 'session'));
+  });
+  expect(seen).toBeUndefined();
 });

@@ -56,6 +56,8 @@ export function isolateShallow<Value extends object>(value: Value): Value {
 
 /** Like {@link isolateShallow}, but copies: for options, which may be shared or frozen. */
 export function ownFields<Value extends object>(value: Value): Value {
+  // Options arrive between the engine's events, so an addition may be newer than the last check.
+  if (!isExtended && mayCollide()) checkPrototypes();
   return isExtended ? isolateShallow({ ...value }) : value;
 }
 
@@ -113,12 +115,18 @@ const empty = {};
 
 /**
  * A cheap test that misses only additions which are new since the last {@link checkPrototypes}, not
- * enumerable, and not named like an optional field of the engine.
+ * enumerable, and not named like one of our optional fields.
  */
 export function mayCollide(): boolean {
+  if (isKnownClean) return false;
   if (isExtended) return true;
   for (const _ in empty) return true;
-  return inheritsField();
+  try {
+    return inheritsField();
+  } catch {
+    // Only a getter that the host has added can throw.
+    return true;
+  }
 }
 
 /**
