@@ -71,9 +71,10 @@ export class Turn {
     requestReads(replica);
     const hasAppended = this.#drain(replica);
     // The leader waits for a follower's acknowledgement. If nothing waits for the follower's state,
-    // it sends that first. The end of the write, or the next tick, starts another turn.
+    // it sends that first.
     const mayWait = mayPostpone(replica);
-    if (mayWait && !this.#context.log.idle) {
+    replica.isApplyPostponed = mayWait && !replica.raft.core.log.unstable.empty;
+    if (replica.isApplyPostponed) {
       replica.wasApplyDeferred = false;
       return false;
     }
@@ -191,9 +192,13 @@ export class Turn {
   }
 }
 
-function mayPostpone({ mayLag, role, reads, proposals, raft, appliedIndex }: Replica): boolean {
-  if (!mayLag || role !== 'follower' || reads.size + proposals.size > 0) return false;
-  return raft.core.log.committed - appliedIndex < postponedEntriesMax;
+function mayPostpone(replica: Replica): boolean {
+  const { mayLag, hasUnapplied, role, reads, proposals, raft, appliedIndex } = replica;
+  if (!mayLag || !hasUnapplied || role !== 'follower' || reads.size + proposals.size > 0)
+    return false;
+  if (raft.core.log.committed - appliedIndex >= postponedEntriesMax) return false;
+  // A member with an unapplied change of membership cannot campaign, even if the leader hands over.
+  return !replica.hasUnappliedChange;
 }
 
 /** Whether the machine needs more time to prepare a command. If so, other work runs first. */

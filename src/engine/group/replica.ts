@@ -51,6 +51,8 @@ export class Replica {
   wasApplyDeferred = false;
   /** Nothing on this follower depends on its state being current. It lasts until the next tick. */
   mayLag = false;
+  /** Applying waits for the end of a write, or for the next tick. */
+  isApplyPostponed = false;
   /** What this turn has applied so far, in bytes and in the units of `Machine.work`. */
   turnBytes = 0;
   turnWork = 0;
@@ -185,12 +187,8 @@ export class Replica {
     if (this.installPace?.tick(this) === false) this.installPace = undefined;
     this.proposals.expire(nowMs, this.#obstacle);
     this.reads.expire(nowMs, this.#obstacle);
-    if (this.raft.hasReady() || this.hasQueued || this.#isLagging) this.#busy.add(this);
+    if (this.raft.hasReady() || this.hasQueued || this.isApplyPostponed) this.#busy.add(this);
     this.mayLag = false;
-  }
-
-  get #isLagging(): boolean {
-    return this.mayLag && this.hasUnapplied;
   }
 
   /**
@@ -242,7 +240,7 @@ export class Replica {
     for (const reply of replies) if (reply.to === self) this.raft.step(reply);
     if (done !== undefined) this.raft.step(done);
     // A task that only records the commit index completes immediately and produces no output.
-    if (this.raft.hasReady() || this.#isLagging) this.#busy.add(this);
+    if (this.raft.hasReady() || this.isApplyPostponed) this.#busy.add(this);
   }
 
   /** The machine was restored from a snapshot, as part of an append task. */
@@ -272,6 +270,12 @@ export class Replica {
   /** Whether committed entries are waiting to be applied. */
   get hasUnapplied(): boolean {
     return this.#applying.length > 0;
+  }
+
+  get hasUnappliedChange(): boolean {
+    return this.#applying.some(({ entries }) =>
+      entries.some(({ type }) => type === 'configuration'),
+    );
   }
 
   /** Queues committed entries from the Raft core for applying. */

@@ -129,9 +129,8 @@ export class StoreRouter {
     const { core } = replica.raft;
     // A member that is recording the loss of its log has not told Raft yet.
     const term = replica.isHeld ? 0 : confirmableTerm(core);
-    const mayLag = this.#policy.countRequest();
-    replica.mayLag ||= mayLag;
-    return { member: core.id, term, mayLag };
+    replica.mayLag = this.#policy.countRequest();
+    return { member: core.id, term, mayLag: replica.mayLag };
   }
 
   async #readAsFollower(request: Uint8Array, options: CallOptions): Promise<Uint8Array> {

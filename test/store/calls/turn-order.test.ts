@@ -139,6 +139,30 @@ describe('a follower under steady traffic', () => {
     expect(replicaOf(follower).appliedIndex).toBe(replicaOf(leader).appliedIndex);
   });
 
+  it('applies a change of membership at once, because it cannot campaign before', async () => {
+    const { w, leader, followers, setSyncMs } = await followerWorld('abc');
+    const [follower, removed] = followers;
+    const replica = replicaOf(follower!);
+    Object.defineProperty(replica, 'mayLag', { get: () => true, set() {} });
+    setSyncMs(follower!, 3);
+    const { engine } = follower!.member;
+    const handle = engine.handle.bind(engine);
+    let waitingTurns = 0;
+    engine.handle = (event) => {
+      const effects = handle(event);
+      const { log } = replica.raft.core;
+      const last = Math.min(log.committed, log.unstable.offset - 1);
+      const due = log.slice(log.applied + 1, last + 1, Number.POSITIVE_INFINITY)!;
+      if (event.type === 'end-of-turn' && due.some(({ type }) => type === 'configuration'))
+        waitingTurns++;
+      return effects;
+    };
+    const writes = numbers(60).map((at) => w.sleep(2 * at).then(() => leader.store.put('key', '')));
+    await w.run(Promise.all([...writes, leader.member.removeMember(removed!.member.name)]));
+    expect(replica.configuration.voters).toHaveLength(2);
+    expect(waitingTurns).toBeLessThanOrEqual(1);
+  });
+
   it('applies committed entries while its disk is stalled', async () => {
     const { w, leader, follower, setSyncMs } = await started(false);
     await w.run(follower.store.put('key', 'committed'));
