@@ -172,6 +172,12 @@ it('`quorate status` reports the cluster as unhealthy when configured peers, run
   const { a, access } = await embedded({ thread: true }, true);
   const output = captureOutput();
   await until('the split is reported', async () => (await a.health()).status === 'error');
-  expect(await statusCommand(access)).toBe(1);
-  expect(output()).toContain('The cluster is unhealthy: configured peers belong to a different');
+  // A restarted member opens before its election ends, and until then also reports a missing leader.
+  const status = async () => ({ code: await statusCommand(access), text: output() });
+  await expect.poll(status, { timeout: timeoutMs }).toEqual({
+    code: 1,
+    text: expect.stringContaining(
+      'The cluster is unhealthy: configured peers belong to a different',
+    ),
+  });
 });
