@@ -27,6 +27,7 @@ import {
 import { claimItems } from '../../primitives/queue/work.ts';
 import type { Shape } from '../../primitives/shape.ts';
 import { BatchAllowance } from './batch-allowance.ts';
+import { BatchWork } from './batch-work.ts';
 import { CallQueue } from './call-queue.ts';
 import type { PendingCalls, StoreCall } from './calls.ts';
 import type { ClusterMode } from './cluster-mode.ts';
@@ -310,9 +311,10 @@ export class Batcher {
     const sizeMax = Math.min(batchBytesMax, cluster.requestBytesMax / 4);
     const calls: StoreCall[] = [];
     const blobs: Uint8Array[] = [];
+    const work = new BatchWork();
     let json = '';
     let claimsLeft = cluster.has('store-guards') ? batchCallsMax : unguardedClaimsMax;
-    for (let size = 0; calls.length < this.#callsMax; ) {
+    for (let size = 0; calls.length < this.#callsMax && !work.isFull; ) {
       const call = this.#queue.first;
       if (call === undefined || !this.#isSupported(call)) break;
       if (call.rule.name === claimItems.name && claimsLeft-- === 0) break;
@@ -323,6 +325,7 @@ export class Batcher {
       if (size > sizeMax && calls.length > 0) break;
       json = calls.push(call) === 1 ? part : `${json},${part}`;
       for (const blob of call.blobs) blobs.push(blob);
+      if (this.#writes) work.add(call);
       this.#queue.shift();
     }
     if (calls.length === 0) return undefined;

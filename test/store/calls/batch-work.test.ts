@@ -1,0 +1,70 @@
+/** A burst of heavy calls is spread over log entries that each take as long as 1,000 puts. */
+import { expect, it } from 'vitest';
+import type { Store, Transaction } from '../../../src/store.ts';
+import { items, losingReply, numbers, rig } from '../support/rig.ts';
+
+type Call = (store: Store, at: number) => Promise<unknown>;
+
+const hundred =
+  (write: (txn: Transaction<string>, name: string, store: Store) => unknown): Call =>
+  (store, at) =>
+    store.transaction((txn) => {
+      for (const each of numbers(100)) write(txn, `${at}-${each}`, store);
+    });
+
+const readingHundred: Call = (store, at) =>
+  store.transaction(async (txn) => {
+    await Promise.all(numbers(100).map((each) => txn.get(`read-${each}`)));
+    txn.put(`${at}`, '');
+  });
+
+/** How many calls of this name each batch had. */
+function batchSizes({ requests }: ReturnType<typeof rig>, name: string): number[] {
+  return requests.map((names) => names.filter((each) => each === name).length).filter(Boolean);
+}
+
+it.each<[string, number, string, Call]>([
+  ['puts', 1_000, 'put', (store, at) => store.put(`${at}`, '')],
+  ['pushes to one queue', 1_000, 'push', (store, at) => store.queue('q').push(at)],
+  ['pushes to two queues', 996, 'push', (store, at) => store.queue(`q${at % 2}`).push(at)],
+  ['pushes to a queue each', 201, 'push', (store, at) => store.queue(`q${at}`).push(at)],
+  ['pushMany of 100', 10, 'write', (store) => store.queue('q').pushMany(items(100))],
+  ['pushMany of 1,500', 1, 'write', (store) => store.queue('q').pushMany(items(1_500))],
+  ['100 puts', 10, 'write', hundred((txn, name) => txn.put(name, ''))],
+  ['100 deletes', 10, 'write', hundred((txn, name) => txn.delete(name))],
+  ['100 reads', 10, 'write', readingHundred],
+  ['100 messages', 10, 'write', hundred((txn, _, store) => txn.publish(store.topic('t'), 1))],
+  ['100 events', 10, 'write', hundred((txn, id, store) => txn.send(store.queue('q'), id, 'e'))],
+  ['100 queues', 3, 'write', hundred((txn, name, store) => txn.push(store.queue(name), 1))],
+])('a burst of %s has %i calls per batch', async (_, perBatch, name, call) => {
+  const t = rig();
+  await t.within(100, Promise.all(numbers(2 * perBatch + 1).map((at) => call(t.store, at))));
+  expect(batchSizes(t, name)).toEqual([perBatch, perBatch, 1]);
+});
+
+it.each([
+  [10, 72],
+  [1_000, 51],
+])('workers with a concurrency of %i send %i claims per batch', async (concurrency, perBatch) => {
+  const t = rig();
+  for (const at of numbers(100)) void t.store.queue(`q${at}`).work(() => {}, { concurrency });
+  await t.pass(100);
+  expect(batchSizes(t, 'claim')).toEqual([perBatch, 100 - perBatch]);
+});
+
+it('reads of many queues still share a batch', async () => {
+  const t = rig();
+  await t.within(100, Promise.all(numbers(500).map((at) => t.store.queue(`q${at}`).get('id'))));
+  expect(t.requests.at(-1)).toHaveLength(500);
+});
+
+it('a split burst applies once and in order when replies are lost', async () => {
+  const t = rig();
+  const all = items(3_000);
+  t.inject('write', losingReply, 3);
+  const pushes = numbers(6).map((at) => t.queue.pushMany(all.slice(500 * at, 500 * (at + 1))));
+  await t.within(2_000, Promise.all(pushes));
+  void t.remote.work((value) => void t.seen.push(value), { concurrency: 100 });
+  await t.pass(1_000);
+  expect(t.seen).toEqual(numbers(3_000));
+});
