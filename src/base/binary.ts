@@ -169,11 +169,7 @@ export class ByteReader {
   }
 
   text(): string {
-    return this.textOf(this.bytes());
-  }
-
-  /** Decodes the UTF-8 string that {@link bytes} has just returned. */
-  textOf(bytes: Uint8Array): string {
+    const bytes = this.bytes();
     try {
       return textDecoder.decode(bytes);
     } catch (error) {

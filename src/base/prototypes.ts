@@ -117,7 +117,7 @@ const empty = {};
  * A cheap test that misses only additions which are new since the last {@link checkPrototypes}, not
  * enumerable, and not named like one of our optional fields.
  */
-export function mayCollide(): boolean {
+function mayCollide(): boolean {
   if (isKnownClean) return false;
   if (isExtended) return true;
   for (const _ in empty) return true;

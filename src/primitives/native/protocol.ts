@@ -7,9 +7,8 @@ import { ByteReader, ByteWriter } from '../../base/binary.ts';
 import { ByteSlab } from '../../base/byte-slab.ts';
 import { type ErrorCode, QuorateError } from '../../base/errors.ts';
 import { parseJson, stringifyJson } from '../../base/json.ts';
-import { mayCollide, ordinary } from '../../base/prototypes.ts';
+import { ordinary } from '../../base/prototypes.ts';
 import * as is from '../shape.ts';
-import { readFlatHeader } from './flat-reader.ts';
 
 export const messageKinds = {
   response: 0,
@@ -176,8 +175,7 @@ export function decodeMessage<Header>(
   reader.byte();
   let header: unknown;
   try {
-    const json = reader.bytes();
-    header = (mayCollide() ? undefined : readFlatHeader(json)) ?? parseJson(reader.textOf(json));
+    header = parseJson(reader.text());
   } catch (cause) {
     // Other errors, such as a failed allocation, do not mean that the message is malformed.
     if (!(cause instanceof SyntaxError || cause instanceof QuorateError)) throw cause;

@@ -1,5 +1,5 @@
 /** What members do first within a turn, and which work a small call avoids. */
-import { describe, expect, it, onTestFinished, vi } from 'vitest';
+import { describe, expect, it, vi } from 'vitest';
 import type { Effect } from '../../../src/engine/effect.ts';
 import { postponedEntriesMax } from '../../../src/engine/turn.ts';
 import { numbers } from '../support/rig.ts';
@@ -173,14 +173,4 @@ describe('a follower under steady traffic', () => {
     expect(replicaOf(follower).appliedIndex).toBe(appliedIndex);
     await w.run(stalled);
   });
-});
-
-it('a rate limit and a read need no JSON.parse on any member', async () => {
-  const { w, followers } = await followerWorld();
-  const { store } = followers[0]!;
-  const parse = vi.spyOn(JSON, 'parse');
-  onTestFinished(() => parse.mockRestore());
-  await w.run(store.limit('user', { points: 5, perMs: 1_000 }));
-  await w.run(store.get('key'));
-  expect(parse).not.toHaveBeenCalled();
 });
