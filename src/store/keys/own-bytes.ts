@@ -30,6 +30,7 @@ function isByteList(given: unknown): boolean {
   if (typeof given !== 'object' || given === null || !has(given, 'length')) return false;
   const list = given as ArrayLike<number>;
   for (let at = 0; at < list.length; at++) {
+    if (typeof list[at] === 'bigint' || typeof list[at] === 'symbol') return false;
     // Release 0.3 converted holes, booleans and numeric strings in the same way.
     const byte = Number(list[at] ?? 0);
     if (!Number.isInteger(byte) || byte < -128 || byte > 255) return false;

@@ -214,9 +214,11 @@ describe.each([
     [7],
     [{}],
     [['a']],
+    [[1n]],
+    [[Symbol()]],
     [Uint16Array.of(258)],
     [Float32Array.of(0.5)],
-  ])('is rejected if it is %j', async (result) => {
+  ])('is rejected if it is %o', async (result) => {
     const { store } = rig();
     await store.put('k/a', 'kept');
     const keys = store.keyspace('k/', returning(result));
