@@ -12,6 +12,7 @@ interface Step {
   readonly applied: number;
   readonly unapplied: number;
   readonly isWriting: boolean;
+  readonly waitingBytes: number;
 }
 
 /** Records every event that a member's engine handles. */
@@ -29,6 +30,7 @@ function stepsOf(instance: Instance): Step[] {
       applied: replica.appliedIndex - before,
       unapplied: replica.raft.core.log.committed - replica.appliedIndex,
       isWriting: !engine.log.idle,
+      waitingBytes: engine.logStatus.waitingBytes,
     });
     return effects;
   };
@@ -76,6 +78,18 @@ describe('the leader', () => {
       'write',
       'disk',
     ]);
+  });
+
+  it('starts its next sync at the end of the turn, to include the writes of that turn', async () => {
+    const { w, leader, setSyncMs } = await followerWorld();
+    setSyncMs(leader, 3);
+    const steps = stepsOf(leader);
+    await w.run(
+      Promise.all([0, 1].map((ms) => w.sleep(ms).then(() => leader.store.put('key', '')))),
+    );
+    const synced = steps.findIndex(({ event }) => event === 'disk');
+    expect(steps[synced]!.waitingBytes).toBeGreaterThan(0);
+    expect(steps.slice(synced).find(isTurnEnd)!.waitingBytes).toBe(0);
   });
 
   it("shares one turn's budget between applying early and at the end", async () => {

@@ -47,6 +47,15 @@ it('workers that stop while they wait to claim leave room for others', async () 
   expect(await t.within(10, t.queue.result(id))).toBe('done');
 });
 
+it('workers whose session ends while they wait to claim continue with a new one', async () => {
+  const t = rig();
+  for (const at of numbers(queues)) void t.other.queue(`q${at}`).push(1);
+  await startWorkers(t);
+  t.cluster.revokeLeases();
+  await t.pass(2_000);
+  expect(t.seen.toSorted()).toEqual(numbers(queues).toSorted());
+});
+
 it('failed claims leave room for others', async () => {
   const t = rig();
   for (const at of numbers(queues)) void t.other.queue(`q${at}`).push(1);
