@@ -17,6 +17,7 @@ import type { ItemOptions } from '../queues/options.ts';
 import { hasFeature } from '../runtime/active-features.ts';
 import type { Core } from '../runtime/core.ts';
 import type { Hold } from '../runtime/held-bytes.ts';
+import { itemOverheadBytes, operationBytes, valueOverheadBytes } from '../runtime/pending-bytes.ts';
 import { encodeValue, text } from './formats.ts';
 import type { Part, Parted } from './part.ts';
 import { Ranges } from './ranges.ts';
@@ -96,9 +97,8 @@ const rootPart = { ranges: new Ranges({ prefix: new Uint8Array(0), own: false })
 const lifetimeNames = { ttlMs: true };
 /** Space for the command that wraps the writes. */
 const envelopeBytes = 2_048;
-/** The heap that a buffered write uses besides its data, and what having a value adds to that. */
+/** The heap that a buffered write uses besides its data and its value. */
 const writeOverheadBytes = 64;
-const valueOverheadBytes = 224;
 
 export class WriteBuffer {
   readonly #core: Core;
@@ -147,6 +147,7 @@ export class WriteBuffer {
       push: (queue, value, options = {}) => {
         const prepared = queue.prepare(value, options);
         this.#append(this.#pushes, prepared, stringifyJson(prepared.push).length);
+        this.#hold?.add(itemOverheadBytes);
         return prepared.id;
       },
       publish: (topic, value) => {
@@ -272,7 +273,9 @@ export class WriteBuffer {
     }
     if (cluster.isNative && bytes > 0 && this.#bytes + bytes > cluster.requestBytesMax)
       throw tooLarge(this.#bytes + bytes, cluster.requestBytesMax);
-    const overheadBytes = operations * writeOverheadBytes + values * valueOverheadBytes;
+    let overheadBytes = operations * writeOverheadBytes + values * valueOverheadBytes;
+    // Count the transaction too, or it and its writes could each fill an allowance, and together the heap.
+    if (this.size === 0) overheadBytes += operationBytes.transaction;
     if (this.#hold?.add(bytes + overheadBytes) === false) return false;
     this.#bytes += bytes;
     return true;

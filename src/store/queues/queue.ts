@@ -428,7 +428,7 @@ export class Queue<Value, Given = Value> {
         const receiver = { resolve: () => resolve(ids), reject };
         this.#context.core.executor.send(write, args, options, blobs, receiver);
       };
-      const call = { rule: write, args: changes, blobs };
+      const call = { rule: write, args: { changes }, blobs };
       this.#settings.before({ proceed, reject }, options, call, changes.pushes);
     });
   }

@@ -1,6 +1,8 @@
 /** Bounds the memory of a store's pending calls, so that a burst cannot exhaust the host's heap. */
 import { QuorateError } from '../../base/errors.ts';
+import { has } from '../../base/prototypes.ts';
 import type { Clock } from '../../ports/clock.ts';
+import type { Changes } from '../../primitives/changes.ts';
 import { getKey } from '../../primitives/keys.ts';
 import { openSession, releaseLock } from '../../primitives/lock.ts';
 import { sizeOf } from '../../primitives/native/entry-budget.ts';
@@ -39,6 +41,9 @@ import { type HeldBytes, Hold, headroomBytes, heldBytesFloor } from './held-byte
 export const callOverheadBytes = 1_024;
 /** The same for a call that has a value to encode. */
 export const valueCallOverheadBytes = 1_408;
+/** The same for each further value of a call, and what being a queue item adds to that. */
+export const valueOverheadBytes = 256;
+export const itemOverheadBytes = 320;
 /** The same for operations that make several calls or wait, including one pending call. */
 export const operationBytes = {
   lock: 7_168,
@@ -178,6 +183,9 @@ export class PendingBytes {
     if (this.#entering > 0) this.#entering--;
     let bytes = (blobs.length > 0 ? valueCallOverheadBytes : callOverheadBytes) + sizeOf(args);
     for (const blob of blobs) bytes += blob.length;
+    if (blobs.length > 1)
+      bytes +=
+        (blobs.length - 1) * valueOverheadBytes + itemsIn(args as object) * itemOverheadBytes;
     // A single call may exceed the limit, or it could never be made.
     if (this.#bytes + bytes > this.#max && this.#bytes > 0 && !isEssential(rule, args)) {
       this.#isFull ||= this.#overload !== undefined || this.#bytes > this.#max / 2;
@@ -240,6 +248,11 @@ export class PendingBytes {
     });
     return this.#overload;
   }
+}
+
+function itemsIn(args: { readonly changes?: Changes }): number {
+  const changes = has(args, 'changes') ? args.changes : undefined;
+  return changes !== undefined && has(changes, 'pushes') ? (changes.pushes?.length ?? 0) : 0;
 }
 
 function isEssential(rule: Sized['rule'], args: unknown): boolean {
