@@ -57,6 +57,8 @@ function callsShape(value: unknown): value is readonly WireCall[] {
  * retries.
  */
 export const batchesInFlightMax = 8;
+/** The same for the parts of a heavy batch, with the feature `split-batches`. */
+export const partsInFlightMax = 32;
 
 const commandsFields = {
   client: is.name,
@@ -73,7 +75,7 @@ export const commandsShape = is.object({
    * How many of the preceding batches are still in flight. If present, this batch runs only if the
    * previous one ran last and ran completely. Otherwise it returns no results.
    */
-  unacknowledged: is.optional(is.between(1, batchesInFlightMax - 1)),
+  unacknowledged: is.optional(is.between(1, partsInFlightMax - 1)),
 });
 
 /** The shape of a batch before the feature `store-pipelining`. */

@@ -3,9 +3,10 @@
  * thousands of queues, every other call would wait behind all of their claims. An item's records would
  * also leave the members' caches before it completes.
  */
+import { batchCallsMax } from '../../primitives/native/protocol.ts';
 
-/** These claims and their completions about fill one batch; see `BatchWork`. */
-export const pendingClaimsMax = 100;
+/** These claims and their completions fill one batch. */
+export const pendingClaimsMax = batchCallsMax / 2;
 
 interface Waiter {
   readonly proceed: () => void;

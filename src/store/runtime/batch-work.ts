@@ -9,8 +9,6 @@ import type { Sized } from './pending-bytes.ts';
 
 /** Each further queue has its own state and index pages to load and write back. */
 const workPerQueue = 4;
-/** A claim often gets fewer items than it asks for, and counting them all would leave batches empty. */
-const countedItemsMax = 16;
 
 interface Args {
   readonly queue?: string;
@@ -36,7 +34,7 @@ export class BatchWork {
       const fields: Args = args;
       const changes = own(fields, 'changes');
       this.#addQueue(own(fields, 'queue'));
-      if (rule.name === claimItems.name) writes = Math.min(fields.max!, countedItemsMax);
+      if (rule.name === claimItems.name) writes = fields.max!;
       if (changes !== undefined) writes += this.#addChanges(changes);
       writes = Math.max(writes, own(fields, 'unchanged')?.length ?? 0);
     }

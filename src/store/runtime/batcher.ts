@@ -7,6 +7,9 @@
  * applied, none after it can ever apply, and their calls return to the queue. A batch that may have
  * been applied is repeated unchanged. Outcomes are handled in order, and pipelining resumes once
  * nothing is in flight.
+ *
+ * A batch that would take long to apply is split. Its parts are pipelined under any load, so that they
+ * still share one round trip.
  */
 
 import { QuorateError } from '../../base/errors.ts';
@@ -20,6 +23,7 @@ import {
   errorOf,
   isWireError,
   messageKinds,
+  partsInFlightMax,
   type Response,
   sameCall,
   tooLarge,
@@ -50,6 +54,8 @@ interface Batch {
   readonly calls: StoreCall[];
   readonly request: Uint8Array;
   readonly isPipelined: boolean;
+  /** Whether it ended early because of its work, so that the next batch continues it. */
+  readonly isPart: boolean;
   /** Whether a failed attempt may have been applied, or may still be. */
   isUnsure: boolean;
   isAnswered: boolean;
@@ -172,21 +178,31 @@ export class Batcher {
   }
 
   #mayPipeline(): boolean {
-    const { client, cluster, pending } = this.#init;
+    const { client, cluster } = this.#init;
     const window = this.#window;
-    if (window.length === 0 || window.length === batchesInFlightMax) return false;
-    if (this.#hasFailed || Math.max(this.#load, pending.count) >= busyCallsMin) return false;
-    if (pending.isClosedLoop || this.#queue.first === undefined) return false;
+    if (window.length === 0 || this.#hasFailed || this.#queue.first === undefined) return false;
+    if (!(window.at(-1)!.isPart ? this.#fitsPart() : this.#isLightlyLoaded())) return false;
     if (window.reduce((sum, { request }) => sum + request.length, 0) > batchBytesMax) return false;
     if (!this.#writes) return true;
-    if (this.#allowance.isSpent) return false;
     return cluster.has('store-pipelining') && !cluster.isTimeStale && client.held === undefined;
+  }
+
+  #fitsPart(): boolean {
+    const callsInFlight = this.#window.reduce((sum, { calls }) => sum + calls.length, 0);
+    return this.#window.length < partsInFlightMax && callsInFlight < this.#callsMax;
+  }
+
+  #isLightlyLoaded(): boolean {
+    const { pending } = this.#init;
+    if (this.#window.length >= batchesInFlightMax || pending.isClosedLoop) return false;
+    return Math.max(this.#load, pending.count) < busyCallsMin && !this.#allowance.isSpent;
   }
 
   #attempt(batch: Batch): void {
     for (const call of batch.calls) call.maybeApplied = this.#writes;
     if (this.#writes) this.#allowance.spend();
     batch.attempt = this.#exchange(batch);
+    if (batch.isPart) this.#pipelineSoon();
   }
 
   async #exchange(batch: Batch): Promise<Outcome> {
@@ -312,6 +328,7 @@ export class Batcher {
     const calls: StoreCall[] = [];
     const blobs: Uint8Array[] = [];
     const work = new BatchWork();
+    const splits = this.#writes && cluster.has('split-batches');
     let json = '';
     let claimsLeft = cluster.has('store-guards') ? batchCallsMax : unguardedClaimsMax;
     for (let size = 0; calls.length < this.#callsMax && !work.isFull; ) {
@@ -325,7 +342,7 @@ export class Batcher {
       if (size > sizeMax && calls.length > 0) break;
       json = calls.push(call) === 1 ? part : `${json},${part}`;
       for (const blob of call.blobs) blobs.push(blob);
-      if (this.#writes) work.add(call);
+      if (splits) work.add(call);
       this.#queue.shift();
     }
     if (calls.length === 0) return undefined;
@@ -338,6 +355,7 @@ export class Batcher {
         calls,
         request,
         isPipelined,
+        isPart: work.isFull,
         isUnsure: false,
         isAnswered: false,
         attempt: undefined,

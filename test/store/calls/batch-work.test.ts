@@ -44,12 +44,13 @@ it.each<[string, number, string, Call]>([
 
 it.each([
   [10, 72],
-  [1_000, 51],
+  [1_000, 4],
 ])('workers with a concurrency of %i send %i claims per batch', async (concurrency, perBatch) => {
   const t = rig();
-  for (const at of numbers(100)) void t.store.queue(`q${at}`).work(() => {}, { concurrency });
+  for (const at of numbers(perBatch + 1))
+    void t.store.queue(`q${at}`).work(() => {}, { concurrency });
   await t.pass(100);
-  expect(batchSizes(t, 'claim')).toEqual([perBatch, 100 - perBatch]);
+  expect(batchSizes(t, 'claim')).toEqual([perBatch, 1]);
 });
 
 it('reads of many queues still share a batch', async () => {

@@ -1,5 +1,5 @@
 /** Pipelined batches apply once each and in order, whatever the network does with them. */
-import { expect, it, onTestFinished, vi } from 'vitest';
+import { describe, expect, it, onTestFinished, vi } from 'vitest';
 import { QuorateError } from '../../../src/base/errors.ts';
 import { knownFeatures } from '../../../src/base/features.ts';
 import { SeededRandom } from '../../../src/base/seeded-random.ts';
@@ -8,10 +8,11 @@ import {
   batchesInFlightMax,
   decodeMessage,
   messageKinds,
+  partsInFlightMax,
 } from '../../../src/primitives/native/protocol.ts';
 import { batchEveryMs, periodMs } from '../../../src/store/runtime/batch-allowance.ts';
 import { expectInOrder } from '../support/call-order.ts';
-import { numbers, rig } from '../support/rig.ts';
+import { items, numbers, rig } from '../support/rig.ts';
 import { faultyBackend } from '../support/simulation/faulty-backend.ts';
 import { VirtualCluster } from '../support/virtual-cluster.ts';
 
@@ -287,3 +288,52 @@ it.each([1, 2, 3, 4])(
     expectInOrder(await cluster.within(1_000, Promise.all(calls)));
   },
 );
+
+describe('the parts of a heavy batch', () => {
+  /** Each part has an addition to the counter, and 999 deletions. */
+  async function burst(parts: number, cluster?: VirtualCluster) {
+    const t = await controlled(cluster);
+    for (const _ of numbers(parts)) {
+      void t.track(t.store.counter('c').add(1));
+      void t.store.transaction((txn) => {
+        for (const at of numbers(999)) txn.delete(`${at}`);
+      });
+      // Let the transaction make its call, within the same turn.
+      for (const _ of numbers(30)) await undefined;
+    }
+    await t.cluster.clock.settle();
+    return t;
+  }
+
+  it('share a round trip, and apply once although all responses are lost', async () => {
+    const t = await burst(partsInFlightMax + 2);
+    expect(t.sent).toHaveLength(partsInFlightMax);
+    for (const batch of t.sent) await batch.apply();
+    for (const batch of t.sent) await batch.fail(true);
+    expect(await t.finish()).toEqual(numbers(partsInFlightMax + 2).map((at) => at + 1));
+  });
+
+  it('apply in order although they arrive in reverse', async () => {
+    const t = await burst(10);
+    t.release();
+    for (const batch of t.sent.toReversed()) await batch.deliver();
+    expect(await t.finish()).toEqual(numbers(10).map((at) => at + 1));
+  });
+
+  it('together have about the calls of one full batch', async () => {
+    const t = await controlled();
+    await t.track(Promise.all(numbers(1_500).map(() => t.store.queue('q').pushMany(items(2)))));
+    expect(t.sent).toHaveLength(2);
+    t.release();
+    for (const batch of t.sent) await batch.deliver();
+    await t.finish();
+  });
+
+  it('stay one batch until every member supports splitting', async () => {
+    const cluster = new VirtualCluster('native');
+    cluster.memory.features = new Set(knownFeatures.filter((name) => name !== 'split-batches'));
+    const t = await burst(3, cluster);
+    await t.sent[0]!.deliver();
+    expect([t.sent.length, await t.finish()]).toEqual([1, [1, 2, 3]]);
+  });
+});

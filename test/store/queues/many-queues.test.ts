@@ -9,9 +9,9 @@ import { dayMs, RuleRig } from '../support/rule-rig.ts';
 
 const queues = 2 * pendingClaimsMax + 100;
 
-/** Starts a worker on each queue, and delays the first batch of claims by 100 ms. */
+/** Starts a worker on each queue, and delays the three parts of the first batch of claims by 100 ms. */
 async function startWorkers(t: ReturnType<typeof rig>, signal = new AbortController().signal) {
-  t.inject('claim', (send) => t.sleep(100).then(send));
+  t.inject('claim', (send) => t.sleep(100).then(send), 3);
   const workers = numbers(queues).map((at) =>
     t.store.queue(`q${at}`).work(() => void t.seen.push(at), { signal }),
   );
