@@ -42,8 +42,8 @@ export const callOverheadBytes = 1_024;
 /** The same for a call that has a value to encode. */
 export const valueCallOverheadBytes = 1_408;
 /** The same for each further value of a call, and what being a queue item adds to that. */
-export const valueOverheadBytes = 256;
-export const itemOverheadBytes = 320;
+export const valueOverheadBytes = 320;
+export const itemOverheadBytes = 256;
 /** The same for operations that make several calls or wait, including one pending call. */
 export const operationBytes = {
   lock: 7_168,
