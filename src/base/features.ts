@@ -66,7 +66,7 @@ export const knownFeatures = [
   'assigned-voters',
   /** A follower may pass small store reads to the leader, and ask for replication in batches. */
   'store-forwarding',
-  /** A store client may have 32 batches in flight instead of 8, so that it can split heavy ones. */
+  /** A store client may have 24 batches in flight instead of 8, so that it can split heavy ones. */
   'split-batches',
 ] as const;
 

@@ -58,7 +58,7 @@ function callsShape(value: unknown): value is readonly WireCall[] {
  */
 export const batchesInFlightMax = 8;
 /** The same for the parts of a heavy batch, with the feature `split-batches`. */
-export const partsInFlightMax = 32;
+export const partsInFlightMax = 24;
 
 const commandsFields = {
   client: is.name,

@@ -3,7 +3,7 @@
  * every member's event loop until it is applied, and a single call can hold thousands of writes.
  */
 import type { Changes } from '../../primitives/changes.ts';
-import { batchCallsMax } from '../../primitives/native/protocol.ts';
+import { batchCallsMax, isWireError, type WireResult } from '../../primitives/native/protocol.ts';
 import { claimItems } from '../../primitives/queue/work.ts';
 import type { Sized } from './pending-bytes.ts';
 
@@ -18,9 +18,16 @@ interface Args {
 }
 
 export class BatchWork {
+  hasClaims = false;
+  readonly #itemsPerClaim: number;
   #work = 0;
   #firstQueue: string | undefined;
   #otherQueues: Set<string> | undefined;
+
+  /** @param itemsPerClaim how many items a claim is expected to get, if it asks for as many */
+  constructor(itemsPerClaim: number) {
+    this.#itemsPerClaim = itemsPerClaim;
+  }
 
   /** Whether the batch takes as long as a full batch of puts. */
   get isFull(): boolean {
@@ -34,7 +41,10 @@ export class BatchWork {
       const fields: Args = args;
       const changes = own(fields, 'changes');
       this.#addQueue(own(fields, 'queue'));
-      if (rule.name === claimItems.name) writes = fields.max!;
+      if (rule.name === claimItems.name) {
+        this.hasClaims = true;
+        writes = Math.min(fields.max!, this.#itemsPerClaim);
+      }
       if (changes !== undefined) writes += this.#addChanges(changes);
       writes = Math.max(writes, own(fields, 'unchanged')?.length ?? 0);
     }
@@ -56,6 +66,20 @@ export class BatchWork {
     this.#otherQueues.add(queue);
     this.#work += workPerQueue;
   }
+}
+
+/** The mean number of items that the claims of a batch got. Undefined if none succeeded. */
+export function itemsPerClaim(calls: readonly Sized[], results: readonly WireResult[]) {
+  let claims = 0;
+  let items = 0;
+  for (let at = 0; at < results.length; at++) {
+    const result = results[at]!;
+    if (calls[at]!.rule.name !== claimItems.name || isWireError(result)) continue;
+    claims++;
+    // Each item comes with one blob.
+    items += result[2];
+  }
+  return claims === 0 ? undefined : Math.ceil(items / claims);
 }
 
 /** Ignores what the host has added to `Object.prototype`. */

@@ -31,7 +31,7 @@ import {
 import { claimItems } from '../../primitives/queue/work.ts';
 import type { Shape } from '../../primitives/shape.ts';
 import { BatchAllowance } from './batch-allowance.ts';
-import { BatchWork } from './batch-work.ts';
+import { BatchWork, itemsPerClaim } from './batch-work.ts';
 import { CallQueue } from './call-queue.ts';
 import type { PendingCalls, StoreCall } from './calls.ts';
 import type { ClusterMode } from './cluster-mode.ts';
@@ -56,6 +56,7 @@ interface Batch {
   readonly isPipelined: boolean;
   /** Whether it ended early because of its work, so that the next batch continues it. */
   readonly isPart: boolean;
+  readonly hasClaims: boolean;
   /** Whether a failed attempt may have been applied, or may still be. */
   isUnsure: boolean;
   isAnswered: boolean;
@@ -82,6 +83,8 @@ const batchBytesMax = 512 * 1024;
  * return megabytes.
  */
 const unguardedClaimsMax = 8;
+/** Each can return 14 MiB of items, and a member drops a connection that has 64 MiB queued. */
+const claimingPartsMax = 4;
 const attemptMsMax = 7_000;
 const noBlobs: readonly Uint8Array[] = [];
 
@@ -104,6 +107,8 @@ export class Batcher {
    * left.
    */
   #callsMax = batchCallsMax;
+  /** Follows the latest claims. Until then, a claim is assumed to get all that it asks for. */
+  #itemsPerClaim = batchCallsMax;
 
   constructor(init: BatcherInit, kind: 'commands' | 'queries') {
     const { random } = init.client.backend;
@@ -188,8 +193,10 @@ export class Batcher {
   }
 
   #fitsPart(): boolean {
-    const callsInFlight = this.#window.reduce((sum, { calls }) => sum + calls.length, 0);
-    return this.#window.length < partsInFlightMax && callsInFlight < this.#callsMax;
+    const window = this.#window;
+    if (window.length >= partsInFlightMax) return false;
+    if (window.filter(({ hasClaims }) => hasClaims).length >= claimingPartsMax) return false;
+    return window.reduce((sum, { calls }) => sum + calls.length, 0) < this.#callsMax;
   }
 
   #isLightlyLoaded(): boolean {
@@ -327,7 +334,7 @@ export class Batcher {
     const sizeMax = Math.min(batchBytesMax, cluster.requestBytesMax / 4);
     const calls: StoreCall[] = [];
     const blobs: Uint8Array[] = [];
-    const work = new BatchWork();
+    const work = new BatchWork(this.#itemsPerClaim);
     const splits = this.#writes && cluster.has('split-batches');
     let json = '';
     let claimsLeft = cluster.has('store-guards') ? batchCallsMax : unguardedClaimsMax;
@@ -356,6 +363,7 @@ export class Batcher {
         request,
         isPipelined,
         isPart: work.isFull,
+        hasClaims: work.hasClaims,
         isUnsure: false,
         isAnswered: false,
         attempt: undefined,
@@ -389,6 +397,7 @@ export class Batcher {
     // The calls that did not fit are encoded, logged and parsed again, so send few more than fit.
     const isCut = results.length > 0 && results.length < calls.length;
     this.#callsMax = Math.min(2 * (isCut ? results.length : this.#callsMax), batchCallsMax);
+    if (batch.hasClaims) this.#itemsPerClaim = itemsPerClaim(calls, results) ?? this.#itemsPerClaim;
     let blob = 0;
     for (let at = 0; at < results.length; at++) {
       const result = results[at]!;

@@ -43,15 +43,23 @@ it.each<[string, number, string, Call]>([
 });
 
 it.each([
-  [10, 72],
-  [1_000, 4],
-])('workers with a concurrency of %i send %i claims per batch', async (concurrency, perBatch) => {
-  const t = rig();
-  for (const at of numbers(perBatch + 1))
-    void t.store.queue(`q${at}`).work(() => {}, { concurrency });
-  await t.pass(100);
-  expect(batchSizes(t, 'claim')).toEqual([perBatch, 1]);
-});
+  [0, 201],
+  [20, 42],
+])(
+  'after four parts of claims that get %i items each, the next has %i claims',
+  async (count, next) => {
+    const t = rig();
+    for (const at of numbers(100)) void t.other.queue(`q${at}`).pushMany(items(count));
+    await t.pass(10);
+    t.inject('claim', (send) => t.sleep(50).then(send), 4);
+    for (const at of numbers(300))
+      void t.store.queue(`q${at}`).work(() => {}, { concurrency: 250 });
+    await t.pass(10);
+    expect(batchSizes(t, 'claim')).toEqual([4, 4, 4, 4]);
+    await t.pass(100);
+    expect(batchSizes(t, 'claim')[4]).toBe(next);
+  },
+);
 
 it('reads of many queues still share a batch', async () => {
   const t = rig();

@@ -21,8 +21,8 @@ function decodeBatch(fields: object) {
   return decodeMessage(encodeMessage(messageKinds.commands, JSON.stringify(header)), commandsShape);
 }
 
-it('a batch may have 1,000 calls and seven batches in flight before it', () => {
-  const { header } = decodeBatch({ calls: [call, ...numbers(999).fill(0)], unacknowledged: 7 });
+it('a batch may have 1,000 calls and 23 batches in flight before it', () => {
+  const { header } = decodeBatch({ calls: [call, ...numbers(999).fill(0)], unacknowledged: 23 });
   expect(header.calls).toHaveLength(1_000);
   expect(header.calls[999]).toEqual(call);
 });
@@ -34,7 +34,7 @@ it.each<[string, object]>([
   ['a call that is not a list', { calls: [{ ...call }] }],
   ['a call without a name', { calls: [call, [1, 'k', 0]] }],
   ['a negative number of attachments', { calls: [['get', 'k', -1]] }],
-  ['eight batches in flight before it', { unacknowledged: 8 }],
+  ['24 batches in flight before it', { unacknowledged: 24 }],
 ])('a batch with %s is malformed', (_, fields) => {
   throws(() => decodeBatch(fields), 'malformed-message', 'invalid header');
 });
