@@ -1,4 +1,4 @@
-/** What members do first within a turn, and which work a small call avoids. */
+/** What members do first within a turn. */
 import { describe, expect, it, vi } from 'vitest';
 import type { Effect } from '../../../src/engine/effect.ts';
 import { postponedEntriesMax } from '../../../src/engine/turn.ts';
