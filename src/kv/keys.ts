@@ -31,6 +31,7 @@ import { LongReads } from './long-reads.ts';
 import type { KvMachine } from './machine.ts';
 import type { Proposer } from './proposer.ts';
 import { RemainingCounts } from './remaining-counts.ts';
+import { ScanPacer } from './scan-pacer.ts';
 import { coversRecords, withRecords } from './store/record-range.ts';
 import type { WatchHub } from './watch/watch-hub.ts';
 
@@ -45,6 +46,7 @@ export class Keys implements KvKeys {
   readonly #housekeeping: Housekeeping;
   readonly #operationsMax: number;
   readonly #clock: Clock;
+  readonly #scans: ScanPacer;
   readonly #longReads: LongReads;
   readonly #remaining = new RemainingCounts();
 
@@ -64,13 +66,28 @@ export class Keys implements KvKeys {
     this.#housekeeping = init.housekeeping;
     this.#operationsMax = init.operationsMax;
     this.#clock = init.clock;
-    this.#longReads = new LongReads(init.clock);
+    this.#scans = new ScanPacer(init.clock);
+    this.#longReads = new LongReads(init.clock, this.#scans);
     init.machine.onReplaced(() => this.#remaining.clear());
   }
 
   async range(request: RangeRequest, options: ReadOptions = {}): Promise<RangeResponse> {
     checkRequest(request);
     await this.#readable(options);
+    if (request.rangeEnd.length === 0) return await this.#readRange(request, options);
+    return await this.#paced(options, () => this.#readRange(request, options));
+  }
+
+  /** Runs a scan in its turn. Meanwhile the caller may leave, or a snapshot may replace the state. */
+  #paced<Response>(options: ReadOptions, scan: () => Promise<Response>): Promise<Response> {
+    return this.#scans.run(() => {
+      this.#rejectIfEnded(options);
+      if (this.#machine.isComplete) return scan();
+      return this.#complete(options).then(() => this.#paced(options, scan));
+    });
+  }
+
+  async #readRange(request: RangeRequest, options: ReadOptions): Promise<RangeResponse> {
     this.#machine.checkOperation(options.caller, request);
     if (coversRecords(this.#machine, request)) {
       while (this.#machine.saveSome()) await this.#pause(options);
@@ -200,6 +217,10 @@ export class Keys implements KvKeys {
     if (!onlyReads(request)) return this.#write(request, options);
     checkRequest(request, this.#operationsMax);
     await this.#readable(options);
+    return await this.#paced(options, () => this.#readTxn(request, options));
+  }
+
+  async #readTxn(request: TxnRequest, options: ReadOptions): Promise<TxnResponse> {
     this.#machine.checkOperation(options.caller, request);
     const promoted = this.#promoteLocks(request, options);
     if (promoted !== undefined) await promoted;

@@ -1,19 +1,27 @@
 import { expect, test } from 'vitest';
 import { LongReads } from './long-reads.ts';
+import { ScanPacer, scanMsPerTurnMax } from './scan-pacer.ts';
 
 /** Creates reads that take three steps each, and tracks how many run concurrently. */
 function reading() {
-  const reads = new LongReads({
-    after(_ms, callback) {
-      const timer = setImmediate(callback);
-      return () => clearImmediate(timer);
+  // Each step takes a millisecond.
+  const time = { nowMs: 0 };
+  const scans = new ScanPacer({ monotonicMs: () => time.nowMs, endOfTurn: setImmediate });
+  const reads = new LongReads(
+    {
+      after(_ms, callback) {
+        const timer = setImmediate(callback);
+        return () => clearImmediate(timer);
+      },
     },
-  });
+    scans,
+  );
   const open = { now: 0, most: 0 };
   const read = async (answer: number, check = () => {}): Promise<number> => {
     let steps = 0;
     const long = {
       step() {
+        time.nowMs++;
         if (steps === 0) open.most = Math.max(open.most, ++open.now);
         return ++steps < 3;
       },
@@ -24,7 +32,7 @@ function reading() {
     };
     return (await reads.read(long, check)) ?? read(answer, check);
   };
-  return { open, read };
+  return { open, read, time };
 }
 
 test('runs at most 64 long reads at once, and completes the queued ones', async () => {
@@ -33,6 +41,17 @@ test('runs at most 64 long reads at once, and completes the queued ones', async 
   const answers = await Promise.all(all.map((n) => read(n)));
   expect(answers).toEqual(all);
   expect(open).toEqual({ now: 0, most: 64 });
+});
+
+test('concurrent reads share one limit per turn after their first step', async () => {
+  const { open, read, time } = reading();
+  const answers = Promise.all(Array.from({ length: 60 }, (_, n) => read(n)));
+  while (open.now > 0) {
+    const beforeMs = time.nowMs;
+    await new Promise(setImmediate);
+    expect(time.nowMs - beforeMs).toBeLessThanOrEqual(scanMsPerTurnMax);
+  }
+  expect([(await answers).length, time.nowMs]).toEqual([60, 180]);
 });
 
 test('canceled reads do not block the rest of the queue', async () => {

@@ -4,8 +4,9 @@
  */
 import { QuorateError } from '../base/errors.ts';
 import type { Clock } from '../ports/clock.ts';
+import type { ScanPacer } from './scan-pacer.ts';
 
-/** The number of keys read per event-loop turn, which takes a few milliseconds. */
+/** The number of keys read per step, which takes a few milliseconds. */
 const stepKeys = 1000;
 const atOnceMax = 64;
 /** Further reads are rejected with `too-many-requests`. */
@@ -21,11 +22,13 @@ export interface LongRead<Response> {
 
 export class LongReads {
   readonly #clock: Pick<Clock, 'after'>;
+  readonly #scans: ScanPacer;
   readonly #waiting: (() => void)[] = [];
   #count = 0;
 
-  constructor(clock: Pick<Clock, 'after'>) {
+  constructor(clock: Pick<Clock, 'after'>, scans: ScanPacer) {
     this.#clock = clock;
+    this.#scans = scans;
   }
 
   /**
@@ -47,9 +50,12 @@ export class LongReads {
   async #inSteps<Response>(long: LongRead<Response>, check: () => void): Promise<Response> {
     this.#count++;
     try {
-      while (long.step(stepKeys)) {
+      for (let hasMore = long.step(stepKeys); hasMore; ) {
         await new Promise<void>((resolve) => void this.#clock.after(0, resolve));
-        check();
+        hasMore = await this.#scans.run(() => {
+          check();
+          return long.step(stepKeys);
+        });
       }
       return long.answer();
     } finally {
