@@ -75,7 +75,7 @@ export const cancelItem = rule({
 });
 
 export const purgeableStates = itemStates.filter((state) => state !== 'running');
-const purgedPerCall = 250;
+export const purgedPerCall = 250;
 
 export interface Purged {
   readonly count: number;

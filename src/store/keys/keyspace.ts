@@ -13,6 +13,7 @@ import { deleteRange, getKey, putKey, write } from '../../primitives/keys.ts';
 import { isRecordKey, lockPrefix } from '../../primitives/record-keys.ts';
 import { checkNumber } from '../check-number.ts';
 import { type Key, keyText } from '../key-layout.ts';
+import { covering } from '../runtime/batch-work.ts';
 import type { Core } from '../runtime/core.ts';
 import { withOutcome } from '../runtime/failures.ts';
 import {
@@ -202,7 +203,8 @@ export class Keyspace<Value, Given = Value> {
             end = more ? keyAfter(last!.key) : rangeEnd;
           }
           if (count === 0) break;
-          await executor.run(deleteRange, { key: latin1(key), end: latin1(end), holding }, options);
+          const args = covering(count, { key: latin1(key), end: latin1(end), holding });
+          await executor.run(deleteRange, args, options);
           deletedSome = true;
           key = end;
         }

@@ -3,7 +3,9 @@
  * every member's event loop until it is applied, and a single call can hold thousands of writes.
  */
 import type { Changes } from '../../primitives/changes.ts';
+import { deleteRange } from '../../primitives/keys.ts';
 import { batchCallsMax, isWireError, type WireResult } from '../../primitives/native/protocol.ts';
+import { type Purged, purgedPerCall, purgeItems } from '../../primitives/queue/manage.ts';
 import { claimItems } from '../../primitives/queue/work.ts';
 import type { Sized } from './pending-bytes.ts';
 
@@ -13,20 +15,28 @@ const workPerQueue = 4;
 interface Args {
   readonly queue?: string;
   readonly max?: number;
+  readonly until?: string;
   readonly changes?: Changes;
   readonly unchanged?: readonly unknown[];
 }
 
+const keysInRange = new WeakMap<object, number>();
+
+/** Notes how many keys a range deletion was seen to cover. Members would reject a field for that. */
+export function covering<RangeArgs extends object>(keys: number, args: RangeArgs): RangeArgs {
+  keysInRange.set(args, keys);
+  return args;
+}
+
 export class BatchWork {
   hasClaims = false;
-  readonly #itemsPerClaim: number;
+  readonly #items: ItemEstimates;
   #work = 0;
   #firstQueue: string | undefined;
   #otherQueues: Set<string> | undefined;
 
-  /** @param itemsPerClaim how many items a claim is expected to get, if it asks for as many */
-  constructor(itemsPerClaim: number) {
-    this.#itemsPerClaim = itemsPerClaim;
+  constructor(items: ItemEstimates) {
+    this.#items = items;
   }
 
   /** Whether the batch takes as long as a full batch of puts. */
@@ -43,8 +53,10 @@ export class BatchWork {
       this.#addQueue(own(fields, 'queue'));
       if (rule.name === claimItems.name) {
         this.hasClaims = true;
-        writes = Math.min(fields.max!, this.#itemsPerClaim);
-      }
+        writes = Math.min(fields.max!, this.#items.perClaim);
+      } else if (rule.name === purgeItems.name)
+        writes = own(fields, 'until') === undefined ? this.#items.perPurge : purgedPerCall;
+      else if (rule.name === deleteRange.name) writes = keysInRange.get(args) ?? 0;
       if (changes !== undefined) writes += this.#addChanges(changes);
       writes = Math.max(writes, own(fields, 'unchanged')?.length ?? 0);
     }
@@ -68,18 +80,36 @@ export class BatchWork {
   }
 }
 
-/** The mean number of items that the claims of a batch got. Undefined if none succeeded. */
-export function itemsPerClaim(calls: readonly Sized[], results: readonly WireResult[]) {
-  let claims = 0;
-  let items = 0;
-  for (let at = 0; at < results.length; at++) {
-    const result = results[at]!;
-    if (calls[at]!.rule.name !== claimItems.name || isWireError(result)) continue;
-    claims++;
-    // Each item comes with one blob.
-    items += result[2];
+/** How many items a claim or purge will probably find. Only the member knows, so this follows its results. */
+export class ItemEstimates {
+  perClaim = batchCallsMax;
+  perPurge = purgedPerCall;
+
+  learn(calls: readonly Sized[], results: readonly WireResult[]): void {
+    let claims = 0;
+    let claimed = 0;
+    let purges = 0;
+    let purged = 0;
+    for (let at = 0; at < results.length; at++) {
+      const result = results[at]!;
+      const { name } = calls[at]!.rule;
+      if (name === claimItems.name && !isWireError(result)) {
+        claims++;
+        // Each item comes with one blob.
+        claimed += result[2];
+      } else if (name === purgeItems.name) {
+        purges++;
+        if (!isWireError(result)) purged += (result[0] as Purged | null)?.count ?? 0;
+      }
+    }
+    if (claims > 0) this.perClaim = Math.ceil(claimed / claims);
+    if (purges > 0) this.perPurge = Math.ceil(purged / purges);
   }
-  return claims === 0 ? undefined : Math.ceil(items / claims);
+
+  /** Purges are rare, so one burst says little about the next. */
+  endBurst(): void {
+    this.perPurge = purgedPerCall;
+  }
 }
 
 /** Ignores what the host has added to `Object.prototype`. */

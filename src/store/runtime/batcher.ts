@@ -31,7 +31,7 @@ import {
 import { claimItems } from '../../primitives/queue/work.ts';
 import type { Shape } from '../../primitives/shape.ts';
 import { BatchAllowance } from './batch-allowance.ts';
-import { BatchWork, itemsPerClaim } from './batch-work.ts';
+import { BatchWork, ItemEstimates } from './batch-work.ts';
 import { CallQueue } from './call-queue.ts';
 import type { PendingCalls, StoreCall } from './calls.ts';
 import type { ClusterMode } from './cluster-mode.ts';
@@ -107,8 +107,7 @@ export class Batcher {
    * left.
    */
   #callsMax = batchCallsMax;
-  /** Follows the latest claims. Until then, a claim is assumed to get all that it asks for. */
-  #itemsPerClaim = batchCallsMax;
+  readonly #items = new ItemEstimates();
 
   constructor(init: BatcherInit, kind: 'commands' | 'queries') {
     const { random } = init.client.backend;
@@ -163,6 +162,7 @@ export class Batcher {
       this.#pipelineSoon();
     }
     this.#callsMax = batchCallsMax;
+    this.#items.endBurst();
     this.#running = false;
   }
 
@@ -334,7 +334,7 @@ export class Batcher {
     const sizeMax = Math.min(batchBytesMax, cluster.requestBytesMax / 4);
     const calls: StoreCall[] = [];
     const blobs: Uint8Array[] = [];
-    const work = new BatchWork(this.#itemsPerClaim);
+    const work = new BatchWork(this.#items);
     const splits = this.#writes && cluster.has('split-batches');
     let json = '';
     let claimsLeft = cluster.has('store-guards') ? batchCallsMax : unguardedClaimsMax;
@@ -397,7 +397,7 @@ export class Batcher {
     // The calls that did not fit are encoded, logged and parsed again, so send few more than fit.
     const isCut = results.length > 0 && results.length < calls.length;
     this.#callsMax = Math.min(2 * (isCut ? results.length : this.#callsMax), batchCallsMax);
-    if (batch.hasClaims) this.#itemsPerClaim = itemsPerClaim(calls, results) ?? this.#itemsPerClaim;
+    if (batch.hasClaims || batch.isPart) this.#items.learn(calls, results);
     let blob = 0;
     for (let at = 0; at < results.length; at++) {
       const result = results[at]!;

@@ -61,6 +61,44 @@ it.each([
   },
 );
 
+it.each([
+  [100, [10, 10, 1]],
+  [1, [21]],
+])('a burst of deleteAll with %i keys each has batches of %j', async (count, sizes) => {
+  const t = rig();
+  for (const at of numbers(21 * count)) void t.other.put(`${at % 21}/${at}`, '');
+  await t.pass(10);
+  const calls = numbers(21).map((at) => t.store.deleteAll({ prefix: `${at}/` }));
+  await t.within(100, Promise.all(calls));
+  expect(batchSizes(t, 'delete-range')).toEqual(sizes);
+  expect((await t.within(100, t.store.entries().next())).done).toBe(true);
+});
+
+it('purges share a batch with few others, except while their queues prove empty', async () => {
+  const t = rig();
+  const purge = (count: number) =>
+    t.within(
+      100,
+      Promise.all(numbers(count).map((at) => t.store.queue(`q${at}`).purge('waiting'))),
+    );
+  await purge(500);
+  expect(batchSizes(t, 'purge')).toContain(201);
+  for (const at of numbers(12)) void t.other.queue(`q${at}`).pushMany(items(300));
+  await t.pass(10);
+  t.requests.length = 0;
+  expect(await purge(12)).toEqual(numbers(12).map(() => 300));
+  expect(Math.max(...batchSizes(t, 'purge'))).toBe(4);
+});
+
+it('concurrent listings get about 2,000 items per response', async () => {
+  const t = rig();
+  await t.within(100, t.queue.pushMany(items(100)));
+  const pages = numbers(30).map(() => t.queue.list('waiting').next());
+  const firsts = await t.within(100, Promise.all(pages));
+  expect(firsts.map(({ value }) => value?.value)).toEqual(numbers(30).map(() => 0));
+  expect(batchSizes(t, 'items')).toEqual([30, 9]);
+});
+
 it('reads of many queues still share a batch', async () => {
   const t = rig();
   await t.within(100, Promise.all(numbers(500).map((at) => t.store.queue(`q${at}`).get('id'))));
