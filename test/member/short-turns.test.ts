@@ -1,6 +1,7 @@
 /** How the engine spreads a machine's work over turns of the event loop. */
 import { afterEach, expect, test } from 'vitest';
 import type { Kept, KeptMark } from '../../src/engine/group/machine.ts';
+import { slicesWhileFull } from '../../src/engine/snapshots/store-checkpoints.ts';
 import { type TestCluster, testCluster } from '../../src/index.ts';
 import { silentLogger } from '../../src/ports/logger.ts';
 import { until } from '../processes/waiting.ts';
@@ -68,4 +69,40 @@ test('an idle state machine with on-disk state prepares a flush at one step per 
   await group!.propose(bytes('x'));
   await until('a flush', () => leftAtFlush.length > 0);
   expect([leftAtFlush, bursts.most]).toEqual([[0], 1]);
+});
+
+test('a full store prepares its flush faster, and applying resumes when the flush starts', async () => {
+  cluster = await testCluster({ members: 1, options: { logger: silentLogger } });
+  const bursts = new Bursts();
+  let slicesLeft = 0;
+  let isFull = false;
+  let saved: KeptMark | undefined;
+  let endFlush = (): void => {};
+  const kept: Kept = {
+    mark: () => saved,
+    pressure: () => (isFull ? 'full' : 'little'),
+    prepare() {
+      bursts.note();
+      return slicesLeft > 0 && --slicesLeft > 0;
+    },
+    flush(mark, done) {
+      saved = mark;
+      if (isFull) endFlush = () => done(null);
+      else setImmediate(done, null);
+      isFull = false;
+    },
+  };
+  class Filling extends Journal {
+    readonly kept = kept;
+    work = 0;
+    override apply(...args: Parameters<Journal['apply']>) {
+      // The first command ends the turn and fills the store.
+      if (this.work === 0) [this.work, isFull, slicesLeft] = [1_000, true, 1_000];
+      return super.apply(...args);
+    }
+  }
+  const [group] = await cluster.group('kept', () => new Filling());
+  const proposals = ['x', 'y'].map((command) => group!.propose(bytes(command)));
+  await Promise.all(proposals).finally(() => endFlush());
+  expect([slicesLeft, bursts.most]).toEqual([0, slicesWhileFull]);
 });

@@ -41,6 +41,8 @@ const busyTurnsPerTick = 8;
 /** A member that is catching up can make the log retain at most this multiple of `keptEntries`. */
 const catchUpFactorMax = 100;
 const flushAfterEntriesMin = 1_000;
+/** While a full store pauses applying, its preparation gets about the time that applying would take. */
+export const slicesWhileFull = 16;
 
 export class StoreCheckpoints {
   readonly #context: Context;
@@ -106,6 +108,7 @@ export class StoreCheckpoints {
     if (!due || this.#flushing.has(machine) || this.#full.has(machine)) return true;
     if (!this.prepare(replica)) return true;
     const { id, appliedIndex: index, appliedTerm: term, configuration } = replica;
+    const wasFull = replica.storeIsFull;
     replica.snapshotBegun();
     this.#flush(replica, { group: id, index, term, configuration }, (error) => {
       if (error?.code === 'disk-full') return this.#onNoSpace(machine);
@@ -113,6 +116,8 @@ export class StoreCheckpoints {
       this.#flushed(id, index);
       replica.resume();
     });
+    // Starting a flush empties the buffer, so applying need not wait for its end.
+    if (wasFull) replica.resume();
     return true;
   }
 
@@ -131,7 +136,8 @@ export class StoreCheckpoints {
   prepare(replica: Replica): boolean {
     const pace = this.#preparing.get(replica) ?? { turns: 0, isHurried: false };
     const isHurried = pace.isHurried || replica.storeIsFull;
-    if (replica.machine.kept?.prepare?.(isHurried) !== true) {
+    for (let left = replica.storeIsFull ? slicesWhileFull : 1; left > 0; left--) {
+      if (replica.machine.kept?.prepare?.(isHurried) === true) continue;
       this.#preparing.delete(replica);
       return true;
     }
