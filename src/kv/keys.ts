@@ -17,6 +17,7 @@ import type {
   TxnResponse,
 } from '../mvcc/request.ts';
 import type { Clock } from '../ports/clock.ts';
+import { ownPrefix } from '../primitives/native/store-machine.ts';
 import type {
   CallOptions,
   KvKeys,
@@ -47,6 +48,8 @@ export class Keys implements KvKeys {
   readonly #operationsMax: number;
   readonly #clock: Clock;
   readonly #scans: ScanPacer;
+  /** Separate, so that a burst of listings holds up no lock, election or schedule. */
+  readonly #coordinationScans: ScanPacer;
   readonly #longReads: LongReads;
   readonly #remaining = new RemainingCounts();
 
@@ -67,6 +70,7 @@ export class Keys implements KvKeys {
     this.#operationsMax = init.operationsMax;
     this.#clock = init.clock;
     this.#scans = new ScanPacer(init.clock);
+    this.#coordinationScans = new ScanPacer(init.clock);
     this.#longReads = new LongReads(init.clock, this.#scans);
     init.machine.onReplaced(() => this.#remaining.clear());
   }
@@ -74,16 +78,21 @@ export class Keys implements KvKeys {
   async range(request: RangeRequest, options: ReadOptions = {}): Promise<RangeResponse> {
     checkRequest(request);
     await this.#readable(options);
-    if (request.rangeEnd.length === 0) return await this.#readRange(request, options);
-    return await this.#paced(options, () => this.#readRange(request, options));
+    if (!isScan(request)) return await this.#readRange(request, options);
+    const pacer = coordinates(request) ? this.#coordinationScans : this.#scans;
+    return await this.#paced(pacer, options, () => this.#readRange(request, options));
   }
 
   /** Runs a scan in its turn. Meanwhile the caller may leave, or a snapshot may replace the state. */
-  #paced<Response>(options: ReadOptions, scan: () => Promise<Response>): Promise<Response> {
-    return this.#scans.run(() => {
+  #paced<Response>(
+    pacer: ScanPacer,
+    options: ReadOptions,
+    scan: () => Promise<Response>,
+  ): Promise<Response> {
+    return pacer.run(() => {
       this.#rejectIfEnded(options);
       if (this.#machine.isComplete) return scan();
-      return this.#complete(options).then(() => this.#paced(options, scan));
+      return this.#complete(options).then(() => this.#paced(pacer, options, scan));
     });
   }
 
@@ -217,7 +226,10 @@ export class Keys implements KvKeys {
     if (!onlyReads(request)) return this.#write(request, options);
     checkRequest(request, this.#operationsMax);
     await this.#readable(options);
-    return await this.#paced(options, () => this.#readTxn(request, options));
+    const reads = [...request.success, ...request.failure] as RangeRequest[];
+    if (!reads.some(isScan) && !request.compare.some(isScan))
+      return await this.#readTxn(request, options);
+    return await this.#paced(this.#scans, options, () => this.#readTxn(request, options));
   }
 
   async #readTxn(request: TxnRequest, options: ReadOptions): Promise<TxnResponse> {
@@ -264,6 +276,15 @@ export class Keys implements KvKeys {
       return Promise.reject(error);
     }
   }
+}
+
+function isScan({ rangeEnd }: { readonly rangeEnd: Uint8Array }): boolean {
+  return rangeEnd.length > 0;
+}
+
+/** etcd's locks and elections read the first or last key of a prefix. The store's read its own keys. */
+function coordinates({ key, limit }: RangeRequest): boolean {
+  return limit === 1 || ownPrefix.every((byte, at) => key[at] === byte);
 }
 
 function rejectIfGone({ signal }: ReadOptions): void {

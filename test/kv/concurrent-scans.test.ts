@@ -19,11 +19,10 @@ beforeEach(async () => {
   kv = cluster.leader();
   await kv.put(put('k1', 'v'));
   started = 0;
+  const startMs = Math.ceil(performance.now());
   // Every read starts with an access check. Make each seem to take a millisecond.
   vi.spyOn(KvMachine.prototype, 'checkOperation').mockImplementation(() => void started++);
-  vi.spyOn(NodeClock.prototype, 'monotonicMs').mockImplementation(
-    () => performance.now() + started,
-  );
+  vi.spyOn(NodeClock.prototype, 'monotonicMs').mockImplementation(() => startMs + started);
 });
 
 afterEach(async () => {
@@ -49,9 +48,17 @@ it.each<[string, () => Promise<unknown>]>([
   expect(await order).toEqual([...Array(100).keys()]);
 });
 
-it('a read of one key does not wait behind them', async () => {
+it.each<[string, () => Promise<unknown>]>([
+  ['a read of one key', () => kv.range(range('k1'))],
+  ['a transaction on one key', () => kv.txn(txn([], [range('k1')]))],
+  ['a read of the first key', () => kv.range({ ...all, limit: 1 })],
+  [
+    "a read of a lock's keys",
+    () => kv.range(range('quorate/lock/', { end: bytes('quorate/lock0') })),
+  ],
+])('%s does not wait behind them', async (_, read) => {
   const scans = burst(() => kv.range(all));
-  expect((await kv.range(range('k1'))).count).toBe(1);
+  await read();
   expect(started).toBeLessThan(20);
   await scans;
 });

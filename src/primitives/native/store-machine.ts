@@ -83,7 +83,7 @@ const timersAtOnce = 1_000;
 const shortStep = { timers: 128, batchBytesPerTimer: 32, changesPerTimer: 6 };
 const responseBytesMax = 2 ** 20;
 const noBlobs: readonly Uint8Array[] = [];
-const ownPrefix = new TextEncoder().encode('quorate/');
+export const ownPrefix = new TextEncoder().encode('quorate/');
 
 export class StoreMachine {
   readonly records: Records;
