@@ -9,7 +9,7 @@ import { definedValues } from '../../base/prototypes.ts';
 import type { Records } from '../records/records.ts';
 
 /** The work allowed per log entry, in bytes. Other work counts as the bytes that take as long. */
-const budgetBytes = 8 * 2 ** 20;
+export const budgetBytes = 8 * 2 ** 20;
 const recordChangeBytes = 200;
 /** What {@link sizeOf} counts for a value, apart from its text or contents. */
 const valueBytes = 8;

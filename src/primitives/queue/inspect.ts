@@ -34,8 +34,6 @@ export interface Page {
 
 const pageBytesMax = 2 ** 20;
 const pageItemsMax = 100;
-/** The work-budget charge per listed item, so that concurrent listings share about 2,000 per turn. */
-const listedItemBytes = 4_096;
 /** Reading an item loads its payload. Counted for finished items, and for unfinished ones with tickets. */
 const loadedBytesMax = 2 * 2 ** 20;
 
@@ -107,7 +105,6 @@ export const listItems = rule({
     for (const [at, entry] of entries.entries()) {
       const item = layout.at(state, entry);
       if (item !== undefined) items.push(describe(layout, item));
-      layout.view.charge(listedItemBytes);
       bytes += item?.bytes ?? 0;
       const isFull = bytes > pageBytesMax || at + 1 === limit;
       if (isFull && at + 1 < entries.length) return { items, cursor: entry };

@@ -4,6 +4,11 @@
  */
 import type { Changes } from '../../primitives/changes.ts';
 import { deleteRange } from '../../primitives/keys.ts';
+import {
+  budgetBytes,
+  keyChangeBytes,
+  rangeScanBytes,
+} from '../../primitives/native/entry-budget.ts';
 import { batchCallsMax, isWireError, type WireResult } from '../../primitives/native/protocol.ts';
 import { type Purged, purgedPerCall, purgeItems } from '../../primitives/queue/manage.ts';
 import { claimItems } from '../../primitives/queue/work.ts';
@@ -11,6 +16,8 @@ import type { Sized } from './pending-bytes.ts';
 
 /** Each further queue has its own state and index pages to load and write back. */
 const workPerQueue = 4;
+/** A member cuts a batch short at its budget, which costs a round trip. A part that ends earlier does not. */
+const chargedBytesMax = (7 / 8) * budgetBytes;
 
 interface Args {
   readonly queue?: string;
@@ -31,17 +38,19 @@ export function covering<RangeArgs extends object>(keys: number, args: RangeArgs
 export class BatchWork {
   hasClaims = false;
   readonly #items: ItemEstimates;
+  readonly #workMax: number;
   #work = 0;
+  #chargedBytes = 0;
   #firstQueue: string | undefined;
   #otherQueues: Set<string> | undefined;
 
-  constructor(items: ItemEstimates) {
+  constructor(items: ItemEstimates, workMax: number) {
+    this.#workMax = workMax;
     this.#items = items;
   }
 
-  /** Whether the batch takes as long as a full batch of puts. */
   get isFull(): boolean {
-    return this.#work >= batchCallsMax;
+    return this.#work >= this.#workMax || this.#chargedBytes >= chargedBytesMax;
   }
 
   add({ rule, args, blobs }: Sized): void {
@@ -56,7 +65,10 @@ export class BatchWork {
         writes = Math.min(fields.max!, this.#items.perClaim);
       } else if (rule.name === purgeItems.name)
         writes = own(fields, 'until') === undefined ? this.#items.perPurge : purgedPerCall;
-      else if (rule.name === deleteRange.name) writes = keysInRange.get(args) ?? 0;
+      else if (rule.name === deleteRange.name) {
+        writes = keysInRange.get(args) ?? 0;
+        this.#chargedBytes += rangeScanBytes + writes * keyChangeBytes;
+      }
       if (changes !== undefined) writes += this.#addChanges(changes);
       writes = Math.max(writes, own(fields, 'unchanged')?.length ?? 0);
     }

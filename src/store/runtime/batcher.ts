@@ -36,6 +36,7 @@ import { CallQueue } from './call-queue.ts';
 import type { PendingCalls, StoreCall } from './calls.ts';
 import type { ClusterMode } from './cluster-mode.ts';
 import { hasCode, isTransient, mayBeApplied } from './failures.ts';
+import { PartSize } from './part-size.ts';
 import type { RetryingClient } from './retrying-client.ts';
 
 export interface BatcherInit {
@@ -95,6 +96,7 @@ export class Batcher {
   #sequence = 0;
   readonly #queue = new CallQueue();
   readonly #allowance: BatchAllowance;
+  readonly #partSize: PartSize;
   #running = false;
   /** The batches in flight, with consecutive sequence numbers. */
   readonly #window: Batch[] = [];
@@ -113,6 +115,7 @@ export class Batcher {
     const { random } = init.client.backend;
     this.#init = init;
     this.#allowance = new BatchAllowance(init.client.clock);
+    this.#partSize = new PartSize(init.client.clock, this.#queue);
     this.#writes = kind === 'commands';
     this.#id = [0, 1, 2].map(() => random.uint32().toString(36)).join('.');
   }
@@ -163,6 +166,7 @@ export class Batcher {
     }
     this.#callsMax = batchCallsMax;
     this.#items.endBurst();
+    this.#partSize.queueShrank();
     this.#running = false;
   }
 
@@ -334,7 +338,7 @@ export class Batcher {
     const sizeMax = Math.min(batchBytesMax, cluster.requestBytesMax / 4);
     const calls: StoreCall[] = [];
     const blobs: Uint8Array[] = [];
-    const work = new BatchWork(this.#items);
+    const work = new BatchWork(this.#items, this.#partSize.workMax(this.#window));
     const splits = this.#writes && cluster.has('split-batches');
     let json = '';
     let claimsLeft = cluster.has('store-guards') ? batchCallsMax : unguardedClaimsMax;
@@ -369,6 +373,7 @@ export class Batcher {
         attempt: undefined,
       };
       this.#window.push(batch);
+      this.#partSize.queueShrank();
       return batch;
     }
     // The rejected batch used up a sequence number, so stop pipelining until nothing is in flight.
@@ -388,6 +393,7 @@ export class Batcher {
       return this.#reject(batch, new QuorateError('outcome-unknown', text));
     }
     pending.sawResponse();
+    this.#partSize.answered(batch);
     this.#load = Math.max(Math.min(pending.count, 4 * busyCallsMin), 0.75 * this.#load);
     if (results.length < calls.length && this.#window.length > 1) this.#takeBack(1);
     this.#window.shift();

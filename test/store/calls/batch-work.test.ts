@@ -90,13 +90,27 @@ it('purges share a batch with few others, except while their queues prove empty'
   expect(Math.max(...batchSizes(t, 'purge'))).toBe(4);
 });
 
-it('concurrent listings get about 2,000 items per response', async () => {
+it('small range deletions are split before the member would cut their batch short', async () => {
   const t = rig();
-  await t.within(100, t.queue.pushMany(items(100)));
-  const pages = numbers(30).map(() => t.queue.list('waiting').next());
-  const firsts = await t.within(100, Promise.all(pages));
-  expect(firsts.map(({ value }) => value?.value)).toEqual(numbers(30).map(() => 0));
-  expect(batchSizes(t, 'items')).toEqual([30, 9]);
+  for (const at of numbers(60)) void t.other.put(`${at}/`, '');
+  await t.pass(10);
+  const calls = numbers(60).map((at) => t.store.deleteAll({ prefix: `${at}/` }));
+  await t.within(100, Promise.all(calls));
+  expect(batchSizes(t, 'delete-range')).toEqual([28, 28, 4]);
+});
+
+it.each([
+  [600_000, 1],
+  [2_500, 8],
+])('a slow burst with a timeout of %i ms has up to %i calls per part', async (timeoutMs, most) => {
+  const t = rig();
+  t.inject('write', (send) => t.sleep(1_000).then(send), 60);
+  const work = (txn: Transaction<string>): void => {
+    for (const at of numbers(1_000)) txn.delete(`${at}`);
+  };
+  const calls = numbers(60).map(() => t.store.transaction(work, { timeoutMs }));
+  await t.within(5_000, Promise.all(calls));
+  expect(Math.max(...batchSizes(t, 'write'))).toBe(most);
 });
 
 it('reads of many queues still share a batch', async () => {
