@@ -95,7 +95,8 @@ describe('a three-member counters cluster', () => {
       const { status, text } = await post(0, 'put', body);
       expect([status, JSON.parse(text)]).toEqual([400, { error: expect.any(String) }]);
     }
-    expect((await fetch(`${urls[0]}/put`)).status).toBe(405);
+    const headers = { connection: 'close' };
+    expect((await fetch(`${urls[0]}/put`, { headers })).status).toBe(405);
     expect((await post(0, 'elsewhere', '{}')).status).toBe(404);
   });
 
