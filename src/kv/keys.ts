@@ -38,6 +38,7 @@ import type { WatchHub } from './watch/watch-hub.ts';
 
 /** The number of keys in one chunk of a streamed range. */
 const STREAMED_KEYS = 1000;
+const unpacedReadsMax = 4;
 
 export class Keys implements KvKeys {
   readonly #proposer: Proposer;
@@ -226,9 +227,7 @@ export class Keys implements KvKeys {
     if (!onlyReads(request)) return this.#write(request, options);
     checkRequest(request, this.#operationsMax);
     await this.#readable(options);
-    const reads = [...request.success, ...request.failure] as RangeRequest[];
-    if (!reads.some(isScan) && !request.compare.some(isScan))
-      return await this.#readTxn(request, options);
+    if (readsFewKeys(request)) return await this.#readTxn(request, options);
     return await this.#paced(this.#scans, options, () => this.#readTxn(request, options));
   }
 
@@ -280,6 +279,14 @@ export class Keys implements KvKeys {
 
 function isScan({ rangeEnd }: { readonly rangeEnd: Uint8Array }): boolean {
   return rangeEnd.length > 0;
+}
+
+function readsFewKeys({ compare, success, failure }: TxnRequest): boolean {
+  if (compare.length + success.length + failure.length > unpacedReadsMax) return false;
+  return (
+    !compare.some(isScan) &&
+    ![...success, ...failure].some((read) => read.type === 'range' && isScan(read))
+  );
 }
 
 /** etcd's locks and elections read the first or last key of a prefix. The store's read its own keys. */

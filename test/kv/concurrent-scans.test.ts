@@ -37,6 +37,7 @@ it.each<[string, () => Promise<unknown>]>([
   ['ranges', () => kv.range(all)],
   ['serializable ranges', () => kv.range(all, local)],
   ['read-only transactions', () => kv.txn(txn([], [all]))],
+  ['transactions on many keys', () => kv.txn(txn([], Array(5).fill(range('k1'))))],
 ])('few %s share a turn, and they finish in order', async (_, read) => {
   let finished = 0;
   const order = burst(() => read().then(() => finished++));
