@@ -175,6 +175,16 @@ test('pressure() rises as unflushed writes accumulate, and a flush that fails on
   expect(place.all()).toBe(before);
 });
 
+test('a full buffer stays full while its failed flush is retried', () => {
+  const place = new Place(6);
+  for (let at = 0; at < 60; at++) place.put(`k${at}`, 'x');
+  place.layer.commit();
+  place.node.volume.failNext({ operation: 'write', code: 'disk-full' });
+  expect(() => place.flush(1)).toThrow('simulated');
+  place.layer.flush(markAt(2), () => {});
+  expect(place.layer.pressure()).toBe('full');
+});
+
 test('after one failed disk sync, every later flush fails', () => {
   const place = new Place(7);
   place.put('a', '1');

@@ -99,6 +99,7 @@ export class LayeredStore implements StoreView {
   #writing = false;
   /** Whether the in-flight batch is being written incrementally. */
   #writesLong = false;
+  #didLastWriteFail = false;
   /** Whether the caller of the latest flush lets it run slowly. */
   #mayPause: (() => boolean) | undefined;
   /** Counts restores, so that the completion of an earlier flush does not affect the new state. */
@@ -250,9 +251,9 @@ export class LayeredStore implements StoreView {
   pressure(): 'little' | 'much' | 'full' {
     // Trigger a flush, which reports the failure.
     if (this.#failed() !== undefined) return 'much';
-    // Frozen layers that are not being written failed with `disk-full`, and join the next batch.
+    // Frozen layers that failed with `disk-full` count until a retry succeeds, or each would admit more.
     const gathered = this.#activeBytes + this.#belowBytes;
-    const next = gathered + (this.#writing ? 0 : this.#frozenBytes);
+    const next = gathered + (this.#writing && !this.#didLastWriteFail ? 0 : this.#frozenBytes);
     if (next >= this.#limits.fullBytes * (this.#writesLong ? longerBy : 1)) return 'full';
     return gathered >= this.#limits.muchBytes ? 'much' : 'little';
   }
@@ -397,6 +398,7 @@ export class LayeredStore implements StoreView {
       }
       this.#writing = false;
       this.#writesLong = false;
+      this.#didLastWriteFail = error !== null;
       this.#changes++;
       if (error === null) {
         if (this.#hasCopiedWrites()) this.#flushedTable?.release();

@@ -1,5 +1,6 @@
 /** How the engine spreads a machine's work over turns of the event loop. */
 import { afterEach, expect, test } from 'vitest';
+import { QuorateError } from '../../src/base/errors.ts';
 import type { Kept, KeptMark } from '../../src/engine/group/machine.ts';
 import { slicesWhileFull } from '../../src/engine/snapshots/store-checkpoints.ts';
 import { type TestCluster, testCluster } from '../../src/index.ts';
@@ -71,38 +72,43 @@ test('an idle state machine with on-disk state prepares a flush at one step per 
   expect([leftAtFlush, bursts.most]).toEqual([[0], 1]);
 });
 
-test('a full store prepares its flush faster, and applying resumes when the flush starts', async () => {
-  cluster = await testCluster({ members: 1, options: { logger: silentLogger } });
-  const bursts = new Bursts();
-  let slicesLeft = 0;
-  let isFull = false;
-  let saved: KeptMark | undefined;
-  let endFlush = (): void => {};
-  const kept: Kept = {
-    mark: () => saved,
-    pressure: () => (isFull ? 'full' : 'little'),
-    prepare() {
-      bursts.note();
-      return slicesLeft > 0 && --slicesLeft > 0;
-    },
-    flush(mark, done) {
-      saved = mark;
-      if (isFull) endFlush = () => done(null);
-      else setImmediate(done, null);
-      isFull = false;
-    },
-  };
-  class Filling extends Journal {
-    readonly kept = kept;
-    work = 0;
-    override apply(...args: Parameters<Journal['apply']>) {
-      // The first command ends the turn and fills the store.
-      if (this.work === 0) [this.work, isFull, slicesLeft] = [1_000, true, 1_000];
-      return super.apply(...args);
+test.each([0, 3])(
+  'a full store hurries, and applies again once its flush starts, after %i found the disk full',
+  async (failures) => {
+    cluster = await testCluster({ members: 1, options: { logger: silentLogger } });
+    const bursts = new Bursts();
+    let slicesLeft = 0;
+    let isFull = false;
+    let saved: KeptMark | undefined;
+    let endFlush = (): void => {};
+    const kept: Kept = {
+      mark: () => saved,
+      pressure: () => (isFull ? 'full' : 'little'),
+      prepare() {
+        bursts.note();
+        return slicesLeft > 0 && --slicesLeft > 0;
+      },
+      flush(mark, done) {
+        if (isFull && failures-- > 0)
+          return void setImmediate(done, new QuorateError('disk-full', 'injected'));
+        saved = mark;
+        if (isFull) endFlush = () => done(null);
+        else setImmediate(done, null);
+        isFull = false;
+      },
+    };
+    class Filling extends Journal {
+      readonly kept = kept;
+      work = 0;
+      override apply(...args: Parameters<Journal['apply']>) {
+        // The first command ends the turn and fills the store.
+        if (this.work === 0) [this.work, isFull, slicesLeft] = [1_000, true, 1_000];
+        return super.apply(...args);
+      }
     }
-  }
-  const [group] = await cluster.group('kept', () => new Filling());
-  const proposals = ['x', 'y'].map((command) => group!.propose(bytes(command)));
-  await Promise.all(proposals).finally(() => endFlush());
-  expect([slicesLeft, bursts.most]).toEqual([0, slicesWhileFull]);
-});
+    const [group] = await cluster.group('kept', () => new Filling());
+    const proposals = ['x', 'y'].map((command) => group!.propose(bytes(command)));
+    await Promise.all(proposals).finally(() => endFlush());
+    expect([slicesLeft, bursts.most]).toEqual([0, slicesWhileFull]);
+  },
+);

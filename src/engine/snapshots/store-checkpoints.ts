@@ -147,16 +147,17 @@ export class StoreCheckpoints {
     return false;
   }
 
-  /** Allows another flush of stores that were full, and speeds up slow preparations. */
+  /** Retries flushes that found the disk full, and speeds up slow preparations. */
   tick(): void {
-    if (this.#full.size > 0) this.#full.clear();
     for (const replica of this.#context.replicas.values()) {
+      if (this.#full.has(replica.machine) && replica.hasUnapplied) replica.resume();
       const pace = this.#preparing.get(replica);
       if (pace === undefined || pace.isHurried) continue;
       pace.isHurried = pace.turns < busyTurnsPerTick;
       pace.turns = 0;
       if (pace.isHurried) replica.resume();
     }
+    if (this.#full.size > 0) this.#full.clear();
   }
 
   /**
