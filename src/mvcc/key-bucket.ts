@@ -7,6 +7,7 @@
  */
 import { ByteReader, ByteWriter } from '../base/binary.ts';
 import { equalBytes } from '../base/compare-bytes.ts';
+import { type CompactKey, compactKey } from './compact-key.ts';
 import { headOf, type IndexPair } from './key-index.ts';
 import { LiveKeys } from './live-keys.ts';
 import { isLive } from './record.ts';
@@ -18,7 +19,7 @@ export const bucketKeysMax = 128;
 const splitSlicesMax = 512;
 
 export interface Bucket extends Occupancy {
-  readonly from: Uint8Array;
+  readonly from: CompactKey;
   /**
    * A version number, incremented when a split moves some of the bucket's keys to another bucket.
    */
@@ -32,7 +33,7 @@ export interface Bucket extends Occupancy {
 
 export function newBucket(from: Uint8Array, count: number): Bucket {
   return {
-    from,
+    from: compactKey(from),
     count,
     shape: 0,
     splitAbove: bucketKeysMax,

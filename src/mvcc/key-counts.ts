@@ -11,6 +11,7 @@ import { assert } from '../base/assert.ts';
 import { compareBytes } from '../base/compare-bytes.ts';
 import type { StoreView } from '../ports/store.ts';
 import type { StoreEditor } from '../storage/staged-layer.ts';
+import { bytesOf, type CompactKey, compareCompact } from './compact-key.ts';
 import {
   type Bucket,
   bucketKeysMax,
@@ -38,7 +39,7 @@ export class KeyCounts {
   #removed: Bucket[] = [];
   #total = 0;
   /** The start keys of the buckets that may have stopped being sparse. */
-  #doubtful: Uint8Array[] = [];
+  #doubtful: CompactKey[] = [];
 
   /** @param like the counts to copy; by default they are loaded from the store */
   constructor(storage: StoreEditor, like?: KeyCounts) {
@@ -120,10 +121,10 @@ export class KeyCounts {
   /** Drops lists that are no longer needed. It finishes its last bucket, even beyond `rows`. */
   recountSome(rows: number): void {
     for (let left = rows; left > 0 && this.isRecounting; left--) {
-      const at = this.find(this.#doubtful.pop()!);
+      const at = this.find(bytesOf(this.#doubtful.pop()!));
       const bucket = this.#buckets[at]!;
       if (bucket.live === undefined) continue;
-      left -= recount(this.#storage, this.#boundsOf(at), bucket);
+      left -= recount(this.#storage, this.boundsOf(at), bucket);
       if (bucket.live === undefined) this.#unsaved.add(bucket);
     }
   }
@@ -149,9 +150,9 @@ export class KeyCounts {
     const first = this.find(from);
     const last = to === undefined ? this.#buckets.length - 1 : this.find(to);
     if (first === last) return this.#within(first, from, to);
-    let count = this.#within(first, from, this.#buckets[first + 1]!.from);
+    let count = this.#within(first, from, bytesOf(this.#buckets[first + 1]!.from));
     for (let at = first + 1; at < last; at++) count += this.#buckets[at]!.count;
-    return count + this.#within(last, this.#buckets[last]!.from, to);
+    return count + this.#within(last, bytesOf(this.#buckets[last]!.from), to);
   }
 
   /**
@@ -159,9 +160,13 @@ export class KeyCounts {
    * @param savesLiveKeys whether every member supports more than the count
    */
   save(savesLiveKeys = false): void {
-    for (const { from } of this.#removed) this.#storage.remove(prefixed(countPrefix, from));
+    for (const { from } of this.#removed)
+      this.#storage.remove(prefixed(countPrefix, bytesOf(from)));
     for (const bucket of this.#unsaved)
-      this.#storage.put(prefixed(countPrefix, bucket.from), encodeBucket(bucket, savesLiveKeys));
+      this.#storage.put(
+        prefixed(countPrefix, bytesOf(bucket.from)),
+        encodeBucket(bucket, savesLiveKeys),
+      );
     this.#removed.length = 0;
     this.#unsaved.clear();
   }
@@ -174,8 +179,7 @@ export class KeyCounts {
       const start = at;
       while (isDense(at) && isDense(at + step) && Math.abs(at + step - start) < scannedBucketsMax)
         at += step;
-      const { from } = this.#buckets[Math.min(start, at)]!;
-      const to = this.#buckets[Math.max(start, at) + 1]?.from;
+      const { from, to } = this.boundsOf(Math.min(start, at), Math.max(start, at));
       yield* this.#scanPart(at, narrowed(bounds, from, to));
     }
   }
@@ -184,14 +188,20 @@ export class KeyCounts {
     return this.#buckets[at]!.live?.scan(this.#storage, bounds) ?? scanIndex(this.#storage, bounds);
   }
 
-  #boundsOf(at: number): KeyBounds {
-    return { from: this.#buckets[at]!.from, to: this.#buckets[at + 1]?.from, reverse: false };
+  /** The range of the buckets from `first` to `last`. */
+  boundsOf(first: number, last = first): KeyBounds {
+    const next = this.#buckets[last + 1];
+    return {
+      from: bytesOf(this.#buckets[first]!.from),
+      to: next && bytesOf(next.from),
+      reverse: false,
+    };
   }
 
   #addTombstones(at: number, count: number): void {
     const bucket = this.#buckets[at]!;
     this.#unsaved.add(bucket);
-    if (addTombstones(bucket, count)) recount(this.#storage, this.#boundsOf(at), bucket);
+    if (addTombstones(bucket, count)) recount(this.#storage, this.boundsOf(at), bucket);
   }
 
   /** Counts within one bucket, without a scan if the range covers all of it. */
@@ -201,8 +211,8 @@ export class KeyCounts {
     const wholeEnd =
       to === undefined
         ? next === undefined
-        : next !== undefined && compareBytes(next.from, to) === 0;
-    if (bucket.count === 0 || (wholeEnd && compareBytes(bucket.from, from) === 0)) {
+        : next !== undefined && compareCompact(next.from, to) === 0;
+    if (bucket.count === 0 || (wholeEnd && compareCompact(bucket.from, from) === 0)) {
       return bucket.count;
     }
     return this.#countRows(at, from, to);
@@ -217,13 +227,13 @@ export class KeyCounts {
     const bucket = this.#buckets[at]!;
     let [count, countBefore, rows] = [0, 0, 0];
     let before: ReturnType<typeof scanIndex> | undefined;
-    let hasBefore = compareBytes(bucket.from, from) < 0;
+    let hasBefore = compareCompact(bucket.from, from) < 0;
     try {
       for (const { entry } of this.#scanPart(at, { from, to })) {
         if (isLive(entry)) count++;
         if (count + countBefore === bucket.count) break;
         if (++rows <= rowsMax || !hasBefore) continue;
-        before ??= scanIndex(this.#storage, { from: bucket.from, to: from });
+        before ??= scanIndex(this.#storage, { from: bytesOf(bucket.from), to: from });
         const row = before.next();
         if (row.done === true) hasBefore = false;
         else if (isLive(row.value.entry)) countBefore++;
@@ -248,7 +258,7 @@ export class KeyCounts {
     let high = this.#buckets.length;
     while (low < high) {
       const middle = (low + high) >>> 1;
-      if (compareBytes(this.#buckets[middle]!.from, key) <= 0) low = middle + 1;
+      if (compareCompact(this.#buckets[middle]!.from, key) <= 0) low = middle + 1;
       else high = middle;
     }
     return low - 1;
@@ -256,7 +266,7 @@ export class KeyCounts {
 
   #split(at: number): void {
     const bucket = this.#buckets[at]!;
-    const found = findBorder(this.#scanPart(at, this.#boundsOf(at)), bucket.count);
+    const found = findBorder(this.#scanPart(at, this.boundsOf(at)), bucket.count);
     if (found === undefined) {
       // No split point exists. Retry at twice the count, so that the scans cost constant time per
       // key.
@@ -264,7 +274,7 @@ export class KeyCounts {
       return;
     }
     const { border, lower } = found;
-    const upper = newBucket(border.slice(), bucket.count - lower);
+    const upper = newBucket(border, bucket.count - lower);
     upper.tombstones = bucket.tombstones;
     bucket.count = lower;
     bucket.splitAbove = lower > bucketKeysMax ? 2 * lower : bucketKeysMax;
@@ -274,9 +284,9 @@ export class KeyCounts {
     this.#unsaved.add(bucket).add(upper);
     if (bucket.live === undefined) return;
     [bucket.live, upper.live] = bucket.live.split(lower);
-    recount(this.#storage, this.#boundsOf(at), bucket);
+    recount(this.#storage, this.boundsOf(at), bucket);
     // If the lower half has few of the tombstones, the upper one has the rest.
-    if (bucket.live !== undefined) recount(this.#storage, this.#boundsOf(at + 1), upper);
+    if (bucket.live !== undefined) recount(this.#storage, this.boundsOf(at + 1), upper);
   }
 }
 

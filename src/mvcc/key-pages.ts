@@ -162,12 +162,11 @@ export class KeyPages {
     this.#bytes -= page.bytes.length;
   }
 
-  #build(at: number, { from, shape, count }: Bucket): Page {
-    const to = at + 1 < this.#counts.buckets ? this.#counts.bucketAt(at + 1).from : undefined;
+  #build(at: number, { shape, count }: Bucket): Page {
     const writer = this.#writer;
     let tooLarge = false;
     let left = count;
-    for (const { entry: bytes } of this.#counts.scanLive({ from, to })) {
+    for (const { entry: bytes } of this.#counts.scanLive(this.#counts.boundsOf(at))) {
       // After a large deletion, any number of tombstones may follow the last live key.
       if (left === 0) break;
       const entry = decodeEntry(bytes);

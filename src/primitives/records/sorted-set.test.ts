@@ -1,4 +1,4 @@
-import { expect, it } from 'vitest';
+import { expect, it, vi } from 'vitest';
 import { SeededRandom } from '../../base/seeded-random.ts';
 import { LayeredStore } from '../../storage/layered-store.ts';
 import { MemoryOrderedStore } from '../../storage/memory-ordered-store.ts';
@@ -32,4 +32,18 @@ it('matches a sorted array through page splits and evictions, and deletes all pa
   }
   records.save();
   expect(Array.from(scanRows(storage, '', '\xff', false), ([key]) => key)).toEqual(['#pages']);
+});
+
+it.each([
+  [10_000, 0],
+  [40_000, 1],
+])('after appending %i entries, a recent one takes %i reads of the store', (count, reads) => {
+  const storage = newStore();
+  const records = new Records(storage);
+  const set = new SortedSet(records, '#set');
+  for (let at = 0; at < count; at++) set.add(sortable(at), 8);
+  records.save();
+  const get = vi.spyOn(storage, 'get');
+  expect(set.sliceBack(sortable(count - 54), 1)).toEqual([sortable(count - 55)]);
+  expect(get).toHaveBeenCalledTimes(reads);
 });

@@ -14,6 +14,8 @@ interface Page {
 }
 
 const pageKeysMax = 64;
+/** A tree with leaves at this depth has about 200,000 entries, more than the cache can keep. */
+const uncachedDepth = 3;
 
 export class SortedSet {
   readonly #records: Records;
@@ -65,7 +67,7 @@ export class SortedSet {
   add(entry: string, leafKeysMax = pageKeysMax): void {
     const records = this.#records;
     const root = records.get<Page>(this.#root) ?? records.set<Page>(this.#root, { keys: [] });
-    const split = this.#insert(this.#root, root, entry, leafKeysMax);
+    const split = this.#insert(this.#root, root, entry, leafKeysMax, 0);
     if (split === undefined) return;
     records.set<Page>(this.#root, {
       keys: [split.bound],
@@ -111,6 +113,7 @@ export class SortedSet {
     { keys, children }: Page,
     entry: string,
     leafKeysMax: number,
+    depth: number,
   ): { bound: string; right: ByteString } | undefined {
     const at = upperBound(keys, entry);
     let added = entry;
@@ -120,6 +123,7 @@ export class SortedSet {
         this.#records.get(children[at]!)!,
         entry,
         leafKeysMax,
+        depth + 1,
       );
       if (split === undefined) return undefined;
       children.splice(at + 1, 0, split.right);
@@ -132,6 +136,7 @@ export class SortedSet {
     if (keys.length <= keysMax) return undefined;
     // Most entries arrive in order. Splitting near the end keeps those pages nearly full.
     const middle = at === keysMax ? keysMax - keysMax / 8 : keysMax / 2;
+    if (at === keysMax && depth >= uncachedDepth) this.#records.evictOnWrite(key);
     const right: Page = { keys: keys.splice(middle), children: children?.splice(middle + 1) };
     const bound = children === undefined ? right.keys[0]! : right.keys.shift()!;
     return { bound, right: this.#allocate(right) };
