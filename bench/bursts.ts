@@ -2,7 +2,8 @@
  * The longest turn of the event loop while an embedded store handles a burst of bulk calls. It should
  * not grow with the burst. The turn in which the application makes the calls is not counted.
  *
- * `npm run bench -- bursts [--only REGEX] [--against DIR]`. `DIR` is another built checkout.
+ * `npm run bench -- bursts [--only REGEX] [--against DIR] [--host-ms N]`. `DIR` is another built checkout.
+ * With `--host-ms`, the application blocks for that long in each turn, which only the total time includes.
  */
 import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
@@ -22,6 +23,8 @@ interface Burst {
 
 const [few, many] = [10, 100];
 const runs = 3;
+const hostMs = Number(flags['host-ms']);
+const neverSet = new Int32Array(new SharedArrayBuffer(4));
 const entries = Array.from({ length: 500 }, (_, value) => ({ value }));
 
 const putKeys: Call = (store, name) =>
@@ -57,6 +60,7 @@ async function measure(open: typeof openStore, { prepare, call }: Burst, count: 
     await nextTurn();
     let turnMs = 0;
     while (isRunning) {
+      if (hostMs > 0) Atomics.wait(neverSet, 0, 0, hostMs);
       const beganMs = performance.now();
       await nextTurn();
       turnMs = Math.max(turnMs, performance.now() - beganMs);

@@ -15,6 +15,8 @@ export type Effect =
   | { readonly type: 'answer'; readonly ticket: Ticket; readonly outcome: Outcome }
   /** Work remains: the driver must deliver another `end-of-turn` soon, after other events. */
   | { readonly type: 'turn' }
+  /** Like `turn`, for bulk work that has used up the limits of this turn. */
+  | { readonly type: 'slice' }
   /** The driver must deliver `reminded` after this delay. */
   | { readonly type: 'remind'; readonly timer: number; readonly afterMs: number }
   /** The member is waiting for its cluster to bootstrap. Requests are buffered until then. */

@@ -342,8 +342,12 @@ export class Engine {
     this.messages.standIn.respond();
     for (const group of log.takeFetched()) replicas.get(group)?.step({ type: 'storage-ready' });
     const turning = busy.take();
+    let hasBacklog = false;
     for (const replica of turning) {
-      if (this.#turn.end(replica)) busy.add(replica);
+      if (this.#turn.end(replica)) {
+        busy.add(replica);
+        hasBacklog ||= !replica.wasApplyDeferred;
+      }
       observer?.turned(replica);
       log.group(replica.id)?.release(releasableIndex(replica, this.#context));
     }
@@ -356,7 +360,7 @@ export class Engine {
     // Sending comes first, because a peer's round trip includes a disk write too.
     for (const operation of disk.take()) this.#context.emit({ type: 'disk', operation });
     const isWorkLeft = busy.size > 0 || notes.isDue || this.#snapshots.canWrite;
-    if (isWorkLeft) this.#context.emit({ type: 'turn' });
+    if (isWorkLeft) this.#context.emit({ type: hasBacklog ? 'slice' : 'turn' });
     this.messages.remind();
     if (log.fault !== undefined) this.#context.stop(log.fault);
   }

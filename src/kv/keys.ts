@@ -49,7 +49,7 @@ export class Keys implements KvKeys {
   readonly #operationsMax: number;
   readonly #clock: Clock;
   readonly #scans: ScanPacer;
-  /** Separate, so that a burst of listings holds up no lock, election or schedule. */
+  /** Separate, so that locks, elections and schedules wait for no listing of more than one key. */
   readonly #coordinationScans: ScanPacer;
   readonly #longReads: LongReads;
   readonly #remaining = new RemainingCounts();
@@ -151,7 +151,7 @@ export class Keys implements KvKeys {
   }
 
   async #pause(options: ReadOptions): Promise<void> {
-    await new Promise<void>((resolve) => this.#clock.endOfTurn(resolve));
+    await new Promise<void>((resolve) => this.#clock.nextSlice(resolve));
     this.#rejectIfEnded(options);
   }
 

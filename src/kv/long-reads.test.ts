@@ -6,7 +6,7 @@ import { ScanPacer, scanMsPerTurnMax } from './scan-pacer.ts';
 function reading() {
   // Each step takes a millisecond.
   const time = { nowMs: 0 };
-  const scans = new ScanPacer({ monotonicMs: () => time.nowMs, endOfTurn: setImmediate });
+  const scans = new ScanPacer({ monotonicMs: () => time.nowMs, nextSlice: setImmediate });
   const reads = new LongReads(
     {
       after(_ms, callback) {

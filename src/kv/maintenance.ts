@@ -162,7 +162,7 @@ export class Maintenance implements KvMaintenance {
     await this.#untilComplete(options);
     this.#machine.rules.checkAdmin(options.caller);
     while (this.#machine.saveSome())
-      await new Promise<void>((resolve) => this.#clock.endOfTurn(resolve));
+      await new Promise<void>((resolve) => this.#clock.nextSlice(resolve));
     await this.#untilComplete(options);
     const { model, rules, appliedIndex } = this.#machine;
     const { term } = this.#proposer.leadership;

@@ -60,6 +60,7 @@ describe('a simple token', () => {
       wallMs: () => 0,
       after: () => () => {},
       endOfTurn: () => {},
+      nextSlice: () => {},
     };
     const tokens = new SimpleTokens(clock, 300);
     tokens.issued('abc.1', 'me');

@@ -3,6 +3,7 @@ import { assert } from '../base/assert.ts';
 import type { Cancel } from '../ports/callbacks.ts';
 import { type Clock, timerDelayMsMax } from '../ports/clock.ts';
 import { nextTurn } from './process/next-turn.ts';
+import { slices } from './process/slice-scheduler.ts';
 
 const setImmediateAtLoad = globalThis.setImmediate;
 
@@ -34,6 +35,10 @@ export class NodeClock implements Clock {
     // Fake timers must not stop work that merely yields. `nextTurn` avoids them, but costs a promise.
     if (setImmediate === setImmediateAtLoad) setImmediate(callback);
     else nextTurn(callback);
+  }
+
+  nextSlice(callback: () => void): void {
+    void slices.next().then(callback);
   }
 
   idleMs(): number | undefined {

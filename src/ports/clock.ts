@@ -30,6 +30,11 @@ export interface Clock {
    * registered while they run waits for the next turn.
    */
   endOfTurn(callback: () => void): void;
+  /**
+   * Like `endOfTurn`, for the next slice of a bulk job. If the host's turns are long, it may run later
+   * in the current turn, so do not use it to wait for I/O or for other callbacks.
+   */
+  nextSlice(callback: () => void): void;
   /** How long the event loop has waited for events so far. Undefined if that is not measured. */
   idleMs?(): number | undefined;
 }

@@ -117,6 +117,10 @@ export class SimClock implements Clock {
     this.#process.plan(delayMs, 'end of turn', this.#endTurn);
   }
 
+  nextSlice(callback: () => void): void {
+    this.endOfTurn(callback);
+  }
+
   /**
    * One shared closure ends every event loop turn, because those are nearly half of a run's events.
    */

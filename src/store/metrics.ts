@@ -20,7 +20,7 @@ const scrapeMsMax = 3_000;
 const seconds = (time: string): number => Date.parse(time) / 1000;
 const subjectsPerTurn = 100;
 const nextTurn = ({ clock }: Core): Promise<void> =>
-  new Promise((resolve) => clock.endOfTurn(resolve));
+  new Promise((resolve) => clock.nextSlice(resolve));
 
 export function storeRegistry(core: Core): Registry {
   const registry = slicedRegistry(() => nextTurn(core));

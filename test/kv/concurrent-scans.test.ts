@@ -6,6 +6,7 @@ import { KvMachine } from '../../src/kv/machine.ts';
 import { Proposer } from '../../src/kv/proposer.ts';
 import { scanMsPerTurnMax } from '../../src/kv/scan-pacer.ts';
 import { NodeClock } from '../../src/platform/node-clock.ts';
+import { assumeIdleHost } from '../runner/idle-host.ts';
 import { bytes, type KvCluster, kvCluster, put, range, txn } from './kv-cluster.ts';
 
 const all = range('k', { end: bytes('l') });
@@ -19,6 +20,7 @@ beforeEach(async () => {
   kv = cluster.leader();
   await kv.put(put('k1', 'v'));
   started = 0;
+  assumeIdleHost();
   const startMs = Math.ceil(performance.now());
   // Every read starts with an access check. Make each seem to take a millisecond.
   vi.spyOn(KvMachine.prototype, 'checkOperation').mockImplementation(() => void started++);

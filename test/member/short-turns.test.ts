@@ -6,6 +6,7 @@ import { slicesWhileFull } from '../../src/engine/snapshots/store-checkpoints.ts
 import { type TestCluster, testCluster } from '../../src/index.ts';
 import { silentLogger } from '../../src/ports/logger.ts';
 import { until } from '../processes/waiting.ts';
+import { assumeIdleHost } from '../runner/idle-host.ts';
 import { bytes, Journal } from './journal.ts';
 
 let cluster: TestCluster;
@@ -27,6 +28,7 @@ class Bursts {
 }
 
 test('a backlog of costly commands is applied over many event loop turns', async () => {
+  assumeIdleHost();
   cluster = await testCluster({ members: 1, options: { logger: silentLogger } });
   const bursts = new Bursts();
   class Costly extends Journal {

@@ -23,8 +23,10 @@ import {
 } from '../../primitives/native/protocol.ts';
 import { ruleFor } from '../../primitives/native/rule-table.ts';
 import type { StoreCommand } from '../../primitives/native/store-machine.ts';
+import { listItems } from '../../primitives/queue/inspect.ts';
 import type { CallOptions } from '../api.ts';
 import type { KvMachine } from '../machine.ts';
+import { ScanPacer } from '../scan-pacer.ts';
 import { ClusterClock } from './cluster-clock.ts';
 import { LongPolls, type Poll } from './long-polls.ts';
 import { addAgain, WaitSessions } from './wait-sessions.ts';
@@ -64,11 +66,14 @@ const retryMs = 250;
  */
 const featureWait = { times: 60, eachMs: 25, afterStartMs: 4_000 };
 
+const isListing = (call: WireCall): boolean => call[0] === listItems.name;
+
 export class StoreService {
   readonly #host: StoreHost;
   readonly #time: ClusterClock;
   readonly #polls: LongPolls;
   readonly #sessions: WaitSessions;
+  readonly #listings: ScanPacer;
   readonly #waitMsMax: number;
   readonly #startedMs: number;
   readonly #stopListening: () => void;
@@ -81,6 +86,7 @@ export class StoreService {
     this.#host = host;
     this.#startedMs = clock.monotonicMs();
     this.#time = new ClusterClock(clock);
+    this.#listings = new ScanPacer(clock);
     this.#polls = new LongPolls(clock);
     this.#waitMsMax = Math.min(host.tickMs.max, timerDelayMsMax);
     this.#sessions = new WaitSessions(clock, this.#waitMsMax);
@@ -153,7 +159,12 @@ export class StoreService {
   async #query(request: Uint8Array, options: CallOptions): Promise<Uint8Array> {
     const { calls } = decodeMessage(request, queriesShape).header;
     await this.#host.readIndex(options);
-    return this.read(calls, options.caller)!;
+    if (!calls.some(isListing)) return this.read(calls, options.caller)!;
+    return await this.#listings.run(() => {
+      if (options.signal?.aborted === true)
+        throw new QuorateError('request-canceled', 'the request was aborted by the caller');
+      return this.read(calls, options.caller)!;
+    });
   }
 
   /**

@@ -30,6 +30,10 @@ class TurnClock implements Clock {
     this.#due.push(callback);
   }
 
+  nextSlice(callback: () => void): void {
+    this.endOfTurn(callback);
+  }
+
   /** Runs the due callbacks. Returns false if there were none. */
   turn(): boolean {
     const due = this.#due.splice(0);

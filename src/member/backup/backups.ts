@@ -80,7 +80,7 @@ export class Backups {
       // Write back cached changes in slices first. Capturing the state would otherwise do it all at
       // once.
       while (engine.replica(group)?.machine.kept?.prepare?.() === true)
-        await new Promise<void>((resolve) => this.#ports.clock.endOfTurn(resolve));
+        await new Promise<void>((resolve) => this.#ports.clock.nextSlice(resolve));
       const replica = engine.replica(group);
       if (replica === undefined) {
         throw new QuorateError('group-deleted', `${name} was deleted`);

@@ -140,6 +140,14 @@ export class Driver {
     this.#init.clock.endOfTurn(this.#endTurn);
   }
 
+  /** It is never postponed, or a steady stream of requests would leave one slice per turn. */
+  #scheduleSlice(): void {
+    if (this.#turnDue) return;
+    this.#turnDue = true;
+    this.#postponed = postponementsMax;
+    this.#init.clock.nextSlice(this.#endTurn);
+  }
+
   readonly #endTurn = (): void => {
     if (this.#superseded > 0) {
       this.#superseded--;
@@ -167,6 +175,9 @@ export class Driver {
         return;
       case 'turn':
         this.#scheduleTurn();
+        return;
+      case 'slice':
+        this.#scheduleSlice();
         return;
       case 'remind':
         this.#init.clock.after(effect.afterMs, () =>

@@ -3,6 +3,7 @@ import os from 'node:os';
 import { join } from 'node:path';
 import { afterEach, beforeEach, expect, test, vi } from 'vitest';
 import { act, ask, failure, untilReal } from '../../../test/ports/harness.ts';
+import { assumeIdleHost } from '../../../test/runner/idle-host.ts';
 import type { OrderedStore, StoreWrite } from '../../ports/store.ts';
 import { NodeStores } from '../files/node-stores.ts';
 import { loadLmdb, openDatabase } from './database.ts';
@@ -123,6 +124,7 @@ test('a multi-transaction batch is written 250 records at a time, and the next w
 });
 
 test('a multi-transaction batch reads a bounded number of small records per event loop turn', async () => {
+  assumeIdleHost();
   const store = await open('kv');
   const taken = { inTurn: 0, most: 0 };
   function* counted(): Generator<StoreWrite, void> {

@@ -1,10 +1,12 @@
 import { setImmediate as nextTurn } from 'node:timers/promises';
 import { expect, onTestFinished, test, vi } from 'vitest';
+import { assumeIdleHost } from '../../../test/runner/idle-host.ts';
 import { overdue, Pacer } from './pacer.ts';
 
 /** Runs a job with slices of 1 ms beside a host, and returns the slices in each turn. */
 async function slicesPerTurn(hostMs: (turn: number) => number): Promise<number[]> {
   let nowMs = 0;
+  assumeIdleHost();
   const clock = vi.spyOn(performance, 'now').mockImplementation(() => nowMs);
   onTestFinished(() => clock.mockRestore());
   const pacer = new Pacer();

@@ -2,11 +2,12 @@
  * Separates the slices of a background job. Yielding to the event loop is not enough: a request needs
  * several turns on several members, and would wait for a slice in each of them.
  *
- * If turns are long, one slice per turn is too slow for a job that others wait for: a flush would
- * fall behind until all calls stall. Such a job gets up to half of each turn.
+ * A flush must keep up with applying, whose slices are longer, or it would fall behind until all calls
+ * stall. So an overdue job runs for as long as it last had to wait.
  */
 import { performance } from 'node:perf_hooks';
-import { setImmediate as nextTurn, setTimeout as sleep } from 'node:timers/promises';
+import { setTimeout as sleep } from 'node:timers/promises';
+import { slices } from './slice-scheduler.ts';
 
 /** About ten times the length of a slice. */
 const pauseMs = 20;
@@ -32,7 +33,7 @@ export class Pacer {
     const yieldedMs = performance.now();
     if (yieldedMs < this.#yieldsAtMs) return;
     this.#hurriedSinceMs ??= yieldedMs;
-    await nextTurn();
+    await slices.next();
     const nowMs = performance.now();
     this.#othersMs += (Math.min(nowMs - yieldedMs, overdue.msPerTurnMax) - this.#othersMs) / 8;
     if (nowMs - this.#hurriedSinceMs >= overdue.afterMs) this.#yieldsAtMs = nowMs + this.#othersMs;

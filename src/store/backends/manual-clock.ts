@@ -58,6 +58,10 @@ export class ManualClock implements Clock {
     });
   }
 
+  nextSlice(callback: () => void): void {
+    this.endOfTurn(callback);
+  }
+
   /** Advances the clock, firing due timers in order and letting each one's work settle. */
   async advance(durationMs: number): Promise<void> {
     const endMs = this.#nowMs + durationMs;

@@ -20,7 +20,7 @@ export class DecodePacer {
   /** Calls must not overlap. */
   async run<Value>(decode: () => Promise<Value>): Promise<Value> {
     if (this.#spentMs >= decodingMsPerTurnMax) {
-      await new Promise<void>((resolve) => this.#clock.endOfTurn(resolve));
+      await new Promise<void>((resolve) => this.#clock.nextSlice(resolve));
       this.#spentMs = 0;
     }
     const startMs = this.#clock.monotonicMs();

@@ -10,6 +10,7 @@ import {
   rangeScanBytes,
 } from '../../primitives/native/entry-budget.ts';
 import { batchCallsMax, isWireError, type WireResult } from '../../primitives/native/protocol.ts';
+import { listItems, type Page } from '../../primitives/queue/inspect.ts';
 import { type Purged, purgedPerCall, purgeItems } from '../../primitives/queue/manage.ts';
 import { claimItems } from '../../primitives/queue/work.ts';
 import type { Sized } from './pending-bytes.ts';
@@ -22,6 +23,7 @@ const chargedBytesMax = (7 / 8) * budgetBytes;
 interface Args {
   readonly queue?: string;
   readonly max?: number;
+  readonly limit?: number;
   readonly until?: string;
   readonly changes?: Changes;
   readonly unchanged?: readonly unknown[];
@@ -37,23 +39,29 @@ export function covering<RangeArgs extends object>(keys: number, args: RangeArgs
 
 export class BatchWork {
   hasClaims = false;
+  /** Whether its results tell `ItemEstimates` anything. */
+  hasEstimates = false;
   readonly #items: ItemEstimates;
-  readonly #workMax: number;
   #work = 0;
   #chargedBytes = 0;
   #firstQueue: string | undefined;
   #otherQueues: Set<string> | undefined;
 
-  constructor(items: ItemEstimates, workMax: number) {
-    this.#workMax = workMax;
+  constructor(items: ItemEstimates) {
     this.#items = items;
   }
 
   get isFull(): boolean {
-    return this.#work >= this.#workMax || this.#chargedBytes >= chargedBytesMax;
+    return this.#work >= batchCallsMax || this.#chargedBytes >= chargedBytesMax;
   }
 
-  add({ rule, args, blobs }: Sized): void {
+  /** Other reads cost little, or the size of the response bounds them. */
+  addRead({ rule, args }: Sized): void {
+    if (rule.name !== listItems.name) return;
+    this.#work += Math.max(1, this.#estimate(rule.name, (args as Args).limit!));
+  }
+
+  addWrite({ rule, args, blobs }: Sized): void {
     // Every put, push and message has one blob.
     let writes = blobs.length;
     if (typeof args === 'object' && args !== null && !Array.isArray(args)) {
@@ -62,9 +70,12 @@ export class BatchWork {
       this.#addQueue(own(fields, 'queue'));
       if (rule.name === claimItems.name) {
         this.hasClaims = true;
-        writes = Math.min(fields.max!, this.#items.perClaim);
+        writes = this.#estimate(rule.name, fields.max!);
       } else if (rule.name === purgeItems.name)
-        writes = own(fields, 'until') === undefined ? this.#items.perPurge : purgedPerCall;
+        writes =
+          own(fields, 'until') === undefined
+            ? this.#estimate(rule.name, purgedPerCall)
+            : purgedPerCall;
       else if (rule.name === deleteRange.name) {
         writes = keysInRange.get(args) ?? 0;
         this.#chargedBytes += rangeScanBytes + writes * keyChangeBytes;
@@ -73,6 +84,11 @@ export class BatchWork {
       writes = Math.max(writes, own(fields, 'unchanged')?.length ?? 0);
     }
     this.#work += Math.max(1, writes);
+  }
+
+  #estimate(operation: string, itemsMax: number): number {
+    this.hasEstimates = true;
+    return this.#items.of(operation, itemsMax);
   }
 
   /** Returns the number of writes that have no blob. */
@@ -92,35 +108,39 @@ export class BatchWork {
   }
 }
 
-/** How many items a claim or purge will probably find. Only the member knows, so this follows its results. */
-export class ItemEstimates {
-  perClaim = batchCallsMax;
-  perPurge = purgedPerCall;
+/** How many items a result holds, for the operations whose work depends on that. */
+const itemCounters = new Map<string, (value: unknown, blobs: number) => number>([
+  [claimItems.name, (_, blobs) => blobs],
+  [purgeItems.name, (value) => (value as Purged | null)?.count ?? 0],
+  [listItems.name, (value) => (value as Page | null)?.items?.length ?? 0],
+]);
 
-  learn(calls: readonly Sized[], results: readonly WireResult[]): void {
-    let claims = 0;
-    let claimed = 0;
-    let purges = 0;
-    let purged = 0;
-    for (let at = 0; at < results.length; at++) {
-      const result = results[at]!;
-      const { name } = calls[at]!.rule;
-      if (name === claimItems.name && !isWireError(result)) {
-        claims++;
-        // Each item comes with one blob.
-        claimed += result[2];
-      } else if (name === purgeItems.name) {
-        purges++;
-        if (!isWireError(result)) purged += (result[0] as Purged | null)?.count ?? 0;
-      }
-    }
-    if (claims > 0) this.perClaim = Math.ceil(claimed / claims);
-    if (purges > 0) this.perPurge = Math.ceil(purged / purges);
+/** How many items a call will probably find. Only the member knows, so this follows its results. */
+export class ItemEstimates {
+  readonly #averages = new Map<string, number>();
+
+  of(operation: string, itemsMax: number): number {
+    return Math.min(itemsMax, this.#averages.get(operation) ?? itemsMax);
   }
 
-  /** Purges are rare, so one burst says little about the next. */
+  learn(calls: readonly Sized[], results: readonly WireResult[]): void {
+    for (const [operation, itemsIn] of itemCounters) {
+      let count = 0;
+      let items = 0;
+      for (let at = 0; at < results.length; at++) {
+        const result = results[at]!;
+        if (calls[at]!.rule.name !== operation || isWireError(result)) continue;
+        count++;
+        items += itemsIn(result[0], result[2]);
+      }
+      if (count > 0) this.#averages.set(operation, Math.ceil(items / count));
+    }
+  }
+
+  /** Purges and listings are rare, so one burst says little about the next. */
   endBurst(): void {
-    this.perPurge = purgedPerCall;
+    this.#averages.delete(purgeItems.name);
+    this.#averages.delete(listItems.name);
   }
 }
 

@@ -36,7 +36,6 @@ import { CallQueue } from './call-queue.ts';
 import type { PendingCalls, StoreCall } from './calls.ts';
 import type { ClusterMode } from './cluster-mode.ts';
 import { hasCode, isTransient, mayBeApplied } from './failures.ts';
-import { PartSize } from './part-size.ts';
 import type { RetryingClient } from './retrying-client.ts';
 
 export interface BatcherInit {
@@ -58,6 +57,7 @@ interface Batch {
   /** Whether it ended early because of its work, so that the next batch continues it. */
   readonly isPart: boolean;
   readonly hasClaims: boolean;
+  readonly hasEstimates: boolean;
   /** Whether a failed attempt may have been applied, or may still be. */
   isUnsure: boolean;
   isAnswered: boolean;
@@ -96,7 +96,6 @@ export class Batcher {
   #sequence = 0;
   readonly #queue = new CallQueue();
   readonly #allowance: BatchAllowance;
-  readonly #partSize: PartSize;
   #running = false;
   /** The batches in flight, with consecutive sequence numbers. */
   readonly #window: Batch[] = [];
@@ -115,7 +114,6 @@ export class Batcher {
     const { random } = init.client.backend;
     this.#init = init;
     this.#allowance = new BatchAllowance(init.client.clock);
-    this.#partSize = new PartSize(init.client.clock, this.#queue);
     this.#writes = kind === 'commands';
     this.#id = [0, 1, 2].map(() => random.uint32().toString(36)).join('.');
   }
@@ -166,7 +164,6 @@ export class Batcher {
     }
     this.#callsMax = batchCallsMax;
     this.#items.endBurst();
-    this.#partSize.queueShrank();
     this.#running = false;
   }
 
@@ -179,12 +176,15 @@ export class Batcher {
   #pipelineSoon(): void {
     if (this.#isPipeliningDue || !this.#mayPipeline()) return;
     this.#isPipeliningDue = true;
-    this.#atEndOfTurn(() => {
-      this.#isPipeliningDue = false;
-      const batch = this.#mayPipeline() ? this.#take() : undefined;
-      if (batch !== undefined) this.#attempt(batch);
-    });
+    if (this.#window.at(-1)!.isPart) this.#init.client.clock.nextSlice(this.#pipeline);
+    else this.#atEndOfTurn(this.#pipeline);
   }
+
+  readonly #pipeline = (): void => {
+    this.#isPipeliningDue = false;
+    const batch = this.#mayPipeline() ? this.#take() : undefined;
+    if (batch !== undefined) this.#attempt(batch);
+  };
 
   #mayPipeline(): boolean {
     const { client, cluster } = this.#init;
@@ -198,7 +198,7 @@ export class Batcher {
 
   #fitsPart(): boolean {
     const window = this.#window;
-    if (window.length >= partsInFlightMax) return false;
+    if (window.length >= (this.#writes ? partsInFlightMax : batchesInFlightMax)) return false;
     if (window.filter(({ hasClaims }) => hasClaims).length >= claimingPartsMax) return false;
     return window.reduce((sum, { calls }) => sum + calls.length, 0) < this.#callsMax;
   }
@@ -338,7 +338,7 @@ export class Batcher {
     const sizeMax = Math.min(batchBytesMax, cluster.requestBytesMax / 4);
     const calls: StoreCall[] = [];
     const blobs: Uint8Array[] = [];
-    const work = new BatchWork(this.#items, this.#partSize.workMax(this.#window));
+    const work = new BatchWork(this.#items);
     const splits = this.#writes && cluster.has('split-batches');
     let json = '';
     let claimsLeft = cluster.has('store-guards') ? batchCallsMax : unguardedClaimsMax;
@@ -353,7 +353,8 @@ export class Batcher {
       if (size > sizeMax && calls.length > 0) break;
       json = calls.push(call) === 1 ? part : `${json},${part}`;
       for (const blob of call.blobs) blobs.push(blob);
-      if (splits) work.add(call);
+      if (splits) work.addWrite(call);
+      else if (!this.#writes) work.addRead(call);
       this.#queue.shift();
     }
     if (calls.length === 0) return undefined;
@@ -368,12 +369,12 @@ export class Batcher {
         isPipelined,
         isPart: work.isFull,
         hasClaims: work.hasClaims,
+        hasEstimates: work.hasEstimates,
         isUnsure: false,
         isAnswered: false,
         attempt: undefined,
       };
       this.#window.push(batch);
-      this.#partSize.queueShrank();
       return batch;
     }
     // The rejected batch used up a sequence number, so stop pipelining until nothing is in flight.
@@ -393,7 +394,6 @@ export class Batcher {
       return this.#reject(batch, new QuorateError('outcome-unknown', text));
     }
     pending.sawResponse();
-    this.#partSize.answered(batch);
     this.#load = Math.max(Math.min(pending.count, 4 * busyCallsMin), 0.75 * this.#load);
     if (results.length < calls.length && this.#window.length > 1) this.#takeBack(1);
     this.#window.shift();
@@ -403,7 +403,7 @@ export class Batcher {
     // The calls that did not fit are encoded, logged and parsed again, so send few more than fit.
     const isCut = results.length > 0 && results.length < calls.length;
     this.#callsMax = Math.min(2 * (isCut ? results.length : this.#callsMax), batchCallsMax);
-    if (batch.hasClaims || batch.isPart) this.#items.learn(calls, results);
+    if (batch.hasEstimates) this.#items.learn(calls, results);
     let blob = 0;
     for (let at = 0; at < results.length; at++) {
       const result = results[at]!;

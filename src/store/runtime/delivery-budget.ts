@@ -71,7 +71,7 @@ export class DeliveryBudget {
   #renewSoon(): void {
     if (this.#isRenewalDue) return;
     this.#isRenewalDue = true;
-    this.#clock.endOfTurn(this.#renew);
+    this.#clock.nextSlice(this.#renew);
   }
 
   readonly #renew = (): void => {

@@ -99,18 +99,19 @@ it('small range deletions are split before the member would cut their batch shor
   expect(batchSizes(t, 'delete-range')).toEqual([28, 28, 4]);
 });
 
-it.each([
-  [600_000, 1],
-  [2_500, 8],
-])('a slow burst with a timeout of %i ms has up to %i calls per part', async (timeoutMs, most) => {
+it('listings are split into parts that share a round trip, except while they prove empty', async () => {
   const t = rig();
-  t.inject('write', (send) => t.sleep(1_000).then(send), 60);
-  const work = (txn: Transaction<string>): void => {
-    for (const at of numbers(1_000)) txn.delete(`${at}`);
-  };
-  const calls = numbers(60).map(() => t.store.transaction(work, { timeoutMs }));
-  await t.within(5_000, Promise.all(calls));
-  expect(Math.max(...batchSizes(t, 'write'))).toBe(most);
+  await t.within(100, t.queue.pushMany(items(100)));
+  const firsts = (state: 'waiting' | 'failed', count: number) =>
+    Promise.all(numbers(count).map(async () => (await t.queue.list(state).next()).value?.value));
+  await t.within(100, firsts('failed', 500));
+  expect(Math.max(...batchSizes(t, 'items'))).toBeGreaterThan(400);
+  t.requests.length = 0;
+  t.inject('items', (send) => t.sleep(1_000).then(send), 10);
+  const values = firsts('waiting', 100);
+  await t.pass(500);
+  expect(batchSizes(t, 'items')).toEqual(Array(8).fill(10));
+  expect(await t.within(2_000, values)).toEqual(Array(100).fill(0));
 });
 
 it('reads of many queues still share a batch', async () => {
