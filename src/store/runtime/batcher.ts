@@ -109,6 +109,11 @@ export class Batcher {
    */
   #callsMax = batchCallsMax;
   readonly #items = new ItemEstimates();
+  /**
+   * Whether a part of the queued reads fits in one response. If one is cut short, the responses after
+   * it are transferred in vain. So the first part is sent alone, and a cut ends the splitting.
+   */
+  #readParts: 'untried' | 'fit' | 'cut' = 'untried';
 
   constructor(init: BatcherInit, kind: 'commands' | 'queries') {
     const { random } = init.client.backend;
@@ -198,6 +203,7 @@ export class Batcher {
 
   #fitsPart(): boolean {
     const window = this.#window;
+    if (!this.#writes && this.#readParts !== 'fit') return false;
     if (window.length >= (this.#writes ? partsInFlightMax : batchesInFlightMax)) return false;
     if (window.filter(({ hasClaims }) => hasClaims).length >= claimingPartsMax) return false;
     return window.reduce((sum, { calls }) => sum + calls.length, 0) < this.#callsMax;
@@ -354,7 +360,7 @@ export class Batcher {
       json = calls.push(call) === 1 ? part : `${json},${part}`;
       for (const blob of call.blobs) blobs.push(blob);
       if (splits) work.addWrite(call);
-      else if (!this.#writes) work.addRead(call);
+      else if (!this.#writes && this.#readParts !== 'cut') work.addRead(call);
       this.#queue.shift();
     }
     if (calls.length === 0) return undefined;
@@ -403,6 +409,7 @@ export class Batcher {
     // The calls that did not fit are encoded, logged and parsed again, so send few more than fit.
     const isCut = results.length > 0 && results.length < calls.length;
     this.#callsMax = Math.min(2 * (isCut ? results.length : this.#callsMax), batchCallsMax);
+    if (batch.isPart) this.#readParts = isCut ? 'cut' : 'fit';
     if (batch.hasEstimates) this.#items.learn(calls, results);
     let blob = 0;
     for (let at = 0; at < results.length; at++) {
@@ -418,6 +425,8 @@ export class Batcher {
       calls[at]!.resolve({ value: result[0], revision: result[1], blobs: own, nowMs });
     }
     if (results.length < calls.length) this.#queue.putBack(calls.slice(results.length));
+    else if (this.#window.length === 0 && this.#queue.first === undefined)
+      this.#readParts = 'untried';
   }
 }
 

@@ -1,5 +1,6 @@
 /** A burst of heavy calls is spread over log entries that each take as long as 1,000 puts. */
-import { expect, it } from 'vitest';
+import { expect, it, onTestFinished, vi } from 'vitest';
+import { listItems } from '../../../src/primitives/queue/inspect.ts';
 import type { Store, Transaction } from '../../../src/store.ts';
 import { items, losingReply, numbers, rig } from '../support/rig.ts';
 
@@ -110,8 +111,21 @@ it('listings are split into parts that share a round trip, except while they pro
   t.inject('items', (send) => t.sleep(1_000).then(send), 10);
   const values = firsts('waiting', 100);
   await t.pass(500);
-  expect(batchSizes(t, 'items')).toEqual(Array(8).fill(10));
+  expect(batchSizes(t, 'items')).toEqual([10]);
+  await t.pass(1_000);
+  expect(batchSizes(t, 'items')).toEqual(Array(1 + 8).fill(10));
   expect(await t.within(2_000, values)).toEqual(Array(100).fill(0));
+});
+
+it('a burst of listings whose responses are cut short reads each page once', async () => {
+  const t = rig();
+  const queue = t.store.queue('large');
+  await t.within(100, queue.pushMany(numbers(100).map(() => ({ value: 'x'.repeat(1_500) }))));
+  const run = vi.spyOn(listItems, 'run');
+  onTestFinished(() => run.mockRestore());
+  t.inject('items', (send) => t.sleep(10).then(send), 100);
+  await t.within(1_000, Promise.all(numbers(50).map(() => queue.list('waiting').next())));
+  expect(run).toHaveBeenCalledTimes(50);
 });
 
 it('reads of many queues still share a batch', async () => {
