@@ -65,6 +65,8 @@ export class Driver {
    */
   #postponed = 0;
   #superseded = 0;
+  /** The time of the slices in this turn of the event loop, which the metric reports as one block. */
+  #slicesMs = 0;
   #stopped = false;
   #cancelTick: Cancel = () => {};
 
@@ -145,8 +147,18 @@ export class Driver {
     if (this.#turnDue) return;
     this.#turnDue = true;
     this.#postponed = postponementsMax;
-    this.#init.clock.nextSlice(this.#endTurn);
+    this.#init.clock.nextSlice(this.#runSlice);
   }
+
+  readonly #runSlice = (): void => {
+    const { clock, startup } = this.#init;
+    if (this.#slicesMs === 0) clock.endOfTurn(() => (this.#slicesMs = 0));
+    const beganMs = clock.monotonicMs() - this.#slicesMs;
+    this.#endTurn();
+    const endedMs = clock.monotonicMs();
+    this.#slicesMs = endedMs - beganMs;
+    startup.engine?.longestTurn.note({ beganMs, endedMs });
+  };
 
   readonly #endTurn = (): void => {
     if (this.#superseded > 0) {
