@@ -68,6 +68,8 @@ export const knownFeatures = [
   'store-forwarding',
   /** A store client may have 24 batches in flight instead of 8, so that it can split heavy ones. */
   'split-batches',
+  /** A follower may ask to be told when the leader has synced its write, and commit it itself. */
+  'follower-commit',
 ] as const;
 
 /** The name of a feature. */

@@ -34,6 +34,9 @@ export const leaderRequestKinds = {
   store: 4,
   clock: 5,
   storeWithSender: 6,
+  // These two need the feature `follower-commit`.
+  storeAnnounced: 7,
+  probe: 8,
 } as const;
 
 function timedOut(cause: QuorateError): QuorateError {
@@ -186,6 +189,16 @@ export class Proposer {
     const sinceMs = this.#clock.monotonicMs();
     try {
       await this.group.whole(this.#waiting(options));
+    } catch (error) {
+      throw this.#toEtcdError(error, sinceMs);
+    }
+  }
+
+  /** Waits until this member has applied the log up to `index`. */
+  async applied(index: number, options: CallOptions): Promise<void> {
+    const sinceMs = this.#clock.monotonicMs();
+    try {
+      await this.group.applied(index, this.#waiting(options));
     } catch (error) {
       throw this.#toEtcdError(error, sinceMs);
     }

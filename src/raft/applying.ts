@@ -2,8 +2,10 @@
 import { QuorateError } from '../base/errors.ts';
 import type { Core } from './core.ts';
 import { emptyBytes, entriesBytes, payloadBytes } from './entry.ts';
+import { commitAnnounced } from './follower-commit.ts';
 import type { Appended, Applied } from './input.ts';
 import { propose } from './proposals.ts';
+import { resumeUncommitted } from './reads.ts';
 
 /**
  * Handles a durable append task. A task from an earlier term confirms no entries: the same indexes
@@ -17,6 +19,7 @@ export function handleAppended(core: Core, { term, last, snapshotIndex }: Append
     if (!core.log.installing) core.replacedMembership = undefined;
     appliedTo(core, snapshotIndex, 0);
   }
+  commitAnnounced(core);
 }
 
 export function handleApplied(core: Core, { entries }: Applied): void {
@@ -29,6 +32,7 @@ export function handleApplied(core: Core, { entries }: Applied): void {
 
 function appliedTo(core: Core, index: number, bytes: number): void {
   core.log.markApplied(Math.max(index, core.log.applied), bytes);
+  resumeUncommitted(core);
   leaveJointIfDue(core);
 }
 

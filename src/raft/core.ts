@@ -11,6 +11,7 @@ import { Log } from './log.ts';
 import type { Message } from './message.ts';
 import type { Settings } from './options.ts';
 import type { Progress } from './progress.ts';
+import { jointVote } from './quorum.ts';
 import { ReadQueue } from './read-queue.ts';
 import type { Role } from './ready.ts';
 
@@ -63,6 +64,8 @@ export class Core {
    * heard from a leader. Used only for leases. Unlike the election timer, nothing else resets it.
    */
   ticksSinceLeader = 0;
+  /** The highest index that the leader of `term` has announced; see follower-commit.ts. */
+  announcedIndex = 0;
 
   // Volatile state on candidates.
 
@@ -155,6 +158,13 @@ export class Core {
   get isOnlyVoter(): boolean {
     const { voters } = this.configuration;
     return voters.length === 1 && voters[0] === this.id && !isJoint(this.configuration);
+  }
+
+  /** Whether this member and another form a quorum. */
+  isQuorumWith(member: MemberId): boolean {
+    const { voters, votersOutgoing } = this.configuration;
+    const agrees = (voter: MemberId): boolean => voter === this.id || voter === member;
+    return jointVote(voters, votersOutgoing, agrees) === 'won';
   }
 
   /** Whether this member may campaign: it is a voter with an intact log and has not renounced. */

@@ -119,6 +119,8 @@ export interface ReadIndexReply extends Envelope {
   readonly incarnation: number;
   readonly readId: number;
   readonly index: number;
+  /** Internal: the index is announced rather than committed. `Raft` alone never sets it. */
+  readonly announced?: true;
 }
 
 /** A forwarded request to transfer leadership to `target`. */

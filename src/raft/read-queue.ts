@@ -19,7 +19,7 @@ export interface ReadRequest {
 
 interface Round {
   readonly round: number;
-  /** The commit index at the time when the last read joined this heartbeat round. */
+  /** The read index at the time when the last read joined this heartbeat round. */
   index: number;
   readonly requests: ReadRequest[];
 }
@@ -35,6 +35,8 @@ export class ReadQueue {
   postponed: ReadRequest[] = [];
   /** Leader: rounds not yet acknowledged by a quorum, in ascending order. */
   rounds: Round[] = [];
+  /** Confirmed reads whose index is announced, but not committed yet. */
+  readonly uncommitted: { readonly request: ReadRequest; readonly index: number }[] = [];
   /** Leader: the latest round for which heartbeats were created. It increases within a term. */
   latestRound = 0;
   /** Leader: the latest round's heartbeats are still unsent, so reads may join it. */
@@ -48,7 +50,7 @@ export class ReadQueue {
 
   /** The number of pending reads. */
   get size(): number {
-    let size = this.postponed.length + this.forwarded.size;
+    let size = this.postponed.length + this.uncommitted.length + this.forwarded.size;
     for (const round of this.rounds) size += round.requests.length;
     return size;
   }
@@ -60,6 +62,7 @@ export class ReadQueue {
     };
     this.postponed.forEach(own);
     for (const round of this.rounds) round.requests.forEach(own);
+    for (const { request } of this.uncommitted.splice(0)) own(request);
     for (const { context } of this.forwarded.values()) this.dropped.push(context);
     if (this.postponed.length > 0) this.postponed = [];
     if (this.rounds.length > 0) this.rounds = [];

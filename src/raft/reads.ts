@@ -13,13 +13,17 @@
  *    read began, and no later leader can have committed anything by then.
  * 5. For the same reason, the leader may run such a follower's read itself, if the follower was in
  *    the leader's term at some time after the read began; see `indexConfirmedBy`.
+ * 6. A follower may have committed entries that the leader announced (follower-commit.ts), so the
+ *    read index includes them. The host gets that index only once it is committed, because a later
+ *    leader's log may never reach it. The follower of rule 4 commits it itself, so it loses no time.
  */
 import { QuorateError } from '../base/errors.ts';
 import type { Core } from './core.ts';
 import { type MemberId, NO_MEMBER } from './entry.ts';
+import { handleAnnouncement } from './follower-commit.ts';
 import type { HeartbeatReply, ReadIndex, ReadIndexReply } from './message.ts';
 import type { Progress } from './progress.ts';
-import { jointCommitted, jointVote } from './quorum.ts';
+import { jointCommitted } from './quorum.ts';
 import type { ReadRequest } from './read-queue.ts';
 import { broadcastHeartbeats } from './sending.ts';
 
@@ -51,6 +55,18 @@ function admit(core: Core, request: ReadRequest, nowMs: number | undefined): voi
   else core.reads.postponed.push(request);
 }
 
+/** On the leader, the last entry that any member may have applied. */
+function readIndexOf({ log, announcedIndex }: Core): number {
+  return Math.max(log.committed, announcedIndex);
+}
+
+/** Resumes the reads that wait for an announced entry. Call it when entries have been applied. */
+export function resumeUncommitted(core: Core): void {
+  const { uncommitted } = core.reads;
+  if (uncommitted.length === 0) return;
+  for (const { request, index } of uncommitted.splice(0)) respond(core, request, index);
+}
+
 /** Resumes postponed reads once the term's first entry is committed. */
 export function confirmPostponed(core: Core): void {
   const { reads } = core;
@@ -61,19 +77,20 @@ export function confirmPostponed(core: Core): void {
 }
 
 function confirm(core: Core, request: ReadRequest, nowMs: number | undefined): void {
-  const { reads, log } = core;
+  const { reads } = core;
+  const index = readIndexOf(core);
   if (core.isOnlyVoter || (nowMs !== undefined && core.lease.holds(nowMs))) {
-    return respond(core, request, log.committed);
+    return respond(core, request, index);
   }
-  if (readerCompletesQuorum(core, request)) return respond(core, request, log.committed);
+  if (readerCompletesQuorum(core, request)) return respond(core, request, index);
   const last = reads.rounds[reads.rounds.length - 1];
   if (reads.roundOpen && last !== undefined) {
-    last.index = log.committed;
+    last.index = index;
     last.requests.push(request);
     return;
   }
   reads.latestRound++;
-  reads.rounds.push({ round: reads.latestRound, index: log.committed, requests: [request] });
+  reads.rounds.push({ round: reads.latestRound, index, requests: [request] });
   reads.roundOpen = true;
   broadcastHeartbeats(core, nowMs);
 }
@@ -94,7 +111,7 @@ export function confirmableTerm(core: Core): number {
 export function indexConfirmedBy(core: Core, { member, term }: Reader): number | undefined {
   if (core.role !== 'leader' || term !== core.term || !core.committedInTerm) return undefined;
   const isConfirmed = readerCompletesQuorum(core, { from: member, suspect: undefined });
-  return isConfirmed ? core.log.committed : undefined;
+  return isConfirmed ? readIndexOf(core) : undefined;
 }
 
 function readerCompletesQuorum(
@@ -103,10 +120,7 @@ function readerCompletesQuorum(
 ): boolean {
   // A follower that lost its log (`suspect`) may have forgotten a vote, so it confirms nothing.
   if (!core.settings.readerConfirms || from === core.id || suspect) return false;
-  const { voters, votersOutgoing } = core.membership.configuration;
-  return (
-    jointVote(voters, votersOutgoing, (voter) => voter === core.id || voter === from) === 'won'
-  );
+  return core.isQuorumWith(from);
 }
 
 /** Records the round that a heartbeat response confirms. */
@@ -134,10 +148,22 @@ export function replyToConfirmed(core: Core): void {
 
 function respond(core: Core, request: ReadRequest, index: number): void {
   const { from, incarnation, readId, context } = request;
-  if (from === core.id) core.reads.states.push({ context, index });
+  const isAnnounced = index > core.log.committed;
+  if (isAnnounced && !readerCompletesQuorum(core, request))
+    core.reads.uncommitted.push({ request, index });
+  else if (from === core.id) core.reads.states.push({ context, index });
   else {
     const { id, term } = core;
-    core.send({ type: 'read-index-reply', from: id, to: from, term, incarnation, readId, index });
+    const reply: ReadIndexReply = {
+      type: 'read-index-reply',
+      from: id,
+      to: from,
+      term,
+      incarnation,
+      readId,
+      index,
+    };
+    core.send(isAnnounced ? { ...reply, announced: true } : reply);
   }
 }
 
@@ -151,5 +177,10 @@ export function handleReadIndexReply(core: Core, reply: ReadIndexReply): void {
   const forwarded = core.reads.forwarded.get(reply.readId);
   if (reply.incarnation !== core.incarnation || forwarded === undefined) return;
   core.reads.forwarded.delete(reply.readId);
-  core.reads.states.push({ context: forwarded.context, index: reply.index });
+  const { incarnation, readId, index } = reply;
+  const { context } = forwarded;
+  if (reply.announced) {
+    handleAnnouncement(core, reply.from, reply);
+    respond(core, { from: core.id, incarnation, readId, context }, index);
+  } else core.reads.states.push({ context, index });
 }

@@ -63,6 +63,7 @@ function reset(core: Core, term: number): void {
   }
   core.pendingChangeIndex = 0;
   core.uncommittedBytes = 0;
+  core.announcedIndex = 0;
   core.reads.drop(core.id);
   core.lease.reset();
   core.quiet = false;

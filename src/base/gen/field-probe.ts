@@ -27,6 +27,7 @@ export function inheritsField(): boolean {
     empty.allowInsecure !== undefined ||
     empty.allowed !== undefined ||
     empty.alsoPlain !== undefined ||
+    empty.announced !== undefined ||
     empty.answer !== undefined ||
     empty.answered !== undefined ||
     empty.applied !== undefined ||

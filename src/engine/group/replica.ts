@@ -8,10 +8,12 @@ import type { TurnQueue } from '../../base/turn-queue.ts';
 import type { Random } from '../../ports/random.ts';
 import type { ConfigurationState } from '../../raft/configuration.ts';
 import { type Entry, entryBytes, type MemberId, type Proposal } from '../../raft/entry.ts';
+import { handleAnnouncement } from '../../raft/follower-commit.ts';
 import type { AppendTask, ApplyTask, Input } from '../../raft/input.ts';
 import type { Proposed } from '../../raft/proposals.ts';
 import type { Raft } from '../../raft/raft.ts';
 import type { Role } from '../../raft/ready.ts';
+import type { AwaitedEntry } from '../announcements.ts';
 import type { DeferredAppends } from '../deferred-appends.ts';
 import type { GroupId, Ticket } from '../ids.ts';
 import type { ReplicaLimits } from '../settings.ts';
@@ -58,6 +60,8 @@ export class Replica {
   turnWork = 0;
   /** Set once a follower has said whether it accepts replication in batches. */
   deferred: DeferredAppends | undefined;
+  /** On a leader, the entries that followers want announced. */
+  awaited: AwaitedEntry[] = [];
   readonly #obstacle: () => string;
   /** Whether it is among the busy replicas. */
   awaitsTurn = false;
@@ -240,7 +244,21 @@ export class Replica {
     for (const reply of replies) if (reply.to === self) this.raft.step(reply);
     if (done !== undefined) this.raft.step(done);
     // A task that only records the commit index completes immediately and produces no output.
-    if (this.raft.hasReady() || this.isApplyPostponed) this.#busy.add(this);
+    if (this.raft.hasReady() || this.isApplyPostponed || this.awaited.length > 0)
+      this.#busy.add(this);
+  }
+
+  /** Lets a follower commit up to `index` itself. The default is the last proposal of this turn. */
+  announceTo(member: MemberId, index = 0): void {
+    this.awaited.push({ member, index });
+    this.#busy.add(this);
+  }
+
+  /** The leader has synced its log up to this position. */
+  announced(from: MemberId, position: Position): void {
+    if (this.isHeld) return;
+    handleAnnouncement(this.raft.core, from, position);
+    if (this.raft.hasReady()) this.#busy.add(this);
   }
 
   /** The machine was restored from a snapshot, as part of an append task. */

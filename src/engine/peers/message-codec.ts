@@ -19,7 +19,7 @@ import { QuorateError } from '../../base/errors.ts';
 import { xxhash32Of } from '../../base/xxhash32.ts';
 import type { ConfigurationState, MemberId } from '../../raft/configuration.ts';
 import { type Entry, emptyBytes, newEntry, type Proposal } from '../../raft/entry.ts';
-import type { InstallSnapshot, Message, MessageType } from '../../raft/message.ts';
+import type { InstallSnapshot, Message, MessageType, ReadIndexReply } from '../../raft/message.ts';
 
 // The array indexes are the wire type numbers. Append only.
 const types: readonly MessageType[] = [
@@ -54,12 +54,16 @@ const suspectTypes: readonly MessageType[] = [
   'quiesce-reply',
 ];
 
+/** A read index that is announced rather than committed. Needs the feature `follower-commit`. */
+const announcedReadType = 20;
+
 /** The wire number of a message's type, which is below 32. */
 export function typeNumber(message: Message): number {
   if (message.suspect) {
     const at = suspectTypes.indexOf(message.type);
     if (at !== -1) return types.length + at;
   }
+  if (message.type === 'read-index-reply' && message.announced) return announcedReadType;
   return numbers.get(message.type)!;
 }
 
@@ -151,6 +155,11 @@ export interface Around {
 export function readMessage(reader: ByteReader, around: Around): Message {
   // Handle the common case first, because a negative array index is slow.
   if (around.type < types.length) return readFields(reader, around, types[around.type]);
+  if (around.type === announcedReadType)
+    return {
+      ...(readFields(reader, around, 'read-index-reply') as ReadIndexReply),
+      announced: true,
+    };
   const suspect = suspectTypes[around.type - types.length];
   if (suspect === undefined) throw unknownType(around);
   return { ...readFields(reader, around, suspect), suspect: true };

@@ -25,7 +25,7 @@ const pointRead = String.raw`\["(?:${getKey.name}|${getCounter.name})","(?:[^"\\
 const fewPointReads = new RegExp(
   String.raw`^\{"calls":\[(?:(?:${pointRead}|${sameCall}),?){0,${leaderReadLimits.calls}}\]\}$`,
 );
-/** How long reads stay local after the leader has declined or failed one. */
+/** How long reads stay local after the leader has declined or failed one, or announced an entry. */
 const localReadsMs = 1_000;
 const busyRequestsPerSecond = 50;
 
@@ -42,6 +42,7 @@ export class FollowerPolicy {
   #countedFromMs = Number.NEGATIVE_INFINITY;
   #requests = 0;
   #isBusy = false;
+  #announcedIndex = 0;
 
   constructor(clock: Clock, watches: LocalWatches) {
     this.#clock = clock;
@@ -80,6 +81,16 @@ export class FollowerPolicy {
     const reader = new ByteReader(request);
     reader.byte();
     return fewPointReads.test(reader.text());
+  }
+
+  /**
+   * While the leader announces entries, its own state is a round trip behind that of a follower that
+   * keeps up, so a local read is faster.
+   */
+  followAnnouncements(announcedIndex: number, appliedIndex: number): void {
+    if (announcedIndex <= this.#announcedIndex || announcedIndex > appliedIndex) return;
+    this.#announcedIndex = announcedIndex;
+    this.preferLocalReads();
   }
 
   preferLocalReads(): void {

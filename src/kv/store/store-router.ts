@@ -17,6 +17,7 @@ import {
   queriesShape,
 } from '../../primitives/native/protocol.ts';
 import type { StoreCommand } from '../../primitives/native/store-machine.ts';
+import { emptyBytes } from '../../raft/entry.ts';
 import { confirmableTerm, indexConfirmedBy } from '../../raft/reads.ts';
 import type { CallOptions } from '../api.ts';
 import type { Housekeeping } from '../housekeeping.ts';
@@ -27,6 +28,8 @@ import { Downtime } from './downtime.ts';
 import { FollowerPolicy, type LocalWatches, leaderReadLimits } from './follower-policy.ts';
 import { decodeForwarded, encodeForwarded, type Sender } from './forwarded-request.ts';
 import { GroupCommit } from './group-commit.ts';
+import { LeaderDistance } from './leader-distance.ts';
+import { LocalResults } from './local-results.ts';
 import { StoreService } from './store-service.ts';
 
 export interface StoreRouterInit {
@@ -52,6 +55,8 @@ export class StoreRouter {
   readonly #groupCommit: GroupCommit;
   readonly #policy: FollowerPolicy;
   readonly #downtime: Downtime;
+  readonly #localResults = new LocalResults((applied) => this.#respondLocally(applied));
+  #distance: LeaderDistance;
   readonly #stopListening: () => void;
   /**
    * Fires when the leader changes, to abort forwarded requests that a paused leader would leave
@@ -67,6 +72,8 @@ export class StoreRouter {
     this.#groupCommit = new GroupCommit(clock);
     this.#policy = new FollowerPolicy(clock, init.watches);
     this.#downtime = this.#newDowntime();
+    this.#distance = this.#newDistance();
+    machine.store.onAnonymousBatch = (batch, applied) => this.#localResults.applied(batch, applied);
     this.#service = new StoreService({
       machine,
       clock,
@@ -85,8 +92,9 @@ export class StoreRouter {
           ? this.#proposeInGroup(command, options)
           : this.#propose(command, options),
     });
-    for (const kind of [leaderRequestKinds.store, leaderRequestKinds.storeWithSender])
-      proposer.onLeaderCall(kind, (payload) => this.#serveFollower(payload));
+    for (const kind of ['store', 'storeWithSender', 'storeAnnounced'] as const)
+      proposer.onLeaderCall(leaderRequestKinds[kind], (payload) => this.#serveFollower(payload));
+    proposer.onLeaderCall(leaderRequestKinds.probe, async () => emptyBytes);
     proposer.onLeaderCall(leaderRequestKinds.clock, (payload) =>
       this.#downtime.answer(payload.subarray(1)),
     );
@@ -95,6 +103,7 @@ export class StoreRouter {
       const changed = this.#leaderChanged;
       this.#leaderChanged = new CancelController();
       changed.fire(undefined);
+      this.#distance = this.#newDistance();
       this.#service.leadershipChanged();
       this.#downtime.leaderChanged();
     });
@@ -102,6 +111,8 @@ export class StoreRouter {
 
   storeRequest(request: Uint8Array, options: CallOptions = {}): Promise<Uint8Array> {
     const { isLeader } = this.#init.proposer.leadership;
+    if (!isLeader && this.#commitsLocally(request, options))
+      return this.#localResults.race(request, this.#forward(request, options, true));
     if (request[0] !== messageKinds.queries)
       return isLeader ? this.#lead(request, options) : this.#forward(request, options);
     return isLeader
@@ -123,18 +134,44 @@ export class StoreRouter {
     return member.engine.replica(proposer.group.id);
   }
 
-  #sender(): Sender | undefined {
+  #newDistance(): LeaderDistance {
+    const { proposer, clock, logger } = this.#init;
+    const probe = () => proposer.callLeader(Uint8Array.of(leaderRequestKinds.probe));
+    return new LeaderDistance({ clock, logger, probe });
+  }
+
+  #commitsLocally(request: Uint8Array, { caller }: CallOptions): boolean {
+    if (request[0] !== messageKinds.commands || caller !== undefined) return false;
+    const core = this.#forwardingReplica()?.raft.core;
+    if (!core?.leader || !this.#init.member.engine.knows('follower-commit')) return false;
+    if (!core.isQuorumWith(core.leader)) return false;
+    this.#distance.measure();
+    return this.#distance.isNetworkBound && this.#localResults.accepts(request);
+  }
+
+  #respondLocally(applied: AppliedBatch): Uint8Array | undefined {
+    const { machine } = this.#init;
+    const replica = this.#forwardingReplica();
+    if (replica === undefined || replica.diverged !== undefined || !machine.isComplete)
+      return undefined;
+    return machine.store.respond(applied, this.#service.nowMs);
+  }
+
+  #sender(commits: boolean): Sender | undefined {
     const replica = this.#forwardingReplica();
     if (replica === undefined) return undefined;
     const { core } = replica.raft;
     // A member that is recording the loss of its log has not told Raft yet.
     const term = replica.isHeld ? 0 : confirmableTerm(core);
-    replica.mayLag = this.#policy.countRequest();
-    return { member: core.id, term, mayLag: replica.mayLag };
+    replica.mayLag = this.#policy.countRequest() && !this.#distance.isNetworkBound;
+    return { member: core.id, term, mayLag: replica.mayLag, commits };
   }
 
   async #readAsFollower(request: Uint8Array, options: CallOptions): Promise<Uint8Array> {
-    if (this.#forwardingReplica()?.leader && this.#policy.readsOnLeader(request)) {
+    const replica = this.#forwardingReplica();
+    if (replica !== undefined)
+      this.#policy.followAnnouncements(replica.raft.core.announcedIndex, replica.appliedIndex);
+    if (replica?.leader && this.#policy.readsOnLeader(request)) {
       const { clock, logger } = this.#init;
       const endsMs = clock.monotonicMs() + (options.timeoutMs ?? Number.POSITIVE_INFINITY);
       try {
@@ -161,6 +198,7 @@ export class StoreRouter {
     const replica = sender && member.engine.replica(proposer.group.id);
     if (sender === undefined || replica === undefined) return this.#lead(request, options);
     member.engine.messages.allowLag(replica, sender.member, sender.mayLag);
+    if (sender.commits) replica.announceTo(sender.member);
     if (request[0] !== messageKinds.queries) return this.#lead(request, options);
     return this.#readFor(sender, replica, request, options);
   }
@@ -175,6 +213,9 @@ export class StoreRouter {
     const { calls } = decodeMessage(request, queriesShape).header;
     const limits = isolateShallow({ timeoutMs: leaderReadLimits.waitMs });
     const index = indexConfirmedBy(replica.raft.core, sender);
+    // This read has to wait for another follower. An announcement makes the next ones local.
+    if (index !== undefined && index > replica.raft.core.log.committed)
+      replica.announceTo(sender.member, index);
     if (index === undefined) await proposer.readIndex(limits);
     else if (index > replica.appliedIndex) await proposer.group.applied(index, limits);
     return this.#service.read(calls, options.caller, leaderReadLimits.responseBytes) ?? declined;
@@ -184,7 +225,21 @@ export class StoreRouter {
     const catchingUp = this.#catchUp(options);
     if (catchingUp !== undefined) await catchingUp;
     if (!this.#downtime.isCurrent) await this.#downtime.counted();
+    const announced = isLongPoll(request) ? this.#applyAnnounced(options) : undefined;
+    if (announced !== undefined) await announced;
     return await this.#service.handle(request, options);
+  }
+
+  /** Waits run without a read index, but must see the writes that followers have completed. */
+  #applyAnnounced({ timeoutMs }: CallOptions): Promise<void> | undefined {
+    const replica = this.#forwardingReplica();
+    const index = replica?.raft.core.announcedIndex ?? 0;
+    if (replica === undefined || index <= replica.appliedIndex) return undefined;
+    // The next leader's log may never reach that index.
+    const signal = this.#leaderChanged;
+    return this.#init.proposer.applied(index, { signal, timeoutMs }).catch((error) => {
+      throw signal.aborted ? notLeader() : error;
+    });
   }
 
   /** Undefined if this leader has applied all earlier entries. @throws QuorateError `no-leader` */
@@ -263,12 +318,12 @@ export class StoreRouter {
     return proposer.propose(command, { caller, signal, timeoutMs, requiredTerm: term });
   }
 
-  async #forward(request: Uint8Array, options: CallOptions): Promise<Uint8Array> {
+  async #forward(request: Uint8Array, options: CallOptions, commits = false): Promise<Uint8Array> {
     const { member, proposer, requestBytesMax } = this.#init;
     // Wait for a leader with a read, because `callLeader` would fail at once during an election.
     if (proposer.leadership.leader === 0) await proposer.readIndex(options);
     const { caller, timeoutMs } = options;
-    const payload = encodeForwarded({ sender: this.#sender(), caller, request });
+    const payload = encodeForwarded({ sender: this.#sender(commits), caller, request });
     const signal = new CancelController();
     const leaderChanged = this.#leaderChanged;
     const unlisten = whenFired([options.signal, leaderChanged], (reason) => signal.fire(reason));

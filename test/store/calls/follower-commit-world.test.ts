@@ -1,0 +1,122 @@
+/** Over slow links, a follower commits its own writes, and reads elsewhere still see them. */
+import { describe, expect, it, vi } from 'vitest';
+import { localResultLimits } from '../../../src/kv/store/local-results.ts';
+import {
+  decodeMessage,
+  encodeMessage,
+  messageKinds,
+} from '../../../src/primitives/native/protocol.ts';
+import { numbers } from '../support/rig.ts';
+import {
+  distantWorld,
+  hopMs,
+  runLoneCopy,
+  runRandomFaults,
+  runUnacknowledgedWrite,
+} from '../support/simulation/distant-world.ts';
+import { replicaOf } from '../support/simulation/follower-world.ts';
+import type { MembershipWorld } from '../support/simulation/membership-world.ts';
+
+async function hopsOf(w: MembershipWorld, call: Promise<unknown>): Promise<number> {
+  const beganMs = w.world.nowMs;
+  await w.run(call);
+  return Math.round((w.world.nowMs - beganMs) / hopMs);
+}
+
+describe("a follower's write", () => {
+  it.each([
+    ['ab', 2],
+    ['abc', 2],
+    ['abcde', 4],
+  ])('among %s takes %i hops', async (names, hops) => {
+    const { w, followers } = await distantWorld(names);
+    for (const { store } of followers) expect(await hopsOf(w, store.put('key', 'new'))).toBe(hops);
+  });
+
+  it('waits for the leader until every member supports announcements', async () => {
+    const { w, followers } = await distantWorld();
+    const { store, member } = followers[0]!;
+    vi.spyOn(member.engine, 'knows').mockImplementation((name) => name !== 'follower-commit');
+    expect(await hopsOf(w, store.put('key', 'new'))).toBe(4);
+  });
+
+  it('waits for the leader if it is large', async () => {
+    const { w, followers } = await distantWorld();
+    const value = 'x'.repeat(localResultLimits.batchBytes);
+    expect(await hopsOf(w, followers[0]!.store.put('key', value))).toBe(4);
+  });
+
+  it('is not announced over fast links', async () => {
+    const { leader } = await distantWorld('abc', 1, 0.1);
+    expect(replicaOf(leader).raft.core.announcedIndex).toBe(0);
+  });
+
+  it("and its next read do not wait for the follower's slow disk", async () => {
+    const { w, followers, setSyncMs } = await distantWorld();
+    const { store } = followers[0]!;
+    setSyncMs(followers[0]!, 500);
+    expect(await hopsOf(w, store.put('key', 'new'))).toBe(4);
+    expect(await hopsOf(w, store.get('key'))).toBe(2);
+  });
+
+  it('returns its own result among overlapping writes', async () => {
+    const { w, followers } = await distantWorld();
+    const sums = numbers(20).map(async (at) => {
+      await w.sleep(2 * at);
+      return followers[at % 2]!.store.counter(`n${at % 2}`).add(1 + (at % 2));
+    });
+    const expected = numbers(20).map((at) => (1 + (at >> 1)) * (1 + (at % 2)));
+    expect(await w.run(Promise.all(sums))).toEqual(expected);
+  });
+
+  it('is seen by reads before the leader has an acknowledgement', async () => {
+    await expect(runUnacknowledgedWrite(1)).resolves.toBeUndefined();
+  });
+
+  it("is not completed before it is on the leader's disk", async () => {
+    await expect(runLoneCopy(1)).resolves.toBeUndefined();
+  });
+
+  it.each(numbers(3))('stays linearizable under random faults (seed %i)', async (seed) => {
+    expect(await runRandomFaults(seed)).toBeGreaterThan(10);
+  });
+});
+
+describe('a wait on the leader, for a message that only a follower has committed', () => {
+  async function waiting() {
+    const { w, leader, followers, cut } = await distantWorld();
+    const published = followers[0]!.store.topic('news').publish('first');
+    await w.pass(1.5 * hopMs);
+    for (const follower of followers) cut(follower, leader);
+    await w.run(published);
+    const calls = [['topic-follow', { topic: 'news', after: 1, peek: true }, 0]];
+    return {
+      w,
+      polled: leader.kv.storeRequest(encodeMessage(messageKinds.poll, JSON.stringify({ calls }))),
+    };
+  }
+
+  it('starts once the leader has the message', async () => {
+    const { w, polled } = await waiting();
+    w.world.network.heal();
+    const [result] = decodeMessage<{ results: unknown[][] }>(await w.run(polled)).header.results;
+    expect(result![0]).toMatchObject({ from: 1, isEnd: true });
+  });
+
+  it('fails when the leader steps down', async () => {
+    const { w, polled } = await waiting();
+    await expect(w.run(polled)).rejects.toMatchObject({ code: 'no-leader' });
+  });
+});
+
+it("another follower's writes do not keep delaying a follower's reads", async () => {
+  const { w, followers } = await distantWorld();
+  const hops: number[] = [];
+  for (const _ of numbers(150)) {
+    const written = followers[0]!.store.put('key', 'new');
+    await w.pass(1);
+    hops.push(await hopsOf(w, followers[1]!.store.get('key')));
+    await w.run(written);
+  }
+  expect(new Set(hops.slice(1))).toEqual(new Set([2]));
+});
