@@ -6,7 +6,7 @@ test('preserves entries and their order when it replaces its inner map', () => {
   map.set('old', -1);
   for (let at = 0; at < 2_000; at++) {
     map.set(`${at}`, at);
-    map.delete(`${at - 2}`);
+    expect(map.delete(`${at - 2}`)).toBe(at >= 2);
   }
   expect([map.size, map.get('old'), map.get('0'), [...map.values()]]).toEqual([
     3,

@@ -22,11 +22,14 @@ export class ChurnMap<Key, Value> {
     this.#entries.set(key, value);
   }
 
-  delete(key: Key): void {
-    this.#entries.delete(key);
-    if (++this.#deletions < deletionsMin + 8 * this.#entries.size) return;
-    this.#entries = new Map(this.#entries);
-    this.#deletions = 0;
+  /** Returns whether the key was present. */
+  delete(key: Key): boolean {
+    if (!this.#entries.delete(key)) return false;
+    if (++this.#deletions >= deletionsMin + 8 * this.#entries.size) {
+      this.#entries = new Map(this.#entries);
+      this.#deletions = 0;
+    }
+    return true;
   }
 
   /** In insertion order. Do not change the map during the iteration. */

@@ -3,7 +3,7 @@
  * result. The messages are described in primitives/native/wait-protocol.ts.
  */
 import { type CancelSignal, whenFired } from '../../base/cancel-signal.ts';
-import { renewed } from '../../base/churn-map.ts';
+import { ChurnMap, renewed } from '../../base/churn-map.ts';
 import { QuorateError } from '../../base/errors.ts';
 import { stringifyJson } from '../../base/json.ts';
 import type { Cancel } from '../../ports/callbacks.ts';
@@ -90,7 +90,7 @@ class WaitSession {
   readonly #onEnd: () => void;
   /** Waits that the client has added, but that have not been started yet. */
   #backlog = new Map<number, unknown>();
-  readonly #running = new Map<number, Cancel>();
+  #running = new ChurnMap<number, Cancel>();
   #ended: number[] = [];
   #results: Uint8Array[] = [];
   #failed: [number, WireError][] = [];
@@ -140,8 +140,9 @@ class WaitSession {
   end(): void {
     this.#respond(true);
     this.#cancelTimer();
-    for (const cancel of this.#running.values()) cancel();
-    this.#running.clear();
+    const running = this.#running;
+    this.#running = new ChurnMap();
+    for (const cancel of running.values()) cancel();
     this.#onEnd();
   }
 

@@ -3,7 +3,7 @@
  * removed. The messages are described in primitives/native/wait-protocol.ts.
  */
 import { CancelController, type CancelSignal, whenFired } from '../../base/cancel-signal.ts';
-import { renewed } from '../../base/churn-map.ts';
+import { ChurnMap, renewed } from '../../base/churn-map.ts';
 import { numberJson } from '../../base/json.ts';
 import type { Cancel } from '../../ports/callbacks.ts';
 import type { Clock } from '../../ports/clock.ts';
@@ -57,7 +57,7 @@ interface Wait<Position> {
 class Session<Position> {
   readonly id: string;
   readonly ended = new CancelController();
-  readonly waits = new Map<number, Wait<Position>>();
+  readonly waits = new ChurnMap<number, Wait<Position>>();
   readonly removed: number[] = [];
   /** The sequence numbers of the requests in flight, in ascending order. */
   readonly inFlight: number[] = [];
