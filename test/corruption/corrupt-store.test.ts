@@ -37,6 +37,7 @@ const options: TestClusterOptions['options'] = {
 /** Flips a bit in every copy, because only LMDB knows which one is live. */
 function flipBitOf(file: string, text: string): void {
   const bytes = readFileSync(file);
+  expect(bytes.includes(text), `the store has flushed "${text}"`).toBe(true);
   const copies = bytes.toString('latin1').matchAll(new RegExp(text, 'g'));
   for (const { index } of copies) bytes[index + 1]! ^= 2;
   writeFileSync(file, bytes);
@@ -65,7 +66,7 @@ test('a corrupt store is refetched from the other members', async () => {
 test('the only member of a cluster fails to open its corrupt store', async () => {
   const cluster = await testCluster({ members: 1, options });
   const [group] = await cluster.group('registers', registers);
-  for (let at = 0; at < 20; at++) await group!.commands.set([`key ${at}`, `value ${at}`]);
+  for (let at = 0; at < 100; at++) await group!.commands.set([`key ${at}`, `value ${at}`]);
   const { dataDir } = cluster.members[0]!;
   await cluster.members[0]!.close();
   flipBitOf(join(dataDir, 'stores', 'registers', 'data.mdb'), 'value 12');
