@@ -8,12 +8,6 @@ import { callKinds, encodeAnnouncement } from './call-kinds.ts';
 import type { Context } from './context.ts';
 import type { Replica } from './group/replica.ts';
 
-export interface AwaitedEntry {
-  readonly member: MemberId;
-  /** 0 until the proposals of the current turn are appended. */
-  index: number;
-}
-
 /** Call it at the end of a turn, after the turn's proposals are appended. */
 export function sendAnnouncements(context: Context, replica: Replica): void {
   const { id: group, awaited } = replica;

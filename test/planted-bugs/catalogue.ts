@@ -288,8 +288,8 @@ const others: readonly PlantedBug[] = [
     plants: [
       {
         module: 'raft/reads',
-        find: 'index: log.committed, requests: [request]',
-        replace: 'index: log.committed - 1, requests: [request]',
+        find: 'index, requests: [request]',
+        replace: 'index: index - 1, requests: [request]',
       },
     ],
     seedsMax: 10,

@@ -13,7 +13,6 @@ import type { AppendTask, ApplyTask, Input } from '../../raft/input.ts';
 import type { Proposed } from '../../raft/proposals.ts';
 import type { Raft } from '../../raft/raft.ts';
 import type { Role } from '../../raft/ready.ts';
-import type { AwaitedEntry } from '../announcements.ts';
 import type { DeferredAppends } from '../deferred-appends.ts';
 import type { GroupId, Ticket } from '../ids.ts';
 import type { ReplicaLimits } from '../settings.ts';
@@ -23,6 +22,12 @@ import { type Answer, Proposals } from './proposals.ts';
 import { Reads } from './reads.ts';
 import type { AwaitApplied, Propose, Read } from './request.ts';
 import type { GroupState } from './state.ts';
+
+interface AwaitedEntry {
+  readonly member: MemberId;
+  /** 0 until the proposals of the current turn are appended. */
+  index: number;
+}
 
 export class Replica {
   readonly id: GroupId;

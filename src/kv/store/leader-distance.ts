@@ -6,7 +6,7 @@ import { has } from '../../base/prototypes.ts';
 import type { Clock } from '../../ports/clock.ts';
 import type { Logger } from '../../ports/logger.ts';
 
-export const distantMsMin = 1;
+const distantMsMin = 1;
 /** A single probe may be slow for other reasons. Until this many were, probes are frequent. */
 export const slowProbesMin = 8;
 export const probeEveryMs = { first: 50, later: 1_000 };
@@ -21,7 +21,8 @@ export interface LeaderDistanceInit {
 /** Valid for one leader. */
 export class LeaderDistance {
   readonly #init: LeaderDistanceInit;
-  #isNear = false;
+  /** The shortest measurement. */
+  roundTripMs = Number.POSITIVE_INFINITY;
   #isBusy = false;
   #isProbing = false;
   #slowProbes = 0;
@@ -32,13 +33,17 @@ export class LeaderDistance {
     this.#init = init;
   }
 
+  get isNear(): boolean {
+    return this.roundTripMs < distantMsMin;
+  }
+
   get isNetworkBound(): boolean {
-    return !this.#isNear && !this.#isBusy && this.#slowProbes >= slowProbesMin;
+    return !this.isNear && !this.#isBusy && this.#slowProbes >= slowProbesMin;
   }
 
   /** Call it for each write. One fast probe proves that the leader is near, and ends the probing. */
   measure(): void {
-    if (this.#isNear || this.#isProbing) return;
+    if (this.isNear || this.#isProbing) return;
     const { clock } = this.#init;
     const nowMs = clock.monotonicMs();
     const elapsedMs = nowMs - this.#probedMs;
@@ -56,8 +61,8 @@ export class LeaderDistance {
     this.#isProbing = true;
     try {
       await probe();
-      if (clock.monotonicMs() - this.#probedMs < distantMsMin) this.#isNear = true;
-      else if (!this.#isBusy) this.#slowProbes++;
+      this.roundTripMs = Math.min(this.roundTripMs, clock.monotonicMs() - this.#probedMs);
+      if (!this.#isBusy) this.#slowProbes++;
     } catch (err) {
       logger.debug({ err }, 'measuring the round trip to the leader failed');
     }

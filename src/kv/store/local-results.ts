@@ -15,21 +15,15 @@ interface Waiter {
 }
 
 export class LocalResults {
-  readonly #respond: (applied: AppliedBatch) => Uint8Array | undefined;
   #waiters: readonly Waiter[] = [];
-
-  /** @param respond returns undefined if this member cannot respond */
-  constructor(respond: (applied: AppliedBatch) => Uint8Array | undefined) {
-    this.#respond = respond;
-  }
 
   accepts(batch: Uint8Array): boolean {
     const { batches, batchBytes } = localResultLimits;
     return this.#waiters.length < batches && batch.length <= batchBytes;
   }
 
-  /** Resolves to the local response or the leader's, whichever comes first. */
-  async race(batch: Uint8Array, fromLeader: Promise<Uint8Array>): Promise<Uint8Array> {
+  /** The batch's local results, or undefined if the leader's response or failure comes first. */
+  async before(fromLeader: Promise<unknown>, batch: Uint8Array): Promise<AppliedBatch | undefined> {
     let waiter: Waiter | undefined;
     const applied = await new Promise<AppliedBatch | undefined>((resolve) => {
       const stop = (): void => resolve(undefined);
@@ -38,7 +32,7 @@ export class LocalResults {
       fromLeader.then(stop, stop);
     });
     this.#waiters = this.#waiters.filter((each) => each !== waiter);
-    return (applied && this.#respond(applied)) ?? (await fromLeader);
+    return applied;
   }
 
   applied(batch: Uint8Array, applied: AppliedBatch): void {

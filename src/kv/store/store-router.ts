@@ -28,8 +28,8 @@ import { Downtime } from './downtime.ts';
 import { FollowerPolicy, type LocalWatches, leaderReadLimits } from './follower-policy.ts';
 import { decodeForwarded, encodeForwarded, type Sender } from './forwarded-request.ts';
 import { GroupCommit } from './group-commit.ts';
-import { LeaderDistance } from './leader-distance.ts';
-import { LocalResults } from './local-results.ts';
+import { OwnCommits } from './own-commits.ts';
+import { toleratesStaleState } from './stale-waits.ts';
 import { StoreService } from './store-service.ts';
 
 export interface StoreRouterInit {
@@ -55,8 +55,7 @@ export class StoreRouter {
   readonly #groupCommit: GroupCommit;
   readonly #policy: FollowerPolicy;
   readonly #downtime: Downtime;
-  readonly #localResults = new LocalResults((applied) => this.#respondLocally(applied));
-  #distance: LeaderDistance;
+  #ownCommits: OwnCommits;
   readonly #stopListening: () => void;
   /**
    * Fires when the leader changes, to abort forwarded requests that a paused leader would leave
@@ -72,8 +71,9 @@ export class StoreRouter {
     this.#groupCommit = new GroupCommit(clock);
     this.#policy = new FollowerPolicy(clock, init.watches);
     this.#downtime = this.#newDowntime();
-    this.#distance = this.#newDistance();
-    machine.store.onAnonymousBatch = (batch, applied) => this.#localResults.applied(batch, applied);
+    this.#ownCommits = this.#newOwnCommits();
+    machine.store.onAnonymousBatch = (batch, applied) =>
+      this.#ownCommits.results.applied(batch, applied);
     this.#service = new StoreService({
       machine,
       clock,
@@ -103,7 +103,7 @@ export class StoreRouter {
       const changed = this.#leaderChanged;
       this.#leaderChanged = new CancelController();
       changed.fire(undefined);
-      this.#distance = this.#newDistance();
+      this.#ownCommits = this.#newOwnCommits();
       this.#service.leadershipChanged();
       this.#downtime.leaderChanged();
     });
@@ -112,7 +112,7 @@ export class StoreRouter {
   storeRequest(request: Uint8Array, options: CallOptions = {}): Promise<Uint8Array> {
     const { isLeader } = this.#init.proposer.leadership;
     if (!isLeader && this.#commitsLocally(request, options))
-      return this.#localResults.race(request, this.#forward(request, options, true));
+      return this.#ownCommits.write(request, (commits) => this.#forward(request, options, commits));
     if (request[0] !== messageKinds.queries)
       return isLeader ? this.#lead(request, options) : this.#forward(request, options);
     return isLeader
@@ -134,19 +134,21 @@ export class StoreRouter {
     return member.engine.replica(proposer.group.id);
   }
 
-  #newDistance(): LeaderDistance {
+  #newOwnCommits(): OwnCommits {
     const { proposer, clock, logger } = this.#init;
-    const probe = () => proposer.callLeader(Uint8Array.of(leaderRequestKinds.probe));
-    return new LeaderDistance({ clock, logger, probe });
+    return new OwnCommits({
+      clock,
+      logger,
+      probe: () => proposer.callLeader(Uint8Array.of(leaderRequestKinds.probe)),
+      respond: (applied) => this.#respondLocally(applied),
+    });
   }
 
   #commitsLocally(request: Uint8Array, { caller }: CallOptions): boolean {
     if (request[0] !== messageKinds.commands || caller !== undefined) return false;
-    const core = this.#forwardingReplica()?.raft.core;
-    if (!core?.leader || !this.#init.member.engine.knows('follower-commit')) return false;
-    if (!core.isQuorumWith(core.leader)) return false;
-    this.#distance.measure();
-    return this.#distance.isNetworkBound && this.#localResults.accepts(request);
+    const replica = this.#forwardingReplica();
+    if (replica === undefined || !this.#init.member.engine.knows('follower-commit')) return false;
+    return this.#ownCommits.wants(replica, request);
   }
 
   #respondLocally(applied: AppliedBatch): Uint8Array | undefined {
@@ -163,19 +165,25 @@ export class StoreRouter {
     const { core } = replica.raft;
     // A member that is recording the loss of its log has not told Raft yet.
     const term = replica.isHeld ? 0 : confirmableTerm(core);
-    replica.mayLag = this.#policy.countRequest() && !this.#distance.isNetworkBound;
+    replica.mayLag = this.#policy.countRequest() && !this.#ownCommits.distance.isNetworkBound;
     return { member: core.id, term, mayLag: replica.mayLag, commits };
   }
 
   async #readAsFollower(request: Uint8Array, options: CallOptions): Promise<Uint8Array> {
     const replica = this.#forwardingReplica();
-    if (replica !== undefined)
-      this.#policy.followAnnouncements(replica.raft.core.announcedIndex, replica.appliedIndex);
     if (replica?.leader && this.#policy.readsOnLeader(request)) {
       const { clock, logger } = this.#init;
       const endsMs = clock.monotonicMs() + (options.timeoutMs ?? Number.POSITIVE_INFINITY);
+      const localMs = this.#policy.localAttemptMs(
+        replica.raft.core.announcedIndex,
+        replica.appliedIndex,
+      );
+      const local = localMs > 0 ? await this.#readWithin(localMs, request, options) : undefined;
+      if (local !== undefined) return local;
       try {
+        const sentMs = clock.monotonicMs();
         const response = await this.#forward(request, options);
+        this.#policy.leaderReadTook(clock.monotonicMs() - sentMs);
         if (response.length > 0) return response;
       } catch (err) {
         const timeoutMs = endsMs - clock.monotonicMs();
@@ -189,6 +197,29 @@ export class StoreRouter {
     const response = await this.#service.handle(request, options);
     this.#policy.hasCaughtUp = true;
     return response;
+  }
+
+  /** Reads locally. Returns undefined if that fails or takes too long, as it does with a slow disk. */
+  async #readWithin(
+    durationMs: number,
+    request: Uint8Array,
+    { caller, signal: given, timeoutMs }: CallOptions,
+  ): Promise<Uint8Array | undefined> {
+    const { clock, logger } = this.#init;
+    const signal = new CancelController();
+    const unlisten = whenFired([given], (reason) => signal.fire(reason));
+    const cancelTimer = clock.after(Math.ceil(durationMs), () => signal.fire(undefined));
+    try {
+      return await this.#service.handle(request, { caller, signal, timeoutMs });
+    } catch (err) {
+      if (!(err instanceof QuorateError) || given?.aborted) throw err;
+      logger.debug({ err }, 'a local read failed or was slow; reading on the leader');
+      this.#policy.localAttemptFailed();
+      return undefined;
+    } finally {
+      cancelTimer();
+      unlisten();
+    }
   }
 
   #serveFollower(payload: Uint8Array): Promise<Uint8Array> {
@@ -225,16 +256,17 @@ export class StoreRouter {
     const catchingUp = this.#catchUp(options);
     if (catchingUp !== undefined) await catchingUp;
     if (!this.#downtime.isCurrent) await this.#downtime.counted();
-    const announced = isLongPoll(request) ? this.#applyAnnounced(options) : undefined;
+    const announced = isLongPoll(request) ? this.#applyAnnounced(request, options) : undefined;
     if (announced !== undefined) await announced;
     return await this.#service.handle(request, options);
   }
 
   /** Waits run without a read index, but must see the writes that followers have completed. */
-  #applyAnnounced({ timeoutMs }: CallOptions): Promise<void> | undefined {
+  #applyAnnounced(request: Uint8Array, { timeoutMs }: CallOptions): Promise<void> | undefined {
     const replica = this.#forwardingReplica();
     const index = replica?.raft.core.announcedIndex ?? 0;
     if (replica === undefined || index <= replica.appliedIndex) return undefined;
+    if (toleratesStaleState(request)) return undefined;
     // The next leader's log may never reach that index.
     const signal = this.#leaderChanged;
     return this.#init.proposer.applied(index, { signal, timeoutMs }).catch((error) => {

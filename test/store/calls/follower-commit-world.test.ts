@@ -1,6 +1,7 @@
 /** Over slow links, a follower commits its own writes, and reads elsewhere still see them. */
 import { describe, expect, it, vi } from 'vitest';
 import { localResultLimits } from '../../../src/kv/store/local-results.ts';
+import { toleratesStaleState } from '../../../src/kv/store/stale-waits.ts';
 import {
   decodeMessage,
   encodeMessage,
@@ -106,6 +107,58 @@ describe('a wait on the leader, for a message that only a follower has committed
   it('fails when the leader steps down', async () => {
     const { w, polled } = await waiting();
     await expect(w.run(polled)).rejects.toMatchObject({ code: 'no-leader' });
+  });
+});
+
+it.each([
+  [['queue-ready', 'queue-finished'], true],
+  [['queue-ready', 'topic-follow'], false],
+])('the waits %j start at once: %s', (names, expected) => {
+  const added = names.map((name, id) => [id, [name, null, 0]]);
+  const json = JSON.stringify({ session: 's', sequence: 0, waitMs: 0, added, removed: [] });
+  expect(toleratesStaleState(encodeMessage(messageKinds.waits, json))).toBe(expected);
+});
+
+describe('with slow disks', () => {
+  it("the leader's reads stop waiting for the followers' writes", async () => {
+    const { w, leader, followers, setSyncMs } = await distantWorld();
+    const { store } = followers[0]!;
+    for (const each of followers) setSyncMs(each, 300);
+    await w.run(store.put('other', '1'));
+    const written = store.put('other', '2');
+    await w.pass(2 * hopMs);
+    expect(await hopsOf(w, leader.store.get('key'))).toBe(2);
+    for (const each of followers) setSyncMs(each, 0.2);
+    await w.run(written);
+    await w.run(store.put('other', '3'));
+    expect(await hopsOf(w, store.put('other', '4'))).toBe(2);
+  });
+
+  it('a follower returns to reading on the leader', async () => {
+    const { w, followers, setSyncMs } = await distantWorld();
+    for (const round of numbers(10)) {
+      if (round === 5) setSyncMs(followers[1]!, 800);
+      const written = followers[0]!.store.put('key', 'new');
+      await w.pass(1);
+      expect(await hopsOf(w, followers[1]!.store.get('key'))).toBeLessThan(round === 5 ? 12 : 5);
+      await w.run(written);
+    }
+  });
+
+  it("a handler's signal fires before its item times out", async () => {
+    const { w, leader, followers, setSyncMs } = await distantWorld();
+    const queue = followers[0]!.store.queue<string>('jobs', undefined, { visibilityMs: 2_000 });
+    const aborted = vi.fn();
+    void queue.work(
+      (item, { signal }) =>
+        item === 'slow' && new Promise(() => signal.addEventListener('abort', aborted)),
+    );
+    await w.run(queue.push('fast'));
+    await w.pass(500);
+    await w.run(leader.store.queue('jobs', undefined, { visibilityMs: 2_000 }).push('slow'));
+    for (const each of followers) setSyncMs(each, 400);
+    await w.pass(2_000 + 6 * hopMs);
+    expect(aborted).toHaveBeenCalled();
   });
 });
 
