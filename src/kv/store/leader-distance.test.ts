@@ -1,48 +1,54 @@
+import { setImmediate as nextTurn } from 'node:timers/promises';
 import { expect, it } from 'vitest';
 import type { Clock } from '../../ports/clock.ts';
 import { silentLogger } from '../../ports/logger.ts';
-import { LeaderDistance, slowProbesMin } from './leader-distance.ts';
+import { LeaderDistance, probesPerSeries, seriesEveryMs } from './leader-distance.ts';
+
+const distant = { afterMs: seriesEveryMs, idleShare: 0.9, roundTripsMs: [2], fails: false };
 
 function measuring() {
-  const state = { nowMs: 0, idleMs: 0, idleShare: 0.9, roundTripMs: 2, probes: 0, fails: false };
+  const state = { ...distant, nowMs: 0, idleMs: 0, probes: 0 };
   const distance = new LeaderDistance({
     clock: { monotonicMs: () => state.nowMs, idleMs: () => state.idleMs } as Clock,
     logger: silentLogger,
     async probe() {
-      state.probes++;
-      state.nowMs += state.roundTripMs;
+      const tookMs = state.roundTripsMs[state.probes++ % state.roundTripsMs.length]!;
+      state.nowMs += tookMs;
+      state.idleMs += tookMs * state.idleShare;
       if (state.fails) throw new Error('no leader');
     },
   });
-  /** Writes for three seconds under new conditions. */
-  return async (conditions: Partial<typeof state> = {}) => {
-    Object.assign(state, { probes: 0 }, conditions);
-    for (const endMs = state.nowMs + 3_000; state.nowMs < endMs; ) {
-      state.nowMs += 10;
-      state.idleMs += 10 * state.idleShare;
-      distance.measure();
-      await Promise.resolve();
-    }
-    return { isNetworkBound: distance.isNetworkBound, probes: state.probes };
+  /** Makes two writes after an idle time. */
+  return async (conditions: Partial<typeof distant> = {}) => {
+    Object.assign(state, distant, { probes: 0 }, conditions);
+    state.nowMs += state.afterMs;
+    state.idleMs += state.afterMs;
+    distance.measure();
+    distance.measure();
+    await nextTurn();
+    return [distance.isNetworkBound, state.probes];
   };
 }
 
-it('probes a distant leader once a second, until one probe is fast', async () => {
+it('measures once a second, until the leader turns out to be near', async () => {
   const write = measuring();
-  expect(await write()).toEqual({ isNetworkBound: true, probes: slowProbesMin + 2 });
-  expect(await write({ roundTripMs: 0.5 })).toEqual({ isNetworkBound: false, probes: 1 });
-  expect(await write({ roundTripMs: 2 })).toEqual({ isNetworkBound: false, probes: 0 });
+  expect(await write()).toEqual([true, probesPerSeries]);
+  expect(await write({ afterMs: seriesEveryMs - 1 })).toEqual([true, 0]);
+  expect(await write({ roundTripsMs: [0.5] })).toEqual([false, probesPerSeries]);
+  expect(await write()).toEqual([false, 0]);
 });
 
-it('does not blame the network while the event loop is busy', async () => {
+it('ignores a few outliers', async () => {
+  expect(await measuring()({ roundTripsMs: [9, 2, 2, 0.5, 2, 30, 2, 2] })).toContain(true);
+});
+
+it.each([
+  ['the event loop is busy', { idleShare: 0.3 }],
+  ['round trips are uneven', { roundTripsMs: [2, 4] }],
+  ['probes fail', { fails: true }],
+])('does not blame the network while %s', async (_, conditions) => {
   const write = measuring();
   await write();
-  expect(await write({ idleShare: 0.3 })).toMatchObject({ isNetworkBound: false });
-  expect(await write({ idleShare: 0.9 })).toMatchObject({ isNetworkBound: true });
-});
-
-it('draws no conclusion from failed probes', async () => {
-  const write = measuring();
-  expect(await write({ fails: true })).toMatchObject({ isNetworkBound: false });
-  expect(await write({ fails: false })).toMatchObject({ isNetworkBound: true });
+  expect(await write(conditions)).toContain(false);
+  expect(await write()).toContain(true);
 });

@@ -2,7 +2,7 @@
 import { assert } from '../../../../src/base/assert.ts';
 import { QuorateError } from '../../../../src/base/errors.ts';
 import { SeededRandom } from '../../../../src/base/seeded-random.ts';
-import { probeEveryMs, slowProbesMin } from '../../../../src/kv/store/leader-distance.ts';
+import { probesPerSeries, seriesEveryMs } from '../../../../src/kv/store/leader-distance.ts';
 import { followerWorld, replicaOf } from './follower-world.ts';
 import { type Instance, peersOf } from './membership-world.ts';
 
@@ -11,10 +11,9 @@ export const hopMs = 5;
 export async function distantWorld(names = 'abc', seed = 1, delayMs = hopMs) {
   const world = await followerWorld(names, seed, undefined, delayMs);
   const { w, followers } = world;
-  for (let probes = 0; probes <= slowProbesMin; probes++) {
-    await w.run(Promise.all(followers.map(({ store }) => store.put('key', 'old'))));
-    await w.pass(probeEveryMs.first);
-  }
+  await w.pass(seriesEveryMs);
+  await w.run(Promise.all(followers.map(({ store }) => store.put('key', 'old'))));
+  await w.pass(2 * delayMs * probesPerSeries);
   /** Holds back what one member sends to another. */
   const cut = (from: Instance, to: Instance): void =>
     w.world.network.clog(from.member.name, to.member.name);
@@ -99,7 +98,7 @@ export async function runRandomFaults(seed: number): Promise<number> {
       );
     }
   };
-  w.world.network.setFaults({ delayMs: [1, 2 * hopMs] });
+  w.world.network.setFaults({ delayMs: [0.7 * hopMs, 1.3 * hopMs] });
   void traffic();
   for (let round = 0; round < 8; round++) {
     const at = random.below(3);
