@@ -156,7 +156,7 @@ export interface Listener {
   readonly address: Address;
   /** Uses these credentials from the next handshake on; throws `tls-failed` if they are unusable. */
   reload(credentials: Credentials): void;
-  /** Stops accepting, but keeps existing connections open. Calls `done` when the port is free. */
+  /** Stops accepting, but keeps accepted connections open. Calls `done` when the port is free. */
   close(done: Done): void;
 }
 
@@ -187,6 +187,8 @@ export interface Stream {
   readonly protocol: string | null;
   /** Bytes that were written and have not yet been handed to the system. */
   readonly bufferedBytes: number;
+  /** False if all buffers that were written may be overwritten. Absent if the stream cannot tell. */
+  readonly holdsBuffers?: boolean;
   /** Sets the event handlers. Call it once, in the callback that provided the stream. */
   subscribe(events: StreamEvents): void;
   /**

@@ -1,6 +1,7 @@
 /** Helpers for scripting a handshake with a member and inspecting its responses. */
-import { type Frame, FrameReader, type FrameType, Outbox } from '../../src/engine/peers/frame.ts';
+import { type Frame, FrameReader, type FrameType } from '../../src/engine/peers/frame.ts';
 import { encodeHello, type Hello } from '../../src/engine/peers/hello.ts';
+import { Outbox } from '../../src/engine/peers/outbox.ts';
 import { joined } from './messages.ts';
 import {
   CLUSTER,

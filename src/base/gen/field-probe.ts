@@ -28,6 +28,7 @@ export function inheritsField(): boolean {
     empty.allowed !== undefined ||
     empty.alsoPlain !== undefined ||
     empty.announced !== undefined ||
+    empty.announcedRevision !== undefined ||
     empty.answer !== undefined ||
     empty.answered !== undefined ||
     empty.applied !== undefined ||
@@ -272,6 +273,7 @@ export function inheritsField(): boolean {
     empty.hits !== undefined ||
     empty.hold !== undefined ||
     empty.holding !== undefined ||
+    empty.holdsBuffers !== undefined ||
     empty.holdsClose !== undefined ||
     empty.holdsMember !== undefined ||
     empty.host !== undefined ||
@@ -308,6 +310,7 @@ export function inheritsField(): boolean {
     empty.isFinal !== undefined ||
     empty.isForwarded !== undefined ||
     empty.isHandled !== undefined ||
+    empty.isHint !== undefined ||
     empty.isHurried !== undefined ||
     empty.isLegacy !== undefined ||
     empty.isLongPoll !== undefined ||
@@ -519,6 +522,7 @@ export function inheritsField(): boolean {
     empty.reads !== undefined ||
     empty.records !== undefined ||
     empty.recovery !== undefined ||
+    empty.recycle !== undefined ||
     empty.refresh !== undefined ||
     empty.refusal !== undefined ||
     empty.refused !== undefined ||

@@ -12,7 +12,7 @@ import { RecentTable } from '../../base/recent-table.ts';
 import { xxhash32Of } from '../../base/xxhash32.ts';
 import type { MemberId } from '../../raft/entry.ts';
 import { decodeError, encodeError } from './coded-error.ts';
-import { COPIED_BYTES_MAX, type FrameReader } from './frame.ts';
+import type { FrameReader } from './frame.ts';
 import type { LinkId } from './link.ts';
 
 export type CallResult =
@@ -55,8 +55,8 @@ interface OpenCall {
   unsent: OutgoingCall | undefined;
 }
 
-/** Payloads smaller than this are stored in the frame's meta part. */
-const IN_PLACE_BYTES_MAX = COPIED_BYTES_MAX / 2;
+/** Payloads smaller than this are stored in the meta part, which must stay below `COPIED_BYTES_MAX`. */
+const IN_PLACE_BYTES_MAX = 2048;
 /** The maximum size of a request or response, excluding its payload. */
 export const CALL_BYTES = 32;
 

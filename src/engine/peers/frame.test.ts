@@ -3,7 +3,8 @@ import { expect, test } from 'vitest';
 import { joined } from '../../../test/peers/messages.ts';
 import { QuorateError } from '../../base/errors.ts';
 import { viewOf, xxhash32 } from '../../base/xxhash32.ts';
-import { type Frame, FrameReader, type FrameType, HEAD_BYTES, Outbox } from './frame.ts';
+import { type Frame, FrameReader, type FrameType, HEAD_BYTES } from './frame.ts';
+import { Outbox } from './outbox.ts';
 
 const drawn = fc.record({
   type: fc.constantFrom<FrameType>('messages', 'call', 'answer', 'ping'),

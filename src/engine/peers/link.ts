@@ -1,8 +1,9 @@
 /** The state of one peer connection: the remote identity, and the receive and send buffers. */
 import type { QuorateError } from '../../base/errors.ts';
 import type { MemberId } from '../../raft/entry.ts';
-import { FrameReader, Outbox } from './frame.ts';
+import { FrameReader } from './frame.ts';
 import { GREETING_BYTES_MAX, type Hello, magic } from './hello.ts';
+import { Outbox } from './outbox.ts';
 
 export type LinkId = number;
 

@@ -164,7 +164,9 @@ export class Links {
       const waits = link.state === 'dialing' || (link.blocked && !isClosed);
       if (link.outbox.bytes > 0 && !waits) {
         link.bytesOut += link.outbox.bytes;
-        this.#effects.push({ type: 'write', link: link.stream, buffers: link.outbox.take() });
+        const buffers = link.outbox.take();
+        const recycle = link.outbox.takeRecycler();
+        this.#effects.push({ type: 'write', link: link.stream, buffers, recycle });
       }
       if (!isClosed) continue;
       this.#effects.push({ type: 'close', link: link.stream });

@@ -2,10 +2,12 @@ import fc from 'fast-check';
 import { expect, test } from 'vitest';
 import { anyMessage, entriesFrom, joined } from '../../../test/peers/messages.ts';
 import { QuorateError } from '../../base/errors.ts';
+import { newEntry } from '../../raft/entry.ts';
 import type { Append, Heartbeat, Message } from '../../raft/message.ts';
-import { FrameReader, Outbox } from './frame.ts';
+import { FrameReader } from './frame.ts';
 import { MessageBatch, readMessages } from './message-batch.ts';
 import { EntryBlocks } from './message-codec.ts';
+import { COPIED_BYTES_MAX, Outbox } from './outbox.ts';
 
 type Grouped = readonly [group: number, message: Message];
 
@@ -179,6 +181,37 @@ test('the same entries are encoded once for all followers', () => {
   expect(blocks.of(of(4).entries)).toEqual(first);
 });
 
+test('blocks share one buffer across turns, without changing frames that are still queued', () => {
+  const [blocks, outbox, batch] = [new EntryBlocks(), new Outbox(), new MessageBatch()];
+  const sent: Grouped[] = [];
+  const send = (bytes: number): ArrayBufferLike => {
+    const entries = [newEntry('normal', 1, 8, new Uint8Array(bytes).fill(sent.length))];
+    const message: Append = {
+      type: 'append',
+      from: 3,
+      to: 4,
+      term: 1,
+      previousIndex: 7,
+      previousTerm: 1,
+      entries,
+      commit: 2,
+    };
+    sent.push([1, message]);
+    batch.add(1, message);
+    batch.flush(outbox, blocks, 1e6);
+    return blocks.of(entries).bytes.buffer;
+  };
+  const buffers = new Set<ArrayBufferLike>();
+  for (const bytes of [-40, -20, -19, -4, 0].map((offset) => COPIED_BYTES_MAX + offset)) {
+    buffers.add(send(10_000));
+    send(bytes);
+    send(bytes);
+    blocks.forget();
+  }
+  expect(buffers.size).toBe(1);
+  expect(decode(joined(outbox.take())).messages).toEqual(sent);
+});
+
 test('dropHeartbeats() removes heartbeats and their replies, and keeps other messages', () => {
   const batch = new MessageBatch();
   const envelope = { from: 3, to: 4, term: 1 };
@@ -190,7 +223,7 @@ test('dropHeartbeats() removes heartbeats and their replies, and keeps other mes
 });
 
 test('a returned frame is not modified when the batch is reused', () => {
-  const voters = Array.from({ length: 2000 }, (_, at) => at + 1);
+  const voters = Array.from({ length: COPIED_BYTES_MAX }, (_, at) => at + 1);
   const configuration = {
     voters,
     votersOutgoing: [],

@@ -15,7 +15,6 @@ import { viewOf, xxhash32 } from '../../base/xxhash32.ts';
 import { emptyBytes, type MemberId, payloadBytes } from '../../raft/entry.ts';
 import type { Message } from '../../raft/message.ts';
 import type { GroupId } from '../ids.ts';
-import { COPIED_BYTES_MAX, type Outbox } from './frame.ts';
 import {
   type Block,
   blockOf,
@@ -25,6 +24,7 @@ import {
   typeNumber,
   writeMessage,
 } from './message-codec.ts';
+import { COPIED_BYTES_MAX, type Outbox } from './outbox.ts';
 
 const HAS_BLOCK = 128;
 const LOWER_GROUP = 64;

@@ -20,8 +20,10 @@ import { xxhash32Of } from '../../base/xxhash32.ts';
 import type { ConfigurationState, MemberId } from '../../raft/configuration.ts';
 import { type Entry, emptyBytes, newEntry, type Proposal } from '../../raft/entry.ts';
 import type { InstallSnapshot, Message, MessageType, ReadIndexReply } from '../../raft/message.ts';
+import { COPIED_BYTES_MAX } from './outbox.ts';
 
-// The array indexes are the wire type numbers. Append only.
+// The array indexes are the wire type numbers. The numbers up to `announcedReadType` are taken too, so
+// a new type needs a number of its own after that.
 const types: readonly MessageType[] = [
   'append',
   'append-reply',
@@ -269,8 +271,11 @@ const CONFIGURATION = 2;
 const NEW_TERM = 1;
 
 /** Encodes entries, which must be consecutive and have non-decreasing terms. */
-export function encodeEntries(entries: readonly Entry[]): Uint8Array {
-  const writer = ByteWriter.pooled(capacityFor(entries) + 8 * entries.length);
+export function encodeEntries(
+  entries: readonly Entry[],
+  writerFor = ByteWriter.pooled,
+): Uint8Array {
+  const writer = writerFor(capacityFor(entries) + 8 * entries.length);
   writer.number(entries.length);
   let term = 0;
   let index = entries[0]?.index ?? 0;
@@ -354,7 +359,7 @@ function dataOf(reader: ByteReader, head: number): Uint8Array {
   return head < 4 ? emptyBytes : reader.raw(Math.floor(head / 4));
 }
 
-/** Immutable bytes and their XXH32. */
+/** Bytes and their XXH32. */
 export interface Block {
   readonly bytes: Uint8Array;
   readonly hash: number;
@@ -370,10 +375,22 @@ const REMEMBERED_MAX = 64;
 export class EntryBlocks {
   #remembered: { readonly entries: readonly Entry[]; readonly block: Block }[] = [];
 
-  /** The block of an append's entries. */
+  /** Holds this turn's small blocks. An outbox copies them, so the next turn can overwrite them. */
+  readonly #scratch = new Uint8Array(2 * COPIED_BYTES_MAX);
+  #usedBytes = 0;
+
+  readonly #writerFor = (bytes: number): ByteWriter => {
+    const from = this.#usedBytes;
+    if (bytes >= COPIED_BYTES_MAX || from + bytes > this.#scratch.length)
+      return ByteWriter.pooled(bytes);
+    this.#usedBytes += bytes;
+    return new ByteWriter(this.#scratch.subarray(from, from + bytes));
+  };
+
+  /** The block of an append's entries. Add it to an outbox before {@link forget} is called. */
   of(entries: readonly Entry[]): Block {
     for (const known of this.#remembered) if (same(known.entries, entries)) return known.block;
-    const block = blockOf(encodeEntries(entries));
+    const block = blockOf(encodeEntries(entries, this.#writerFor));
     // Do not evict when full, so that the next peer still finds the first blocks cached.
     if (this.#remembered.length < REMEMBERED_MAX) this.#remembered.push({ entries, block });
     return block;
@@ -381,6 +398,7 @@ export class EntryBlocks {
 
   /** Clears the cache at the end of a turn, so that it does not keep entries alive. */
   forget(): void {
+    this.#usedBytes = 0;
     if (this.#remembered.length > 0) this.#remembered = [];
   }
 }

@@ -300,6 +300,46 @@ describe('links on loopback', () => {
   });
 });
 
+describe.each([
+  ['TCP', {}],
+  ['TLS', { tls: { credentials: identity('server'), dialedName: 'host' } }],
+] as const)("a link's write buffers over %s", (_, options) => {
+  async function echoing() {
+    const { a, b } = await pair(() => options);
+    await untilReal(() =>
+      [a, b].every(
+        ({ peers, driver }) => peers.connected().length === 1 && driver.openConnections === 1,
+      ),
+    );
+    /** Resolves to whether the payload came back unchanged. */
+    const echo = (fill: number) =>
+      new Promise((resolve) => {
+        const payload = Buffer.alloc(8_000, fill);
+        a.peers.call(2, { kind: 1, payload, deadlineMs: Number.MAX_SAFE_INTEGER }, (result) =>
+          resolve(result.ok && payload.equals(result.value)),
+        );
+        a.run();
+      });
+    return { driver: a.driver, echo };
+  }
+
+  test('are reused', async () => {
+    const { driver, echo } = await echoing();
+    const { mock } = vi.spyOn(driver, 'run');
+    for (let at = 0; at < 200; at++) expect(await echo(at)).toBe(true);
+    const written = mock.calls.flatMap(([effect]) =>
+      effect.type === 'write' ? effect.buffers : [],
+    );
+    expect(new Set(written.map(({ buffer }) => buffer)).size).toBeLessThan(15);
+  });
+
+  test('stay intact while the socket is full', async () => {
+    const { echo } = await echoing();
+    const echoes = await Promise.all(Array.from({ length: 1_000 }, (_, at) => echo(at)));
+    expect(new Set(echoes)).toEqual(new Set([true]));
+  });
+});
+
 describe('TLS between members', () => {
   const secured = (name: string, dialedName: 'host' | 'member' = 'host'): RunningOptions => ({
     tls: { credentials: identity(name), dialedName },

@@ -8,6 +8,7 @@
  */
 
 import { QuorateError } from '../../base/errors.ts';
+import { has } from '../../base/prototypes.ts';
 import { parseAddress } from '../../engine/peers/address.ts';
 import type { LinkId } from '../../engine/peers/link.ts';
 import { LogThrottle } from '../../engine/peers/log-throttle.ts';
@@ -98,6 +99,8 @@ interface Driven {
   stream: Stream | undefined;
   cancel: Cancel;
   blocked: boolean;
+  /** Lets the engine reuse the memory of an earlier write. */
+  recycle: (() => void) | undefined;
   /** Receives the stream's events after it is handed to a service. */
   handedOver: HandedOverStream | undefined;
   /** The engine has closed the link, or was notified that it closed. */
@@ -181,7 +184,7 @@ export class LinkDriver {
     }
     const driven = this.#links.get(effect.link);
     if (driven === undefined) return;
-    if (effect.type === 'write') this.#write(driven, effect.buffers);
+    if (effect.type === 'write') this.#write(driven, effect);
     else if (effect.type === 'close') this.#finish(driven);
     else this.#handOver(driven, effect.bytes);
   }
@@ -263,6 +266,7 @@ export class LinkDriver {
       stream: undefined,
       cancel,
       blocked: false,
+      recycle: undefined,
       handedOver: undefined,
       finished: false,
       gone: false,
@@ -306,9 +310,20 @@ export class LinkDriver {
     });
   }
 
-  #write(driven: Driven, buffers: readonly Uint8Array[]): void {
-    if (driven.stream === undefined || driven.finished) return;
-    if (!driven.stream.write(buffers)) this.#setBlocked(driven, true);
+  #write(driven: Driven, { buffers, recycle }: PeerEffect & { type: 'write' }): void {
+    const { stream } = driven;
+    if (stream === undefined || driven.finished) return;
+    // Check before the next write, because a TLS write completes in a later turn.
+    if (
+      driven.recycle !== undefined &&
+      has(stream, 'holdsBuffers') &&
+      stream.holdsBuffers === false
+    ) {
+      driven.recycle();
+      driven.recycle = undefined;
+    }
+    driven.recycle ??= recycle;
+    if (!stream.write(buffers)) this.#setBlocked(driven, true);
   }
 
   #setBlocked(driven: Driven, blocked: boolean): void {

@@ -7,6 +7,7 @@ import { QuorateError } from '../../../../src/base/errors.ts';
 import { joinBytes } from '../../../../src/base/join-bytes.ts';
 import * as peer from '../../../../src/engine/peers/frame.ts';
 import { readMessages } from '../../../../src/engine/peers/message-batch.ts';
+import { Outbox } from '../../../../src/engine/peers/outbox.ts';
 import * as pb from '../../../../src/etcd/proto/gen/etcdserverpb/rpc_pb.ts';
 import { readRequest } from '../../../../src/gossip/rpc/request.ts';
 import * as grpc from '../../../../src/grpc/frame.ts';
@@ -115,7 +116,7 @@ function readPeerFrames(chunks: Uint8Array[]): peer.Frame[] {
 /** Wraps the input in frames with valid checksums, which random edits would never produce. */
 function peerMessages(bytes: Uint8Array): void {
   const metaEnd = bytes.length - ((bytes[0] ?? 0) % 32);
-  const outbox = new peer.Outbox();
+  const outbox = new Outbox();
   outbox.frame('ping', new Uint8Array(0));
   outbox.frame('messages', bytes.subarray(1, metaEnd), [bytes.subarray(metaEnd)]);
   const framed = joinBytes(outbox.take());
@@ -149,7 +150,7 @@ function msgpack(...maps: Record<string, string | number>[]): Uint8Array {
 
 const node = { Name: 'a', Addr: 'abcd', Port: 1, Incarnation: 1, State: 0, Vsn: 'abcdef' };
 const pushPull = joinBytes([hex('06'), msgpack({ Nodes: 1, UserStateLen: 1 }, node), hex('00')]);
-const ping = new peer.Outbox();
+const ping = new Outbox();
 ping.frame('ping', text('meta'), [text('bulk')]);
 
 export const streamParsers: Readonly<Record<string, Parser>> = {
