@@ -29,6 +29,7 @@ import { socketError, systemCode } from '../system-errors.ts';
 import { contextOptions, disallowed, listenerOptions, tlsError } from '../tls/tls-options.ts';
 import { makeWay, placeOptions, placeText, serverNameOf } from './node-place.ts';
 import { NodeStream, remoteOf } from './node-stream.ts';
+import { PendingSockets } from './pending-sockets.ts';
 
 /**
  * Shared by outgoing connections. With a new buffer per read, V8 runs a full collection for every few
@@ -140,9 +141,20 @@ export interface SocketEvents extends Pick<ListenerEvents, 'refused' | 'failed'>
 /** Listens, and provides each connection as a Node socket, after the TLS handshake if any. */
 export function listenForSockets(
   options: ListenOptions,
-  events: SocketEvents,
+  owner: SocketEvents,
   answer: Answer<Listener>,
 ): void {
+  const pending = new PendingSockets();
+  const events: SocketEvents = {
+    accepted(socket) {
+      pending.delete(socket);
+      if (pending.isClosed) socket.destroy();
+      else owner.accepted(socket);
+    },
+    refused(error, remote) {
+      if (!pending.isClosed) owner.refused?.(error, remote);
+    },
+  };
   let secure: Server | undefined;
   try {
     if (options.tls !== undefined) secure = tlsServer(options, events);
@@ -157,6 +169,7 @@ export function listenForSockets(
           else new FirstByte(secure, options, events).take(socket);
         })
       : secure;
+  if (secure !== undefined) server.on('connection', (socket: net.Socket) => pending.add(socket));
   server.maxConnections = options.connectionsMax ?? connectionsMaxDefault;
   server.on('drop', (dropped) => {
     const error = new QuorateError(
@@ -174,7 +187,7 @@ export function listenForSockets(
   const fail = (error: unknown): void => {
     const doing = `listening on ${placeText(address)}`;
     const failed = socketError(error, { doing, otherwise: 'socket-failed' });
-    if (listening) events.failed?.(failed);
+    if (listening) owner.failed?.(failed);
     else answer(failed);
   };
   server.on('error', fail);
@@ -183,7 +196,7 @@ export function listenForSockets(
     server.listen({ ...placeOptions(address), exclusive: true }, () => {
       listening = true;
       const asked = options.tls?.clientCertificate ?? 'none';
-      answer(new NodeListener(server, secure, asked));
+      answer(new NodeListener(server, secure, asked, pending));
     });
   };
   if (address.path === undefined) listen();
@@ -195,13 +208,15 @@ class NodeListener implements Listener {
   readonly #server: net.Server;
   readonly #secure: Server | undefined;
   readonly #clientCertificate: ListenerTls['clientCertificate'];
-  #closed = false;
+  readonly #pending: PendingSockets;
 
   constructor(
     server: net.Server,
     secure: Server | undefined,
     clientCertificate: ListenerTls['clientCertificate'],
+    pending: PendingSockets,
   ) {
+    this.#pending = pending;
     this.#server = server;
     this.#secure = secure;
     this.#clientCertificate = clientCertificate;
@@ -223,8 +238,8 @@ class NodeListener implements Listener {
   }
 
   close(done: Done): void {
-    assert(!this.#closed, 'this listener is closed');
-    this.#closed = true;
+    assert(!this.#pending.isClosed, 'this listener is closed');
+    this.#pending.close();
     // Node calls back only after all connections have ended, but the port is free immediately.
     this.#server.close();
     setImmediate(done, null);

@@ -37,11 +37,16 @@ describe('TLS on Node', () => {
     await act(world, (done) => listener.close(done));
   });
 
-  async function listen(wanted: Partial<ListenerTls> = {}, handshakeTimeoutMs = patienceMs) {
+  async function listen(
+    wanted: Partial<ListenerTls> = {},
+    handshakeTimeoutMs = patienceMs,
+    alsoPlain = false,
+  ) {
     const options = {
       address: { host: '127.0.0.1', port: 0 },
       tls: { credentials: identity('server'), clientCertificate: 'required' as const, ...wanted },
       handshakeTimeoutMs,
+      alsoPlain,
     };
     const events = {
       accepted: (stream: Heard['stream']) => {
@@ -219,6 +224,25 @@ describe('TLS on Node', () => {
     await world.until(() => closed);
     expect(refused).toEqual(['handshake-timeout']);
   });
+
+  test.each([false, true])(
+    'closing ends handshakes, but no accepted connection (alsoPlain: %s)',
+    async (alsoPlain) => {
+      await listen({}, 10 * patienceMs, alsoPlain);
+      const pending = ['', '\x16'].map((sent) => {
+        const socket = net.connect(listener.address.port, listener.address.host);
+        socket.on('error', () => socket.destroy()).write(sent);
+        return socket;
+      });
+      expect(await attempt({ credentials: identity('client') })).toBe('welcome');
+      await act(world, (done) => listener.close(done));
+      await listen();
+      await world.until(() => pending.every(({ closed }) => closed));
+      accepted[0]!.stream.write([bytes('!')]);
+      await world.until(() => heard[0]!.text === 'welcome!');
+      expect(refused).toEqual([]);
+    },
+  );
 
   test('plaintext is rejected', async () => {
     await listen();
