@@ -254,6 +254,7 @@ export const whenReady = rule({
   args: is.name,
   channel: (queue) => `ready/${queue}`,
   wakesOne: true,
+  isHint: true,
   run: (view, queue): true | null =>
     openNativeQueue(view, 'read', queue, 'long polls').next() === undefined ? null : true,
 });
