@@ -18,6 +18,8 @@ export function sendAnnouncements(context: Context, replica: Replica): void {
   if (core.role !== 'leader') return;
   for (const entry of awaited) {
     entry.index ||= core.log.lastIndex();
+    // The followers can form a quorum while this member's disk is stalled.
+    if (entry.index <= core.log.committed) continue;
     if (entry.index > synced) replica.awaited.push(entry);
     else due.set(entry.member, Math.max(entry.index, due.get(entry.member) ?? 0));
   }

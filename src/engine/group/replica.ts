@@ -23,6 +23,9 @@ import { Reads } from './reads.ts';
 import type { AwaitApplied, Propose, Read } from './request.ts';
 import type { GroupState } from './state.ts';
 
+/** Further entries are not announced, so their followers wait for the leader's commit. */
+export const awaitedMax = 256;
+
 interface AwaitedEntry {
   readonly member: MemberId;
   /** 0 until the proposals of the current turn are appended. */
@@ -255,7 +258,7 @@ export class Replica {
 
   /** Lets a follower commit up to `index` itself. The default is the last proposal of this turn. */
   announceTo(member: MemberId, index = 0): void {
-    this.awaited.push({ member, index });
+    if (this.awaited.length < awaitedMax) this.awaited.push({ member, index });
     this.#busy.add(this);
   }
 
