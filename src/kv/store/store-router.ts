@@ -31,6 +31,7 @@ import { GroupCommit } from './group-commit.ts';
 import { OwnCommits } from './own-commits.ts';
 import { toleratesStaleState } from './stale-waits.ts';
 import { StoreService } from './store-service.ts';
+import { WatchStarts } from './watch-starts.ts';
 
 export interface StoreRouterInit {
   readonly member: Member;
@@ -55,6 +56,7 @@ export class StoreRouter {
   readonly #groupCommit: GroupCommit;
   readonly #policy: FollowerPolicy;
   readonly #downtime: Downtime;
+  readonly #watchStarts: WatchStarts;
   #ownCommits: OwnCommits;
   readonly #stopListening: () => void;
   /**
@@ -72,6 +74,11 @@ export class StoreRouter {
     this.#policy = new FollowerPolicy(clock, init.watches);
     this.#downtime = this.#newDowntime();
     this.#ownCommits = this.#newOwnCommits();
+    this.#watchStarts = new WatchStarts({
+      machine,
+      logger,
+      applied: (index) => this.#appliedAsLeader(index),
+    });
     machine.store.onAnonymousBatch = (batch, applied) =>
       this.#ownCommits.results.applied(batch, applied);
     this.#service = new StoreService({
@@ -118,6 +125,11 @@ export class StoreRouter {
     return isLeader
       ? this.#service.handle(request, options)
       : this.#readAsFollower(request, options);
+  }
+
+  announcedRevision(): Promise<number> | undefined {
+    const replica = this.#forwardingReplica();
+    return replica && this.#watchStarts.of(replica);
   }
 
   close(): void {
@@ -266,7 +278,10 @@ export class StoreRouter {
     const replica = this.#forwardingReplica();
     const index = replica?.raft.core.announcedIndex ?? 0;
     if (replica === undefined || index <= replica.appliedIndex) return undefined;
-    if (toleratesStaleState(request)) return undefined;
+    return toleratesStaleState(request) ? undefined : this.#appliedAsLeader(index, timeoutMs);
+  }
+
+  #appliedAsLeader(index: number, timeoutMs?: number): Promise<void> {
     // The next leader's log may never reach that index.
     const signal = this.#leaderChanged;
     return this.#init.proposer.applied(index, { signal, timeoutMs }).catch((error) => {

@@ -1,5 +1,6 @@
 /** Over slow links, a follower commits its own writes, and reads elsewhere still see them. */
 import { describe, expect, it, vi } from 'vitest';
+import { awaitedMax } from '../../../src/engine/group/replica.ts';
 import { localResultLimits } from '../../../src/kv/store/local-results.ts';
 import { toleratesStaleState } from '../../../src/kv/store/stale-waits.ts';
 import {
@@ -119,7 +120,61 @@ it.each([
   expect(toleratesStaleState(encodeMessage(messageKinds.waits, json))).toBe(expected);
 });
 
+describe('a new watch on the leader, after a write that only a follower has committed', () => {
+  async function watching() {
+    const { w, leader, followers, cut } = await distantWorld();
+    const { store } = followers[0]!;
+    const written = store.put('key', 'before');
+    await w.pass(1.5 * hopMs);
+    for (const follower of followers) cut(follower, leader);
+    await w.run(written);
+    const watch = leader.store.watch({ prefix: 'key' });
+    const next = async () => (await w.run(watch.next())).value;
+    return { w, leader, store, watch, next };
+  }
+
+  it('skips that write, but not the next one', async () => {
+    const { w, leader, next } = await watching();
+    const written = leader.store.put('key', 'after');
+    await w.pass(4 * hopMs);
+    w.world.network.heal();
+    await w.run(written);
+    expect(await next()).toMatchObject({ value: 'after' });
+  });
+
+  it('misses nothing if the leader steps down', async () => {
+    const { w, store, next } = await watching();
+    await w.pass(6_000);
+    await w.run(store.put('key', 'after'));
+    w.world.network.heal();
+    expect([await next(), await next()]).toMatchObject([{ value: 'before' }, { value: 'after' }]);
+  });
+
+  it('can be ended while it waits', async () => {
+    const { w, leader, watch } = await watching();
+    const { watches } = leader.kv.figures;
+    await w.run(watch.return!());
+    w.world.network.heal();
+    await w.pass(100);
+    expect(leader.kv.figures.watches).toBe(watches);
+  });
+});
+
 describe('with slow disks', () => {
+  it('the leader forgets the announcements that its disk has made useless, and bounds the rest', async () => {
+    const { w, leader, followers, setSyncMs } = await distantWorld();
+    const replica = replicaOf(leader);
+    setSyncMs(leader, 500);
+    const written = followers[0]!.store.put('key', 'new');
+    await w.pass(1.5 * hopMs);
+    expect(replica.awaited).toHaveLength(1);
+    for (const _ of numbers(awaitedMax)) replica.announceTo(replica.awaited[0]!.member);
+    expect(replica.awaited).toHaveLength(awaitedMax);
+    await w.pass(4 * hopMs);
+    expect(replica.awaited).toEqual([]);
+    await w.run(written);
+  });
+
   it("the leader's reads stop waiting for the followers' writes", async () => {
     const { w, leader, followers, setSyncMs } = await distantWorld();
     const { store } = followers[0]!;
