@@ -165,7 +165,8 @@ export class Links {
       if (link.outbox.bytes > 0 && !waits) {
         link.bytesOut += link.outbox.bytes;
         const buffers = link.outbox.take();
-        const recycle = link.outbox.takeRecycler();
+        // A member can have thousands of clients, so their links keep no spare memory.
+        const recycle = link.callsOnly ? undefined : link.outbox.takeRecycler();
         this.#effects.push({ type: 'write', link: link.stream, buffers, recycle });
       }
       if (!isClosed) continue;

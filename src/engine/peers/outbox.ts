@@ -8,7 +8,9 @@ export const COPIED_BYTES_MAX = 16 * 1024;
 
 /** Slabs start small, for links that close after the handshake, and double up to the maximum. */
 const SLAB_BYTES_MIN = 1024;
-const SLAB_BYTES_MAX = 2 * COPIED_BYTES_MAX;
+const SLAB_BYTES_MAX = 8 * 1024;
+/** The maximum for an outbox that recycles its slabs. Any copied part fits into it. */
+const RECYCLED_BYTES = 2 * COPIED_BYTES_MAX;
 
 export class Outbox {
   /** The number of queued bytes. */
@@ -19,6 +21,7 @@ export class Outbox {
   /** The slab's bytes from `#from` to `#to` are queued but not in `#buffers` yet. */
   #from = 0;
   #to = 0;
+  #slabBytesMax = SLAB_BYTES_MAX;
   /** The last slab that filled up, until {@link takeRecycler} hands it on. */
   #filled: Uint8Array | undefined;
   #spare: Uint8Array | undefined;
@@ -66,9 +69,11 @@ export class Outbox {
 
   /**
    * Call it right after {@link take}, and call the result once nothing refers to the buffers taken so
-   * far. Even short-lived buffers count towards the host's next full garbage collection.
+   * far. Even short-lived buffers count towards the host's next full garbage collection. From the
+   * first call on, the outbox keeps larger slabs.
    */
   takeRecycler(): (() => void) | undefined {
+    this.#slabBytesMax = RECYCLED_BYTES;
     const filled = this.#filled;
     if (filled === undefined) return undefined;
     this.#filled = undefined;
@@ -92,8 +97,8 @@ export class Outbox {
   #reserve(bytes: number): void {
     if (this.#to + bytes <= this.#slab.length) return;
     this.#cut();
-    const doubled = Math.min(2 * this.#slab.length, SLAB_BYTES_MAX);
-    if (this.#slab.length === SLAB_BYTES_MAX) this.#filled = this.#slab;
+    const doubled = Math.min(2 * this.#slab.length, this.#slabBytesMax);
+    if (this.#slab.length === RECYCLED_BYTES) this.#filled = this.#slab;
     this.#slab = this.#spare ?? new Uint8Array(Math.max(SLAB_BYTES_MIN, doubled, bytes));
     this.#spare = undefined;
     this.#view = viewOf(this.#slab);
