@@ -544,6 +544,4 @@ export interface Kv
     KvLocal {
   /** Serves an encoded request of `quorate/store`. @internal */
   storeRequest(request: Uint8Array, options?: CallOptions): Promise<Uint8Array>;
-  /** Where a new watch starts, if followers may be ahead of this leader. @internal */
-  announcedRevision?(): Promise<number> | undefined;
 }

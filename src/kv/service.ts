@@ -53,7 +53,7 @@ export function kvService(parts: KvParts): Kv & { readonly parts: KvParts } {
       'compact',
       'watch',
     ]),
-    ...callsOf(parts.store, ['storeRequest', 'announcedRevision']),
+    ...callsOf(parts.store, ['storeRequest']),
     ...callsOf(leases, [
       'leaseGrant',
       'leaseRevoke',

@@ -35,6 +35,11 @@ export interface OpenStoreOptions extends MemberOptions, StoreOptions {
   readonly historyMs?: number;
   /** The size at which the store rejects new data with `no-space`. May be Infinity. Default 2 GiB. */
   readonly quotaBytes?: number;
+  /**
+   * Saves a round trip for this member's writes while the leader is distant, at the cost of CPU. A new
+   * watch on the leader can then begin with a write that has just completed. Default false.
+   */
+  readonly followerCommit?: boolean;
   /** Runs the member on a worker thread, so a blocked event loop does not stall the cluster. Default false. */
   readonly thread?: boolean;
   /** With `thread`: how long the session is renewed while the main thread is blocked. Default 60,000. */
@@ -90,6 +95,7 @@ export const openStoreOptionNames: NamesOf<OpenStoreOptions> = {
   cluster: true,
   quotaBytes: true,
   historyMs: true,
+  followerCommit: true,
   thread: true,
   blockedMsMax: 'number',
   directoryWaitMs: 'number',
@@ -223,6 +229,7 @@ async function serveStore(
     autoCompaction: { mode: 'periodic', retention: options.historyMs ?? historyMsDefault },
     storeRequestBytesMax: embeddedRequestBytesMax,
     compactEarly: true,
+    followerCommit: options.followerCommit,
     quotaBytes: options.quotaBytes,
     timeoutMs: openingMsMax,
     ...(signal === undefined ? {} : { signal }),

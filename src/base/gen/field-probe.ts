@@ -28,7 +28,6 @@ export function inheritsField(): boolean {
     empty.allowed !== undefined ||
     empty.alsoPlain !== undefined ||
     empty.announced !== undefined ||
-    empty.announcedRevision !== undefined ||
     empty.answer !== undefined ||
     empty.answered !== undefined ||
     empty.applied !== undefined ||
@@ -226,6 +225,7 @@ export function inheritsField(): boolean {
     empty.firstDueMs !== undefined ||
     empty.firstNumber !== undefined ||
     empty.firstSegmentBytes !== undefined ||
+    empty.followerCommit !== undefined ||
     empty.force !== undefined ||
     empty.forgetAfterMs !== undefined ||
     empty.form !== undefined ||

@@ -31,7 +31,6 @@ import { GroupCommit } from './group-commit.ts';
 import { OwnCommits } from './own-commits.ts';
 import { toleratesStaleState } from './stale-waits.ts';
 import { StoreService } from './store-service.ts';
-import { WatchStarts } from './watch-starts.ts';
 
 export interface StoreRouterInit {
   readonly member: Member;
@@ -43,6 +42,7 @@ export interface StoreRouterInit {
   readonly requestBytesMax: number;
   readonly anchor: ClockAnchor;
   readonly watches: LocalWatches;
+  readonly followerCommit: boolean;
 }
 
 /** Work that is finishing may write this far beyond the quota. */
@@ -56,7 +56,6 @@ export class StoreRouter {
   readonly #groupCommit: GroupCommit;
   readonly #policy: FollowerPolicy;
   readonly #downtime: Downtime;
-  readonly #watchStarts: WatchStarts;
   #ownCommits: OwnCommits;
   readonly #stopListening: () => void;
   /**
@@ -74,11 +73,6 @@ export class StoreRouter {
     this.#policy = new FollowerPolicy(clock, init.watches);
     this.#downtime = this.#newDowntime();
     this.#ownCommits = this.#newOwnCommits();
-    this.#watchStarts = new WatchStarts({
-      machine,
-      logger,
-      applied: (index) => this.#appliedAsLeader(index),
-    });
     machine.store.onAnonymousBatch = (batch, applied) =>
       this.#ownCommits.results.applied(batch, applied);
     this.#service = new StoreService({
@@ -118,18 +112,13 @@ export class StoreRouter {
 
   storeRequest(request: Uint8Array, options: CallOptions = {}): Promise<Uint8Array> {
     const { isLeader } = this.#init.proposer.leadership;
-    if (!isLeader && this.#commitsLocally(request, options))
+    if (!isLeader && this.#init.followerCommit && this.#commitsLocally(request, options))
       return this.#ownCommits.write(request, (commits) => this.#forward(request, options, commits));
     if (request[0] !== messageKinds.queries)
       return isLeader ? this.#lead(request, options) : this.#forward(request, options);
     return isLeader
       ? this.#service.handle(request, options)
       : this.#readAsFollower(request, options);
-  }
-
-  announcedRevision(): Promise<number> | undefined {
-    const replica = this.#forwardingReplica();
-    return replica && this.#watchStarts.of(replica);
   }
 
   close(): void {
@@ -278,10 +267,7 @@ export class StoreRouter {
     const replica = this.#forwardingReplica();
     const index = replica?.raft.core.announcedIndex ?? 0;
     if (replica === undefined || index <= replica.appliedIndex) return undefined;
-    return toleratesStaleState(request) ? undefined : this.#appliedAsLeader(index, timeoutMs);
-  }
-
-  #appliedAsLeader(index: number, timeoutMs?: number): Promise<void> {
+    if (toleratesStaleState(request)) return undefined;
     // The next leader's log may never reach that index.
     const signal = this.#leaderChanged;
     return this.#init.proposer.applied(index, { signal, timeoutMs }).catch((error) => {

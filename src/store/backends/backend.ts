@@ -201,11 +201,6 @@ export abstract class Backend {
     return undefined;
   }
 
-  /** Replaces `currentRevision` while the local leader has yet to apply writes that may be complete. */
-  announcedRevision(): Promise<number> | undefined {
-    return undefined;
-  }
-
   /** How long a closing store waits for each of its last requests. */
   get farewellMs(): number {
     return 1_000;

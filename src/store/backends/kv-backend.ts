@@ -74,10 +74,6 @@ export class KvBackend extends Backend {
     return this.#isCurrent && !this.#member.isClosing ? this.#kv.header().revision : undefined;
   }
 
-  override announcedRevision(): Promise<number> | undefined {
-    return this.#kv.announcedRevision?.();
-  }
-
   native(request: Uint8Array, limits: AttemptLimits): Promise<Uint8Array> {
     return this.#remote()?.native(request, limits) ?? this.#kv.storeRequest(request, limits);
   }

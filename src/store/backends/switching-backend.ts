@@ -101,10 +101,6 @@ export class SwitchingBackend extends Backend {
     return this.#current?.currentRevision;
   }
 
-  override announcedRevision(): Promise<number> | undefined {
-    return this.#current?.announcedRevision();
-  }
-
   override get farewellMs(): number {
     return this.#current?.farewellMs ?? switchingFarewellMs;
   }

@@ -47,7 +47,6 @@ export function changesOf(
   let delivered = options.after ?? knownRevision(client);
   const history = new SeenHistory(client, range.key);
   if (options.after === undefined || !options.mayBeAhead) history.reached(delivered ?? 0);
-  let announced: Promise<number> | undefined;
   let isResuming = false;
   let quietUpTo = 0;
   let watch: BackendWatch | undefined;
@@ -101,7 +100,6 @@ export function changesOf(
     delivered = quietUpTo;
   };
   const follow = async (): Promise<void> => {
-    if (announced !== undefined) delivered = Math.max(delivered!, await announced);
     while (!stopped.aborted) await watchOnce();
   };
   const end = (): void => feed.end({ error: deadline.over });
@@ -111,7 +109,6 @@ export function changesOf(
   }
   deadline.signal.addEventListener('abort', end);
   if (delivered === undefined) client.hold(new Promise((resolve) => (started = resolve)));
-  else if (delivered !== options.after) announced = client.backend.announcedRevision();
   // Before the watch has started, fail on any non-transient error, such as a wrong configuration.
   const isFinal = (error: unknown): boolean =>
     hasCode(error, 'compacted') ||

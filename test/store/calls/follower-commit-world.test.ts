@@ -120,43 +120,27 @@ it.each([
   expect(toleratesStaleState(encodeMessage(messageKinds.waits, json))).toBe(expected);
 });
 
-describe('a new watch on the leader, after a write that only a follower has committed', () => {
-  async function watching() {
-    const { w, leader, followers, cut } = await distantWorld();
+describe('a new watch on the leader', () => {
+  it("starts after a follower's completed write by default", async () => {
+    const { w, leader, followers } = await distantWorld('abc', 1, hopMs, {});
     const { store } = followers[0]!;
-    const written = store.put('key', 'before');
-    await w.pass(1.5 * hopMs);
-    for (const follower of followers) cut(follower, leader);
-    await w.run(written);
-    const watch = leader.store.watch({ prefix: 'key' });
-    const next = async () => (await w.run(watch.next())).value;
-    return { w, leader, store, watch, next };
-  }
-
-  it('skips that write, but not the next one', async () => {
-    const { w, leader, next } = await watching();
-    const written = leader.store.put('key', 'after');
-    await w.pass(4 * hopMs);
-    w.world.network.heal();
-    await w.run(written);
-    expect(await next()).toMatchObject({ value: 'after' });
+    const first = store.put('key', 'before').then(async () => {
+      const watch = leader.store.watch({ prefix: 'key' });
+      await store.put('key', 'after');
+      return watch.next();
+    });
+    expect((await w.run(first)).value).toMatchObject({ value: 'after' });
   });
 
-  it('misses nothing if the leader steps down', async () => {
-    const { w, store, next } = await watching();
-    await w.pass(6_000);
-    await w.run(store.put('key', 'after'));
-    w.world.network.heal();
-    expect([await next(), await next()]).toMatchObject([{ value: 'before' }, { value: 'after' }]);
-  });
-
-  it('can be ended while it waits', async () => {
-    const { w, leader, watch } = await watching();
-    const { watches } = leader.kv.figures;
-    await w.run(watch.return!());
-    w.world.network.heal();
-    await w.pass(100);
-    expect(leader.kv.figures.watches).toBe(watches);
+  it('misses no write that is announced during the read before it', async () => {
+    const { w, leader, followers } = await distantWorld();
+    const written = followers[0]!.store.put('key', 'new');
+    const seen = leader.store.get('key').then(async (read) => {
+      const { value } = await leader.store.watch({ prefix: 'key' }).next();
+      return [read, value];
+    });
+    expect(await w.run(seen)).toMatchObject(['old', { value: 'new' }]);
+    await w.run(written);
   });
 });
 

@@ -8,8 +8,13 @@ import { type Instance, peersOf } from './membership-world.ts';
 
 export const hopMs = 5;
 
-export async function distantWorld(names = 'abc', seed = 1, delayMs = hopMs) {
-  const world = await followerWorld(names, seed, undefined, delayMs);
+export async function distantWorld(
+  names = 'abc',
+  seed = 1,
+  delayMs = hopMs,
+  options: object = { followerCommit: true },
+) {
+  const world = await followerWorld(names, seed, undefined, { delayMs, options });
   const { w, followers } = world;
   await w.pass(seriesEveryMs);
   await w.run(Promise.all(followers.map(({ store }) => store.put('key', 'old'))));

@@ -12,10 +12,11 @@ export async function followerWorld(
   names = 'abc',
   seed = 1,
   engine?: MembershipWorld['engine'],
-  delayMs = 0.1,
+  { delayMs = 0.1, options = {} } = {},
 ) {
   const w = new MembershipWorld(seed);
   w.engine = engine ?? w.engine;
+  w.options = options;
   const all = await w.cluster(names);
   const nodeOf = ({ member }: Instance) => w.world.node(member.name);
   const setSyncMs = (instance: Instance, ms: number): void => {

@@ -22,6 +22,8 @@ export class MembershipWorld {
   readonly errors: string[] = [];
   /** The settings of the members that start from now on. */
   engine: Partial<EngineSettings> = { hashCheckEntries: 20, hashCheckMs: 500 };
+  /** Their options. */
+  options: Partial<OpenStoreOptions> = {};
   #operators = 0;
 
   constructor(seed = 1) {
@@ -34,7 +36,15 @@ export class MembershipWorld {
       void this.errors.push(`${host}: ${text}${fields.err ? ` (${fields.err})` : ''}`);
     const logger: Logger = { ...silentLogger, error, child: () => logger };
     const address = { listen: '0.0.0.0:7000', advertise: `${host}:7000` };
-    const options = { name: host, dataDir: '', secret: 'shared', logger, ...address, ...more };
+    const options = {
+      name: host,
+      dataDir: '',
+      secret: 'shared',
+      logger,
+      ...address,
+      ...this.options,
+      ...more,
+    };
     const node = this.world.node(host);
     if (node.running) node.crash({ power: 'kept' });
     return new Promise((resolve, reject) => {
