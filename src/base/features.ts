@@ -70,6 +70,8 @@ export const knownFeatures = [
   'split-batches',
   /** A follower may ask to be told when the leader has synced its write, and commit it itself. */
   'follower-commit',
+  /** The commands, records and messages that release 0.5 adds. */
+  'release-0.5',
 ] as const;
 
 /** The name of a feature. */
