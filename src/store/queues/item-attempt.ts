@@ -30,14 +30,14 @@ import { lockScopes } from '../runtime/lock-scopes.ts';
 import type { Session } from '../runtime/session.ts';
 import { type OpenSpan, startItemSpan } from '../tracing.ts';
 import { recordFailure } from '../workflows/recorded-failure.ts';
+import type { StepHost } from '../workflows/step-calls.ts';
 import type { StepOptions } from '../workflows/step-policy.ts';
+import { StepRunner } from '../workflows/step-runner.ts';
 import { ClaimTimer } from './claim-timer.ts';
 import { encodeDetails } from './error-details.ts';
 import { describeFailure } from './failure-text.ts';
 import { type ItemRun, isPermanent } from './item-run.ts';
 import type { QueueContext } from './queue-context.ts';
-import type { StepHost } from './step-calls.ts';
-import { StepRunner } from './step-runner.ts';
 
 export type ItemHandler<Value> = (value: Value, run: ItemRun) => unknown;
 

@@ -4,7 +4,7 @@
  */
 import type { Step } from '../../primitives/queue/journal.ts';
 import { isPermanent } from '../queues/item-run.ts';
-import type { StepCall } from '../queues/step-calls.ts';
+import type { StepCall } from './step-calls.ts';
 
 /** Whether a step that was left behind is between two attempts. */
 export function mustStop({ stoppedBy }: StepCall, step: Step | undefined): boolean {

@@ -2,7 +2,7 @@
 import type { CancelSignal } from '../../base/cancel-signal.ts';
 import { keyOf, type Step, type StepRef } from '../../primitives/queue/journal.ts';
 import { readSteps } from '../../primitives/queue/steps.ts';
-import { ReplayGate } from '../workflows/replay-gate.ts';
+import { ReplayGate } from './replay-gate.ts';
 import type { StepCalls, StepHost } from './step-calls.ts';
 
 /** A step runs this long before a long poll for events starts beside it. Most steps end sooner. */

@@ -2,10 +2,10 @@
 import { wrongValue } from '../../base/known-options.ts';
 import { warnOnce } from '../../base/warnings.ts';
 import type { PushTarget } from '../keys/write-buffer.ts';
+import type { ItemOptions } from '../queues/options.ts';
 import { checkWork } from '../runtime/task-tracker.ts';
-import { type StepOptions, stepPolicyOf } from '../workflows/step-policy.ts';
-import type { ItemOptions } from './options.ts';
 import type { StepCall, StepCalls, StepHost, StepWork } from './step-calls.ts';
+import { type StepOptions, stepPolicyOf } from './step-policy.ts';
 import type { StepRecords } from './step-records.ts';
 
 export function prepareStep(

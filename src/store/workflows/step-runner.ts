@@ -10,16 +10,14 @@ import type { Step, StepRef } from '../../primitives/queue/journal.ts';
 import { nativeRequired } from '../../primitives/view.ts';
 import { wireDuration } from '../check-number.ts';
 import type { PushTarget } from '../keys/write-buffer.ts';
+import type { ItemOptions } from '../queues/options.ts';
+import { sleepMsOf, timeMsOf, waitMsOf } from '../queues/pause-times.ts';
 import { after } from '../runtime/deadline.ts';
 import { lockScopes } from '../runtime/lock-scopes.ts';
-import { type FatalCall, isFatal } from '../workflows/fatal-errors.ts';
-import { reviveFailure } from '../workflows/recorded-failure.ts';
-import type { StepOptions } from '../workflows/step-policy.ts';
-import { causeToStop, mustStop } from '../workflows/unneeded-steps.ts';
+import { type FatalCall, isFatal } from './fatal-errors.ts';
 import { afterNestedGrace } from './nested-steps.ts';
-import type { ItemOptions } from './options.ts';
-import { sleepMsOf, timeMsOf, waitMsOf } from './pause-times.ts';
 import { type Contender, RaceTracker, track } from './race-tracker.ts';
+import { reviveFailure } from './recorded-failure.ts';
 import { prepareInvoke, prepareStep, suggestWorkflow, warnAboutLock } from './step-arguments.ts';
 import {
   type Answer,
@@ -30,7 +28,9 @@ import {
 } from './step-calls.ts';
 import { StepFailures } from './step-failures.ts';
 import { type CallKind, StepNames } from './step-names.ts';
+import type { StepOptions } from './step-policy.ts';
 import { StepRecords } from './step-records.ts';
+import { causeToStop, mustStop } from './unneeded-steps.ts';
 
 const lingerMarginMs = 50;
 /** The longest that an idle handler keeps its slot, as a fraction of the visibility timeout. */

@@ -15,17 +15,17 @@ import { wireDuration } from '../check-number.ts';
 import { escaped } from '../key-layout.ts';
 import { jsonText } from '../keys/formats.ts';
 import { type PreparedPush, WriteBuffer } from '../keys/write-buffer.ts';
+import { isPermanent, type StepRun } from '../queues/item-run.ts';
+import type { QueueContext } from '../queues/queue-context.ts';
 import type { Reply } from '../runtime/calls.ts';
 import { after } from '../runtime/deadline.ts';
 import { hasCode, isRejection } from '../runtime/failures.ts';
 import { LazySignal, withSignal } from '../runtime/lazy-signal.ts';
 import type { LockScope } from '../runtime/lock-scopes.ts';
 import { traceStep } from '../tracing.ts';
-import { recordFailure } from '../workflows/recorded-failure.ts';
-import type { StepPolicy } from '../workflows/step-policy.ts';
-import { isPermanent, type StepRun } from './item-run.ts';
-import type { QueueContext } from './queue-context.ts';
 import type { Contender } from './race-tracker.ts';
+import { recordFailure } from './recorded-failure.ts';
+import type { StepPolicy } from './step-policy.ts';
 
 export interface StepHost {
   readonly context: QueueContext;
