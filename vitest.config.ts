@@ -1,6 +1,7 @@
 import { defineConfig, type TestProjectInlineConfiguration } from 'vitest/config';
 import { constantExports } from './scripts/test-runner/constant-exports.mjs';
 import { portableCache } from './scripts/test-runner/portable-cache.mjs';
+import { sizedFiles } from './scripts/test-runner/sized-files.mjs';
 import { SlowestFirst } from './scripts/test-runner/slowest-first.mjs';
 
 /**
@@ -12,7 +13,7 @@ const tier = process.env.QUORATE_TIER ?? 'test';
  * The timeout for hung tests, too long for even a slow machine to reach. The tests' own waits time
  * out earlier, and say what they waited for.
  */
-const hangingMs = tier === 'ci' ? 1_200_000 : 600_000;
+const hangingMs = tier === 'test' ? 600_000 : 1_200_000;
 const folders = '{src,test,systems}';
 const soak = `${folders}/**/*.soak.test.ts`;
 const ci = `${folders}/**/*.ci.test.ts`;
@@ -46,7 +47,7 @@ const serving = [
  * found it.
  */
 const programs = [
-  'test/{backup,cli,client,compat,corruption,docs,kv,member,real-disk}/*.ci.test.ts',
+  'test/{backup,cli,client,compat,corruption,discovery,docs,kv,member,real-disk}/*.ci.test.ts',
   'test/{console,etcd,gossip}/!(lab|many-watches|serf-command).ci.test.ts',
   'test/store/{adapters,backends,operations,simulation,workflows}/*.ci.test.ts',
 ];
@@ -102,7 +103,10 @@ export default defineConfig({
   test: {
     projects:
       tier === 'soak'
-        ? [project('soak', { include: [soak] })]
+        ? [
+            project('soak', { include: [soak] }),
+            project('full size', { include: sizedFiles, testTimeout: hangingMs }),
+          ]
         : [
             project('computing', { include: computing, exclude: left, ...sharing }),
             project('serving', {

@@ -15,7 +15,7 @@ const usage = `npm test [-- [PATTERN…] [--coverage] [--format] [--tier test|ci
   PATTERN     a part of a test file's path, or a suite (types, raft-suite, tests)
   --coverage  measure and print which lines the tests reach
   --format    check format and lint too, as npm run verify does
-  --tier      test: the quick ones (default); ci: those and *.ci.test.ts; soak: *.soak.test.ts
+  --tier      test: the quick ones (default); ci: those and *.ci.test.ts; soak: the longest
   --minutes   how long a soak goes on (default 10)
 
 With --tier ci and no PATTERN, QUORATE_LONG_TESTS_NODE names another Node program for *.ci.test.ts.`;

@@ -8,25 +8,20 @@ import { root } from '../set-up/root.mjs';
 
 /** The files that take about a minute or more in CI. */
 export const slowFiles = [
-  'package/platforms',
-  'sim/seeds',
-  'real-disk/power-loss',
-  'package/installed',
   'planted-bugs/bugs',
+  'package/platforms',
+  'package/installed',
   'compat/upgrade-server',
   'package/node-versions',
   'etcd/etcdctl',
-  'gossip/mixed-cluster',
   'console/demo',
   'docs/examples',
   'compat/upgrade',
-  'corruption/flipped-bits',
+  'sim/seeds',
+  'real-disk/power-loss',
   'store/workflows/process-crashes',
   'store/backends/worker-thread',
-  'real-disk/large-deletion',
   'gossip/interop',
-  'real-disk/failing-calls',
-  'etcd/differential',
 ].map((name) => join(root, 'test', `${name}.ci.test.ts`));
 
 export class SlowestFirst extends BaseSequencer {

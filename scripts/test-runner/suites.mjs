@@ -32,10 +32,11 @@ const minuteMs = 60_000;
 const timeLimitMs = { test: 20 * minuteMs, ci: 75 * minuteMs };
 
 /**
- * Long enough for twenty soak tests in sequence. Each also has its own timeout.
+ * Long enough for twenty soak tests in sequence, and an hour for those of a fixed size. Each also
+ * has its own timeout.
  * @param {number} minutes
  */
-const soakLimitMs = (minutes) => Math.min((20 * minutes + 10) * minuteMs, 2 ** 31 - 1);
+const soakLimitMs = (minutes) => Math.min((20 * minutes + 60) * minuteMs, 2 ** 31 - 1);
 
 const reporterPath = fileURLToPath(new URL('./vitest-reporter.mjs', import.meta.url));
 

@@ -3,11 +3,14 @@
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
+import { sized } from '../soak/sized.ts';
 import { Peer } from './differential/compare.ts';
 import { known } from './differential/known.ts';
 import { compareServers } from './differential/run.ts';
 import { EtcdProcess, hasEtcd } from './etcd-process.ts';
 import { type OwnServer, startServer } from './in-process-server.ts';
+
+const seeds = sized({ short: [1, 2], full: [1, 2, 3, 4] });
 
 describe('requests to etcd and to Quorate', () => {
   let etcd: EtcdProcess;
@@ -24,19 +27,19 @@ describe('requests to etcd and to Quorate', () => {
     await own?.stop();
   });
 
-  test('4,000 requests get identical responses', async (context) => {
+  test(`${seeds.length},000 requests get identical responses`, async (context) => {
     context.skip(!hasEtcd(), 'needs the Debian packages etcd-server and etcd-client');
     const theirs = await Peer.connect(etcd.port);
     const ours = await Peer.connect(own.port);
     let events = 0;
-    for (const seed of [1, 2, 3, 4]) {
+    for (const seed of seeds) {
       const outcome = await compareServers({ theirs, ours }, { seed, count: 1_000 });
       expect(outcome.differences).toEqual([]);
       expect(outcome.answered).toBeGreaterThan(300);
       expect(outcome.refused).toBeGreaterThan(100);
       events += outcome.events;
     }
-    expect(events).toBeGreaterThan(400);
+    expect(events).toBeGreaterThan(100 * seeds.length);
     theirs.close();
     ours.close();
   });

@@ -5,6 +5,7 @@ import { fileURLToPath } from 'node:url';
 import { afterAll, beforeAll, expect, test, vi } from 'vitest';
 import { Program } from '../processes/program.ts';
 import { until } from '../processes/waiting.ts';
+import { sized } from '../soak/sized.ts';
 import { NewProject } from './new-project.ts';
 
 const root = fileURLToPath(new URL('../..', import.meta.url));
@@ -15,13 +16,18 @@ afterAll(() => project.remove());
 /** Frameworks are large: on a busy machine it takes minutes to install and build them. */
 const timeoutMs = 600_000;
 
+/**
+ * reloads.soak.test.ts runs the PM2 example, and demo.ci.test.ts the shop. Next.js takes far longer
+ * to install and build than the other frameworks.
+ */
+const leftOut = sized({ short: ['pm2', 'shop', 'next'], full: ['pm2', 'shop'] });
+
 /** Install the dependencies once for all examples. */
 beforeAll(() => {
   // Disable Next.js telemetry.
   vi.stubEnv('NEXT_TELEMETRY_DISABLED', '1');
-  // reloads.soak.test.ts runs the PM2 example, and demo.ci.test.ts the shop.
   const names = readdirSync(examples, { withFileTypes: true }).filter(
-    (each) => each.isDirectory() && !['pm2', 'shop'].includes(each.name),
+    (each) => each.isDirectory() && !leftOut.includes(each.name),
   );
   const wanted = names.flatMap(({ name }) => {
     const text = readFileSync(join(examples, name, 'package.json'), 'utf8');
@@ -100,10 +106,12 @@ test(
     }),
 );
 
-test('the Next example counts visits across requests', { timeout: timeoutMs }, () => {
-  const next = join('..', '..', 'node_modules', 'next', 'dist', 'bin', 'next');
-  return running('next', [next, 'start', '-H', '127.0.0.1', '-p', '0'], async (url) => {
-    expect(await textOf(url)).toContain('Hello, visits: 1');
-    expect(await textOf(url)).toContain('Hello, visits: 2');
+if (!leftOut.includes('next')) {
+  test('the Next example counts visits across requests', { timeout: timeoutMs }, () => {
+    const next = join('..', '..', 'node_modules', 'next', 'dist', 'bin', 'next');
+    return running('next', [next, 'start', '-H', '127.0.0.1', '-p', '0'], async (url) => {
+      expect(await textOf(url)).toContain('Hello, visits: 1');
+      expect(await textOf(url)).toContain('Hello, visits: 2');
+    });
   });
-});
+}

@@ -9,6 +9,7 @@ import { delimiter, dirname, join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { afterAll, describe, expect, it } from 'vitest';
 import { resultOfVitest } from '../../scripts/test-runner/suites.mjs';
+import { sized } from '../soak/sized.ts';
 import { readProject } from '../tidy/project.ts';
 import { NewProject } from './new-project.ts';
 import { node as nodeRuntime } from './runtimes.ts';
@@ -18,7 +19,7 @@ const { engines } = JSON.parse(readFileSync(join(root, 'package.json'), 'utf8'))
   readonly engines: { readonly node: string };
 };
 const oldest = `${engines.node.replace('>=', '')}.0`;
-const versions = [oldest, '22', '24', 'latest'];
+const versions = sized({ short: [oldest, 'latest'], full: [oldest, '22', '24', 'latest'] });
 
 const touchesNode = /^import .* from 'node:(dgram|http|https|http2|net|tls)';$/m;
 const files = [...readProject(root, []).files]

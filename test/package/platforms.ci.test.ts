@@ -3,6 +3,7 @@ import { readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
+import { sized } from '../soak/sized.ts';
 import { NewProject } from './new-project.ts';
 import { RuntimeProcesses } from './runtime-processes.ts';
 import { bun, deno, node, type Runtime } from './runtimes.ts';
@@ -14,7 +15,9 @@ afterAll(() => project.remove());
 /** The oldest supported line is the likeliest to lack something that the CommonJS build uses. */
 const oldestNode = (): string => node(project, '20').command;
 
-it.each(['20', '22', '24', 'latest'])('passes the smoke test on Node %s', (version) =>
+const versions = sized({ short: ['20', 'latest'], full: ['20', '22', '24', 'latest'] });
+
+it.each(versions)('passes the smoke test on Node %s', (version) =>
   smoke(project, node(project, version)),
 );
 

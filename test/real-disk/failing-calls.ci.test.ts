@@ -9,6 +9,7 @@ import path from 'node:path';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { freePorts } from '../processes/ports.ts';
 import { until } from '../processes/waiting.ts';
+import { sized } from '../soak/sized.ts';
 import { JournalProcess, JournalProgram } from './journal-process.ts';
 
 /** The write and sync calls of a member. Batches and votes are written durably in one call. */
@@ -27,8 +28,8 @@ const failures: readonly (readonly [string, string, string, readonly string[]])[
 ];
 
 /** Which call fails: the first few happen at startup, and later ones during normal operation. */
-const writeCounts = [1, 2, 3, 6, 20, 60];
-const syncCounts = [1, 2, 3];
+const writeCounts = sized({ short: [2, 20], full: [1, 2, 3, 6, 20, 60] });
+const syncCounts = sized({ short: [2], full: [1, 2, 3] });
 
 const limitMs = 60_000;
 const names = ['a', 'b', 'c'];

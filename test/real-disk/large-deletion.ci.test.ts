@@ -7,9 +7,10 @@ import { setTimeout as pause } from 'node:timers/promises';
 import { expect, it } from 'vitest';
 import { freePorts } from '../processes/ports.ts';
 import { Program } from '../processes/program.ts';
+import { sized } from '../soak/sized.ts';
 import { LoopDisk, noLoopDisk } from './loop-disk.ts';
 
-const tries = 8;
+const tries = sized({ short: 3, full: 8 });
 const keys = 20_000;
 /** Roughly how long a deletion takes to reach storage. */
 const lossMsMax = 1_500;

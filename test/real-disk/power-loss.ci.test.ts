@@ -6,15 +6,15 @@ import { expect, it } from 'vitest';
 import { noLoopDisk } from './loop-disk.ts';
 import { losePowerAgainAndAgain } from './power-losses.ts';
 
-const tries = Number(process.env.TRIES ?? 100);
+const tries = Number(process.env.TRIES ?? 16);
 
 it(
-  'loses no acknowledged write in a hundred power losses',
+  `loses no acknowledged write in ${tries} power losses`,
   async (context) => {
     const reason = noLoopDisk();
     context.skip(reason !== undefined, reason);
     const acknowledged = await losePowerAgainAndAgain(tries);
     expect(acknowledged).toBeGreaterThan(tries * 40);
   },
-  tries * 10_000,
+  600_000 + tries * 10_000,
 );

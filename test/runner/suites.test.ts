@@ -1,8 +1,11 @@
 /** Which suites a command line asks for. */
 import { existsSync } from 'node:fs';
 import { expect, it } from 'vitest';
+import { root } from '../../scripts/set-up/root.mjs';
+import { sizedFiles } from '../../scripts/test-runner/sized-files.mjs';
 import { slowFiles } from '../../scripts/test-runner/slowest-first.mjs';
 import { type RunOptions, suites } from '../../scripts/test-runner/suites.mjs';
+import { readProject } from '../tidy/project.ts';
 
 const everything: RunOptions = {
   tier: 'test',
@@ -38,6 +41,13 @@ it('runs the long tests as a suite of their own if the whole CI tier is given an
 
 it('lists only existing files as slow', () => {
   expect(slowFiles.filter((path) => !existsSync(path))).toEqual([]);
+});
+
+it('runs every file whose size depends on the tier in the soak tier', () => {
+  const importers = [...readProject(root, []).files]
+    .filter(([, text]) => /^import .*\/sized\.ts';$/m.test(text))
+    .map(([path]) => path);
+  expect(importers.sort()).toEqual(sizedFiles);
 });
 
 it('runs only the soak suite in the soak tier', () => {

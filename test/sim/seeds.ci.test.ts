@@ -1,5 +1,5 @@
 /**
- * Runs two hundred seeds in one process, because other tests run concurrently. The seeds are fixed,
+ * Runs simulator seeds in one process, because other tests run concurrently. The seeds are fixed,
  * so a failure points to a code change; `npm run sim -- --minutes 5` explores new ones. A failure
  * prints its replay command and includes its schedule, because the run's folder is deleted.
  */
@@ -8,10 +8,11 @@ import { mkdtempSync, readdirSync, readFileSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import path from 'node:path';
 import { expect, it } from 'vitest';
+import { sized } from '../soak/sized.ts';
 
 const program = path.resolve(import.meta.dirname, '../../dist/cli/main.js');
 const firstSeed = 1_000_000;
-const seeds = 200;
+const seeds = sized({ short: 40, full: 200 });
 /** Far longer than the seeds take, even on a busy machine. */
 const limitMs = 40 * 60_000;
 

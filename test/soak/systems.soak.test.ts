@@ -28,12 +28,12 @@ async function runScript(name: string): Promise<void> {
   const folder = mkdtempSync(join(tmpdir(), 'quorate-soak-'));
   const outputFile = join(folder, 'results.json');
   try {
-    const script = `systems/${name}/${name}.test.ts`;
+    const script = `systems/${name}/${name}.ci.test.ts`;
     const reporters = ['--reporter=default', '--reporter=json', `--outputFile.json=${outputFile}`];
     const { VITEST: _, QUORATE_TEST_RESULTS: __, ...env } = process.env;
     const child = spawn(process.execPath, [vitest, 'run', script, ...reporters], {
       cwd: root,
-      env: { ...env, QUORATE_TIER: 'test' },
+      env: { ...env, QUORATE_TIER: 'ci' },
       timeout: scriptLimitMs,
     });
     let output = '';

@@ -11,6 +11,7 @@ import { scanRows } from '../../../src/primitives/records/record-table.ts';
 import { LayeredStore } from '../../../src/storage/layered-store.ts';
 import { MemoryOrderedStore } from '../../../src/storage/memory-ordered-store.ts';
 import { json, type Store } from '../../../src/store.ts';
+import { sized } from '../../soak/sized.ts';
 import { expectInOrder } from '../support/call-order.ts';
 import { faultyBackend } from '../support/simulation/faulty-backend.ts';
 import {
@@ -21,7 +22,7 @@ import {
 import { all, VirtualCluster } from '../support/virtual-cluster.ts';
 
 const seeds = Array.from(
-  { length: Number(process.env.QUORATE_STORE_SEEDS ?? 8) },
+  { length: Number(process.env.QUORATE_STORE_SEEDS ?? sized({ short: 4, full: 8 })) },
   (_, at) => at + 1,
 );
 

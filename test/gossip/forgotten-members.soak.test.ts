@@ -11,7 +11,9 @@ import { MixedCluster } from './mixed-cluster.ts';
  */
 const forgottenMs = 22_000;
 
-test('current Serf and Quorate agents agree on membership after departures and returns', async (context) => {
+test('current Serf and Quorate agents agree on membership after departures and returns', {
+  timeout: 1_200_000,
+}, async (context) => {
   context.skip(goMissing() !== '', goMissing());
   const program = await buildCurrentSerf();
   const cluster = await MixedCluster.start({ program, reals: 4, ours: 4 });
