@@ -13,7 +13,7 @@ import { onLimitTimer, resetLimit, takeLimit } from '../limit.ts';
 import { acquireLock, openSession, releaseLock } from '../lock.ts';
 import { awaitItems, stopAwaiting } from '../queue/awaiting.ts';
 import { cancelOrphan } from '../queue/child-links.ts';
-import { onNoticesTimer, subscribeHook } from '../queue/hooks.ts';
+import { onNoticesTimer, subscribeHook, trimNotices } from '../queue/hooks.ts';
 import {
   claimStatus,
   getItem,
@@ -40,6 +40,7 @@ import { onTicketTimer } from '../queue/tickets.ts';
 import {
   claimItems,
   completeItem,
+  extendClaim,
   failItem,
   onItemTimer,
   onLostScanTimer,
@@ -64,9 +65,9 @@ const rules: readonly (readonly AnyRule[])[] = [
   [getKey, putKey, pushItem, write, deleteRange],
   [getCounter, addToCounter, setCounter, takeLimit, resetLimit, countHits],
   [acquireLock, releaseLock, openSession],
-  [claimItems, completeItem, failItem, releaseItem, reportProgress, whenReady],
+  [claimItems, completeItem, failItem, releaseItem, reportProgress, extendClaim, whenReady],
   [configureQueue, retryItem, discardItem, cancelItem],
-  [purgeItems, subscribeHook, awaitItems, stopAwaiting, whenRegularReady],
+  [purgeItems, subscribeHook, trimNotices, awaitItems, stopAwaiting, whenRegularReady],
   [queueStats, listQueues, getItem, listItems, itemOutcomes, whenFinished, claimStatus],
   [recordStep, suspendItem, resumeItem, sendEvent, readSteps],
   [checkWorkflows, startStep, recordResult, failStep, stopStep, invokeChild, whenStepEnds],

@@ -9,7 +9,8 @@ import { SortedSet } from '../records/sorted-set.ts';
 import { timerKinds } from '../records/timers.ts';
 import type { NativeView } from '../view.ts';
 import { ownerOf } from './notices.ts';
-import { type Claim, type QueueState, queueKey } from './queue-state.ts';
+import { type Claim, type QueueState, queueKey, type RecordItem, workerOf } from './queue-state.ts';
+import { addCompany, endTrial } from './trials.ts';
 
 /** Entries: `lease/queue`, for each session with running items in the queue. */
 const sessions = (view: NativeView): SortedSet => new SortedSet(view.records, '#claims');
@@ -43,7 +44,8 @@ export function addClaim(
   claim: Claim,
 ): void {
   const { lease, policy } = claim;
-  const worker = queue.workers.find((each) => each.lease === lease);
+  const worker = workerOf(queue, lease);
+  if (worker?.sole !== undefined) addCompany(view, worker);
   if (worker !== undefined) worker.running++;
   else {
     queue.workers.push({ lease, running: 1 });
@@ -57,9 +59,11 @@ export function removeClaim(
   view: NativeView,
   name: ByteString,
   queue: QueueState,
-  { lease }: Claim,
+  claim: Claim,
 ): void {
+  const { lease } = claim;
   const at = queue.workers.findIndex((each) => each.lease === lease);
+  if (claim.trial !== undefined) endTrial(view, queue.workers[at]!, claim);
   if (--queue.workers[at]!.running > 0) return;
   queue.workers.splice(at, 1);
   sessions(view).delete(`${lease}/${name}`);
@@ -76,6 +80,18 @@ export function takeUntimed(queue: QueueState): string {
   const { sinceMs } = queue.untimed!;
   queue.untimed = undefined;
   return sortable(sinceMs);
+}
+
+/** Call it when a running item's timer fires. Returns how much longer its claim lasts, if at all. */
+export function overtimeMs({ downtime, nowMs }: NativeView, item: RecordItem): number {
+  const claim = item.claim!;
+  // A visibility timeout that spans the cluster's downtime restarts.
+  const restartedMs = downtime?.[1] ? downtime[1] + claim.policy.visibilityMs : 0;
+  const leftMs = Math.max(restartedMs, claim.heldUntilMs ?? 0) - nowMs;
+  if (leftMs > 0) return leftMs;
+  if (!claim.graceMs || claim.graceEndsMs === item.timerMs) return 0;
+  claim.graceEndsMs = nowMs + claim.graceMs;
+  return claim.graceMs;
 }
 
 /** The queues in which a session has running items. */

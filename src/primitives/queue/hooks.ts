@@ -11,6 +11,7 @@ import {
   ownerOf,
   type Subscription,
   subscriptionKey,
+  trimmed,
 } from './notices.ts';
 import { openNativeQueue } from './open-queue.ts';
 import { entryOf, idOfEntry } from './queue-state.ts';
@@ -28,6 +29,12 @@ const afterDowntimeMs = 3_600_000;
 const itemsAtOnce = 200;
 const nothing = { count: 0, ageMs: 0, bytes: 0 };
 
+const hookFields = {
+  queue: (name: unknown): name is string =>
+    is.name(name) && ownerOf(name) === name && is.name(noticeQueueOf(name, 'failed')),
+  state: is.oneOf(hookStates),
+};
+
 /**
  * Starts to record notices (pending hook calls), including for recently finished items. Returns
  * false if it must be called again for the rest of the backlog.
@@ -35,11 +42,7 @@ const nothing = { count: 0, ageMs: 0, bytes: 0 };
 export const subscribeHook = rule({
   name: 'queue-hook',
   since: 'queue-controls',
-  args: is.object({
-    queue: (name): name is string =>
-      is.name(name) && ownerOf(name) === name && is.name(noticeQueueOf(name, 'failed')),
-    state: is.oneOf(hookStates),
-  }),
+  args: is.object(hookFields),
   run(view, { queue, state }): boolean {
     const layout = openNativeQueue(view, 'write', queue, 'onFailed and onCancelled');
     const notices = RecordLayout.of(layout.view, noticeQueueOf(queue, state));
@@ -66,6 +69,32 @@ export const subscribeHook = rule({
     if (due.length === itemsAtOnce) return false;
     subscription.backlog = undefined;
     return true;
+  },
+});
+
+/**
+ * Drops the payloads of the notices that wait for a worker, after a purge in a full store. Each
+ * goes to the back of its queue, so they keep their order. Returns the `until` to call it again
+ * with, or null when it is done.
+ */
+export const trimNotices = rule({
+  name: 'queue-hook-trim',
+  since: 'release-0.5',
+  args: is.object({ ...hookFields, until: is.optional(is.text) }),
+  run(view, { queue, state, until: given }): string | null {
+    const layout = openNativeQueue(view, 'write', queue, 'purge()');
+    const notices = layout.sibling(noticeQueueOf(queue, state));
+    const until = given ?? notices.entries('waiting', 1, undefined, true)[0] ?? '';
+    for (let count = 0; ; count++) {
+      const [entry] = notices.entries('waiting', 1);
+      const notice =
+        entry === undefined || entry > until ? undefined : notices.at('waiting', entry);
+      if (notice === undefined) return null;
+      if (count === itemsAtOnce || (count > 0 && layout.view.isOverBudget)) return until;
+      const body = trimmed(notices.bodyOf(notice)!);
+      notices.remove(notice);
+      notices.insert({ id: notice.id, trace: notice.trace }, body, 0);
+    }
   },
 });
 

@@ -94,6 +94,16 @@ export const claimShape = is.object({
    * crash). Otherwise suspects go first.
    */
   takesTurns: is.optional(is.flag),
+  /**
+   * How many of the worker's items have run for `isolationMs`. If given, the store decides how
+   * suspects run (see `suspicion.ts`), and `isolation` does not apply.
+   */
+  longRunning: is.optional(is.count),
+  /**
+   * How long after their visibility timeout the store ends these claims. Meanwhile a live worker
+   * reports the timeout itself, and the session of any other expires, which counts as a crash.
+   */
+  graceMs: is.optional(is.duration),
   /** The key layout skips items that were due before this time. */
   fromMs: is.optional(is.count),
 });
@@ -142,6 +152,11 @@ const backoffMsMax = 3_600_000;
 /** An item that was running during a crash may have caused it, so each crash isolates it further. */
 export function isolationOf({ crashes = 0 }: Item): number {
   return Math.min(crashes, isolations.process);
+}
+
+/** Whether the item has crashed only once, and a second crash would not dead-letter it. */
+export function mayCrashAgain(item: Item, policy: RetryPolicy): boolean {
+  return item.crashes === 1 && item.attempts + 1 < (item.attemptsMax ?? policy.attempts);
 }
 
 export function hasAttemptsLeft(item: Item, policy: RetryPolicy): boolean {

@@ -6,6 +6,7 @@ import { checkFence, fenceShape } from '../fence.ts';
 import * as is from '../shape.ts';
 import { native, rule } from '../view.ts';
 import { itemStates } from './lifecycle.ts';
+import { type HookState, noticeQueueOf, subscriptionKey } from './notices.ts';
 import { openNativeQueue, openQueue } from './open-queue.ts';
 import { isFinished, type RecordItem, settingsShape } from './queue-state.ts';
 import { RecordLayout } from './record-layout.ts';
@@ -81,6 +82,8 @@ export interface Purged {
   readonly count: number;
   /** Pass this to the next call to continue the purge; absent when the purge is complete. */
   readonly until?: string | undefined;
+  /** The store was full, and this hook has calls that hold copies of items: see `trimNotices`. */
+  readonly trim?: HookState;
 }
 
 /**
@@ -101,11 +104,18 @@ export const purgeItems = rule({
     const layout = openNativeQueue(view, 'write', queue, 'purge()');
     checkFence(view, holding);
     const until = given ?? layout.entries(state, 1, undefined, true)[0] ?? '';
+    const hook = state === 'failed' ? state : 'cancelled';
+    const trims =
+      layout.view.isFull &&
+      view.has('release-0.5') &&
+      state !== 'completed' &&
+      layout.view.records.get(subscriptionKey(noticeQueueOf(queue, hook))) !== undefined;
+    const more = trims ? ({ trim: hook } as const) : {};
     for (let count = 0; ; count++) {
       const [entry] = layout.entries(state, 1);
-      if (entry === undefined || entry > until) return { count };
+      if (entry === undefined || entry > until) return { count, ...more };
       if (count === purgedPerCall || (count > 0 && layout.view.isOverBudget))
-        return { count, until };
+        return { count, until, ...more };
       const item = isFinished(state) ? undefined : layout.at(state, entry);
       if (isFinished(state)) layout.removeEntry(state, entry);
       else if (item === undefined) layout.removeStaleEntry(state, entry);

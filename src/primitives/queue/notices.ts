@@ -4,7 +4,7 @@
  * layout must stay compatible.
  */
 import type { ByteString } from '../byte-string.ts';
-import { encodeRecord } from '../records/record-codec.ts';
+import { decodeRecord, encodeRecord } from '../records/record-codec.ts';
 import { timerKinds } from '../records/timers.ts';
 import { storedError, storedInstance } from './item-texts.ts';
 import { type Items, stepsOf } from './journal.ts';
@@ -67,13 +67,30 @@ export function addNotice(
     parents: undefined,
     steps: steps?.map((step) => sorted({ ...step, by: step.by && storedInstance(step.by) })),
   };
-  const notice = encodeRecord(sorted(copy), body);
+  // Cancelling items must free space in a full store, also if no worker takes the hook's calls.
+  const isTrimmed = item.state === 'cancelled' && view.isFull && view.has('release-0.5');
+  const notice = isTrimmed ? encodeTrimmed(sorted(copy)) : encodeRecord(sorted(copy), body);
   view.charge(notice.length);
   // Include the item's id, unless it is very long, because the notice's id appears in logs.
   const id = `${records.increment('#tokens')}:${item.id.length > 1_000 ? '' : item.id}`;
   notices.insert({ id, trace: item.trace }, notice, 0);
   const subscription = records.edit<Subscription>(subscriptionKey(name));
   timers.arm(subscription, nowMs + noticeKeptMs, timerKinds.notices, name);
+}
+
+/** Step results up to this length, such as the id of a charge, stay in a trimmed notice. */
+const trimmedResultLengthMax = 1_024;
+
+/** The same notice without the item's payload and large step results. */
+export function trimmed(notice: Uint8Array): Uint8Array {
+  return encodeTrimmed(Object(decodeRecord(notice).value));
+}
+
+function encodeTrimmed(copy: { readonly steps?: unknown }): Uint8Array {
+  const trim = (step: { readonly result?: string } | null) =>
+    (step?.result?.length ?? 0) > trimmedResultLengthMax ? { ...step, result: undefined } : step;
+  const steps = Array.isArray(copy.steps) ? copy.steps.map(trim) : undefined;
+  return encodeRecord({ ...copy, steps });
 }
 
 /**

@@ -48,11 +48,7 @@ export interface QueueState {
   starts: { readonly firstMs: number; lastMs: number; count: number }[];
   /** How many groups have waiting, running or retrying items. */
   groups: number;
-  /**
-   * The sessions that have running items. If one ended before all were requeued, its claims up to
-   * `lostToken` are invalid. A flag would not do: a lease id can be granted again.
-   */
-  readonly workers: { readonly lease: string; running: number; lostToken?: number }[];
+  readonly workers: QueueWorker[];
   /**
    * The position of the scan that applies a changed `groupConcurrency`. No item starts until it
    * ends, because a group that it has not reached could exceed the new limit.
@@ -71,6 +67,38 @@ export interface QueueState {
   cancelledTokens?: number[];
 }
 
+/** A session that has running items in a queue. */
+export interface QueueWorker {
+  readonly lease: string;
+  running: number;
+  /**
+   * If the session ended before all its items were requeued, its claims up to this token are
+   * invalid. A flag would not do: a lease id can be granted again.
+   */
+  lostToken?: number;
+  /** The trial beside which no other item of the queue has started. */
+  sole?: (Trial & { readonly token: number }) | undefined;
+}
+
+/** The run of an item after a crash. See `trials.ts`. */
+export interface Trial {
+  readonly group: number;
+  readonly isAlone: boolean;
+  readonly isLast: boolean;
+}
+
+/** Set at each crash, and applies while the item has `crashes`. See `suspicion.ts`. */
+export interface Suspicion {
+  /** The most suspects, of any queue, that may run in its session while it does. */
+  readonly limit: number;
+  /** How often a last attempt outlasted its isolation, and then crashed among other items. */
+  readonly overruns: number;
+  /** Suspects start in this order, the least restricted first, so none waits behind a stricter one. */
+  readonly rank: number;
+  /** The next attempt is the last one of a step. */
+  readonly isStepsLast?: true | undefined;
+}
+
 export interface Claim {
   readonly lease: string;
   /** The record that fences a claim made before the store switched to native commands. */
@@ -81,6 +109,12 @@ export interface Claim {
    * When the visibility timeout last restarted, if the item has no timeout timer of its own yet.
    */
   renewedMs?: number;
+  /** A step's own timeout keeps the claim until then. */
+  heldUntilMs?: number;
+  /** How long the claim outlasts its visibility timeout (see `claimShape`), and when that ends. */
+  graceMs?: number;
+  graceEndsMs?: number;
+  trial?: Trial | undefined;
 }
 
 export interface RecordItem extends Item {
@@ -113,6 +147,7 @@ export interface RecordItem extends Item {
   hasSuccessor?: boolean | undefined;
   /** Whether the item was running during a crash. It then waits in a separate index. */
   isSuspect?: boolean | undefined;
+  suspicion?: Suspicion | undefined;
   /**
    * The numbers of the records that keep its outcome for callers of `result()`. See `tickets.ts`.
    */
@@ -209,6 +244,10 @@ export function hasOwnRetention({ settings }: Readonly<QueueState>): boolean {
 /** When the visibility timeout of a running item ends. */
 export function timeoutOf({ timerMs, sinceMs, claim }: RecordItem): number {
   return timerMs ?? (claim!.renewedMs ?? sinceMs) + claim!.policy.visibilityMs;
+}
+
+export function workerOf(queue: Readonly<QueueState>, lease: string): QueueWorker | undefined {
+  return queue.workers.find((each) => each.lease === lease);
 }
 
 export function emptyQueue(): QueueState {

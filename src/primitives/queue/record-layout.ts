@@ -36,10 +36,12 @@ import {
   PlainItem,
   type QueueSettings,
   type QueueState,
+  type QueueWorker,
   queueKey,
   type RecordItem,
   timeoutOf,
   weightOf,
+  workerOf,
 } from './queue-state.ts';
 import { scanRunning, startScan } from './running-scan.ts';
 import { isFresh, StartOrder } from './start-order.ts';
@@ -104,9 +106,7 @@ export class RecordLayout implements QueueLayout<RecordItem> {
     return (reverse ? all.reverse() : all).slice(0, limit);
   }
 
-  /**
-   * The index of the items in a state. Plain waiting items (see `isFresh`) have a separate index.
-   */
+  /** The index of the items in a state. Plain waiting items (see `isFresh`) have their own. */
   #index(state: ItemState): SortedSet {
     let index = this.#indexes.get(state);
     if (index === undefined) {
@@ -189,9 +189,7 @@ export class RecordLayout implements QueueLayout<RecordItem> {
     return suspect !== undefined && this.mayStart(suspect) ? suspect : this.nextRegular();
   }
 
-  /**
-   * The item that should start next, leaving out suspects (items that were running during a crash).
-   */
+  /** The item that should start next, leaving out those that were running during a crash. */
   nextRegular(): RecordItem | undefined {
     const queue = this.state;
     const id = this.#hasRoom(queue) ? this.#order.nextId(queue) : undefined;
@@ -252,22 +250,22 @@ export class RecordLayout implements QueueLayout<RecordItem> {
     else this.#setTimer(item, item.claim!.policy.visibilityMs);
   }
 
-  /** Restarts a visibility timeout that spans the cluster's downtime. Returns whether time is left. */
-  renewAfterDowntime(item: RecordItem): boolean {
-    const resumedMs = this.view.downtime?.[1] ?? 0;
-    const leftMs = resumedMs + item.claim!.policy.visibilityMs - this.view.nowMs;
-    if (resumedMs === 0 || leftMs <= 0) return false;
+  /** Sets the timeout of a running item. */
+  timeOutIn(item: RecordItem, timeoutMs: number): void {
     this.touch(item);
-    this.#setTimer(item, leftMs);
-    return true;
+    this.#setTimer(item, timeoutMs);
+  }
+
+  /** The entry of a session that has running items. */
+  editWorker(lease: string): QueueWorker {
+    return workerOf(this.#edit(), lease)!;
   }
 
   /** Gives each running item that lacks a timeout timer its own, which may be due already. */
   onClaimsTimer(from = startScan(this.view, takeUntimed(this.#edit()))): void {
-    scanRunning(this, timerKinds.timeoutScan, from, (item) => {
-      this.touch(item);
-      this.#setTimer(item, timeoutOf(item) - this.view.nowMs);
-    });
+    scanRunning(this, timerKinds.timeoutScan, from, (item) =>
+      this.timeOutIn(item, timeoutOf(item) - this.view.nowMs),
+    );
   }
 
   requeue(item: RecordItem, delayMs: number): void {

@@ -5,7 +5,7 @@
  *
  * Only groups that may start an item are in the rotation, so a claim never skips over blocked ones.
  * Suspects (items that were running during a crash) wait in a separate index: see
- * `suspect-turns.ts`.
+ * `suspect-claims.ts`.
  */
 import { type ByteString, sortable, sortableLength } from '../byte-string.ts';
 import type { Records } from '../records/records.ts';
@@ -39,6 +39,8 @@ export const priorityMax = 2 ** 31 - 1;
 const groupedLeafKeysMax = 16;
 
 const noPriority = sortable(priorityMax);
+/** No sortable number starts with it. */
+const rankMark = '~';
 
 /**
  * Whether the item has no group or priority and has waited since its push. Such items start in the
@@ -71,7 +73,10 @@ export class StartOrder {
   readonly #rotation: SortedSet;
   /** The groups that have items waiting to run again, after a failure or a crash. */
   readonly #retrying: SortedSet;
-  /** Items waiting to run again after a crash. Entries: priority, sequence, id. */
+  /**
+   * Items waiting to run again after a crash. Entries: priority, sequence, id. Since release 0.5
+   * they start with `rankMark` and the rank.
+   */
   readonly #suspects: SortedSet;
   readonly #turnsKey: ByteString;
   readonly #view: NativeView;
@@ -93,7 +98,8 @@ export class StartOrder {
 
   firstSuspectId(queue: Readonly<QueueState>): ByteString | undefined {
     if (this.#isAllFresh(queue)) return undefined;
-    return this.#suspects.first()?.slice(2 * sortableLength);
+    const entry = this.#suspects.first();
+    return entry?.slice(entry.startsWith(rankMark) ? 1 + 3 * sortableLength : 2 * sortableLength);
   }
 
   /**
@@ -125,7 +131,8 @@ export class StartOrder {
       if (change === 1) this.fresh.add(entryOf(item));
       else this.fresh.delete(entryOf(item));
     } else if (item.isSuspect) {
-      const entry = sortable(priority + priorityMax) + sortable(item.sequence) + item.id;
+      const rank = item.suspicion === undefined ? '' : rankMark + sortable(item.suspicion.rank);
+      const entry = rank + sortable(priority + priorityMax) + sortable(item.sequence) + item.id;
       if (change === 1) this.#suspects.add(entry);
       else this.#suspects.delete(entry);
       if (this.#suspects.isEmpty) this.#records.delete(this.#turnsKey);

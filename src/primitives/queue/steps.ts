@@ -29,6 +29,7 @@ import { claimRefShape, refundAttempt } from './lifecycle.ts';
 import { openNativeQueue } from './open-queue.ts';
 import type { RecordItem } from './queue-state.ts';
 import type { RecordLayout } from './record-layout.ts';
+import { clearSuspicion } from './suspect-claims.ts';
 import { requireClaim } from './work.ts';
 
 /** The journal state that a handler needs to resume an item. */
@@ -124,6 +125,7 @@ function record(
     if (known === undefined) journal.steps.push(step);
     else Object.assign(step, { failure: undefined, retryAtMs: undefined, token: undefined });
     endStep(journal, step, nowMs, result);
+    clearSuspicion(layout, item);
     pageOut(layout, item, journal);
     return { step, isRepeat: false };
   }

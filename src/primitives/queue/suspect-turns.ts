@@ -1,6 +1,6 @@
 /**
- * Shares a queue's workers between regular items and suspects: items that were running during a
- * crash, and retry alone. At most half of the workers, and at least one, serve suspects or drain
+ * Shares a queue's workers between regular items and suspects (items that were running during a
+ * crash) that must run alone. At most half of the workers, and at least one, serve suspects or drain
  * (finish their other items) to do so. After running a suspect, a worker prefers regular items for
  * as long as the suspect took.
  */
@@ -40,6 +40,8 @@ export interface TurnRequest {
   /** The limits of the queue and of its group let the first suspect start. */
   readonly mayStart: boolean;
   readonly hasRegular: boolean;
+  /** How long a worker that runs a suspect counts as serving it. */
+  readonly isolationMs: number;
 }
 
 const firstDrainMs = 30_000;
@@ -61,7 +63,7 @@ export function takeTurn(
   view: NativeView,
   name: ByteString,
   { workers }: Readonly<QueueState>,
-  { lease, isIdle, mayStart, hasRegular }: TurnRequest,
+  { lease, isIdle, mayStart, hasRegular, isolationMs }: TurnRequest,
 ): 'suspect' | 'regular' | 'wait' {
   const { nowMs } = view;
   const busy = new Set(workers.map((worker) => worker.lease));
@@ -69,7 +71,8 @@ export function takeTurn(
   const self = checkIn(turns, lease, nowMs);
   const others = turns.participants.filter((each) => each !== self);
   const isolated = others.filter(
-    (each) => each.isolatedSinceMs !== undefined && busy.has(each.lease),
+    ({ isolatedSinceMs: sinceMs, lease }) =>
+      sinceMs !== undefined && nowMs - sinceMs < isolationMs && busy.has(lease),
   );
   const draining = others.filter(
     (each) => each.drainingSinceMs !== undefined && nowMs - each.seenMs < reservationMs,
@@ -107,8 +110,8 @@ function editTurns(view: NativeView, name: ByteString, busy: ReadonlySet<string>
 }
 
 /**
- * Records a worker's claim. A worker does not claim while it runs an item alone after a crash, so a
- * claim shows that the item has ended. The worker then prefers regular items for a while.
+ * Records a worker's claim. No claim gets here while its worker runs an item alone, so this one
+ * shows that the isolation has ended. The worker then prefers regular items for a while.
  */
 function checkIn(turns: Turns, lease: string, nowMs: number): Participant {
   let self = turns.participants.find((each) => each.lease === lease);

@@ -5,7 +5,7 @@ import { applyChanges, changesShape, featureOfChanges } from '../changes.ts';
 import { timerKinds } from '../records/timers.ts';
 import * as is from '../shape.ts';
 import { type NativeView, rule } from '../view.ts';
-import { forgetWorker, isLost, markLost, noteWorker, queuesOf } from './claims.ts';
+import { forgetWorker, isLost, markLost, noteWorker, overtimeMs, queuesOf } from './claims.ts';
 import { deadlineShape, markDeadlines } from './deadlines.ts';
 import {
   checkLength,
@@ -18,14 +18,15 @@ import { editJournal, failureSizeMax } from './journal.ts';
 import { KeyLayout } from './key-layout.ts';
 import {
   type ClaimRef,
-  type ClaimRequest,
   claimRefShape,
   claimShape,
   failAttempt,
   type Grant,
   hasAttemptsLeft,
+  type Item,
   isolationOf,
   isolations,
+  mayCrashAgain,
   noteCrash,
   policyShape,
   refundAttempt,
@@ -36,9 +37,11 @@ import { yieldToSuccessor } from './push.ts';
 import { type RecordItem, timeoutOf } from './queue-state.ts';
 import { RecordLayout } from './record-layout.ts';
 import { type ScanPosition, scanRunning, startScan } from './running-scan.ts';
-import { takeTurn } from './suspect-turns.ts';
+import { chooseItem, type Outlook } from './suspect-claims.ts';
+import { suspect, type Terms } from './suspicion.ts';
+import { beginTrial, companyOf } from './trials.ts';
 
-export interface Claimed {
+export interface Claimed extends Outlook {
   grants: Grant[];
   /** Items that had no attempt left, for the worker to log. */
   readonly failed: { readonly id: ByteString; readonly error: string | undefined }[];
@@ -48,13 +51,8 @@ export interface Claimed {
   isolation: number;
   /** Whether the queue has no further item that may start now. */
   drained: boolean;
-  /**
-   * How strictly the first item that waits for a retry after a crash must run alone, as one of
-   * `isolations`. Set only for workers that alternate such items with regular ones (`takesTurns`).
-   */
-  suspects?: number | undefined;
-  /** The worker gets no regular items for now, so that an item that must run alone can start. */
-  heldBack?: boolean;
+  /** How many of the granted items were running during a crash, and whether one runs alone. */
+  reruns?: { readonly count: number; readonly isAlone: boolean };
   /** Key layout: when the first item, and the next unclaimed item, are due. */
   firstDueMs?: number | undefined;
   nextDueMs?: number | undefined;
@@ -69,7 +67,8 @@ const claimBytesMax = 512 * 1024;
 export const claimItems = rule({
   name: 'claim',
   args: claimShape,
-  needs({ policy, takesTurns }) {
+  needs({ policy, takesTurns, longRunning, graceMs }) {
+    if ((longRunning ?? graceMs) !== undefined) return 'release-0.5';
     if (policy.isWorkflow !== undefined) return 'workflows';
     return takesTurns === undefined ? undefined : 'queue-controls';
   },
@@ -79,10 +78,10 @@ export const claimItems = rule({
     if (view.native) noteWorker(view, request.lease, request.queue);
     const claimed: Claimed = { grants: [], failed: [], isolation: isolations.none, drained: false };
     for (let taken = 0, bytes = 0; taken < request.max; taken++) {
-      const item =
+      const { item, terms }: { item: Item | undefined; terms?: Terms } =
         request.takesTurns && layout instanceof RecordLayout
-          ? nextInTurn(layout, request, claimed)
-          : layout.next(request);
+          ? chooseItem(layout, request, claimed, claimed.grants.length === 0)
+          : { item: layout.next(request) };
       claimed.drained = item === undefined;
       if (item === undefined) break;
       bytes += layout.sizeOf(item);
@@ -93,12 +92,23 @@ export const claimItems = rule({
         claimed.failed.push({ id: item.id, error: storedError(item.error) });
         continue;
       }
-      const isolation = isolationOf(item);
+      const isShared = terms !== undefined || (!view.native && mayCrashAgain(item, request.policy));
+      const isolation = isShared ? isolations.none : isolationOf(item);
       if (isolation > isolations.none && claimed.grants.length > 0) break;
       claimed.isolation = isolation;
       if (isolation > request.isolation) break;
       item.attempts++;
       claimed.grants.push(layout.start(item, request));
+      if (isShared) {
+        const count = (claimed.reruns?.count ?? 0) + 1;
+        claimed.reruns = { count, isAlone: terms?.isAlone === true };
+      }
+      if (layout instanceof RecordLayout) {
+        const claim = (item as RecordItem).claim!;
+        if (request.graceMs !== undefined) claim.graceMs = request.graceMs;
+        if (terms !== undefined)
+          beginTrial(layout.view, layout.editWorker(claim.lease), claim, terms);
+      }
       if (isolation > isolations.none) break;
     }
     if (layout instanceof KeyLayout) {
@@ -125,31 +135,6 @@ export const claimItems = rule({
     return { ...claimed, grants, cancelled: layout.state.totals.cancelled };
   },
 });
-
-/**
- * Picks the next item for a worker that alternates between regular items and suspects (items
- * retried after a crash). Also records in `claimed` what the worker should wait for.
- */
-function nextInTurn(
-  layout: RecordLayout,
-  { lease, policy, isolation }: ClaimRequest,
-  claimed: Claimed,
-): RecordItem | undefined {
-  const suspect = layout.firstSuspect();
-  const regular = layout.nextRegular();
-  if (suspect === undefined || layout.state.settings.paused) return regular;
-  if (!hasAttemptsLeft(suspect, policy)) return suspect;
-  claimed.suspects = isolationOf(suspect);
-  if (claimed.grants.length > 0) return regular;
-  const turn = takeTurn(layout.view, layout.name, layout.state, {
-    lease,
-    isIdle: isolation >= claimed.suspects,
-    mayStart: layout.mayStart(suspect),
-    hasRegular: regular !== undefined,
-  });
-  claimed.heldBack = turn === 'wait';
-  return turn === 'suspect' ? suspect : turn === 'regular' ? regular : undefined;
-}
 
 /** Completes an item and commits the handler's writes. Returns false if the claim has ended. */
 export const completeItem = rule({
@@ -247,6 +232,21 @@ export const reportProgress = rule({
   },
 });
 
+/** Keeps a claim for at least this long, whatever its visibility timeout. */
+export const extendClaim = rule({
+  name: 'extend',
+  since: 'release-0.5',
+  args: is.object({ queue: is.name, claim: claimRefShape, durationMs: is.duration }),
+  run(view, { queue, claim: ref, durationMs }): null {
+    const layout = openNativeQueue(view, 'write', queue, 'workflows');
+    const item = requireClaim(layout, ref);
+    const claim = item.claim!;
+    layout.touch(item);
+    claim.heldUntilMs = Math.max(claim.heldUntilMs ?? 0, view.nowMs + durationMs);
+    return null;
+  },
+});
+
 /** The long poll of idle workers. Only one is woken at a time, so they do not race for an item. */
 export const whenReady = rule({
   name: 'queue-ready',
@@ -295,7 +295,8 @@ export function onItemTimer(view: NativeView, subject: ByteString): void {
   if (item === undefined && view.has('store-guards')) return;
   if (item.claim === undefined) return layout.wake(item);
   if (isLost(layout.state, item.claim)) return requeueLost(layout, item);
-  if (layout.renewAfterDowntime(item)) return;
+  const leftMs = overtimeMs(view, item);
+  if (leftMs > 0) return layout.timeOutIn(item, leftMs);
   const { policy } = item.claim;
   const errorDetails = view.has('queue-controls') ? timeoutDetails : undefined;
   failAttempt(layout, item, policy, { error: timeoutMessage(policy), errorDetails });
@@ -325,6 +326,8 @@ export function onLostScanTimer(layout: RecordLayout, from: ScanPosition): void 
 function requeueLost(layout: RecordLayout, item: RecordItem): void {
   if (item.claim!.policy.isWorkflow) noteLostRun(layout, item);
   noteCrash(item);
+  const { view } = layout;
+  if (view.has('release-0.5')) suspect(item, companyOf(view, item.claim!), view.nowMs);
   layout.requeue(item, 0);
 }
 

@@ -27,6 +27,7 @@ import { isFinished, type RecordItem } from './queue-state.ts';
 import type { RecordLayout } from './record-layout.ts';
 import { startChild } from './start-child.ts';
 import { copyOf, noteProgress } from './steps.ts';
+import { leavesToRunAlone } from './suspect-claims.ts';
 import { requireClaim } from './work.ts';
 
 const feature = 'workflows';
@@ -86,7 +87,9 @@ export const startStep = rule({
     if (step.failure !== undefined && step.failures! >= attempts) {
       step.retryAtMs = undefined;
       endStep(journal, step, view.nowMs, undefined);
-    } else if ((step.retryAtMs ?? 0) <= view.nowMs) {
+    } else if (hasCrashed && step.failures! + 1 === attempts && leavesToRunAlone(layout, item))
+      step.retryAtMs = view.nowMs;
+    else if ((step.retryAtMs ?? 0) <= view.nowMs) {
       step.retryAtMs = undefined;
       step.token = claim.token;
     }

@@ -14,6 +14,7 @@ import type { Hold } from '../runtime/held-bytes.ts';
 import { fenceOf, type WriteOptions } from '../runtime/options.ts';
 import { decoded } from './formats.ts';
 import type { Part, Parted } from './part.ts';
+import type { Turn } from './retry-turns.ts';
 import { WriteBuffer, type Writes } from './write-buffer.ts';
 
 /** Reads and writes inside `transaction()`. */
@@ -47,6 +48,11 @@ class Attempt {
       get: (name) => (this.#hold.error === undefined ? this.#get(part, name) : this.#failRead()),
       in: (keyspace) => this.view(keyspace.part()),
     };
+  }
+
+  /** The keys that it read and writes, on which it conflicts with others like it. */
+  get updated(): ByteString[] {
+    return [...this.reads.keys()].filter((key) => this.writes.pending(key) !== undefined);
   }
 
   async #get<Value>(part: Part<Value, never>, name: Key): Promise<Value | undefined> {
@@ -99,7 +105,7 @@ const slowRunsMax = 10;
 
 /**
  * Runs `work` until its reads are still current at commit. An explicit timeout covers the whole call.
- * The default one leaves out the time spent in `work`.
+ * The default one leaves out the time spent in `work`, and waiting for a turn to retry.
  */
 export async function transact<Value, Given, Result>(
   core: Core,
@@ -111,7 +117,7 @@ export async function transact<Value, Given, Result>(
   const timeoutMs = givenMs ?? undefined;
   const holding = fenceOf(fence);
   const deadline = new Deadline(core.client, { signal, timeoutMs });
-  const { clock, client } = core;
+  const { clock, client, retryTurns } = core;
   const startedMs = clock.monotonicMs();
   let defaultLeftMs = client.timeoutMs;
   const limits = (): Limits => ({
@@ -119,6 +125,7 @@ export async function transact<Value, Given, Result>(
     timeoutMs: timeoutMs === undefined ? defaultLeftMs : deadline.leftMs,
   });
   let hold = core.pendingBytes.hold();
+  let turn: Turn | undefined;
   try {
     for (let runs = 1; ; runs++) {
       if (deadline.over !== undefined) await deadline.fail();
@@ -136,13 +143,10 @@ export async function transact<Value, Given, Result>(
       hold.evict = undefined;
       const { unchanged, counters } = conditionsOf(attempt.reads);
       const sentMs = clock.monotonicMs();
-      if (
-        (await core.executor.run(write, { changes, holding, unchanged, counters }, limits(), blobs))
-          .value
-      )
-        return result;
-      hold.end();
-      hold = core.pendingBytes.hold();
+      const { updated } = attempt;
+      const args = { changes, holding, unchanged, counters };
+      const mayCommit = runs > 1 || !retryTurns.mustQueue(updated);
+      if (mayCommit && (await core.executor.run(write, args, limits(), blobs)).value) return result;
       defaultLeftMs -= clock.monotonicMs() - sentMs;
       const record = unchanged.find(({ key }) => isRecordKey(key));
       if (record !== undefined && core.executor.cluster.isNative) {
@@ -158,10 +162,20 @@ export async function transact<Value, Given, Result>(
           `the transaction conflicted with other writes in all ${runs} runs: shorten its callback, take a lock, or pass a longer timeoutMs`,
         );
       }
+      if (turn?.isOpen) turn.isOvertaken = true;
+      else {
+        const keys = updated.length > 0 ? updated : [...attempt.reads.keys()];
+        turn = retryTurns.take(keys, Math.min(client.timeoutMs, deadline.leftMs / 2));
+        await deadline.for(turn.ready);
+      }
+      // Only now, because a waiting transaction still retains the writes of its last run.
+      hold.end();
+      hold = core.pendingBytes.hold();
     }
   } catch (error) {
     return hold.fail(error);
   } finally {
+    turn?.end();
     hold.end();
     deadline.end();
   }

@@ -28,6 +28,11 @@ export class ClaimTimer {
     this.#events = events;
   }
 
+  /** Whether at least half of the timeout is left. Only known with `onHalfway`. */
+  get isEarly(): boolean {
+    return this.#secondHalfMs !== undefined;
+  }
+
   restart(timeoutMs: number): void {
     this.needsRenewal = false;
     this.#secondHalfMs = this.#events.onHalfway && timeoutMs / 2;

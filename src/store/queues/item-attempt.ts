@@ -33,10 +33,12 @@ import { recordFailure } from '../workflows/recorded-failure.ts';
 import type { StepHost } from '../workflows/step-calls.ts';
 import type { StepOptions } from '../workflows/step-policy.ts';
 import { StepRunner } from '../workflows/step-runner.ts';
+import { ClaimExtension } from './claim-extension.ts';
 import { ClaimTimer } from './claim-timer.ts';
 import { encodeDetails } from './error-details.ts';
 import { describeFailure } from './failure-text.ts';
 import { type ItemRun, isPermanent } from './item-run.ts';
+import { warnAboutOwnPush } from './own-push.ts';
 import type { QueueContext } from './queue-context.ts';
 
 export type ItemHandler<Value> = (value: Value, run: ItemRun) => unknown;
@@ -74,6 +76,7 @@ export class ItemAttempt implements StepHost {
    * recheck.
    */
   cancellations = 0;
+  startedMs = 0;
   readonly #owner: AttemptOwner;
   readonly #details: GrantDetails;
   readonly #signal = new LazySignal();
@@ -82,6 +85,7 @@ export class ItemAttempt implements StepHost {
   #steps: StepRunner | undefined;
   #postponeMs: number | undefined;
   #timer: ClaimTimer | undefined;
+  #extension: ClaimExtension | undefined;
   #handlerEnded = false;
   #isFatal = false;
   /** Created when the handler's signal aborts, and fired when the handler ends. */
@@ -197,6 +201,7 @@ export class ItemAttempt implements StepHost {
 
   keepClaim(): void {
     if (!this.#timer?.needsRenewal || !this.undecided || !this.#steps?.calls.isBusy) return;
+    if (this.#extension?.covers(0)) return this.renewed();
     this.#timer.needsRenewal = false;
     const { core, queue } = this.context;
     const renew = () => core.executor.run(reportProgress, { queue, claim: this.claim });
@@ -204,6 +209,17 @@ export class ItemAttempt implements StepHost {
       () => this.renewed(),
       (err: unknown) => core.logger.warn({ ...this.#fields, err }, 'could not renew a claim'),
     );
+  }
+
+  extendClaim(timeoutMs: number): Promise<void> | undefined {
+    const { core, policy } = this.context;
+    const fits = timeoutMs <= policy.visibilityMs / 2 && this.#timer?.isEarly !== false;
+    if (fits || !core.executor.cluster.has('release-0.5')) return undefined;
+    this.#extension ??= new ClaimExtension(this.context, this.claim);
+    if (this.#extension.covers(timeoutMs)) return void this.renewed();
+    return this.#steps!.calls.request('extend the claim of a step', () =>
+      this.#extension!.extend(timeoutMs),
+    ).then(() => this.renewed());
   }
 
   fail(error: unknown): void {
@@ -357,6 +373,7 @@ export class ItemAttempt implements StepHost {
   ): Promise<void> {
     const { core, queue } = this.context;
     const args = { queue, claim: this.claim, result, changes: writes?.changes };
+    if (writes !== undefined) warnAboutOwnPush(this.context, this.claim, writes);
     let attempts = 0;
     const isFinal = (error: unknown): boolean =>
       isRejection(error) && (writes !== undefined || !hasCode(error, 'access-denied'));
@@ -413,6 +430,11 @@ export class ItemAttempt implements StepHost {
 
   #fail(err: unknown): Promise<unknown> {
     const { core, queue, policy, jitter, name } = this.context;
+    if (!this.session.alive && !isPermanent(err)) {
+      // The session's lease now expires, and the store handles the item as after any crash.
+      core.logger.warn({ ...this.#fields, err }, 'a lost session interrupted a queue item');
+      return Promise.resolve(this.#span?.fail(err));
+    }
     const step = this.#steps?.failures.throwerOf(err)?.ref.name;
     const isRecorded = step !== undefined && this.context.isWorkflow;
     const permanent = this.#isPermanent(err);

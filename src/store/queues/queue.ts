@@ -18,9 +18,7 @@ import {
   cancelItem,
   configureQueue,
   discardItem,
-  type Purged,
   purgeableStates,
-  purgeItems,
   retryItem,
 } from '../../primitives/queue/manage.ts';
 import { sendEvent } from '../../primitives/queue/steps.ts';
@@ -42,7 +40,7 @@ import {
 } from '../keys/write-buffer.ts';
 import type { Reply } from '../runtime/calls.ts';
 import type { Core } from '../runtime/core.ts';
-import { hasCode, withOutcome } from '../runtime/failures.ts';
+import { hasCode } from '../runtime/failures.ts';
 import {
   type CallOptions,
   callOptionNames,
@@ -81,6 +79,7 @@ import {
   strictly,
 } from './options.ts';
 import { PendingPush } from './pending-push.ts';
+import { purgeQueue } from './purge.ts';
 import { describePush } from './push-args.ts';
 import type { QueueContext } from './queue-context.ts';
 import { resultOf } from './result-watch.ts';
@@ -355,20 +354,7 @@ export class Queue<Value, Given = Value> {
     checkOptionsStrictly(options, writeOptionNames);
     if (!purgeableStates.includes(state))
       throw wrongValue('state', state, `one of ${purgeableStates.join(', ')}`);
-    const { core, queue } = this.#context;
-    const holding = fenceOf(options.holding);
-    let deleted = 0;
-    let until: string | undefined;
-    do {
-      const reply: Reply<Purged> = await core.executor
-        .run(purgeItems, { queue, state, until, holding }, options)
-        .catch((error: unknown) => {
-          throw deleted > 0 ? withOutcome(error, true) : error;
-        });
-      deleted += reply.value.count;
-      until = reply.value.until;
-    } while (until !== undefined);
-    return deleted;
+    return purgeQueue(this.#context, state, options);
   }
 
   /**

@@ -5,12 +5,14 @@
 
 import { CancelController, whenFired } from '../../base/cancel-signal.ts';
 import { isolations } from '../../primitives/queue/lifecycle.ts';
+import { isolationMs } from '../../primitives/queue/suspicion.ts';
 import {
   type Claimed,
   claimItems,
   whenReady,
   whenRegularReady,
 } from '../../primitives/queue/work.ts';
+import { wireDuration } from '../check-number.ts';
 import { nameOfWire } from '../key-layout.ts';
 import type { Reply } from '../runtime/calls.ts';
 import type { Session } from '../runtime/session.ts';
@@ -46,7 +48,10 @@ export class Worker implements AttemptOwner {
   readonly #scan: KeyScan;
   /** Handlers that have not settled or been abandoned, even if their attempt has timed out. */
   #handlers = 0;
-  /** How strictly the running item must run alone, because it may have caused a crash. */
+  /**
+   * How strictly the running item must run alone, because it may have caused a crash. A cluster
+   * of release 0.5 or later enforces that itself.
+   */
   #isolation: number = isolations.none;
   /** How strictly the queue's next item must run alone, as one of `isolations`. */
   #needed: number = isolations.none;
@@ -167,7 +172,7 @@ export class Worker implements AttemptOwner {
   #mayLackFeatures(): boolean {
     const { clock, executor } = this.context.core;
     if (!executor.cluster.isNative) return executor.cluster.mode === undefined;
-    return !this.#takesTurns() && clock.monotonicMs() >= this.#featureCheckAtMs;
+    return !executor.cluster.has('release-0.5') && clock.monotonicMs() >= this.#featureCheckAtMs;
   }
 
   async #checkFeatures(): Promise<void> {
@@ -207,6 +212,7 @@ export class Worker implements AttemptOwner {
   async #claim(session: Session, isolation: number): Promise<Reply<Claimed>> {
     const { core, queue, policy } = this.context;
     const fromMs = this.#scan.fromMs();
+    const isCurrent = this.#takesTurns() && core.executor.cluster.has('release-0.5');
     const args = {
       queue,
       lease: session.id,
@@ -215,6 +221,9 @@ export class Worker implements AttemptOwner {
       policy,
       isolation,
       takesTurns: this.#takesTurns() || undefined,
+      longRunning: isCurrent ? this.#longRunning(session) : undefined,
+      // A new leader restarts the TTL of every session, so one TTL would not be enough.
+      graceMs: isCurrent && policy.isWorkflow ? wireDuration(2 * core.sessionTtlMs) : undefined,
       fromMs,
     };
     try {
@@ -230,6 +239,17 @@ export class Worker implements AttemptOwner {
     }
   }
 
+  #longRunning(session: Session): number {
+    if (this.#needed === isolations.none) return 0;
+    const beforeMs = this.context.core.clock.monotonicMs() - isolationMs;
+    let count = 0;
+    for (const attempt of this.#attempts) {
+      if (attempt.startedMs > beforeMs) break;
+      if (attempt.undecided && attempt.session === session) count++;
+    }
+    return count;
+  }
+
   /** Returns the reply without its payloads, which would stay in memory while the worker is idle. */
   #start(session: Session, { value, revision, blobs, nowMs }: Reply<Claimed>): Reply<Claimed> {
     const { core, name } = this.context;
@@ -237,6 +257,12 @@ export class Worker implements AttemptOwner {
       core.logger.error(
         { queue: name, id: nameOfWire(id), error },
         'a queue item has no attempts left and was dead-lettered',
+      );
+    }
+    if (value.reruns?.isAlone === false) {
+      core.logger.warn(
+        { queue: name, count: value.reruns.count },
+        'queue items were running when their worker died; retrying them',
       );
     }
     const started: ItemAttempt[] = [];
@@ -250,11 +276,12 @@ export class Worker implements AttemptOwner {
         details,
       );
       attempt.cancellations = value.cancelled ?? 0;
+      attempt.startedMs = startedMs;
       this.#attempts.add(attempt);
       started.push(attempt);
       this.#handlers++;
       this.#isolation = value.isolation;
-      if (value.isolation > isolations.none) {
+      if (value.isolation > isolations.none || value.reruns?.isAlone) {
         core.logger.warn(
           { queue: name, id: attempt.id, attempt: details.attempt },
           'a queue item was running when its worker died; retrying it alone',

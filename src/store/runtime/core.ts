@@ -3,6 +3,7 @@ import type { Clock } from '../../ports/clock.ts';
 import type { Logger } from '../../ports/logger.ts';
 import { openSession } from '../../primitives/lock.ts';
 import type { Backend } from '../backends/backend.ts';
+import { RetryTurns } from '../keys/retry-turns.ts';
 import { LockWatches } from '../locks/lock-watch.ts';
 import { ClaimSlots } from '../queues/claim-slots.ts';
 import { ItemIds } from '../queues/item-ids.ts';
@@ -40,6 +41,7 @@ export class Core {
   readonly tasks: TaskTracker;
   readonly lockWatches: LockWatches;
   readonly itemIds: ItemIds;
+  readonly retryTurns: RetryTurns;
   readonly claimSlots = new ClaimSlots();
   /**
    * A mutex for running an item that has crashed several times, so only one such item runs at once.
@@ -75,5 +77,6 @@ export class Core {
     this.tasks.ending.subscribe(() => this.keyDeliveries.flush());
     this.lockWatches = new LockWatches(this.client);
     this.itemIds = new ItemIds(backend);
+    this.retryTurns = new RetryTurns(backend.clock);
   }
 }

@@ -20,6 +20,7 @@ import {
 import {
   claimItems,
   completeItem,
+  extendClaim,
   failItem,
   releaseItem,
   reportProgress,
@@ -82,7 +83,7 @@ const essentialRules: ReadonlySet<unknown> = new Set<unknown>([
   ...[openSession, releaseLock, getKeyDespiteOverload],
   // Retried later, these would miss a message, a result or a hook's item.
   ...[lastOffset, awaitItems, stopAwaiting, subscribeHook],
-  ...[claimItems, claimStatus, completeItem, failItem, releaseItem],
+  ...[claimItems, claimStatus, completeItem, extendClaim, failItem, releaseItem],
   ...[readSteps, recordStep, recordResult, suspendItem, resumeItem],
   ...[startStep, failStep, stopStep, invokeChild],
   // Pushes that were already accepted depend on these two operations.

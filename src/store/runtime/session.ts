@@ -17,6 +17,8 @@ import type { RetryingClient } from './retrying-client.ts';
 /** Fractions of the TTL: how early the session counts as lost, and how often it is renewed. */
 const safetyMargin = 0.2;
 const renewalInterval = 0.25;
+/** A new lease of this age could be lost before its first renewal. */
+const staleAfter = 0.6;
 
 export const leaseGone = 'the session lease expired or was revoked';
 
@@ -176,10 +178,16 @@ export class SessionKeeper {
     const { backend, clock } = this.#client;
     let sentMs = 0;
     const lease = await this.#client
-      .retry({}, (limits) => {
-        if (this.#ended) throw storeClosed();
-        sentMs = clock.monotonicMs();
-        return backend.call('grantLease', this.#ttlSeconds, limits);
+      .retry({}, async (limits) => {
+        // Nothing renews a lease before its response is read. If a blocked event loop has delayed
+        // that, request a new one, while nothing depends on it yet.
+        for (;;) {
+          if (this.#ended) throw storeClosed();
+          sentMs = clock.monotonicMs();
+          const granted = await backend.call('grantLease', this.#ttlSeconds, limits);
+          const isFresh = clock.monotonicMs() - sentMs < granted.ttlSeconds * 1000 * staleAfter;
+          if (isFresh || limits.signal.aborted) return granted;
+        }
       })
       .catch((error: unknown) => this.#openInFullStore(error));
     this.onOpened(lease.id);

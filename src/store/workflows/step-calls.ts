@@ -16,6 +16,7 @@ import { escaped } from '../key-layout.ts';
 import { jsonText } from '../keys/formats.ts';
 import { type PreparedPush, WriteBuffer } from '../keys/write-buffer.ts';
 import { isPermanent, type StepRun } from '../queues/item-run.ts';
+import { warnAboutOwnPush } from '../queues/own-push.ts';
 import type { QueueContext } from '../queues/queue-context.ts';
 import type { Reply } from '../runtime/calls.ts';
 import { after } from '../runtime/deadline.ts';
@@ -51,6 +52,8 @@ export interface StepHost {
   renewed(): void;
   /** A step with its own timeout is starting, so the claim must not time out first. */
   keepClaim(): void;
+  /** Makes the claim outlast a step's own timeout. Await the promise, if any, before the step starts. */
+  extendClaim(timeoutMs: number): Promise<void> | undefined;
   /** Called when the worker learns that it no longer holds the item. */
   lose(cancelled: boolean): void;
   /**
@@ -197,6 +200,11 @@ export class StepCalls {
     const { core, queue, name, jitter } = context;
     const { attempts } = policy;
     let attempt = 1;
+    const extending = policy.isRenewable ? undefined : this.#host.extendClaim(policy.timeoutMs);
+    if (extending !== undefined) {
+      await extending;
+      if (this.#isOver || this.#host.aborted) return undefined;
+    }
     if (history.isKnown || history.isSuspect || attempts === 1) {
       const args = { queue, claim, ...subject, attempts, isSuspect: history.isSuspect };
       const step = await this.#change('start a step', () => core.executor.run(startStep, args));
@@ -326,6 +334,7 @@ export class StepCalls {
     }
     const result = value === undefined ? undefined : resultText(ref, value);
     const writes = buffer.size === 0 ? undefined : await buffer.encode();
+    if (writes !== undefined) warnAboutOwnPush(context, claim, writes);
     const durationMs = wireDuration(core.clock.monotonicMs() - startedMs);
     const isPlain = writes === undefined && subject.caught === undefined;
     if (isPlain && core.executor.cluster.has('workflows'))

@@ -1,13 +1,13 @@
-/** Items that were running during a crash retry alone, while the rest of the queue keeps flowing. */
+/** An item's last attempt after a crash runs alone, while the rest of the queue keeps flowing. */
 import { expect, it } from 'vitest';
 import { json, type QueueOptions } from '../../../src/store.ts';
 import { forever, numbers, rig } from '../support/rig.ts';
 
-/** A queue whose first items were running during a crash. Those have negative values. */
+/** A queue whose first items were running during a crash, and have one attempt left. Those have negative values. */
 async function afterCrash(suspects: number, options: QueueOptions = {}, group?: string) {
   const t = rig('native', { visibilityMs: Number.POSITIVE_INFINITY, ...options });
   await t.queue.pushMany(
-    numbers(suspects).map((at) => ({ value: -1 - at, ...(group && { group }) })),
+    numbers(suspects).map((at) => ({ value: -1 - at, attempts: 2, ...(group && { group }) })),
   );
   const doomed = t.cluster.open();
   void doomed.queue('q').work(forever, { concurrency: suspects });
@@ -110,13 +110,16 @@ it('one of two workers stays free for new items after a crash, even when both wo
   const t = rig();
   const { memory } = t.cluster;
   const { features } = memory;
-  memory.features = new Set([...features].filter((name) => name !== 'queue-controls'));
+  memory.features = new Set(
+    [...features].filter((name) => name !== 'queue-controls' && name !== 'release-0.5'),
+  );
   await t.queue.pushMany(numbers(3).map((value) => ({ value })));
   const doomed = t.cluster.open();
-  void doomed.queue('q').work(forever, { concurrency: 3 });
+  const options = { attempts: 2 };
+  void doomed.queue('q', json(), options).work(forever, { concurrency: 3 });
   await t.pass(0);
-  for (const queue of [t.queue, t.remote])
-    void queue.work((value) => t.seen.push(value) && forever());
+  for (const store of [t.store, t.other])
+    void store.queue('q', json(), options).work((value) => t.seen.push(value) && forever());
   await t.pass(10_000);
   memory.features = features;
   t.cluster.crash(doomed);

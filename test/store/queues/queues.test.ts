@@ -176,7 +176,7 @@ describe.each(modes)('in %s mode', (mode) => {
     expect(t.logged()).toContainEqual({ queue: 'q', id, error });
   });
 
-  it('an item that was running in two worker crashes is retried with no other item in the process', async () => {
+  it('an item that was running in two worker crashes is retried with no other such item in the process', async () => {
     const t = rig(mode);
     for (const name of ['a', 'b']) await t.store.queue(name).push(name);
     for (const _ of [1, 2]) {
@@ -189,8 +189,11 @@ describe.each(modes)('in %s mode', (mode) => {
     await t.store.queue('a').pushMany(items(2));
     const work = (value: unknown) => t.seen.push(`${value}@${t.now() - 10_000}`) && t.sleep(100);
     for (const name of ['a', 'b']) void t.store.queue(name).work(work, { concurrency: 5 });
-    await t.pass(1_000);
-    expect(t.seen).toEqual(['a@0', '0@100', '1@100', 'b@250']);
+    await t.pass(3_000);
+    // Plain etcd has no record of what a session runs, so there the worker takes nothing else.
+    expect(t.seen).toEqual(
+      mode === 'native' ? ['a@0', '0@0', '1@0', 'b@2000'] : ['a@0', '0@100', '1@100', 'b@250'],
+    );
   });
 
   it('close() logs a warning when its request to return a running item to the queue hangs', async () => {

@@ -54,11 +54,8 @@ it.each<[string, string, Handler]>([
     'resume a queue item',
     (run, t) => Promise.all([run.waitFor('e'), t.sleep(5).then(() => run.step('s', () => 1))]),
   ],
-  [
-    'progress',
-    'renew the claim of a running step',
-    (run) => run.step('s', forever, { timeoutMs: 9_000 }),
-  ],
+  ['progress', 'renew the claim of a running step', (run) => run.step('s', forever)],
+  ['extend', 'extend the claim of a step', (run) => run.step('s', forever, { timeoutMs: 9_000 })],
   ['queue-finished', 'watch for cancelled items', forever],
 ])(
   'a worker retries a failed %s request, and logs that it could not %s',
@@ -135,7 +132,7 @@ describe('a workflow', () => {
   });
 
   it.each<[string, string, Handler]>([
-    ['progress', 'could not renew a claim', (run) => run.step('s', forever, { timeoutMs: 9_000 })],
+    ['progress', 'could not renew a claim', (run) => run.step('s', forever)],
     ['step-ended', 'events now reach this run only between steps', waitBesideStep],
   ])(
     'warns once when the %s request fails with access-denied, with the message "%s"',

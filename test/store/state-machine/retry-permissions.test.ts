@@ -87,6 +87,8 @@ it.each<[string, Feature, unknown]>([
   ['purge', 'queue-controls', { queue: 'q', state: 'failed' }],
   ['queue-hook', 'queue-controls', { queue: 'q', state: 'failed' }],
   ['queue-regular-ready', 'queue-controls', 'q'],
+  ['queue-hook-trim', 'release-0.5', { queue: 'q', state: 'failed' }],
+  ['extend', 'release-0.5', { ...held, durationMs: 1 }],
   ['workflows', 'workflows', 'q'],
   ['step-start', 'workflows', { ...step, attempts: 1 }],
   ['step-stop', 'workflows', { ...step, stoppedBy: 1 }],

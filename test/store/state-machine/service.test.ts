@@ -109,6 +109,8 @@ const access: Record<'commands' | 'queries', [string, unknown, string[]][]> = {
     ['fail', { ...held, policy, error: '' }, writeQueue],
     ['release', { ...held, delayMs: 0 }, writeQueue],
     ['progress', held, writeQueue],
+    ['extend', { ...held, durationMs: 1 }, writeQueue],
+    ['queue-hook-trim', { queue: 'q', state: 'failed' }, writeQueue],
     ['step', { ...held, step: { kind: 'step', name: '', occurrence: 0 } }, writeQueue],
     ['suspend', { ...held, pending: [] }, writeQueue],
     ['resume', { ...item, lingerMs: 1 }, writeQueue],
