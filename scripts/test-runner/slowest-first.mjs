@@ -21,7 +21,7 @@ export const slowFiles = [
   'real-disk/power-loss',
   'store/workflows/process-crashes',
   'store/backends/worker-thread',
-  'gossip/interop',
+  'package/examples',
 ].map((name) => join(root, 'test', `${name}.ci.test.ts`));
 
 export class SlowestFirst extends BaseSequencer {

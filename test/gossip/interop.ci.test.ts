@@ -12,16 +12,19 @@ import { createGossipKey, type Gossip, openGossip } from '../../src/gossip.ts';
 import { silentLogger } from '../../src/ports/logger.ts';
 import { freePort } from '../processes/ports.ts';
 import { patienceMs, until } from '../processes/waiting.ts';
+import { sized } from '../soak/sized.ts';
 import { SerfAgent, serfMissing } from './serf-process.ts';
 
 const encoder = new TextEncoder();
 const decoder = new TextDecoder();
 const rootPath = path.resolve(import.meta.dirname, '../..');
 
-describe.each([
-  { how: 'plain', key: undefined },
-  { how: 'encrypted', key: createGossipKey() },
-])('a cluster of real Serf agents and Quorate agents, $how', ({ key }) => {
+const plain = { how: 'plain', key: undefined };
+const encrypted = { how: 'encrypted', key: createGossipKey() };
+/** In CI, the example system one-value covers plain gossip with a Serf agent. */
+const modes = sized({ short: [encrypted], full: [plain, encrypted] });
+
+describe.each(modes)('a cluster of real Serf agents and Quorate agents, $how', ({ key }) => {
   const reals: SerfAgent[] = [];
   const ours: Gossip[] = [];
   const children: ChildProcess[] = [];

@@ -8,12 +8,13 @@
  */
 import fc from 'fast-check';
 import { expect, it } from 'vitest';
+import { sized } from '../soak/sized.ts';
 import { planFrom, profiles } from './plan.ts';
 import { planNamed, runOrExplain, shrink } from './replay.ts';
 import { run } from './run.ts';
 import { World } from './world.ts';
 
-const runs = Number(process.env.QUORATE_RUNS ?? '100');
+const runs = Number(process.env.QUORATE_RUNS ?? sized({ short: 40, full: 100 }));
 /** A fixed seed, so that a failure can be attributed to a code change. */
 const seed = Number(process.env.QUORATE_SEED ?? '1');
 const replay = process.env.QUORATE_REPLAY;

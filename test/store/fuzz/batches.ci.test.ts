@@ -7,6 +7,7 @@ import { pathToFileURL } from 'node:url';
 import { expect, it } from 'vitest';
 import { rulesByName } from '../../../src/primitives/native/rule-table.ts';
 import { releasedCheckout } from '../../compat/released.ts';
+import { sized } from '../../soak/sized.ts';
 import { type Build, fuzz, releasedFeatures } from '../support/fuzz/harness.ts';
 
 const seeds = (count: number): number[] => Array.from({ length: count }, (_, at) => at + 1);
@@ -55,6 +56,6 @@ it("control: run against release 0.3, the fuzzer finds that release's unbounded 
 
 it('applies random log entries exactly as release 0.3 does while no newer cluster feature is active', async (context) => {
   const options = { build: await releasedBuild(context), features: releasedFeatures };
-  for (const seed of seeds(6))
+  for (const seed of seeds(sized({ short: 3, full: 6 })))
     fuzz(seed, { ...options, entries: 400, amplifying: 0, released: true });
 });
