@@ -11,7 +11,6 @@ export const slowFiles = [
   'planted-bugs/bugs',
   'package/platforms',
   'package/installed',
-  'compat/upgrade-server',
   'package/node-versions',
   'etcd/etcdctl',
   'console/demo',

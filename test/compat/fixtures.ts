@@ -21,11 +21,11 @@ export interface Facts {
 export interface Fixture {
   readonly release: string;
   readonly facts: Facts;
-  /** A temporary copy of what the release wrote under that name. */
-  unpacked(name: 'embedded' | 'backups' | 'server' | 'gossip'): string;
+  /** A temporary copy of what the release wrote under that name. `cluster` exists from 0.4 on. */
+  unpacked(name: 'embedded' | 'backups' | 'server' | 'gossip' | 'cluster'): string;
 }
 
-export const fixtures = ['0.1', '350120c', 'e5ad7aa'].map((release): Fixture => {
+export const fixtures = ['0.1', '350120c', 'e5ad7aa', 'a8fd7da8'].map((release): Fixture => {
   const written = path.join(import.meta.dirname, 'written', release);
   return {
     release,

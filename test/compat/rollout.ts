@@ -4,16 +4,18 @@ import type { Release } from './released.ts';
 
 const current = path.resolve(import.meta.dirname, '../..');
 
-/**
- * The restarts of a rolling upgrade of three members. If the release supports rollback, two members
- * are first upgraded and rolled back.
- */
+/** `short` only upgrades. `long` first upgrades two members and rolls them back, if the release can. */
+export type Length = 'short' | 'long';
+
+/** The restarts of a rolling upgrade of three members. */
 export function rollout(
   release: Release,
   released: string,
+  length: Length,
 ): (readonly [member: number, checkout: string])[] {
   const to = (checkout: string, members: number[]) =>
     members.map((member) => [member, checkout] as const);
-  const aborted = release === 'b2e5ee1' ? [] : [...to(current, [0, 1]), ...to(released, [1, 0])];
+  const rollsBack = length === 'long' && release !== 'b2e5ee1';
+  const aborted = rollsBack ? [...to(current, [0, 1]), ...to(released, [1, 0])] : [];
   return [...aborted, ...to(current, [0, 1, 2])];
 }

@@ -6,11 +6,12 @@
  * CHECKOUT is a built checkout of the release. `written/0.1` is from commit b2e5ee1, and is never
  * rewritten: later releases get a folder named after their commit.
  */
-import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
+import { existsSync, mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import path from 'node:path';
 import { pathToFileURL } from 'node:url';
 import { pack } from './packed.mjs';
+import { writeCluster } from './write-cluster.mjs';
 import { writeEmbedded } from './write-embedded.mjs';
 import { writeGossip } from './write-gossip.mjs';
 import { writeServer } from './write-server.mjs';
@@ -29,7 +30,15 @@ export async function writeAll(checkout, target) {
     const embedded = await writeEmbedded(await entryPoint('index'), folder);
     const server = await writeServer(await entryPoint('server'), folder);
     await writeGossip(await entryPoint('gossip'), folder);
-    for (const name of ['embedded', 'backups', 'server', 'gossip']) {
+    const hasCluster = existsSync(path.join(checkout, 'dist/src/cluster.js'));
+    if (hasCluster) await writeCluster(checkout, path.join(folder, 'cluster'));
+    for (const name of [
+      'embedded',
+      'backups',
+      'server',
+      'gossip',
+      ...(hasCluster ? ['cluster'] : []),
+    ]) {
       pack(path.join(folder, name), path.join(target, `${name}.packed`));
     }
     writeFileSync(

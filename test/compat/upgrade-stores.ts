@@ -1,9 +1,9 @@
-/** Stores of release 0.3, the first with native commands: rolling upgrade, rollback and log replay. */
+/** Stores with fixed members, of the releases with native commands: rolling upgrade, rollback and log replay. */
 import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import path from 'node:path';
 import { pathToFileURL } from 'node:url';
-import { expect, onTestFinished, type TestContext, test } from 'vitest';
+import { expect, onTestFinished, type TestContext } from 'vitest';
 import { ByteReader } from '../../src/base/binary.ts';
 import type { KvMachine } from '../../src/kv/machine.ts';
 import type { kvService } from '../../src/kv/service.ts';
@@ -12,15 +12,15 @@ import { silentLogger as logger } from '../../src/ports/logger.ts';
 import type { Store } from '../../src/store.ts';
 import { freePorts } from '../processes/ports.ts';
 import { until } from '../processes/waiting.ts';
-import { releasedCheckout } from './released.ts';
-import { rollout } from './rollout.ts';
+import { type Release, releasedCheckout } from './released.ts';
+import { type Length, rollout } from './rollout.ts';
 import { StoreLoad } from './store-load.ts';
 
 const current = path.resolve(import.meta.dirname, '../..');
 const patient = { logger, timeoutMs: 60_000 };
 
-async function startReleased(context: TestContext) {
-  const released = await releasedCheckout(context, 'e5ad7aa');
+async function startReleased(context: TestContext, release: Release) {
+  const released = await releasedCheckout(context, release);
   const folder = mkdtempSync(path.join(tmpdir(), 'quorate-upgrade-'));
   onTestFinished(() => rmSync(folder, { recursive: true, force: true }));
   const peers = (await freePorts(3)).map((port, at) => ({
@@ -51,8 +51,9 @@ async function startReleased(context: TestContext) {
   return { released, folder, stores, open, connect };
 }
 
-test('a rolling upgrade with a rollback midway neither loses nor duplicates any store operation', async (context) => {
-  const { released, stores, open, connect } = await startReleased(context);
+/** No store operation may be lost or duplicated. */
+export async function upgradeStores(context: TestContext, release: Release, length: Length) {
+  const { released, stores, open, connect } = await startReleased(context, release);
   const load = new StoreLoad();
   // Both clients run against released, mixed and upgraded members.
   const clients = [await connect(released), await connect(current)];
@@ -60,7 +61,7 @@ test('a rolling upgrade with a rollback midway neither loses nor duplicates any 
   const loads = [...stores, ...clients].map((store, at) => load.run(store, `g${at}`));
   const progress = () => Promise.all(loads.map((each) => each.more(3)));
   const longKey = (step: number): string => `${'k'.repeat(50_000)}${step}`;
-  const steps = rollout('e5ad7aa', released);
+  const steps = rollout(release, released, length);
   for (const [step, [at, checkout]] of steps.entries()) {
     await progress();
     await stores[at]!.put(longKey(step), `${step}`);
@@ -76,10 +77,11 @@ test('a rolling upgrade with a rollback midway neither loses nor duplicates any 
   await Promise.all(loads.map((each) => each.stop()));
   await load.audit(clients[0]!);
   await expectSameState(stores);
-});
+}
 
-test('a log written by a release replays to the same state hash and records in the current build', async (context) => {
-  const { folder, stores, open } = await startReleased(context);
+/** The release's log must replay to the same state hash and records in the current build. */
+export async function replayStoreLog(context: TestContext, release: Release) {
+  const { folder, stores, open } = await startReleased(context, release);
   const load = new StoreLoad();
   for (const store of stores) load.work(store);
   const loads = stores.map((store, at) => load.run(store, `g${at}`));
@@ -92,7 +94,7 @@ test('a log written by a release replays to the same state hash and records in t
   await expectSameState(stores);
   await load.audit(stores[2]);
   await expectSameState(stores);
-});
+}
 
 async function expectSameState(stores: readonly Store[]): Promise<void> {
   const machines = stores.map(

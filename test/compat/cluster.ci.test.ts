@@ -1,0 +1,116 @@
+/** Self-managing clusters of earlier releases: their buckets, their directories and rolling deploys. */
+import { mkdtempSync, rmSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import path from 'node:path';
+import { pathToFileURL } from 'node:url';
+import { describe, expect, onTestFinished, test } from 'vitest';
+import { recordKey } from '../../src/cluster/record.ts';
+import { restoreCluster } from '../../src/cluster.ts';
+import { openBucket } from '../../src/platform/bucket/open-bucket.ts';
+import { type Logger, silentLogger } from '../../src/ports/logger.ts';
+import { openStore, type Store } from '../../src/store.ts';
+import { freePorts } from '../processes/ports.ts';
+import { patienceMs, until } from '../processes/waiting.ts';
+import { fixtures } from './fixtures.ts';
+import { releasedCheckout, releases } from './released.ts';
+import { StoreLoad } from './store-load.ts';
+import { access, encryptionKey } from './write-cluster.mjs';
+
+const patient = { ...access, thread: false, timeoutMs: patienceMs };
+
+async function open(folder: string, directory: string, more: object = {}, opener = openStore) {
+  // A stalled machine must not look like a failure.
+  const limits = { leaveTimeoutMs: patienceMs, failAfterMs: 10_000 };
+  const cluster = { bucket: path.join(folder, 'bucket'), encryptionKey, ...limits };
+  const dataDir = path.join(folder, directory);
+  const store = await opener({ ...patient, logger: silentLogger, dataDir, cluster, ...more });
+  onTestFinished(() => store.close());
+  return store;
+}
+
+/** Expects what write-cluster.mjs wrote. */
+async function expectWhole(store: Store): Promise<void> {
+  expect(await store.get('greeting')).toBe('hello');
+  expect(await store.counter('n').add()).toBe(8);
+  expect(await store.queue('mail').size()).toBe(1);
+  expect(await store.topic('news').publish('second')).toBe(2);
+  const token = await store.lock('l', ({ fencingToken }) => fencingToken);
+  expect(token).toBeGreaterThan(Number(await store.get('token')));
+}
+
+/** The recorded port may belong to another program by now. */
+async function readdress(folder: string): Promise<void> {
+  const { bucket } = await openBucket(path.join(folder, 'bucket'));
+  const { bytes, version } = (await bucket.get(recordKey))!;
+  const [port] = await freePorts(1);
+  const text = Buffer.from(bytes)
+    .toString()
+    .replace(/127\.0\.0\.1:\d+/g, `127.0.0.1:${port}`);
+  await bucket.swap(recordKey, Buffer.from(text), version);
+}
+
+describe.each(fixtures.slice(3))('a bucket of release $release', ({ unpacked }) => {
+  test.each([
+    ['sealed', 'empty'],
+    ['sealed', 'data'],
+    ['unsealed', 'data'],
+  ])('that is %s opens whole with the directory "%s"', async (state, directory) => {
+    const folder = path.join(unpacked('cluster'), state);
+    await readdress(folder);
+    await expectWhole(await open(folder, directory));
+  });
+
+  test('that is unsealed makes a new replica wait, until it is restored', async () => {
+    const folder = path.join(unpacked('cluster'), 'unsealed');
+    await readdress(folder);
+    const warnings: string[] = [];
+    const warn = (_: unknown, text: string) => void warnings.push(text);
+    const logger: Logger = { ...silentLogger, warn, child: () => logger };
+    const opening = open(folder, 'empty', { logger });
+    await until('the advice', () => warnings.some((text) => text.includes('quorate restore')));
+    const bucket = path.join(folder, 'bucket');
+    const restored = await restoreCluster({ bucket, encryptionKey, secret: access.secret });
+    expect(restored.source).toBe('backup');
+    await expectWhole(await opening);
+  });
+});
+
+test.for(releases.slice(3))(
+  'replicas of release %s are upgraded under load, with a rollback midway, and then scale to zero',
+  async (release, context) => {
+    const checkout = await releasedCheckout(context, release);
+    const released: typeof openStore = (
+      await import(pathToFileURL(path.join(checkout, 'dist/src/store.js')).href)
+    ).openStore;
+    const folder = mkdtempSync(path.join(tmpdir(), 'quorate-upgrade-'));
+    onTestFinished(() => rmSync(folder, { recursive: true, force: true }));
+    const load = new StoreLoad();
+    let started = 0;
+    const start = async (opener: typeof openStore) => {
+      const name = `r${++started}`;
+      const store = await open(folder, name, {}, opener);
+      load.work(store);
+      return { store, run: load.run(store, name) };
+    };
+    const replicas = [await start(released), await start(released), await start(released)];
+    const steps = [
+      [0, 1],
+      [1, 0],
+      [0, 1, 2],
+    ].flatMap((places, phase) =>
+      places.map((at) => [at, phase === 1 ? released : openStore] as const),
+    );
+    for (const [at, opener] of steps) {
+      const old = replicas[at]!;
+      replicas[at] = await start(opener);
+      await old.run.stop();
+      await old.store.close();
+      await Promise.all(replicas.map(({ run }) => run.more(1)));
+    }
+    await Promise.all(replicas.map(({ run }) => run.stop()));
+    await Promise.all(replicas.map(({ store }) => store.close()));
+    const last = await open(folder, 'last');
+    load.work(last);
+    await load.audit(last);
+  },
+);
