@@ -7,6 +7,41 @@ type Samples = readonly (readonly [labels: Readonly<Record<string, string>>, val
 
 const roles = ['voter', 'standby', 'joining', 'leaving'] as const;
 
+interface ClusterGauge {
+  readonly name: string;
+  readonly help: string;
+  readonly labelNames?: readonly string[];
+  read(status: ManagedStatus): Samples;
+}
+
+const gauges: readonly ClusterGauge[] = [
+  {
+    name: 'quorate_cluster_replicas',
+    help: 'Responding replicas, by role.',
+    labelNames: ['role'],
+    read: (status) => [
+      ...roles.map((role) => {
+        const matching = status.roles.filter((one) => one.role === role && one.responding);
+        return [{ role }, matching.length] as const;
+      }),
+      [{ role: 'client' }, status.clients],
+    ],
+  },
+  {
+    name: 'quorate_cluster_failures_tolerated',
+    help: 'Voters that can fail at once.',
+    read: ({ failuresTolerated }) => [[{}, failuresTolerated]],
+  },
+  {
+    name: 'quorate_backup_age_seconds',
+    help: 'The age of the oldest change that is not in the bucket yet.',
+    read: ({ backupAgeMs }) => (backupAgeMs === undefined ? [] : [[{}, backupAgeMs / 1000]]),
+  },
+];
+
+/** What {@link registerMetrics} exports, for a replica that runs no member yet. */
+export const clusterMetricNames = gauges.map(({ name, help }) => ({ name, help, type: 'gauge' }));
+
 export function registerMetrics(member: Member): void {
   let pending: Promise<ManagedStatus | undefined> | undefined;
   const status = (): Promise<ManagedStatus | undefined> => {
@@ -19,13 +54,8 @@ export function registerMetrics(member: Member): void {
       });
     return pending;
   };
-  const gauge = (
-    name: string,
-    help: string,
-    labelNames: readonly string[],
-    read: (status: ManagedStatus) => Samples,
-  ): void =>
-    void new Gauge({
+  for (const { name, help, labelNames = [], read } of gauges) {
+    new Gauge({
       name,
       help,
       labelNames,
@@ -38,18 +68,5 @@ export function registerMetrics(member: Member): void {
           this.set(labels, value);
       },
     });
-  gauge('quorate_cluster_replicas', 'Responding replicas, by role.', ['role'], (each) => [
-    ...roles.map((role) => {
-      const matching = each.roles.filter((one) => one.role === role && one.responding);
-      return [{ role }, matching.length] as const;
-    }),
-    [{ role: 'client' }, each.clients],
-  ]);
-  gauge('quorate_cluster_failures_tolerated', 'Voters that can fail at once.', [], (each) => [
-    [{}, each.failuresTolerated],
-  ]);
-  const age = 'The age of the oldest change that is not in the bucket yet.';
-  gauge('quorate_backup_age_seconds', age, [], ({ backupAgeMs }) =>
-    backupAgeMs === undefined ? [] : [[{}, backupAgeMs / 1000]],
-  );
+  }
 }

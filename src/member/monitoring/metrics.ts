@@ -262,6 +262,14 @@ export function memberRegistry(
 const secondsName = 'quorate_request_seconds';
 const secondsHelp = 'Request duration in seconds.';
 
+/** What {@link memberRegistry} exports, for a process that runs no member yet. */
+export const memberMetricNames = [
+  ...metrics.map(({ type, name, help }) => {
+    return { name: `quorate_${name}`, help, type: type === Gauge ? 'gauge' : 'counter' };
+  }),
+  { name: secondsName, help: secondsHelp, type: 'histogram' },
+];
+
 /**
  * The request duration histogram. prom-client's base class needs a call for each observed value, so
  * this subclass reads the buckets that {@link RequestWatch} fills instead.

@@ -28,6 +28,7 @@ import {
   type WatchReceiver,
 } from './backend.ts';
 import { LiveRegistry, snapshotOf } from './live-registry.ts';
+import { embeddedMetricNames } from './space-metrics.ts';
 
 /** The codes with which a backend fails calls while shutting down, before its owner has noticed. */
 const endings: ReadonlySet<ErrorCode> = new Set<ErrorCode>([
@@ -61,6 +62,7 @@ export class SwitchingBackend extends Backend {
   constructor(ports: BackendPorts, onClose: (options: BackendCloseOptions) => Promise<void>) {
     super(ports);
     this.#onClose = onClose;
+    this.#registry.include(embeddedMetricNames);
   }
 
   /** @param obstacle why calls cannot succeed, for the messages of timeouts */
