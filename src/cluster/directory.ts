@@ -16,8 +16,9 @@ import {
   identityPath,
 } from '../engine/log/identity.ts';
 import { reservePath } from '../engine/log/reserve.ts';
-import { logDirectory } from '../engine/log/segment-format.ts';
+import { isSegmentFile, logDirectory } from '../engine/log/segment-format.ts';
 import { votePath } from '../engine/log/vote-format.ts';
+import { isSnapshotFile } from '../engine/snapshots/snapshot-format.ts';
 import { storeAnchorPath } from '../kv/store/clock-anchor.ts';
 import type { Answer } from '../ports/callbacks.ts';
 import type { DirectoryLock, FileInfo } from '../ports/disk.ts';
@@ -60,9 +61,11 @@ const memberFiles = [
   quarantinePath,
   reservePath,
   storeAnchorPath,
-  logDirectory,
-  snapshotDirectory,
 ];
+const memberFolders = [
+  [logDirectory, isSegmentFile],
+  [snapshotDirectory, isSnapshotFile],
+] as const;
 const storeFolders = ['store', 'stores'];
 
 export class ReplicaDirectory {
@@ -116,7 +119,15 @@ export class ReplicaDirectory {
     const lock = await settled<DirectoryLock>((done) => disk.lock('', done));
     try {
       await this.mark({ storeId, isObsolete: true });
-      for (const path of memberFiles) await this.#removeTree(path);
+      for (const path of memberFiles) await this.#removeFile(path);
+      for (const [path, isOwn] of memberFolders) {
+        const names = await unlessMissing(
+          settled<readonly string[]>((done) => disk.list(path, done)),
+        );
+        if (names === undefined) continue;
+        for (const name of names.filter(isOwn)) await this.#removeFile(`${path}/${name}`);
+        await settled<null>((done) => disk.syncDirectory(path, done));
+      }
       for (const path of storeFolders) await settled<null>((done) => stores.remove(path, done));
       await settled<null>((done) => disk.syncDirectory('', done));
     } finally {
@@ -134,7 +145,7 @@ export class ReplicaDirectory {
    */
   async clearBootstrapRequest(): Promise<void> {
     if (!(await this.isBootstrapRequested())) return;
-    await this.#removeTree(bootstrapPath);
+    await this.#removeFile(bootstrapPath);
     await settled<null>((done) => this.#ports.disk.syncDirectory(folder, done));
   }
 
@@ -142,14 +153,10 @@ export class ReplicaDirectory {
     return unlessMissing(settled((done) => this.#ports.disk.readWhole(path, bytesMax, done)));
   }
 
-  async #removeTree(path: string): Promise<void> {
+  async #removeFile(path: string): Promise<void> {
     const { disk } = this.#ports;
     const stats = await unlessMissing(settled<FileInfo>((done) => disk.stat(path, done)));
-    if (stats === undefined) return;
-    if (stats.kind === 'directory') {
-      const names = await settled<readonly string[]>((done) => disk.list(path, done));
-      for (const name of names) await this.#removeTree(`${path}/${name}`);
-    }
+    if (stats === undefined || stats.kind === 'directory') return;
     await settled<null>((done) => disk.remove(path, done));
   }
 }

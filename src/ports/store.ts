@@ -94,7 +94,7 @@ export interface OrderedStore extends StoreView {
 export interface Stores {
   /** Opens the store in a directory, creating it if necessary. */
   open(path: string, answer: Answer<OrderedStore>): void;
-  /** Removes a store that is not open, with all its files. */
+  /** Removes the stores at or below this path, which must not be open. Other files stay. */
   remove(path: string, done: Done): void;
   /** Moves a closed store to a path that has none. */
   move?(from: string, to: string, done: Done): void;

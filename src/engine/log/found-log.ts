@@ -6,6 +6,7 @@ import { duplicateMarkName, markedAsDuplicate } from './duplicate-mark.ts';
 import type { Identity } from './identity.ts';
 import {
   decodeSegmentHeader,
+  isSegmentFile,
   logDirectory,
   type SegmentHeader,
   segmentHeaderBytes,
@@ -81,7 +82,7 @@ export function sortNames(names: readonly string[]): SortedNames {
     const sequence = sequenceOf(name, 'log');
     if (sequence !== undefined) sequences.push(sequence);
     else if (sequenceOf(name, 'spare') !== undefined) spares.push(path);
-    else if (name.endsWith('.new')) leftovers.push(path);
+    else if (isSegmentFile(name) && name.endsWith('.new')) leftovers.push(path);
   }
   sequences.sort((a, b) => a - b);
   let first = sequences.length - 1;

@@ -16,7 +16,7 @@ import {
 } from './identity.ts';
 import type { MemberLog } from './member-log.ts';
 import { type RecoveryReport, recoverLog } from './recovery.ts';
-import { logDirectory } from './segment-format.ts';
+import { isSegmentFile, logDirectory } from './segment-format.ts';
 import { prepareTasks } from './segments.ts';
 import { type LogOptions, type LogSettings, logSettings } from './settings.ts';
 import { encodeVotes, slotBytes, slotOf, votePath } from './vote-format.ts';
@@ -91,7 +91,7 @@ export function foundLog(
     if (error !== null) return fail(error);
     disk.names(logDirectory, (names) => {
       if (names instanceof QuorateError) return fail(names);
-      const leftovers = names.map((name): DiskTask => {
+      const leftovers = names.filter(isSegmentFile).map((name): DiskTask => {
         return { type: 'remove', path: `${logDirectory}/${name}` };
       });
       const tasks: DiskTask[] = [

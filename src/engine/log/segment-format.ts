@@ -58,6 +58,11 @@ export function sparePath(number: number): string {
   return `${logDirectory}/${number.toString(16).padStart(16, '0')}.spare`;
 }
 
+/** Whether the log creates files of this name. The folder may hold the application's files too. */
+export function isSegmentFile(name: string): boolean {
+  return /^[0-9a-f]{16}\.(log|new|spare)$/.test(name);
+}
+
 /** Parses the sequence number from a file name, if it has the given extension. */
 export function sequenceOf(name: string, ending: 'log' | 'spare'): number | undefined {
   const match = /^([0-9a-f]{16})\.([a-z]+)$/.exec(name);

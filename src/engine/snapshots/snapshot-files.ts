@@ -12,6 +12,7 @@ import {
   endBytes,
   frameBytesMax,
   frameHeaderBytes,
+  isSnapshotFile,
   type SnapshotMetadata,
   snapshotOfName,
   snapshotPath,
@@ -47,7 +48,7 @@ export function findSnapshots(
     if (names instanceof QuorateError) return then(names);
     const newest = new Map<GroupId, FoundSnapshot>();
     const corrupt: QuorateError[] = [];
-    const useless = names.filter((name) => /\.(tmp|part)$/.test(name));
+    const useless = names.filter((name) => isSnapshotFile(name) && name.includes('.'));
     const complete = names.flatMap((name) => snapshotOfName(name) ?? []);
     complete.sort((a, b) => a.group - b.group || b.index - a.index);
     const examine = (at: number): void => {

@@ -60,6 +60,11 @@ export function snapshotPath(group: GroupId, index: number): string {
   return `${snapshotDirectory}/${group}-${index}`;
 }
 
+/** Whether this names a snapshot, complete or not. The folder may hold the application's files too. */
+export function isSnapshotFile(name: string): boolean {
+  return snapshotOfName(name.replace(/\.(tmp|part)$/, '')) !== undefined;
+}
+
 /** Parses the group and index from the file name of a complete snapshot. */
 export function snapshotOfName(name: string): { group: GroupId; index: number } | undefined {
   const match = /^(\d{1,16})-(\d{1,16})$/.exec(name);

@@ -17,3 +17,15 @@ export function readSmallFile(directory: string, name: string): Uint8Array | und
   const path = join(directory, name);
   return fs.existsSync(path) ? fs.readFileSync(path) : undefined;
 }
+
+/** A member creates `vote` before the other two files, and fills it in whole blocks. */
+const voteUnitBytes = 4096;
+
+/** A file of the application that a member would replace with one of its own. */
+export function foreignFile(directory: string): string | undefined {
+  const exists = (name: string) => fs.existsSync(join(directory, name));
+  if (exists('identity') || exists('cluster/state.json')) return undefined;
+  const vote = exists('vote') ? fs.statSync(join(directory, 'vote')) : undefined;
+  if (vote?.isFile() && vote.size % voteUnitBytes === 0) return undefined;
+  return ['vote', 'reserve', 'quarantine'].find(exists);
+}

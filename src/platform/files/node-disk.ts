@@ -10,6 +10,7 @@ import type { DirectoryLock, Disk, DiskFile, FileInfo, OpenMode, Space } from '.
 import { checkRename, parentPath, pathParts } from '../../ports/disk-path.ts';
 import { type SystemProfile, systemProfile } from '../process/system-profile.ts';
 import { diskError, type Place, syncError } from '../system-errors.ts';
+import { foreignFile } from './data-directory.ts';
 import { lockDirectory } from './directory-lock.ts';
 import { rename, syncDirectory } from './durable-files.ts';
 import { unlinkGradually } from './gradual-unlink.ts';
@@ -149,7 +150,12 @@ export class NodeDisk implements Disk {
   lock(path: string, answer: Answer<DirectoryLock>): void {
     settle(
       answer,
-      this.#run(path, 'locking', (at) => lockDirectory(at, path, this.#profile)),
+      this.#run(path, 'locking', (at) => {
+        const foreign = foreignFile(this.#root);
+        if (foreign === undefined) return lockDirectory(at, path, this.#profile);
+        const text = `${join(this.#root, foreign)} is not Quorate's, and a member needs that name: set \`dataDir\` to a directory of its own`;
+        throw new QuorateError('wrong-directory', text);
+      }),
     );
   }
 

@@ -6,8 +6,12 @@ import type { Answer, Done } from '../../ports/callbacks.ts';
 import { pathParts } from '../../ports/disk-path.ts';
 import type { OrderedStore, Stores } from '../../ports/store.ts';
 import { openStore } from '../lmdb/store.ts';
-import { diskError } from '../system-errors.ts';
+import { diskError, systemCode } from '../system-errors.ts';
 import { removeTree, rename } from './durable-files.ts';
+
+/** Folders that hold stores, but are none themselves. */
+const storeFolders = ['store', 'stores'];
+const storeFiles = ['data.mdb', 'lock.mdb'];
 
 export class NodeStores implements Stores {
   readonly #root: string;
@@ -28,7 +32,7 @@ export class NodeStores implements Stores {
     const directory = this.#directory(name);
     if (directory instanceof QuorateError) setImmediate(done, directory);
     else {
-      removeTree(directory).then(
+      removeStores(directory, storeFolders.includes(name)).then(
         () => setImmediate(done, null),
         (error) =>
           setImmediate(done, diskError(error, { doing: 'removing', path: name, at: directory })),
@@ -56,4 +60,25 @@ export class NodeStores implements Stores {
     const parts = pathParts(name);
     return parts instanceof QuorateError ? parts : path.join(this.#root, ...parts);
   }
+}
+
+/**
+ * Deletes only LMDB's files, and the folders that this leaves empty, because the data directory may
+ * hold the application's files too. Resolves to whether the folder is gone.
+ */
+async function removeStores(directory: string, isFolder: boolean): Promise<boolean> {
+  const items = await fs.promises.readdir(directory, { withFileTypes: true }).catch((error) => {
+    if (!['ENOENT', 'ENOTDIR'].includes(systemCode(error))) throw error;
+  });
+  if (items === undefined) return false;
+  let left = items.length;
+  for (const item of items) {
+    const at = path.join(directory, item.name);
+    const isOwn = !isFolder && !item.isDirectory() && storeFiles.includes(item.name);
+    if (isOwn) await removeTree(at);
+    if (isOwn || (item.isDirectory() && (await removeStores(at, false)))) left--;
+  }
+  if (left > 0 || items.length === 0) return false;
+  await removeTree(directory);
+  return true;
 }
