@@ -4,9 +4,13 @@ import { QuorateError } from '../base/errors.ts';
 import { hexOf } from '../base/hex.ts';
 import type { Archive } from '../member/archive/archive.ts';
 import type { Bucket, BucketRequestOptions, OpenedBucket } from '../ports/bucket.ts';
-import { withTimeout } from './pacer.ts';
+import { sleep, withTimeout } from './pacer.ts';
 
 const requestMsMax = 10_000;
+/** The pauses between the attempts of a probe's step. Some stores take one write a second to a key. */
+const probeRetriesMs = [100, 400, 700, 1_500];
+const probeKeysMax = 16;
+const cleanupMsMax = 1_000;
 const secretKey = 'secret';
 
 export class BucketAccess {
@@ -15,6 +19,8 @@ export class BucketAccess {
   readonly opened: OpenedBucket;
   readonly ports: Archive['ports'];
   #isProbed = false;
+  /** The objects that failed probes may have left. */
+  #failedProbeKeys: string[] = [];
 
   constructor(opened: OpenedBucket, ports: Archive['ports']) {
     this.opened = opened;
@@ -55,22 +61,68 @@ export class BucketAccess {
   async probe(signal?: CancelSignal): Promise<void> {
     if (this.#isProbed) return;
     const key = `probe/${this.randomId()}`;
-    const swap = (content: number, expected: string | undefined) =>
-      this.request(signal, (bucket, options) =>
-        bucket.swap(key, Uint8Array.of(content), expected, options),
+    const isEnforced = await this.#enforcesConditions(key, signal).catch(async (error: unknown) => {
+      // If the bucket fails here too, the next probe deletes the object.
+      const limits = { timeoutMs: cleanupMsMax };
+      const cleanup = withTimeout(this.ports.clock, limits, (own) =>
+        untilFired(own, () => this.opened.bucket.delete(key, { signal: own })),
       );
-    const first = await swap(1, undefined);
-    const isEnforced =
-      first !== undefined &&
-      (await swap(2, undefined)) === undefined &&
-      (await swap(3, first)) !== undefined &&
-      (await swap(4, first)) === undefined;
-    await this.request(signal, (bucket, options) => bucket.delete(key, options));
+      await Promise.allSettled([cleanup]);
+      this.#failedProbeKeys = [...this.#failedProbeKeys, key].slice(-probeKeysMax);
+      throw error;
+    });
+    const used = [...this.#failedProbeKeys.splice(0), key];
+    for (const [at, each] of used.entries()) {
+      await this.#retried(signal, (bucket, options) => bucket.delete(each, options)).catch(
+        (error: unknown) => {
+          this.#failedProbeKeys = used.slice(at).slice(-probeKeysMax);
+          throw error;
+        },
+      );
+    }
     if (!isEnforced) {
       const text = `the bucket ${this.opened.location} does not enforce conditional writes (If-Match and If-None-Match), so two clusters could claim it: use a store that supports them`;
       throw new QuorateError('bucket-rejected', text);
     }
     this.#isProbed = true;
+  }
+
+  async #enforcesConditions(key: string, signal: CancelSignal | undefined): Promise<boolean> {
+    const swap = (content: number, expected: string | undefined) =>
+      this.#retried(signal, async (bucket, options, isRetry) => {
+        const version = await bucket.swap(key, Uint8Array.of(content), expected, options);
+        if (version !== undefined || !isRetry) return version;
+        // An earlier attempt may have taken effect.
+        const found = await bucket.get(key, options);
+        return found?.bytes[0] === content ? found.version : undefined;
+      });
+    const first = await swap(1, undefined);
+    return (
+      first !== undefined &&
+      (await swap(2, undefined)) === undefined &&
+      (await swap(3, first)) !== undefined &&
+      (await swap(4, first)) === undefined
+    );
+  }
+
+  /** Repeats a request that fails quickly, as a throttled one does. */
+  async #retried<Value>(
+    signal: CancelSignal | undefined,
+    send: (bucket: Bucket, options: BucketRequestOptions, isRetry: boolean) => Promise<Value>,
+  ): Promise<Value> {
+    const { clock } = this.ports;
+    const untilMs = clock.monotonicMs() + requestMsMax;
+    for (let attempt = 0; ; attempt++) {
+      try {
+        return await this.request(signal, (bucket, options) => send(bucket, options, attempt > 0));
+      } catch (error) {
+        const delayMs = probeRetriesMs[attempt];
+        const mayPass = (error as QuorateError).code === 'bucket-failed';
+        if (delayMs === undefined || !mayPass || clock.monotonicMs() >= untilMs) throw error;
+        await sleep(clock, delayMs, [signal]);
+        if (signal?.aborted) throw error;
+      }
+    }
   }
 
   /**

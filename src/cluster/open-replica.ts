@@ -5,8 +5,9 @@ import { wrongValue } from '../base/known-options.ts';
 import { isLoopback, parseAddress } from '../engine/peers/address.ts';
 import { linkSecurityProblems } from '../member/drivers/link-driver.ts';
 import type { Member } from '../member/member.ts';
+import { guessableSecret } from '../member/secrets.ts';
 import type { Tuning } from '../member/startup-options.ts';
-import type { Bucket, BucketOptions, OpenedBucket } from '../ports/bucket.ts';
+import type { Bucket, BucketOptions, BucketUse, OpenedBucket } from '../ports/bucket.ts';
 import type { Ports } from '../ports/ports.ts';
 import { isAuthenticated } from './addresses.ts';
 import { BucketAccess } from './bucket-access.ts';
@@ -21,7 +22,7 @@ import { ClusterReplica, type ReplicaInit } from './replica.ts';
 export interface ClusterPorts extends Ports {
   readonly hostName?: string;
   /** @throws QuorateError `invalid-config` */
-  openBucket?(bucket: string | BucketOptions | Bucket): Promise<OpenedBucket>;
+  openBucket?(bucket: string | BucketOptions | Bucket, use: BucketUse): Promise<OpenedBucket>;
 }
 
 /** @throws QuorateError `invalid-config`, `insecure-listener`, `directory-locked`, a bucket's errors */
@@ -31,16 +32,17 @@ export async function openReplica(
   parts: Pick<ReplicaInit, 'tuning' | 'stop' | 'onConnection' | 'history'>,
 ): Promise<ClusterReplica> {
   const settings = clusterSettings(options, ports.hostName ?? 'replica');
-  const [problem] = linkSecurityProblems(options);
+  const problem = guessableSecret(options.secret) ?? linkSecurityProblems(options)[0];
   if (problem !== undefined) throw new QuorateError('invalid-config', problem);
   if (options.name !== undefined && (typeof options.name !== 'string' || options.name === ''))
     throw wrongValue('name', options.name, 'non-empty text, or left out');
   const { logger = ports.logger } = options;
   const given = options.cluster.bucket || undefined;
+  const use = { isShared: isAuthenticated(options), warn: (text: string) => logger.warn({}, text) };
   const opened =
     given === undefined
       ? undefined
-      : ((await ports.openBucket?.(given)) ?? { bucket: given as Bucket, location: 'BUCKET' });
+      : ((await ports.openBucket?.(given, use)) ?? { bucket: given as Bucket, location: 'BUCKET' });
   const bucket = opened && new BucketAccess(opened, ports);
   const access = await accessOf(options, bucket, parts.stop);
   const directory = settings.isClient ? undefined : await ReplicaDirectory.open(ports);

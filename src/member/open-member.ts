@@ -12,6 +12,7 @@ import { advertisedAddress } from './cluster/advertised.ts';
 import { LinkDriver, linkSecurityProblems } from './drivers/link-driver.ts';
 import { Member } from './member.ts';
 import type { MemberOptions } from './options.ts';
+import { guessableSecret } from './secrets.ts';
 import type { Tuning } from './startup-options.ts';
 
 /**
@@ -31,6 +32,8 @@ export async function openMemberOn(
       'a member needs a `name` that is unique and stable across restarts',
     );
   }
+  const guessable = guessableSecret(options.secret);
+  if (guessable !== undefined) (options.logger ?? ports.logger).warn({}, guessable);
   for (const problem of linkSecurityProblems(options)) {
     // For a cluster from release 0.1, only warn: all peers must agree on these options, so they
     // cannot be fixed one member at a time.

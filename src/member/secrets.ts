@@ -30,3 +30,12 @@ export function macsOf(
     return (bytes) => crypto.hmacSha256(key, bytes);
   });
 }
+
+/** Describes a `secret` that is no text, and so would become a word that anyone can guess. */
+export function guessableSecret(secret: unknown): string | undefined {
+  const isObject = typeof secret === 'object' && secret !== null && !Array.isArray(secret);
+  const text = isObject && !('toString' in secret) ? '[object Object]' : String(secret);
+  const isWord = secret === null || typeof secret === 'boolean' || Number.isNaN(secret);
+  if (!isWord && !(isObject && /^\[object \w+\]$/.test(text))) return undefined;
+  return `\`secret\` is not text, so the password would be "${text}": set it to a long random text, or leave it out`;
+}

@@ -3,7 +3,7 @@
  */
 import { hostname } from 'node:os';
 import { QuorateError } from '../base/errors.ts';
-import type { Bucket, BucketOptions, OpenedBucket } from '../ports/bucket.ts';
+import type { Bucket, BucketOptions, BucketUse, OpenedBucket } from '../ports/bucket.ts';
 import type { Logger } from '../ports/logger.ts';
 import type { Ports } from '../ports/ports.ts';
 import { NodeCrypto } from './crypto/node-crypto.ts';
@@ -18,7 +18,7 @@ import { NodeClock } from './node-clock.ts';
 /** The I/O interfaces (ports), plus those that a replica of a self-managing cluster needs. */
 export interface NodePorts extends Ports {
   readonly hostName: string;
-  openBucket(bucket: string | BucketOptions | Bucket): Promise<OpenedBucket>;
+  openBucket(bucket: string | BucketOptions | Bucket, use?: BucketUse): Promise<OpenedBucket>;
 }
 
 /**
@@ -43,7 +43,7 @@ export function nodePorts(options: { dataDir: string; logger?: Logger }): NodePo
     crypto: new NodeCrypto(),
     logger: options.logger ?? jsonLogger({ level: 'warn' }),
     hostName: hostname(),
-    openBucket: async (bucket) =>
-      (await import('./bucket/open-bucket.ts')).openBucket(bucket, options.dataDir),
+    openBucket: async (bucket, use) =>
+      (await import('./bucket/open-bucket.ts')).openBucket(bucket, options.dataDir, use),
   };
 }

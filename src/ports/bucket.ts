@@ -61,12 +61,24 @@ export interface BucketOptions {
   /** Default: `AWS_REGION`, `AWS_DEFAULT_REGION`, or else `us-east-1`. */
   readonly region?: string | undefined;
   /**
+   * Whether the bucket's name goes in the URL's path instead of its host name. Default:
+   * `AWS_S3_FORCE_PATH_STYLE`, or else true for a custom `endpoint`. Ignored for an IP address.
+   */
+  readonly forcePathStyle?: boolean | undefined;
+  /**
    * A function is called for every request, so it should cache. Default: `AWS_ACCESS_KEY_ID`,
    * `AWS_SECRET_ACCESS_KEY` and `AWS_SESSION_TOKEN`.
    */
   readonly credentials?: BucketCredentials | (() => Promise<BucketCredentials>) | undefined;
   /** An `S3Client` of the AWS SDK, which supplies the credentials, region and endpoint. Default: none. */
   readonly client?: object | undefined;
+}
+
+/** What opening a bucket must know about its user. */
+export interface BucketUse {
+  /** Whether the replicas may run on several machines, where a relative path names several buckets. */
+  readonly isShared?: boolean;
+  warn?(message: string): void;
 }
 
 /** A bucket, with the metadata that error messages and validation need. */

@@ -22,6 +22,8 @@ export interface MockS3 {
   readonly faults: Fault[];
   /** The most keys in one page of a list. */
   pageSize: number;
+  /** Whether `If-Match` must have the ETag without its quotes. */
+  matchesUnquoted: boolean;
   close(): Promise<void>;
 }
 
@@ -46,6 +48,7 @@ export async function startMockS3(): Promise<MockS3> {
     requests: [],
     faults: [],
     pageSize: 1000,
+    matchesUnquoted: false,
     close: () =>
       new Promise((resolve) => {
         server.close(() => resolve());
@@ -79,7 +82,8 @@ function handle(mock: MockS3, request: MockRequest & { body: Buffer }, response:
     mock.objects.delete(key);
     return void response.writeHead(204).end();
   }
-  const expected = headers['if-match'];
+  const given = headers['if-match'];
+  const expected = given && mock.matchesUnquoted ? `"${given}"` : given;
   if (found === undefined && (method === 'GET' || expected !== undefined))
     return s3Error(404, 'NoSuchKey')(response);
   if (method === 'GET') return void response.setHeader('etag', etagOf(found!)).end(found);

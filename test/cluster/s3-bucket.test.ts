@@ -223,3 +223,26 @@ it.each([false, true])('closes the connection on abort (body started: %s)', asyn
   await expect(bucket.put('k', x, stop)).rejects.toThrow('enough');
   expect(mock.requests).toHaveLength(1);
 });
+
+it("replaces objects in a store that matches only an unquoted ETag, as Ceph's gateway does", async () => {
+  const { mock, bucket } = await open();
+  mock.matchesUnquoted = true;
+  const first = await bucket.swap('k', x, undefined);
+  expect(await bucket.swap('k', bytesOf('stale'), '"0123"')).toBeUndefined();
+  const second = await bucket.swap('k', bytesOf('y'), first);
+  mock.requests.length = 0;
+  expect(await bucket.swap('k', bytesOf('stale'), first)).toBeUndefined();
+  expect(await bucket.swap('k', bytesOf('z'), second)).toBeDefined();
+  expect([mock.requests.length, await textAt(bucket, 'k')]).toEqual([2, 'z']);
+});
+
+it.each([
+  [{}, {}, 'https://store.example/shop'],
+  [{ forcePathStyle: false }, {}, 'https://shop.store.example'],
+  [{}, { AWS_S3_FORCE_PATH_STYLE: 'False\n' }, 'https://shop.store.example'],
+  [{ forcePathStyle: true }, { AWS_S3_FORCE_PATH_STYLE: 'false' }, 'https://store.example/shop'],
+  [{ forcePathStyle: false, endpoint: 'http://127.0.0.1:9' }, {}, 'http://127.0.0.1:9/shop'],
+])('puts the bucket of a custom endpoint where %j and %j say', async (options, env, base) => {
+  const given = { url: 's3://shop', endpoint: 'https://store.example', credentials, ...options };
+  expect(await s3Settings(given, env)).toMatchObject({ base });
+});

@@ -1,10 +1,12 @@
 /** Opens the bucket that `cluster.bucket` describes. */
+import { statSync } from 'node:fs';
 import path from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { wrongValue } from '../../base/known-options.ts';
 import {
   type Bucket,
   type BucketOptions,
+  type BucketUse,
   bucketMethods,
   type OpenedBucket,
 } from '../../ports/bucket.ts';
@@ -22,10 +24,14 @@ const memberFolders = ['log', 'snapshots', 'store', 'stores'];
 export async function openBucket(
   spec: string | BucketOptions | Bucket,
   dataDir?: string,
+  use: BucketUse = {},
 ): Promise<OpenedBucket> {
   if (typeof spec === 'string') {
     const text = spec.trim();
-    return /^s3:/i.test(text) ? openS3({ url: text }) : openDirectory(pathOf(text), dataDir);
+    if (/^s3:/i.test(text)) return openS3({ url: text });
+    const location = pathOf(text);
+    checkBareName(text, location, use);
+    return openDirectory(location, dataDir);
   }
   if (typeof spec !== 'object' || spec === null)
     throw wrongValue('cluster.bucket', spec, 'a URL, a path, the settings of a store or a Bucket');
@@ -61,6 +67,22 @@ function pathOf(text: string): string {
   if (text === '' || /^~(?:[\\/]|$)/.test(text))
     throw wrongValue('cluster.bucket', text, 's3://BUCKET/PREFIX, or a path without "~"');
   return path.resolve(text);
+}
+
+/** Platforms give a service its bucket's name without a scheme, or leave a variable unexpanded. */
+function checkBareName(text: string, location: string, { isShared, warn }: BucketUse): void {
+  if (path.isAbsolute(text) || /^(\.\.?([\\/]|$)|file:)/i.test(text)) return;
+  const meaning = `\`cluster.bucket\` is ${JSON.stringify(text)}, which means the local directory ${location}`;
+  const advice = text.includes('$')
+    ? 'Check that its variable is expanded, or start a directory with "./"'
+    : `Write s3://${text} for a bucket, or ./${text} for a directory`;
+  const isSlip =
+    text.includes('$') ||
+    Object.entries(process.env).some(([name, value]) => name.startsWith('AWS_') && value);
+  const exists = statSync(location, { throwIfNoEntry: false })?.isDirectory();
+  if (isShared && isSlip && !exists)
+    throw invalidBucket(`${meaning}, so each machine would start a store of its own. ${advice}`);
+  warn?.(`${meaning}. Replicas that do not share it run separate stores. ${advice}`);
 }
 
 async function openDirectory(location: string, dataDir?: string): Promise<OpenedBucket> {

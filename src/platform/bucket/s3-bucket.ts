@@ -12,6 +12,10 @@ import { untilAborted } from './until-aborted.ts';
 const conflictsMax = 4;
 const conflictDelayMsMax = 50;
 const messageCharactersMax = 400;
+const hostStyleAdvice =
+  'If the store needs the bucket in the host name, set `forcePathStyle: false` or AWS_S3_FORCE_PATH_STYLE=false';
+
+type Condition = { readonly 'if-match': string } | { readonly 'if-none-match': '*' };
 
 /** An S3 response, with a function that builds the error to throw if it is unexpected. */
 interface Reply extends S3Response {
@@ -28,6 +32,9 @@ export class S3Bucket implements Bucket {
    * failing proxy, not a wrong endpoint, and is worth a retry.
    */
   #isS3 = false;
+  #hasSucceeded = false;
+  /** Whether `If-Match` takes the ETag without its quotes. Unknown until one has matched. */
+  #isUnquoted: boolean | undefined;
 
   constructor(settings: S3Settings) {
     this.#settings = settings;
@@ -54,11 +61,34 @@ export class S3Bucket implements Bucket {
     // These are never valid versions. S3 would read an empty condition as none, and `*` as any
     // version.
     if (expected === '' || expected === '*') return undefined;
-    const headers = expected === undefined ? { 'if-none-match': '*' } : { 'if-match': expected };
+    const write = (headers: Condition) => this.#writeIf(key, body, headers, options);
+    if (expected === undefined) return write({ 'if-none-match': '*' });
+    const unquoted = /^"([^"*]+)"$/.exec(expected)?.[1] ?? expected;
+    const isUnquoted = this.#isUnquoted;
+    const version = await write({ 'if-match': isUnquoted ? unquoted : expected });
+    if (isUnquoted !== undefined || unquoted === expected) return version;
+    if (version !== undefined) {
+      this.#isUnquoted = false;
+      return version;
+    }
+    // Many versions of Ceph's gateway never match a quoted ETag. Try without the quotes only if the
+    // condition does hold, because another store might ignore that form.
+    if ((await this.get(key, options))?.version !== expected) return undefined;
+    const second = await write({ 'if-match': unquoted });
+    if (second !== undefined) this.#isUnquoted = true;
+    return second;
+  }
+
+  async #writeIf(
+    key: string,
+    body: Uint8Array,
+    headers: Condition,
+    options: BucketRequestOptions | undefined,
+  ): Promise<string | undefined> {
     const request = { method: 'PUT', target: this.#pathOf(key), signal: options?.signal } as const;
     for (let conflicts = 1; ; conflicts++) {
       const reply = await this.#send(`writing ${key}`, { ...request, headers, body });
-      if (reply.status === 412 || (expected !== undefined && isMissing(reply))) return undefined;
+      if (reply.status === 412 || ('if-match' in headers && isMissing(reply))) return undefined;
       // After a conflict nothing was written, but the condition may still hold.
       if (reply.code !== 'ConditionalRequestConflict' || conflicts === conflictsMax)
         return this.#versionOf(reply);
@@ -125,6 +155,7 @@ export class S3Bucket implements Bucket {
       });
       const code = response.status < 300 ? '' : parseError(response).code;
       this.#isS3 ||= code !== '';
+      this.#hasSucceeded ||= response.status < 300 || code === 'NoSuchKey';
       const unexpected = () => this.#errorOf(failed, response, Object.values(credentials));
       return { ...response, code, unexpected };
     });
@@ -146,7 +177,9 @@ export class S3Bucket implements Bucket {
     const advice =
       adviceFor(status, error, this.#settings.region) ||
       (isForeign && !mayPass ? 'Check that `endpoint` is an S3 API' : '');
-    const text = `${failed}: HTTP ${status} ${said}${advice && `. ${advice}`}`;
+    const mayNeedHost = this.#settings.isPathStyleAssumed && !mayPass && !this.#hasSucceeded;
+    const hint = mayNeedHost && [400, 403, 404].includes(status) ? `. ${hostStyleAdvice}` : '';
+    const text = `${failed}: HTTP ${status} ${said}${advice && `. ${advice}`}${hint}`;
     const details = { status };
     return new QuorateError(mayPass ? 'bucket-failed' : 'bucket-rejected', text, { details });
   }

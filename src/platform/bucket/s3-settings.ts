@@ -4,7 +4,7 @@
  */
 import { isIP } from 'node:net';
 import { QuorateError } from '../../base/errors.ts';
-import { checkOptions, type NamesOf } from '../../base/known-options.ts';
+import { checkOptions, type NamesOf, wrongValue } from '../../base/known-options.ts';
 import type { BucketCredentials, BucketOptions } from '../../ports/bucket.ts';
 
 export interface S3Settings {
@@ -12,6 +12,8 @@ export interface S3Settings {
   readonly location: string;
   /** The bucket's HTTP URL, without a trailing slash. */
   readonly base: string;
+  /** Whether the bucket is in a custom endpoint's path only because no setting said otherwise. */
+  readonly isPathStyleAssumed: boolean;
   /** Empty, or ends in a slash. */
   readonly prefix: string;
   readonly region: string;
@@ -25,6 +27,7 @@ const optionNames: NamesOf<BucketOptions> = {
   url: 'text',
   endpoint: 'text',
   region: 'text',
+  forcePathStyle: true,
   credentials: true,
   client: 'object',
 };
@@ -46,7 +49,7 @@ export async function s3Settings(options: BucketOptions, env: Environment): Prom
   const region = await regionOf(options, config, env);
   return {
     location: `s3://${[name, ...folders].join('/')}`,
-    base: await baseOf({ name, region, endpoint: firstText(options.endpoint) }, config, env),
+    ...(await baseOf(options, { name, region, config }, env)),
     prefix: folders.map((folder) => `${folder}/`).join(''),
     region,
     credentials: credentialsOf(options, config, env),
@@ -105,23 +108,41 @@ async function regionOf(
 }
 
 async function baseOf(
-  { name, region, endpoint }: { name: string; region: string; endpoint: string | undefined },
-  config: ClientConfig | undefined,
+  options: BucketOptions,
+  { name, region, config }: { name: string; region: string; config: ClientConfig | undefined },
   env: Environment,
-): Promise<string> {
+): Promise<Pick<S3Settings, 'base' | 'isPathStyleAssumed'>> {
+  const endpoint = firstText(options.endpoint);
   const ofClient = endpoint === undefined ? await clientEndpoint(config) : undefined;
   const custom = endpoint ?? ofClient ?? firstText(env.AWS_ENDPOINT_URL_S3, env.AWS_ENDPOINT_URL);
   const url = parseEndpoint(custom ?? (await awsEndpoint(region, config)));
-  // Put the bucket in the host name where possible. A name with dots would not match the TLS
-  // certificate.
-  const isVirtual =
-    (custom === undefined || ofClient !== undefined) &&
+  // A bucket name with dots would not match the TLS certificate.
+  const fitsHost =
     /^[a-z0-9][a-z0-9-]{1,61}[a-z0-9]$/.test(name) &&
     isIP(url.hostname.replace(/^\[|\]$/g, '')) === 0 &&
-    url.hostname !== 'localhost' &&
-    (await setting(config, 'forcePathStyle')) !== true;
+    url.hostname !== 'localhost';
+  const isForced = (await setting(config, 'forcePathStyle')) === true || undefined;
+  const chosen = pathStyleOption(options) ?? isForced ?? pathStyleVariable(env);
+  const isPathStyleAssumed =
+    fitsHost && chosen === undefined && custom !== undefined && ofClient === undefined;
   const path = url.pathname.replace(/\/+$/, '');
-  return isVirtual ? `${url.protocol}//${name}.${url.host}${path}` : `${url.origin}${path}/${name}`;
+  const isPathStyle = !fitsHost || (chosen ?? isPathStyleAssumed);
+  const base = isPathStyle
+    ? `${url.origin}${path}/${name}`
+    : `${url.protocol}//${name}.${url.host}${path}`;
+  return { base, isPathStyleAssumed };
+}
+
+function pathStyleOption({ forcePathStyle }: BucketOptions): boolean | undefined {
+  if (forcePathStyle == null || typeof forcePathStyle === 'boolean')
+    return forcePathStyle ?? undefined;
+  throw wrongValue('cluster.bucket.forcePathStyle', forcePathStyle, 'true or false');
+}
+
+/** Other programs read this variable too, so a value that is not understood counts as unset. */
+function pathStyleVariable(env: Environment): boolean | undefined {
+  const text = firstText(env.AWS_S3_FORCE_PATH_STYLE) ?? '';
+  return /^(true|1)$/i.test(text) || (/^(false|0)$/i.test(text) ? false : undefined);
 }
 
 async function clientEndpoint(config: ClientConfig | undefined): Promise<string | undefined> {
@@ -163,7 +184,7 @@ function credentialsOf(
     return async () => checked(await given(), 'the credentials that the function returned');
   if (given === undefined && !firstText(env.AWS_ACCESS_KEY_ID, env.AWS_SECRET_ACCESS_KEY)) {
     throw invalidBucket(
-      "the bucket has no credentials: set AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, or `credentials`. For a role or profile, pass the AWS SDK's `client`, as in { url, client: new S3Client() }",
+      'the bucket has no credentials: set AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, or `credentials`. For a role or profile, pass the AWS SDK\'s `client`, as in { url, client: new S3Client() }. For a command, run it where @aws-sdk/client-s3 is installed, or after: eval "$(aws configure export-credentials --format env)"',
     );
   }
   const ambient = {

@@ -1,0 +1,129 @@
+/** Mistakes in `dataDir`, `secret` and the bucket's name, on real files. */
+import { existsSync, mkdirSync, readFileSync, writeFileSync } from 'node:fs';
+import { dirname } from 'node:path';
+import { Registry } from 'prom-client';
+import { afterEach, beforeEach, expect, onTestFinished, test, vi } from 'vitest';
+import { temporaryDirectory } from '../../src/platform/files/temporary-directory.ts';
+import { type Logger, silentLogger } from '../../src/ports/logger.ts';
+import { type OpenStoreOptions, openStore } from '../../src/store.ts';
+import { patienceMs, until } from '../processes/waiting.ts';
+
+const warnings: string[] = [];
+const logger: Logger = {
+  ...silentLogger,
+  warn: (_, text) => void warnings.push(text),
+  child: () => logger,
+};
+
+beforeEach(async () => {
+  const [before, folder] = [process.cwd(), await temporaryDirectory()];
+  process.chdir(folder.path);
+  warnings.length = 0;
+  for (const name of Object.keys(process.env)) if (name.startsWith('AWS_')) vi.stubEnv(name, '');
+  onTestFinished(() => {
+    process.chdir(before);
+    return folder.remove();
+  });
+});
+afterEach(() => void vi.unstubAllEnvs());
+
+async function open(options: object) {
+  const own = {
+    name: 'a',
+    dataDir: 'data',
+    listen: '127.0.0.1:0',
+    secret: 'shared',
+    thread: false,
+  };
+  const all = { ...own, logger, timeoutMs: patienceMs, ...options };
+  const store = await openStore(all as OpenStoreOptions);
+  onTestFinished(() => store.close());
+  return store;
+}
+
+function write(files: readonly string[]): void {
+  for (const file of files) {
+    mkdirSync(dirname(file), { recursive: true });
+    writeFileSync(file, file);
+  }
+}
+
+const cluster = { bucket: './bucket' };
+
+test.each([{}, { cluster }])(
+  "keeps the application's files in `dataDir`, with %j",
+  async (more) => {
+    const files = [
+      ...['store/index.js', 'store/data.mdb', 'store/kv/notes.txt', 'stores/modules/user.js'],
+      ...['log/production.log', 'log/config.new', 'log/old/1.log'],
+      ...['snapshots/home.png', 'snapshots/upload.tmp', 'snapshots/video.part'],
+    ];
+    write(files);
+    const count = async (dataDir: string) => {
+      const store = await open({ dataDir, ...more });
+      return store
+        .counter('n')
+        .add()
+        .finally(() => store.close());
+    };
+    expect(await count('.')).toBe(1);
+    // With `cluster`, a start elsewhere makes the first member obsolete, so that it is deleted.
+    await count('cluster' in more ? 'elsewhere' : '');
+    expect(await count('')).toBe(3);
+    expect(files.map((file) => readFileSync(file, 'utf8'))).toEqual(files);
+  },
+);
+
+test.each(['vote', 'reserve', 'quarantine/list.txt'])(
+  "rejects a `dataDir` whose %s is the application's",
+  async (file) => {
+    write([file]);
+    for (const more of [{}, { cluster }])
+      await expect(open({ dataDir: '.', ...more })).rejects.toThrow(/is not Quorate's.*`dataDir`/);
+    expect(readFileSync(file, 'utf8')).toBe(file);
+  },
+);
+
+test.each([null, false, true, {}, Promise.resolve('late')])(
+  'rejects the secret %j with `cluster`',
+  (secret) => expect(open({ secret, cluster })).rejects.toThrow('`secret` is not text'),
+);
+
+test('warns about a null secret without `cluster`', async () => {
+  await open({ secret: null });
+  expect(warnings).toContainEqual(expect.stringContaining('the password would be "null"'));
+});
+
+test.each([
+  ['my-bucket', 'eu-west-1', 's3://my-bucket'],
+  ['my-bucket/shop', 'eu-west-1', 's3://my-bucket/shop'],
+  ['$(BUCKET)', '', 'variable is expanded'],
+])('rejects the bare bucket name %s', async (bucket, region, advice) => {
+  vi.stubEnv('AWS_REGION', region);
+  await expect(open({ cluster: { bucket } })).rejects.toThrow(advice);
+  expect(existsSync(bucket)).toBe(false);
+});
+
+test.each([
+  ['that exists', 'eu-west-1', 'shared', ['bucket/file']],
+  ['without AWS variables', '', 'shared', []],
+  ['without a secret', 'eu-west-1', undefined, []],
+])('only warns about a bare bucket name %s', async (_, region, secret, files) => {
+  vi.stubEnv('AWS_REGION', region);
+  write(files);
+  await open({ secret, cluster: { bucket: 'bucket' } });
+  expect(warnings).toContainEqual(expect.stringContaining('means the local directory'));
+});
+
+test("a registry that was merged while the replica was a client has all of a member's metrics", async () => {
+  const single = { cluster: { ...cluster, voters: 1, standbys: 0 } };
+  const member = await open(single);
+  const client = await open({ ...single, name: 'b', dataDir: 'b' });
+  const merged = Registry.merge([client.metricsRegistry]);
+  const described = async (registry: Registry) =>
+    (await registry.metrics()).match(/^# .*/gm)!.sort();
+  expect(await described(merged)).toEqual(await described(member.metricsRegistry));
+  await member.close();
+  await until('samples', async () => /^quorate_backup_age_seconds /m.test(await merged.metrics()));
+  expect(warnings.join()).not.toContain('local directory');
+});
