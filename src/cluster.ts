@@ -4,13 +4,24 @@ import { QuorateError } from './base/errors.ts';
 import { checkOptions, type NamesOf, wrongValue } from './base/known-options.ts';
 import { isAuthenticated } from './cluster/addresses.ts';
 import { BucketAccess } from './cluster/bucket-access.ts';
-import type { Access } from './cluster/cluster-connection.ts';
+import { type Access, ClusterConnection } from './cluster/cluster-connection.ts';
 import { readIdentity, requestBootstrap } from './cluster/directory.ts';
-import { type ClusterRestore, planRestore, type RestoreInit } from './cluster/operator-restore.ts';
+import {
+  type ClusterRestore,
+  isSealedWith,
+  planCopy,
+  planRestore,
+  type RestoreInit,
+  readRecord,
+  requireBackup,
+} from './cluster/operator-restore.ts';
 import { encryptionKeys } from './cluster/options.ts';
 import { noRecordError, RecordRepository } from './cluster/record.ts';
+import { findSurvivors } from './cluster/survivors.ts';
+import type { BackupFile } from './member/backup/backup-file.ts';
 import { directoryBackup } from './member/backup/directory-backup.ts';
 import type { LinkTls } from './member/drivers/link-driver.ts';
+import { withApplicationSdk } from './platform/bucket/application-sdk.ts';
 import { nodePorts } from './platform/node-ports.ts';
 import type { Bucket, BucketOptions } from './ports/bucket.ts';
 import { silentLogger } from './ports/logger.ts';
@@ -19,7 +30,10 @@ export type { ClusterRestore } from './cluster/operator-restore.ts';
 
 /** Locates a cluster through its bucket. */
 export interface ClusterLocation {
-  /** The replicas' `cluster.bucket`. */
+  /**
+   * The replicas' `cluster.bucket`. For an `s3://` URL without `AWS_ACCESS_KEY_ID`, the credentials
+   * come from the application's AWS SDK, if that is installed.
+   */
   readonly bucket: string | BucketOptions | Bucket;
   /** The replicas' secret. Default: the key in a directory bucket, if it has one. */
   readonly secret?: string | readonly string[];
@@ -35,10 +49,35 @@ export interface RestoreClusterOptions extends ClusterLocation {
   readonly at?: Date;
   /** Restores from the data directory of a stopped replica. Default: none. */
   readonly dataDir?: string;
+  /**
+   * Makes an independent store in this empty bucket from the backup, and changes nothing in `bucket`.
+   * Default: none.
+   */
+  readonly into?: string | BucketOptions | Bucket;
   /** Restores even if the cluster is still running, which stops it. Default false. */
   readonly force?: boolean;
   /** Only reports what a restore would do. Default false. */
   readonly dryRun?: boolean;
+}
+
+/** Options of {@link backupCluster}. */
+export interface BackupClusterOptions extends ClusterLocation {
+  /** The replicas' `cluster.encryptionKey`. The file is not encrypted. Default: none. */
+  readonly encryptionKey?: string | readonly string[];
+  /** The result of `backupFile()`, or an object with a compatible `write()`. */
+  readonly to: Pick<BackupFile, 'write'>;
+}
+
+/** The result of {@link backupCluster}. */
+export interface ClusterBackup {
+  /** `backup` if no replica with a quorum responded, so that the bucket's backup was copied. */
+  readonly source: 'replica' | 'backup';
+  /** When the last change in the bucket's backup was made, in Unix milliseconds. */
+  readonly backupTimeMs?: number;
+  /** Whether it certainly has every write that was acknowledged before the call. */
+  readonly isComplete: boolean;
+  /** The members that could not be asked, with the reason. */
+  readonly unreachable: readonly string[];
 }
 
 /** The result of {@link findCluster}. */
@@ -56,6 +95,7 @@ const restoreNames: NamesOf<RestoreClusterOptions> = {
   encryptionKey: true,
   at: 'object',
   dataDir: 'text',
+  into: true,
   force: true,
   dryRun: true,
 };
@@ -77,25 +117,58 @@ export async function findCluster(options: ClusterLocation): Promise<FoundCluste
  * else from the backup. Waiting replicas then start from that state, with higher fencing tokens, and
  * members of the old cluster stop. Writes may be lost: the result says which.
  *
- * @throws QuorateError `unsafe-change` if the cluster is running, `wrong-secret`, `out-of-range` if the
- *   backup does not reach back to `at`, `backup-damaged`, and as {@link findCluster}
+ * @throws QuorateError `unsafe-change` if the cluster responds or its backup still grows, `wrong-secret`,
+ *   `out-of-range` if the backup does not reach back to `at`, `file-exists` if `into` holds a store,
+ *   `backup-damaged`, and as {@link findCluster}
  */
 export async function restoreCluster(options: RestoreClusterOptions): Promise<ClusterRestore> {
   checkOptions(options, restoreNames, true);
-  const { at, dataDir, force, dryRun } = options;
+  const { at, dataDir, into, force, dryRun } = options;
   const atMs = at?.getTime?.();
   if (at !== undefined && !Number.isFinite(atMs)) throw wrongValue('at', at, 'a valid Date');
   if (at !== undefined && dataDir !== undefined)
     throw new QuorateError('invalid-config', '`at` restores the backup, so it excludes `dataDir`');
-  const { apply, ...outcome } = await planRestore({
+  if (into !== undefined && dataDir !== undefined)
+    throw new QuorateError('invalid-config', '`into` copies the backup, so it excludes `dataDir`');
+  const init = {
     ...(await locate(options)),
     keys: encryptionKeys(options.encryptionKey),
     atMs,
     force,
     directory: dataDir === undefined ? undefined : await stoppedReplica(dataDir),
-  });
+  };
+  const { apply, ...outcome } = await (into === undefined
+    ? planRestore(init)
+    : planCopy(init, new RecordRepository(await openBucket(init.ports, into))));
   if (!dryRun) await apply();
   return outcome;
+}
+
+/**
+ * Writes a backup file: through a running replica, or else from the bucket alone.
+ * @throws QuorateError `wrong-secret`, `backup-damaged`, the file's errors, and as {@link findCluster}
+ */
+export async function backupCluster(options: BackupClusterOptions): Promise<ClusterBackup> {
+  checkOptions(options, { ...locationNames, encryptionKey: true, to: 'object' }, true);
+  const { to } = options;
+  if (typeof to?.write !== 'function') throw wrongValue('to', to, 'the result of `backupFile()`');
+  const host = { ...(await locate(options)), keys: encryptionKeys(options.encryptionKey) };
+  const { record } = await readRecord(host.records, true);
+  const { survivors, unreachable } = await findSurvivors(host, record);
+  const live = survivors.find(({ position }) => position.hasQuorum && position.isComplete);
+  if (live === undefined) {
+    const { state } = await requireBackup(host, record);
+    await to.write(state.source.read());
+    const isComplete = isSealedWith(record, state);
+    return { source: 'backup', backupTimeMs: state.timeMs, isComplete, unreachable };
+  }
+  const { client } = new ClusterConnection(host.ports, host.access, record.clusterId, [live]);
+  try {
+    await to.write(await client.backup());
+  } finally {
+    await client.close();
+  }
+  return { source: 'replica', isComplete: true, unreachable };
 }
 
 /**
@@ -110,7 +183,7 @@ export async function bootstrapCluster(options: { readonly dataDir: string }): P
 
 async function locate(options: ClusterLocation) {
   const ports = nodePorts({ dataDir: '', logger: silentLogger });
-  const bucket = new BucketAccess(await ports.openBucket(options.bucket), ports);
+  const bucket = await openBucket(ports, options.bucket);
   const secret =
     isAuthenticated(options) || !bucket.opened.isDirectory
       ? options.secret
@@ -120,6 +193,11 @@ async function locate(options: ClusterLocation) {
     ...(options.tls === undefined ? {} : { tls: options.tls }),
   };
   return { ports, access, records: new RecordRepository(bucket) };
+}
+
+async function openBucket(ports: ReturnType<typeof nodePorts>, bucket: ClusterLocation['bucket']) {
+  const spec = withApplicationSdk(bucket, process.env);
+  return new BucketAccess(await ports.openBucket(spec, { isShared: true }), ports);
 }
 
 async function stoppedReplica(dataDir: string): Promise<RestoreInit['directory']> {

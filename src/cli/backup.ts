@@ -1,23 +1,33 @@
 /**
- * `quorate backup`: backs up a running member or a stopped member's directory to a file, or
- * inspects a backup file.
+ * `quorate backup`: backs up a running member, a stopped member's directory or a bucket to a file,
+ * or inspects a backup file.
  */
 import { type BackupInfo, backupDirectory, backupFile, QuorateError } from '../index.ts';
-import { accessKinds, accessUsage, clientOf } from './access-flags.ts';
-import { parseFlags } from './flags.ts';
+import {
+  accessKinds,
+  accessOf,
+  accessUsage,
+  clientOf,
+  keyKinds,
+  keysOf,
+  keyUsage,
+} from './access-flags.ts';
+import { type ParsedFlags, parseFlags } from './flags.ts';
 
 export const backupUsage = `quorate backup --member HOST:PORT --out FILE   back up groups of a running member
 quorate backup --data DIR --out FILE           back up the directory of a stopped member
+quorate backup --bucket URL --out FILE         back up a cluster that has a bucket, running or not
 quorate backup --check FILE                    verify a backup and list its contents
 
   --out FILE             output file; must not exist
   --group NAME           only this group; may be repeated
   --local                use the member's local state, without a quorum check
 ${accessUsage}
+${keyUsage}
   --json                 print the result as JSON
 
   Each group is a consistent snapshot at one index. A backup of a directory includes its entire log,
-  and can only be restored into a directory.
+  and can only be restored into a directory. So can one that was read from a bucket. The file is not encrypted.
 
   Examples: quorate backup --member 127.0.0.1:7001 --out /var/backups/app-2026-11-21.backup
             quorate backup --data /var/lib/app/a --out a.backup --group counters
@@ -25,6 +35,8 @@ ${accessUsage}
 
 const kinds = {
   ...accessKinds,
+  ...keyKinds,
+  bucket: 'text',
   data: 'text',
   out: 'text',
   check: 'text',
@@ -36,19 +48,20 @@ const kinds = {
 /** Runs the command. Throws `invalid-config` for invalid flags, and any backup error. */
 export async function backupCommand(args: readonly string[]): Promise<number> {
   const { flags, positionals } = parseFlags(args, kinds);
-  const { member, data, out, check, group, local, json } = flags;
-  const sources = [member, data, check].filter((each) => each !== undefined);
+  const { member, bucket, data, out, check, group, local, json } = flags;
+  const sources = [member, bucket, data, check].filter((each) => each !== undefined);
   if (
     sources.length !== 1 ||
     (check === undefined) === (out === undefined) ||
     positionals.length > 0
   ) {
     console.error(
-      `Specify exactly one of --member (with --out), --data (with --out) or --check.\n\n${backupUsage}`,
+      `Specify exactly one of --member, --data or --bucket (each with --out), or --check.\n\n${backupUsage}`,
     );
     return 2;
   }
   if (check !== undefined) return printSummary(check, json, []);
+  if (bucket !== undefined) return backUpBucket(bucket, out!, flags);
   const file = backupFile(out!);
   const groups = group.length === 0 ? {} : { groups: group };
   if (data !== undefined) {
@@ -66,6 +79,30 @@ export async function backupCommand(args: readonly string[]): Promise<number> {
   } finally {
     await client.close();
   }
+}
+
+async function backUpBucket(
+  bucket: string,
+  out: string,
+  flags: ParsedFlags<typeof kinds>['flags'],
+) {
+  if (flags.group.length > 0 || flags.local)
+    throw new QuorateError('invalid-config', '--group and --local cannot be used with --bucket');
+  const { backupCluster } = await import('../cluster.ts');
+  const to = backupFile(out);
+  const access = { ...(await accessOf(flags)), ...(await keysOf(flags)) };
+  const {
+    isComplete,
+    backupTimeMs = 0,
+    unreachable,
+  } = await backupCluster({ bucket, to, ...access });
+  if (!isComplete) {
+    for (const member of unreachable) console.error(`No response from ${member}.`);
+    console.error(
+      `The file comes from the bucket alone, and lacks any writes after ${new Date(backupTimeMs).toISOString()}.`,
+    );
+  }
+  return printSummary(to.path, flags.json, []);
 }
 
 /** If the directory is in use, explains how to back up a running member. */

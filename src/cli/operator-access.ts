@@ -2,7 +2,7 @@
 import { durationMs } from '../base/duration.ts';
 import { connect, readAccess } from '../client.ts';
 import { connectOperator, type Operator, QuorateError } from '../store.ts';
-import { accessKinds, secretsIn } from './access-flags.ts';
+import { accessKinds, secretsOf } from './access-flags.ts';
 import { type FlagKinds, type ParsedFlags, parseFlags } from './flags.ts';
 import { textLogger } from './text-logger.ts';
 
@@ -22,6 +22,7 @@ export const operatorUsage = `  --endpoints URL,…      Quorate or etcd servers
   --member HOST:PORT,…   embedded members to connect to instead (or QUORATE_MEMBER)
   --bucket URL           find the embedded members through their cluster.bucket
   --secret-file FILE     file with the embedded members' secret, if one is set; may be repeated
+  --secret-env NAME      variable with that secret (default: QUORATE_SECRET; with --bucket, also STORE_SECRET)
   --user NAME:PASSWORD   credentials (or ETCDCTL_USER); --password may be given separately
   --ca-file, --cert-file, --key-file FILE   PEM files for TLS
   --timeout 5s           request timeout
@@ -65,7 +66,7 @@ async function connectWith(flags: Flags<Record<never, never>>): Promise<Operator
     ...optionalField('certFile', certFile ?? environmentValue('CERT')),
     ...optionalField('keyFile', keyFile ?? environmentValue('KEY')),
   };
-  const access = { ...(await secretsIn(flags['secret-file'])), ...(await readAccess(files)) };
+  const access = { ...(await secretsOf(flags)), ...(await readAccess(files)) };
   const timeoutMs = durationMs(flags.timeout ?? timeoutDefault, '-timeout');
   const shared = {
     timeoutMs,

@@ -1,17 +1,17 @@
 /** `quorate restore --bucket`: recovers a self-managing cluster that has lost a majority of its disks. */
-import { readAccess } from '../client.ts';
 import { type ClusterRestore, restoreCluster } from '../cluster.ts';
 import { QuorateError } from '../index.ts';
-import { accessKinds, accessOf, accessUsage } from './access-flags.ts';
+import { accessKinds, accessOf, accessUsage, keyKinds, keysOf, keyUsage } from './access-flags.ts';
 import { parseFlags } from './flags.ts';
 
 export const restoreBucketUsage = `quorate restore --bucket URL [--yes]   recover a cluster that has a bucket
 
-  --bucket URL           the replicas' cluster.bucket; S3 settings come from the AWS_* variables
+  --bucket URL           the replicas' cluster.bucket; S3 settings come from the AWS_* variables or the application's AWS SDK
   --yes                  restore; without it, the command only says what would be lost
   --at TIME              restore the backup as of an ISO 8601 time with a zone, such as 2026-12-24T18:00:00Z
   --data DIR             restore from a stopped replica's directory
-  --encryption-key-file FILE   file with the backup's encryption key; repeat it to try several
+  --into URL             copy the backup into this empty bucket, as an independent store; needs no --yes
+${keyUsage}
 ${accessUsage}
   --force                restore even if the cluster is running, which stops it
   --json                 print the result as JSON
@@ -19,16 +19,18 @@ ${accessUsage}
   It takes the most advanced surviving replica, or else the backup. Waiting replicas then start from
   that state, with higher fencing tokens. Replicas that have served the old state stop, and must restart.
 
-  Example: quorate restore --bucket s3://my-bucket/shop --secret-file secret.txt --yes`;
+  Examples: quorate restore --bucket s3://my-bucket/shop --secret-file secret.txt --yes
+            quorate restore --bucket s3://my-bucket/shop --into s3://my-bucket/staging`;
 
 const { member: _, ...access } = accessKinds;
 const kinds = {
   ...access,
+  ...keyKinds,
   bucket: 'text',
   yes: 'switch',
   at: 'text',
   data: 'text',
-  'encryption-key-file': 'list',
+  into: 'text',
   force: 'switch',
   json: 'switch',
 } as const;
@@ -40,32 +42,38 @@ export async function restoreBucketCommand(args: readonly string[]): Promise<num
     console.error(`Give either FILE or --bucket URL.\n\n${restoreBucketUsage}`);
     return 2;
   }
-  const keys = await Promise.all(
-    flags['encryption-key-file'].map(
-      async (secretFile) => (await readAccess({ secretFile })).secret!,
-    ),
-  );
+  const { into } = flags;
+  // A copy destroys nothing.
+  const isConfirmed = flags.yes || into !== undefined;
+  const at = flags.at === undefined ? undefined : timeOf(flags.at);
+  if (at !== undefined && at.getTime() > Date.now())
+    console.error(`Warning: --at ${at.toISOString()} is in the future, so it undoes no write.`);
   const outcome = await restoreCluster({
     bucket: flags.bucket,
     ...(await accessOf(flags)),
-    ...(keys.length === 0 ? {} : { encryptionKey: keys }),
-    ...(flags.at === undefined ? {} : { at: timeOf(flags.at) }),
+    ...(await keysOf(flags)),
+    ...(at === undefined ? {} : { at }),
+    ...(into === undefined ? {} : { into }),
     ...(flags.data === undefined ? {} : { dataDir: flags.data }),
     force: flags.force,
-    dryRun: !flags.yes,
+    dryRun: !isConfirmed,
   });
   const isNeeded = outcome.source !== 'sealed';
-  const restored = isNeeded && flags.yes;
-  console.log(flags.json ? JSON.stringify({ ...outcome, restored }) : describe(outcome, restored));
+  const restored = isNeeded && isConfirmed;
+  const text =
+    into === undefined ? describe(outcome, restored) : `Restored into ${into}. ${outcome.loss}`;
+  console.log(flags.json ? JSON.stringify({ ...outcome, restored }) : text);
   return isNeeded && !restored ? 2 : 0;
 }
 
 /** Parses `--at`. A zone is required, or the result would depend on the machine's time zone. */
 function timeOf(text: string): Date {
   const time = new Date(text.trim());
-  const hasZone = /^\d{4}-\d\d-\d\d[T ]\d\d:\d\d.*(Z|[+-]\d\d:?\d\d)$/i.test(text.trim());
-  if (hasZone && !Number.isNaN(time.getTime())) return time;
-  const message = `--at is ${JSON.stringify(text)}: it must be a time with a zone, such as 2026-12-24T18:00:00Z`;
+  const day = /^(\d{4}-\d\d-\d\d)[T ]\d\d:\d\d.*(Z|[+-]\d\d:?\d\d)$/i.exec(text.trim())?.[1];
+  // `Date` turns February 30 into a day in March.
+  const exists = day !== undefined && new Date(day).toJSON()?.startsWith(day) === true;
+  if (exists && !Number.isNaN(time.getTime())) return time;
+  const message = `--at is ${JSON.stringify(text)}: it must be a time that exists, with a zone, such as 2026-12-24T18:00:00Z`;
   throw new QuorateError('invalid-config', message);
 }
 

@@ -29,7 +29,11 @@ export class ClientBackup implements AsyncIterable<Uint8Array> {
   /** Use `Client.backup`. */
   static async begin(
     requests: ClientRequests,
-    { signal, timeoutMs = timeoutMsDefault, ...backupOptions }: BackupAsked & RequestOptions,
+    {
+      signal,
+      timeoutMs = timeoutMsDefault,
+      ...backupOptions
+    }: BackupAsked & RequestOptions & { readonly isWholeLog?: boolean },
   ): Promise<ClientBackup> {
     const options = { timeoutMs, ...(signal === undefined ? {} : { signal }) };
     const call: BackupCall = { type: 'begin', timeoutMs, ...backupOptions };

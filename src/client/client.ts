@@ -104,6 +104,15 @@ export class Client implements ClientGroupHost {
     return ClientBackup.begin(this.requests, options);
   }
 
+  /** A `local` backup, with the entries that the member has not applied yet. @internal */
+  backupWholeLog(options: RequestOptions): Promise<ClientBackup> {
+    return ClientBackup.begin(this.requests, {
+      ...options,
+      consistency: 'local',
+      isWholeLog: true,
+    });
+  }
+
   /** Closes all connections. Pending requests reject with code `closing`. */
   async close(): Promise<void> {
     this.requests.close();

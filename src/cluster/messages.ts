@@ -62,7 +62,14 @@ export interface Report extends Place {
 
 /** A member's log position. An operator's restore uses it to find the most up-to-date survivor. */
 export interface Position {
-  readonly groups: readonly ArchivedGroup[];
+  /**
+   * Each group's applied entry, and the last entry of each term after it. A member of release 0.4
+   * reports only the index.
+   */
+  readonly groups: readonly (ArchivedGroup & {
+    readonly term?: number;
+    readonly tail?: readonly { readonly index: number; readonly term: number }[];
+  })[];
   /** Whether every group is open and intact, so that the member can be backed up. */
   readonly isComplete: boolean;
   readonly hasQuorum: boolean;

@@ -4,28 +4,37 @@
  * to be restored) with it. The next replica then starts from there.
  */
 import { QuorateError } from '../base/errors.ts';
-import type { ClientPorts } from '../client/connection.ts';
-import type { ArchivedGroup } from '../member/archive/archive.ts';
-import { type ArchivedState, readArchive, writeSnapshot } from '../member/archive/read-archive.ts';
+import type { Archive, ArchivedGroup } from '../member/archive/archive.ts';
+import {
+  type ArchivedState,
+  deleteArchive,
+  writeSnapshot,
+} from '../member/archive/read-archive.ts';
 import { inspectBackup } from '../member/backup/backup-source.ts';
-import { type Access, ClusterConnection } from './cluster-connection.ts';
-import type { Position } from './messages.ts';
-import { messageOf } from './notices.ts';
+import {
+  type BackupHost,
+  type FoundBackup,
+  findBackup,
+  rebuiltRecord,
+  uploadKeys,
+  watchBackup,
+} from './bucket-backup.ts';
 import {
   type ClusterRecord,
-  type Endpoint,
-  noRecordError,
+  firstRecord,
   type RecordRepository,
   type Recovery,
+  recordKey,
 } from './record.ts';
+import {
+  bestSurvivor,
+  copySurvivor,
+  findSurvivors,
+  type Survey,
+  type SurvivorHost,
+} from './survivors.ts';
 
-export interface RestoreInit {
-  readonly ports: ClientPorts;
-  readonly records: RecordRepository;
-  readonly keys: readonly string[];
-  readonly access: Access;
-  /** Restores the backup as of this wall time, and ignores survivors. */
-  readonly atMs?: number | undefined;
+export interface RestoreInit extends SurvivorHost, BackupHost {
   /** Restores although the cluster may still have a quorum. */
   readonly force?: boolean | undefined;
   /** A stopped replica's directory to restore from. */
@@ -57,169 +66,201 @@ export interface RestorePlan extends ClusterRestore {
   apply(): Promise<void>;
 }
 
-interface Survivor extends Endpoint {
-  readonly position: Position;
-}
+/** What the bucket has in place of a usable record, if it has none. */
+type Lack = 'missing' | 'damaged' | undefined;
 
 const repeats =
   'Finished jobs and once() calls from that time run again, and counters repeat their values.';
 
 /** @throws QuorateError `unsafe-change` if the cluster is running, or an error of the bucket or backup */
 export async function planRestore(init: RestoreInit): Promise<RestorePlan> {
-  const { records, atMs, directory } = init;
-  const { location } = records.access.opened;
-  const record = await records.read();
-  if (record === undefined) throw noRecordError(location);
-  const { survivors, unreachable } = await findSurvivors(init, record);
-  const plan = (outcome: Omit<ClusterRestore, 'unreachable'>, source: () => Promise<Recovery>) => ({
-    ...outcome,
-    unreachable,
-    apply: async () => reseal(init, record, await source()),
+  const { records, force = false } = init;
+  const { record, lack } = await readRecord(records, force);
+  const surveying = findSurvivors(init, record).then((survey) => {
+    if (!force) checkStopped(survey);
+    return survey;
   });
-  const upload = async (backup: AsyncIterable<Uint8Array>): Promise<Recovery> => {
-    const archive = records.access.randomId();
-    await writeSnapshot(records.access.archive(archive, init.keys), backup);
-    return { archive, restores: record.restores };
+  const checkIdle =
+    force || record.state === 'sealed'
+      ? async () => {}
+      : await watchBackup(records.access.archive(record.archive, []), surveying);
+  const { survivors, unreachable } = await surveying;
+  const { prepare, ...outcome } = await choose(init, record, { survivors, lack });
+  await checkIdle();
+  const apply = async (): Promise<void> => {
+    if (prepare === undefined) return;
+    const recovery = await prepare();
+    await checkIdle();
+    await reseal(records, record, recovery, lack);
   };
-  if (directory !== undefined) {
-    if (directory.clusterId !== record.clusterId) {
-      const text = `${directory.path} does not belong to the latest cluster of ${location}`;
-      throw new QuorateError('wrong-cluster', text);
-    }
-    const loss = `Writes that ${directory.path} had not received are lost. ${repeats}`;
-    return plan({ source: 'directory', from: directory.path, loss }, () =>
-      upload(directory.backup()),
-    );
-  }
-  const [best] = atMs === undefined ? survivors : [];
-  const isNeeded = ({ groups }: ArchivedState) => !best || !reaches(best.position.groups, groups);
-  const verifiedBackup = async () => {
-    const backup = await findBackup(init, record);
-    // Verify the whole backup first: a restore stops the survivors, which may have the last good
-    // copy.
-    if (backup !== undefined && isNeeded(backup.state))
-      await inspectBackup(backup.state.source, init.ports.crypto.createSha256());
-    return backup;
-  };
-  const found = await verifiedBackup().catch((error: unknown) => {
-    const isCorrupt = error instanceof QuorateError && error.code === 'backup-damaged';
-    if (best === undefined || !isCorrupt) throw error;
-  });
-  const time = found && { backupTimeMs: found.state.timeMs };
-  if (best !== undefined && (found === undefined || !isNeeded(found.state))) {
-    const loss = `Writes that ${best.name} had not applied when it lost the others are lost. ${repeats}`;
-    const outcome = { source: 'replica', from: best.name, ...time, loss } as const;
-    return plan(outcome, () => fromSurvivor(init, record, best, upload));
-  }
-  if (found === undefined) {
-    const loss = 'There is no backup, so the store starts empty, and fencing tokens may repeat.';
-    return plan({ source: 'empty', loss }, async () => ({ restores: record.restores }));
-  }
-  const isComplete =
-    record.sealed !== undefined && reaches(found.state.groups, record.sealed.groups);
-  if (isComplete && atMs === undefined) {
-    const loss = 'The backup is sealed and complete. Nothing is lost: just start a replica.';
-    return { source: 'sealed', ...time, unreachable, loss, apply: async () => {} };
-  }
-  const loss = `Writes after ${new Date(found.state.timeMs).toISOString()} are lost. ${repeats}`;
-  return plan({ source: 'backup', ...time, loss }, async () => found.recovery);
+  return { ...outcome, unreachable, apply };
 }
 
-/** The members that respond, the most advanced first. */
-async function findSurvivors(init: RestoreInit, { members, clusterId }: ClusterRecord) {
-  const survivors: Survivor[] = [];
-  const unreachable: string[] = [];
-  const rejections: string[] = [];
-  const probe = async (member: Endpoint): Promise<void> => {
-    const connection = new ClusterConnection(init.ports, init.access, clusterId, [member]);
-    try {
-      survivors.push({ ...member, position: await connection.position() });
-    } catch (error) {
-      const { cause = error } = Object(error);
-      unreachable.push(`${member.name} at ${member.address} (${messageOf(cause)})`);
-      if (error instanceof QuorateError && ['wrong-secret', 'tls-failed'].includes(error.code))
-        rejections.push(member.name);
-    } finally {
-      await connection.client.close();
-    }
+/**
+ * Plans an independent store in another bucket, from the backup alone. It only reads the source.
+ * @throws QuorateError `file-exists` if the target holds a store, `file-not-found` without a backup
+ */
+export async function planCopy(init: RestoreInit, into: RecordRepository): Promise<RestorePlan> {
+  const { record } = await readRecord(init.records, true);
+  const { state } = await requireBackup(init, record);
+  const { access } = into;
+  const archived = await access.archive('any', []).bucket.list('archive/');
+  if ((await into.read()) !== undefined || archived.some((key) => key.includes('/snapshots/'))) {
+    const text = `the bucket ${access.opened.location} holds a store already: restore into an empty prefix`;
+    throw new QuorateError('file-exists', text);
+  }
+  const keys = await uploadKeys(init, record, false);
+  const apply = async (): Promise<void> => {
+    await access.probe();
+    const archive = access.archive(access.randomId(), keys);
+    await uploaded(archive, () => writeSnapshot(archive, state.source.read()));
+    const first = firstRecord(access.randomId(), 0, archive.id);
+    await reseal(into, first, { archive: archive.id, restores: 0 }, 'missing');
   };
-  await Promise.all(members.map(probe));
-  if (init.force !== true && rejections.length > 0) {
-    const text = `${rejections.join(', ')} rejected the connection, so the cluster may be running: pass its secret or certificate, or force the restore`;
+  const loss = `The copy has the writes up to ${new Date(state.timeMs).toISOString()}. Replicas that start on it run its pending jobs and schedules.`;
+  return { source: 'backup', backupTimeMs: state.timeMs, unreachable: [], loss, apply };
+}
+
+/** @param mayBeDamaged whether a record that cannot be read counts as missing */
+export async function readRecord(
+  records: RecordRepository,
+  mayBeDamaged: boolean,
+): Promise<{ readonly record: ClusterRecord; readonly lack: Lack }> {
+  const found = await records.read().catch((error: unknown) => {
+    if (!mayBeDamaged || !hasCode(error, 'backup-damaged')) throw error;
+    return 'damaged' as const;
+  });
+  if (typeof found === 'object') return { record: found, lack: undefined };
+  return { record: await rebuiltRecord(records), lack: found ?? 'missing' };
+}
+
+export async function requireBackup(host: BackupHost, record: ClusterRecord): Promise<FoundBackup> {
+  const found = await findBackup(host, record);
+  if (found !== undefined) return found;
+  const text = `the bucket ${host.records.access.opened.location} has no backup: check its prefix`;
+  throw new QuorateError('file-not-found', text);
+}
+
+function checkStopped({ survivors, rejecting }: Survey): void {
+  if (rejecting.length > 0) {
+    const text = `${rejecting.join(', ')} rejected the connection, so the cluster may be running: pass its secret or certificate, or force the restore`;
     throw new QuorateError('wrong-secret', text);
   }
-  if (init.force !== true && survivors.some(({ position }) => position.hasQuorum)) {
+  if (survivors.some(({ position }) => position.hasQuorum)) {
     const text =
       'the cluster is running, and a restore would discard its newest writes: stop it first, or force the restore';
     throw new QuorateError('unsafe-change', text);
   }
-  const progress = ({ position }: Survivor) =>
-    position.groups.reduce((sum, { index }) => sum + index, 0);
-  const complete = survivors.filter(({ position }) => position.isComplete);
-  return { survivors: complete.sort((a, b) => progress(b) - progress(a)), unreachable };
 }
 
-async function findBackup(
-  { records, keys, atMs }: RestoreInit,
+interface Choice extends Omit<ClusterRestore, 'unreachable'> {
+  /** Puts the chosen state into the bucket. Absent if no restore is needed. */
+  prepare?(): Promise<Recovery>;
+}
+
+async function choose(
+  init: RestoreInit,
   record: ClusterRecord,
-): Promise<{ readonly state: ArchivedState; readonly recovery: Recovery } | undefined> {
-  const former = record.formerArchives.filter(({ replacedMs }) => (atMs ?? Infinity) < replacedMs);
-  const candidates: Recovery[] = [
-    { archive: record.archive, restores: record.restores, atMs },
-    ...former.reverse().map(({ id, restores }) => ({ archive: id, restores, atMs })),
-    // Fall back to the previous restore's source, in case the restored cluster never made a backup.
-    ...(atMs === undefined && record.recovery !== undefined ? [record.recovery] : []),
-  ];
-  let tooEarly: QuorateError | undefined;
-  for (const recovery of candidates) {
-    if (recovery.archive === undefined) continue;
-    try {
-      const at = recovery.atMs === undefined ? {} : { atMs: recovery.atMs };
-      const state = await readArchive(records.access.archive(recovery.archive, keys), at);
-      if (state !== undefined) return { state, recovery };
-    } catch (error) {
-      if (!(error instanceof QuorateError) || error.code !== 'out-of-range') throw error;
-      tooEarly = error;
+  { survivors, lack }: Pick<Survey, 'survivors'> & { readonly lack: Lack },
+): Promise<Choice> {
+  const { records, atMs, directory, force = false } = init;
+  const upload = async (write: (archive: Archive) => Promise<unknown>) => {
+    const keys = await uploadKeys(init, record, force);
+    return async (): Promise<Recovery> => {
+      const archive = records.access.archive(records.access.randomId(), keys);
+      await uploaded(archive, () => write(archive));
+      return { archive: archive.id, restores: record.restores };
+    };
+  };
+  if (directory !== undefined) {
+    const { location } = records.access.opened;
+    // Without a record, nothing says which cluster was the latest.
+    if (directory.clusterId !== record.clusterId && !(lack !== undefined && force)) {
+      const text =
+        lack === undefined
+          ? `${directory.path} does not belong to the latest cluster of ${location}`
+          : `${location} has no ${recordKey} to show that ${directory.path} belongs to it: force the restore if it does`;
+      throw new QuorateError('wrong-cluster', text);
     }
+    const loss = `Writes that ${directory.path} had not received are lost. ${repeats}`;
+    const prepare = await upload((archive) => writeSnapshot(archive, directory.backup()));
+    return { source: 'directory', from: directory.path, loss, prepare };
   }
-  if (atMs === undefined) return undefined;
-  const text = `there is no backup as of ${new Date(atMs).toISOString()}`;
-  throw tooEarly ?? new QuorateError('out-of-range', text);
+  const usable = atMs === undefined ? survivors : [];
+  const verifiedBackup = async () => {
+    const backup = await findBackup(init, record);
+    // Verify the whole backup first: a restore stops the survivors, which may have the last good
+    // copy.
+    if (backup !== undefined && bestSurvivor(usable, backup.state) === undefined)
+      await inspectBackup(backup.state.source, init.ports.crypto.createSha256());
+    return backup;
+  };
+  const found = await verifiedBackup().catch((error: unknown) => {
+    const isUnreadable =
+      hasCode(error, 'backup-damaged') || (force && hasCode(error, 'wrong-secret'));
+    if (!isUnreadable || bestSurvivor(usable, undefined) === undefined) throw error;
+    return undefined;
+  });
+  const time = found && { backupTimeMs: found.state.timeMs };
+  const best = bestSurvivor(usable, found?.state);
+  if (best !== undefined) {
+    const loss = `Writes that ${best.name} had not received when it lost the others are lost. ${repeats}`;
+    const prepare = await upload((archive) => copySurvivor(init, best, archive));
+    return { source: 'replica', from: best.name, ...time, loss, prepare };
+  }
+  if (found === undefined) {
+    const loss = 'There is no backup, so the store starts empty, and fencing tokens may repeat.';
+    return { source: 'empty', loss, prepare: async () => ({ restores: record.restores }) };
+  }
+  if (isSealedWith(record, found.state) && atMs === undefined) {
+    const loss = 'The backup is sealed and complete. Nothing is lost: just start a replica.';
+    return { source: 'sealed', ...time, loss };
+  }
+  const unasked = lack === undefined ? '' : `${recordKey} is ${lack}, so no replica was asked. `;
+  const loss = `${unasked}Writes after ${new Date(found.state.timeMs).toISOString()} are lost. ${repeats}`;
+  return { source: 'backup', ...time, loss, prepare: async () => found.recovery };
 }
 
-function reaches(groups: readonly ArchivedGroup[], others: readonly ArchivedGroup[]): boolean {
-  return others.every(({ name, index }) =>
-    groups.some((group) => group.name === name && group.index >= index),
-  );
-}
-
-async function fromSurvivor(
-  { ports, access }: RestoreInit,
-  { clusterId }: ClusterRecord,
-  survivor: Survivor,
-  upload: (backup: AsyncIterable<Uint8Array>) => Promise<Recovery>,
-): Promise<Recovery> {
-  const { client } = new ClusterConnection(ports, access, clusterId, [survivor]);
+/** No record names the new archive yet, so nothing else would delete it after a failure. */
+async function uploaded(archive: Archive, write: () => Promise<unknown>): Promise<void> {
   try {
-    return await upload(await client.backup({ consistency: 'local' }));
-  } finally {
-    await client.close();
+    await write();
+  } catch (error) {
+    // If the bucket fails here too, the first error says more.
+    await Promise.allSettled([deleteArchive(archive)]);
+    throw error;
   }
+}
+
+function hasCode(error: unknown, code: QuorateError['code']): boolean {
+  return error instanceof QuorateError && error.code === code;
+}
+
+/** Whether the cluster has shut down cleanly, and the backup has all that it had then. */
+export function isSealedWith({ sealed }: ClusterRecord, { groups }: ArchivedState): boolean {
+  const isReached = ({ name, index }: ArchivedGroup) =>
+    groups.some((group) => group.name === name && group.index >= index);
+  return sealed?.groups.every(isReached) === true;
 }
 
 async function reseal(
-  { records, ports }: RestoreInit,
+  records: RecordRepository,
   planned: ClusterRecord,
   recovery: Recovery,
+  lack: Lack,
 ): Promise<void> {
   const archive = records.access.randomId();
   const { restores } = planned;
-  const replacedMs = Math.floor(ports.clock.wallMs());
+  const replacedMs = Math.floor(records.access.ports.clock.wallMs());
   const known = planned.formerArchives.map(({ id }) => id);
   const replaced = [...new Set([planned.archive, recovery.archive ?? planned.archive])]
     .filter((id) => !known.includes(id))
     .map((id) => ({ id, restores, replacedMs }));
-  const record = await records.update((found) => {
+  // Replicas start no empty store beside a backup, so the record may be absent for a moment.
+  if (lack === 'damaged' && (await readRecord(records, true)).lack === 'damaged')
+    await records.access.request(undefined, (bucket, options) => bucket.delete(recordKey, options));
+  const record = await records.update((current) => {
+    const found = current ?? (lack === undefined ? undefined : planned);
     const isSame = found?.storeId === planned.storeId && found.epoch === planned.epoch;
     if (!isSame || found.state !== planned.state) return undefined;
     return {

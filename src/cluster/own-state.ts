@@ -1,5 +1,6 @@
 /** What a member knows about its own replicas, for its reports to the coordinator. */
 import { type GroupId, SYSTEM_GROUP } from '../engine/ids.ts';
+import { termEnds } from '../member/backup/log-tail.ts';
 import type { Member } from '../member/member.ts';
 import { NO_MEMBER } from '../raft/entry.ts';
 import type { Position } from './messages.ts';
@@ -70,10 +71,11 @@ export class OwnState {
       () => false,
     );
     const { engine } = member;
-    const groups = engine.system.state.groups.map(({ id, name }) => ({
-      name,
-      index: engine.replica(id)?.appliedIndex ?? 0,
-    }));
+    const groups = engine.system.state.groups.map(({ id, name }) => {
+      const { appliedIndex: index = 0, appliedTerm: term = 0 } = engine.replica(id) ?? {};
+      const log = engine.log.group(id);
+      return { name, index, term, tail: log === undefined ? [] : termEnds(log, index) };
+    });
     const isComplete =
       this.hasCaughtUp || engine.replica(SYSTEM_GROUP)!.raft.core.isVoter(member.id);
     return {

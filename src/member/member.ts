@@ -167,7 +167,7 @@ export class Member implements TypedGroupHost {
     this.backups = new Backups(this, options.name, ports);
     this.#operatorCalls = new OperatorCalls(this, options.changesFromOutside ?? true);
     this.#operatorCalls.isManaged = tuning.isManaged === true;
-    this.#backupCalls = new BackupCalls(ports, (asked) => this.backup(asked));
+    this.#backupCalls = new BackupCalls(ports, (asked, isWhole) => this.#backup(asked, isWhole));
     // A new replica's own reads wait until it has copied the data.
     const isSlowExpected = () => this.manager?.hasCaughtUp === false;
     const watch = new RequestWatch({ nowMs, logger, options: { slowRequestMs }, isSlowExpected });
@@ -368,8 +368,12 @@ export class Member implements TypedGroupHost {
    * @throws QuorateError `unknown-group`, `closing`; while iterating, the errors of `Group.backup`
    */
   backup(options: BackupOptions & { readonly groups?: readonly string[] } = {}): Backup {
-    options = readOptions(options, { ...backupOptionNames, groups: 'list' }, ['groups']);
-    return backupOf(this.engine, options, { backups: this.backups, groups: this.#groups });
+    return this.#backup(options, false);
+  }
+
+  #backup(given: Parameters<typeof backupOf>[1], isWhole: boolean): Backup {
+    const options = readOptions(given, { ...backupOptionNames, groups: 'list' }, ['groups']);
+    return backupOf(this.engine, options, { backups: this.backups, groups: this.#groups }, isWhole);
   }
 
   /**

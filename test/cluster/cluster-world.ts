@@ -163,7 +163,9 @@ export class ClusterWorld {
   }
 
   /** Runs `quorate restore --bucket` on a new host. */
-  restore(options: { atMs?: number; force?: boolean } = {}): Promise<ClusterRestore> {
+  restore(
+    options: { atMs?: number; force?: boolean; keys?: string[] } = {},
+  ): Promise<ClusterRestore> {
     const name = `operator${++this.#hosts}`;
     return new Promise((resolve, reject) => {
       this.world.node(name).run((ports) => {

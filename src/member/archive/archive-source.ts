@@ -9,13 +9,13 @@ import { encodeJson } from '../../base/json-bytes.ts';
 import type { BackupGroupHead } from '../../engine/backup/backup-format.ts';
 import { BackupWriter } from '../../engine/backup/backup-writer.ts';
 import { gatherBytes, writeEntry } from '../../engine/backup/contents.ts';
-import { isBeginning } from '../../engine/group/origin.ts';
 import {
   type BackupSource,
   backupFrames,
   type RestoredFrame,
   summaries,
 } from '../backup/backup-source.ts';
+import { extendedHead, isInitial } from '../backup/log-tail.ts';
 import { partKey } from './archive.ts';
 import type { SnapshotGroup } from './manifest.ts';
 import { type Objects, prefetched } from './objects.ts';
@@ -33,21 +33,6 @@ export function archiveSource(objects: Objects, plan: RestorePlan): BackupSource
   const source = { read: () => encoded(objects, frames()) };
   summaries.set(source, { groups, sha256, frames });
   return source;
-}
-
-/**
- * Whether the snapshot holds a machine that has applied nothing. An ordinary restore would start
- * such a state at a later log index, leaving the archived entries out of sequence.
- */
-function isInitial(head: BackupGroupHead): boolean {
-  return head.source === 'machine' && isBeginning(head);
-}
-
-function extendedHead(head: BackupGroupHead, { index, term }: GroupEnd): BackupGroupHead {
-  if (index === head.index && !isInitial(head)) return head;
-  const { hash: _, ...kept } = head;
-  const base = head.base ?? { index: head.index, term: head.term };
-  return { ...kept, source: 'directory', base, index, term, commit: index };
 }
 
 async function* encoded(

@@ -15,6 +15,8 @@ export interface ArchivedState {
   /** The backup to pass to `restoreMemberOn`. Each `read()` downloads and yields the same bytes. */
   readonly source: BackupSource;
   readonly groups: readonly ArchivedGroup[];
+  /** Like `groups`, with the term of each last entry. */
+  readonly ends: readonly (ArchivedGroup & { readonly term: number })[];
   /** When the last included change was made. */
   readonly timeMs: number;
 }
@@ -43,6 +45,7 @@ export async function readArchive(
   return {
     source: archiveSource(objects, plan),
     groups: snapshot.groups.map(({ head }, at) => ({ name: head.name, index: ends[at]!.index })),
+    ends: snapshot.groups.map(({ head }, at) => ({ name: head.name, ...ends[at]! })),
     timeMs: changedMs > 0 ? changedMs : snapshot.timeMs,
   };
 }

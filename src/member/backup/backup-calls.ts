@@ -29,11 +29,13 @@ export interface BackupAsked {
 
 /** A request from a client. */
 export type BackupCall =
-  | ({ readonly type: 'begin' } & BackupAsked)
+  | ({ readonly type: 'begin'; readonly isWholeLog?: boolean } & BackupAsked)
   | { readonly type: 'next'; readonly name: string; readonly offset: number };
 
 /** The first byte of a response when more data follows. */
 export const backupMore = 1;
+
+type Begin = (options: BackupAsked, isWholeLog: boolean) => Backup;
 
 interface Session {
   readonly iterator: AsyncIterator<Uint8Array, void>;
@@ -52,11 +54,11 @@ const answerBytesMin = 192 * 2 ** 10;
 
 export class BackupCalls {
   readonly #ports: Pick<Ports, 'clock' | 'crypto'>;
-  readonly #begin: (options: BackupAsked) => Backup;
+  readonly #begin: Begin;
   readonly #sessions = new Map<string, Session>();
   #cancelWatch: Cancel | undefined;
 
-  constructor(ports: Pick<Ports, 'clock' | 'crypto'>, begin: (options: BackupAsked) => Backup) {
+  constructor(ports: Pick<Ports, 'clock' | 'crypto'>, begin: Begin) {
     this.#ports = ports;
     this.#begin = begin;
   }
@@ -94,14 +96,18 @@ export class BackupCalls {
     });
   }
 
-  #handleBegin({ type: _, ...options }: BackupCall & { readonly type: 'begin' }): Uint8Array {
+  #handleBegin({
+    type: _,
+    isWholeLog,
+    ...options
+  }: BackupCall & { readonly type: 'begin' }): Uint8Array {
     for (const [name, { ended }] of this.#sessions) {
       if (ended && this.#sessions.size >= sessionsMax) this.#sessions.delete(name);
     }
     if (this.#sessions.size >= sessionsMax) {
       throw new QuorateError('over-quota', `too many backups in progress (limit: ${sessionsMax})`);
     }
-    const backup = this.#begin(options);
+    const backup = this.#begin(options, isWholeLog === true);
     const name = hexOf(this.#ports.crypto.randomBytes(16));
     const usedMs = this.#ports.clock.monotonicMs();
     const iterator = backup[Symbol.asyncIterator]();

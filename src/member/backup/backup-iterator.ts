@@ -7,6 +7,8 @@ import type { BackupGroupHead, ContentKind } from '../../engine/backup/backup-fo
 import type { MachineFacts } from '../../engine/group/machine.ts';
 import type { Replica } from '../../engine/group/replica.ts';
 import type { GroupId } from '../../engine/ids.ts';
+import type { GroupLog } from '../../engine/log/group-log.ts';
+import { extendedHead, isInitial } from './log-tail.ts';
 
 /** Metadata for machines that provide none. */
 export const customMachine: MachineFacts = { kind: 'custom', version: 0, parts: [] };
@@ -20,6 +22,9 @@ export interface BackupChunk {
 export class BackupIterator {
   readonly group: GroupId;
   readonly head: BackupGroupHead;
+  /** Set if the entries up to the header's index must follow the state. */
+  readonly log: GroupLog | undefined;
+  readonly #isEmpty: boolean;
   readonly #engine: Iterator<Uint8Array, void>;
   readonly #chunks: Iterator<Uint8Array, void>;
   #engineLeft = true;
@@ -28,12 +33,12 @@ export class BackupIterator {
   usedMs = 0;
 
   /** Freezes the state as it is now. */
-  constructor(name: string, replica: Replica) {
+  constructor(name: string, replica: Replica, log?: GroupLog) {
     const { id, machine, state, appliedIndex: index, appliedTerm: term } = replica;
     const fields = machine.facts?.() ?? customMachine;
     const hash = machine.hash?.();
     this.group = id;
-    this.head = {
+    const head: BackupGroupHead = {
       name,
       id,
       index,
@@ -42,6 +47,9 @@ export class BackupIterator {
       machine: fields,
       ...(hash === undefined ? {} : { hash }),
     };
+    this.log = log !== undefined && log.lastIndex() > index ? log : undefined;
+    this.head = this.log === undefined ? head : extendedHead(head, this.log.last());
+    this.#isEmpty = this.log !== undefined && isInitial(head);
     this.#engine = state.encode();
     this.#chunks = machine.borrowedSnapshot?.() ?? machine.snapshot();
   }
@@ -51,7 +59,8 @@ export class BackupIterator {
    * @throws QuorateError the reason passed to `end()`, if it was ended early
    */
   next(): BackupChunk | undefined {
-    if (this.#ended !== undefined) throw this.#ended;
+    this.check();
+    if (this.#isEmpty) return undefined;
     if (this.#engineLeft) {
       const part = this.#engine.next();
       if (part.done !== true) return { kind: 'engine', bytes: part.value };
@@ -59,6 +68,11 @@ export class BackupIterator {
     }
     const chunk = this.#chunks.next();
     return chunk.done === true ? undefined : { kind: 'chunk', bytes: chunk.value };
+  }
+
+  /** @throws QuorateError the reason passed to `end()` */
+  check(): void {
+    if (this.#ended !== undefined) throw this.#ended;
   }
 
   /** Releases the frozen state. */

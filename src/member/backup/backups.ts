@@ -15,7 +15,8 @@ import type { GroupId } from '../../engine/ids.ts';
 import type { Cancel } from '../../ports/callbacks.ts';
 import type { Ports } from '../../ports/ports.ts';
 import { type RequestOptions, requestOptionNames } from '../requests.ts';
-import { BackupIterator } from './backup-iterator.ts';
+import { type BackupChunk, BackupIterator } from './backup-iterator.ts';
+import { tailEntries } from './log-tail.ts';
 
 /** Options of backups and exports. */
 export interface BackupOptions extends RequestOptions {
@@ -43,6 +44,7 @@ export interface BackupHost {
   readonly id: number;
   nowMs(): number;
   wallMs(): number;
+  wake(): void;
   after(delayMs: number, callback: () => void): Cancel;
 }
 
@@ -51,6 +53,8 @@ export interface BackupTaking {
   readonly group: GroupId;
   readonly name: string;
   readonly ready: () => Promise<void>;
+  /** Whether the entries that are stored but not applied follow the state. Default false. */
+  readonly isWholeLog?: boolean;
 }
 
 /** The limit on groups whose state is held frozen for backups at once. */
@@ -73,7 +77,7 @@ export class Backups {
   }
 
   /** Captures a group's state as soon as it is safe to read. */
-  async iterate({ group, name, ready }: BackupTaking): Promise<BackupIterator> {
+  async iterate({ group, name, ready, isWholeLog }: BackupTaking): Promise<BackupIterator> {
     for (;;) {
       await ready();
       const { engine } = this.#host;
@@ -91,7 +95,11 @@ export class Backups {
       if (this.#walks.size >= walksMax) {
         throw new QuorateError('over-quota', `too many backups in progress (limit: ${walksMax})`);
       }
-      const iterator = new BackupIterator(name, replica);
+      const iterator = new BackupIterator(
+        name,
+        replica,
+        isWholeLog ? engine.log.group(group) : undefined,
+      );
       iterator.usedMs = this.#host.nowMs();
       this.#walks.add(iterator);
       this.#watch();
@@ -100,15 +108,24 @@ export class Backups {
   }
 
   /** Yields a state's chunks, one per turn of the event loop. */
-  async *parts(
-    iterator: BackupIterator,
-  ): AsyncGenerator<ReturnType<BackupIterator['next']> & object, void> {
+  async *parts(iterator: BackupIterator): AsyncGenerator<BackupChunk, void> {
     try {
       for (;;) {
         await new Promise<void>((resolve) => this.#ports.clock.endOfTurn(resolve));
         const part = iterator.next();
-        if (part === undefined) return;
+        if (part === undefined) break;
         yield part;
+        iterator.usedMs = this.#host.nowMs();
+      }
+      if (iterator.log === undefined) return;
+      const diskRead = async (): Promise<void> => {
+        this.#host.wake();
+        await new Promise<void>((resolve) => this.#ports.clock.after(1, resolve));
+        iterator.check();
+      };
+      for await (const bytes of tailEntries(iterator.log, iterator.head, diskRead)) {
+        yield { kind: 'entries', bytes };
+        iterator.check();
         iterator.usedMs = this.#host.nowMs();
       }
     } finally {

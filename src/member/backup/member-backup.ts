@@ -9,6 +9,7 @@ export function backupOf(
   engine: Engine,
   options: BackupOptions & { readonly groups?: readonly string[] },
   of: { readonly backups: Backups; readonly groups: MemberGroups },
+  isWholeLog = false,
 ): Backup {
   const records = engine.system.state.groups;
   const names = options.groups ?? records.map(({ name }) => name);
@@ -16,7 +17,7 @@ export function backupOf(
   const takings = names.flatMap((name) => {
     const record = records.find((each) => each.name === name);
     const group = record === undefined ? undefined : of.groups.get(record.id);
-    if (group !== undefined) return [group.taking(options)];
+    if (group !== undefined) return [{ ...group.taking(options), isWholeLog }];
     if (options.groups !== undefined) {
       throw new QuorateError('unknown-group', `group ${name} is not open on this member`);
     }

@@ -1,0 +1,35 @@
+/** Lets an operator's command use a role or profile, through the AWS SDK that the application has. */
+import { createRequire } from 'node:module';
+import path from 'node:path';
+import type { Bucket, BucketOptions } from '../../ports/bucket.ts';
+import { packageRequire } from '../package-require.ts';
+import { systemCode } from '../system-errors.ts';
+
+type Spec = string | BucketOptions | Bucket;
+
+/** Adds the SDK to an `s3://` URL, unless the environment has an access key or there is no SDK. */
+export function withApplicationSdk(
+  spec: Spec,
+  env: Readonly<Record<string, string | undefined>>,
+  directory = process.cwd(),
+): Spec {
+  if (typeof spec !== 'string' || !/^\s*s3:/i.test(spec)) return spec;
+  if (env.AWS_ACCESS_KEY_ID?.trim() || env.AWS_SECRET_ACCESS_KEY?.trim()) return spec;
+  const requires = [createRequire(path.join(directory, 'package.json')), packageRequire()];
+  const load = (name: string) => requires.find((each) => canResolve(each, name))?.(name);
+  const s3 = load('@aws-sdk/client-s3');
+  if (s3 !== undefined) return { url: spec, client: new s3.S3Client({}) };
+  const provider =
+    load('@aws-sdk/credential-providers')?.fromNodeProviderChain ??
+    load('@aws-sdk/credential-provider-node')?.defaultProvider;
+  return provider === undefined ? spec : { url: spec, credentials: provider() };
+}
+
+function canResolve({ resolve }: NodeJS.Require, name: string): boolean {
+  try {
+    return resolve(name) !== '';
+  } catch (error) {
+    if (systemCode(error) === 'MODULE_NOT_FOUND') return false;
+    throw error;
+  }
+}
