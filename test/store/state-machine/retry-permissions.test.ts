@@ -108,6 +108,8 @@ it.each<[string, object, Feature, object]>([
   ['push', { ifExists: 'replace' }, 'queue-controls', item],
   ['push', { attemptsMax: 1 }, 'queue-controls', item],
   ['claim', { takesTurns: true }, 'queue-controls', claim],
+  ['claim', { longRunning: 0 }, 'release-0.5', claim],
+  ['claim', { graceMs: 1 }, 'release-0.5', claim],
   ['claim', workflow, 'workflows', claim],
   ['fail', { errorDetails: '{}' }, 'queue-controls', failure],
   ['fail', workflow, 'workflows', failure],

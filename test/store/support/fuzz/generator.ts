@@ -232,6 +232,9 @@ export class EntryGenerator {
     id: this.#id(),
     holding: this.#maybe(this.#fence),
   });
+  readonly #hook: Maker = () => [
+    { queue: this.#queue(), state: this.#pick(['failed', 'cancelled']) },
+  ];
   readonly #claim: Maker = () => [
     {
       queue: this.#queue(),
@@ -241,6 +244,8 @@ export class EntryGenerator {
       policy: this.#policy(),
       isolation: this.below(3),
       takesTurns: this.#recent(() => true),
+      longRunning: this.#recent(() => this.below(3)),
+      graceMs: this.#recent(() => this.#duration()),
     },
   ];
 
@@ -335,6 +340,7 @@ export class EntryGenerator {
       ],
     ],
     ['release', () => [{ ...this.#held(), delayMs: this.#duration() }]],
+    ['extend', () => [{ ...this.#held(), durationMs: this.#duration() }]],
     ['progress', () => [{ ...this.#held(), progress: this.#maybe(this.#text) }]],
     [
       'step',
@@ -400,7 +406,8 @@ export class EntryGenerator {
         },
       ],
     ],
-    ['queue-hook', () => [{ queue: this.#queue(), state: this.#pick(['failed', 'cancelled']) }]],
+    ['queue-hook', this.#hook],
+    ['queue-hook-trim', this.#hook],
     ['await', () => [{ queue: this.#queue(), ids: [this.#id(), this.#id()] }]],
     ['unawait', () => [{ queue: this.#queue(), tickets: [this.#ticket(), this.#ticket()] }]],
     [
