@@ -122,7 +122,9 @@ export async function openStoreOn(
 /** Closes the backend if the store rejects its options. */
 export async function storeOn(backend: Backend, options: OpenStoreOptions): Promise<Store> {
   try {
-    return new Store(backend, { ...options, instance: options.name });
+    // The process that runs a member goes by its name, so that items, locks and the overview agree.
+    const instance = (): string => backend.memberName ?? options.name;
+    return new Store(backend, { ...options, instance });
   } catch (error) {
     await backend.close();
     throw error;

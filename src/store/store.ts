@@ -82,7 +82,7 @@ export class Store extends Keyspace<string> {
   #registry: Registry | undefined;
 
   /** Use `openStore`, `connectStore` or `memoryStore`. */
-  constructor(backend: Backend, options: StoreOptions & { readonly instance: string }) {
+  constructor(backend: Backend, options: StoreOptions & { readonly instance: string | (() => string) }) {
     const { timeoutMs = timeoutMsDefault, sessionTtlMs = sessionTtlMsDefault, instance } = options;
     checkNumber('timeoutMs', timeoutMs);
     checkNumber('sessionTtlMs', sessionTtlMs, { min: sessionTtlMsMin, max: durationMsMax });

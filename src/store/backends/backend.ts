@@ -206,6 +206,11 @@ export abstract class Backend {
     return 1_000;
   }
 
+  /** The name of the member that this process runs, or last ran. */
+  get memberName(): string | undefined {
+    return undefined;
+  }
+
   /** Why the cluster cannot commit, as a suffix for error messages; empty if unknown. */
   get obstacle(): string {
     return '';

@@ -120,6 +120,10 @@ export class KvBackend extends Backend {
     return split === undefined ? undefined : { status: 'error', message: split };
   }
 
+  override get memberName(): string {
+    return this.#member.name;
+  }
+
   override get obstacle(): string {
     return this.#member.isClosing ? '' : this.#member.engine.obstacle;
   }

@@ -55,6 +55,7 @@ export class SwitchingBackend extends Backend {
   /** Fires when `#current` changes, or when no further backend will follow. */
   #switched = new CancelController();
   #obstacle = '';
+  #formerName: string | undefined;
   /** The error that ended this backend. Once it is set, no further backend will be switched in. */
   #over: QuorateError | undefined;
   #closing: Promise<void> | undefined;
@@ -69,6 +70,7 @@ export class SwitchingBackend extends Backend {
   use(next: Backend | undefined, obstacle = ''): void {
     this.#obstacle = /^\w/.test(obstacle) ? `: ${obstacle}` : obstacle;
     if (next === this.#current) return;
+    this.#formerName = this.memberName;
     this.#current = next;
     const previous = this.#switched;
     this.#switched = new CancelController();
@@ -105,6 +107,10 @@ export class SwitchingBackend extends Backend {
 
   override get farewellMs(): number {
     return this.#current?.farewellMs ?? switchingFarewellMs;
+  }
+
+  override get memberName(): string | undefined {
+    return this.#current?.memberName ?? this.#formerName;
   }
 
   override get obstacle(): string {

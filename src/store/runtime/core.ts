@@ -16,7 +16,7 @@ import { SessionKeeper } from './session.ts';
 import { TaskTracker } from './task-tracker.ts';
 
 export interface CoreOptions {
-  readonly instance: string;
+  readonly instance: string | (() => string);
   readonly timeoutMs: number;
   readonly sessionTtlMs: number;
   readonly strict?: boolean | undefined;
@@ -24,8 +24,7 @@ export interface CoreOptions {
 }
 
 export class Core {
-  /** The name of this application instance, by which the others know it. */
-  readonly instance: string;
+  readonly #instance: CoreOptions['instance'];
   /** Whether an option that would be ignored with a warning is an error. */
   readonly isStrict: boolean;
   readonly clock: Clock;
@@ -59,7 +58,7 @@ export class Core {
       sessionTtlMs,
       pendingBytesMax = pendingBytesDefault.max,
     } = options;
-    this.instance = instance;
+    this.#instance = instance;
     this.isStrict = options.strict === true;
     this.clock = backend.clock;
     this.logger = backend.logger;
@@ -78,5 +77,10 @@ export class Core {
     this.lockWatches = new LockWatches(this.client);
     this.itemIds = new ItemIds(backend);
     this.retryTurns = new RetryTurns(backend.clock);
+  }
+
+  /** The name of this application instance, by which the others know it. */
+  get instance(): string {
+    return typeof this.#instance === 'function' ? this.#instance() : this.#instance;
   }
 }

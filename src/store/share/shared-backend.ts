@@ -272,6 +272,11 @@ function fired(...signals: CancelSignal[]): Promise<unknown> {
 
 /** The owner may exit while this store closes, so the last requests must outlast a switch. */
 class OwnerProxy extends ProxyBackend {
+  /** The member runs in another process. */
+  override get memberName(): undefined {
+    return undefined;
+  }
+
   override get farewellMs(): number {
     return switchingFarewellMs;
   }

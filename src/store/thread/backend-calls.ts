@@ -19,7 +19,7 @@ import { ConsoleProxy } from './console-proxy.ts';
 import type { MainChannel, WorkerChannel } from './protocol.ts';
 import { proxyWatches, serveWatches } from './watches.ts';
 
-const obstacleEveryMs = 250;
+const statusEveryMs = 250;
 
 /** Serves the calls of {@link ProxyBackend}, and releases their resources when the channel ends. */
 export function serveBackend(channel: WorkerChannel, backend: Backend & HasHistory): void {
@@ -40,12 +40,13 @@ export function serveBackend(channel: WorkerChannel, backend: Backend & HasHisto
   );
   const unlisten = backend.history?.follow((history) => channel.notify('history', history));
   let cancel: Cancel;
-  const reportObstacle = (reported: string): void => {
-    const { obstacle, clock } = backend;
-    if (obstacle !== reported) channel.notify('obstacle', obstacle);
-    cancel = clock.after(obstacleEveryMs, () => reportObstacle(obstacle));
+  const reportStatus = (reportedObstacle: string, reportedName?: string): void => {
+    const { obstacle, memberName, clock } = backend;
+    if (obstacle !== reportedObstacle) channel.notify('obstacle', obstacle);
+    if (memberName && memberName !== reportedName) channel.notify('memberName', memberName);
+    cancel = clock.after(statusEveryMs, () => reportStatus(obstacle, memberName));
   };
-  reportObstacle('');
+  reportStatus('');
   whenFired([channel.ended], () => {
     unfollow();
     unlisten?.();
@@ -67,6 +68,7 @@ export class ProxyBackend extends Backend {
     }),
   );
   #obstacle = '';
+  #memberName: string | undefined;
 
   constructor(channel: MainChannel, ports: BackendPorts, ended: CancelSignal) {
     super(ports);
@@ -79,6 +81,9 @@ export class ProxyBackend extends Backend {
       obstacle: (text) => {
         this.#obstacle = text;
       },
+      memberName: (name) => {
+        this.#memberName = name;
+      },
     });
   }
 
@@ -88,6 +93,10 @@ export class ProxyBackend extends Backend {
 
   override get metricsRegistry(): LiveRegistry {
     return this.#registry;
+  }
+
+  override get memberName(): string | undefined {
+    return this.#memberName;
   }
 
   override get obstacle(): string {

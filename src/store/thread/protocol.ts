@@ -86,6 +86,7 @@ interface WorkerApi extends Calls {
 interface MainApi {
   log(line: { level: LogLevel; facts: LogFacts; message: string }): void;
   obstacle(text: string): void;
+  memberName(name: string): void;
   /** If it is known by then, it arrives before the response to `open` or `attach`. */
   history(history: History): void;
   metricsAdded(metrics: readonly MetricSnapshot[]): void;
