@@ -30,6 +30,7 @@ export function laneOf({ rule, args }: StoreCall): LaneSpec | undefined {
     case 'counter-add':
     case 'counter-set':
     case 'limit':
+    case 'limit-until':
       return recordLane((args as readonly [key: string])[0]);
     case 'limit-hit':
       return recordLane((args as { key: string }).key);

@@ -235,7 +235,10 @@ export class OptimisticExecutor {
           backoff && session ? [...reads, ...backoff.yieldRequest(session)] : reads,
       });
     } catch (error) {
-      const isRevoked = hasCode(error, 'lease-not-found') && this.#leases.forget();
+      const isRevoked =
+        hasCode(error, 'lease-not-found') &&
+        [...view.writes.values()].some(({ lifetime }) => lifetime?.keepMs !== undefined);
+      if (isRevoked) this.#leases.forget();
       if (!isRevoked || calls[0]!.maybeApplied) throw error;
     }
     if (written === undefined) return undefined;

@@ -19,11 +19,9 @@ export class SharedLeases {
     this.#client = client;
   }
 
-  /** Drops the cached leases after one turned out to be revoked. Returns whether there were any. */
-  forget(): boolean {
-    const { size } = this.#leases;
+  /** Drops the cached leases after one turned out to be revoked. */
+  forget(): void {
     this.#leases.clear();
-    return size > 0;
   }
 
   /** Returns a lease that lasts at least `durationMs`, and at most about four times as long. */
