@@ -50,6 +50,24 @@ storeSuite('as a client in a shared directory', async ({ strict }) => {
 });
 
 it.each([false, true])(
+  "the process that runs the member goes by the member's name, and no other does (worker thread: %s)",
+  async (thread) => {
+    const dataDir = directory();
+    const stores = [await open(dataDir, { thread }), await open(dataDir, { thread })];
+    const names = [];
+    for (const [at, store] of stores.entries()) {
+      const queue = store.queue(`q${at}`);
+      void queue.work(() => {});
+      const id = await queue.push(0);
+      await queue.result(id);
+      names.push((await queue.get(id))!.by);
+    }
+    const [member] = await stores[0]!.members();
+    expect(names.map((name) => name === member!.name)).toEqual([true, false]);
+  },
+);
+
+it.each([false, true])(
   'a process keeps its lock and keeps writing when others that share its data directory are killed (worker thread: %s)',
   async (thread) => {
     const dataDir = directory();

@@ -66,6 +66,13 @@ it.each([
   },
 );
 
+it('a step that blocks the main thread for longer than the visibility timeout runs once', async () => {
+  const flow = (await open()).workflow('w', undefined, { visibilityMs: 1_500, attempts: 1 });
+  let runs = 0;
+  void flow.work((_, run) => run.step('s', () => ++runs && block(2_500), { timeoutMs: 60_000 }));
+  expect([await flow.result(await flow.push(1)), runs]).toEqual(['timed-out', 1]);
+});
+
 it('delivers every change to a slow watcher', async () => {
   const store = await open();
   const changes = store.watch({ prefix: 'k/' });

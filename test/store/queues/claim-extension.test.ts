@@ -32,7 +32,7 @@ it('a grace period follows every visibility timeout, once', () => {
 
 it('a step runs once for as long as its timeoutMs allows, without renewing its claim', async () => {
   const t = await running(
-    (run, t) => run.step('s', () => t.seen.push(0) && t.sleep(50_000), { timeoutMs: 60_000 }),
+    (run, t) => run.step('s', () => t.sleep(50_000 * t.seen.push(0)), { timeoutMs: 60_000 }),
     { visibilityMs: 1_000 },
   );
   t.inject('progress', failing('unreachable'), 1_000);

@@ -102,7 +102,7 @@ it.each(numbers(12))(
     const between = (min: number, max: number) => min + (random.uint32() % (max - min + 1));
     const t = fleet();
     const attempts = { q: between(2, 6), other: between(2, 6) };
-    const values: unknown[] = numbers(between(1, 20));
+    const values: (number | string)[] = numbers(between(1, 20));
     values.splice(between(0, values.length), 0, 'poison');
     await t.queue.pushMany(values.map((value) => ({ value })));
     await t.store.queue('other').pushMany(items(between(0, 8)));
