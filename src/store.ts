@@ -59,7 +59,7 @@ export type { ItemState } from './primitives/queue/lifecycle.ts';
 export type { StoreMember } from './store/backends/backend.ts';
 export type { ConnectMembersOptions, ConnectStoreOptions } from './store/connect.ts';
 export type { Counter } from './store/counters/counter.ts';
-export type { LimitAnswer, LimitOptions } from './store/counters/limit.ts';
+export type { LimitAnswer, LimitOptions, QuotaOptions } from './store/counters/limit.ts';
 export type { StoreHealth } from './store/health.ts';
 export type { Key } from './store/key-layout.ts';
 export type { CompareAndSet } from './store/keys/compare-and-set.ts';

@@ -2,6 +2,7 @@
  * The store operations on rate limits: fixed windows that start with the first point taken. A key
  * has one window for each limit, so a burst limit and a daily limit can share it.
  */
+import { QuorateError } from '../base/errors.ts';
 import type { ByteString } from './byte-string.ts';
 import {
   ageOf,
@@ -106,19 +107,62 @@ function fitsOnlyWindow(record: unknown, call: Call, cost: number): record is St
   return isOpen && used >= 0 && used + cost > used && used + cost <= points;
 }
 
+/** The record of a key's quotas. No escaped name ends like this. */
+const quotaKey = (key: ByteString): ByteString => `${key}%!q`;
+const quotasMax = 8;
+/** A quota outlasts its end by this much, so that a caller whose clock is behind gets no new one. */
+const skewMs = 60_000;
+
+/**
+ * Takes points from the quota that ends at the caller's `resetAtMs`. That time only identifies the
+ * window, whose `perMs` holds it, because cluster time can differ from the wall clock.
+ */
+export const takeQuota = rule({
+  name: 'limit-until',
+  since: 'release-0.5',
+  args: is.tuple(limitKey, is.finite, is.integer, is.duration, is.finite),
+  run(view, [key, points, resetAtMs, leftMs, cost]): readonly [allowed: boolean, used: number] {
+    view.authorize('read', key);
+    const { nowMs } = view;
+    const windows = openWindows(view.record(quotaKey(key)), nowMs);
+    const known = windows.find(({ perMs }) => perMs === resetAtMs);
+    const before = known?.used ?? 0;
+    const allowed = cost <= 0 || before + cost <= points;
+    const used = allowed ? Math.max(0, before + cost) : before;
+    if (used === before) return [allowed, used];
+    view.authorize('write', key);
+    view.requireSpace();
+    const others = windows.filter((each) => each !== known).sort((a, b) => b.endsMs - a.endsMs);
+    if ((others[quotasMax - 1]?.endsMs ?? 0) > nowMs + skewMs) {
+      const text = `a rate limit already has ${quotasMax} open windows: pass the same resetAt in every call of a window`;
+      throw new QuorateError('out-of-range', text);
+    }
+    const endsMs = Math.max(known?.endsMs ?? 0, nowMs + leftMs + skewMs);
+    const window = { used, endsMs, perMs: resetAtMs };
+    saveWindows(view, quotaKey(key), [window, ...others.slice(0, quotasMax - 1)]);
+    return [allowed, used];
+  },
+});
+
 export const resetLimit = rule({
   name: 'limit-reset',
   args: limitKey,
   run(view, key): null {
     view.authorize('write', key);
-    if (view.native) {
-      const timerMs = view.records.get<Stored>(key)?.timerMs;
-      if (timerMs !== undefined) view.timers.delete(timerMs, timerKinds.limit, key);
-    }
-    view.setRecord(key, undefined);
+    removeWindows(view, key);
+    if (view.has('release-0.5') && view.record(quotaKey(key)) !== undefined)
+      removeWindows(view, quotaKey(key));
     return null;
   },
 });
+
+function removeWindows(view: View, key: ByteString): void {
+  if (view.native) {
+    const timerMs = view.records.get<Stored>(key)?.timerMs;
+    if (timerMs !== undefined) view.timers.delete(timerMs, timerKinds.limit, key);
+  }
+  view.setRecord(key, undefined);
+}
 
 export function openWindows(record: unknown, nowMs: number): Window[] {
   if (typeof record !== 'object' || record === null) return [];

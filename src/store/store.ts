@@ -10,7 +10,13 @@ import { backupOf } from './backup.ts';
 import { checkNumber, durationMsMax } from './check-number.ts';
 import { closeRemoved, closeStore, drainMsOf, graceMsDefault } from './closing.ts';
 import { Counter } from './counters/counter.ts';
-import { type LimitAnswer, type LimitOptions, limit, reset } from './counters/limit.ts';
+import {
+  type LimitAnswer,
+  type LimitOptions,
+  limit,
+  type QuotaOptions,
+  reset,
+} from './counters/limit.ts';
 import { healthOf, type StoreHealth } from './health.ts';
 import { keyBytes, namedKey } from './key-layout.ts';
 import { type Format, type FormatLike, type Json, json, text } from './keys/formats.ts';
@@ -82,7 +88,10 @@ export class Store extends Keyspace<string> {
   #registry: Registry | undefined;
 
   /** Use `openStore`, `connectStore` or `memoryStore`. */
-  constructor(backend: Backend, options: StoreOptions & { readonly instance: string | (() => string) }) {
+  constructor(
+    backend: Backend,
+    options: StoreOptions & { readonly instance: string | (() => string) },
+  ) {
     const { timeoutMs = timeoutMsDefault, sessionTtlMs = sessionTtlMsDefault, instance } = options;
     checkNumber('timeoutMs', timeoutMs);
     checkNumber('sessionTtlMs', sessionTtlMs, { min: sessionTtlMsMin, max: durationMsMax });
@@ -245,7 +254,7 @@ export class Store extends Keyspace<string> {
    * if (!allowed) console.log(`try again in ${retryAfterMs} ms`);
    * ```
    */
-  limit(key: string, options: LimitOptions): Promise<LimitAnswer> {
+  limit(key: string, options: LimitOptions | QuotaOptions): Promise<LimitAnswer> {
     return limit(this.#core, key, options);
   }
 

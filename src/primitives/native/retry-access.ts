@@ -8,7 +8,7 @@ import { addToCounter, setCounter } from '../counter.ts';
 import type { FenceArgs } from '../fence.ts';
 import { countHits } from '../hit-count.ts';
 import { deleteRange, putKey, write } from '../keys.ts';
-import { resetLimit, takeLimit } from '../limit.ts';
+import { resetLimit, takeLimit, takeQuota } from '../limit.ts';
 import { acquireLock, authorizeLock, openSession, releaseLock } from '../lock.ts';
 import { awaitItems, stopAwaiting } from '../queue/awaiting.ts';
 import { authorizeQueue } from '../queue/open-queue.ts';
@@ -46,6 +46,7 @@ const checks: ReadonlyMap<string, Check> = new Map([
   check(setCounter, (view, [key]) => view.authorize('write', key)),
   // Only check read access: a call that changes nothing, such as a denied one, needs no more.
   check(takeLimit, (view, [key]) => view.authorize('read', key)),
+  check(takeQuota, (view, [key]) => view.authorize('read', key)),
   check(resetLimit, (view, key) => view.authorize('write', key)),
   check(countHits, (view, { key, action }) => {
     view.authorize('read', key);

@@ -9,7 +9,7 @@ import { addToCounter, getCounter, setCounter } from '../counter.ts';
 import { countHits } from '../hit-count.ts';
 import { onKeyTimer, onLongKeyTimer } from '../key-expiry.ts';
 import { deleteRange, getKey, putKey, write } from '../keys.ts';
-import { onLimitTimer, resetLimit, takeLimit } from '../limit.ts';
+import { onLimitTimer, resetLimit, takeLimit, takeQuota } from '../limit.ts';
 import { acquireLock, openSession, releaseLock } from '../lock.ts';
 import { awaitItems, stopAwaiting } from '../queue/awaiting.ts';
 import { cancelOrphan } from '../queue/child-links.ts';
@@ -63,7 +63,7 @@ import type { WireCall } from './protocol.ts';
 
 const rules: readonly (readonly AnyRule[])[] = [
   [getKey, putKey, pushItem, write, deleteRange],
-  [getCounter, addToCounter, setCounter, takeLimit, resetLimit, countHits],
+  [getCounter, addToCounter, setCounter, takeLimit, takeQuota, resetLimit, countHits],
   [acquireLock, releaseLock, openSession],
   [claimItems, completeItem, failItem, releaseItem, reportProgress, extendClaim, whenReady],
   [configureQueue, retryItem, discardItem, cancelItem],

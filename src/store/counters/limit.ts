@@ -1,11 +1,12 @@
 /** Rate limits that apply to all instances together. */
 import { QuorateError } from '../../base/errors.ts';
 import { checkOptions, type NamesOf } from '../../base/known-options.ts';
-import { resetLimit, takeLimit } from '../../primitives/limit.ts';
+import { resetLimit, takeLimit, takeQuota } from '../../primitives/limit.ts';
 import { limitPrefix } from '../../primitives/record-keys.ts';
 import { wireDuration } from '../check-number.ts';
 import { wireName } from '../key-layout.ts';
 import type { Core } from '../runtime/core.ts';
+import { hasCode } from '../runtime/failures.ts';
 import { type CallOptions, callOptionNames } from '../runtime/options.ts';
 import { callOverheadBytes } from '../runtime/pending-bytes.ts';
 
@@ -13,17 +14,24 @@ import { callOverheadBytes } from '../runtime/pending-bytes.ts';
 export interface LimitOptions extends CallOptions {
   /** The points allowed in one window. */
   readonly points: number;
-  /** The window's length, or the time left until a fixed end. A key can carry up to eight limits. */
+  /** The window's length. A key can carry up to eight limits. */
   readonly perMs: number;
   /** The points that this call takes. A negative cost returns points, and 0 only reads. Default 1. */
   readonly cost?: number;
 }
 
-const limitOptionNames: NamesOf<LimitOptions> = {
+/** A window that ends at a given time, such as a calendar day or a billing period. */
+export interface QuotaOptions extends Omit<LimitOptions, 'perMs'> {
+  /** When the window ends. Calls with the same key and `resetAt` share their points. */
+  readonly resetAt: Date;
+}
+
+const limitOptionNames: NamesOf<LimitOptions & QuotaOptions> = {
   ...callOptionNames,
   points: 'number',
   perMs: 'number',
   cost: 'number',
+  resetAt: true,
 };
 
 /** The result of `limit()`. */
@@ -43,12 +51,61 @@ export interface LimitAnswer {
 const limitKey = (name: string): string => limitPrefix + wireName(name);
 
 /** @throws QuorateError `out-of-range`, `invalid-name` */
-export function limit(core: Core, key: string, options: LimitOptions): Promise<LimitAnswer> {
-  return core.pendingBytes.guard(callOverheadBytes, () => take(core, key, options));
+export function limit(
+  core: Core,
+  key: string,
+  options: LimitOptions | QuotaOptions,
+): Promise<LimitAnswer> {
+  return core.pendingBytes.guard(callOverheadBytes, () => {
+    checkOptions(options, limitOptionNames, core.isStrict);
+    const { resetAt, perMs } = options as Partial<LimitOptions & QuotaOptions>;
+    // Earlier releases ignored `resetAt`, so beside `perMs`, only a date counts.
+    return resetAt !== undefined && (perMs === undefined || !Number.isNaN(timeMsOf(resetAt)))
+      ? takeUntil(core, key, options as QuotaOptions)
+      : take(core, key, options as LimitOptions);
+  });
+}
+
+const timeMsOf = (date: Date): number => date?.getTime?.() ?? Number.NaN;
+
+async function takeUntil(core: Core, key: string, options: QuotaOptions): Promise<LimitAnswer> {
+  const { points, cost = 1 } = options;
+  const resetAtMs = timeMsOf(options.resetAt);
+  if (!(points >= 0) || !Number.isSafeInteger(resetAtMs) || !Number.isFinite(cost)) {
+    const text = `a rate limit needs points ≥ 0, a valid Date as resetAt and a finite cost, not ${points}, ${options.resetAt} and ${cost}`;
+    throw new QuorateError('out-of-range', text);
+  }
+  const leftMs = (): number => wireDuration(Math.max(0, resetAtMs - core.clock.wallMs()));
+  const args = [
+    limitKey(key),
+    Math.min(points, Number.MAX_VALUE),
+    resetAtMs,
+    leftMs(),
+    cost,
+  ] as const;
+  const [allowed, used] = await core.executor
+    .runFor('value', takeQuota, args, options)
+    .catch((error: unknown) => {
+      if (!hasCode(error, 'native-store-required')) throw error;
+      // Until every member is upgraded, the store matches the window by the time that is left.
+      return core.executor.runFor(
+        'value',
+        takeLimit,
+        [args[0], args[1], leftMs() || 1, cost],
+        options,
+      );
+    });
+  const remaining = Math.max(0, points - used);
+  return {
+    allowed,
+    used,
+    remaining,
+    resetAt: new Date(resetAtMs),
+    retryAfterMs: allowed ? 0 : leftMs(),
+  };
 }
 
 function take(core: Core, key: string, options: LimitOptions): Promise<LimitAnswer> {
-  checkOptions(options, limitOptionNames, core.isStrict);
   const { points, perMs, cost = 1 } = options;
   if (!(points >= 0) || !(perMs > 0) || !Number.isFinite(cost)) {
     const text = `a rate limit needs points ≥ 0, perMs > 0 and a finite cost, not ${points}, ${perMs} and ${cost}`;

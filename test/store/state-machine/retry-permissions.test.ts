@@ -37,6 +37,7 @@ it.each<[string, unknown, string[]]>([
   ['counter-add', ['c'], ['read c', 'write c']],
   ['counter-set', ['c'], ['write c']],
   ['limit', ['l'], ['read l']],
+  ['limit-until', ['l'], ['read l']],
   ['limit-reset', 'l', ['write l']],
   ['limit-hit', { key: 'l', action: 'read' }, ['read l']],
   ['limit-hit', { key: 'l', action: 'add' }, ['read l', 'write l']],
@@ -81,6 +82,7 @@ const without = (feature: Feature) => knownFeatures.filter((each) => each !== fe
 
 it.each<[string, Feature, unknown]>([
   ['limit-hit', 'hit-counts', { key: 'quorate/limit/l', action: 'read', hits: 1, windowMs: 1 }],
+  ['limit-until', 'release-0.5', ['quorate/limit/l', 1, 1, 1, 1]],
   ['topic-follow', 'topic-removal', { topic: 't', after: 0 }],
   ['await', 'queue-controls', { queue: 'q', ids: [] }],
   ['unawait', 'queue-controls', { queue: 'q', tickets: [] }],

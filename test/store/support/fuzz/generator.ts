@@ -99,7 +99,7 @@ export class EntryGenerator {
         'items',
         { queue, state, limit: 5, cursor: this.#maybe(this.#text), reverse: this.#chance(0.5) },
       ],
-      ['outcomes', { queue, ids: [id], tickets: this.#recent(() => [this.#ticket()]) }],
+      ['outcomes', { queue, ids: [id], tickets: this.#newer(() => [this.#ticket()]) }],
       ['queue-regular-ready', queue],
       ['claim-status', held],
       ['steps', held],
@@ -187,8 +187,8 @@ export class EntryGenerator {
     priority: this.#maybe(() => this.#pick([0, 1, -1, 2 ** 31 - 1])),
     group: this.#maybe(() => this.#pick(['g', 'h'])),
     trace: this.#maybe(this.#text),
-    ifExists: this.#recent(() => this.#pick(['replace', 'replace', 'throw'])),
-    attemptsMax: this.#recent(() => this.#pick([1, 2, 99])),
+    ifExists: this.#newer(() => this.#pick(['replace', 'replace', 'throw'])),
+    attemptsMax: this.#newer(() => this.#pick([1, 2, 99])),
   });
   readonly #changes = () => ({
     puts: this.#maybe(() => [this.#key(), this.#key()]),
@@ -243,9 +243,9 @@ export class EntryGenerator {
       max: this.#pick([1, 3, 1_000]),
       policy: this.#policy(),
       isolation: this.below(3),
-      takesTurns: this.#recent(() => true),
-      longRunning: this.#recent(() => this.below(3)),
-      graceMs: this.#recent(() => this.#duration()),
+      takesTurns: this.#newer(() => true),
+      longRunning: this.#newer(() => this.below(3)),
+      graceMs: this.#newer(() => this.#duration()),
     },
   ];
 
@@ -299,6 +299,7 @@ export class EntryGenerator {
         },
       ],
     ],
+    ['limit-until', () => [['quorate/limit/a', 3, this.below(12), this.#duration(), 1]]],
     ['limit-reset', () => ['quorate/limit/a']],
     [
       'lock',
@@ -330,7 +331,7 @@ export class EntryGenerator {
           policy: this.#policy(),
           error: this.#text(),
           stack: this.#maybe(this.#text),
-          errorDetails: this.#recent(this.#text),
+          errorDetails: this.#newer(this.#text),
           permanent: this.#maybe(() => true),
           jitter: this.#pick([0, 0.5, -1, 1e308]),
           step: this.#newer(this.#text),
@@ -442,11 +443,6 @@ export class EntryGenerator {
     return prefix + 'k'.repeat(this.#chance(0.03) ? 2_500 : 0) + this.below(4);
   }
 
-  /** Maybe generates an optional argument, but never for release 0.3, which rejects it. */
-  #recent<Value>(make: () => Value): Value | undefined {
-    return this.#options.released ? undefined : this.#maybe(make);
-  }
-
   /** Picks a plausible id of a `result()` ticket. Tickets and item claims share a counter. */
   #ticket(): number {
     return this.below(this.#held().claim.token + 1);
@@ -462,13 +458,8 @@ export class EntryGenerator {
     return this.#pick(['x', 'y', '\xff'.repeat(3_072), packedId(this.#pushes - this.below(9))]);
   }
 
-  #held() {
-    return this.#pick(this.#claims) ?? { queue: 'q', claim: { id: 'x', token: 1 } };
-  }
-
-  #lock(): [string, number] {
-    return this.#pick(this.#locks) ?? [this.#key(), 0];
-  }
+  readonly #held = () => this.#pick(this.#claims) ?? { queue: 'q', claim: { id: 'x', token: 1 } };
+  readonly #lock = (): [string, number] => this.#pick(this.#locks) ?? [this.#key(), 0];
 
   #corrupt(batch: Uint8Array): Uint8Array {
     if (this.#chance(0.1)) {
