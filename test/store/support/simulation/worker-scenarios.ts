@@ -44,15 +44,18 @@ export const crashIsolation: Scenario = async (w) => {
   const suspects = new Set<number>();
   const runningOn = new Map<Store, Set<number>>();
   const runsSuspect = (store: Store) => [...runningOn.get(store)!].some((id) => suspects.has(id));
+  const lastAttempts = new Set<number>();
+  const runsLast = (store: Store) => [...runningOn.get(store)!].some((id) => lastAttempts.has(id));
   let startsBesideSuspects = 0;
   w.deploy((store) => {
     const running = new Set<number>();
     runningOn.set(store, running);
     void store.queue('q', json<number>(), options).work(
-      async (value, { writes }) => {
+      async (value, { attempt, writes }) => {
         running.add(value);
-        w.require(running.size === 1 || !runsSuspect(store), `a suspect runs in ${[...running]}`);
-        w.require(!w.instances.every(runsSuspect), 'suspects occupy every worker');
+        if (attempt === options.attempts) lastAttempts.add(value);
+        w.require(running.size === 1 || !runsLast(store), `a last attempt runs in ${[...running]}`);
+        w.require(!w.instances.every(runsLast), 'last attempts occupy every worker');
         if (!suspects.has(value) && w.instances.some(runsSuspect)) startsBesideSuspects++;
         await w.cluster.sleep(value === poison ? 100 : 1_000 + w.random.below(2_000));
         if (value === poison) {
