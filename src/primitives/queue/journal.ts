@@ -103,7 +103,7 @@ export interface Journal {
   /**
    * The latest run that crashed (lost its session). `isSettled`: the item has made progress since.
    */
-  lost?: { readonly token: number; isSettled: boolean };
+  lost?: { readonly token: number; isSettled: boolean; isExcused?: boolean };
   /** When the item wakes, if it is suspended until a failed step's next attempt. */
   backoffMs?: number | undefined;
 }

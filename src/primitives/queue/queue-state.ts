@@ -76,6 +76,8 @@ export interface QueueWorker {
    * invalid. A flag would not do: a lease id can be granted again.
    */
   lostToken?: number;
+  /** The session was running suspects when it ended. */
+  hadSuspects?: boolean;
   /** The trial beside which no other item of the queue has started. */
   sole?: (Trial & { readonly token: number }) | undefined;
 }
@@ -84,7 +86,6 @@ export interface QueueWorker {
 export interface Trial {
   readonly group: number;
   readonly isAlone: boolean;
-  readonly isLast: boolean;
 }
 
 /** Set at each crash, and applies while the item has `crashes`. See `suspicion.ts`. */
@@ -93,6 +94,8 @@ export interface Suspicion {
   readonly limit: number;
   /** How often a last attempt outlasted its isolation, and then crashed among other items. */
   readonly overruns: number;
+  /** How often a last attempt started beside long-running items, and crashed. */
+  readonly excuses: number;
   /** Suspects start in this order, the least restricted first, so none waits behind a stricter one. */
   readonly rank: number;
   /** The next attempt is the last one of a step. */

@@ -196,9 +196,8 @@ export class RecordLayout implements QueueLayout<RecordItem> {
     return id === undefined ? undefined : this.get('waiting', id);
   }
 
-  firstSuspect(): RecordItem | undefined {
-    const id = this.#order.firstSuspectId(this.state);
-    return id === undefined ? undefined : this.get('waiting', id);
+  firstSuspect(skipsFullGroups = false): RecordItem | undefined {
+    return this.#order.firstSuspect(this.state, (id) => this.get('waiting', id), skipsFullGroups);
   }
 
   mayStart(suspect: RecordItem): boolean {

@@ -41,6 +41,7 @@ const groupedLeafKeysMax = 16;
 const noPriority = sortable(priorityMax);
 /** No sortable number starts with it. */
 const rankMark = '~';
+const skippedSuspectsMax = 64;
 
 /**
  * Whether the item has no group or priority and has waited since its push. Such items start in the
@@ -96,10 +97,24 @@ export class StartOrder {
     this.#turnsKey = turnsKey(queue);
   }
 
-  firstSuspectId(queue: Readonly<QueueState>): ByteString | undefined {
-    if (this.#isAllFresh(queue)) return undefined;
-    const entry = this.#suspects.first();
-    return entry?.slice(entry.startsWith(rankMark) ? 1 + 3 * sortableLength : 2 * sortableLength);
+  /** @param skipsFullGroups prefers one of the next few suspects if the first one's group is full */
+  firstSuspect(
+    queue: Readonly<QueueState>,
+    load: (id: ByteString) => RecordItem | undefined,
+    skipsFullGroups: boolean,
+  ): RecordItem | undefined {
+    const entry = this.#isAllFresh(queue) ? undefined : this.#suspects.first();
+    if (entry === undefined) return undefined;
+    const itemOf = (each: string) =>
+      load(each.slice(each.startsWith(rankMark) ? 1 + 3 * sortableLength : 2 * sortableLength));
+    const first = itemOf(entry);
+    if (!skipsFullGroups || this.admitsSuspect(queue, first?.group)) return first;
+    for (const each of this.#suspects.slice(entry, skippedSuspectsMax)) {
+      const item = itemOf(each);
+      if (this.admitsSuspect(queue, item?.group)) return item;
+      if (this.#view.isOverBudget) break;
+    }
+    return first;
   }
 
   /**

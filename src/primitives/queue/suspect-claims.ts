@@ -32,7 +32,7 @@ export function chooseItem(
 ): Choice {
   const { view, name, state } = layout;
   const { lease, policy, longRunning } = request;
-  const suspect = layout.firstSuspect();
+  const suspect = layout.firstSuspect(longRunning !== undefined);
   const regular = { item: layout.nextRegular() };
   const worker = workerOf(state, lease);
   if (isIsolated(view, worker)) {
@@ -43,7 +43,7 @@ export function chooseItem(
   if (suspect === undefined || state.settings.paused) return regular;
   if (!hasAttemptsLeft(suspect, policy)) return { item: suspect };
   // Release 0.4 runs every suspect alone, and its workers enforce that themselves.
-  const terms = longRunning === undefined ? undefined : termsOf(suspect, policy);
+  const terms = longRunning === undefined ? undefined : termsOf(suspect, policy, view.nowMs);
   outlook.suspects = terms === undefined ? isolationOf(suspect) : 1;
   if (terms !== undefined && !hasRoomFor(view, lease, terms)) return regular;
   if (terms?.isAlone === false)
@@ -54,7 +54,7 @@ export function chooseItem(
     isIdle:
       longRunning === undefined
         ? request.isolation >= outlook.suspects
-        : (worker?.running ?? 0) <= longRunning,
+        : (worker?.running ?? 0) <= (terms?.isStrict ? 0 : longRunning),
     mayStart: layout.mayStart(suspect),
     hasRegular: regular.item !== undefined,
     isolationMs: terms === undefined ? Number.POSITIVE_INFINITY : isolationMs,
@@ -82,7 +82,9 @@ export function clearSuspicion(layout: RecordLayout, item: RecordItem): void {
  * ends its claim, so that it starts again alone, and returns true.
  */
 export function leavesToRunAlone(layout: RecordLayout, item: RecordItem): boolean {
-  if (item.claim!.trial?.isAlone !== false) return false;
+  const { trial, graceMs } = item.claim!;
+  // The claims of a worker of release 0.4 have no grace period, and it runs every suspect alone.
+  if (trial?.isAlone || graceMs === undefined) return false;
   refundAttempt(item);
   isolateNextStart(item);
   layout.requeue(item, 0);

@@ -12,57 +12,80 @@ export interface Terms {
   readonly limit: number;
   /** Its session runs no other item of the queue. */
   readonly isAlone: boolean;
-  /** Another crash would dead-letter it. */
-  readonly isLast: boolean;
+  /** It has crashed beside long-running items, so it does not start beside them again. */
+  readonly isStrict: boolean;
   /** After this time, it restricts no other item. */
   readonly durationMs: number;
 }
 
-/** What a suspect's session was running when it ended. */
+/** What an item's session was running when it ended. */
 export interface Company {
   /** The most suspects that ran at once. */
   readonly peak: number;
-  /** It was a last attempt, and other items may have caused the crash. */
-  readonly isExcused: boolean;
+  /** Another item may have caused the crash, and this one or that one was a suspect already. */
+  readonly hadCompany: boolean;
 }
 
 /** How long a suspect restricts other items, and how long a running item delays a last attempt. */
 export const isolationMs = 300_000;
+/** How long a strict suspect waits for an idle worker. Some items never end. */
+const strictMs = 3_600_000;
 const overrunsMax = 16;
+const excusesMax = 3;
 const noLimit = 2 ** 31;
 
-export function termsOf(item: RecordItem, policy: RetryPolicy): Terms {
-  const { limit, overruns, isStepsLast = false } = suspicionOf(item);
-  const isLast = item.attempts + 1 >= (item.attemptsMax ?? policy.attempts);
-  // A workflow's first crash used no attempt, so it says nothing about how close the item is to failing.
-  const isAlone = isStepsLast || (isLast && !(policy.isWorkflow && item.crashes === 1));
-  return { limit: isAlone ? 1 : limit, isAlone, isLast, durationMs: isolationMs * 2 ** overruns };
+/** @param nowMs while the item waits */
+export function termsOf(item: RecordItem, policy: RetryPolicy, nowMs: number): Terms {
+  const { limit, overruns, excuses } = suspicionOf(item);
+  const isAlone = mustRunAlone(item, policy);
+  return {
+    limit: isAlone ? 1 : limit,
+    isAlone,
+    isStrict: isAlone && excuses > 0 && nowMs - item.sinceMs < strictMs,
+    durationMs: isolationMs * 2 ** overruns,
+  };
 }
 
-/** Call it for a running item after `noteCrash`. */
-export function suspect(item: RecordItem, company: Company, nowMs: number): void {
-  const { policy } = item.claim!;
-  const isFirst = item.crashes === 1;
-  let { limit, overruns } = isFirst ? { limit: noLimit, overruns: 0 } : suspicionOf(item);
-  if (!isFirst) limit = Math.ceil(Math.min(limit, company.peak) / 2);
-  if (company.isExcused && !hasAttemptsLeft(item, policy)) {
-    refundAttempt(item);
+function mustRunAlone(item: RecordItem, policy: RetryPolicy): boolean {
+  if (item.suspicion?.isStepsLast) return true;
+  // A workflow's first crash used no attempt, so it says nothing about how close the item is to failing.
+  if (policy.isWorkflow && item.crashes === 1) return false;
+  return item.attempts + 1 >= (item.attemptsMax ?? policy.attempts);
+}
+
+/**
+ * Call it for a running item after `noteCrash`. Returns whether the crash is excused: it must not
+ * use a last attempt, of the item or of a step.
+ */
+export function suspect(item: RecordItem, company: Company, nowMs: number): boolean {
+  const { policy, trial } = item.claim!;
+  if (item.crashes === 1) item.suspicion = undefined;
+  let { limit, overruns, excuses } = suspicionOf(item);
+  if (item.crashes !== 1) limit = Math.ceil(Math.min(limit, company.peak) / 2);
+  if (company.hadCompany && trial?.isAlone) {
     // Doubling its isolation eventually convicts an item that takes long to crash.
     if (nowMs - item.startedMs! >= isolationMs * 2 ** overruns)
       overruns = Math.min(overruns + 1, overrunsMax);
+    else excuses++;
   }
-  setSuspicion(item, policy, { limit, overruns });
+  const isExcused = company.hadCompany && excuses <= excusesMax;
+  // With one attempt, a plain handler must not run twice.
+  const mayRepeat = policy.isWorkflow || (item.attemptsMax ?? policy.attempts) > 1;
+  if (isExcused && mayRepeat && !hasAttemptsLeft(item, policy)) refundAttempt(item);
+  setSuspicion(item, policy, { limit, overruns, excuses });
+  return isExcused;
 }
 
-/** Makes the next start of a running suspect run alone. */
+/** Makes the next start of a running item run alone. */
 export function isolateNextStart(item: RecordItem): void {
+  item.crashes ??= 1;
   setSuspicion(item, item.claim!.policy, { ...suspicionOf(item), isStepsLast: true });
 }
 
 function setSuspicion(item: RecordItem, policy: RetryPolicy, given: Omit<Suspicion, 'rank'>): void {
   item.suspicion = { ...given, rank: 0 };
   if (!hasAttemptsLeft(item, policy)) return;
-  const rank = termsOf(item, policy).isAlone
+  const rank = mustRunAlone(item, policy)
     ? noLimit + given.overruns + 1
     : noLimit - given.limit + 1;
   item.suspicion = { ...given, rank };
@@ -70,5 +93,5 @@ function setSuspicion(item: RecordItem, policy: RetryPolicy, given: Omit<Suspici
 
 /** Releases up to 0.4 stored only the number of crashes. */
 function suspicionOf({ suspicion, crashes }: RecordItem): Omit<Suspicion, 'rank'> {
-  return suspicion ?? { limit: crashes === 1 ? noLimit : 1, overruns: 0 };
+  return suspicion ?? { limit: crashes === 1 ? noLimit : 1, overruns: 0, excuses: 0 };
 }

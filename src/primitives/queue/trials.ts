@@ -27,10 +27,14 @@ const keyOf = (lease: string): string => `#trials/${lease}`;
 const sizeOf = (groups: readonly Group[]): number =>
   groups.reduce((sum, { count }) => sum + count, 0);
 
+export function hasTrials({ records }: NativeView, lease: string): boolean {
+  return records.get(keyOf(lease)) !== undefined;
+}
+
 /** Whether one more suspect keeps the session within its limit and those of the running ones. */
 export function hasRoomFor({ records, nowMs }: NativeView, lease: string, terms: Terms): boolean {
   const groups = records.get<Trials>(keyOf(lease))?.groups ?? [];
-  const active = groups.filter(({ untilMs }) => untilMs > nowMs);
+  const active = groups.filter(({ untilMs }) => terms.isStrict || untilMs > nowMs);
   const running = sizeOf(active);
   return running < terms.limit && active.every(({ limit }) => running < limit);
 }
@@ -50,7 +54,7 @@ export function beginTrial(
   terms: Terms,
 ): void {
   const { records, nowMs } = view;
-  const { limit, isAlone, isLast } = terms;
+  const { limit, isAlone } = terms;
   const key = keyOf(claim.lease);
   const trials =
     records.edit<Trials | undefined>(key) ?? records.set<Trials>(key, { groups: [], peak: 0 });
@@ -66,7 +70,7 @@ export function beginTrial(
   const running = sizeOf(groups);
   trials.peak = Math.max(trials.peak, running);
   if (running > 1 || worker.running > 1) for (const each of groups) each.hadCompany = true;
-  claim.trial = { group: group.id, isAlone, isLast };
+  claim.trial = { group: group.id, isAlone };
   if (worker.running === 1 || isAlone) worker.sole = { ...claim.trial, token: claim.token };
 }
 
@@ -90,10 +94,14 @@ export function endIsolation({ records }: NativeView, { lease, trial }: Claim): 
   groupOf(records.edit<Trials>(keyOf(lease)).groups, trial!).untilMs = 0;
 }
 
-export function companyOf({ records }: NativeView, { lease, trial }: Claim): Company {
-  if (trial === undefined) return { peak: 1, isExcused: false };
+export function companyOf(
+  { records }: NativeView,
+  worker: QueueWorker,
+  { lease, trial }: Claim,
+): Company {
+  if (trial === undefined) return { peak: 1, hadCompany: worker.hadSuspects === true };
   const { groups, peak } = records.get<Trials>(keyOf(lease))!;
-  return { peak, isExcused: trial.isLast && groupOf(groups, trial).hadCompany };
+  return { peak, hadCompany: groupOf(groups, trial).hadCompany };
 }
 
 function groupOf(groups: readonly Group[], { group }: Trial): Group {

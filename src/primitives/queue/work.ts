@@ -14,7 +14,7 @@ import {
   resultLengthMax,
   storedError,
 } from './item-texts.ts';
-import { editJournal, failureSizeMax } from './journal.ts';
+import { editJournal, failureSizeMax, type Journal } from './journal.ts';
 import { KeyLayout } from './key-layout.ts';
 import {
   type ClaimRef,
@@ -34,12 +34,12 @@ import {
 } from './lifecycle.ts';
 import { openNativeQueue, openQueue } from './open-queue.ts';
 import { yieldToSuccessor } from './push.ts';
-import { type RecordItem, timeoutOf } from './queue-state.ts';
+import { type RecordItem, timeoutOf, workerOf } from './queue-state.ts';
 import { RecordLayout } from './record-layout.ts';
 import { type ScanPosition, scanRunning, startScan } from './running-scan.ts';
 import { chooseItem, type Outlook } from './suspect-claims.ts';
 import { suspect, type Terms } from './suspicion.ts';
-import { beginTrial, companyOf } from './trials.ts';
+import { beginTrial, companyOf, hasTrials } from './trials.ts';
 
 export interface Claimed extends Outlook {
   grants: Grant[];
@@ -255,8 +255,11 @@ export const whenReady = rule({
   channel: (queue) => `ready/${queue}`,
   wakesOne: true,
   isHint: true,
-  run: (view, queue): true | null =>
-    openNativeQueue(view, 'read', queue, 'long polls').next() === undefined ? null : true,
+  run(view, queue): true | null {
+    const layout = openNativeQueue(view, 'read', queue, 'long polls');
+    const suspect = layout.firstSuspect(true);
+    return (suspect && layout.mayStart(suspect)) || layout.nextRegular() ? true : null;
+  },
 });
 
 /**
@@ -306,8 +309,10 @@ export function onItemTimer(view: NativeView, subject: ByteString): void {
 /** Returns the items of an expired or revoked session to their queues. */
 export function onSessionEnd(view: NativeView, lease: string): void {
   forgetWorker(view, lease);
+  const hadSuspects = view.has('release-0.5') && hasTrials(view, lease);
   for (const queue of queuesOf(view, lease)) {
     const layout = RecordLayout.of(view, queue);
+    if (hadSuspects) layout.editWorker(lease).hadSuspects = true;
     const rest = scanRunning(layout, timerKinds.lostScan, startScan(view), (item) => {
       if (item.claim!.lease === lease) requeueLost(layout, item);
     });
@@ -324,10 +329,14 @@ export function onLostScanTimer(layout: RecordLayout, from: ScanPosition): void 
 }
 
 function requeueLost(layout: RecordLayout, item: RecordItem): void {
-  if (item.claim!.policy.isWorkflow) noteLostRun(layout, item);
-  noteCrash(item);
   const { view } = layout;
-  if (view.has('release-0.5')) suspect(item, companyOf(view, item.claim!), view.nowMs);
+  const claim = item.claim!;
+  const lost = claim.policy.isWorkflow ? noteLostRun(layout, item) : undefined;
+  noteCrash(item);
+  if (view.has('release-0.5')) {
+    const company = companyOf(view, workerOf(layout.state, claim.lease)!, claim);
+    if (suspect(item, company, view.nowMs) && lost !== undefined) lost.isExcused = true;
+  }
   layout.requeue(item, 0);
 }
 
@@ -336,8 +345,9 @@ function requeueLost(layout: RecordLayout, item: RecordItem): void {
  * It uses an attempt of the item only if it follows another crash with no progress in between (see
  * `noteProgress`).
  */
-function noteLostRun(layout: RecordLayout, item: RecordItem): void {
+function noteLostRun(layout: RecordLayout, item: RecordItem): Journal['lost'] {
   const journal = editJournal(layout, item);
   if (journal.lost?.isSettled !== false) refundAttempt(item);
   journal.lost = { token: item.claim!.token, isSettled: false };
+  return journal.lost;
 }

@@ -83,7 +83,9 @@ export const startStep = rule({
       known === undefined
         ? isSuspect === true && attempts > 1
         : step.token !== undefined && step.token === journal.lost?.token;
-    if (hasCrashed) countFailure(layout, item, step, failureText(crashMessage));
+    const isExcused = journal.lost?.isExcused && attempts > 1 && step.failures === attempts - 1;
+    if (hasCrashed && isExcused) step.token = undefined;
+    else if (hasCrashed) countFailure(layout, item, step, failureText(crashMessage));
     if (step.failure !== undefined && step.failures! >= attempts) {
       step.retryAtMs = undefined;
       endStep(journal, step, view.nowMs, undefined);

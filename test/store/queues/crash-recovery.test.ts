@@ -2,7 +2,7 @@
 import { describe, expect, it } from 'vitest';
 import { SeededRandom } from '../../../src/base/seeded-random.ts';
 import { json, type QueueOptions, type Store } from '../../../src/store.ts';
-import { forever, items, numbers, rig, whenAborted } from '../support/rig.ts';
+import { fail, forever, items, numbers, rig, whenAborted } from '../support/rig.ts';
 import { all, modes } from '../support/virtual-cluster.ts';
 
 const minuteMs = 60_000;
@@ -166,7 +166,69 @@ describe('a last attempt that runs for longer than five minutes', () => {
   });
 });
 
+it('a poison item is dead-lettered although its worker is always busy with long items', async () => {
+  const t = fleet();
+  const options = { ...patient, attempts: 3 };
+  await t.queue.pushMany([{ value: 'poison' }, ...items(100)]);
+  let starts = 0;
+  t.supervise(({ store, crash, sleep }) => {
+    const handler = (value: unknown) =>
+      value === 'poison' ? sleep(++starts).then(crash) : sleep(7 * minuteMs);
+    void store.queue('q', json(), options).work(handler, { concurrency: 2 });
+  });
+  while ((await t.failed()).length === 0 && t.now() < 120 * minuteMs) await t.pass(minuteMs);
+  expect([await t.failed(), starts <= 4]).toEqual([['poison'], true]);
+});
+
+it.each([
+  [2, []],
+  [1, ['neighbour']],
+])(
+  'a known poison item crashes beside the last of %i attempts of a regular item, which dead-letters %j',
+  async (attempts, expected) => {
+    const t = fleet();
+    await t.queue.push('poison');
+    await t.crashWorker();
+    await t.queue.push('neighbour', { id: 'n', attempts });
+    t.supervise(({ store, crash, sleep }) => {
+      const handler = (value: unknown, { attempt }: { attempt: number }) => {
+        if (value === 'poison') return sleep(2_000).then(crash);
+        return attempt < attempts ? fail() : sleep(5_000);
+      };
+      void store.queue('q').work(handler, { concurrency: 2 });
+    });
+    await t.pass(2 * minuteMs);
+    expect([await t.queue.size(), await t.failed()]).toEqual([0, [...expected, 'poison']]);
+  },
+);
+
+it('a suspect whose group is full does not hold up the others', async () => {
+  const t = fleet();
+  await t.queue.pushMany([...'aab'].map((group, at) => ({ value: group + at, group })));
+  await t.crashWorker();
+  const queue = t.store.queue('q', json(), { ...patient, groupConcurrency: 1 });
+  void queue.work((value) => t.seen.push(value) && forever(), { concurrency: 3 });
+  await t.pass(100);
+  expect(t.seen).toEqual(['a0', 'b2']);
+});
+
 describe('workflows', () => {
+  it("a step's last attempt survives a poison step that joins it after five minutes", async () => {
+    const t = fleet();
+    await t.queue.pushMany(['long', 'poison'].map((value) => ({ value })));
+    t.supervise(({ store, crash, sleep }) => {
+      const work = (value: unknown) =>
+        value === 'long' ? sleep(7 * minuteMs) : sleep(10).then(crash);
+      void store
+        .workflow('q', json(), patient)
+        .work((value, run) => run.step('s', () => work(value), { attempts: 2 }), {
+          concurrency: 2,
+        });
+    });
+    while ((await t.queue.size()) > 0 && t.now() < 30 * minuteMs) await t.pass(minuteMs);
+    expect([await t.queue.size(), await t.failed()]).toEqual([0, ['poison']]);
+  });
+
   it('a recorded step ends the suspicion, so crashes in different steps do not add up', async () => {
     const t = fleet();
     await t.queue.pushMany(items(8));
