@@ -153,7 +153,7 @@ export async function backupCluster(options: BackupClusterOptions): Promise<Clus
   const { to } = options;
   if (typeof to?.write !== 'function') throw wrongValue('to', to, 'the result of `backupFile()`');
   const host = { ...(await locate(options)), keys: encryptionKeys(options.encryptionKey) };
-  const { record } = await readRecord(host.records, true);
+  const { record } = await readRecord(host, true);
   const { survivors, unreachable } = await findSurvivors(host, record);
   const live = survivors.find(({ position }) => position.hasQuorum && position.isComplete);
   if (live === undefined) {

@@ -5,6 +5,7 @@ import { findLogEnd, listSnapshots } from '../member/archive/listing.ts';
 import { currentKeyId } from '../member/archive/object-format.ts';
 import { Objects } from '../member/archive/objects.ts';
 import { type ArchivedState, readArchive } from '../member/archive/read-archive.ts';
+import { readSegment } from '../member/archive/segment.ts';
 import { sleep } from './pacer.ts';
 import {
   type ClusterRecord,
@@ -32,20 +33,26 @@ const settleMs = 500;
 const watchMs = 2_500;
 
 /**
- * Stands in for a lost record, by listing the archives: the current one has the newest snapshot.
+ * Stands in for a lost record, by listing the archives: the current one was written last.
  * The store's id is lost with the record, so the store gets a new one.
  * @throws QuorateError `file-not-found` if the bucket has no backup either
  */
-export async function rebuiltRecord({ access }: RecordRepository): Promise<ClusterRecord> {
-  const keys = await access.archive('any', []).bucket.list('archive/');
-  const spans = new Map<string, { readonly firstMs: number; readonly lastMs: number }>();
-  for (const key of keys) {
+export async function rebuiltRecord({
+  records: { access },
+  keys,
+}: BackupHost): Promise<ClusterRecord> {
+  const objects = await access.archive('any', []).bucket.list('archive/');
+  const spans = new Map<string, { readonly firstMs: number; lastMs: number }>();
+  for (const key of objects) {
     const [, id = '', ...rest] = key.split('/');
     const timeMs = snapshotName(rest.join('/'))?.timeMs;
     if (timeMs === undefined) continue;
     const { firstMs = timeMs, lastMs = timeMs } = spans.get(id) ?? {};
     spans.set(id, { firstMs: Math.min(firstMs, timeMs), lastMs: Math.max(lastMs, timeMs) });
   }
+  // A replica that lost the race to start the store may have left a later, empty snapshot.
+  for (const [id, span] of spans.size > 1 ? spans : [])
+    span.lastMs = Math.max(span.lastMs, await lastUploadMs(access.archive(id, keys)));
   const archives = [...spans].sort(([, a], [, b]) => a.lastMs - b.lastMs);
   const current = archives.at(-1)?.[0];
   if (current === undefined) throw noRecordError(access.opened.location);
@@ -55,6 +62,19 @@ export async function rebuiltRecord({ access }: RecordRepository): Promise<Clust
   });
   const first = firstRecord(access.randomId(), 0, current);
   return { ...first, restores: formerArchives.length, formerArchives };
+}
+
+/** 0 if the archive is damaged or has another key, as one that a restore has replaced may. */
+async function lastUploadMs(archive: Archive): Promise<number> {
+  const objects = new Objects(archive);
+  try {
+    const { last } = await findLogEnd(objects, (await listSnapshots(objects)).at(-1));
+    return (await readSegment(objects, last)).completeMs;
+  } catch (error) {
+    if (error instanceof QuorateError && ['backup-damaged', 'wrong-secret'].includes(error.code))
+      return 0;
+    throw error;
+  }
 }
 
 /** @throws QuorateError `out-of-range` if nothing reaches back to `atMs`, or as `readArchive` */

@@ -112,6 +112,7 @@ export class FirstBackup {
     const archiver = this.#init.archiver();
     if (archiver === undefined) return;
     await archiver.flush(this.#init.stop);
+    await archiver.catchUp();
     if (this.#state === 'missing') this.#state = 'due';
   }
 }

@@ -75,7 +75,7 @@ const repeats =
 /** @throws QuorateError `unsafe-change` if the cluster is running, or an error of the bucket or backup */
 export async function planRestore(init: RestoreInit): Promise<RestorePlan> {
   const { records, force = false } = init;
-  const { record, lack } = await readRecord(records, force);
+  const { record, lack } = await readRecord(init, force);
   const surveying = findSurvivors(init, record).then((survey) => {
     if (!force) checkStopped(survey);
     return survey;
@@ -101,7 +101,7 @@ export async function planRestore(init: RestoreInit): Promise<RestorePlan> {
  * @throws QuorateError `file-exists` if the target holds a store, `file-not-found` without a backup
  */
 export async function planCopy(init: RestoreInit, into: RecordRepository): Promise<RestorePlan> {
-  const { record } = await readRecord(init.records, true);
+  const { record } = await readRecord(init, true);
   const { state } = await requireBackup(init, record);
   const { access } = into;
   const archived = await access.archive('any', []).bucket.list('archive/');
@@ -123,15 +123,15 @@ export async function planCopy(init: RestoreInit, into: RecordRepository): Promi
 
 /** @param mayBeDamaged whether a record that cannot be read counts as missing */
 export async function readRecord(
-  records: RecordRepository,
+  host: BackupHost,
   mayBeDamaged: boolean,
 ): Promise<{ readonly record: ClusterRecord; readonly lack: Lack }> {
-  const found = await records.read().catch((error: unknown) => {
+  const found = await host.records.read().catch((error: unknown) => {
     if (!mayBeDamaged || !hasCode(error, 'backup-damaged')) throw error;
     return 'damaged' as const;
   });
   if (typeof found === 'object') return { record: found, lack: undefined };
-  return { record: await rebuiltRecord(records), lack: found ?? 'missing' };
+  return { record: await rebuiltRecord(host), lack: found ?? 'missing' };
 }
 
 export async function requireBackup(host: BackupHost, record: ClusterRecord): Promise<FoundBackup> {
@@ -257,7 +257,7 @@ async function reseal(
     .filter((id) => !known.includes(id))
     .map((id) => ({ id, restores, replacedMs }));
   // Replicas start no empty store beside a backup, so the record may be absent for a moment.
-  if (lack === 'damaged' && (await readRecord(records, true)).lack === 'damaged')
+  if (lack === 'damaged' && (await readRecord({ records, keys: [] }, true)).lack === 'damaged')
     await records.access.request(undefined, (bucket, options) => bucket.delete(recordKey, options));
   const record = await records.update((current) => {
     const found = current ?? (lack === undefined ? undefined : planned);

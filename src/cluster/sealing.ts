@@ -9,12 +9,13 @@ import type { CancelSignal } from '../base/cancel-signal.ts';
 import type { Member } from '../member/member.ts';
 import type { Ports } from '../ports/ports.ts';
 import type { ReplicaDirectory } from './directory.ts';
+import { type ExpiryInit, expireBackups } from './expiry.ts';
 import { messageOf } from './notices.ts';
 import { sleep, withTimeout } from './pacer.ts';
 import type { ClusterRecord, RecordRepository, Seal } from './record.ts';
 import { isRunning } from './takeover.ts';
 
-export interface SealInit {
+export interface SealInit extends ExpiryInit {
   readonly ports: Ports;
   readonly member: Member;
   readonly records: RecordRepository;
@@ -52,7 +53,10 @@ export async function prepareSeal(
     });
     const { storeId, epoch, archive } = record;
     await directory.mark({ storeId, claimsAfter: epoch, archive, lacksBackup: init.lacksBackup });
-    member.addCleanup(() => seal(init, sealed).catch((error) => reportUnsealed(member, error)));
+    const expire = () => sealed && expireBackups(init);
+    member.addCleanup(() =>
+      seal(init, sealed).then(expire, (error) => reportUnsealed(member, error)),
+    );
   } catch (error) {
     reportUnsealed(member, error);
   }

@@ -128,3 +128,19 @@ test('a restore of an empty bucket creates nothing', async () => {
   await expect(cluster.run(restore)).rejects.toMatchObject({ code: 'file-not-found' });
   expect(cluster.bucket.memory.objects.size).toBe(0);
 });
+
+test('without its record, a later backup that never took a write is passed over', async () => {
+  const [cluster, loser] = [new ClusterWorld(), new ClusterWorld(2)];
+  await cluster.scaleUp(1);
+  await loser.pass(1_000);
+  await loser.scaleUp(1);
+  await cluster.pass(5_000);
+  await add(cluster);
+  await cluster.run(cluster.stop(cluster.running[0]!));
+  const { objects } = cluster.bucket.memory;
+  for (const [key, object] of loser.bucket.memory.objects) objects.set(key, object);
+  objects.delete(recordKey);
+  await cluster.run(cluster.restore());
+  await cluster.scaleUp(1);
+  expect(await add(cluster)).toBe(2);
+});

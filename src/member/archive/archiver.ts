@@ -95,6 +95,13 @@ export class Archiver {
     }
   }
 
+  /** Waits for the upload of an overdue snapshot, which a short run would otherwise cut off again. */
+  async catchUp(): Promise<void> {
+    const { clock } = this.#init.archive.ports;
+    while (this.#run?.isCatchingUp)
+      await new Promise<void>((resolve) => clock.after(flushRetryMs, resolve));
+  }
+
   #running(): ArchiverRun {
     this.#run ??= new ArchiverRun(this.#init);
     return this.#run;
@@ -139,6 +146,10 @@ class ArchiverRun {
 
   get failure(): unknown {
     return this.#failure;
+  }
+
+  get isCatchingUp(): boolean {
+    return this.#uploader.isCatchingUp && this.#failure === undefined && !this.#hasStopped();
   }
 
   get isFlushing(): boolean {
@@ -265,7 +276,7 @@ class ArchiverRun {
     let swept: string | undefined;
     let warnedMs = -Infinity;
     // Run the first cleanup early, because a cluster may never stay up for a whole interval.
-    for (let delayMs = Math.min(everyMs, warnAfterMs); !this.#stopped.aborted; delayMs = everyMs) {
+    for (let delayMs = min; !this.#stopped.aborted; delayMs = everyMs) {
       try {
         await objects.sleep(delayMs);
         swept = await deleteExpired(objects, retentionMs, swept);

@@ -23,14 +23,23 @@ export interface UploadedSnapshot {
   readonly manifest: Manifest;
 }
 
+/** The log since the snapshot, as a multiple of the amount that makes the next one due. */
+function logGrowth(snapshot: Snapshot, head: SegmentHead): number {
+  return (head.totalCost - snapshot.totalCost) / Math.max(logCostMin, snapshot.sizeBytes / 2);
+}
+
+/** Whether earlier runs have ended before their snapshots, without which no log can expire. */
+export function isSnapshotOverdue(snapshot: Snapshot | undefined, head: SegmentHead): boolean {
+  return snapshot !== undefined && logGrowth(snapshot, head) > 2;
+}
+
 export function isSnapshotDue(
   snapshot: Snapshot | undefined,
   head: SegmentHead,
   groups: ReadonlyMap<string, LocalGroup>,
 ): boolean {
   if (snapshot === undefined || !covers(snapshot, head)) return true;
-  if (head.totalCost - snapshot.totalCost > Math.max(logCostMin, snapshot.sizeBytes / 2))
-    return true;
+  if (logGrowth(snapshot, head) > 1) return true;
   // Take a snapshot after a machine's version rises: a later program may no longer be able to
   // replay the commands of the earlier version.
   return snapshot.groups.some(({ head: { name, machine } }) => {

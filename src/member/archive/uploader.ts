@@ -33,7 +33,12 @@ import {
   successor,
   type Track,
 } from './segment.ts';
-import { isSnapshotDue, type UploadedSnapshot, uploadSnapshot } from './snapshot-schedule.ts';
+import {
+  isSnapshotDue,
+  isSnapshotOverdue,
+  type UploadedSnapshot,
+  uploadSnapshot,
+} from './snapshot-schedule.ts';
 
 export interface UploaderHost {
   readonly member: Member;
@@ -71,6 +76,8 @@ const trustHeadMs = 30_000;
 const snapshotRetryMs = { min: 250, max: 30_000 };
 
 export class Uploader {
+  /** Whether the last round left an overdue snapshot uploading. */
+  isCatchingUp = false;
   readonly #host: UploaderHost;
   #view: ArchiveView | undefined;
   #viewedMs = 0;
@@ -104,6 +111,8 @@ export class Uploader {
     }
     this.#view = view;
     this.#scheduleSnapshot(view, round);
+    this.isCatchingUp =
+      this.#uploading !== undefined && isSnapshotOverdue(view.snapshot, view.head);
     return this.#report(view, round);
   }
 
