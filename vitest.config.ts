@@ -31,8 +31,8 @@ const computing = [
   'test/{store,gossip,kv}/**/{*-world,healing}{,.ci}.test.ts',
   'test/machine/world-upgrade.test.ts',
   'src/cluster/*.test.ts',
-  'test/cluster/{archive*,directory-takeover,probe,restoring,short-runs,starting,interrupted-starts}.test.ts',
-  'test/cluster/{closing,deploys,edges,failures,overlaps,scale,seeds}.ci.test.ts',
+  'test/cluster/{archive*,directory-takeover,probe,restoring,starting,interrupted-starts}.test.ts',
+  'test/cluster/{closing,deploys,edges,failures,overlaps,scale,seeds,short-runs}.ci.test.ts',
 ];
 /**
  * Tests that open members and servers with real sockets and files. standard-error.test.ts is

@@ -53,10 +53,8 @@ export async function prepareSeal(
     });
     const { storeId, epoch, archive } = record;
     await directory.mark({ storeId, claimsAfter: epoch, archive, lacksBackup: init.lacksBackup });
-    const expire = () => sealed && expireBackups(init);
-    member.addCleanup(() =>
-      seal(init, sealed).then(expire, (error) => reportUnsealed(member, error)),
-    );
+    member.addCleanup(() => seal(init, sealed).catch((error) => reportUnsealed(member, error)));
+    if (sealed !== undefined) member.addCleanup(() => expireBackups(init), { isLast: true });
   } catch (error) {
     reportUnsealed(member, error);
   }

@@ -83,7 +83,9 @@ export class Housekeeping {
     /** Compacts history ahead of its retention when the quota is near or the disk is full. */
     readonly compactEarly?: boolean | undefined;
   }) {
-    this.#volume = new VolumeSpace(init.member.engine.log);
+    // `member.engine` throws once the member has stopped, which is before this closes.
+    const { log } = init.member.engine;
+    this.#volume = new VolumeSpace(log);
     this.#early = init.compactEarly === true ? new EarlyCompaction() : undefined;
     this.#proposer = init.proposer;
     this.#machine = init.machine;
@@ -97,8 +99,7 @@ export class Housekeeping {
     this.#sweeper = new HistorySweeper({
       machine: init.machine,
       clock: init.clock,
-      needsSpace: () =>
-        init.member.engine.log.savesSpace || this.#usedBytes > HURRY_FROM * init.quotaBytes,
+      needsSpace: () => log.savesSpace || this.#usedBytes > HURRY_FROM * init.quotaBytes,
       onSwept: () => this.#forceFlush(),
     });
     const stopHearing = init.machine.onApplied(({ command, byMember }) => {
