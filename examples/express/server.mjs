@@ -7,8 +7,8 @@ import { sessionStore } from 'quorate/express-session';
 import { openStore } from 'quorate/store';
 
 const store = await openStore({
-  name: process.env.INSTANCE ?? 'a',
   dataDir: process.env.DATA_DIR ?? './data',
+  cluster: { bucket: process.env.STORE_BUCKET ?? './bucket' },
   ...JSON.parse(process.env.FLEET ?? '{}'),
 });
 
@@ -32,6 +32,9 @@ store.schedule('tidy up', '0 3 * * *', () => console.log('on one instance, each 
 const server = app.listen(Number(process.env.PORT ?? 3000), () => {
   console.log(`listening on port ${server.address().port}`);
 });
-process.once('SIGTERM', () => {
-  server.close(() => void store.close());
-});
+for (const signal of ['SIGTERM', 'SIGINT']) {
+  process.once(signal, () => server.close(() => void store.close()));
+}
+// If the store closes by itself, exit, so that the platform restarts the process.
+await store.closed;
+if (server.listening) process.exit(1);

@@ -3,8 +3,8 @@ import Fastify from 'fastify';
 import { openStore } from 'quorate/store';
 
 const store = await openStore({
-  name: process.env.INSTANCE ?? 'a',
   dataDir: process.env.DATA_DIR ?? './data',
+  cluster: { bucket: process.env.STORE_BUCKET ?? './bucket' },
   ...JSON.parse(process.env.FLEET ?? '{}'),
 });
 
@@ -34,4 +34,7 @@ app.post('/orders/:id/charge', ({ params: { id } }) =>
 
 await app.listen({ port: Number(process.env.PORT ?? 3000), host: process.env.HOST ?? '127.0.0.1' });
 console.log(`listening on port ${app.server.address().port}`);
-process.once('SIGTERM', () => void app.close());
+for (const signal of ['SIGTERM', 'SIGINT']) process.once(signal, () => void app.close());
+// If the store closes by itself, exit, so that the platform restarts the process.
+await store.closed;
+if (app.server.listening) process.exit(1);

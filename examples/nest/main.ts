@@ -73,8 +73,8 @@ class ReportsController {
       provide: STORE,
       useFactory: () =>
         openStore({
-          name: process.env.INSTANCE ?? 'a',
           dataDir: process.env.DATA_DIR ?? './data',
+          cluster: { bucket: process.env.STORE_BUCKET ?? './bucket' },
           ...JSON.parse(process.env.FLEET ?? '{}'),
         }),
     },
@@ -86,3 +86,6 @@ const app = await NestFactory.create(AppModule);
 app.enableShutdownHooks();
 await app.listen(Number(process.env.PORT ?? 3000));
 console.log(`listening on port ${app.getHttpServer().address().port}`);
+// If the store closes by itself, exit, so that the platform restarts the process.
+await app.get<Store>(STORE).closed;
+if (app.getHttpServer().listening) process.exit(1);

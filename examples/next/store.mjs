@@ -3,12 +3,27 @@ import { openStore } from 'quorate/store';
 
 /** @returns {Promise<import('quorate/store').Store>} */
 export function sharedStore() {
-  globalThis.sharedStore ??= openStore({
-    name: process.env.INSTANCE ?? 'a',
+  globalThis.sharedStore ??= open();
+  return globalThis.sharedStore;
+}
+
+async function open() {
+  const opening = openStore({
     dataDir: process.env.DATA_DIR ?? './data',
-    // A restarted dev server may overlap with the old one.
-    directoryWaitMs: 10_000,
+    cluster: { bucket: process.env.STORE_BUCKET ?? './bucket' },
     ...JSON.parse(process.env.FLEET ?? '{}'),
   });
-  return globalThis.sharedStore;
+  // Next exits without waiting for these handlers, unless NEXT_MANUAL_SIG_HANDLE is set.
+  let exitCode = 1;
+  for (const signal of ['SIGTERM', 'SIGINT']) {
+    process.once(signal, async () => {
+      exitCode = 0;
+      await (await opening).close();
+    });
+  }
+  // Also exit if the store fails to open or closes by itself, so that the platform restarts it.
+  void opening
+    .then((store) => store.closed.then(() => store.close()), console.error)
+    .finally(() => process.exit(exitCode));
+  return opening;
 }

@@ -1,4 +1,4 @@
-/** Three workers, each a member of the store. */
+/** Three workers, which share one replica of the store. */
 module.exports = {
   apps: [
     {

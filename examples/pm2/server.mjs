@@ -2,14 +2,8 @@
 import { createServer } from 'node:http';
 import { openStore } from 'quorate/store';
 
-const peers = (process.env.PEER_PORTS ?? '7401,7402,7403')
-  .split(',')
-  .map((port, at) => ({ name: `worker-${at}`, address: `127.0.0.1:${port}` }));
-const name = `worker-${process.env.NODE_APP_INSTANCE}`;
-
-// Not awaited: the old worker holds the data directory, and PM2 stops it only once this one
-// listens.
-const opening = openStore({ name, dataDir: `./data/${name}`, peers });
+// The workers share the directory. One runs the member, and another takes over when it exits.
+const opening = openStore({ dataDir: './data', cluster: { bucket: './bucket' } });
 opening.catch((error) => {
   console.error(error);
   process.exit(1);

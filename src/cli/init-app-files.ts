@@ -26,31 +26,35 @@ const commandComment = 'Runs node directly, because npm or a shell may not pass 
 
 /** Sample application code that the Compose and Kubernetes files expect, formatted as a comment. */
 function codeComment(script: string, placement: 'detected' | 'downward-api'): string {
-  const placed =
-    placement === 'detected'
-      ? '  cluster: { bucket: env.STORE_BUCKET },'
-      : `  advertise: env.POD_IP,
-  cluster: { bucket: env.STORE_BUCKET, host: env.NODE_NAME, zone: env.ZONE },`;
+  const isPlaced = placement === 'downward-api';
   const code = `import { once } from 'node:events';
 import { createServer } from 'node:http';
 import { env } from 'node:process';
 import { openStore } from 'quorate/store';
 
-const stopping = once(process, 'SIGTERM');
-const store = await openStore({
+let store;
+const opening = new AbortController();
+const stopping = Promise.race([once(process, 'SIGTERM'), once(process, 'SIGINT')]);
+void stopping.then(() => store ?? opening.abort());
+store = await openStore({
   dataDir: env.STORE_DATA_DIR,
-  secret: env.STORE_SECRET,
-${placed}
-});
+  secret: env.STORE_SECRET,${isPlaced ? '\n  advertise: env.POD_IP,' : ''}
+  cluster: {
+    bucket: env.STORE_BUCKET,${isPlaced ? '\n    host: env.NODE_NAME,\n    zone: env.ZONE,' : ''}
+  },
+  signal: opening.signal,
+}).catch((error) => (opening.signal.aborted ? process.exit(0) : Promise.reject(error)));
 const server = createServer(async (request, response) => {
   if (request.url !== '/readyz') return response.end('your application');
   response.writeHead((await store.health()).ok ? 200 : 503).end();
 }).listen(env.PORT);
 
-await stopping;
+// A store that has closed by itself stays closed, so exit and let the platform restart the process.
+const exitCode = await Promise.race([stopping.then(() => 0), store.closed.then(() => 1)]);
 setTimeout(() => server.closeAllConnections(), 10_000).unref();
 await once(server.close(), 'close');
-await store.close({ drainMs: 10_000 });`;
+await store.close({ drainMs: 10_000 });
+process.exit(exitCode);`;
   const lines = code.split('\n').map((line) => `#   ${line}`.trimEnd());
   return `# ${script}, an ES module, needs these lines:\n#\n${lines.join('\n')}`;
 }
@@ -162,6 +166,8 @@ spec:
       securityContext: { runAsNonRoot: true, runAsUser: 1000, runAsGroup: 1000 }
       topologySpreadConstraints:
 ${spread.join('\n')}
+      # Keeps the data through a restart of the container, as after a crash of the application.
+      volumes: [{ name: store, emptyDir: {} }]
       containers:
         - name: app
           image: "${image}"
@@ -169,11 +175,15 @@ ${spread.join('\n')}
           imagePullPolicy: IfNotPresent
           # ${commandComment}
           command: [node, "${script}"]
+          # Without requests, the pod is the first to be starved or evicted. Add what your application needs.
+          resources:
+            requests: { cpu: 250m, memory: 512Mi, ephemeral-storage: 1Gi }
+          volumeMounts: [{ name: store, mountPath: ${dataDir} }]
           env:
 ${environment(app)}
           ports:
             - { name: http, containerPort: ${port} }
-          # No liveness probe: restarting replicas that wait for a quorum would delete their data.
+          # No liveness probe: a restart does not help a replica that waits for a quorum or the bucket.
           readinessProbe:
             httpGet: { path: /readyz, port: http }
             periodSeconds: 2
@@ -190,7 +200,6 @@ function environment({ name, port, bucket }: App): string {
   const field = (variable: string, path: string): string => `            - name: ${variable}
               valueFrom: { fieldRef: { fieldPath: "${path}" } }`;
   return `            - { name: PORT, value: "${port}" }
-            # Lost when the container exits. Mount an emptyDir here to survive a crash of all replicas at once.
             - { name: STORE_DATA_DIR, value: ${dataDir} }
             - { name: STORE_BUCKET, value: "${bucket}" }
 ${secret('STORE_SECRET')}

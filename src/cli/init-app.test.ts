@@ -35,7 +35,7 @@ test('generates a Kubernetes Deployment with its Service and disruption budget',
   expect([service.spec.selector, selector.matchLabels]).toEqual([labels, labels]);
   expect(budget.spec).toEqual({ maxUnavailable: 1, selector });
   expect([replicas, strategy.rollingUpdate]).toEqual([5, { maxUnavailable: 0, maxSurge: 1 }]);
-  expect(template.spec.volumes).toBeUndefined();
+  expect(template.spec.volumes).toEqual([{ name: 'store', emptyDir: {} }]);
   expect(template.spec.topologySpreadConstraints).toMatchObject([
     { topologyKey: 'topology.kubernetes.io/zone', labelSelector: selector },
     { topologyKey: 'kubernetes.io/hostname', labelSelector: selector },
@@ -44,6 +44,7 @@ test('generates a Kubernetes Deployment with its Service and disruption budget',
   const [container] = template.spec.containers;
   expect(container).toMatchObject({
     command: ['node', 'dist/main.js'],
+    resources: { requests: { cpu: expect.any(String), memory: expect.any(String) } },
     ports: [{ name: service.spec.ports[0].targetPort, containerPort: 8080 }],
     readinessProbe: { httpGet: { path: '/readyz', port: 'http' } },
   });
@@ -62,6 +63,7 @@ test('generates a Kubernetes Deployment with its Service and disruption budget',
     NODE_NAME: { fieldRef: { fieldPath: 'spec.nodeName' } },
     ZONE: { fieldRef: { fieldPath: "metadata.labels['topology.kubernetes.io/zone']" } },
   });
+  expect(container.volumeMounts).toEqual([{ name: 'store', mountPath: env.STORE_DATA_DIR }]);
   for (const key of ['STORE_SECRET', 'AWS_ACCESS_KEY_ID', 'AWS_SECRET_ACCESS_KEY'])
     expect(env[key]).toEqual({ secretKeyRef: { name: 'shop-store', key } });
 });
@@ -139,6 +141,13 @@ test.each([
 
 test("the Dockerfile copies the application's files before its install scripts run", async () => {
   expect(await printed('dockerfile', '--app')).toContain('COPY . ./\nRUN npm ci');
+});
+
+test('the Dockerfile installs git before the dependencies, and puts `quorate` on the path', async () => {
+  const [install, final] = (await printed('dockerfile', '--app')).split(/^FROM /m).slice(1);
+  expect(install).toMatch(/apt-get install .*git.*RUN npm ci/s);
+  expect(final).toContain('COPY --from=install /app ./');
+  expect(final).toContain('ENV PATH=/app/node_modules/.bin:');
 });
 
 test('a StatefulSet whose name starts with a digit gets a warning', async () => {

@@ -42,7 +42,9 @@ export function appFile(kind: string, flags: AppFlags): string {
   if (kind === 'dockerfile') return appDockerfile(app);
   if (kind !== 'kubernetes') throw invalid('--app works with compose, kubernetes and dockerfile');
   if (bucket === undefined)
-    throw invalid('a Deployment has no volumes, so it needs --bucket s3://BUCKET/PREFIX');
+    throw invalid(
+      'a Deployment has no persistent volumes, so it needs --bucket s3://BUCKET/PREFIX',
+    );
   if (!/^[a-z]/.test(name))
     throw invalid(`invalid name "${name}": the name of a Service must start with a letter`);
   return appKubernetesFile(app);

@@ -171,7 +171,6 @@ export function dockerfile({ image = 'node:22-slim' }: Deployed): string {
   return `# Installs the Quorate version in package.json. Run npm install, then docker build -t quorate .
 # If you install it from a tarball, keep that file beside package.json.
 ${installSteps(image, { files: 'package.json package-lock.json *.tgz' })}
-ENV PATH=/app/node_modules/.bin:$PATH
 USER 1000
 CMD ["quorate", "serve"]`;
 }

@@ -23,8 +23,17 @@ export function spreadConstraint(name: string, { over }: { readonly over: string
 
 /** The start of a Dockerfile, which copies `files` and installs the dependencies. */
 export function installSteps(image: string, { files }: { readonly files: string }): string {
-  return `FROM ${image}
+  return `FROM ${image} AS install
+# npm needs git for a dependency with a git URL, and slim images lack it.
+RUN command -v git || apk add --no-cache git || \\
+    (apt-get update && apt-get install -y --no-install-recommends git ca-certificates)
 WORKDIR /app
 COPY ${files} ./
-RUN npm ci --omit=dev`;
+RUN npm ci --omit=dev
+
+FROM ${image}
+WORKDIR /app
+COPY --from=install /app ./
+# Lets an operator run the quorate commands that the log suggests.
+ENV PATH=/app/node_modules/.bin:$PATH`;
 }

@@ -2,13 +2,12 @@
  * The files that `quorate init` generates start a working cluster, as judged by their own probes.
  */
 import { spawn, spawnSync } from 'node:child_process';
-import { mkdirSync, symlinkSync, writeFileSync } from 'node:fs';
+import { writeFileSync } from 'node:fs';
 import path, { join } from 'node:path';
 import { afterEach, expect, test } from 'vitest';
 import { parse, parseAllDocuments } from 'yaml';
 import { temporaryDirectory } from '../../src/platform/files/temporary-directory.ts';
 import { freePorts } from '../processes/ports.ts';
-import { Program } from '../processes/program.ts';
 import { until } from '../processes/waiting.ts';
 
 const program = path.resolve(import.meta.dirname, '../../dist/cli/main.js');
@@ -133,35 +132,6 @@ test('`quorate init systemd` generates a unit file that passes `systemd-analyze 
   const verified = spawnSync('systemd-analyze', ['verify', file], { encoding: 'utf8' });
   context.skip(verified.error !== undefined, 'needs systemd-analyze');
   expect([verified.status, verified.stderr]).toEqual([0, '']);
-});
-
-test('the sample application from `quorate init kubernetes --app` becomes ready, and exits with 0 on SIGTERM', async () => {
-  const directory = await temporaryDirectory();
-  undo.push(() => directory.remove());
-  const text = written('kubernetes', '--app', '--bucket', 's3://my-bucket/shop');
-  const code = Array.from(text.matchAll(/^# {3}(.*)$/gm), (match) => match[1]).join('\n');
-  const script = join(directory.path, 'server.mjs');
-  // A pod has a network of its own. Here, both listeners stay on loopback.
-  const local = code
-    .slice(code.indexOf('import '))
-    .replace('listen(env.PORT)', "listen(env.PORT, '127.0.0.1')")
-    .replace('advertise:', "listen: '127.0.0.1:0', advertise:");
-  writeFileSync(script, local);
-  mkdirSync(join(directory.path, 'node_modules'));
-  symlinkSync(path.resolve(program, '../../..'), join(directory.path, 'node_modules/quorate'));
-  // The second replica starts from the data that the first left in the bucket when it shut down.
-  for (const port of await freePorts(2)) {
-    const env = {
-      ...{ PORT: String(port), POD_IP: '127.0.0.1', NODE_NAME: 'node-1', ZONE: '' },
-      STORE_DATA_DIR: join(directory.path, String(port)),
-      STORE_BUCKET: join(directory.path, 'bucket'),
-      STORE_SECRET: 'a secret that only this test uses',
-    };
-    const replica = new Program('the application', script, [], '', { env });
-    undo.push(() => replica.end('SIGKILL'));
-    await untilReady([`http://127.0.0.1:${port}`], '/readyz');
-    expect(await replica.end('SIGTERM'), replica.log).toBe(0);
-  }
 });
 
 test('`quorate init` exits with 2 when its options would not produce a working deployment', () => {

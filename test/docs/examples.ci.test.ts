@@ -65,7 +65,8 @@ it.each(examples)(
     writeFileSync(join(folder, 'example.mjs'), await runnable(withFixtures(code)));
 
     const expected = Array.from(code.matchAll(/\/\/ => (.*)/g), ([, line]) => line!);
-    if (!code.includes('while (!signal.aborted)')) expected.push(finished);
+    const runsOn = code.includes('while (!signal.aborted)') || code.includes('store.closed.then');
+    if (!runsOn) expected.push(finished);
     const names = code.includes('process.env.INSTANCE') ? ['a', 'b', 'c'] : ['a'];
     await Promise.all(
       names.map(async (name) => {

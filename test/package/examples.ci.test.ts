@@ -3,6 +3,7 @@ import { cpSync, readdirSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { afterAll, beforeAll, expect, test, vi } from 'vitest';
+import { restoreCluster } from '../../src/cluster.ts';
 import { Program } from '../processes/program.ts';
 import { until } from '../processes/waiting.ts';
 import { sized } from '../soak/sized.ts';
@@ -56,7 +57,7 @@ async function running(
   project.run('npm', ['run', '--if-present', 'prestart'], { cwd });
   const [script, ...args] = program;
   const address = /listening on port (\d+)|http:\/\/127\.0\.0\.1:(\d+)/;
-  const env = { PORT: '0', HOST: '127.0.0.1', CONSOLE: 'read' };
+  const env = { PORT: '0', HOST: '127.0.0.1', CONSOLE: 'read', NEXT_MANUAL_SIG_HANDLE: 'true' };
   const application = new Program(name, join(cwd, script), args, undefined, { cwd, env });
   try {
     await until(`${name} to listen`, () => {
@@ -68,6 +69,9 @@ async function running(
   } finally {
     await application.end('SIGTERM');
   }
+  // The backup is sealed only if the example has closed its store.
+  const bucket = join(cwd, 'bucket');
+  expect(await restoreCluster({ bucket, dryRun: true })).toMatchObject({ source: 'sealed' });
 }
 
 const textOf = async (url: string, init?: RequestInit) => (await fetch(url, init)).text();

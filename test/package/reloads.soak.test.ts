@@ -7,7 +7,7 @@ import { join } from 'node:path';
 import { text } from 'node:stream/consumers';
 import { promisify } from 'node:util';
 import { afterAll, beforeAll, expect, it, onTestFinished } from 'vitest';
-import { freePort, freePorts } from '../processes/ports.ts';
+import { freePort } from '../processes/ports.ts';
 import { Program } from '../processes/program.ts';
 import { until } from '../processes/waiting.ts';
 import { NewProject } from './new-project.ts';
@@ -47,7 +47,6 @@ it('no request fails during ten reloads by PM2', async () => {
     PM2_DISABLE_VERSION_CHECK: 'true',
     HOST: '127.0.0.1',
     PORT: String(port),
-    PEER_PORTS: (await freePorts(3)).join(),
   };
   const pm2 = (...args: string[]) =>
     promisify(execFile)(process.execPath, [project.tool('pm2', 'bin', 'pm2'), ...args], {

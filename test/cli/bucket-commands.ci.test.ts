@@ -1,0 +1,88 @@
+/** `quorate backup` and `quorate restore` with `--bucket`, against an S3 mock. */
+import { expect, onTestFinished, test } from 'vitest';
+import { silentLogger as logger } from '../../src/ports/logger.ts';
+import { openStore } from '../../src/store.ts';
+import { startMockS3 } from '../cluster/mock-s3.ts';
+import { patienceMs } from '../processes/waiting.ts';
+import { Shell } from './shell.ts';
+
+const credentials = { accessKeyId: 'dummy-id', secretAccessKey: 'dummy-secret' };
+const says = (code: number, text: string) => ({ code, text: expect.stringContaining(text) });
+
+async function setUp() {
+  const [shell, mock] = [new Shell(), await startMockS3()];
+  onTestFinished(() => mock.close());
+  const { endpoint } = mock;
+  let replicas = 0;
+  const open = async (prefix: string) => {
+    const bucket = { url: `s3://test/${prefix}`, endpoint, credentials };
+    const store = await openStore({
+      ...{ dataDir: shell.path(`data-${++replicas}`), listen: '127.0.0.1:0', secret: 'secret\n' },
+      ...{ logger, thread: false, timeoutMs: patienceMs },
+      cluster: { bucket, encryptionKey: 'key\n' },
+    });
+    onTestFinished(() => store.close());
+    return store;
+  };
+  const store = await open('shop');
+  await store.put('card', 'confidential');
+  const env = {
+    AWS_ENDPOINT_URL: endpoint,
+    AWS_ACCESS_KEY_ID: credentials.accessKeyId,
+    AWS_SECRET_ACCESS_KEY: credentials.secretAccessKey,
+  };
+  return { shell, mock, open, store, env };
+}
+
+test('a backup is taken through a replica, or from the bucket alone, and can be restored', async () => {
+  const { shell, store, env } = await setUp();
+  shell.write('secret', 'secret\n');
+  const backup = 'quorate backup --bucket s3://test/shop --out';
+  expect(await shell.run(`${backup} live --secret-file secret`, env)).toEqual(says(0, 'verified'));
+  await store.close();
+  expect(await shell.run(`${backup} cold`, env)).toEqual(says(1, 'is encrypted'));
+  const cold = await shell.run(`${backup} cold --encryption-key-env K`, { ...env, K: 'key' });
+  expect(cold).toEqual({ code: 0, text: expect.not.stringContaining('lacks any writes') });
+  for (const name of ['live', 'cold']) {
+    await shell.run(`quorate restore ${name} --data ${name}-data --name a`);
+    const restored = await openStore({ name: 'a', dataDir: shell.path(`${name}-data`), logger });
+    expect(await restored.get('card').finally(() => restored.close())).toBe('confidential');
+  }
+});
+
+test('`--into` makes an independent, encrypted store, and only reads the original', async () => {
+  const { shell, mock, open, store, env } = await setUp();
+  await store.close();
+  mock.requests.length = 0;
+  const copy = (into: string) =>
+    shell.run(`quorate restore --bucket s3://test/shop --into s3://test/${into}`, {
+      ...env,
+      STORE_ENCRYPTION_KEY: 'key',
+    });
+  expect(await copy('staging')).toEqual(says(0, 'Restored into s3://test/staging'));
+  expect(await copy('shop')).toEqual(says(1, 'holds a store already'));
+  const writes = mock.requests.filter(({ method }) => method !== 'GET');
+  expect(writes.filter(({ url }) => !url.startsWith('/test/staging/'))).toEqual([]);
+  for (const bytes of mock.objects.values()) expect(bytes.includes('confidential')).toBe(false);
+  const [shop, staging] = [await open('shop'), await open('staging')];
+  expect(await staging.get('card')).toBe('confidential');
+  await staging.put('card', 'changed');
+  expect(await shop.get('card')).toBe('confidential');
+});
+
+test("role credentials come from the application's SDK, and `--at` is checked", async () => {
+  const { shell, mock, store } = await setUp();
+  await store.close();
+  const env = { AWS_ENDPOINT_URL: mock.endpoint, QUORATE_ENCRYPTION_KEY: 'key\n' };
+  const restore = (flags = '') =>
+    shell.run(`quorate restore --bucket s3://test/shop ${flags}`, env);
+  expect((await restore()).text).toContain('aws configure export-credentials');
+  const role = JSON.stringify({ ...credentials, accessKeyId: 'role-id' });
+  shell.write(
+    'node_modules/@aws-sdk/client-s3/index.js',
+    `exports.S3Client = class { config = { region: async () => 'eu-west-1', credentials: async () => (${role}) } };`,
+  );
+  expect(await restore('--at 2999-01-01T00:00Z')).toEqual(says(2, 'is in the future'));
+  expect(mock.requests.at(-1)!.headers.authorization).toContain('Credential=role-id/');
+  expect((await restore('--at 2026-02-30T00:00Z')).text).toContain('must be a time that exists');
+});
