@@ -22,7 +22,7 @@ import { NodeClock } from './platform/node-clock.ts';
 import { NodeCompression } from './platform/node-compression.ts';
 import { AsyncLocalStorage } from './platform/process/async-context.ts';
 import { runCommand } from './platform/process/child-command.ts';
-import { nextTurn } from './platform/process/next-turn.ts';
+import { afterRealMs, nextTurn } from './platform/process/next-turn.ts';
 import { heapLimitBytes, hostName, isUnderPm2 } from './platform/process/process-info.ts';
 import { checkEnforceable } from './platform/tls/tls-options.ts';
 import type { Logger } from './ports/logger.ts';
@@ -40,6 +40,7 @@ import { lockScopes } from './store/runtime/lock-scopes.ts';
 import { pendingBytesDefault } from './store/runtime/pending-bytes.ts';
 import { type Store, type StoreOptions, storeOptionNames } from './store/store.ts';
 import type { StrictStore } from './store/strict-store.ts';
+import { callContexts } from './store/workflows/call-context.ts';
 
 export { type ErrorCode, QuorateError } from './base/errors.ts';
 export type { ClusterOptions } from './cluster/options.ts';
@@ -118,9 +119,12 @@ export type {
   Topic,
   TopicOptions,
 } from './store/topics/topic.ts';
+export type { MapOptions } from './store/workflows/map.ts';
 export type { StepOptions } from './store/workflows/step-policy.ts';
 export type {
   AnyEvents,
+  RaceLosses,
+  RaceOutcome,
   Workflow,
   WorkflowOptions,
   WorkflowRun,
@@ -129,6 +133,7 @@ export type {
 // These assignments must stay in this module: with `sideEffects: false`, bundlers drop a module
 // that is imported only for its effects.
 lockScopes.storage = new AsyncLocalStorage();
+callContexts.storage = new AsyncLocalStorage();
 pendingBytesDefault.max = Math.floor(heapLimitBytes() * 0.9);
 
 /** With `strict: true` or `cluster`, option warnings are errors, and `once()` is typed as JSON. */
@@ -360,7 +365,7 @@ export function memoryStore(
 export function memoryStore(options?: MemoryStoreOptions): MemoryStore;
 /** Both signatures create the same store. */
 export function memoryStore(options: MemoryStoreOptions = {}): MemoryStore {
-  return MemoryStore.open(options, nextTurn, async () => {
+  return MemoryStore.open(options, { nextTurn, afterRealMs }, async () => {
     const { NodeCrypto } = await import('./platform/crypto/node-crypto.ts');
     return new NodeCrypto().createSha256();
   });

@@ -261,6 +261,10 @@ export const errorCodes = {
     retryable: true,
     meaning: 'The pending calls of this store have reached `pendingBytesMax`.',
   },
+  'workflow-mismatch': {
+    retryable: false,
+    meaning: "A workflow's code no longer matches the steps that a run has recorded.",
+  },
   'step-limit': {
     retryable: false,
     meaning: 'A run has too many steps or events, or their results are too large.',

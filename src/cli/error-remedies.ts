@@ -182,7 +182,8 @@ export const errorRemedies: Readonly<
   'subscriber-behind':
     'Subscribe again from `details.oldestOffset - 1`, or raise the retention of the topic.',
   'store-overloaded': 'Await earlier calls before making more, or raise `pendingBytesMax`.',
-  'step-limit': 'Store large data under a key, and continue long processes in a new item.',
+  'workflow-mismatch': 'Roll the change back or guard it with `run.patched()`, then `retry(id)`.',
+  'step-limit': 'Store large data under a key, and continue long loops with `run.continueAsNew()`.',
   'item-not-found': 'Check the id, or raise `keepCompleted`.',
   'job-not-scheduled': 'Check the name, and start an instance that calls `schedule()` for it.',
   'item-exists': "Use another id, `discard(id)` a finished item, or pass `ifExists: 'replace'`.",

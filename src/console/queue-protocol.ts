@@ -50,7 +50,7 @@ export interface ItemDetails extends ItemSummary {
 
 export interface StepDetails {
   readonly name: string;
-  readonly kind: 'step' | 'sleep' | 'wait';
+  readonly kind: 'step' | 'sleep' | 'wait' | 'race' | 'patch';
   readonly by: string | undefined;
   readonly startedMs: number;
   readonly endedMs: number | undefined;

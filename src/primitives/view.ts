@@ -86,6 +86,7 @@ export interface NativeView extends CommonView {
   keys(from: ByteString, to: ByteString, limit: number): ByteString[];
   /** Only for `respond`: whether a prefix is known to have at most this many keys. False if finding out costs too much. */
   hasAtMost(prefix: ByteString, count: number): boolean;
+  hasLease(lease: string): boolean;
   grantLease(lease: string, ttlSeconds: number): void;
   /** Grants a free lock without writing its key. Returns false if the key must be written. */
   lockFast(key: ByteString, value: ByteString, lease: string): boolean;

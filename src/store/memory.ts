@@ -3,11 +3,12 @@
 import { checkOptions, type NamesOf, wrongValue } from '../base/known-options.ts';
 import type { Sha256 } from '../ports/crypto.ts';
 import type { Logger } from '../ports/logger.ts';
-import { ManualClock } from './backends/manual-clock.ts';
+import { ManualClock, type RealTime } from './backends/manual-clock.ts';
 import { MemoryBackend } from './backends/memory-backend.ts';
 import { MemoryCluster } from './backends/memory-cluster.ts';
 import { drainMsOf } from './closing.ts';
 import { Store, type StoreOptions, storeOptionNames } from './store.ts';
+import { callContexts } from './workflows/call-context.ts';
 
 /** Options of `memoryStore()`. */
 export interface MemoryStoreOptions extends StoreOptions {
@@ -49,14 +50,18 @@ export class MemoryStore extends Store {
   /** Use `memoryStore`. */
   static open(
     given: MemoryStoreOptions,
-    nextTurn: (callback: () => void) => void,
+    {
+      nextTurn,
+      afterRealMs,
+    }: { nextTurn(callback: () => void): void; afterRealMs: RealTime['after'] },
     createSha256: Shared['createSha256'],
   ): MemoryStore {
     checkOptions(given, memoryOptionNames, given?.strict === true);
     const { startAt = new Date(), ...options } = given;
     if (typeof startAt.getTime !== 'function') throw wrongValue('startAt', startAt, 'a Date');
+    const realTime = { after: afterRealMs, current: () => callContexts.current?.step };
     return new MemoryStore(
-      new MemoryCluster(new ManualClock(startAt.getTime(), nextTurn), given.logger),
+      new MemoryCluster(new ManualClock(startAt.getTime(), nextTurn, realTime), given.logger),
       options,
       {
         instances: 0,
@@ -70,7 +75,10 @@ export class MemoryStore extends Store {
     return new MemoryStore(this.#memory, this.#options, this.#shared);
   }
 
-  /** Advances the virtual clock and runs everything that becomes due, in order. */
+  /**
+   * Advances the virtual clock and runs everything that becomes due, in order. The clock first waits up to
+   * 250 ms of real time for each running step, which may be doing I/O.
+   */
   advance(durationMs: number): Promise<void> {
     return this.#memory.clock.advance(durationMs);
   }

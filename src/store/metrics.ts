@@ -65,6 +65,18 @@ export function storeRegistry(core: Core): Registry {
     ['queue'],
     ([queue, count]) => [[{ queue }, count]],
   );
+  source(core, registry, async () => [...core.mismatches])(
+    'workflow_mismatches_total',
+    'Executions on this instance that started a new call without reaching a recorded one.',
+    ['queue'],
+    ([queue, count]) => [[{ queue }, count]],
+  );
+  source(core, registry, async () => [...core.unconsumedEvents])(
+    'workflow_unconsumed_events_total',
+    'Events that runs had not consumed when they completed on this instance.',
+    ['queue'],
+    ([queue, count]) => [[{ queue }, count]],
+  );
 
   return registry;
 }

@@ -113,6 +113,10 @@ export class MachineView implements NativeView {
     rules.checkRange(this.identity, access, { key: toBytes(key), rangeEnd: toBytes(end) });
   }
 
+  hasLease(lease: string): boolean {
+    return this.#state.model.lease(leaseId(lease)) !== undefined;
+  }
+
   requireLease(lease: string): void {
     if (!this.existingLeases.has(lease)) {
       if (this.#state.model.lease(leaseId(lease)) === undefined)

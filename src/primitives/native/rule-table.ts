@@ -12,7 +12,8 @@ import { deleteRange, getKey, putKey, write } from '../keys.ts';
 import { onLimitTimer, resetLimit, takeLimit, takeQuota } from '../limit.ts';
 import { acquireLock, openSession, releaseLock } from '../lock.ts';
 import { awaitItems, stopAwaiting } from '../queue/awaiting.ts';
-import { cancelOrphan } from '../queue/child-links.ts';
+import { decideRace, markReruns, recordPatch } from '../queue/branch-rules.ts';
+import { cancelOrphan, onParentsTimer } from '../queue/child-links.ts';
 import { onNoticesTimer, subscribeHook, trimNotices } from '../queue/hooks.ts';
 import {
   claimStatus,
@@ -23,9 +24,11 @@ import {
   queueStats,
   whenFinished,
 } from '../queue/inspect.ts';
+import { readJournal } from '../queue/journal-reads.ts';
 import { cancelItem, configureQueue, discardItem, purgeItems, retryItem } from '../queue/manage.ts';
 import { pushItem } from '../queue/push-item.ts';
 import { RecordLayout } from '../queue/record-layout.ts';
+import { completeRun, continueRun } from '../queue/run-endings.ts';
 import { parseScan, type ScanPosition } from '../queue/running-scan.ts';
 import {
   readSteps,
@@ -37,6 +40,7 @@ import {
   whenStepEnds,
 } from '../queue/steps.ts';
 import { onTicketTimer } from '../queue/tickets.ts';
+import { onStoppingTimer, reportStopping, whenStopped } from '../queue/wind-down.ts';
 import {
   claimItems,
   completeItem,
@@ -53,6 +57,7 @@ import {
   checkWorkflows,
   failStep,
   invokeChild,
+  postponeStep,
   startStep,
   stopStep,
 } from '../queue/workflow-steps.ts';
@@ -71,6 +76,8 @@ const rules: readonly (readonly AnyRule[])[] = [
   [queueStats, listQueues, getItem, listItems, itemOutcomes, whenFinished, claimStatus],
   [recordStep, suspendItem, resumeItem, sendEvent, readSteps],
   [checkWorkflows, startStep, recordResult, failStep, stopStep, invokeChild, whenStepEnds],
+  [decideRace, recordPatch, markReruns, postponeStep, readJournal, completeRun, continueRun],
+  [reportStopping, whenStopped],
   [publish, lastOffset, readTopic, followTopic],
 ];
 
@@ -104,6 +111,10 @@ export const timerHandlers: Readonly<
   [timerKinds.dueItem]: (view, subject) => onItemTimer(view, subject.slice(sortableLength)),
   [timerKinds.orphan]: (view, subject) =>
     cancelOrphan(RecordLayout.of(view, subject.split('/', 1)[0]!), subject),
+  [timerKinds.parents]: (view, subject) =>
+    onParentsTimer(RecordLayout.of(view, subject.split('/', 1)[0]!), subject),
+  [timerKinds.stopping]: (view, subject) =>
+    onStoppingTimer(RecordLayout.of(view, subject.split('/', 1)[0]!), subject),
   [timerKinds.claims]: (view, queue) => RecordLayout.of(view, queue).onClaimsTimer(),
   [timerKinds.timeoutScan]: scanHandler((layout, from) => layout.onClaimsTimer(from)),
   [timerKinds.lostScan]: scanHandler(onLostScanTimer),

@@ -5,35 +5,46 @@
  */
 import { type ByteString, toText } from '../byte-string.ts';
 import { timerKinds } from '../records/timers.ts';
+import type { View } from '../view.ts';
 import {
   editJournal,
+  editStep,
   endStep,
   failureText,
   findStep,
   hasRoom,
   type Items,
-  journalOf,
-  journalSizeMax,
+  journalLimits,
+  openSteps,
   type Step,
   wakeHandler,
 } from './journal.ts';
 import type { ParentLink, RecordItem } from './queue-state.ts';
+import { stoppedChannel } from './stopping.ts';
 
 type Outcome = Pick<RecordItem, 'id' | 'state' | 'result' | 'failure' | 'error'>;
 
-/** The most parents per child. It is bounded because one command copies the child's result to each. */
-export const parentsMax = 16;
+/** The parents that a finished child has yet to notify, because the log entry's budget ran out. */
+interface Unnotified {
+  readonly outcome: Outcome;
+  parents: readonly ParentLink[];
+  formerParents: readonly ParentLink[];
+}
+
+/** The most parents per child. It is bounded because the child's record lists them. */
+export const parentsMax = (view: View): number => (view.has('release-0.5') ? 10_000 : 16);
+/** So many parents are always notified at once, and checked whenever another one joins. */
+const fewParents = 16;
 /** Deeper descendants are cancelled by timers, which bounds the stack. */
 const inlineDepthMax = 8;
 let depth = 0;
 
 /** Call it after an item has entered a final state. */
 export function onItemFinished(items: Items, item: RecordItem): void {
-  notifyParents(items, item);
-  if (item.state === 'completed') notifyFormerParents(items, item);
+  if (item.parents !== undefined || item.formerParents !== undefined) notifyParents(items, item);
   // A failed parent can be retried, and then still needs its children.
   if (item.hasChildren && item.state !== 'failed')
-    cancelChildren(items, item, journalOf(items, item)?.steps ?? [], true);
+    cancelChildren(items, item, openSteps(items, item), true);
 }
 
 /**
@@ -41,7 +52,7 @@ export function onItemFinished(items: Items, item: RecordItem): void {
  * already have its outcome, or now wait for its replacement.
  */
 export function onItemRemoved(items: Items, item: RecordItem): void {
-  if (item.hasChildren) cancelChildren(items, item, journalOf(items, item)?.steps ?? [], false);
+  if (item.hasChildren) cancelChildren(items, item, openSteps(items, item), false);
 }
 
 /**
@@ -74,21 +85,34 @@ export function cancelChildren(
 /** @param subject the child's queue and id, followed by the parent's */
 export function cancelOrphan(children: Items, subject: ByteString): void {
   const [, childId, queue, ...id] = subject.split('/');
+  children.view.notify(stoppedChannel);
   const child = children.get('waiting', childId!);
   if (child?.parents === undefined) return;
   const { parents } = child;
   const isLinked = parents.some((link) => link.queue === queue && link.id === id.join('/'));
-  // A child keeps running if its parents only joined it and did not push it, or if one still waits.
-  if (!isLinked || !parents.some(({ isOwner }) => isOwner)) return;
-  if (parents.some((link) => waiterOf(children, child, link) !== undefined)) return;
+  if (!isLinked || !isUnwanted(children, child)) return;
   child.isOrphan = true;
   children.move(child, 'cancelled');
 }
 
+/** A child keeps running if its parents only joined it and did not push it, or if one still waits. */
+export function isUnwanted(children: Items, child: RecordItem): boolean {
+  const { parents = [] } = child;
+  if (!parents.some(({ isOwner }) => isOwner)) return false;
+  return !parents.some((link) => waiterOf(children, child, link) !== undefined);
+}
+
+/** The links to a child. A long list is checked for parents that no longer wait only when it is full. */
+export function linksOf(children: Items, child: RecordItem): ParentLink[] {
+  const { parents = [] } = child;
+  if (parents.length > fewParents && parents.length < parentsMax(children.view)) return parents;
+  return parents.filter((link) => waiterOf(children, child, link));
+}
+
 /** The linked parent and its step, if the step still waits for this child. */
-export function waiterOf(
+function waiterOf(
   children: Items,
-  child: RecordItem,
+  child: Pick<RecordItem, 'id'>,
   link: ParentLink,
 ): { readonly items: Items; readonly parent: RecordItem; readonly step: Step } | undefined {
   const items = children.sibling(link.queue);
@@ -109,12 +133,12 @@ export function takeOutcome(items: Items, parent: RecordItem, step: Step, child:
   let result = failure === undefined ? child.result : undefined;
   const size = (failure ?? result)?.length ?? 0;
   if (!hasRoom(items, parent, size)) {
-    const text = `the outcome of step "${step.name}" does not fit into the ${journalSizeMax} characters that one item may record: store large data under a key`;
+    const text = `the outcome of step "${step.name}" does not fit into the ${journalLimits(items.view).size} characters that one item may record: store large data under a key`;
     failure = failureText(text, 'step-limit');
     result = undefined;
   }
   items.view.charge(size);
-  const journal = editJournal(items, parent, (failure ?? result)?.length);
+  const journal = editStep(items, parent, step, (failure ?? result)?.length);
   step.failure = failure;
   endStep(journal, step, items.view.nowMs, result);
   wakeHandler(items, parent, journal);
@@ -132,33 +156,61 @@ function failureOf(
 }
 
 function notifyParents(children: Items, child: RecordItem): void {
-  const { parents } = child;
-  if (parents === undefined) return;
-  child.parents = undefined;
-  if (child.state === 'failed')
-    child.formerParents = [...(child.formerParents ?? []), ...parents].slice(-parentsMax);
-  for (const link of parents) {
-    const waiter = waiterOf(children, child, link);
-    if (waiter !== undefined) takeOutcome(waiter.items, waiter.parent, waiter.step, child);
-  }
+  const { view, name } = children;
+  const { id, state, result, failure, error, parents = [], formerParents = [] } = child;
+  if (child.parents !== undefined) child.parents = undefined;
+  if (state === 'failed' && parents.length > 0)
+    child.formerParents = [...formerParents, ...parents].slice(-parentsMax(view));
+  if (state === 'completed' && formerParents.length > 0) child.formerParents = undefined;
+  const left: Unnotified = {
+    outcome: { id, state, result, failure, error },
+    parents,
+    formerParents: state === 'completed' ? formerParents : [],
+  };
+  if (notifySome(children, left)) return;
+  const subject = `${name}/${view.records.increment('#tokens')}`;
+  view.records.set(`#unnotified/${subject}`, left);
+  view.timers.add(view.nowMs, timerKinds.parents, subject);
 }
 
-/** Leaves the result with the parents that saw a failure, because the child may be gone by their retry. */
-function notifyFormerParents(children: Items, child: RecordItem): void {
-  const { formerParents } = child;
-  if (formerParents === undefined) return;
-  child.formerParents = undefined;
-  for (const link of formerParents) {
-    const items = children.sibling(link.queue);
-    const parent = items.get('waiting', link.id) ?? items.get('failed', link.id);
-    if (parent === undefined) continue;
-    const ref = { kind: 'step', ...link.step } as const;
-    const { child: known, failure } = findStep(items, parent, ref) ?? {};
-    if (known?.queue !== children.name || known.id !== child.id || known.completed) continue;
-    if (failure === undefined && !known.isDetached) continue;
-    const result = hasRoom(items, parent, child.result?.length ?? 0) ? child.result : '';
-    items.view.charge(result?.length ?? 0);
-    editJournal(items, parent, result?.length);
-    findStep(items, parent, ref, true)!.child!.completed = { result };
-  }
+/** Continues to notify the parents of a finished child. */
+export function onParentsTimer(children: Items, subject: ByteString): void {
+  const { records, timers, nowMs } = children.view;
+  const key = `#unnotified/${subject}`;
+  if (notifySome(children, records.edit<Unnotified>(key))) records.delete(key);
+  else timers.add(nowMs + 1, timerKinds.parents, subject);
+}
+
+/** Returns whether no parent is left. */
+function notifySome(children: Items, left: Unnotified): boolean {
+  const { outcome } = left;
+  const notifyEach = (links: readonly ParentLink[], notify: (link: ParentLink) => void) => {
+    let at = 0;
+    while (at < links.length && (at < fewParents || !children.view.isOverBudget))
+      notify(links[at++]!);
+    return links.slice(at);
+  };
+  left.parents = notifyEach(left.parents, (link) => {
+    const waiter = waiterOf(children, outcome, link);
+    if (waiter !== undefined) takeOutcome(waiter.items, waiter.parent, waiter.step, outcome);
+  });
+  left.formerParents = notifyEach(left.formerParents, (link) =>
+    leaveResult(children, outcome, link),
+  );
+  return left.parents.length + left.formerParents.length === 0;
+}
+
+/** Leaves the result with a parent that saw a failure, because the child may be gone by its retry. */
+function leaveResult(children: Items, child: Outcome, link: ParentLink): void {
+  const items = children.sibling(link.queue);
+  const parent = items.get('waiting', link.id) ?? items.get('failed', link.id);
+  if (parent === undefined) return;
+  const ref = { kind: 'step', ...link.step } as const;
+  const { child: known, failure } = findStep(items, parent, ref) ?? {};
+  if (known?.queue !== children.name || known.id !== child.id || known.completed) return;
+  if (failure === undefined && !known.isDetached) return;
+  const result = hasRoom(items, parent, child.result?.length ?? 0) ? child.result : '';
+  items.view.charge(result?.length ?? 0);
+  editJournal(items, parent, result?.length);
+  findStep(items, parent, ref, true)!.child!.completed = { result };
 }

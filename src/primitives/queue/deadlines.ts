@@ -3,15 +3,19 @@
  * that has expired meanwhile would beat the new attempt at once.
  */
 import * as is from '../shape.ts';
-import { editJournal, findStep, type Items, type Step, stepRefShape } from './journal.ts';
+import { editJournal, findStep, type Items, type Step } from './journal.ts';
 import type { RecordItem } from './queue-state.ts';
+import { plainRefShape, type StepRef } from './step-record.ts';
 
 /** Each can cost a page of the journal to read and write. */
 export const deadlinesMax = 64;
 
 /** `lostTo` is the `order` of the step whose outcome ended the race. */
-export const deadlineShape = is.object({ step: stepRefShape, lostTo: is.count });
-export type Deadline = is.Infer<typeof deadlineShape>;
+export const deadlineShape = is.object({ step: plainRefShape, lostTo: is.count });
+export interface Deadline {
+  readonly step: StepRef;
+  readonly lostTo: number;
+}
 
 /** Stores what only the failing handler knows: which deadline belongs to which step. */
 export function markDeadlines(items: Items, item: RecordItem, given: readonly Deadline[]): void {

@@ -7,12 +7,18 @@ import {
   checkRoom,
   editJournal,
   endStep,
+  eventsMax,
+  eventsSizeMax,
+  firstWait,
+  type Items,
+  type Journal,
   journalOf,
-  journalSizeMax,
-  stepsMax,
+  type StoredEvent,
+  touchStep,
   wakeHandler,
 } from './journal.ts';
 import { openNativeQueue } from './open-queue.ts';
+import type { RecordItem } from './queue-state.ts';
 
 export const eventFields = {
   queue: is.name,
@@ -56,8 +62,8 @@ export function checkEvents(view: View, events: readonly ItemEvent[]): void {
     totals.set(key, total);
     total.size += eventSize(event);
     if (item !== undefined) checkRoom(layout, item, 'events', total.size);
-    if (++total.count <= stepsMax && total.size <= journalSizeMax) continue;
-    const text = `item "${toText(event.id)}" can hold ${stepsMax} events and ${journalSizeMax} characters of JSON: send fewer or smaller ones`;
+    if (++total.count <= eventsMax && total.size <= eventsSizeMax) continue;
+    const text = `item "${toText(event.id)}" can hold ${eventsMax} events and ${eventsSizeMax} characters of JSON: send fewer or smaller ones`;
     throw new QuorateError('step-limit', text);
   }
 }
@@ -71,14 +77,26 @@ export function deliverEvent(view: View, event: ItemEvent, target = targetOf(vie
   if (key !== undefined) {
     journal.sent ??= [];
     journal.sent.push([name, key]);
+    // A run keeps many keys, which must not make each of its steps count as a large command.
+    if (view.has('release-0.5'))
+      item.pagedBytes = (item.pagedBytes ?? 0) + name.length + key.length;
   }
-  const waiting = journal.steps.find(
-    (step) => step.kind === 'wait' && step.name === name && step.endedMs === undefined,
-  );
-  if (waiting === undefined) journal.events.push({ name, value, key });
-  else {
-    if (key !== undefined) waiting.eventKey = key;
-    endStep(journal, waiting, view.nowMs, value);
-    wakeHandler(layout, item, journal);
-  }
+  if (!offerEvent(layout, item, journal, { name, value, key }))
+    journal.events.push({ name, value, key });
+}
+
+/** Ends the first pending wait for this event, if there is one. The journal's size must include the event. */
+export function offerEvent(
+  items: Items,
+  item: RecordItem,
+  journal: Journal,
+  { name, value, key }: StoredEvent,
+): boolean {
+  const wait = firstWait(items, item, journal, name);
+  if (wait === undefined) return false;
+  touchStep(items, item, wait, name.length + value.length);
+  if (key !== undefined) wait.eventKey = key;
+  endStep(journal, wait, items.view.nowMs, value);
+  wakeHandler(items, item, journal);
+  return true;
 }

@@ -5,13 +5,14 @@ import { type ByteString, endOf, leadingNumber } from '../byte-string.ts';
 import { queuePrefix } from '../record-keys.ts';
 import * as is from '../shape.ts';
 import { type OptimisticView, rule, type View } from '../view.ts';
-import { type Step, stepsOf } from './journal.ts';
+import { journalOf, type Step, type StoredEvent, stepsOf } from './journal.ts';
 import { dueMsOf, parseItem, placeAt } from './key-layout.ts';
 import { claimRefShape, type Item, type ItemState, itemStates } from './lifecycle.ts';
 import { ownerOf } from './notices.ts';
 import { authorizeQueue, openNativeQueue } from './open-queue.ts';
 import { emptyQueue, isFinished, type QueueState, type RecordItem } from './queue-state.ts';
 import { queueNames, RecordLayout } from './record-layout.ts';
+import { abridged } from './step-record.ts';
 import { isAttached, type SavedOutcome, savedOutcome } from './tickets.ts';
 
 export interface Stats extends Pick<QueueState, 'counts' | 'totals' | 'settings'> {
@@ -24,6 +25,7 @@ export interface Described extends Item, Partial<Omit<RecordItem, keyof Item>> {
   readonly state: ItemState;
   readonly blob: number | undefined;
   readonly steps?: readonly Step[];
+  readonly events?: readonly StoredEvent[] | undefined;
 }
 
 export interface Page {
@@ -208,7 +210,9 @@ function finishedTotal({ state: { totals } }: RecordLayout): number {
 
 function describe(layout: RecordLayout, item: RecordItem): Described {
   const body = layout.bodyOf(item);
-  return { ...item, blob: body && layout.view.attach(body), steps: stepsOf(layout, item) };
+  const [steps, events] = [abridged(stepsOf(layout, item)), journalOf(layout, item)?.events];
+  const described = { ...item, blob: body && layout.view.attach(body), steps };
+  return events?.length ? { ...described, events } : described;
 }
 
 function mayRead(view: View, queue: ByteString): boolean {

@@ -2,100 +2,84 @@
  * An item's journal: its steps, sleeps and waits, and events that arrived early. The stored layout
  * must stay compatible.
  *
- * The main record (the head) holds what is pending or recent. Ended steps move to pages, so that
- * recording a step costs the same however many came before it.
+ * The main record (the head) holds the recent steps. Older ones move to pages, so that recording a
+ * step costs the same however many came before it. Release 0.4 moved only ended steps, and listed
+ * their hashes in the head. Later pages also take pending steps, and are found through an index.
  */
 import { clipText } from '../../base/clip-text.ts';
 import { QuorateError } from '../../base/errors.ts';
 import { stringifyJson } from '../../base/json.ts';
 import { type ByteString, toText } from '../byte-string.ts';
-import * as is from '../shape.ts';
-import type { NativeView } from '../view.ts';
+import type { NativeView, View } from '../view.ts';
 import { resultLengthMax } from './item-texts.ts';
+import { hashOf, JournalIndex } from './journal-index.ts';
 import type { ItemState } from './lifecycle.ts';
 import { journalKey, type QueueState, queueKey, type RecordItem } from './queue-state.ts';
+import { addSize, isMarker, keyOf, type Step, type StepRef, sizeOfStep } from './step-record.ts';
 
-export const stepsMax = 1_000;
+export type { Step, StepRef } from './step-record.ts';
+
+/** How many steps, and how many characters of JSON, one item may record. */
+export function journalLimits(cluster: Pick<View, 'has'>): { steps: number; size: number } {
+  return cluster.has('release-0.5') ? limits : releasedLimits;
+}
+export const journalSizeMax = 32 * 2 ** 20;
+const limits = { steps: 10_000, size: journalSizeMax };
+const releasedLimits = { steps: 1_000, size: 2 * 2 ** 20 };
+/** For the events that no wait has taken yet. They stay in the head. */
+export const eventsMax = 1_000;
+export const eventsSizeMax = 2 * 2 ** 20;
 /** Measured in characters of JSON. */
 export const stepResultSizeMax = resultLengthMax;
-export const journalSizeMax = 2 * 2 ** 20;
 export const failureSizeMax = 16 * 1024;
+/** Each branch of the widest map can have several. */
+const markersMax = 40_000;
+/** Sorts after every position. */
+const unpaged = 2 ** 30;
 const pageSteps = 32;
 const pageSize = 32 * 1024;
 /** The work-budget charge, in bytes, for each step scanned in the journal's main record. */
 const scannedStepBytes = 200;
 
-export const stepRefShape = is.object({
-  kind: is.oneOf(['step', 'sleep', 'wait']),
-  name: is.text,
-  /** Counts uses of the same kind and name, from 0. */
-  occurrence: is.count,
-});
-export type StepRef = is.Infer<typeof stepRefShape>;
-
-export interface Step extends StepRef {
-  readonly startedMs: number;
-  by?: string | undefined;
-  /** When a sleep ends or a wait times out. */
-  readonly wakeMs?: number | undefined;
-  endedMs?: number | undefined;
-  /** The order in which steps ended, so that a replayed race has the same winner. */
-  order?: number | undefined;
-  /** The step's result, as JSON text. */
-  result?: string | undefined;
-  /** JSON. The failure is final if the step has ended. */
-  failure?: string | undefined;
-  /** Attempts that failed or crashed. */
-  failures?: number | undefined;
-  /** The `order` of the latest failed step that the handler had caught when it called this step. */
-  caught?: number | undefined;
-  /** The `order` of the step whose outcome made this one unneeded, so that it ended as failed. */
-  stoppedBy?: number | undefined;
-  /** When the backoff ends. */
-  retryAtMs?: number | undefined;
-  /**
-   * The token of the claim that is running this step. Set by `startStep` until the attempt ends.
-   */
-  token?: number | undefined;
-  child?: ChildLink | undefined;
-  /** For a sleep or wait: the `order` of the step that it raced. See `deadlines.ts`. */
-  lostTo?: number | undefined;
-  /** The idempotency key of the event that ended this wait. */
-  eventKey?: string | undefined;
-  /** A later `waitFor` replaced this one, which therefore never returns to the handler. */
-  superseded?: boolean | undefined;
-  /**
-   * The step's index in the order of recording. Assigned when steps move to pages, so the latest
-   * lack it.
-   */
-  position?: number | undefined;
+export interface StoredEvent {
+  readonly name: string;
+  readonly value: string;
+  readonly key?: string | undefined;
 }
 
-/** The child item whose outcome ends a step. */
-export interface ChildLink {
-  readonly queue: ByteString;
-  readonly id: ByteString;
-  /** The step failed, and `retry()` asked to run the child again. */
-  isDetached?: boolean;
-  /** That retry had `from`, so the child's payload may change. */
-  isCut?: boolean;
-  /** The failed child was retried alone and completed, so a retry of the parent must not repeat it. */
-  completed?: { readonly result: string | undefined };
+interface PageSummary {
+  /** The key hashes of its steps. Empty if the page is indexed. */
+  readonly hashes: number[];
+  /** The highest `order` in it. */
+  order: number;
+  size: number;
+  /** Only if it is indexed: how many of its steps are pending, and the `version` of its last change. */
+  open?: number;
+  version?: number;
 }
 
 export interface Journal {
   steps: Step[];
-  readonly events: {
-    readonly name: string;
-    readonly value: string;
-    readonly key?: string | undefined;
-  }[];
+  readonly events: StoredEvent[];
   ended: number;
   size: number;
   /** How long an idle handler waits before it suspends. */
   lingerMs?: number;
-  /** One summary per page of ended steps: their key hashes, highest `order` and total size. */
-  pages?: { readonly hashes: number[]; readonly order: number; readonly size: number }[];
+  pages?: PageSummary[];
+  /** The number of steps in pages. Set once a page is indexed. */
+  paged?: number | undefined;
+  /** How many of its records are races and patches. They have a limit of their own. */
+  markers?: number | undefined;
+  /** Counts the changes to indexed pages. */
+  version?: number;
+  /** Identifies this history: a worker's copy with the same epoch only lacks later changes. */
+  epoch?: number | undefined;
+  /** The last suspension: its claim, when that began, and the last `order` that the handler had. */
+  suspended?:
+    | { readonly token: number; readonly startedMs: number; readonly seen: number }
+    | undefined;
+  /** The `order` of each race, and of each failed step in a branch, that a retry runs again. */
+  reruns?: number[] | undefined;
   /** The name and idempotency key of each event received, to drop duplicate `send()` calls. */
   sent?: [name: string, key: string][];
   /** The handler caught the failures of steps up to this `order`, and continued. */
@@ -120,8 +104,6 @@ export interface Items {
 }
 
 export const stepsChannel = (queue: ByteString, id: ByteString): string => `steps/${queue}/${id}`;
-export const keyOf = ({ kind, name, occurrence }: StepRef): string =>
-  `${kind}/${occurrence}/${name}`;
 
 const pageKey = ({ name }: Items, { id }: RecordItem, page: number): ByteString =>
   `#step-page/${page}/${name}/${id}`;
@@ -131,16 +113,45 @@ export function journalOf({ view, name }: Items, item: RecordItem): Journal | un
 }
 
 /**
- * The steps in the order in which they were recorded. Pages in which no step has an `order` above
- * `after` are skipped.
+ * The steps in the order in which they were recorded. Pages in which no step is pending or has an
+ * `order` above `after` are skipped.
  */
 export function stepsOf(items: Items, item: RecordItem, after = -1): readonly Step[] {
   const { steps = [], pages = [] } = journalOf(items, item) ?? {};
   if (pages.length === 0) return steps;
   return pages
-    .flatMap(({ order }, page) => (order > after ? readPage(items, item, page) : []))
+    .flatMap(({ order, open }, page) => (order > after || open ? readPage(items, item, page) : []))
     .concat(steps)
-    .sort((a, b) => (a.position ?? stepsMax) - (b.position ?? stepsMax));
+    .sort((a, b) => (a.position ?? unpaged) - (b.position ?? unpaged));
+}
+
+/** The steps that have not ended. */
+export function openSteps(items: Items, item: RecordItem): Step[] {
+  const { steps = [], pages = [] } = journalOf(items, item) ?? {};
+  return pages
+    .flatMap(({ open }, page) => (open ? readPage(items, item, page) : []))
+    .concat(steps)
+    .filter(isPending);
+}
+
+/** The pending wait that gets the next event with this name. The journal must be open for a change. */
+export function firstWait(
+  items: Items,
+  item: RecordItem,
+  journal: Journal,
+  name: string,
+): Step | undefined {
+  const isWait = (step: Step): boolean => step.kind === 'wait' && isPending(step);
+  if (journal.paged !== undefined) {
+    const index = indexOf(items, item);
+    for (const page of index.pagesWithWait(name)) {
+      const waits = readPage(items, item, page).filter(isWait);
+      const names = waits.map((step) => step.name);
+      if (names.includes(name)) return waits[names.indexOf(name)];
+      index.dropWait(name, page, names);
+    }
+  }
+  return journal.steps.find((step) => step.name === name && isWait(step));
 }
 
 /** @param edits the caller may change the step, and has called {@link editJournal} */
@@ -150,13 +161,22 @@ export function findStep(
   ref: StepRef,
   edits = false,
 ): Step | undefined {
-  const { steps = [], pages = [] } = journalOf(items, item) ?? {};
+  const { steps = [], pages = [], paged } = journalOf(items, item) ?? {};
   const matches = (step: Step): boolean =>
-    step.occurrence === ref.occurrence && step.name === ref.name && step.kind === ref.kind;
+    step.occurrence === ref.occurrence &&
+    step.name === ref.name &&
+    step.kind === ref.kind &&
+    step.branch === ref.branch;
   const recent = steps.find(matches);
   if (recent !== undefined || pages.length === 0) return recent;
-  const hash = hashOf(ref);
-  for (let page = 0; page < pages.length; page++) {
+  for (const page of paged === undefined ? [] : indexOf(items, item).pagesWithStep(ref)) {
+    const step = readPage(items, item, page).find(matches);
+    if (step === undefined) continue;
+    if (edits) touchStep(items, item, step);
+    return step;
+  }
+  const hash = hashOf(keyOf(ref));
+  for (let page = 0; page < pages.length && pages[page]!.open === undefined; page++) {
     const step = pages[page]!.hashes.includes(hash) && readPage(items, item, page).find(matches);
     if (!step) continue;
     if (edits) items.view.records.edit(pageKey(items, item, page));
@@ -166,7 +186,7 @@ export function findStep(
 }
 
 export function hasRoom(items: Items, item: RecordItem, size: number): boolean {
-  return (journalOf(items, item)?.size ?? 0) + size <= journalSizeMax;
+  return (journalOf(items, item)?.size ?? 0) + size <= journalLimits(items.view).size;
 }
 
 /**
@@ -176,19 +196,36 @@ export function hasRoom(items: Items, item: RecordItem, size: number): boolean {
 export function checkRoom(
   items: Items,
   item: RecordItem,
-  list: 'steps' | 'events' | undefined,
+  list: 'steps' | 'events' | 'races and patches' | undefined,
   size: number,
 ): void {
   const journal = journalOf(items, item);
-  const paged = list === 'steps' ? pagedCount(journal) : 0;
-  if (list !== undefined && paged + (journal?.[list].length ?? 0) >= stepsMax) {
-    const text = `item "${toText(item.id)}" already has the maximum of ${stepsMax} ${list}: continue in a new item`;
+  const max = journalLimits(items.view);
+  const [count = 0, countMax] =
+    list === 'steps'
+      ? [stepCount(journal), max.steps]
+      : list === 'events'
+        ? [journal?.events.length, eventsMax]
+        : [journal?.markers, markersMax];
+  if (list !== undefined && count >= countMax) {
+    const text = `item "${toText(item.id)}" already has the maximum of ${countMax} ${list}: continue in a new item`;
     throw new QuorateError('step-limit', text);
   }
-  if ((journal?.size ?? 0) + size > journalSizeMax) {
-    const text = `the step results and events of item "${toText(item.id)}" would exceed ${journalSizeMax} characters of JSON: store large data under a key and pass the key`;
+  if ((journal?.size ?? 0) + size > max.size) {
+    const text = `the step results and events of item "${toText(item.id)}" would exceed ${max.size} characters of JSON: store large data under a key and pass the key`;
     throw new QuorateError('step-limit', text);
   }
+  if (list !== 'events' || max === releasedLimits) return;
+  if ((journal?.events ?? []).reduce(addEventSize, size) <= eventsSizeMax) return;
+  const text = `the unconsumed events of item "${toText(item.id)}" would exceed ${eventsSizeMax} characters of JSON: send smaller ones, or wait until it has consumed some`;
+  throw new QuorateError('step-limit', text);
+}
+
+export const addEventSize = (sum: number, { name, value }: StoredEvent): number =>
+  sum + name.length + value.length;
+
+export function stepCount(journal: Journal | undefined): number {
+  return pagedCount(journal) + (journal?.steps.length ?? 0) - (journal?.markers ?? 0);
 }
 
 /** Opens the journal for a change, after ending the sleeps and waits whose time is up. */
@@ -210,34 +247,66 @@ export function editJournal(items: Items, item: RecordItem, addedSize = 0): Jour
   items.touch(item);
   const journal = records.edit<Journal>(key, addedSize);
   journal.size += addedSize;
-  // Charge for the scan: pending steps never move to pages, and a wide `Promise.all` makes many.
+  // Charge for the scan: release 0.4 keeps all pending steps in the head.
   if (journal.steps.length > pageSteps && items.view.has('workflows'))
     items.view.charge(journal.steps.length * scannedStepBytes);
-  endDueSteps(journal, nowMs);
+  endDueSteps(items, item, journal, nowMs);
   return journal;
 }
 
-function endDueSteps(journal: Journal, nowMs: number): void {
-  const { steps } = journal;
+/** Like {@link editJournal}, for a change to this step. */
+export function editStep(items: Items, item: RecordItem, step: Step, addedSize = 0): Journal {
+  const journal = editJournal(items, item, addedSize);
+  touchStep(items, item, step, addedSize);
+  return journal;
+}
+
+/** Marks the step's page as changed, if it has one. The journal must be open for a change. */
+export function touchStep(items: Items, item: RecordItem, { page }: Step, addedSize = 0): void {
+  if (page === undefined) return;
+  const journal = journalOf(items, item)!;
+  const summary = journal.pages![page]!;
+  items.view.records.edit(pageKey(items, item, page), addedSize);
+  summary.version = ++journal.version!;
+  summary.size += addedSize;
+  item.pagedBytes! += addedSize;
+}
+
+function endDueSteps(items: Items, item: RecordItem, journal: Journal, nowMs: number): void {
+  let { steps } = journal;
+  if (journal.paged !== undefined) {
+    const pages = [...indexOf(items, item).takeDue(nowMs)].sort((a, b) => a - b);
+    steps = pages.flatMap((page) => readPage(items, item, page)).concat(steps);
+  }
   const due: Step[] = [];
   for (let at = 0; at < steps.length; at++) {
     const { endedMs, wakeMs } = steps[at]!;
     if (endedMs === undefined && wakeMs !== undefined && wakeMs <= nowMs) due.push(steps[at]!);
   }
   if (due.length === 0) return;
-  for (const step of due.sort((a, b) => a.wakeMs! - b.wakeMs!))
+  for (const step of due.sort((a, b) => a.wakeMs! - b.wakeMs!)) {
+    touchStep(items, item, step);
     endStep(journal, step, step.wakeMs!, undefined);
+  }
 }
 
+/** Gives a step its outcome and the next `order`. Call {@link editStep} first. */
 export function endStep(
   journal: Journal,
   step: Step,
   atMs: number,
   result: string | undefined,
 ): void {
-  step.endedMs = atMs;
+  closeStep(journal, step, atMs);
   step.order = ++journal.ended;
   step.result = result;
+  if (step.page !== undefined) journal.pages![step.page]!.order = step.order;
+}
+
+/** Ends a step without an outcome for the handler. Call {@link editStep} first. */
+export function closeStep(journal: Journal, step: Step, atMs: number): void {
+  if (step.page !== undefined && isPending(step)) journal.pages![step.page]!.open!--;
+  step.endedMs = atMs;
 }
 
 /** Notifies the handler of a step that ended outside its worker, as by an event or a child item. */
@@ -249,7 +318,7 @@ export function wakeHandler(items: Items, item: RecordItem, { backoffMs }: Journ
 }
 
 /**
- * Moves ended steps from the journal's main record to pages, once they fill one. The journal must
+ * Moves steps from the journal's main record to pages, once they fill one. The journal must
  * be open for a change.
  */
 export function pageOut(items: Items, item: RecordItem, journal: Journal): void {
@@ -258,6 +327,7 @@ export function pageOut(items: Items, item: RecordItem, journal: Journal): void 
   const isSmall =
     steps.length < pageSteps && (journal.size < pageSize || steps.reduce(addSize, 0) < pageSize);
   if (isSmall || !view.has('workflows')) return;
+  if (view.has('release-0.5')) return pageOutAll(items, item, journal);
   let page: Step[] = [];
   let size = 0;
   const paged = new Set<Step>();
@@ -277,7 +347,7 @@ export function pageOut(items: Items, item: RecordItem, journal: Journal): void 
     view.records.set(key, page);
     view.records.edit(key, size);
     const order = Math.max(...page.map((each) => each.order ?? 0));
-    journal.pages.push({ hashes: page.map(hashOf), order, size });
+    journal.pages.push({ hashes: page.map(keyOf).map(hashOf), order, size });
     item.pagedBytes = (item.pagedBytes ?? 0) + size;
     for (const each of page) paged.add(each);
     page = [];
@@ -286,11 +356,48 @@ export function pageOut(items: Items, item: RecordItem, journal: Journal): void 
   if (paged.size > 0) journal.steps = journal.steps.filter((step) => !paged.has(step));
 }
 
+function pageOutAll(items: Items, item: RecordItem, journal: Journal): void {
+  const { records } = items.view;
+  const index = indexOf(items, item);
+  const { steps } = journal;
+  const first = pagedCount(journal);
+  journal.pages ??= [];
+  journal.version = (journal.version ?? 0) + 1;
+  const { pages, version } = journal;
+  for (let at = 0; at < steps.length; ) {
+    const page: Step[] = [];
+    const summary = { hashes: [], order: 0, size: 0, open: 0, version };
+    while (at < steps.length && page.length < pageSteps && summary.size < pageSize) {
+      const step = steps[at]!;
+      step.position ??= first + at;
+      step.page = pages.length;
+      index.add(step, step.page);
+      summary.order = Math.max(summary.order, step.order ?? 0);
+      summary.size += sizeOfStep(step);
+      if (isPending(step)) summary.open++;
+      page.push(step);
+      at++;
+    }
+    const key = pageKey(items, item, pages.length);
+    records.set(key, page);
+    records.edit(key, summary.size);
+    pages.push(summary);
+    item.pagedBytes = (item.pagedBytes ?? 0) + summary.size;
+  }
+  journal.paged = first + steps.length;
+  journal.steps = [];
+}
+
 /** Replaces all steps. */
 export function rewriteSteps(items: Items, item: RecordItem, steps: Step[], freed: number): void {
   deletePages(items, item);
   const journal = editJournal(items, item, -freed);
-  for (const step of steps) step.position = undefined;
+  for (const step of steps) {
+    step.position = undefined;
+    if (step.page !== undefined) step.page = undefined;
+  }
+  if (journal.paged !== undefined) journal.paged = undefined;
+  if (journal.markers !== undefined) journal.markers = steps.filter(isMarker).length;
   journal.steps = steps;
   journal.pages = [];
   item.pagedBytes = undefined;
@@ -302,12 +409,6 @@ export function deleteJournal(items: Items, item: RecordItem): void {
   if (item.hasSteps) items.view.records.delete(journalKey(items.name, item.id));
 }
 
-export const addSize = (sum: number, step: Step): number => sum + sizeOfStep(step);
-
-export function sizeOfStep({ name, result, failure, child }: Step): number {
-  return name.length + ((result ?? child?.completed?.result)?.length ?? 0) + (failure?.length ?? 0);
-}
-
 /** A failure that the store itself reports, in the form in which workers record theirs. */
 export function failureText(message: string, code?: string): string {
   const name = code === undefined ? 'Error' : 'QuorateError';
@@ -316,24 +417,22 @@ export function failureText(message: string, code?: string): string {
 
 function deletePages(items: Items, item: RecordItem): void {
   if (item.pagedBytes === undefined) return;
-  const { pages = [] } = journalOf(items, item) ?? {};
+  const { pages = [], paged } = journalOf(items, item) ?? {};
+  if (paged !== undefined) indexOf(items, item).clear();
   for (let page = 0; page < pages.length; page++)
     items.view.records.delete(pageKey(items, item, page));
 }
 
-function readPage(items: Items, item: RecordItem, page: number): Step[] {
+export function readPage(items: Items, item: RecordItem, page: number): Step[] {
   items.view.charge(journalOf(items, item)!.pages![page]!.size);
   return items.view.records.get<Step[]>(pageKey(items, item, page))!;
 }
 
 function pagedCount(journal: Journal | undefined): number {
-  return journal?.pages?.reduce((sum, { hashes }) => sum + hashes.length, 0) ?? 0;
+  return journal?.paged ?? journal?.pages?.reduce((sum, { hashes }) => sum + hashes.length, 0) ?? 0;
 }
 
-/** FNV-1a, cut to a small integer. A collision only costs reading a page. */
-function hashOf(ref: StepRef): number {
-  const key = keyOf(ref);
-  let hash = 0x811c9dc5;
-  for (let at = 0; at < key.length; at++) hash = Math.imul(hash ^ key.charCodeAt(at), 0x01000193);
-  return hash >>> 8;
-}
+const isPending = ({ endedMs }: Step): boolean => endedMs === undefined;
+
+const indexOf = ({ view, name }: Items, { id }: RecordItem): JournalIndex =>
+  new JournalIndex(view.records, name, id);

@@ -9,6 +9,8 @@ import { timerKinds } from '../records/timers.ts';
 import { storedError, storedInstance } from './item-texts.ts';
 import { type Items, stepsOf } from './journal.ts';
 import type { NewItem, RecordItem } from './queue-state.ts';
+import { abridged } from './step-record.ts';
+import { holdNotice } from './stopping.ts';
 
 export const hookStates = ['failed', 'cancelled'] as const;
 export type HookState = (typeof hookStates)[number];
@@ -56,7 +58,8 @@ export function addNotice(
 ): void {
   const { view, name } = notices;
   const { records, timers, nowMs } = view;
-  const steps = item.hasSteps ? stepsOf(notices.sibling(ownerOf(name)), item) : undefined;
+  const owner = notices.sibling(ownerOf(name));
+  const steps = item.hasSteps ? abridged(stepsOf(owner, item)) : undefined;
   const copy = {
     ...item,
     error: storedError(item.error),
@@ -73,7 +76,7 @@ export function addNotice(
   view.charge(notice.length);
   // Include the item's id, unless it is very long, because the notice's id appears in logs.
   const id = `${records.increment('#tokens')}:${item.id.length > 1_000 ? '' : item.id}`;
-  notices.insert({ id, trace: item.trace }, notice, 0);
+  notices.insert({ id, trace: item.trace }, notice, holdNotice(owner, item, id));
   const subscription = records.edit<Subscription>(subscriptionKey(name));
   timers.arm(subscription, nowMs + noticeKeptMs, timerKinds.notices, name);
 }

@@ -166,10 +166,14 @@ export interface RecordItem extends Item {
   failure?: string | undefined;
   hasChildren?: boolean | undefined;
   parents?: ParentLink[] | undefined;
+  /** The first parent, which stays known after the item has finished. */
+  invokedBy?: { readonly queue: ByteString; readonly id: ByteString } | undefined;
   /** The parents that have recorded its failure. */
   formerParents?: ParentLink[] | undefined;
   /** It was cancelled because no parent needed it, so a new parent may push its id again. */
   isOrphan?: boolean | undefined;
+  /** Set if it was cancelled while it ran: that claim, and how its handler ended. See `stopping.ts`. */
+  stop?: { readonly token: number; ending?: 'returned' | 'stopped' | 'unknown' } | undefined;
   /** Set if it was pushed as a replacement. It is part of its steps' idempotency keys. */
   generation?: string | undefined;
 }
@@ -178,7 +182,7 @@ export interface RecordItem extends Item {
 export interface ParentLink {
   readonly queue: ByteString;
   readonly id: ByteString;
-  readonly step: { readonly name: string; readonly occurrence: number };
+  readonly step: { readonly name: string; readonly occurrence: number; readonly branch?: string };
   /** That step pushed this item, so this item is cancelled when the step no longer needs it. */
   readonly isOwner: boolean;
 }

@@ -46,6 +46,7 @@ import {
 import { scanRunning, startScan } from './running-scan.ts';
 import { isFresh, StartOrder } from './start-order.ts';
 import { countStart, throttledUntil } from './start-rate.ts';
+import { beginStopping } from './stopping.ts';
 import { takeSuccessor } from './successors.ts';
 import { keepUnclaimed, mergeTickets, saveOutcome } from './tickets.ts';
 
@@ -342,7 +343,7 @@ export class RecordLayout implements QueueLayout<RecordItem> {
       const tokens = [...(queue.cancelledTokens ?? []), item.claim.token];
       queue.cancelledTokens = tokens.slice(-cancelledTokensMax);
     }
-    if (state === 'cancelled' && item.claim) this.view.notify(`cancelled/${this.name}`);
+    if (state === 'cancelled' && item.claim) beginStopping(this, item);
     const body = isFinished(item.state) || isFinished(state) ? from.body(item.id) : undefined;
     this.#leave(queue, item);
     // Delete the timer before the sequence number changes, because the timer's key includes it.

@@ -4,60 +4,117 @@ import { toText } from '../byte-string.ts';
 import { cancelChildren } from './child-links.ts';
 import { withoutDeadlines } from './deadlines.ts';
 import {
-  addSize,
+  editJournal,
   type Items,
   type Journal,
   journalOf,
   rewriteSteps,
-  type Step,
   stepsOf,
 } from './journal.ts';
 import { type Item, setFailure } from './lifecycle.ts';
 import type { RecordItem } from './queue-state.ts';
+import { addSize, groupPath, groupsOf, labelOf, type Step } from './step-record.ts';
 
 /** @throws QuorateError `invalid-name` */
 export function checkRewind(items: Items, item: RecordItem, from: string | undefined): void {
   if (from === undefined || from === item.failedStep) return;
-  if (stepsOf(items, item).some(({ name }) => name === from)) return;
+  if (cutOf(stepsOf(items, item), from) >= 0) return;
   throw new QuorateError(
     'invalid-name',
     `item "${toText(item.id)}" has no step "${from}" to retry from: get() lists its steps`,
   );
 }
 
-/**
- * Removes failed steps so that they run again, unless the handler caught the failure and went on.
- * Also removes the latest step named `from` and all later ones. Call it once the item has left the
- * failed state.
- */
+/** The index of the latest step named `from`, or of the first step in the latest race or map of that name. */
+function cutOf(steps: readonly Step[], from: string | undefined): number {
+  if (from === undefined) return -1;
+  const groupIn = (step: Step): string | undefined =>
+    groupsOf(step).findLast(({ path, parent }) => {
+      const occurrence = Number(path.slice(path.lastIndexOf('/') + 1));
+      return path === groupPath({ name: from, occurrence, branch: parent || undefined });
+    })?.path;
+  const isNamed = (step: Step): boolean => step.name === from || labelOf(step) === from;
+  const at = steps.findLastIndex((step) => isNamed(step) && step.kind !== 'patch');
+  if (at >= 0 && steps[at]!.kind !== 'race') return at;
+  const last = at < 0 ? steps.findLast(groupIn) : undefined;
+  const path = at < 0 ? last && groupIn(last) : groupPath(steps[at]!);
+  const first =
+    path === undefined ? -1 : steps.findIndex(({ branch }) => branch?.startsWith(`${path}/`));
+  return first < 0 ? at : first;
+}
+
+/** Applies {@link planRewind}. Call it once the item has left the failed state. */
 export function rewind(items: Items, item: RecordItem, from: string | undefined): void {
-  const { failedStep } = item;
+  const { steps, kept, removed, cutSteps } = planRewind(items, item, from);
   item.failedStep = undefined;
   const journal = journalOf(items, item);
   if (journal === undefined) return;
+  if (removed.length > 0) {
+    const left = withoutDeadlines(kept, removed);
+    rewriteSteps(items, item, left, steps.reduce(addSize, 0) - left.reduce(addSize, 0));
+    forgetEvents(journal, cutSteps);
+  }
+  if ((journal.epoch ?? journal.reruns) !== undefined)
+    Object.assign(editJournal(items, item), {
+      epoch: undefined,
+      suspended: undefined,
+      reruns: undefined,
+    });
+  cancelChildren(items, item, cutSteps, true);
+}
+
+/**
+ * What a retry removes so that it runs again: failed steps, unless the handler caught the failure and
+ * went on; the step named `from` and all later ones; and what a removed race had stopped.
+ */
+export function planRewind(
+  items: Items,
+  item: RecordItem,
+  from: string | undefined,
+): Readonly<Record<'steps' | 'kept' | 'removed' | 'cutSteps', readonly Step[]>> {
+  const { failedStep } = item;
+  const journal = journalOf(items, item);
+  if (journal === undefined) return { steps: [], kept: [], removed: [], cutSteps: [] };
   const steps = stepsOf(items, item);
+  const reruns = new Set<number | undefined>(journal.reruns);
   const { caught = 0 } = journal;
   // A queue that is not a workflow records no failed steps. If `from` names the step that failed,
   // nothing was recorded after it, so nothing is cut.
   const isUnrecorded = from === failedStep && !steps.some(({ failure }) => failure !== undefined);
-  const cut = isUnrecorded ? -1 : steps.findLastIndex(({ name }) => name === from);
+  const cut = isUnrecorded ? -1 : cutOf(steps, from);
   const cutSteps = cut < 0 ? [] : steps.slice(cut);
   const cutOrders = new Set(cutSteps.map(({ order }) => order));
+  const isReopened = (step: Step, at: number): boolean =>
+    step.kind === 'race' && (reruns.has(step.order) || (cut >= 0 && at >= cut));
+  const reopened = new Set<string | undefined>(steps.filter(isReopened).map(groupPath));
+  for (const step of steps.toReversed())
+    if (step.kind === 'race' && reopened.has(step.lostIn)) reopened.add(groupPath(step));
   const kept: Step[] = [];
   const removed: Step[] = [];
   for (const [at, step] of steps.entries()) {
-    const { kind, name, occurrence, startedMs, failure, child, order, stoppedBy } = step;
-    const isCut = at === cut || (cut >= 0 && at > cut && stoppedBy === undefined);
+    const { kind, name, occurrence, startedMs, failure, child, order, stoppedBy, branch, lostIn } =
+      step;
+    // A patch is kept, so that a run stays with the code that it chose.
+    const isCut =
+      kind !== 'patch' && (at === cut || (cut >= 0 && at > cut && stoppedBy === undefined));
     // A step that began before the handler last caught a failure was left behind, like the other
     // members of a rejected `Promise.all`. Nothing awaits it now, so it is not rerun if it failed.
     const isLeft = (step.caught ?? 0) < caught && name !== failedStep;
-    const isUncaught = order === undefined || (order > caught && !isLeft);
+    const isUncaught =
+      order === undefined
+        ? lostIn === undefined
+        : branch === undefined
+          ? order > caught && !isLeft
+          : reruns.has(order);
     // A stopped step runs again only if the handler needed it after all, or its cause runs again.
     const isNeeded =
       stoppedBy === undefined
         ? isUncaught
         : (name === failedStep && isUncaught) || cutOrders.has(stoppedBy);
-    const isRerun = failure !== undefined && (isCut || isNeeded);
+    const isRerun =
+      (failure !== undefined && (isCut || isNeeded)) ||
+      reopened.has(lostIn) ||
+      isReopened(step, at);
     if (!isCut && !isRerun) {
       kept.push(step);
       continue;
@@ -69,23 +126,20 @@ export function rewind(items: Items, item: RecordItem, from: string | undefined)
       kind,
       name,
       occurrence,
+      ...(branch !== undefined && { branch }),
       startedMs,
       child: { ...child, isDetached: true, isCut },
     });
   }
-  if (removed.length === 0) return;
-  const left = withoutDeadlines(kept, removed);
-  rewriteSteps(items, item, left, steps.reduce(addSize, 0) - left.reduce(addSize, 0));
-  forgetEvents(journal, cutSteps);
-  cancelChildren(items, item, cutSteps, true);
+  return { steps, kept, removed, cutSteps };
 }
 
 /** Lets the events that the removed waits had consumed be sent again, with the same keys. */
 function forgetEvents(journal: Journal, removed: readonly Step[]): void {
   if (journal.sent === undefined) return;
   const consumed = new Set(
-    removed.flatMap(({ name, eventKey, superseded }) =>
-      eventKey === undefined || superseded ? [] : `${eventKey}/${name}`,
+    removed.flatMap(({ name, eventKey, superseded, lostIn }) =>
+      eventKey === undefined || superseded || lostIn !== undefined ? [] : `${eventKey}/${name}`,
     ),
   );
   journal.sent = journal.sent.filter(([name, key]) => !consumed.has(`${key}/${name}`));

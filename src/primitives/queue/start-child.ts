@@ -1,6 +1,6 @@
 /** Decides whether `run.invoke()` pushes a child, resumes one, or only waits for an existing item. */
 import { compareBytes } from '../../base/compare-bytes.ts';
-import { editJournal } from './journal.ts';
+import { editJournal, openSteps, touchStep } from './journal.ts';
 import { type Push, push } from './push.ts';
 import type { RecordItem } from './queue-state.ts';
 import type { RecordLayout } from './record-layout.ts';
@@ -49,11 +49,16 @@ function actionFor(
 function resume(children: RecordLayout, child: RecordItem): void {
   const { isOrphan } = child;
   child.isOrphan = undefined;
+  if (child.stop !== undefined) child.stop = undefined;
   resetAttempts(child);
   children.requeue(child, 0);
   rewind(children, child, undefined);
   if (!isOrphan || !child.hasChildren) return;
   // Its own children were cancelled with it, so it must invoke them again.
-  for (const step of editJournal(children, child).steps)
-    if (step.child !== undefined && step.endedMs === undefined) step.child.isDetached = true;
+  editJournal(children, child);
+  for (const step of openSteps(children, child)) {
+    if (step.child === undefined) continue;
+    touchStep(children, child, step);
+    step.child.isDetached = true;
+  }
 }

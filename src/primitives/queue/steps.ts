@@ -10,26 +10,36 @@ import { deliverEvent, eventFields, eventSize, targetOf } from './events.ts';
 import { storedInstance } from './item-texts.ts';
 import {
   checkRoom,
+  closeStep,
   editJournal,
+  editStep,
   endStep,
   findStep,
   type Journal,
+  journalLimits,
   journalOf,
-  keyOf,
   pageOut,
-  type Step,
-  type StepRef,
-  stepRefShape,
   stepsChannel,
-  stepsMax,
   stepsOf,
+  touchStep,
   wakeHandler,
 } from './journal.ts';
 import { claimRefShape, refundAttempt } from './lifecycle.ts';
 import { openNativeQueue } from './open-queue.ts';
 import type { RecordItem } from './queue-state.ts';
 import type { RecordLayout } from './record-layout.ts';
+import {
+  featureOfRef,
+  isMarker,
+  keyOf,
+  plainRefShape,
+  type Step,
+  type StepRef,
+  sizeOfRef,
+  stepRefShape,
+} from './step-record.ts';
 import { clearSuspicion } from './suspect-claims.ts';
+import { endStopping } from './wind-down.ts';
 import { requireClaim } from './work.ts';
 
 /** The journal state that a handler needs to resume an item. */
@@ -67,8 +77,8 @@ const recordShape = is.object({
 export const recordStep = rule({
   name: 'step',
   args: recordShape,
-  needs: ({ caught, supersedes, changes }) =>
-    featureOfChanges(changes) ?? ifGiven(caught, supersedes),
+  needs: ({ step, caught, supersedes, changes }) =>
+    featureOfRef(step) ?? featureOfChanges(changes) ?? ifGiven(caught, supersedes),
   run(view, args, blobs): Step {
     const { step, isRepeat } = record(view, args, blobs);
     if (isRepeat) return copyOf(step);
@@ -106,21 +116,23 @@ function record(
   const { nowMs } = view;
   const known = findStep(layout, item, ref);
   if (known !== undefined && (known.kind !== 'step' || known.endedMs !== undefined)) {
-    const journal = editJournal(layout, item);
+    const journal = editStep(layout, item, known);
     layout.renew(item);
     if (known.kind === 'wait' && known.endedMs === undefined && args.supersedes !== undefined)
       startWait(layout, item, journal, known, args.supersedes);
     return { step: known, isRepeat: true };
   }
-  const size = (result?.length ?? 0) + (known ? -(known.failure?.length ?? 0) : ref.name.length);
+  const size = (result?.length ?? 0) + (known ? -(known.failure?.length ?? 0) : sizeOfRef(ref));
   checkRoom(layout, item, known ? undefined : 'steps', size);
   view.requireSpace(true);
   applyChanges(view, args.changes, blobs, true);
   const journal = editJournal(layout, item, size);
+  if (known !== undefined) touchStep(layout, item, known, size);
   layout.renew(item);
   noteProgress(journal, args.caught);
   if (ref.kind === 'step') {
     const step: Step = known ?? newStep(ref, nowMs - (durationMs ?? 0));
+    if (ref.branch !== undefined) Object.assign(step, ref);
     step.by = item.by && storedInstance(item.by);
     if (known === undefined) journal.steps.push(step);
     else Object.assign(step, { failure: undefined, retryAtMs: undefined, token: undefined });
@@ -160,14 +172,34 @@ function newStep({ kind, name, occurrence }: StepRef, startedMs: number): Step {
  */
 export const suspendItem = rule({
   name: 'suspend',
-  args: is.object({ queue: is.name, claim: claimRefShape, pending: is.list(stepRefShape) }),
-  run(view, { queue, claim, pending }): null {
+  args: is.object({
+    queue: is.name,
+    claim: claimRefShape,
+    pending: is.list(plainRefShape),
+    /** Replaces `pending`, whose length would make every suspension of a wide run expensive. */
+    until: is.optional(
+      is.object({
+        /** The handler has had all outcomes up to this `order`. Any later one wakes it. */
+        seen: is.count,
+        wakeMs: is.optional(is.count),
+        backsOff: is.flag,
+      }),
+    ),
+  }),
+  needs: ({ until }) => (until === undefined ? undefined : 'release-0.5'),
+  run(view, { queue, claim, pending, until }): null {
     const layout = openNativeQueue(view, 'write', queue, feature);
     const item = layout.claimed(claim);
-    if (item === undefined) return null;
+    if (item === undefined) return endStopping(layout, claim, 'stopped');
     const journal = editJournal(layout, item);
-    let wakeMs = Number.POSITIVE_INFINITY;
-    let backsOff = false;
+    let wakeMs = until?.wakeMs ?? Number.POSITIVE_INFINITY;
+    let backsOff = until?.backsOff ?? false;
+    if (until !== undefined) {
+      const { token } = claim;
+      if (journal.ended > until.seen) wakeMs = 0;
+      journal.epoch ??= token;
+      journal.suspended = { token, startedMs: item.startedMs!, seen: until.seen };
+    }
     const byRef =
       pending.length > 8
         ? new Map(stepsOf(layout, item).map((step) => [keyOf(step), step]))
@@ -239,14 +271,19 @@ export const readSteps = rule({
     const layout = openNativeQueue(view, 'read', queue, feature);
     const item = requireClaim(layout, claim);
     const { lingerMs, ended, lost } = journalOf(layout, item) ?? {};
-    const steps = stepsOf(layout, item, after || undefined).filter(({ order, failure }) =>
-      // Only a worker of release 0.3 omits `after`. Hide failed steps from it: it would take them
-      // for successes.
-      after === undefined ? failure === undefined : order === undefined || order > after,
-    );
+    // Workers that read this way know no branches, and would take their steps for their own.
+    const steps = stepsOf(layout, item, after || undefined)
+      .filter(isPlain)
+      .filter(({ order, failure }) =>
+        // Only a worker of release 0.3 omits `after`. Hide failed steps from it: it would take them
+        // for successes.
+        after === undefined ? failure === undefined : order === undefined || order > after,
+      );
     return { steps, lingerMs, ended, hasCrashed: lost?.isSettled === false };
   },
 });
+
+const isPlain = (step: Step): boolean => step.branch === undefined && !isMarker(step);
 
 /** Waits until a step has ended after the given order, or the claim has ended. */
 export const whenStepEnds = rule({
@@ -287,16 +324,18 @@ function startWait(
   wait: Step,
   supersedes: readonly number[],
 ): void {
-  const { kind, name } = wait;
+  const { kind, name, branch } = wait;
   const { nowMs } = layout.view;
-  for (const occurrence of [...new Set(supersedes)].slice(-stepsMax).reverse()) {
+  for (const occurrence of [...new Set(supersedes)]
+    .slice(-journalLimits(layout.view).steps)
+    .reverse()) {
     if (occurrence >= wait.occurrence) continue;
-    const earlier = findStep(layout, item, { kind, name, occurrence }, true);
+    const earlier = findStep(layout, item, { kind, name, occurrence, branch }, true);
     if (earlier === undefined || earlier.superseded) continue;
     if (earlier.result !== undefined)
       journal.events.unshift({ name, value: earlier.result, key: earlier.eventKey });
     earlier.superseded = true;
-    earlier.endedMs ??= nowMs;
+    closeStep(journal, earlier, earlier.endedMs ?? nowMs);
     earlier.order = undefined;
     earlier.result = undefined;
   }

@@ -40,6 +40,7 @@ import { type ScanPosition, scanRunning, startScan } from './running-scan.ts';
 import { chooseItem, type Outlook } from './suspect-claims.ts';
 import { suspect, type Terms } from './suspicion.ts';
 import { beginTrial, companyOf, hasTrials } from './trials.ts';
+import { endStopping } from './wind-down.ts';
 
 export interface Claimed extends Outlook {
   grants: Grant[];
@@ -149,7 +150,7 @@ export const completeItem = rule({
   run(view, { queue, claim, result, changes }, blobs): boolean {
     const layout = openQueue(view, queue);
     const item = layout.claimed(claim);
-    if (item === undefined) return false;
+    if (item === undefined) return endStopping(layout, claim, 'returned') ?? false;
     checkLength(view, result, resultLengthMax);
     applyChanges(view, changes, blobs, true);
     layout.complete(item, result);
@@ -184,7 +185,7 @@ export const failItem = rule({
   run(view, args): boolean {
     const layout = openQueue(view, args.queue);
     const item = layout.claimed(args.claim) as RecordItem | undefined;
-    if (item === undefined) return false;
+    if (item === undefined) return endStopping(layout, args.claim, 'stopped') ?? false;
     if (args.failure === undefined) {
       const hasFailed = failAttempt(layout, item, args.policy, args);
       yieldToSuccessor(layout, item);
@@ -210,7 +211,7 @@ export const releaseItem = rule({
   run(view, { queue, claim, delayMs }): null {
     const layout = openQueue(view, queue);
     const item = layout.claimed(claim);
-    if (item === undefined) return null;
+    if (item === undefined) return endStopping(layout, claim, 'stopped');
     refundAttempt(item);
     if (delayMs > 0) item.crashes = undefined;
     layout.requeue(item, delayMs);

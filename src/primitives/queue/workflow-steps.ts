@@ -4,21 +4,17 @@ import { QuorateError } from '../../base/errors.ts';
 import { toText } from '../byte-string.ts';
 import * as is from '../shape.ts';
 import { native, requireBlobs, rule } from '../view.ts';
-import { cancelChildren, parentsMax, takeOutcome, waiterOf } from './child-links.ts';
+import { cancelChildren, linksOf, parentsMax, takeOutcome } from './child-links.ts';
 import { checkLength, storedInstance } from './item-texts.ts';
 import {
   checkRoom,
-  editJournal,
+  editStep,
   endStep,
   failureSizeMax,
   failureText,
   findStep,
   type Journal,
   pageOut,
-  type Step,
-  type StepRef,
-  sizeOfStep,
-  stepRefShape,
 } from './journal.ts';
 import { backoffMsOf, claimRefShape, crashMessage } from './lifecycle.ts';
 import { authorizeQueue, openNativeQueue } from './open-queue.ts';
@@ -26,6 +22,14 @@ import { checkPush, pushShape } from './push.ts';
 import { isFinished, type RecordItem } from './queue-state.ts';
 import type { RecordLayout } from './record-layout.ts';
 import { startChild } from './start-child.ts';
+import {
+  featureOfRef,
+  type Step,
+  type StepRef,
+  sizeOfRef,
+  sizeOfStep,
+  stepRefShape,
+} from './step-record.ts';
 import { copyOf, noteProgress } from './steps.ts';
 import { leavesToRunAlone } from './suspect-claims.ts';
 import { requireClaim } from './work.ts';
@@ -68,21 +72,24 @@ export const startStep = rule({
      */
     isSuspect: is.optional(is.flag),
   }),
+  needs: ({ step }) => featureOfRef(step),
   run(view, { queue, claim, step: ref, caught, attempts, isSuspect }): Step {
     const layout = openNativeQueue(view, 'write', queue, feature);
     const item = requireClaim(layout, claim);
     const known = findStep(layout, item, ref);
     if (known?.endedMs !== undefined) return copyOf(known);
     const step = known ?? { ...ref, startedMs: view.nowMs };
-    if (known === undefined) checkRoom(layout, item, 'steps', ref.name.length);
+    if (known === undefined) checkRoom(layout, item, 'steps', sizeOfRef(ref));
     view.requireSpace(true);
-    const journal = open(layout, item, step, known, caught);
+    const journal = openStep(layout, item, step, known, caught);
     // If no attempt was recorded, this step only may have crashed, so that must not use up the
     // step's last attempt. A real last attempt is always recorded before it runs.
     const hasCrashed =
       known === undefined
         ? isSuspect === true && attempts > 1
         : step.token !== undefined && step.token === journal.lost?.token;
+    if (step.branch !== undefined && (step.token ?? claim.token) !== claim.token)
+      step.effect = 'unknown';
     const isExcused = journal.lost?.isExcused && attempts > 1 && step.failures === attempts - 1;
     if (hasCrashed && isExcused) step.token = undefined;
     else if (hasCrashed) countFailure(layout, item, step, failureText(crashMessage));
@@ -112,7 +119,10 @@ export const failStep = rule({
     /** Absent if the failure is final. */
     retryMs: is.optional(is.duration),
     jitter: is.optional(is.finite),
+    /** The attempt timed out, so its work may still have been done. */
+    isCutOff: is.optional(is.flag),
   }),
+  needs: ({ step, isCutOff }) => (isCutOff === undefined ? featureOfRef(step) : 'release-0.5'),
   run(view, args): Step {
     const { queue, claim, step: ref, attempt, failure, retryMs } = args;
     const layout = openNativeQueue(view, 'write', queue, feature);
@@ -121,14 +131,36 @@ export const failStep = rule({
     const isRepeat = (known?.failures ?? 0) >= attempt;
     if (known !== undefined && (known.endedMs !== undefined || isRepeat)) return copyOf(known);
     checkLength(view, failure, failureSizeMax);
-    const size = failure.length + (known ? -(known.failure?.length ?? 0) : ref.name.length);
+    const size = failure.length + (known ? -(known.failure?.length ?? 0) : sizeOfRef(ref));
     checkRoom(layout, item, known ? undefined : 'steps', size);
     view.requireSpace(true);
     const step = known ?? { ...ref, startedMs: view.nowMs - args.durationMs };
-    const journal = open(layout, item, step, known, args.caught);
+    const journal = openStep(layout, item, step, known, args.caught);
     countFailure(layout, item, step, failure);
+    if (args.isCutOff) step.effect = 'unknown';
     if (retryMs === undefined) endStep(journal, step, view.nowMs, undefined);
     else step.retryAtMs = view.nowMs + backoffMsOf(retryMs, step.failures!, args.jitter);
+    pageOut(layout, item, journal);
+    return copyOf(step);
+  },
+});
+
+/** Ends an attempt without counting it, and starts the next one after a delay. */
+export const postponeStep = rule({
+  name: 'step-postpone',
+  since: 'release-0.5',
+  args: is.object({ ...stepFields, delayMs: is.duration }),
+  run(view, { queue, claim, step: ref, caught, delayMs }): Step {
+    const layout = openNativeQueue(view, 'write', queue, feature);
+    const item = requireClaim(layout, claim);
+    const known = findStep(layout, item, ref);
+    if (known?.endedMs !== undefined) return copyOf(known);
+    if (known === undefined) checkRoom(layout, item, 'steps', sizeOfRef(ref));
+    view.requireSpace(true);
+    const step = known ?? { ...ref, startedMs: view.nowMs };
+    const journal = openStep(layout, item, step, known, caught);
+    step.token = undefined;
+    step.retryAtMs = view.nowMs + delayMs;
     pageOut(layout, item, journal);
     return copyOf(step);
   },
@@ -142,14 +174,15 @@ export const stopStep = rule({
   name: 'step-stop',
   since: feature,
   args: is.object({ ...stepFields, stoppedBy: is.count }),
+  needs: ({ step }) => featureOfRef(step),
   run(view, { queue, claim, step: ref, caught, stoppedBy }): Step {
     const layout = openNativeQueue(view, 'write', queue, feature);
     const item = requireClaim(layout, claim);
     const known = findStep(layout, item, ref);
     if (known?.endedMs !== undefined) return copyOf(known);
-    if (known === undefined) checkRoom(layout, item, 'steps', ref.name.length);
+    if (known === undefined) checkRoom(layout, item, 'steps', sizeOfRef(ref));
     const step = known ?? { ...ref, startedMs: view.nowMs };
-    const journal = open(layout, item, step, known, caught);
+    const journal = openStep(layout, item, step, known, caught);
     const pending = copyOf(step);
     const text = `step "${clipText(ref.name, 100)}" was stopped, because the handler went on without it`;
     countFailure(layout, item, step, failureText(text, 'aborted'));
@@ -167,6 +200,7 @@ export const invokeChild = rule({
   name: 'invoke',
   since: feature,
   args: is.object({ ...stepFields, child: pushShape }),
+  needs: ({ step }) => featureOfRef(step),
   run(view, { queue, claim, step: ref, caught, child: given }, blobs): Step {
     const layout = openNativeQueue(view, 'write', queue, feature);
     authorizeQueue(view, 'write', given.queue);
@@ -177,22 +211,23 @@ export const invokeChild = rule({
       return copyOf(known);
     requireBlobs(blobs, 1);
     checkPush(view, given);
-    if (known === undefined) checkRoom(layout, item, 'steps', ref.name.length);
+    if (known === undefined) checkRoom(layout, item, 'steps', sizeOfRef(ref));
     view.requireSpace(true);
     const isRerun = earlier?.queue === given.queue;
     const id = isRerun ? earlier.id : given.id;
     const children = layout.sibling(given.queue);
     let child = children.find(id);
-    const others = child?.parents?.filter((link) => waiterOf(children, child!, link)) ?? [];
-    if (child === item || others.length >= parentsMax) {
-      const why = child === item ? 'is the caller itself' : `already has ${parentsMax} parents`;
+    const others = child === undefined ? [] : linksOf(children, child);
+    if (child === item || others.length >= parentsMax(view)) {
+      const why =
+        child === item ? 'is the caller itself' : `already has ${parentsMax(view)} parents`;
       const text = `step "${ref.name}" cannot wait for item "${toText(id)}", which ${why}: give the child another id`;
       throw new QuorateError('step-limit', text);
     }
 
     const step: Step = known ?? { ...ref, startedMs: view.nowMs };
-    const journal = open(layout, item, step, known, caught);
-    editJournal(layout, item, step.name.length - sizeOfStep(step));
+    const journal = openStep(layout, item, step, known, caught);
+    editStep(layout, item, step, sizeOfRef(step) - sizeOfStep(step));
     step.failure = undefined;
     step.retryAtMs = undefined;
     step.child = { queue: given.queue, id };
@@ -213,22 +248,26 @@ export const invokeChild = rule({
     if (isFinished(child.state)) takeOutcome(layout, item, step, child);
     else {
       children.touch(child, ref.name.length + item.id.length);
-      const { name, occurrence } = ref;
-      child.parents = [...others, { queue, id: item.id, step: { name, occurrence }, isOwner }];
+      const { name, occurrence, branch } = ref;
+      const at = branch === undefined ? { name, occurrence } : { name, occurrence, branch };
+      others.push({ queue, id: item.id, step: at, isOwner });
+      child.parents = others;
+      if (view.has('release-0.5')) child.invokedBy ??= { queue, id: item.id };
     }
     pageOut(layout, item, journal);
     return copyOf(step);
   },
 });
 
-function open(
+/** Opens the journal for a change to a step, and adds the step unless it is `known`. */
+export function openStep(
   layout: RecordLayout,
   item: RecordItem,
   step: Step,
   known: Step | undefined,
   caught: number | undefined,
 ): Journal {
-  const journal = editJournal(layout, item, known ? 0 : step.name.length);
+  const journal = editStep(layout, item, step, known ? 0 : sizeOfRef(step));
   if (known === undefined) journal.steps.push(step);
   step.by = item.by && storedInstance(item.by);
   if (caught !== undefined) step.caught = caught;
@@ -238,7 +277,7 @@ function open(
 }
 
 function countFailure(layout: RecordLayout, item: RecordItem, step: Step, failure: string): void {
-  editJournal(layout, item, failure.length - (step.failure?.length ?? 0));
+  editStep(layout, item, step, failure.length - (step.failure?.length ?? 0));
   step.failure = failure;
   step.failures = (step.failures ?? 0) + 1;
   step.token = undefined;

@@ -86,6 +86,13 @@ export class SortedSet {
     records.delete(only);
   }
 
+  clear(key = this.#root): void {
+    const page = this.#records.get<Page>(key);
+    if (page === undefined) return;
+    for (const child of page.children ?? []) this.clear(child);
+    this.#records.delete(key);
+  }
+
   #collect(key: ByteString, after: string, limit: number, found: string[]): void {
     const page = this.#records.get<Page>(key);
     if (page === undefined) return;

@@ -11,6 +11,8 @@ export const timerKinds = {
   item: 'i',
   dueItem: 'd',
   orphan: 'o',
+  parents: 'p',
+  stopping: 's',
   claims: 'c',
   timeoutScan: 'C',
   lostScan: 'L',

@@ -224,6 +224,11 @@ export abstract class Backend {
   /** A hint that a native request follows at the end of this event-loop turn. */
   expectRequest(): void {}
 
+  /** Tells a virtual clock that work starts which may do real I/O. Call the result when it ends. */
+  expectIo(_work: object, _timeoutMs: number): (() => void) | undefined {
+    return undefined;
+  }
+
   /** Throws if retrying is pointless, because no timeout can pass on this backend's clock. */
   checkConnected(): void {}
 

@@ -5,9 +5,30 @@ import type { Clock } from '../../ports/clock.ts';
 /** Bounds `settle()`, which an endless immediate retry would otherwise keep from returning. */
 const turnsMax = 100_000;
 
+/** How long the clock stands still for work that may be doing real I/O. */
+const ioMsMax = 250;
+
 interface Timer {
   readonly dueMs: number;
   readonly callback: () => void;
+  /** The work in whose async context it was set. */
+  readonly io: Io | undefined;
+}
+
+interface Io {
+  readonly timeoutAtMs: number;
+  /** Its pending timers. While it has any, it waits for this clock and not for I/O. */
+  timers: number;
+  /** Resolves when the work ends, or has had its real time. Set once the clock has waited for it. */
+  over?: Promise<void>;
+  onEnd?: () => void;
+}
+
+/** What the clock needs in order to wait for real I/O. */
+export interface RealTime {
+  after(delayMs: number, callback: () => void): Cancel;
+  /** The work in whose async context the caller runs. */
+  current(): object | undefined;
 }
 
 export class ManualClock implements Clock {
@@ -18,11 +39,15 @@ export class ManualClock implements Clock {
   #soon = 0;
 
   readonly #nextTurn: (callback: () => void) => void;
+  readonly #realTime: RealTime | undefined;
+  readonly #io = new Map<object | undefined, Io>();
 
   constructor(
     startedMs: number,
     nextTurn: (callback: () => void) => void = (callback) => setImmediate(callback),
+    realTime?: RealTime,
   ) {
+    this.#realTime = realTime;
     this.#nextTurn = nextTurn;
     this.#startedMs = startedMs;
   }
@@ -37,9 +62,11 @@ export class ManualClock implements Clock {
 
   after(delayMs: number, callback: () => void): Cancel {
     if (delayMs > 0) {
-      const timer = { dueMs: this.#nowMs + delayMs, callback };
+      const io = this.#io.size === 0 ? undefined : this.#io.get(this.#realTime!.current());
+      const timer = { dueMs: this.#nowMs + delayMs, callback, io };
       this.#timers.add(timer);
-      return () => this.#timers.delete(timer);
+      if (io !== undefined) io.timers++;
+      return () => this.#remove(timer);
     }
     let wanted = true;
     this.endOfTurn(() => {
@@ -62,6 +89,17 @@ export class ManualClock implements Clock {
     this.endOfTurn(callback);
   }
 
+  /** Holds the clock back for a moment of real time, until the returned function is called. */
+  expectIo(work: object, timeoutMs: number): Cancel | undefined {
+    if (this.#realTime === undefined) return undefined;
+    const io: Io = { timeoutAtMs: this.#nowMs + timeoutMs, timers: 0 };
+    this.#io.set(work, io);
+    return () => {
+      this.#io.delete(work);
+      io.onEnd?.();
+    };
+  }
+
   /** Advances the clock, firing due timers in order and letting each one's work settle. */
   async advance(durationMs: number): Promise<void> {
     const endMs = this.#nowMs + durationMs;
@@ -70,14 +108,40 @@ export class ManualClock implements Clock {
       let next: Timer | undefined;
       for (const timer of this.#timers)
         if (next ? timer.dueMs < next.dueMs : timer.dueMs <= endMs + 1e-9) next = timer;
+      const waits = this.#io.size === 0 ? [] : this.#waitsBefore(next?.dueMs ?? endMs);
+      if (waits.length > 0) {
+        await Promise.race(waits);
+        await this.settle();
+        continue;
+      }
       if (next === undefined) break;
-      this.#timers.delete(next);
+      this.#remove(next);
       this.#nowMs = Math.max(this.#nowMs, next.dueMs);
       next.callback();
       await this.settle();
     }
     this.#nowMs = Math.max(this.#nowMs, endMs);
     await this.settle();
+  }
+
+  #remove(timer: Timer): void {
+    if (this.#timers.delete(timer) && timer.io !== undefined) timer.io.timers--;
+  }
+
+  #waitsBefore(atMs: number): Promise<void>[] {
+    if (atMs <= this.#nowMs) return [];
+    return [...this.#io].flatMap(([work, io]) => {
+      if (io.timers > 0 && atMs < io.timeoutAtMs) return [];
+      io.over ??= new Promise((resolve) => {
+        const cancel = this.#realTime!.after(ioMsMax, () => io.onEnd!());
+        io.onEnd = () => {
+          cancel();
+          this.#io.delete(work);
+          resolve();
+        };
+      });
+      return io.over;
+    });
   }
 
   /** Runs all pending work that does not wait for a timer. */

@@ -6,6 +6,7 @@ import type { Kv } from '../../kv/api.ts';
 import { coversRecords, withRecords } from '../../kv/store/record-range.ts';
 import { onlyReads } from '../../mvcc/check-request.ts';
 import type { RangeRequest, TxnRequest, TxnResponse } from '../../mvcc/request.ts';
+import type { Cancel } from '../../ports/callbacks.ts';
 import type { Sha256 } from '../../ports/crypto.ts';
 import { isLongPoll } from '../../primitives/native/protocol.ts';
 import { nativeRequired } from '../../primitives/view.ts';
@@ -67,6 +68,10 @@ export class MemoryBackend extends Backend {
 
   override get currentRevision(): number | undefined {
     return this.#connected ? this.#memory.machine.model.revision : undefined;
+  }
+
+  override expectIo(work: object, timeoutMs: number): Cancel | undefined {
+    return this.#memory.clock.expectIo(work, timeoutMs);
   }
 
   async native(request: Uint8Array, limits: AttemptLimits): Promise<Uint8Array> {

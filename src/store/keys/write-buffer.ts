@@ -101,6 +101,8 @@ const envelopeBytes = 2_048;
 const writeOverheadBytes = 64;
 
 export class WriteBuffer {
+  /** Called for each write, to detect those that will be lost. */
+  onWrite: (() => void) | undefined;
   readonly #core: Core;
   readonly #spareOperations: number;
   readonly #hold: Hold | undefined;
@@ -265,6 +267,7 @@ export class WriteBuffer {
 
   /** Returns false if the write must be ignored, because its transaction was rejected. */
   #grow({ operations, values, bytes }: Record<'operations' | 'values' | 'bytes', number>): boolean {
+    this.onWrite?.();
     const { cluster } = this.#core.executor;
     const operationsMax = cluster.operationsMax + (cluster.isNative ? 0 : this.#spareOperations);
     if (this.size + operations > operationsMax) {

@@ -98,7 +98,7 @@ function hookWorker<Value>(
     name: `${name}:${hook.name}`,
     queue: noticeQueueOf(queue, hook.state),
     format: bytes,
-    isWorkflow: false,
+    workflow: undefined,
     policy: { ...retries, visibilityMs: Math.max(policy.visibilityMs, visibilityMsMin) },
   };
   const handle = async (notice: unknown, run: ItemRun): Promise<void> => {

@@ -1,11 +1,10 @@
 /** One attempt at one item: it runs the handler and reports exactly one outcome to the store. */
 import { CancelController } from '../../base/cancel-signal.ts';
 import { QuorateError } from '../../base/errors.ts';
-import { warnOnce } from '../../base/warnings.ts';
 import { toText } from '../../primitives/byte-string.ts';
 import { tooLarge } from '../../primitives/native/protocol.ts';
+import type { Deadline } from '../../primitives/queue/deadlines.ts';
 import { progressLengthMax } from '../../primitives/queue/item-texts.ts';
-import { type StepRef, stepResultSizeMax } from '../../primitives/queue/journal.ts';
 import {
   type ClaimRef,
   type GrantDetails,
@@ -13,30 +12,33 @@ import {
   timeoutMessage,
 } from '../../primitives/queue/lifecycle.ts';
 import { resumeItem, suspendItem } from '../../primitives/queue/steps.ts';
-import {
-  completeItem,
-  failItem,
-  releaseItem,
-  reportProgress,
-} from '../../primitives/queue/work.ts';
+import type { Ending } from '../../primitives/queue/wind-down.ts';
+import { failItem, releaseItem, reportProgress } from '../../primitives/queue/work.ts';
 import { queuePrefix } from '../../primitives/record-keys.ts';
-import { checkNumber, durationMsMax, wireDuration } from '../check-number.ts';
 import { nameOfWire } from '../key-layout.ts';
 import { decoded, jsonText } from '../keys/formats.ts';
-import { type EncodedWrites, WriteBuffer } from '../keys/write-buffer.ts';
+import type { EncodedWrites } from '../keys/write-buffer.ts';
 import { hasCode, isRejection } from '../runtime/failures.ts';
-import { LazySignal, withSignal } from '../runtime/lazy-signal.ts';
 import { lockScopes } from '../runtime/lock-scopes.ts';
 import type { Session } from '../runtime/session.ts';
 import { type OpenSpan, startItemSpan } from '../tracing.ts';
+import { reportCancelled } from '../workflows/cancelled-run.ts';
+import type { KeptRuns } from '../workflows/kept-runs.ts';
+import { warnAbout } from '../workflows/misuse.ts';
 import { recordFailure } from '../workflows/recorded-failure.ts';
-import type { StepHost } from '../workflows/step-calls.ts';
-import type { StepOptions } from '../workflows/step-policy.ts';
-import { StepRunner } from '../workflows/step-runner.ts';
+import {
+  complete,
+  continueAsNew,
+  isRecordedFailure,
+  prepareFailure,
+} from '../workflows/run-reports.ts';
+import type { StepHost, Suspension } from '../workflows/step-host.ts';
+import type { StepRunner } from '../workflows/step-runner.ts';
 import { ClaimExtension } from './claim-extension.ts';
 import { ClaimTimer } from './claim-timer.ts';
 import { encodeDetails } from './error-details.ts';
 import { describeFailure } from './failure-text.ts';
+import { Handling, isStuck, resultNotKept, resultOf } from './handling.ts';
 import { type ItemRun, isPermanent } from './item-run.ts';
 import { warnAboutOwnPush } from './own-push.ts';
 import type { QueueContext } from './queue-context.ts';
@@ -54,15 +56,18 @@ export interface AttemptOwner {
   /** Whether the worker has used half of its `drainMs`. */
   isDrainEnding(): boolean;
   readonly abandonAfterMs: number;
+  readonly keptRuns: KeptRuns<Handling<ItemAttempt>>;
   /** The handler has settled, is suspended or was abandoned. */
   handlerEnded(): void;
   /** The outcome has committed, or the store has closed. */
   reported(attempt: ItemAttempt): void;
 }
 
-const slowToStopMs = 4_000;
-/** Stored in place of a result that is too large or not JSON. */
-export const resultNotKept = '';
+interface Returned {
+  readonly result: unknown;
+  readonly writes: EncodedWrites | undefined;
+}
+type Outcome = Returned | { readonly error: unknown };
 
 export class ItemAttempt implements StepHost {
   readonly context: QueueContext;
@@ -79,14 +84,12 @@ export class ItemAttempt implements StepHost {
   startedMs = 0;
   readonly #owner: AttemptOwner;
   readonly #details: GrantDetails;
-  readonly #signal = new LazySignal();
-  readonly #writes: WriteBuffer;
   readonly #span: OpenSpan | undefined;
-  #steps: StepRunner | undefined;
-  #postponeMs: number | undefined;
+  #handling: Handling<ItemAttempt>;
   #timer: ClaimTimer | undefined;
   #extension: ClaimExtension | undefined;
-  #handlerEnded = false;
+  /** Set once the handler has settled, is suspended or was abandoned. */
+  #ending: Ending | undefined;
   #isFatal = false;
   /** Created when the handler's signal aborts, and fired when the handler ends. */
   #stopped: CancelController | undefined;
@@ -99,12 +102,16 @@ export class ItemAttempt implements StepHost {
     this.claim = claim;
     this.id = nameOfWire(claim.id);
     this.#details = details;
-    this.#writes = new WriteBuffer(owner.context.core, 2);
+    this.#handling = new Handling(this);
     this.#span = startItemSpan(owner.context.name, this.id, details);
   }
 
   get signal(): AbortSignal {
-    return this.#signal.signal;
+    return this.#handling.signal.signal;
+  }
+
+  get attempt(): number {
+    return this.#details.attempt;
   }
 
   get policy(): RetryPolicy {
@@ -114,7 +121,7 @@ export class ItemAttempt implements StepHost {
   }
 
   get isDrainEnding(): boolean {
-    return this.context.isWorkflow && this.#owner.isDrainEnding();
+    return this.#owner.isDrainEnding();
   }
 
   get generation(): string | undefined {
@@ -126,37 +133,71 @@ export class ItemAttempt implements StepHost {
     return this.#report === undefined;
   }
 
+  get #steps(): StepRunner | undefined {
+    return this.#handling.host === this ? this.#handling.steps : undefined;
+  }
+
   /** Never rejects. It stays pending if the handler suspends. */
   async run(body: Uint8Array): Promise<void> {
     const { queue, format } = this.context;
+    const { keptRuns, handler } = this.#owner;
     const key = `${queuePrefix}${toText(queue)}/waiting/${toText(this.claim.id)}`;
+    const handling = this.#handling;
     lockScopes.handlers++;
-    let report: () => Promise<unknown>;
-    let outcome: 'returned' | 'threw' | 'failed' = 'returned';
+    let outcome: Outcome | undefined;
     try {
+      if (keptRuns.has(this.id) && (await keptRuns.resume(this, (kept) => this.#adopt(kept))))
+        return;
       const value = await decoded(format, key, body);
-      if (this.#details.hasSteps) await this.#stepRunner().records.load();
-      if (this.#owner.quitting || this.aborted || !this.session.alive)
-        report = () => this.#release(0);
-      else {
-        const { handler } = this.#owner;
-        const handle = () => handler(value, this.#itemRun(key));
+      if (this.#details.hasSteps) await handling.runner().load();
+      if (this.#mayStart()) {
+        const handle = () => handler(value, handling.createRun(key));
         const result = await (this.#span ? this.#span.enter(handle) : handle());
-        const postponeMs = this.#postponeMs;
-        const writes = this.#writes.size === 0 ? undefined : await this.#writes.encode();
-        report =
-          postponeMs === undefined
-            ? () => this.#complete(result, writes)
-            : () => this.#release(postponeMs);
+        const writes = handling.writes.size === 0 ? undefined : await handling.writes.encode();
+        outcome = { result, writes };
       }
     } catch (error) {
-      const isLast = this.#details.attempt >= this.policy.attempts;
-      outcome = isLast || this.#isPermanent(error) ? 'failed' : 'threw';
-      report = () => this.#interruptedOrFailed(error);
+      outcome = { error };
     }
-    if (this.#steps !== undefined) await this.#steps.close(outcome);
-    this.#endHandler();
-    void this.#decide(report);
+    // If the run stayed in memory while it was suspended, a later attempt has taken it over.
+    return handling.host.#settle(outcome);
+  }
+
+  #mayStart(): boolean {
+    return !this.#owner.quitting && !this.aborted && this.session.alive;
+  }
+
+  #adopt(kept: Handling<ItemAttempt>): boolean {
+    if (!this.#mayStart()) return false;
+    this.#handling = kept;
+    kept.moveTo(this);
+    return true;
+  }
+
+  /** @param outcome undefined if the handler was not started */
+  async #settle(outcome: Outcome | undefined): Promise<void> {
+    const { postponeMs, steps } = this.#handling;
+    const isSuspended = steps?.state.isSuspended === true;
+    if (outcome !== undefined && 'error' in outcome) {
+      const { error } = outcome;
+      if (isSuspended) return steps.state.threwLate(error);
+      const isLast = this.#details.attempt >= this.policy.attempts || this.#isPermanent(error);
+      if (steps !== undefined) await steps.state.settled(isLast ? 'failed' : 'threw');
+      this.#endHandler('stopped');
+      return void this.#decide(() => this.#interruptedOrFailed(error));
+    }
+    const isDone = outcome !== undefined && postponeMs === undefined;
+    if (steps !== undefined) await steps.state.settled('returned');
+    if (isSuspended) {
+      // The store completes it unless a worker has started it again. Otherwise it must run again.
+      warnAbout(this.context, 'ioOutsideStep');
+      await this.#report;
+      if (!isDone || !steps.records.isCurrent || !(await this.#complete(outcome, true)))
+        steps.state.continued();
+      return;
+    }
+    this.#endHandler(isDone ? 'returned' : 'stopped');
+    void this.#decide(() => (isDone ? this.#complete(outcome) : this.#release(postponeMs ?? 0)));
   }
 
   /** Starts the timer of the visibility timeout, unless the handler was quick enough to need none. */
@@ -167,9 +208,17 @@ export class ItemAttempt implements StepHost {
 
   abort(reason: unknown): void {
     this.aborted = true;
-    this.#signal.abort(() => reason);
-    this.#steps?.interrupt();
-    if (!this.#handlerEnded && this.#stopped === undefined) void this.#abandonIfStuck();
+    if (this.#handling.host === this) this.#handling.signal.abort(() => reason);
+    this.#steps?.state.abort();
+    if (this.#ending !== undefined || this.#stopped !== undefined) return;
+    this.#stopped = new CancelController();
+    void isStuck(this.context, this.#owner.abandonAfterMs, this.#fields, this.#stopped).then(
+      (is) => {
+        if (!is) return;
+        this.#endHandler('unknown');
+        void this.#decide(() => this.#release(0));
+      },
+    );
   }
 
   lose(cancelled: boolean): void {
@@ -185,6 +234,12 @@ export class ItemAttempt implements StepHost {
     }
     void this.#decide(async () => this.#span?.fail(reason));
     this.abort(reason);
+    if (!cancelled) return;
+    const ended = new Promise<Ending>((resolve) => {
+      if (this.#ending !== undefined) resolve(this.#ending);
+      else this.#stopped!.subscribe(() => resolve(this.#ending!));
+    });
+    void reportCancelled(this, this.#steps, ended);
   }
 
   /**
@@ -200,12 +255,12 @@ export class ItemAttempt implements StepHost {
   }
 
   keepClaim(): void {
-    if (!this.#timer?.needsRenewal || !this.undecided || !this.#steps?.calls.isBusy) return;
+    if (!this.#timer?.needsRenewal || !this.undecided || !this.#steps?.state.isActive) return;
     if (this.#extension?.covers(0)) return this.renewed();
     this.#timer.needsRenewal = false;
     const { core, queue } = this.context;
     const renew = () => core.executor.run(reportProgress, { queue, claim: this.claim });
-    this.#steps.calls.request('renew the claim of a running step', renew).then(
+    this.#steps.commands.request('renew the claim of a running step', renew).then(
       () => this.renewed(),
       (err: unknown) => core.logger.warn({ ...this.#fields, err }, 'could not renew a claim'),
     );
@@ -217,36 +272,53 @@ export class ItemAttempt implements StepHost {
     if (fits || !core.executor.cluster.has('release-0.5')) return undefined;
     this.#extension ??= new ClaimExtension(this.context, this.claim);
     if (this.#extension.covers(timeoutMs)) return void this.renewed();
-    return this.#steps!.calls.request('extend the claim of a step', () =>
+    return this.#steps!.commands.request('extend the claim of a step', () =>
       this.#extension!.extend(timeoutMs),
     ).then(() => this.renewed());
   }
 
   fail(error: unknown): void {
     this.#isFatal = true;
-    this.#endHandler();
+    this.#endHandler('stopped');
     void this.#decide(() => this.#interruptedOrFailed(error));
   }
 
-  suspend(pending: readonly StepRef[]): void {
+  continueAsNew(body: Uint8Array): void {
+    const { writes, steps } = this.#handling;
+    this.#endHandler('stopped');
+    void this.#decide(async () => {
+      try {
+        const encoded = writes.size === 0 ? undefined : await writes.encode();
+        const task = { ...this.#task('continue a run as new'), isFinal: isRejection };
+        await this.context.core.client.supervise(task, () => continueAsNew(steps!, body, encoded));
+      } catch (error) {
+        if (!this.context.core.client.closed.aborted) await this.#fail(error);
+      }
+    });
+  }
+
+  suspend(suspension: Suspension): void {
     const { core, queue } = this.context;
-    this.#endHandler();
-    if (pending.length === 0 && !this.aborted) return void this.handBack();
+    const steps = this.#steps!;
+    this.#endHandler('stopped');
+    if (steps.state.keptEpoch !== undefined)
+      this.#owner.keptRuns.add(this.id, steps, this.#handling);
     void this.#decide(() =>
-      pending.length === 0
-        ? this.#interruptedOrFailed(this.signal.reason)
-        : core.client.persist(this.#task('suspend a queue item'), () =>
-            core.executor.run(suspendItem, { queue, claim: this.claim, pending }),
-          ),
+      core.client.persist(this.#task('suspend a queue item'), () =>
+        core.executor.run(suspendItem, { queue, claim: this.claim, ...suspension }),
+      ),
+    );
+  }
+
+  interrupted(delayMs: number): void {
+    this.#endHandler('stopped');
+    void this.#decide(() =>
+      this.aborted ? this.#interruptedOrFailed(this.signal.reason) : this.#release(delayMs),
     );
   }
 
   resume(lingerMs: number): void {
     const { core, queue } = this.context;
-    warnOnce(
-      `a handler of queue "${this.context.name}" awaited something outside a step while a sleep or wait was pending, so that code runs again: move it into run.step()`,
-      core.logger,
-    );
     void this.#report!.then(() =>
       core.client.persist(this.#task('resume a queue item'), () =>
         core.executor.run(resumeItem, { queue, id: this.claim.id, lingerMs }),
@@ -254,39 +326,7 @@ export class ItemAttempt implements StepHost {
     );
   }
 
-  #stepRunner(): StepRunner {
-    this.#steps ??= new StepRunner(this);
-    return this.#steps;
-  }
-
-  #itemRun(key: string): ItemRun {
-    const run: Omit<ItemRun, 'signal'> = {
-      id: this.id,
-      attempt: this.#details.attempt,
-      key: this.claim.key === undefined ? key : toText(this.claim.key),
-      fencingToken: this.claim.token,
-      writes: this.#writes.root(),
-      progress: (value) => this.#progress(value),
-      postpone: (delayMs) => {
-        checkNumber('delayMs', delayMs ?? Number.NaN, { max: durationMsMax });
-        this.#postponeMs = Math.max(1, wireDuration(delayMs));
-      },
-      step: (name, work, options?: StepOptions) =>
-        this.#stepRunner().step(name, work, options) as Promise<never>,
-      sleep: (name, durationMs) => this.#stepRunner().sleep(name, durationMs) as Promise<void>,
-      waitFor: (name, options) => this.#stepRunner().waitFor(name, options) as Promise<never>,
-    };
-    if (this.context.isWorkflow) {
-      const more: Pick<StepRunner, 'sleepUntil' | 'invoke'> = {
-        sleepUntil: (...args) => this.#stepRunner().sleepUntil(...args),
-        invoke: (...args) => this.#stepRunner().invoke(...args),
-      };
-      Object.assign(run, more);
-    }
-    return withSignal(run, this.#signal);
-  }
-
-  #progress(value: unknown): Promise<void> {
+  progress(value: unknown): Promise<void> {
     const { core, queue } = this.context;
     const progress = value === undefined ? undefined : jsonText(value);
     if (progress !== undefined && progress.length > progressLengthMax)
@@ -304,9 +344,9 @@ export class ItemAttempt implements StepHost {
   }
 
   #armTimeout(delayMs: number): void {
-    const { core, policy, isWorkflow } = this.context;
+    const { core, policy, workflow } = this.context;
     this.#timer ??= new ClaimTimer(core.clock, {
-      onHalfway: isWorkflow ? () => this.keepClaim() : undefined,
+      onHalfway: workflow && (() => this.keepClaim()),
       onTimeout: () => {
         const error = new QuorateError('timeout', timeoutMessage(policy));
         void this.#decide(() => this.#fail(error));
@@ -316,41 +356,9 @@ export class ItemAttempt implements StepHost {
     this.#timer.restart(delayMs);
   }
 
-  /**
-   * Frees the slot of a handler that ignores its abort signal. Otherwise each retry of an item that
-   * hangs would take another slot, until none is left.
-   */
-  async #abandonIfStuck(): Promise<void> {
-    const { core, name } = this.context;
-    const { abandonAfterMs } = this.#owner;
-    const stopped = new CancelController();
-    this.#stopped = stopped;
-    const isStuckAfter = async (delayMs: number): Promise<boolean> => {
-      await core.client.rest(delayMs, stopped);
-      return !stopped.aborted && !core.client.closed.aborted;
-    };
-    const fields = { ...this.#fields, abandonAfterMs };
-    if (abandonAfterMs > slowToStopMs) {
-      if (!(await isStuckAfter(slowToStopMs))) return;
-      core.logger.warn(
-        fields,
-        'a queue handler ignores its signal and still holds a slot: pass the signal to what it awaits',
-      );
-    }
-    const leftMs = abandonAfterMs > slowToStopMs ? abandonAfterMs - slowToStopMs : abandonAfterMs;
-    if (!(await isStuckAfter(leftMs))) return;
-    core.logger.error(
-      fields,
-      'abandoned a queue handler that did not stop: its slot is free, but its code may still run',
-    );
-    core.abandonedHandlers.set(name, (core.abandonedHandlers.get(name) ?? 0) + 1);
-    this.#endHandler();
-    void this.#decide(() => this.#release(0));
-  }
-
-  #endHandler(): void {
-    if (this.#handlerEnded) return;
-    this.#handlerEnded = true;
+  #endHandler(ending: Ending): void {
+    if (this.#ending !== undefined) return;
+    this.#ending = ending;
     this.#stopped?.fire(undefined);
     lockScopes.handlers--;
     this.#owner.handlerEnded();
@@ -366,11 +374,13 @@ export class ItemAttempt implements StepHost {
     return this.#report;
   }
 
+  /** Returns whether the item has completed. @param isLate the handler returned after it was suspended */
   async #complete(
-    value: unknown,
-    writes: EncodedWrites | undefined,
-    result = this.#resultOf(value),
-  ): Promise<void> {
+    returned: Returned,
+    isLate = false,
+    result = resultOf(this.context, this.#fields, returned.result),
+  ): Promise<boolean> {
+    const { writes } = returned;
     const { core, queue } = this.context;
     const args = { queue, claim: this.claim, result, changes: writes?.changes };
     if (writes !== undefined) warnAboutOwnPush(this.context, this.claim, writes);
@@ -378,39 +388,26 @@ export class ItemAttempt implements StepHost {
     const isFinal = (error: unknown): boolean =>
       isRejection(error) && (writes !== undefined || !hasCode(error, 'access-denied'));
     try {
-      const reply = await core.client.supervise(
+      const isCompleted = await core.client.supervise(
         { action: 'complete a queue item', fields: this.#fields, isFinal },
         () => {
           attempts++;
-          return core.executor.run(completeItem, args, {}, writes?.blobs);
+          return complete(this, this.#steps, args, writes?.blobs);
         },
       );
-      if (reply.value || attempts > 1) return;
+      if (isCompleted || attempts > 1 || isLate) return isCompleted;
       core.logger.warn(
         this.#fields,
         'a queue handler finished after its claim had ended; its result and writes were discarded',
       );
     } catch (error) {
-      if (core.client.closed.aborted) return;
+      if (core.client.closed.aborted) return false;
       if (result && hasCode(error, 'request-too-large'))
-        return this.#complete(value, writes, resultNotKept);
-      await this.#fail(error);
+        return this.#complete(returned, isLate, resultNotKept);
+      // The next attempt meets the same error, and has a claim to report it with.
+      if (!isLate) await this.#fail(error);
     }
-  }
-
-  /** Handlers often return something by accident, so an unusable result does not fail the item. */
-  #resultOf(value: unknown): string | undefined {
-    if (value === undefined) return undefined;
-    try {
-      const result = jsonText(value);
-      return result.length <= stepResultSizeMax ? result : resultNotKept;
-    } catch (err) {
-      this.context.core.logger.debug(
-        { ...this.#fields, err },
-        'the result of a queue item is not JSON',
-      );
-      return resultNotKept;
-    }
+    return false;
   }
 
   #interruptedOrFailed(err: unknown): Promise<unknown> {
@@ -423,8 +420,8 @@ export class ItemAttempt implements StepHost {
   }
 
   #isPermanent(err: unknown): boolean {
-    // A workflow step that threw has used all its attempts, so a rerun would replay the same error.
-    if (this.context.isWorkflow && this.#steps?.failures.throwerOf(err) !== undefined) return true;
+    if (this.#isFatal && hasCode(err, 'workflow-mismatch')) return true;
+    if (isRecordedFailure(this.#steps, err)) return true;
     return isPermanent(err) || hasCode(err, 'step-limit');
   }
 
@@ -435,8 +432,8 @@ export class ItemAttempt implements StepHost {
       core.logger.warn({ ...this.#fields, err }, 'a lost session interrupted a queue item');
       return Promise.resolve(this.#span?.fail(err));
     }
-    const step = this.#steps?.failures.throwerOf(err)?.ref.name;
-    const isRecorded = step !== undefined && this.context.isWorkflow;
+    const step = this.#steps?.throwerOf(err)?.ref.name;
+    const isRecorded = isRecordedFailure(this.#steps, err);
     const permanent = this.#isPermanent(err);
     const fields = { ...this.#fields, ...(step !== undefined && { step }), err };
     const isFinal = permanent || this.#details.attempt >= this.policy.attempts;
@@ -457,20 +454,14 @@ export class ItemAttempt implements StepHost {
         step,
         failure: recordFailure(err, this.#isFatal),
       }),
-      deadlines:
-        isFinal && this.context.isWorkflow ? this.#steps?.failures.deadlinesAt(err) : undefined,
       permanent,
       jitter: jitter * core.client.backend.random.fraction(),
     };
-    const record = () =>
+    const record = (deadlines?: Deadline[]) =>
       core.client.persist(this.#task('record a failed attempt'), () =>
-        core.executor.run(failItem, args),
+        core.executor.run(failItem, { ...args, deadlines }),
       );
-    if (!isFinal || !this.context.isWorkflow || this.#steps === undefined) return record();
-    return this.#steps
-      .stopUnneeded(err)
-      .catch((err: unknown) => core.logger.warn({ ...this.#fields, err }, 'could not stop a step'))
-      .then(record);
+    return isFinal && this.#steps ? prepareFailure(this.#steps, err).then(record) : record();
   }
 
   #release(delayMs: number): Promise<unknown> {

@@ -2,8 +2,10 @@
 import { ordinary } from '../../base/prototypes.ts';
 import { toText } from '../../primitives/byte-string.ts';
 import { type Described, listQueues, queueStats } from '../../primitives/queue/inspect.ts';
+import { type JournalPart, readJournal } from '../../primitives/queue/journal-reads.ts';
 import type { ItemState } from '../../primitives/queue/lifecycle.ts';
 import { isFinished } from '../../primitives/queue/queue-state.ts';
+import { keyOf, type Step } from '../../primitives/queue/step-record.ts';
 import { nameOfWire } from '../key-layout.ts';
 import { decoded, type Json } from '../keys/formats.ts';
 import type { Reply } from '../runtime/calls.ts';
@@ -27,6 +29,8 @@ export interface FailedItem<Value> extends ErrorDetails {
 export interface StepInfo {
   readonly name: string;
   readonly kind: 'step' | 'sleep' | 'wait';
+  /** Inside `run.race()` or `run.map()`: `name/occurrence/key` for each of them, outermost first. */
+  readonly branch?: string;
   /** The name of the application instance that ran the step. */
   readonly by: string | undefined;
   readonly startedAt: Date;
@@ -64,6 +68,8 @@ export interface ItemInfo<Value> extends ErrorDetails {
   /** The step whose error failed the item. */
   readonly failedStep?: string;
   readonly steps: readonly StepInfo[];
+  /** The events that no wait has taken, oldest first. Absent if there are none. */
+  readonly events?: readonly { readonly name: string; readonly value: Json | undefined }[];
   /** When the item was pushed. Undefined on plain etcd. */
   readonly pushedAt: Date | undefined;
   readonly startedAt: Date | undefined;
@@ -107,14 +113,18 @@ export async function allQueues(core: Core, options: CallOptions): Promise<Queue
 }
 
 export async function itemInfo<Value>(
-  { core, format, name }: QueueContext<Value>,
+  context: QueueContext<Value>,
   item: Described,
   reply: Pick<Reply<unknown>, 'nowMs' | 'blobs'>,
 ): Promise<ItemInfo<Value>> {
+  const { core, format, name } = context;
   const offsetMs = core.clock.wallMs() - reply.nowMs;
   const dateOf = (timeMs: number | undefined): Date | undefined =>
     timeMs === undefined ? undefined : new Date(timeMs + offsetMs);
-  const { state, attempts, priority = 0, by, error, stack, blob, steps = [] } = item;
+  const { state, attempts, priority = 0, by, error, stack, blob, events } = item;
+  const steps = (await unabridged(context, item)).filter(
+    (step): step is Step & Pick<StepInfo, 'kind'> => step.kind !== 'race' && step.kind !== 'patch',
+  );
   const value =
     blob === undefined
       ? undefined
@@ -139,6 +149,7 @@ export async function itemInfo<Value>(
     steps: steps.map((step) => ({
       name: step.name,
       kind: step.kind,
+      ...(step.branch !== undefined && { branch: step.branch }),
       by: step.by,
       startedAt: dateOf(step.startedMs)!,
       endedAt: dateOf(step.endedMs),
@@ -153,11 +164,30 @@ export async function itemInfo<Value>(
         child: { queue: nameOfWire(step.child.queue), id: nameOfWire(step.child.id) },
       }),
     })),
+    ...(events && { events: events.map(({ name, value }) => ({ name, value: parsed(value) })) }),
     pushedAt: dateOf(item.pushedMs),
     startedAt: dateOf(item.startedMs),
     finishedAt: isFinished(state) ? dateOf(item.sinceMs) : undefined,
     dueAt: state === 'running' ? undefined : dateOf(item.timerMs),
   };
+}
+
+/** Fetches the outcomes that did not fit into the item's description, as far as the store still has them. */
+async function unabridged<Value>(
+  { core, queue }: QueueContext<Value>,
+  { id, steps = [] }: Described,
+): Promise<readonly Step[]> {
+  if (!steps.some(({ isAbridged }) => isAbridged)) return steps;
+  const whole = new Map<string, Step>();
+  for (let page: number | undefined = 0; page !== undefined; ) {
+    const part: JournalPart = (await core.executor.run(readJournal, { queue, id, page })).value;
+    for (const step of part.steps) whole.set(keyOf(step), step);
+    page = part.next;
+  }
+  return steps.map((step) => {
+    const found = step.isAbridged ? whole.get(keyOf(step)) : undefined;
+    return found?.startedMs === step.startedMs ? found : step;
+  });
 }
 
 function parsed(json: string | undefined): Json | undefined {

@@ -9,8 +9,10 @@ export type { Jsonified } from '../keys/jsonified.ts';
 export interface StepRun {
   /** The same on every attempt of this step. Use it as an idempotency key. */
   readonly id: string;
+  /** 1 for the step's first attempt. On a plain queue, it is the item's attempt. */
+  readonly attempt: number;
   /**
-   * Fires with the run's signal, when the step times out, and if the handler returns before the
+   * Fires with the run's signal, when the step times out or loses a `run.race()`, and if the handler returns before the
    * step ends.
    */
   readonly signal: AbortSignal;
@@ -29,7 +31,10 @@ export interface ItemRun extends Run {
    * awaited: a failure is also logged.
    */
   progress(value?: unknown): Promise<void>;
-  /** When the handler returns, runs the item again after `delayMs`. It uses no attempt and drops `writes`. */
+  /**
+   * When the handler returns, runs the item again after `delayMs`. Inside a step, it does that for the step.
+   * It uses no attempt and drops `writes`.
+   */
   postpone(delayMs: number): void;
   /**
    * Runs `work` unless this step is already recorded, and returns its result as JSON keeps it. Steps are

@@ -3,13 +3,14 @@ import type { ByteString } from '../../primitives/byte-string.ts';
 import type { Format } from '../keys/formats.ts';
 import type { Core } from '../runtime/core.ts';
 import { hasCode } from '../runtime/failures.ts';
+import type { WorkflowSettings } from '../workflows/step-policy.ts';
 import type { QueueConfig } from './options.ts';
 
 export interface QueueContext<Value = unknown> extends QueueConfig {
   readonly core: Core;
   readonly name: string;
-  readonly isWorkflow: boolean;
-  readonly stepTimeoutMs?: number | undefined;
+  /** Undefined for a plain queue. */
+  readonly workflow: WorkflowSettings | undefined;
   /** The queue's name, escaped and encoded as it appears in commands. */
   readonly queue: ByteString;
   readonly format: Format<Value, never>;

@@ -119,22 +119,20 @@ export class Queue<Value, Given = Value> {
     name: string,
     format: FormatLike<Value, Given>,
     options: QueueOptions,
-    workflow?: Pick<QueueContext, 'stepTimeoutMs'>,
+    workflow?: QueueContext['workflow'],
   ) {
     this.#leniently = core.isStrict ? strictly : lenientReader(name);
     const config = queueConfigOf(options, this.#leniently, core.isStrict);
     this.name = name;
     this.#format = formatOf(format);
-    const isWorkflow = workflow !== undefined;
-    const policy = isWorkflow ? { ...config.policy, isWorkflow } : config.policy;
+    const policy = workflow ? { ...config.policy, isWorkflow: true } : config.policy;
     const queue = wireName(name);
     this.#context = {
       ...config,
-      ...workflow,
+      workflow,
       policy,
       core,
       name,
-      isWorkflow,
       queue,
       format: this.#format,
     };

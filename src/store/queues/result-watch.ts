@@ -10,7 +10,7 @@ import { Deadline } from '../runtime/deadline.ts';
 import { hasCode, isRejection } from '../runtime/failures.ts';
 import type { CallOptions } from '../runtime/options.ts';
 import { decodeDetails, reviveError } from './error-details.ts';
-import { resultNotKept } from './item-attempt.ts';
+import { resultNotKept } from './handling.ts';
 import type { QueueContext } from './queue-context.ts';
 import { TicketReturns, takeTickets } from './result-tickets.ts';
 

@@ -38,7 +38,7 @@ export class StoredSettings {
 
   constructor(context: QueueContext) {
     this.#context = context;
-    this.areStored = context.settings === undefined && !context.isWorkflow;
+    this.areStored = context.settings === undefined && !context.workflow;
   }
 
   store(limits: Limits): Promise<void> {
@@ -110,8 +110,8 @@ export class StoredSettings {
   }
 
   async #send(limits: Limits): Promise<void> {
-    const { core, name, queue, settings, areSettingsConverted, isWorkflow } = this.#context;
-    if (isWorkflow) await core.executor.run(checkWorkflows, queue, limits);
+    const { core, name, queue, settings, areSettingsConverted, workflow } = this.#context;
+    if (workflow) await core.executor.run(checkWorkflows, queue, limits);
     if (settings === undefined) return;
     try {
       await core.executor.run(configureQueue, { queue, settings }, limits);

@@ -16,6 +16,7 @@ import { wireDuration } from '../check-number.ts';
 import { nameOfWire } from '../key-layout.ts';
 import type { Reply } from '../runtime/calls.ts';
 import type { Session } from '../runtime/session.ts';
+import { KeptRuns } from '../workflows/kept-runs.ts';
 import { CancelWatch } from './cancel-watch.ts';
 import { type AttemptOwner, ItemAttempt, type ItemHandler } from './item-attempt.ts';
 import { KeyScan } from './key-scan.ts';
@@ -39,6 +40,7 @@ export class Worker implements AttemptOwner {
   readonly handler: ItemHandler<unknown>;
   readonly abandonAfterMs: number;
   readonly isDrainEnding: () => boolean;
+  readonly keptRuns: AttemptOwner['keptRuns'] = new KeptRuns();
   readonly #concurrency: number;
   readonly #quit: CancelController;
   readonly #stop: CancelController;
@@ -105,6 +107,7 @@ export class Worker implements AttemptOwner {
     // background.
     const isBusy = ({ undecided, session }: ItemAttempt): boolean => undecided || session.alive;
     while ([...this.#attempts].some(isBusy)) await this.#nextChange();
+    this.keptRuns.clear();
     unregister();
     this.#unlistenSession();
   }
@@ -303,6 +306,8 @@ export class Worker implements AttemptOwner {
     this.#session = session;
     this.#unlistenSession = whenFired([session.lost], (reason) => {
       for (const attempt of this.#attempts) if (attempt.session === session) attempt.abort(reason);
+      // The store may have been restored to an earlier state.
+      this.keptRuns.clear();
       this.#changed();
     });
   }

@@ -48,6 +48,9 @@ export class Core {
   readonly quarantine = { taken: false };
   /** Failed attempts of this instance by queue, for the metrics. */
   readonly failedAttempts = new Map<string, number>();
+  /** By workflow: executions whose code did not match their history, and events that no wait took. */
+  readonly mismatches = new Map<string, number>();
+  readonly unconsumedEvents = new Map<string, number>();
   /** The number of handlers that this instance abandoned, by queue. */
   readonly abandonedHandlers = new Map<string, number>();
 

@@ -5,14 +5,7 @@
  */
 import type { Step } from '../../primitives/queue/journal.ts';
 import { hasCode } from '../runtime/failures.ts';
-import type { LockScope } from '../runtime/lock-scopes.ts';
 import { wasFatal } from './recorded-failure.ts';
-
-export interface FatalCall {
-  readonly error: unknown;
-  /** The locks around the calls that never return. */
-  readonly locks: LockScope[];
-}
 
 /** Whether a recorded failure is such an error, of this run or of its child. */
 export function isFatal(error: unknown, { child, failure }: Step): boolean {

@@ -1,11 +1,10 @@
 /**
- * A step's callback that awaits a nested sleep or wait would keep its worker slot forever. It cannot be
- * told from a slow parallel step, so it gets some time after the abort signal before the run is
- * abandoned.
+ * A step's callback that awaits a nested sleep or wait would keep its worker slot forever. It gets some
+ * time after the abort signal, and then the run is abandoned.
  */
 import { CancelController } from '../../base/cancel-signal.ts';
 import type { Cancel } from '../../ports/callbacks.ts';
-import type { StepHost } from './step-calls.ts';
+import type { StepHost } from './step-host.ts';
 
 const nestedGraceMs = 30_000;
 

@@ -1,5 +1,5 @@
 /**
- * Finds the losers of races, the waits that a later round of a loop has superseded, and the failures that
+ * For `promise-rules.ts`: finds the losers of native races, the waits that a later round of a loop has superseded, and the failures that
  * the handler has caught.
  *
  * `Promise.race` does not tell its losers, and the order of calls alone cannot tell a loser from a
@@ -54,6 +54,8 @@ export interface Contender {
   hasReader?: boolean;
   /** The call is awaited or has a rejection handler, so the handler's code sees its failure. */
   isHandled?: boolean;
+  /** Its promise's `constructor` has just been read, as a combinator does before it calls `then`. */
+  wasResolved?: boolean;
 }
 
 /** Returns its argument, so that a subclass adds its private fields to that object. */
@@ -81,9 +83,6 @@ class CallOfPromise extends Existing {
   }
 }
 
-const races = new WeakMap<object, Race>();
-/** By the shared `reject` callback of a `Promise.all` or race: the call whose failure ended it. */
-const rejections = new WeakMap<object, Contender>();
 let isDeriving = false;
 
 const tracked: object = Object.create(Promise.prototype, {
@@ -97,6 +96,7 @@ const tracked: object = Object.create(Promise.prototype, {
         call.awaitedAt = call.tracker.returned;
         call.race = undefined;
         call.isHandled = true;
+        call.wasResolved = true;
         if (wasUnawaited) call.tracker.onAwaitedAgain?.(call);
       }
       return Promise;
@@ -136,10 +136,15 @@ function trackedThen(
   let observeError = onError;
   if (typeof onError === 'function') call.isHandled = true;
   if (typeof onValue === 'function' && isResolver(onValue)) {
+    const { races, rejections, onRace } = call.tracker;
     const race = races.get(onValue) ?? { size: 0, reject: onError };
     races.set(onValue, race);
     race.size++;
     race.endsOnFailure = race.reject === onError;
+    const isFirst = race.size === 1 && call.wasResolved && call.tracker.lastGroup !== onError;
+    if (onRace !== undefined && (race.size > 1 || (isFirst && isInsideRace()))) onRace();
+    call.tracker.lastGroup = onError;
+    call.wasResolved = false;
     call.race = race;
     call.group = onError;
     call.awaitedAt = call.tracker.returned;
@@ -178,6 +183,12 @@ function isResolver(callback: (value: unknown) => unknown): boolean {
   return callback.name === '' && /\[native code\]\s*}\s*$/.test(String(callback));
 }
 
+/** With one call, a race looks like `Promise.all`. Only a warning depends on telling them apart. */
+function isInsideRace(): boolean {
+  const frames = String(new Error().stack).split('\n', 5);
+  return frames.some((frame) => /\b(?:Function|Promise)\.(?:race|any) /.test(frame));
+}
+
 /** Makes the promise, and those derived from it, record in `call` how they are used. */
 export function track<Value>(promise: Promise<Value>, call: Contender): Promise<Value> {
   // The application may have replaced the global class since this module was loaded.
@@ -192,6 +203,12 @@ export class RaceTracker {
   /** How many calls have returned. */
   returned = 0;
   readonly onAwaitedAgain: ((call: Contender) => void) | undefined;
+  readonly onRace: (() => void) | undefined;
+  /** By the shared `resolve` callback. A WeakMap's chains of entries would block the collector. */
+  readonly races = new Map<unknown, Race>();
+  /** By the shared `reject` callback of a `Promise.all` or race: the call whose failure ended it. */
+  readonly rejections = new Map<unknown, Contender>();
+  lastGroup: unknown;
   #round: Round = { calls: [], ended: [] };
   /** The call that has just returned, while the code that awaits it directly runs. */
   #resumed: Contender | undefined;
@@ -204,8 +221,9 @@ export class RaceTracker {
   /** By name: the waits that a later one may supersede. */
   readonly #waits = new Map<string, Contender[]>();
 
-  constructor(onAwaitedAgain?: (call: Contender) => void) {
+  constructor(onAwaitedAgain?: (call: Contender) => void, onRace?: () => void) {
     this.onAwaitedAgain = onAwaitedAgain;
+    this.onRace = onRace;
   }
 
   begin(ref: StepRef): Contender {
@@ -242,7 +260,7 @@ export class RaceTracker {
 
   /** The `order` of the failure that rejected this call's `Promise.all`, if nothing else awaits it. */
   rejectedBy({ group, isShared }: Contender): number | undefined {
-    const failed = typeof group === 'function' ? rejections.get(group) : undefined;
+    const failed = typeof group === 'function' ? this.rejections.get(group) : undefined;
     return isShared ? undefined : failed?.order;
   }
 

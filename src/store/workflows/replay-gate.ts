@@ -3,7 +3,7 @@
  * Otherwise an interrupted step would run again although the handler has since compensated for it.
  */
 import type { Clock } from '../../ports/clock.ts';
-import { keyOf, type Step, type StepRef } from '../../primitives/queue/journal.ts';
+import { keyOf, type Step, type StepRef } from '../../primitives/queue/step-record.ts';
 
 export class ReplayGate {
   readonly #clock: Clock;
@@ -13,10 +13,13 @@ export class ReplayGate {
   #replayed = 0;
   readonly #waiting: (() => void)[] = [];
 
-  constructor(clock: Clock, steps: readonly Step[], nowMs: number) {
+  constructor(clock: Clock, steps: Iterable<Step>, nowMs: number) {
     this.#clock = clock;
     for (const step of steps)
-      if (step.order !== undefined || (step.wakeMs !== undefined && step.wakeMs <= nowMs))
+      if (
+        step.order !== undefined ||
+        (step.endedMs === undefined && (step.wakeMs ?? Infinity) <= nowMs)
+      )
         this.#decided.add(keyOf(step));
   }
 
@@ -26,6 +29,11 @@ export class ReplayGate {
 
   begin(ref: StepRef): void {
     if (this.#decided.delete(keyOf(ref))) this.#replaying.add(ref);
+  }
+
+  /** Keeps the gate closed until `end`, for a turn that can lead to recorded steps. */
+  hold(ref: StepRef): void {
+    this.#replaying.add(ref);
   }
 
   end(ref: StepRef): void {

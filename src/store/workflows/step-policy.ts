@@ -14,6 +14,12 @@ export interface StepOptions {
   readonly timeoutMs?: number;
 }
 
+/** What a workflow has beyond the settings of a queue. */
+export interface WorkflowSettings {
+  readonly stepTimeoutMs: number | undefined;
+  readonly onMismatch: 'warn' | 'fail';
+}
+
 export interface StepPolicy {
   readonly attempts: number;
   readonly retryMs: number;

@@ -1,85 +1,130 @@
-/** One attempt's copy of the item's journal. */
+/** A worker's copy of an item's journal. */
 import type { CancelSignal } from '../../base/cancel-signal.ts';
-import { keyOf, type Step, type StepRef } from '../../primitives/queue/journal.ts';
-import { readSteps } from '../../primitives/queue/steps.ts';
-import { ReplayGate } from './replay-gate.ts';
-import type { StepCalls, StepHost } from './step-calls.ts';
+import { type JournalPart, readJournal } from '../../primitives/queue/journal-reads.ts';
+import {
+  groupsOf,
+  keyOf,
+  type Step,
+  type StepRef,
+  sizeOfStep,
+} from '../../primitives/queue/step-record.ts';
+import { readSteps, whenStepEnds } from '../../primitives/queue/steps.ts';
+import type { StepCommands } from './step-commands.ts';
+import type { HostLink } from './step-host.ts';
 
 /** A step runs this long before a long poll for events starts beside it. Most steps end sooner. */
 const listenAfterMs = 20;
 
 export class StepRecords {
-  /** How many steps the item has, recorded or not. */
+  /** Whether the cluster had finished its upgrade to release 0.5 when this execution began. */
+  readonly isCurrent: boolean;
+  /** How many steps the item has, recorded or not, and the size of the recorded ones. */
   count = 0;
-  /** How long an idle handler waits before it suspends. */
-  lingerMs = 0;
-  /** The previous run crashed, and this one is still replaying the steps that it had recorded. */
-  isSuspect = false;
-  /** Set if a workflow has resumed. */
-  replay: ReplayGate | undefined;
-  readonly #host: StepHost;
-  readonly #calls: StepCalls;
+  size = 0;
+  /** All outcomes with an `order` up to this one are known. */
+  frontier = 0;
+  /** What the latest read said about the journal as a whole. */
+  header: Omit<JournalPart, 'steps'> = {};
+  readonly #link: HostLink;
+  readonly #commands: StepCommands;
+  readonly #onRead: (step: Step, isNew: boolean) => void;
   readonly #steps = new Map<string, Step>();
-  /** All ended steps with an `order` up to this one have been read. */
-  #loadedOrder = 0;
+  /** By the path of a race or map: the keys of all steps in it. */
+  readonly #groups = new Map<string, string[]>();
+  readonly #beyondFrontier = new Set<number>();
   #isListening = false;
 
-  constructor(host: StepHost, calls: StepCalls) {
-    this.#host = host;
-    this.#calls = calls;
+  constructor(
+    link: HostLink,
+    commands: StepCommands,
+    onRead: (step: Step, isNew: boolean) => void,
+  ) {
+    const { cluster } = link.host.context.core.executor;
+    this.#link = link;
+    this.#commands = commands;
+    this.#onRead = onRead;
+    this.isCurrent = cluster.has('release-0.5');
+    if (!this.isCurrent) cluster.refreshFeatures();
   }
 
   /** Whether the cluster understands the commands and fields that came with workflows. */
   get hasWorkflows(): boolean {
-    const { isWorkflow, core } = this.#host.context;
-    return isWorkflow || core.executor.cluster.has('workflows');
+    const { workflow, core } = this.#link.host.context;
+    return workflow !== undefined || core.executor.cluster.has('workflows');
   }
 
-  get(ref: StepRef): Step | undefined {
-    return this.#steps.size === 0 ? undefined : this.#steps.get(keyOf(ref));
+  get(ref: StepRef | string): Step | undefined {
+    if (this.#steps.size === 0) return undefined;
+    return this.#steps.get(typeof ref === 'string' ? ref : keyOf(ref));
   }
 
-  set(step: Step): void {
-    this.#steps.set(keyOf(step), step);
+  /** The steps in all branches of a race or map, at any depth. */
+  within(path: string): Step[] {
+    return this.#groups.get(path)?.map((key) => this.#steps.get(key)!) ?? [];
   }
 
-  /** Called when the handler gets the outcome with this `order`. */
-  returned(order: number): void {
-    this.isSuspect &&= order <= this.#loadedOrder;
+  all(): Iterable<Step> {
+    return this.#steps.values();
   }
 
-  /** Reads what is new in the journal. */
-  async load(): Promise<void> {
-    const { context, claim } = this.#host;
-    const { core, queue, isWorkflow } = context;
-    const after = this.hasWorkflows ? this.#loadedOrder : undefined;
-    const reply = await this.#calls.request('load the steps of a queue item', () =>
-      core.executor.run(readSteps, { queue, claim, after }),
-    );
-    if (reply === undefined) return;
-    const { steps, lingerMs = 0, ended = 0, hasCrashed = false } = reply.value;
-    for (const step of steps)
-      if (step.superseded || this.get(step)?.order === undefined) this.set(step);
-    if (this.count === 0) {
-      this.isSuspect = hasCrashed;
-      if (isWorkflow) this.replay = new ReplayGate(core.clock, steps, reply.nowMs);
+  set(step: Step, key = keyOf(step)): void {
+    const known = this.#steps.get(key);
+    // Responses can overtake each other, and an end is final.
+    if (known?.endedMs !== undefined && step.endedMs === undefined) return;
+    this.#steps.set(key, step);
+    this.size += sizeOfStep(step) - (known === undefined ? 0 : sizeOfStep(known));
+    if (step.order === this.frontier + 1) this.#reach(step.order);
+    else if ((step.order ?? 0) > this.frontier) this.#beyondFrontier.add(step.order!);
+    if (known !== undefined || step.branch === undefined) return;
+    for (const { path } of groupsOf(step)) {
+      if (!this.#groups.has(path)) this.#groups.set(path, []);
+      this.#groups.get(path)!.push(key);
     }
-    this.count = Math.max(this.count, steps.length);
-    this.#loadedOrder = Math.max(this.#loadedOrder, ended);
-    this.lingerMs = lingerMs;
   }
 
-  /** While `isNeeded`, calls `onEnded` when the journal has an outcome that has not been loaded. */
-  listen(isNeeded: () => boolean, onEnded: () => unknown, signal: CancelSignal): void {
+  /**
+   * Reads what is new in the journal.
+   * @param epoch the history that this copy must still belong to
+   * @returns false if the claim has ended, or the history is another one
+   */
+  async load(epoch?: number): Promise<boolean> {
+    const { frontier, header } = this;
+    let first: JournalPart | undefined;
+    for (let page: number | undefined = 0; page !== undefined; ) {
+      const part: JournalPart | undefined = await this.#read(frontier, header.version, page);
+      if (part === undefined || (epoch !== undefined && part.epoch !== epoch)) return false;
+      first ??= part;
+      for (const step of part.steps) {
+        const key = keyOf(step);
+        const known = this.#steps.get(key);
+        if (known?.order !== undefined && !step.superseded) continue;
+        this.set(step, key);
+        this.#onRead(step, known === undefined);
+      }
+      page = part.next;
+    }
+    const { steps, ...latest } = first!;
+    // A member of release 0.3 does not report `ended`.
+    const ended = latest.ended ?? steps.reduce((max, { order = 0 }) => Math.max(max, order), 0);
+    if (ended >= (this.header.ended ?? 0)) this.header = latest;
+    this.count = Math.max(this.count, latest.count ?? this.#steps.size);
+    this.#reach(ended);
+    return true;
+  }
+
+  /** While `isNeeded`, reads each new outcome as soon as the store has it. */
+  listen(isNeeded: () => boolean, signal: CancelSignal): void {
     if (this.#isListening || !isNeeded() || !this.hasWorkflows) return;
-    const { core, name } = this.#host.context;
-    const { id } = this.#host;
+    const { context, id } = this.#link.host;
+    const { core, name, queue } = context;
     const follow = async (): Promise<void> => {
       await core.client.rest(listenAfterMs, signal);
       while (isNeeded()) {
-        const reply = await this.#calls.whenEnded(this.#loadedOrder, signal);
-        if (reply === undefined) break;
-        if (reply.value !== null) await onEnded();
+        const args = { queue, claim: this.#link.host.claim, after: this.frontier };
+        const poll = () => core.executor.poll(whenStepEnds, args, signal);
+        const reply = await this.#commands.request('wait for an event', poll, signal);
+        if (reply === undefined || signal.aborted) break;
+        if (reply.value !== null && !(await this.load())) break;
       }
       this.#isListening = false;
     };
@@ -87,5 +132,31 @@ export class StepRecords {
     follow().catch((err: unknown) =>
       core.logger.warn({ err, queue: name, id }, 'events now reach this run only between steps'),
     );
+  }
+
+  async #read(ended: number, version = 0, page = 0): Promise<JournalPart | undefined> {
+    const { context, claim } = this.#link.host;
+    const { core, queue } = context;
+    const known =
+      this.#steps.size === 0 || this.header.ended === undefined ? undefined : { ended, version };
+    const reply = await this.#commands.request('load the steps of a queue item', () =>
+      this.isCurrent
+        ? core.executor.run(readJournal, { queue, id: claim.id, token: claim.token, known, page })
+        : core.executor.run(readSteps, {
+            queue,
+            claim,
+            after: this.hasWorkflows ? ended : undefined,
+          }),
+    );
+    return reply?.value;
+  }
+
+  #reach(order: number): void {
+    const beyond = this.#beyondFrontier;
+    if (order > this.frontier + 1)
+      for (const each of beyond) if (each <= order) beyond.delete(each);
+    beyond.delete(order);
+    this.frontier = Math.max(this.frontier, order);
+    while (beyond.delete(this.frontier + 1)) this.frontier++;
   }
 }

@@ -1,493 +1,487 @@
 /**
- * Durable steps during one attempt. A recorded step returns its stored result. A call that has to wait
- * returns a promise that never settles, so suspending triggers no `catch` or `finally`, and the
- * handler's frames are garbage-collected.
+ * One execution of a handler with durable steps. A recorded call returns its stored outcome. A call that
+ * has to wait returns a promise that never settles, so suspending triggers no `catch` or `finally`.
+ * `CallState` lists the states that a call goes through here.
  */
-
-import { CancelController } from '../../base/cancel-signal.ts';
-import type { Cancel } from '../../ports/callbacks.ts';
-import type { Step, StepRef } from '../../primitives/queue/journal.ts';
+import { QuorateError } from '../../base/errors.ts';
+import { journalLimits } from '../../primitives/queue/journal.ts';
+import { isMarker, keyOf, type Step, type StepRef } from '../../primitives/queue/step-record.ts';
 import { nativeRequired } from '../../primitives/view.ts';
-import { wireDuration } from '../check-number.ts';
-import type { PushTarget } from '../keys/write-buffer.ts';
-import type { ItemOptions } from '../queues/options.ts';
-import { sleepMsOf, timeMsOf, waitMsOf } from '../queues/pause-times.ts';
-import { after } from '../runtime/deadline.ts';
+import { ownCauseOf } from '../runtime/failures.ts';
 import { lockScopes } from '../runtime/lock-scopes.ts';
-import { type FatalCall, isFatal } from './fatal-errors.ts';
-import { afterNestedGrace } from './nested-steps.ts';
-import { type Contender, RaceTracker, track } from './race-tracker.ts';
+import { Branch, type Call, type Outcome } from './branch.ts';
+import { type CallContext, callContexts } from './call-context.ts';
+import { isFatal } from './fatal-errors.ts';
+import { History } from './history.ts';
+import { warnAbout } from './misuse.ts';
+import { OpenCalls } from './open-calls.ts';
+import { OutcomeQueue } from './outcome-queue.ts';
+import { PromiseRules } from './promise-rules.ts';
 import { reviveFailure } from './recorded-failure.ts';
-import { prepareInvoke, prepareStep, suggestWorkflow, warnAboutLock } from './step-arguments.ts';
-import {
-  type Answer,
-  type StepCall,
-  StepCalls,
-  type StepHost,
-  type StepWork,
-} from './step-calls.ts';
-import { StepFailures } from './step-failures.ts';
-import { type CallKind, StepNames } from './step-names.ts';
-import type { StepOptions } from './step-policy.ts';
+import { ReplayGate } from './replay-gate.ts';
+import { RunState } from './run-state.ts';
+import { StepCallbacks } from './step-callbacks.ts';
+import { StepCalls } from './step-calls.ts';
+import { StepCommands } from './step-commands.ts';
+import type { HostLink, StepHost } from './step-host.ts';
 import { StepRecords } from './step-records.ts';
-import { causeToStop, mustStop } from './unneeded-steps.ts';
 
-const lingerMarginMs = 50;
-/** The longest that an idle handler keeps its slot, as a fraction of the visibility timeout. */
-const lingerShareMax = 0.8;
-/** How long an idle handler gets to make its next call before its held steps go on after all. */
-const holdIdleMsMax = 5_000;
+/** The journal records a child as a step, and a sleep until a date as a sleep. */
+const recordedAs = {
+  step: 'step',
+  child: 'step',
+  sleep: 'sleep',
+  date: 'sleep',
+  wait: 'wait',
+  race: 'race',
+  map: 'race',
+  patch: 'patch',
+} as const;
+
+export interface Plan {
+  readonly start: Call['start'];
+  /** Takes over the new call, which is then `branching`, instead of starting it. */
+  readonly begin?: (call: Call) => void;
+}
 
 export class StepRunner {
-  readonly calls: StepCalls;
+  readonly link: HostLink;
+  readonly root = new Branch();
+  readonly open = new OpenCalls();
+  readonly commands: StepCommands;
+  readonly callbacks: StepCallbacks;
   readonly records: StepRecords;
-  readonly failures = new StepFailures();
-  readonly #host: StepHost;
-  readonly #races = new RaceTracker((contender) => this.#release(this.#open.get(contender)));
-  readonly #names: StepNames;
-  #fatal: FatalCall | undefined;
-  #hasHandedOver = false;
-  /** The calls that have no outcome yet. */
-  readonly #open = new Map<Contender, StepCall>();
-  /** The open calls that are parked: waiting for a timer, event or child, or interrupted. */
-  readonly #parked = new Set<StepCall>();
-  /** The open steps that start no attempt until the handler awaits them again. */
-  readonly #held = new Set<StepCall>();
-  readonly #returning: { readonly step: Step; readonly call: StepCall }[] = [];
-  readonly #finished = new CancelController();
-  /** The `order` of the latest failure after which the handler made another call. */
-  #caught = 0;
-  /** The number of calls in progress: not returned, and not waiting for a timer, event or child. */
-  #active = 0;
-  #lastOrder = 0;
-  /** Whether other calls were open when the last one returned, as in a race. */
-  #overlapped = false;
-  #cancelTimer: Cancel | undefined;
-  /** When the handler became idle. Set once the item has been suspended. */
-  #idleSinceMs: number | undefined;
-  #interrupted = false;
-  #closed = false;
-  #onIdle: (() => void) | undefined;
+  readonly calls: StepCalls;
+  readonly history: History;
+  readonly rules: PromiseRules;
+  readonly state: RunState;
+  /** The previous run crashed, and this one is still replaying the steps that it had recorded. */
+  mayHaveCrashed = false;
+  /** The `order` of each failure that halted the run. */
+  readonly fatalOrders: number[] = [];
+  readonly #scopesBefore: number;
+  readonly #outcomes: OutcomeQueue<Call>;
+  /** The values that steps have thrown, each with its call. */
+  readonly #thrown = new Map<unknown, Call>();
+  /** Set if a workflow has resumed. */
+  #gate: ReplayGate | undefined;
+  /** While a load is in progress: the steps that it has read. */
+  #read: Step[] | undefined;
+  #loadedOrder = 0;
+  #returned = 0;
 
   constructor(host: StepHost) {
-    this.#host = host;
-    this.calls = new StepCalls(host, () => this.#listen());
-    this.records = new StepRecords(host, this.calls);
-    this.#names = new StepNames(this.#races, this.records);
-  }
-
-  step(name: string, work: StepWork, options?: StepOptions): Promise<unknown> {
-    const prepare = () => prepareStep(this.#host, this.calls, { work, options }, this.records);
-    return this.#perform('step', name, prepare);
-  }
-
-  sleep(name: string, durationMs: number): Promise<unknown> {
-    return this.#pause('sleep', name, () => sleepMsOf(durationMs));
-  }
-
-  sleepUntil(name: string, date: Date | string | number): Promise<unknown> {
-    const { clock } = this.#host.context.core;
-    return this.#pause('date', name, () => sleepMsOf(timeMsOf(date) - clock.wallMs()));
-  }
-
-  waitFor(name: string, options: { readonly timeoutMs?: number } = {}): Promise<unknown> {
-    return this.#pause('wait', name, () => waitMsOf(options, this.#host.context.core.isStrict));
-  }
-
-  invoke(
-    name: string,
-    queue: PushTarget<unknown>,
-    value: unknown,
-    options: ItemOptions = {},
-  ): Promise<unknown> {
-    const prepare = () => prepareInvoke(this.calls, queue, value, options);
-    return this.#perform('child', name, prepare);
-  }
-
-  /** Before a workflow fails, ends the steps and children that a retry would not wait for either. */
-  async stopUnneeded(error: unknown): Promise<void> {
-    const thrownAt = this.failures.throwerOf(error)?.order;
-    const stopping = [...this.#open.values()].map((call) => {
-      const cause = causeToStop(call, error, thrownAt, this.#caught);
-      return cause === undefined ? undefined : this.calls.stop(call.subject, cause);
+    const link = { host };
+    this.link = link;
+    this.#scopesBefore = host.scopesBefore;
+    this.commands = new StepCommands(link);
+    this.callbacks = new StepCallbacks(link, () => this.#listen());
+    this.records = new StepRecords(link, this.commands, (step, isNew) => this.#onRead(step, isNew));
+    this.calls = new StepCalls(link, this.commands, this.callbacks, this.records);
+    this.history = new History(link, this.records);
+    this.rules = new PromiseRules(link, this.open, this.records, (call) => this.#restart(call));
+    this.#outcomes = new OutcomeQueue(host.context.core.clock, {
+      frontier: () => this.records.frontier,
+      catchUp: () => this.#catchUp(),
+      deliver: (call) => this.#deliver(call),
     });
-    await Promise.all(stopping);
+    this.state = new RunState(this, {
+      hasTurns: () => this.#outcomes.hasTurns,
+      advance: (call) => this.advance(call),
+    });
+  }
+
+  /** The branch, and the step if any, in whose async context the caller runs. */
+  get context(): CallContext {
+    const { current } = callContexts;
+    return current?.branch.root === this.root ? current : { branch: this.root };
+  }
+
+  /** The locks that the handler holds around the caller. */
+  get locks(): Call['locks'] {
+    return lockScopes.enclosing(this.#scopesBefore);
   }
 
   /**
-   * The handler has settled. Resolves when no step is running: those of a handler that returned are
-   * aborted, and those of one that threw may finish, so that the next attempt need not repeat them.
-   * The loser of a race does not delay a final failure.
+   * Reads the journal at the start of an attempt.
+   * @param epoch for a run that stayed in memory, the history that it belongs to
+   * @returns the steps that it has read, or undefined if the claim or that history has ended
    */
-  close(outcome: 'returned' | 'threw' | 'failed'): Promise<void> {
-    // If the handler ended after a suspension and a race was open, it was suspended too early: run
-    // it again. Without a race, a timeout or signal around the whole handler ended it.
-    if (this.#overlapped) this.#resume();
-    this.#closed = true;
-    if (outcome === 'returned') this.calls.abandon();
-    if (outcome === 'failed') this.calls.dismiss(this.#losers());
-    return new Promise((resolve) => {
-      this.#onIdle = resolve;
-      this.#check();
-    });
+  async load(epoch?: number): Promise<readonly Step[] | undefined> {
+    const read: Step[] = [];
+    this.#read = read;
+    const isLoaded = await this.records.load(epoch);
+    this.#read = undefined;
+    this.mayHaveCrashed = this.records.header.hasCrashed === true;
+    this.history.loaded();
+    this.#loadedOrder = this.records.frontier;
+    const { workflow, core } = this.link.host.context;
+    if (workflow !== undefined) this.#gate = new ReplayGate(core.clock, read, this.commands.nowMs);
+    return isLoaded ? read : undefined;
   }
 
-  /** Called when the run's signal has fired. */
-  interrupt(): void {
-    this.calls.interrupt();
-    this.#interrupted ||= this.records.lingerMs > 0;
-    this.#check();
+  /** Continues a suspended run with what {@link StepRunner.load} has read since. */
+  reopen(read: readonly Step[]): void {
+    this.state.reopen();
+    const due: Call[] = [];
+    for (
+      let call = this.open.takeDue(this.commands.nowMs);
+      call;
+      call = this.open.takeDue(this.commands.nowMs)
+    )
+      due.push(call);
+    for (const { ref } of due) if (ref.kind !== 'step') this.#gate!.hold(ref);
+    const changed = read.flatMap((step) => this.open.get(keyOf(step)) ?? []);
+    const waiting = [...due, ...changed].filter(({ state }) => state === 'parked');
+    for (const { ref } of waiting) this.#gate!.begin(ref);
+    for (const call of new Set(waiting)) this.advance(call);
+    this.state.check();
   }
 
   progressed(): void {
-    this.calls.progressed();
-    if (this.#active > 0 && !this.#host.aborted) this.#check();
+    this.callbacks.progressed();
+    if (this.state.isActive && !this.link.host.aborted) this.state.check();
   }
 
-  /** @param prepare validates the call's arguments */
-  #perform(kind: CallKind, name: string, prepare: () => StepCall['start']): Promise<unknown> {
-    const host = this.#host;
-    const locks = lockScopes.enclosing(host.scopesBefore);
-    let contender: Contender;
-    let start: StepCall['start'];
+  /** The call of the step that threw this error or its cause, if any. */
+  throwerOf(error: unknown): Call | undefined {
+    let inner = error;
+    for (let depth = 0; depth < 8 && !this.#thrown.has(inner); depth++)
+      inner = ownCauseOf(inner) ?? inner;
+    return this.#thrown.get(inner);
+  }
+
+  /** Makes a call in the current branch. @param prepare validates its arguments */
+  perform(kind: keyof typeof recordedAs, name: string, prepare: () => Plan): Promise<unknown> {
+    const { context } = this.link.host;
+    const { branch, step } = this.context;
+    const { locks, rules, state } = this;
+    let plan: Plan;
+    let ref: StepRef;
     try {
-      start = prepare();
-      if (!host.context.core.executor.cluster.isNative) throw nativeRequired('durable steps');
-      contender = this.#names.begin(kind, name);
+      plan = prepare();
+      if (!context.core.executor.cluster.isNative) throw nativeRequired('durable steps');
+      if (kind === 'step') rules.checkUnique(branch, name);
+      ref = branch.nextRef(recordedAs[kind], name);
+      if (!isMarker(ref) && branch.lostAt === undefined) this.#checkRoom(ref);
     } catch (error) {
-      if (!host.context.isWorkflow) return Promise.reject(error);
-      this.#resume();
-      this.#halt({ error, locks });
-      this.#check();
+      if (context.workflow === undefined) return Promise.reject(error);
+      if (branch.lostAt === undefined) this.reject(error);
       return new Promise(() => {});
     }
-    if (this.failures.thrown.size > 0 && !host.context.isWorkflow && !this.#closed)
-      suggestWorkflow(
-        host,
-        'went on after a step threw. That step is not recorded, and runs again on resume',
-      );
-    this.#resume();
-    this.#cancelTimer?.();
-    this.#active++;
-    if (kind === 'sleep' || kind === 'wait') this.failures.timers.push(contender);
-    const { ref } = contender;
-    const { caught } = this.#races;
-    if (caught !== undefined && caught > this.#caught && !this.#closed) {
-      this.#caught = caught;
-      this.#leaveBehind();
-    }
+    if (step !== undefined) warnAbout(context, 'nestedCall');
+    if (this.#thrown.size > 0 && context.workflow === undefined && state.isRunning)
+      warnAbout(context, 'caughtOnQueue');
+    state.continued();
+    const role = kind === 'step' ? kind : kind === 'sleep' || kind === 'wait' ? 'timer' : 'other';
+    const contender = rules.begin(branch, ref, role);
+    const caught = kind === 'patch' ? undefined : rules.noteCaught(branch, state.isRunning);
+    let call!: Call;
     const promise = new Promise((resolve, reject) => {
-      const call: StepCall = {
+      const [key, isNested, beganAt] = [keyOf(ref), step !== undefined, this.#returned];
+      const { start } = plan;
+      const state = 'branching';
+      call = {
         ref,
+        key,
+        branch,
         contender,
-        subject: { step: ref, caught },
+        caught,
         locks,
-        mayBeNested: this.calls.isBusy,
+        isNested,
+        beganAt,
+        state,
         start,
         resolve,
         reject,
       };
-      this.#open.set(contender, call);
-      this.records.replay?.begin(ref);
-      this.#advance(call);
     });
+    this.open.add(call);
+    this.history.reach(call);
+    if (branch.isRacing) branch.calls.push(call);
     // A replayed failure can reject before the handler awaits it. Avoid an unhandled rejection.
-    if (host.context.isWorkflow || this.records.get(ref)?.failure) promise.catch(() => {});
-    return track(promise, contender);
+    if (context.workflow !== undefined || this.records.get(call.key)?.failure)
+      promise.catch(() => {});
+    if (plan.begin === undefined) this.start(call);
+    else if (!this.records.isCurrent) this.#awaitUpgrade(call);
+    else if (branch.closedAfterLock !== undefined) this.#drop(call);
+    else if (state.isRunning) plan.begin(call);
+    else this.#park(call);
+    if (call.state === 'branching') state.check();
+    return rules.track(promise, call);
+  }
+
+  /** Fails the run for an invalid call, which never returns. */
+  reject(error: unknown): void {
+    this.state.continued();
+    this.#halt(error, this.locks);
+    this.state.check();
+  }
+
+  /** Starts a call, or replays it. */
+  start(call: Call): void {
+    this.#gate?.begin(call.ref);
+    this.advance(call);
+  }
+
+  /** Starts or continues a call. */
+  advance(call: Call): void {
+    this.open.move(call, 'working');
+    this.state.check();
+    call.work = this.#proceed(call).catch((error: unknown) => {
+      if (call.state !== 'working') return;
+      if (call.branch.lostAt !== undefined && call.ref.kind === 'step') return this.#drop(call);
+      if (call.ref.kind === 'step') this.#thrown.set(error, call);
+      const isHalted = this.link.host.context.workflow !== undefined && this.#haltFor(call, error);
+      if (isHalted) this.#end(call);
+      else this.settle(call, { error }, false);
+    });
+  }
+
+  /** Resolves once the recorded outcomes have been replayed. */
+  whenQuiet(): Promise<unknown> {
+    return Promise.race([this.#gate?.pass(), this.state.whenOver()]);
+  }
+
+  /** Reserves a turn before the next outcome. Returns the function that lets it come. */
+  reserveTurn({ ref }: Call, take: () => void): () => void {
+    const gate = this.history.isEmpty && this.#gate?.isOpen ? undefined : this.#gate;
+    const held = { ...ref };
+    gate?.hold(held);
+    const onReady = this.#outcomes.reserve(() => {
+      take();
+      gate?.end(held);
+      this.state.check();
+    });
+    this.state.check();
+    return onReady;
+  }
+
+  /** Gives the handler a call's outcome. */
+  settle(call: Call, outcome: Outcome, isRecorded = true): void {
+    call.returnedAt = ++this.#returned;
+    if ('value' in outcome) call.resolve(outcome.value);
+    else call.reject(outcome.error);
+    if ('error' in outcome && isRecorded && (call.reruns ?? call.ref.branch) !== undefined) {
+      const reruns = call.reruns ?? [call.contender.order!];
+      call.branch.failures.push({ call, error: outcome.error, reruns });
+    }
+    this.rules.returned(call, 'error' in outcome && isRecorded);
+    this.#end(call);
+    this.state.returned();
   }
 
   /**
-   * The handler goes on after catching the failure of a `Promise.all`. Another attempt of its other
-   * steps could now undo the compensation.
+   * Stops the losers of a race: they start nothing more, and get no further outcome.
+   * @returns the calls that are still working, which end by themselves
    */
-  #leaveBehind(): void {
-    for (const call of this.#open.values()) {
-      call.stoppedBy ??= this.#races.rejectedBy(call.contender);
-      if (call.stoppedBy !== undefined) this.#release(call);
-      if (!this.#parked.has(call) || !mustStop(call, this.records.get(call.ref))) continue;
-      this.#unpark(call);
-      this.#advance(call);
+  close(losers: readonly Branch[], lastLockBefore: number): Call[] {
+    const calls: Call[] = [];
+    for (const branch of losers.flatMap((loser) => loser.tree())) {
+      branch.closedAfterLock = lastLockBefore;
+      for (const call of branch.calls) if (call.state !== 'ended') calls.push(call);
     }
+    const working = calls.filter(({ state }) => state === 'working');
+    for (const call of working) this.callbacks.signalLoss(call);
+    for (const call of calls) if (call.state !== 'working') this.#end(call);
+    const release = (): void => {
+      for (const call of calls) releaseLocks(call);
+    };
+    if (working.length === 0) release();
+    else void Promise.all(working.map(({ work }) => work)).then(release);
+    return working;
   }
 
-  #pause(kind: CallKind, name: string, read: () => number | undefined): Promise<unknown> {
-    return this.#perform(kind, name, () => {
-      const durationMs = read();
-      return (call) => this.calls.pause(call, durationMs);
-    });
-  }
-
-  /** Starts or continues a call, which the caller must already have counted in `#active`. */
-  #advance(call: StepCall): void {
-    this.#proceed(call).catch((error: unknown) => {
-      if (!this.#open.delete(call.contender)) return;
-      const { contender, locks } = call;
-      if (call.ref.kind === 'step') this.failures.thrown.set(error, contender);
-      if (!this.#host.context.isWorkflow || !this.#halt({ error, locks }, contender)) {
-        call.reject(error);
-        this.#races.end(contender);
-      }
-      this.#returned(call);
-    });
-  }
-
-  async #proceed(call: StepCall): Promise<void> {
-    let wasClosed = this.#closed;
-    if (call.ref.kind !== 'step') {
+  async #proceed(call: Call): Promise<void> {
+    const { ref, branch } = call;
+    const { state, records, rules, calls } = this;
+    const isWanted = (): boolean => call.state === 'working' && branch.lostAt === undefined;
+    let wasRunning = state.isRunning;
+    if (ref.kind === 'sleep' || ref.kind === 'wait') {
       // Yield so that the other calls of this tick begin first: they decide which earlier waits
       // this wait replaces. Sleeps yield too, so that they keep their order relative to waits.
       await undefined;
-      if (call.ref.kind === 'wait') call.supersedes ??= this.#supersede(call);
-      if (!this.#open.has(call.contender)) return;
+      if (ref.kind === 'wait') call.supersedes ??= rules.supersede(call);
+      if (call.state !== 'working') return;
     }
-    const known = this.records.get(call.ref);
-    if (known?.order !== undefined && !wasClosed) return this.#deliver(call, known);
+    const known = records.get(call.key);
+    if (known?.order !== undefined && wasRunning) return this.#enqueue(call, known);
+    if (branch.lostAt !== undefined) return this.#drop(call);
     if (known?.superseded) return this.#park(call);
-    const pending = call.supersedes?.length ? undefined : this.calls.stillPending(known);
-    const startsWork = call.ref.kind === 'step' && pending === undefined;
-    if (startsWork && this.records.replay?.isOpen === false) {
-      await this.records.replay.pass();
-      wasClosed = this.#closed;
+    const isPending = !call.supersedes?.length && calls.isPending(known);
+    const startsWork = ref.kind === 'step' && !isPending;
+    const isNew = records.get(call.key) === undefined && !isMarker(ref);
+    const mayDiffer = isNew && this.history.missedBy(branch) !== undefined;
+    if (this.#gate && wasRunning && (mayDiffer || ((startsWork || isNew) && !this.#gate.isOpen))) {
+      await this.whenQuiet();
+      if (mayDiffer) await this.history.check(call, () => isWanted() && state.mayStart);
+      if (!isWanted()) return this.#drop(call);
+      wasRunning = state.isRunning;
     }
-    // An interrupted call stays pending. Throwing would run the handler's `catch` blocks for a
-    // shutdown.
-    const isInterrupted = wasClosed || this.#host.aborted || this.#handsOver(call);
-    const mayHold = startsWork && !isInterrupted && this.#host.context.isWorkflow;
-    let step: Answer | undefined;
-    if (mustStop(call, known) || (startsWork && call.stoppedBy !== undefined))
-      step = await this.calls.stop(call.subject, call.stoppedBy!);
-    else if (mayHold && this.#races.isUnawaited(call.contender)) return this.#hold(call);
-    else if (!isInterrupted) step = pending ?? (await call.start(call));
-    if (mustStop(call, step)) step = await this.calls.stop(call.subject, call.stoppedBy!);
-    if (!this.#open.has(call.contender)) return;
-    this.#interrupted ||= step === undefined && !this.calls.isDismissed(call.ref);
-    if (step?.order === undefined) {
-      if (step?.kind === 'step') this.records.set(step);
-      if (step?.retryAtMs !== undefined && call.locks.length > 0) warnAboutLock(this.#host);
-      call.listens = step?.kind === 'wait' || step?.child !== undefined;
-      return this.#park(call, step?.dueInMs);
+    // An interrupted call stays pending. Throwing would run the handler's `catch` blocks for a shutdown.
+    const isInterrupted = !wasRunning || this.link.host.aborted || state.handsOver(call);
+    const mayHold = startsWork && !isInterrupted && this.link.host.context.workflow !== undefined;
+    let step: Step | undefined;
+    if (rules.mustStop(call, known) || (startsWork && call.stoppedBy !== undefined))
+      step = await calls.stop(call, call.stoppedBy!);
+    else if (mayHold && rules.mustHold(call)) return this.#hold(call);
+    else if (!isInterrupted) step = isPending ? known : await call.start(call);
+    if (rules.mustStop(call, step)) step = await calls.stop(call, call.stoppedBy!);
+    if (step !== undefined) records.set(step, call.key);
+    if (!isWanted()) return this.#drop(call);
+    if (step === undefined && !calls.dismissed.has(call)) state.interrupt();
+    if (ref.kind === 'patch' && step !== undefined) return this.#enqueuePatch(call);
+    // No later outcome may overtake a patch.
+    if (ref.kind === 'patch') this.#stopOutcomes();
+    // The store's answer can be older than what a read has found meanwhile.
+    if (step !== undefined) step = records.get(call.key);
+    if (step?.order !== undefined) return this.#enqueue(call, step, true);
+    if (step?.retryAtMs !== undefined && call.locks.length > 0)
+      warnAbout(this.link.host.context, 'lockAroundRetry');
+    this.#park(call, step?.endedMs === undefined ? step : undefined);
+  }
+
+  #onRead(step: Step, isNew: boolean): void {
+    const call = this.open.get(keyOf(step));
+    if (isNew && call === undefined) this.history.add(step);
+    this.#read?.push(step);
+    if (this.#read !== undefined || step.order === undefined || !this.state.isRunning) return;
+    if (call !== undefined && call.state !== 'branching' && call.state !== 'queued')
+      this.#enqueue(call, step);
+  }
+
+  /** @param isFresh the step has just ended, in response to this call */
+  #enqueue(call: Call, { order }: Step, isFresh = false): void {
+    if (order! > (call.branch.lostAt ?? order!)) return this.#drop(call);
+    if (this.#outcomes.isStopped) return this.#park(call);
+    this.open.move(call, 'queued');
+    // If nothing has returned since the call began, the handler needs no turn to react to that.
+    const isAlone = isFresh && this.open.active === 1 && call.beganAt === this.#returned;
+    if (isAlone && this.#outcomes.isNext(order!)) return this.#deliver(call);
+    this.#outcomes.add(order!, call);
+    this.state.check();
+  }
+
+  #enqueuePatch(call: Call): void {
+    if (this.#outcomes.isStopped) return this.#park(call);
+    this.open.move(call, 'queued');
+    call.onRecorded!();
+  }
+
+  async #catchUp(): Promise<void> {
+    try {
+      if (this.state.isRunning && (await this.records.load())) return;
+      this.state.interrupt();
+    } catch (error) {
+      this.state.halt(error, []);
     }
-    // Other calls may have ended while this one ran. They return first, as they will in a replay.
-    const isNext = step.order <= this.#lastOrder + 1;
-    if (this.#parked.size > 0 && !isNext) await this.#catchUp();
-    this.#deliver(call, step);
+    this.#stopOutcomes();
   }
 
-  /**
-   * Late in a drain, the next step and all later calls are left to another worker. That must neither
-   * release a lock, nor let a deadline that races the step run without it.
-   */
-  #handsOver({ ref, locks }: StepCall): boolean {
-    const isAlone = ref.kind === 'step' && this.#open.size === 1 && locks.length === 0;
-    this.#hasHandedOver ||= isAlone && this.#host.isDrainEnding;
-    return this.#hasHandedOver;
+  #deliver(call: Call): void {
+    if (call.state !== 'queued') return;
+    const step = this.records.get(call.key)!;
+    if (call.isSuperseded || step.order === undefined) return this.#end(call);
+    const { order, result, failure } = step;
+    call.contender.order = order;
+    call.branch.noteOutcome(step);
+    this.mayHaveCrashed &&= order <= this.#loadedOrder;
+    this.link.host.keepClaim();
+    if (call.outcome !== undefined) return this.settle(call, call.outcome());
+    if (failure === undefined)
+      return this.settle(call, { value: result === undefined ? undefined : JSON.parse(result) });
+    const error = reviveFailure(failure);
+    this.#thrown.set(error, call);
+    if (!isFatal(error, step) || !this.#haltFor(call, error)) return this.settle(call, { error });
+    this.fatalOrders.push(order);
+    this.#end(call);
   }
 
-  #supersede({ contender }: StepCall): number[] {
-    const { isWorkflow } = this.#host.context;
-    if (!this.records.hasWorkflows) return [];
-    return this.#races.supersededBy(contender, isWorkflow).flatMap((earlier) => {
-      const call =
-        this.#open.get(earlier) ??
-        this.#returning.find((each) => each.call.contender === earlier)?.call;
-      if (call !== undefined) call.isSuperseded = true;
-      return this.records.get(earlier.ref)?.superseded ? [] : earlier.ref.occurrence;
-    });
+  /** Fails the run once its running steps have ended, unless the handler no longer needs the call. */
+  #haltFor(call: Call, error: unknown): boolean {
+    if (this.rules.isOutrun(call)) return false;
+    this.#halt(error, call.locks);
+    return true;
   }
 
-  /**
-   * Sets a call aside until it can continue. A local timer wakes it if it becomes due while other
-   * calls keep the run from suspending.
-   */
-  #park(call: StepCall, dueInMs?: number): void {
-    this.#parked.add(call);
-    this.records.replay?.end(call.ref);
-    this.#active--;
-    if (dueInMs !== undefined && !this.#closed) {
-      call.cancelWake = after(this.#host.context.core.clock, Math.max(1, dueInMs), () => {
-        if (this.#closed || this.#host.aborted || call.isSuperseded) return;
-        this.#unpark(call);
-        this.#advance(call);
-      });
-    }
-    if (call.listens) this.#listen();
-    this.#check();
+  #halt(error: unknown, locks: Call['locks']): void {
+    if (this.state.halt(error, locks)) this.#stopOutcomes();
   }
 
-  #unpark(call: StepCall): void {
-    if (!this.#parked.delete(call)) return;
-    call.cancelWake?.();
-    this.#cancelTimer?.();
-    this.#active++;
+  #stopOutcomes(): void {
+    this.#outcomes.stop();
+    for (const call of this.open.all()) if (call.state === 'queued') this.#park(call);
+    this.state.check();
   }
 
-  #hold(call: StepCall): void {
-    this.#held.add(call);
-    this.#active--;
-    this.#check();
+  #checkRoom(ref: StepRef): void {
+    const { steps } = journalLimits(this.link.host.context.core.executor.cluster);
+    if (this.records.get(ref) !== undefined || ++this.records.count <= steps) return;
+    const text = `step "${ref.name}" exceeds the maximum of ${steps} steps in one item: continue in a new item, as with run.continueAsNew()`;
+    throw new QuorateError('step-limit', text);
   }
 
-  #release(call: StepCall | undefined): void {
-    if (call === undefined || !this.#held.delete(call)) return;
-    this.#resume();
-    this.#cancelTimer?.();
-    this.#active++;
-    this.#host.context.core.clock.endOfTurn(() => this.#advance(call));
+  #awaitUpgrade(call: Call): void {
+    this.state.awaitUpgrade();
+    this.#park(call);
+    this.#stopOutcomes();
+  }
+
+  #park(call: Call, pending?: Step): void {
+    this.open.move(call, 'parked', pending);
+    this.#gate?.end(call.ref);
+    this.#listen();
+    this.state.check();
+  }
+
+  #hold(call: Call): void {
+    this.open.move(call, 'held');
+    this.state.check();
+  }
+
+  #restart(call: Call): void {
+    if (call.state !== 'held') return this.advance(call);
+    this.state.continued();
+    this.open.move(call, 'working');
+    this.state.check();
+    call.work = new Promise((resolve) =>
+      this.link.host.context.core.clock.endOfTurn(() => {
+        if (call.state === 'working') this.advance(call);
+        resolve(call.state === 'working' ? call.work : undefined);
+      }),
+    );
+  }
+
+  /** Ends a working call of a branch that has lost. */
+  #drop(call: Call): void {
+    if (call.state === 'ended' || call.state === 'queued') return;
+    call.onRecorded?.();
+    // On a replay the call stays listed, so that its locks are released when the race closes its branch.
+    if (call.branch.closedAfterLock === undefined) this.open.move(call, 'branching');
+    else this.open.move(call, 'ended');
+    if (call.branch.closedAfterLock !== undefined && !call.branch.calls.some(isWorking))
+      releaseLocks(call);
+    this.#gate?.end(call.ref);
+    this.state.check();
+  }
+
+  #end(call: Call): void {
+    this.open.move(call, 'ended');
+    this.#gate?.end(call.ref);
+    this.state.check();
   }
 
   /** While a step's callback keeps the run from suspending, watches for events and children. */
   #listen(): void {
-    if (this.#parked.size === 0) return;
-    const isNeeded = (): boolean =>
-      this.calls.isBusy &&
-      !this.#closed &&
-      !this.#host.aborted &&
-      [...this.#parked].some(({ listens, isSuperseded }) => listens && !isSuperseded);
-    this.records.listen(isNeeded, () => this.#closed || this.#catchUp(), this.#finished);
+    if (this.open.listening === 0) return;
+    const isNeeded = () => this.callbacks.isBusy && this.state.mayStart && this.open.listening > 0;
+    this.records.listen(isNeeded, this.state.over);
   }
+}
 
-  /** Reads the journal, and settles the open calls that have ended in the store. */
-  async #catchUp(): Promise<void> {
-    await this.records.load();
-    if (this.#finished.aborted) return;
-    for (const call of [...this.#open.values()]) {
-      const step = this.records.get(call.ref);
-      if (step?.order !== undefined) this.#deliver(call, step);
-    }
-  }
+const isWorking = ({ state }: Call): boolean => state === 'working';
 
-  /**
-   * Settles one call per event-loop turn, in recorded order, so a replayed race has the same
-   * winner.
-   */
-  #deliver(call: StepCall, step: Step): void {
-    if (!this.#open.delete(call.contender)) return;
-    this.#unpark(call);
-    this.#lastOrder = Math.max(this.#lastOrder, step.order!);
-    if (this.#returning.push({ step, call }) > 1) return;
-    // A new step that ran alone can return at once: there is no other call to order it with.
-    if (this.#active === 1 && !this.records.get(step)) this.#returnNext();
-    else this.#host.context.core.clock.endOfTurn(() => this.#returnNext());
-  }
-
-  #returnNext(): void {
-    const { call, step } = this.#returning.sort((a, b) => b.step.order! - a.step.order!).pop()!;
-    if (this.#fatal !== undefined) this.#parked.add(call);
-    else if (!call.isSuperseded) this.#settle(call, step);
-    if (this.#returning.length > 0)
-      this.#host.context.core.clock.endOfTurn(() => this.#returnNext());
-    this.#returned(call);
-  }
-
-  #settle(call: StepCall, step: Step): void {
-    const { order = 0, result, failure } = step;
-    const { contender, locks } = call;
-    contender.order = order;
-    this.records.returned(order);
-    if (failure === undefined) call.resolve(result === undefined ? undefined : JSON.parse(result));
-    else {
-      const error = reviveFailure(failure);
-      this.failures.thrown.set(error, contender);
-      if (isFatal(error, step) && this.#halt({ error, locks }, contender)) return;
-      call.reject(error);
-    }
-    this.#races.end(call.contender, failure === undefined ? undefined : order);
-  }
-
-  /** Fails the run once its running steps have ended, unless the handler no longer needs the call. */
-  #halt(fatal: { error: unknown; locks: StepCall['locks'] }, call?: Contender): boolean {
-    if (call !== undefined && this.#races.outrunBy(call) !== undefined) return false;
-    if (this.#fatal !== undefined) this.#fatal.locks.push(...fatal.locks);
-    else if (!this.#closed) this.#fatal = { error: fatal.error, locks: [...fatal.locks] };
-    this.#closed = true;
-    return true;
-  }
-
-  #returned({ ref }: StepCall): void {
-    this.records.replay?.end(ref);
-    this.#overlapped = --this.#active > 0 || this.#parked.size > 0;
-    this.#check();
-  }
-
-  /** Suspends the run once every remaining call waits for a timer, event or child. */
-  #check(): void {
-    this.#cancelTimer?.();
-    if (this.#active > 0) return this.#host.aborted ? this.#watchNested() : this.#watchLosers();
-    if (this.#closed) return this.#finish();
-    if ((this.#held.size > 0 && this.#watchHeld()) || this.#parked.size === 0) return;
-    const { clock } = this.#host.context.core;
-    const sinceMs = clock.monotonicMs();
-    const suspend = (): void => {
-      if (this.#active > 0 || this.#closed) return;
-      this.#closed = true;
-      if (!this.#interrupted) this.#idleSinceMs = sinceMs;
-      this.#host.suspend(this.#interrupted ? [] : Array.from(this.#parked, ({ ref }) => ref));
-      this.#finish();
-    };
-    // The handler gets at least the rest of this turn to start another step or to return.
-    if (this.#interrupted || this.records.lingerMs === 0) clock.endOfTurn(suspend);
-    else this.#cancelTimer = after(clock, this.records.lingerMs, suspend);
-  }
-
-  #losers(): StepRef[] {
-    return [...this.#open.values()]
-      .filter((call) => !this.#parked.has(call) && this.#races.hasLostRace(call.contender))
-      .map(({ ref }) => ref);
-  }
-
-  /** Aborts hung race losers. A plain queue has no step timeout, so the item would time out. */
-  #watchLosers(): void {
-    const { isWorkflow, core, policy } = this.#host.context;
-    if (isWorkflow || (this.#parked.size === 0 && !this.#closed)) return;
-    this.#cancelTimer = after(core.clock, lingerShareMax * policy.visibilityMs, () => {
-      const losers = this.#losers();
-      if (losers.length === this.#active) this.calls.dismiss(losers);
-    });
-  }
-
-  /** An idle handler may wait for a held step through a `then` callback, which cannot be observed. */
-  #watchHeld(): boolean {
-    const calls = [...this.#held].filter(({ contender }) => contender.hasCallback);
-    const isIdle = [...this.#parked].every(({ contender }) => this.#races.hasLostRace(contender));
-    if (calls.length === 0 || !isIdle || this.#host.aborted) return false;
-    const { core, policy } = this.#host.context;
-    this.#cancelTimer = after(core.clock, Math.min(holdIdleMsMax, policy.visibilityMs / 2), () => {
-      for (const call of calls) {
-        call.contender.isShared = true;
-        this.#release(call);
-      }
-    });
-    return true;
-  }
-
-  #watchNested(): void {
-    if (![...this.#parked].some(({ mayBeNested }) => mayBeNested)) return;
-    this.#cancelTimer = afterNestedGrace(this.#host, () => {
-      this.#closed = true;
-      this.#host.suspend([]);
-      this.#finish();
-    });
-  }
-
-  #finish(): void {
-    this.#finished.fire(undefined);
-    for (const { locks, cancelWake } of this.#parked) {
-      cancelWake?.();
-      for (const lock of locks) lock.abandon(() => this.#resume());
-    }
-    for (const lock of this.#fatal?.locks ?? []) lock.abandon(() => {});
-    if (this.#fatal !== undefined) this.#host.fail(this.#fatal.error);
-    this.#parked.clear();
-    this.#onIdle?.();
-  }
-
-  /** Requests another run if the handler turns out to have been suspended too early. */
-  #resume(): void {
-    if (this.#idleSinceMs === undefined) return;
-    const { core, policy } = this.#host.context;
-    const neededMs = core.clock.monotonicMs() - this.#idleSinceMs + lingerMarginMs;
-    const wantedMs = Math.min(2 * neededMs, lingerShareMax * policy.visibilityMs);
-    this.#idleSinceMs = undefined;
-    this.#host.resume(wireDuration(Math.max(neededMs, wantedMs)));
-  }
+/** A loser's call never returns, so it cannot release the locks that it took in the race. */
+function releaseLocks({ locks, branch }: Call): void {
+  for (const lock of locks) if (lock.number > branch.closedAfterLock!) lock.abandon(() => {});
 }

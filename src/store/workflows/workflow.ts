@@ -1,5 +1,5 @@
 /** A queue whose steps have their own attempts, and whose failures are recorded. */
-import { checkOptions } from '../../base/known-options.ts';
+import { checkOptions, wrongValue } from '../../base/known-options.ts';
 import { checkNumber } from '../check-number.ts';
 import type { FormatLike, Json } from '../keys/formats.ts';
 import type { PushTarget } from '../keys/write-buffer.ts';
@@ -15,13 +15,35 @@ import { Queue } from '../queues/queue.ts';
 import type { QueueWorkOptions } from '../queues/work-options.ts';
 import type { Core } from '../runtime/core.ts';
 import type { CallOptions } from '../runtime/options.ts';
+import type { MapOptions } from './map.ts';
 import type { StepOptions } from './step-policy.ts';
 
 /** Options of a workflow. Its `attempts`, `retryMs` and `timeoutMs` are the defaults of each step. */
 export interface WorkflowOptions extends QueueOptions {
   /** How long one attempt of a step may take. Default: `visibilityMs`, restarted by `run.progress()`. */
   readonly timeoutMs?: number;
+  /**
+   * What a run does when changed code starts a new call before it has reached the recorded ones. It always
+   * logs that, and with `'fail'` the item fails before the call runs. Default: `'warn'`.
+   */
+  readonly onMismatch?: 'warn' | 'fail';
 }
+
+/** What the losers of a race have done. An error that the race throws has these properties too. */
+export interface RaceLosses {
+  /** The names of their steps and children that succeeded. */
+  readonly succeeded: readonly string[];
+  /** The names of those that were cut off, as by a crash or timeout, and may have had an effect. */
+  readonly unknown: readonly string[];
+}
+
+/** The result of `run.race()`: the key of the branch that settled first, and what it returned. */
+export type RaceOutcome<Branches extends Record<string, () => unknown>> = {
+  [Key in keyof Branches]: RaceLosses & {
+    readonly winner: `${Key & (string | number)}`;
+    readonly value: Awaited<ReturnType<Branches[Key]>>;
+  };
+}[keyof Branches];
 
 /** The events of a workflow that declares none: any name, with any JSON. */
 export type AnyEvents = Record<string, unknown>;
@@ -31,7 +53,8 @@ type EventOf<Events, Name extends keyof Events> = unknown extends Events[Name]
   : Events[Name];
 
 /** What a workflow's handler receives besides the payload. */
-export interface WorkflowRun<Events = AnyEvents> extends Omit<ItemRun, 'step' | 'waitFor'> {
+export interface WorkflowRun<Events = AnyEvents, Given = unknown>
+  extends Omit<ItemRun, 'step' | 'waitFor'> {
   /**
    * Runs `work` unless this step is already recorded, and returns its result as JSON keeps it. If `work`
    * throws, it is retried. Its final failure is recorded, and thrown on this and every later run.
@@ -53,12 +76,37 @@ export interface WorkflowRun<Events = AnyEvents> extends Omit<ItemRun, 'step' | 
    * @returns the child's result
    * @throws the child's failure, or QuorateError `item-cancelled`, `answer-not-kept`
    */
-  invoke<Given, Result = Json | undefined>(
+  invoke<Payload, Result = Json | undefined>(
     name: string,
-    queue: PushTarget<Given> & { readonly resultType?: [Result] },
-    value: NoInfer<Given>,
+    queue: PushTarget<Payload> & { readonly resultType?: [Result] },
+    value: NoInfer<Payload>,
     options?: Omit<ItemOptions, 'ifExists'>,
   ): Promise<Jsonified<unknown extends Result ? Json | undefined : Result>>;
+  /**
+   * Runs the branches until the first one settles, and rethrows if that one threw. The others start nothing
+   * more, and their steps and children are stopped before it returns.
+   */
+  race<Branches extends Record<string, () => unknown>>(
+    name: string,
+    branches: Branches,
+  ): Promise<RaceOutcome<Branches>>;
+  /**
+   * Runs `work` for each item, in a branch of its own. Once all have ended, it returns their results in
+   * order, or throws the failure of the first item that failed.
+   */
+  map<Item, Result>(
+    name: string,
+    items: Iterable<Item>,
+    work: (item: Item, index: number) => Result,
+    options?: MapOptions,
+  ): Promise<Awaited<Result>[]>;
+  /** Guards a code change. It is false if this branch had passed this point before the call was added. */
+  patched(name: string): Promise<boolean>;
+  /**
+   * Starts the handler again with this payload and no recorded steps. The item keeps its id, its unconsumed
+   * events and the callers that wait for it. The promise never settles.
+   */
+  continueAsNew(value: Given): Promise<never>;
 }
 
 /** A durable workflow. It has the methods and the storage of a queue. */
@@ -76,11 +124,17 @@ export class Workflow<Value, Result = unknown, Events = AnyEvents, Given = Value
     format: FormatLike<Value, Given>,
     options: WorkflowOptions,
   ) {
-    checkOptions(options, { ...queueOptionNames, timeoutMs: true }, core.isStrict);
-    const { timeoutMs: given, ...queueOptions } = options;
+    checkOptions(
+      options,
+      { ...queueOptionNames, timeoutMs: true, onMismatch: true },
+      core.isStrict,
+    );
+    const { timeoutMs: given, onMismatch = 'warn', ...queueOptions } = options;
     const timeoutMs = numberOf(given);
     checkNumber('timeoutMs', timeoutMs, { min: 1 });
-    super(core, name, format, queueOptions, { stepTimeoutMs: timeoutMs });
+    if (onMismatch !== 'warn' && onMismatch !== 'fail')
+      throw wrongValue('onMismatch', onMismatch, "'warn' or 'fail'");
+    super(core, name, format, queueOptions, { stepTimeoutMs: timeoutMs, onMismatch });
   }
 
   /**
@@ -90,7 +144,7 @@ export class Workflow<Value, Result = unknown, Events = AnyEvents, Given = Value
    * @throws QuorateError `invalid-config`, `native-store-required`
    */
   override work(
-    work: (value: Value, run: WorkflowRun<Events>) => Result | Promise<Result>,
+    work: (value: Value, run: WorkflowRun<Events, Given>) => Result | Promise<Result>,
     options?: QueueWorkOptions<Value>,
   ): Promise<void>;
   /** A handler that was written for a queue. @hidden */

@@ -295,7 +295,7 @@ it.each([
   'fail',
   'release',
   'suspend',
-  'complete',
+  'run-complete',
   'queue-ready',
   'queue-finished',
   'progress',

@@ -38,7 +38,7 @@ const waitBesideStep: Handler = (run) => Promise.race([run.waitFor('e'), run.ste
 it.each<[string, string, Handler]>([
   ['claim', 'claim queue items', () => {}],
   ['workflows', 'store the options of a queue', () => {}],
-  ['complete', 'complete a queue item', () => {}],
+  ['run-complete', 'complete a queue item', () => {}],
   ['fail', 'record a failed attempt', fail],
   ['release', 'return an item to its queue', (run) => run.postpone(60_000)],
   ['step-result', 'record a step', (run) => run.step('s', () => 1)],
@@ -48,7 +48,7 @@ it.each<[string, string, Handler]>([
   ['step-fail', 'record a failed step', (run, t) => run.invoke('c', t.child, 1, { id: '' })],
   ['invoke', 'push a child', (run, t) => run.invoke('c', t.child, 1)],
   ['suspend', 'suspend a queue item', (run) => run.sleep('s', 1)],
-  ['steps', 'load the steps of a queue item', (run) => run.sleep('s', 1)],
+  ['journal', 'load the steps of a queue item', (run) => run.sleep('s', 1)],
   [
     'resume',
     'resume a queue item',
@@ -156,11 +156,11 @@ describe('a workflow', () => {
     expect([alone.sent('step-ended'), t.sent('step-ended')]).toEqual([0, 0]);
     await t.pass(1);
     await t.flow.send('a', 'e', 7);
-    expect([await t.within(0, t.flow.result('a')), t.sent('step-ended'), t.lines]).toEqual([
-      7,
-      1,
-      [],
-    ]);
+    expect([
+      await t.within(0, t.flow.result('a')),
+      t.sent('step-ended'),
+      t.lines.filter(({ text }) => !text.includes('run.race()')),
+    ]).toEqual([7, 1, []]);
   });
 
   it.each<[ErrorCode, string, Handler]>([

@@ -38,6 +38,7 @@ it.each<Gate>([
   ['step', { caught: 0 }, 'workflows'],
   ['step', { supersedes: [] }, 'workflows'],
   ['steps', { after: 0 }, 'workflows'],
+  ['step', { step: { ...ref('s'), branch: 'm/0/0' } }, 'release-0.5'],
   ...(['write', 'complete', 'step'] as const).flatMap((name): Gate[] => [
     [name, { changes: { ttls: [['k', 1]] } }, 'full-writes'],
     [name, { changes: { messages: [{ topic: 't', retention: noRetention }] } }, 'full-writes'],

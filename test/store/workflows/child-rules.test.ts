@@ -72,7 +72,7 @@ it("a parent's invoke() step fails with step-limit when the child's result would
   t.invoke('k');
   t.completeChild('12');
   const { result, failure } = t.a().steps![1]!;
-  const text = `the outcome of step "k" does not fit into the 2097152 characters that one item may record: store large data under a key`;
+  const text = `the outcome of step "k" does not fit into the 33554432 characters that one item may record: store large data under a key`;
   expect({ result, failure }).toEqual(coded('step-limit', text));
 });
 
@@ -83,8 +83,8 @@ it('invoke() pushes no second child when it is repeated, and returns the result 
   expect([t.state('other'), t.invoke('again', { id: 'k' }).result]).toEqual([undefined, '1']);
 });
 
-it('invoke() fails with step-limit when the child already has 16 waiting parents, or is the calling item itself', () => {
-  const t = new Rig();
+it('invoke() fails with step-limit when the child is the calling item itself or, before release 0.5, has 16 waiting parents', () => {
+  const t = new Rig('release-0.5');
   throws(
     () => t.invoke('k', { queue: 'q', id: 'a' }),
     'step-limit',

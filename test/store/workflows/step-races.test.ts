@@ -35,7 +35,8 @@ describe.each(['queue', 'workflow'] as const)('the worker of a %s', (kind) => {
       });
       await t.pass(1_000);
       await t.send('stop');
-      expect([await t.result(), t.seen, t.logged()]).toEqual([1_000, ['aborted'], []]);
+      const logged = t.cluster.lines.filter(({ text }) => !text.includes('use run.race()'));
+      expect([await t.result(), t.seen, logged]).toEqual([1_000, ['aborted'], []]);
     },
   );
 

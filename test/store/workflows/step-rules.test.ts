@@ -5,7 +5,7 @@
 import { describe, expect, it } from 'vitest';
 import { write } from '../../../src/primitives/keys.ts';
 import { claimStatus } from '../../../src/primitives/queue/inspect.ts';
-import { journalSizeMax } from '../../../src/primitives/queue/journal.ts';
+import { eventsSizeMax, journalSizeMax } from '../../../src/primitives/queue/journal.ts';
 import { crashMessage } from '../../../src/primitives/queue/lifecycle.ts';
 import { discardItem } from '../../../src/primitives/queue/manage.ts';
 import { recordResult, resumeItem, whenStepEnds } from '../../../src/primitives/queue/steps.ts';
@@ -134,24 +134,34 @@ describe('a workflow step', () => {
 });
 
 describe("an item's journal of recorded steps", () => {
-  it('moves finished steps into overflow records of 32 steps each, and still finds and lists them in order', () => {
-    const t = new StepRig();
-    t.wait('first');
-    const names = numbers(70).map((at) => `s${at}`);
-    const pages = names.map((name) => {
-      t.step(name, { result: '1' });
-      return t.records('#step-page/').length;
-    });
-    expect([pages.indexOf(1), pages.indexOf(2), t.names()]).toEqual([31, 63, ['first', ...names]]);
-    for (const at of [0, 31, 32, 63, 64]) expect(t.step(`s${at}`).order).toBe(at + 1);
-    for (const after of [31, 32, 63, 64]) expect(t.read(after).steps).toHaveLength(71 - after);
-    expect([t.step('s0', { step: ref('s0', 'step', 1) }).order, t.sleep('s0', 0).order]).toEqual([
-      71, 72,
-    ]);
-    t.cancel('a');
-    t.run(discardItem, { queue: 'q', id: 'a' });
-    expect(t.records('#step')).toEqual([]);
-  });
+  it.each([
+    [[], 30],
+    [['release-0.5'], 31],
+  ] as const)(
+    'without the features %j, moves steps into overflow records of 32 each, and still finds and lists them in order',
+    (off, first) => {
+      const t = new StepRig(...off);
+      t.wait('first');
+      const names = numbers(70).map((at) => `s${at}`);
+      const pages = names.map((name) => {
+        t.step(name, { result: '1' });
+        return t.records('#step-page/').length;
+      });
+      expect([pages.indexOf(1), pages.indexOf(2), t.names()]).toEqual([
+        first,
+        first + 32,
+        ['first', ...names],
+      ]);
+      for (const at of [0, 31, 32, 63, 64]) expect(t.step(`s${at}`).order).toBe(at + 1);
+      for (const after of [31, 32, 63, 64]) expect(t.read(after).steps).toHaveLength(71 - after);
+      expect([t.step('s0', { step: ref('s0', 'step', 1) }).order, t.sleep('s0', 0).order]).toEqual([
+        71, 72,
+      ]);
+      t.cancel('a');
+      t.run(discardItem, { queue: 'q', id: 'a' });
+      expect(t.records('#step')).toEqual([]);
+    },
+  );
 
   it.each([
     [32 * 1024 - 2, [], 0],
@@ -166,7 +176,7 @@ describe("an item's journal of recorded steps", () => {
     },
   );
 
-  it("holds exactly 2 MiB, and a step's result reuses the space of its earlier failure", () => {
+  it("holds exactly 32 MiB, and a step's result reuses the space of its earlier failure", () => {
     const t = new StepRig();
     t.failStep('s', { failure: '12345', retryMs: 0 });
     t.step('big', { result: 'x'.repeat(journalSizeMax - 9) });
@@ -179,22 +189,35 @@ describe("an item's journal of recorded steps", () => {
       () => t.invoke('n'),
       () => t.send('e', ''),
     ])
-      throws(call, 'step-limit', 'of item "a" would exceed 2097152 characters of JSON');
+      throws(call, 'step-limit', 'of item "a" would exceed 33554432 characters of JSON');
     t.failStep('s', { attempt: 2, failure: '54321', retryMs: 0 });
     t.start('s');
     expect([t.step('s', { result: '12345' }).order, t.a().bytes]).toEqual([2, journalSizeMax + 1]);
   });
 
-  it('rejects a new step beyond 1,000, but lets an existing one finish', () => {
-    const t = new StepRig();
-    t.start('known');
-    for (const from of [0, 333, 666])
-      t.batch(numbers(333).map((at) => ['step', { ...t.held, step: ref(`${from + at}`) }, 0]));
-    for (const call of [t.step, t.start, t.failStep, t.invoke])
-      throws(() => call('new'), 'step-limit', 'item "a" already has the maximum of 1000 steps');
-    t.failStep('known', { retryMs: 0 });
-    expect([t.step('known').order, t.send('event')]).toEqual([1_000, true]);
-  });
+  it.each([
+    [10_000, []],
+    [1_000, ['release-0.5']],
+  ] as const)(
+    'rejects a new step beyond %i without the features %j, but lets an existing one finish',
+    (max, off) => {
+      const t = new StepRig(...off);
+      t.start('known');
+      t.keepsCaches = true;
+      for (let from = 0; from < max - 1; from += 333)
+        t.batch(
+          numbers(Math.min(333, max - 1 - from)).map((at) => [
+            'step',
+            { ...t.held, step: ref(`${from + at}`) },
+            0,
+          ]),
+        );
+      for (const call of [t.step, t.start, t.failStep, t.invoke])
+        throws(() => call('new'), 'step-limit', `item "a" already has the maximum of ${max} steps`);
+      t.failStep('known', { retryMs: 0 });
+      expect([t.step('known').order, t.send('event')]).toEqual([max, true]);
+    },
+  );
 
   it('rejects a failure above 16 KiB', () => {
     const t = new StepRig();
@@ -276,7 +299,7 @@ describe('an event sent to an item', () => {
     t.pass(10);
     expect(t.wait('w', 2, { supersedes: [0, 1, 1, 2, 5] }).result).toBe('1');
     expect([t.wait('w', 3, { supersedes: [0] }).result, t.wait('w', 4).result]).toEqual(['2', '3']);
-    const first = { ...ref('w', 'wait'), startedMs: endedMs, endedMs, position: 0 };
+    const first = { ...ref('w', 'wait'), startedMs: endedMs, endedMs, position: 0, page: 0 };
     expect(t.a().steps![0]).toEqual({ ...first, superseded: true });
   });
 
@@ -318,7 +341,7 @@ describe('an event sent to an item', () => {
     send(keyed, ...Array(998).fill(event));
     throws(() => send(event, event), 'step-limit', `item "a" ${limit}`);
     expect(send(keyed, event, { ...event, id: 'b' }, { ...event, queue: 'r' })).toBe(true);
-    const half = { ...event, id: 'b', value: 'x'.repeat(journalSizeMax / 2 - 1) };
+    const half = { ...event, id: 'b', value: 'x'.repeat(eventsSizeMax / 2 - 1) };
     expect(send(half, half)).toBe(true);
     throws(() => send(half, { ...half, name: 'ee' }), 'step-limit', `item "b" ${limit}`);
     t.push('b');

@@ -48,7 +48,7 @@ it("get() lists an item's steps, sleeps and waits with their times, and a step k
     { name, kind: 'sleep', startedAt: at(1_030), endedAt: at(1_130), wakeAt: at(1_130) },
     { name, kind: 'wait', startedAt: at(1_130) },
   ]);
-  expect([t.sent('steps'), t.sent('suspend'), t.sent('resume')]).toEqual([2, 2, 0]);
+  expect([t.sent('journal'), t.sent('suspend'), t.sent('resume')]).toEqual([2, 2, 0]);
   expect(await t.queue.size()).toBe(1);
 });
 
@@ -136,7 +136,7 @@ it.each(['returns', 'steps', 'locks'])(
     });
     await t.pass(1_000);
     expect(await t.item()).toMatchObject({ state: 'completed', attempts: 1 });
-    expect([t.sent('resume'), t.logged().length]).toEqual([1, 1]);
+    expect([t.sent('resume'), t.logged().length]).toEqual([then === 'returns' ? 0 : 1, 1]);
   },
 );
 
@@ -162,13 +162,24 @@ it.each([
   },
 );
 
-it('an item stays asleep when an ordinary timer that its handler raced against run.sleep() fires', async () => {
-  const t = await running(async (run, { sleep }) => {
-    await run.step('first', () => {});
+it('a handler that returns after it was suspended keeps its result and writes, and does not run again', async () => {
+  const t = await running(async (run, { sleep, seen }) => {
+    seen.push('run');
     await Promise.race([run.sleep('long', 5_000), sleep(100)]);
+    run.writes.put('k', 'written');
+    return 'late';
   });
+  await t.pass(100);
+  expect(await t.item()).toMatchObject({ state: 'completed', result: 'late', attempts: 1 });
+  expect([t.seen, await t.store.get('k')]).toEqual([['run'], 'written']);
+});
+
+it('an item stays asleep, with a warning, when a timeout around its whole handler throws', async () => {
+  const t = await running((run, { sleep }) =>
+    Promise.race([run.sleep('long', 5_000), sleep(100).then(() => Promise.reject('timeout'))]),
+  );
   await t.pass(1_000);
-  expect(await t.item()).toMatchObject({ state: 'sleeping' });
+  expect([(await t.item()).state, t.logged()]).toMatchObject(['sleeping', [{ err: 'timeout' }]]);
 });
 
 it('a handler releases its locks when it is suspended inside store.lock(), and takes them again when it resumes', async () => {
@@ -203,6 +214,7 @@ it("a lock held around queue.work() stays held when one of that worker's items i
 });
 
 it('an item times out, and its worker goes on to the next item, when the handler calls waitFor() inside a step', async () => {
+  forgetWarnings();
   const t = await running((run) => run.step('outer', () => run.waitFor('inner')), {
     attempts: 1,
     visibilityMs: 100,
@@ -211,7 +223,8 @@ it('an item times out, and its worker goes on to the next item, when the handler
   await t.pass(30_099);
   expect(await t.queue.counts()).toMatchObject({ failed: 1, waiting: 1 });
   await t.within(1, t.queue.result(next));
-  expect(t.logged()).toMatchObject([
+  expect(t.cluster.lines[0]!.text).toContain('inside a step');
+  expect(t.logged().slice(1)).toMatchObject([
     { err: { code: 'timeout' } },
     { abandonAfterMs: 60_000 },
     { queue: 'q', id: 'a' },
@@ -235,7 +248,10 @@ it.each(['shutdown', 'cancel'])(
     expect([t.seen, t.logged()]).toEqual([[], []]);
     expect(await t.item()).toMatchObject(
       cause === 'cancel'
-        ? { state: 'cancelled', steps: [{ name: 'e' }] }
+        ? {
+            state: 'cancelled',
+            steps: [{ name: 'e' }, { name: 'stops', attempts: 1 }, { name: 'finishes' }],
+          }
         : { state: 'waiting', attempts: 0, steps: [{ name: 'e' }, { name: 'finishes' }] },
     );
   },
@@ -313,22 +329,22 @@ it('step(), sleep(), waitFor() and send() reject invalid arguments, and results 
     );
     await rejects(queue.send('a', 'big', `${largest}x`), 'step-limit', 'big');
     await queue.send('a', 'big', largest);
-    for (const _ of numbers(7)) await run.step('big', () => largest);
+    for (const _ of numbers(127)) await run.step('big', () => largest);
   });
   const { state, attempts, error, steps } = await t.item();
   expect([state, attempts, steps.length, error]).toEqual([
     'failed',
     1,
-    7,
-    expect.stringContaining('2097152'),
+    127,
+    expect.stringContaining('33554432'),
   ]);
 });
 
-it('an item rejects a further step or event with step-limit when it already has 1,000 of them', async () => {
+it('an item rejects a further step or event with step-limit when it has 10,000 steps or 1,000 events', async () => {
   const t = await running(async (run, { queue, seen }) => {
     await Promise.all(numbers(1_000).map(() => queue.send('a', 'e')));
     await rejects(queue.send('a', 'e'), 'step-limit', '1000 events');
-    await Promise.all(numbers(1_000).map((at) => run.step(`${at}`, () => {})));
+    await Promise.all(numbers(10_000).map((at) => run.step(`${at}`, () => {})));
     await run.step('excess', () => seen.push('ran'));
   });
   await rejects(t.queue.result('a'), 'item-failed', 'excess');

@@ -83,13 +83,13 @@ it('a full store rejects events, but records steps and their writes until its re
   throws(() => t.step('second'), 'no-space');
 });
 
-it('suspending or resuming a cancelled item does nothing', () => {
+it('suspending or resuming a cancelled item only notes that its handler has stopped', () => {
   const t = new StepRig();
   t.cancel('a');
   const before = t.a();
   t.suspend();
   t.run(resumeItem, { queue: 'q', id: 'a', lingerMs: 1 });
-  expect(t.a()).toEqual(before);
+  expect(t.a()).toEqual({ ...before, stop: { ...before.stop, ending: 'stopped' } });
 });
 
 describe('retrying an item from a step that won a race', () => {

@@ -6,6 +6,7 @@ import type { AppliedBatch } from '../../../../src/primitives/native/batch-runne
 import { encodeMessage, messageKinds } from '../../../../src/primitives/native/protocol.ts';
 import { durationMsMax } from '../../../../src/primitives/shape.ts';
 import { malform } from './malform.ts';
+import { runCommands } from './run-commands.ts';
 
 type Call = [name: string, args: unknown, blobs: number];
 type Maker = () => [args: unknown, blobs?: number];
@@ -104,6 +105,8 @@ export class EntryGenerator {
       ['claim-status', held],
       ['steps', held],
       ['steps', { ...held, after: this.below(3) }],
+      ['journal', { queue, id, page: this.below(2) }],
+      ['children-stopped', [{ queue, id }]],
       ['step-ended', { ...held, after: this.below(3) }],
     ];
     return calls.map(([name, args]) => [
@@ -215,17 +218,13 @@ export class EntryGenerator {
     kind: this.#pick(['step', 'sleep', 'wait']),
     name: this.#text(),
     occurrence: this.below(2),
+    branch: this.#chance(0.3) ? this.#newer(() => this.#pick(['r/0/a', 'r/0/b', '/'])) : undefined,
   });
   readonly #policy = () => ({
     attempts: this.#pick([0, 1, 3, 3, 99]),
     retryMs: this.#duration(),
     visibilityMs: this.#pick([0, 50, 30_000, 30_000, durationMsMax]),
     isWorkflow: this.#newer(() => true),
-  });
-  readonly #workflowStep = () => ({
-    ...this.#held(),
-    step: { ...this.#step(), kind: 'step' },
-    caught: this.#maybe(() => this.below(3)),
   });
   readonly #item = () => ({
     queue: this.#queue(),
@@ -343,54 +342,17 @@ export class EntryGenerator {
     ['release', () => [{ ...this.#held(), delayMs: this.#duration() }]],
     ['extend', () => [{ ...this.#held(), durationMs: this.#duration() }]],
     ['progress', () => [{ ...this.#held(), progress: this.#maybe(this.#text) }]],
-    [
-      'step',
-      () => [
-        {
-          ...this.#held(),
-          step: this.#step(),
-          durationMs: this.#maybe(this.#duration),
-          result: this.#maybe(this.#text),
-          changes: this.#maybe(this.#changes),
-          caught: this.#newer(() => this.below(3)),
-          supersedes: this.#newer(() => [0, this.below(3)]),
-        },
-        5,
-      ],
-    ],
-    [
-      'step-result',
-      () => {
-        const { queue, claim } = this.#held();
-        const { name, occurrence } = this.#step();
-        return [[queue, claim.id, claim.token, name, occurrence, this.#duration(), this.#text()]];
-      },
-    ],
-    [
-      'step-start',
-      () => [{ ...this.#workflowStep(), attempts: this.below(3), isSuspect: this.#chance(0.5) }],
-    ],
-    [
-      'step-fail',
-      () => [
-        {
-          ...this.#workflowStep(),
-          attempt: this.below(3),
-          failure: this.#text(),
-          durationMs: this.#duration(),
-          retryMs: this.#maybe(this.#duration),
-          jitter: this.#pick([0, 0.5, -1, 1e308]),
-        },
-      ],
-    ],
-    ['step-stop', () => [{ ...this.#workflowStep(), stoppedBy: this.below(3) }]],
-    ['invoke', () => [{ ...this.#workflowStep(), child: this.#push() }, 1]],
-    [
-      'suspend',
-      () => [
-        { ...this.#held(), pending: Array.from({ length: this.#pick([0, 1, 10]) }, this.#step) },
-      ],
-    ],
+    ...runCommands({
+      held: () => this.#held(),
+      step: () => this.#step(),
+      text: () => this.#text(),
+      duration: () => this.#duration(),
+      changes: () => this.#changes(),
+      push: () => this.#push(),
+      maybe: (make) => this.#maybe(make),
+      newer: (make) => this.#newer(make),
+      below: (count) => this.below(count),
+    }),
     ['resume', () => [{ queue: this.#queue(), id: this.#id(), lingerMs: this.#duration() }]],
     ['send', () => [this.#event()]],
     ['retry', () => [{ ...this.#item(), from: this.#newer(this.#text) }]],

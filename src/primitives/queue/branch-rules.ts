@@ -1,0 +1,186 @@
+/** The store operations behind `run.race()`, `run.map()` and `run.patched()`. */
+import * as is from '../shape.ts';
+import { rule } from '../view.ts';
+import { cancelChildren } from './child-links.ts';
+import { markDeadlines } from './deadlines.ts';
+import { offerEvent } from './events.ts';
+import {
+  checkRoom,
+  closeStep,
+  editJournal,
+  editStep,
+  endStep,
+  failureSizeMax,
+  failureText,
+  findStep,
+  type Journal,
+  journalLimits,
+  pageOut,
+  type StoredEvent,
+} from './journal.ts';
+import { claimRefShape } from './lifecycle.ts';
+import { openNativeQueue } from './open-queue.ts';
+import type { RecordItem } from './queue-state.ts';
+import type { RecordLayout } from './record-layout.ts';
+import {
+  anyRefShape,
+  groupPath,
+  holdsEvent,
+  type Step,
+  type StepRef,
+  sizeOfRef,
+  sizeOfStep,
+  stepRefShape,
+} from './step-record.ts';
+import { copyOf } from './steps.ts';
+import { requireClaim } from './work.ts';
+import { openStep } from './workflow-steps.ts';
+
+const feature = 'workflows';
+const since = 'release-0.5';
+/** Each can cost a page of the journal, and the cancellation of a child. */
+export const losersPerCall = 64;
+
+const markerFields = (kind: StepRef['kind']) => ({
+  queue: is.name,
+  claim: claimRefShape,
+  step: (ref: unknown): ref is StepRef => anyRefShape(ref) && ref.kind === kind,
+  caught: is.optional(is.count),
+});
+
+const loserShape = is.object({
+  step: anyRefShape,
+  /** What the worker has learned about the step's work. */
+  effect: is.optional(is.oneOf(['done', 'unknown', 'none'])),
+});
+export type Loser = is.Infer<typeof loserShape>;
+
+/**
+ * Records the winner of a race, and stops calls of the other branches. The worker repeats it until nothing
+ * of theirs runs, and then `ends` the race. The first winner stays.
+ */
+export const decideRace = rule({
+  name: 'race',
+  since,
+  args: is.object({
+    ...markerFields('race'),
+    winner: is.text,
+    seen: is.count,
+    /** What the winner threw, unless that is the recorded failure of a step. */
+    failure: is.optional((json): json is string => is.text(json) && json.length <= failureSizeMax),
+    losers: (list): list is readonly Loser[] =>
+      is.list(loserShape)(list) && list.length <= losersPerCall,
+    ends: is.flag,
+  }),
+  run(view, { queue, claim, step: ref, caught, winner, seen, failure, losers, ends }): Step {
+    const layout = openNativeQueue(view, 'write', queue, feature);
+    const item = requireClaim(layout, claim);
+    const known = findStep(layout, item, ref);
+    if (known?.endedMs !== undefined) return copyOf(known);
+    const race = known ?? { ...ref, startedMs: view.nowMs, winner, seen, failure };
+    // A full store does not prevent this, because the losers would run on.
+    if (known === undefined) checkRoom(layout, item, 'races and patches', sizeOfStep(race));
+    const journal = openStep(layout, item, race, known, caught);
+    if (known === undefined) {
+      editJournal(layout, item, sizeOfStep(race) - sizeOfRef(ref));
+      journal.markers = (journal.markers ?? 0) + 1;
+    }
+    const orphans = stopLosers(layout, item, journal, groupPath(ref), losers);
+    if (ends) endStep(journal, race, view.nowMs, undefined);
+    pageOut(layout, item, journal);
+    const result = copyOf(race);
+    // This comes last, because cancelling a child can in turn change this item.
+    cancelChildren(layout, item, orphans, true);
+    return result;
+  },
+});
+
+/** Returns the steps with children, as they were while pending. */
+function stopLosers(
+  layout: RecordLayout,
+  item: RecordItem,
+  journal: Journal,
+  race: string,
+  losers: readonly Loser[],
+): Step[] {
+  const orphans: Step[] = [];
+  const taken: Step[] = [];
+  for (const { step: ref, effect } of losers) {
+    const step = findStep(layout, item, ref, true);
+    if (step === undefined || !step.branch?.startsWith(`${race}/`)) continue;
+    const isPending = step.endedMs === undefined;
+    if (!isPending && step.lostIn === undefined && step.kind !== 'sleep' && step.kind !== 'wait')
+      continue;
+    if (holdsEvent(step)) taken.push(step);
+    step.lostIn ??= race;
+    if (isPending && step.child !== undefined) {
+      const child = layout.sibling(step.child.queue).get('waiting', step.child.id);
+      const isOwn = child?.parents?.some((link) => link.isOwner && link.id === item.id);
+      if (isOwn && (child!.state === 'running' || child!.crashes)) step.effect = 'unknown';
+      orphans.push(copyOf(step));
+    }
+    if (isPending && step.token !== undefined && effect === undefined) step.effect = 'unknown';
+    if (effect === 'done' || effect === 'unknown') step.effect = effect;
+    // That only says that the latest attempt did nothing. An earlier one may have been cut off.
+    else if (effect === 'none' && step.child !== undefined) step.effect = undefined;
+    if (!isPending) continue;
+    if (step.kind === 'step' && step.failure === undefined) {
+      step.failure = failureText('the step was stopped, because its branch lost a race', 'aborted');
+      step.failures ??= 0;
+      editStep(layout, item, step, step.failure.length);
+    }
+    Object.assign(step, { token: undefined, retryAtMs: undefined });
+    closeStep(journal, step, layout.view.nowMs);
+  }
+  // The wait keeps its copy, which the loser gets again on a replay.
+  const left: StoredEvent[] = [];
+  for (const { name, result, eventKey } of taken.sort((a, b) => a.order! - b.order!)) {
+    const event = { name, value: result!, key: eventKey };
+    editJournal(layout, item, event.value.length);
+    if (!offerEvent(layout, item, journal, event)) left.push(event);
+  }
+  journal.events.unshift(...left);
+  return orphans;
+}
+
+/** Records the answer of `patched()`. It has no `order`, because a replay needs it when it is called. */
+export const recordPatch = rule({
+  name: 'patch',
+  since,
+  args: is.object({ ...markerFields('patch'), isPatched: is.flag }),
+  run(view, { queue, claim, step: ref, isPatched }): Step {
+    const layout = openNativeQueue(view, 'write', queue, feature);
+    const item = requireClaim(layout, claim);
+    const known = findStep(layout, item, ref);
+    if (known !== undefined) return copyOf(known);
+    const result = String(isPatched);
+    checkRoom(layout, item, 'races and patches', sizeOfRef(ref) + result.length);
+    view.requireSpace(true);
+    const step = { ...ref, startedMs: view.nowMs, endedMs: view.nowMs, result };
+    const journal = editJournal(layout, item, sizeOfStep(step));
+    journal.steps.push(step);
+    journal.markers = (journal.markers ?? 0) + 1;
+    layout.renew(item);
+    pageOut(layout, item, journal);
+    return copyOf(step);
+  },
+});
+
+/** Before a run fails, stores what only its handler knows: which failures in branches it did not catch. */
+export const markReruns = rule({
+  name: 'reruns',
+  since,
+  args: is.object({
+    queue: is.name,
+    claim: claimRefShape,
+    orders: is.list(is.count),
+    deadlines: is.list(is.object({ step: stepRefShape, lostTo: is.count })),
+  }),
+  run(view, { queue, claim, orders, deadlines }): null {
+    const layout = openNativeQueue(view, 'write', queue, feature);
+    const item = requireClaim(layout, claim);
+    markDeadlines(layout, item, deadlines);
+    editJournal(layout, item).reruns = orders.slice(0, 2 * journalLimits(view).steps);
+    return null;
+  },
+});

@@ -1,0 +1,136 @@
+/** The store operations that end a run with steps, and account for the events that it has not consumed. */
+import { applyChanges, changesShape } from '../changes.ts';
+import * as is from '../shape.ts';
+import { requireBlobs, rule } from '../view.ts';
+import { checkLength, resultLengthMax } from './item-texts.ts';
+import {
+  addEventSize,
+  editJournal,
+  findStep,
+  journalOf,
+  type StoredEvent,
+  stepsOf,
+} from './journal.ts';
+import { claimRefShape } from './lifecycle.ts';
+import { openNativeQueue } from './open-queue.ts';
+import type { RecordItem } from './queue-state.ts';
+import type { RecordLayout } from './record-layout.ts';
+import { holdsEvent, type Step, stepRefShape } from './step-record.ts';
+import { endStopping } from './wind-down.ts';
+import { completeItem } from './work.ts';
+
+const feature = 'durable steps';
+const since = 'release-0.5';
+/** How many idempotency keys of `send()`, and how many characters of them, the next history keeps. */
+const keysKept = { count: 10_000, size: 2 ** 20 };
+const namesReportedMax = 10;
+
+const endingFields = {
+  queue: is.name,
+  claim: claimRefShape,
+  changes: is.optional(changesShape),
+  /** The handler has had the outcomes up to this `order`, except those of the `unread` waits. */
+  seen: is.count,
+  unread: is.optional(is.list(stepRefShape)),
+};
+const endingShape = is.object(endingFields);
+
+export interface Unconsumed {
+  readonly count: number;
+  readonly names: readonly string[];
+}
+
+/** Like `completeItem`. Returns false if the claim has ended, or else the unconsumed events, if any. */
+export const completeRun = rule({
+  name: 'run-complete',
+  since,
+  args: is.object({ ...endingFields, result: is.optional(is.text) }),
+  run(view, args, blobs): boolean | Unconsumed {
+    const { queue, claim, result, changes } = args;
+    const layout = openNativeQueue(view, 'write', queue, feature);
+    const suspended = suspendedBy(layout, claim);
+    const item = suspended ?? layout.claimed(claim);
+    const events = item?.hasSteps ? unconsumed(layout, item, args) : [];
+    if (suspended !== undefined) {
+      checkLength(view, result, resultLengthMax);
+      applyChanges(view, changes, blobs, true);
+      suspended.attempts++;
+      layout.complete(suspended, result);
+    } else if (!completeItem.run(view, { queue, claim, result, changes }, blobs)) return false;
+    if (events.length === 0) return true;
+    const names = [...new Set(events.map(({ name }) => name))].slice(0, namesReportedMax);
+    return { count: events.length, names };
+  },
+});
+
+/** Replaces the item with one that has the last blob as its payload. Returns false if the claim has ended. */
+export const continueRun = rule({
+  name: 'run-continue',
+  since,
+  args: endingShape,
+  run(view, args, blobs): boolean {
+    const { queue, claim, changes } = args;
+    const layout = openNativeQueue(view, 'write', queue, feature);
+    const item = layout.claimed(claim);
+    if (item === undefined) return endStopping(layout, claim, 'stopped') ?? false;
+    requireBlobs(blobs, 1);
+    view.requireSpace(true);
+    applyChanges(view, changes, blobs.slice(0, -1), true);
+    const events = unconsumed(layout, item, args);
+    const { sent = [], lingerMs } = journalOf(layout, item) ?? {};
+    const { id, priority, group, trace, attemptsMax } = item;
+    layout.remove(item);
+    const pushed = { id, priority, group, trace, attemptsMax, ifExists: 'replace' } as const;
+    const next = layout.insert(pushed, blobs.at(-1)!, 0);
+    for (const field of [
+      'tickets',
+      'parents',
+      'formerParents',
+      'invokedBy',
+      'hasSuccessor',
+      'startedMs',
+    ] as const)
+      if (item[field] !== undefined) Object.assign(next, { [field]: item[field] });
+    let first = sent.length;
+    let keysSize = 0;
+    while (first > 0 && sent.length - first < keysKept.count && keysSize < keysKept.size) {
+      const [name, key] = sent[--first]!;
+      keysSize += name.length + key.length;
+    }
+    const journal = editJournal(layout, next, events.reduce(addEventSize, keysSize));
+    for (const event of events) journal.events.push(event);
+    journal.sent = sent.slice(first);
+    if (lingerMs !== undefined) journal.lingerMs = lingerMs;
+    next.pagedBytes = keysSize;
+    return true;
+  },
+});
+
+/** The item, if this claim suspended it and no worker has started it since. */
+function suspendedBy(layout: RecordLayout, { id, token }: { id: string; token: number }) {
+  const item = layout.get('waiting', id);
+  if (item === undefined || item.state === 'running') return undefined;
+  const { suspended } = journalOf(layout, item) ?? {};
+  return suspended?.token === token && suspended.startedMs === item.startedMs ? item : undefined;
+}
+
+/** In the order in which they arrived. */
+function unconsumed(
+  layout: RecordLayout,
+  item: RecordItem,
+  { seen, unread = [] }: is.Infer<typeof endingShape>,
+): StoredEvent[] {
+  const { ended = 0, events = [] } = journalOf(layout, item) ?? {};
+  const waits = new Set<Step>();
+  if (ended > seen)
+    for (const step of stepsOf(layout, item, seen)) if ((step.order ?? 0) > seen) waits.add(step);
+  for (const ref of unread) {
+    const step = findStep(layout, item, ref);
+    if (step !== undefined) waits.add(step);
+  }
+  return [...waits]
+    .filter(holdsEvent)
+    .sort((a, b) => a.order! - b.order!)
+    .map(({ name, result, eventKey }): StoredEvent => ({ name, value: result!, key: eventKey }))
+    .concat(events);
+}

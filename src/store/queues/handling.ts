@@ -1,0 +1,116 @@
+/** One call of a queue's handler. It belongs to one attempt, unless its run stays in memory between them. */
+import type { CancelSignal } from '../../base/cancel-signal.ts';
+import { toText } from '../../primitives/byte-string.ts';
+import { resultLengthMax } from '../../primitives/queue/item-texts.ts';
+import { checkNumber, durationMsMax, wireDuration } from '../check-number.ts';
+import { jsonText } from '../keys/formats.ts';
+import { WriteBuffer } from '../keys/write-buffer.ts';
+import { LazySignal, withSignal } from '../runtime/lazy-signal.ts';
+import { warnAbout } from '../workflows/misuse.ts';
+import { addCalls } from '../workflows/run-calls.ts';
+import type { StepHost } from '../workflows/step-host.ts';
+import { StepRunner } from '../workflows/step-runner.ts';
+import type { ItemRun } from './item-run.ts';
+import type { QueueContext } from './queue-context.ts';
+
+const slowToStopMs = 4_000;
+/** Stored in place of a result that is too large or not JSON. */
+export const resultNotKept = '';
+
+export class Handling<Host extends StepHost & Pick<ItemRun, 'progress'>> {
+  host: Host;
+  readonly signal = new LazySignal();
+  readonly writes: WriteBuffer;
+  /** Created by the first durable call, or for an item that has steps. */
+  steps: StepRunner | undefined;
+  postponeMs: number | undefined;
+  #run: { attempt: number; fencingToken: number } | undefined;
+
+  constructor(host: Host) {
+    this.host = host;
+    this.writes = new WriteBuffer(host.context.core, 2);
+  }
+
+  runner(): StepRunner {
+    if (this.steps !== undefined) return this.steps;
+    const steps = new StepRunner(this.host);
+    this.writes.onWrite = () => {
+      if (steps.context.step !== undefined) warnAbout(this.host.context, 'runWritesInStep');
+    };
+    this.steps = steps;
+    return steps;
+  }
+
+  /** The handler's second argument. */
+  createRun(key: string): ItemRun {
+    const { id, attempt, claim, context } = this.host;
+    const run = {
+      id,
+      attempt,
+      key: claim.key === undefined ? key : toText(claim.key),
+      fencingToken: claim.token,
+      writes: this.writes.root(),
+      progress: (value: unknown) => this.host.progress(value),
+      postpone: (delayMs: number) => {
+        checkNumber('delayMs', delayMs ?? Number.NaN, { max: durationMsMax });
+        (this.steps?.context.step ?? this).postponeMs = Math.max(1, wireDuration(delayMs));
+      },
+    };
+    addCalls(run, context, () => this.runner());
+    this.#run = run;
+    return withSignal(run, this.signal) as ItemRun;
+  }
+
+  moveTo(host: Host): void {
+    this.host = host;
+    Object.assign(this.#run!, { attempt: host.attempt, fencingToken: host.claim.token });
+  }
+}
+
+/** Handlers often return something by accident, so an unusable result does not fail the item. */
+export function resultOf(
+  { core }: QueueContext,
+  fields: object,
+  value: unknown,
+): string | undefined {
+  if (value === undefined) return undefined;
+  try {
+    const result = jsonText(value);
+    return result.length <= resultLengthMax ? result : resultNotKept;
+  } catch (err) {
+    core.logger.debug({ ...fields, err }, 'the result of a queue item is not JSON');
+    return resultNotKept;
+  }
+}
+
+/**
+ * Whether an aborted handler ignores its signal for so long that its slot must be freed. Otherwise each
+ * retry of an item that hangs would take another slot, until none is left.
+ */
+export async function isStuck(
+  { core, name }: QueueContext,
+  abandonAfterMs: number,
+  itemFields: object,
+  stopped: CancelSignal,
+): Promise<boolean> {
+  const isStuckAfter = async (delayMs: number): Promise<boolean> => {
+    await core.client.rest(delayMs, stopped);
+    return !stopped.aborted && !core.client.closed.aborted;
+  };
+  const fields = { ...itemFields, abandonAfterMs };
+  if (abandonAfterMs > slowToStopMs) {
+    if (!(await isStuckAfter(slowToStopMs))) return false;
+    core.logger.warn(
+      fields,
+      'a queue handler ignores its signal and still holds a slot: pass the signal to what it awaits',
+    );
+  }
+  const leftMs = abandonAfterMs > slowToStopMs ? abandonAfterMs - slowToStopMs : abandonAfterMs;
+  if (!(await isStuckAfter(leftMs))) return false;
+  core.logger.error(
+    fields,
+    'abandoned a queue handler that did not stop: its slot is free, but its code may still run',
+  );
+  core.abandonedHandlers.set(name, (core.abandonedHandlers.get(name) ?? 0) + 1);
+  return true;
+}

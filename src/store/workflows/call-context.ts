@@ -1,0 +1,58 @@
+/**
+ * Tells which branch or step makes a call. Tracking async context slows every promise down before Node
+ * 24, so it is enabled only while a run with steps is in memory.
+ */
+import type { Branch, Outcome } from './branch.ts';
+
+export interface CallContext {
+  readonly branch: Branch;
+  /** Set inside a step's callback. */
+  readonly step?: { postponeMs?: number };
+}
+
+/** The part of AsyncLocalStorage that is used. */
+interface ContextStorage {
+  run<Result>(context: CallContext | null, callback: () => Result): Result;
+  getStore(): CallContext | null | undefined;
+  disable(): void;
+}
+
+class CallContexts {
+  /** Set by the entry point, because this layer cannot import Node's modules. */
+  storage: ContextStorage | undefined;
+  readonly #users = new Set<Branch>();
+
+  get current(): CallContext | undefined {
+    return this.storage?.getStore() ?? undefined;
+  }
+
+  /** The context stays known until {@link CallContexts.release} is called for its run. */
+  run<Result>(context: CallContext, callback: () => Result): Result {
+    this.#users.add(context.branch.root);
+    return this.storage === undefined ? callback() : this.storage.run(context, callback);
+  }
+
+  release(root: Branch): void {
+    const { storage } = this;
+    // Node 24 erases the context in which `disable()` is called, so give it one of its own.
+    if (this.#users.delete(root) && this.#users.size === 0)
+      storage?.run(null, () => storage.disable());
+  }
+}
+
+export const callContexts: CallContexts = new CallContexts();
+
+/** Runs the code of a branch, and reports how it settles. */
+export function runBranch(
+  branch: Branch,
+  work: () => unknown,
+  onEnd: (outcome: Outcome) => void,
+): void {
+  // `await` shows that a call which the branch only returns is handled, and takes the fewest microtasks.
+  callContexts
+    .run({ branch }, async () => await work())
+    .then(
+      (value) => onEnd({ value }),
+      (error: unknown) => onEnd({ error }),
+    );
+}

@@ -1,0 +1,32 @@
+/** Warnings about handlers that break the rules of durable steps. Each appears once per queue. */
+import { warnOnce } from '../../base/warnings.ts';
+import type { QueueContext } from '../queues/queue-context.ts';
+
+const useWorkflow = 'use store.workflow(), which retries each step and records its failure';
+
+const warnings = {
+  nestedCall:
+    'calls step(), sleep() or another call of the run inside a step, which a replay skips: move it out of the step',
+  runWritesInStep:
+    "uses run.writes inside a step, so a replay loses those writes: use the step's own writes",
+  lateStepWrites:
+    "uses a step's writes after the step has ended, so they are lost: await that work inside the step",
+  ioOutsideStep:
+    'awaited something outside a step while a sleep or wait was pending, so that code can run again: move it into run.step()',
+  lockAroundRetry:
+    'holds a lock around a step that must be retried, so the lock is released meanwhile: take it inside one step',
+  caughtOnQueue: `went on after a step threw. That step is not recorded, and runs again on resume: ${useWorkflow}`,
+  optionsOnQueue: `passes options to run.step(), which are ignored: ${useWorkflow}`,
+  upgradePending:
+    'calls race(), map(), patched() or continueAsNew(), so its runs wait until every member has release 0.5: finish the upgrade',
+} as const;
+
+export function warnAbout(
+  { name, workflow, core }: QueueContext,
+  what: keyof typeof warnings,
+): void {
+  warnOnce(
+    `a handler of ${workflow ? 'workflow' : 'queue'} "${name}" ${warnings[what]}`,
+    core.logger,
+  );
+}

@@ -1,0 +1,72 @@
+/** The calls of a run that have not returned, by state. Nothing here costs more as they get more. */
+import type { Step } from '../../primitives/queue/journal.ts';
+import type { Call, CallState } from './branch.ts';
+import { MinHeap } from './min-heap.ts';
+
+const isActive = (state: CallState): boolean => state === 'working' || state === 'queued';
+const dueMsOf = (step: Step | undefined): number | undefined => step?.wakeMs ?? step?.retryAtMs;
+
+export class OpenCalls {
+  /** How many keep the run from suspending. */
+  active = 0;
+  /** How many an event or a child can end at any time, and how many wait for a step's next attempt. */
+  listening = 0;
+  backingOff = 0;
+  readonly parked = new Set<Call>();
+  readonly held = new Set<Call>();
+  /** The parked calls inside a lock, or inside a step. */
+  readonly enclosed = new Set<Call>();
+  readonly #byKey = new Map<string, Call>();
+  readonly #timers = new MinHeap<Call>();
+
+  get(key: string): Call | undefined {
+    return this.#byKey.get(key);
+  }
+
+  all(): Call[] {
+    return [...this.#byKey.values()];
+  }
+
+  add(call: Call): void {
+    this.#byKey.set(call.key, call);
+    this.#count(call, 1);
+  }
+
+  /** @param pending for a parked call, its record */
+  move(call: Call, state: CallState, pending?: Step): void {
+    this.#count(call, -1);
+    call.state = state;
+    call.pending = pending;
+    this.#count(call, 1);
+    if (state === 'ended') this.#byKey.delete(call.key);
+    const dueMs = dueMsOf(pending);
+    if (dueMs !== undefined) this.#timers.add(dueMs, call);
+  }
+
+  /** When the first parked call is due, in cluster time. */
+  get nextDueMs(): number | undefined {
+    for (let first = this.#timers.first; first !== undefined; first = this.#timers.first) {
+      const { rank, value: call } = first;
+      if (dueMsOf(call.pending) === rank && !call.isSuperseded) return rank;
+      this.#timers.take();
+    }
+    return undefined;
+  }
+
+  /** The caller must move the call on. */
+  takeDue(nowMs: number): Call | undefined {
+    return (this.nextDueMs ?? Number.POSITIVE_INFINITY) <= nowMs ? this.#timers.take() : undefined;
+  }
+
+  #count(call: Call, change: 1 | -1): void {
+    const { state, pending } = call;
+    const method = change > 0 ? 'add' : 'delete';
+    if (isActive(state)) this.active += change;
+    if (state === 'held') this.held[method](call);
+    if (state !== 'parked') return;
+    this.parked[method](call);
+    if (call.locks.length > 0 || call.isNested) this.enclosed[method](call);
+    if (pending?.kind === 'wait' || pending?.child !== undefined) this.listening += change;
+    if (pending?.retryAtMs !== undefined) this.backingOff += change;
+  }
+}

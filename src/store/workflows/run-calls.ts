@@ -1,0 +1,140 @@
+/** The durable calls of a handler's `run`: each validates its arguments, and says how the call runs. */
+import { QuorateError } from '../../base/errors.ts';
+import { wrongValue } from '../../base/known-options.ts';
+import { recordPatch } from '../../primitives/queue/branch-rules.ts';
+import { encodeValue, type Format } from '../keys/formats.ts';
+import type { PushTarget } from '../keys/write-buffer.ts';
+import type { ItemOptions } from '../queues/options.ts';
+import { sleepMsOf, timeMsOf, waitMsOf } from '../queues/pause-times.ts';
+import type { QueueContext } from '../queues/queue-context.ts';
+import { checkWork } from '../runtime/task-tracker.ts';
+import { type MapOptions, planMap } from './map.ts';
+import { warnAbout } from './misuse.ts';
+import { planRace } from './race.ts';
+import type { StepWork } from './step-callbacks.ts';
+import { type StepOptions, stepPolicyOf } from './step-policy.ts';
+import type { Plan, StepRunner } from './step-runner.ts';
+
+type Runner = () => StepRunner;
+
+/** Adds the calls to a handler's `run`. The runner is created when the first of them is made. */
+export function addCalls(
+  run: Record<string, unknown>,
+  context: QueueContext,
+  runner: Runner,
+): void {
+  run.step = (name: string, work: StepWork, options?: StepOptions) =>
+    runner().perform('step', name, () => planStep(runner(), work, options));
+  run.sleep = (name: string, durationMs: number) =>
+    runner().perform('sleep', name, () => planPause(runner(), sleepMsOf(durationMs)));
+  run.waitFor = (name: string, options: { readonly timeoutMs?: number } = {}) =>
+    runner().perform('wait', name, () =>
+      planPause(runner(), waitMsOf(options, context.core.isStrict)),
+    );
+  if (context.workflow === undefined) return;
+  run.sleepUntil = (name: string, date: Date | string | number) =>
+    runner().perform('date', name, () =>
+      planPause(runner(), sleepMsOf(timeMsOf(date) - context.core.clock.wallMs())),
+    );
+  run.invoke = (
+    name: string,
+    queue: PushTarget<unknown>,
+    value: unknown,
+    options: ItemOptions = {},
+  ) => runner().perform('child', name, () => planChild(runner(), queue, value, options));
+  run.race = (name: string, branches: Record<string, () => unknown>) =>
+    runner().perform('race', name, () => planRace(runner(), branches));
+  run.map = (name: string, items: Iterable<unknown>, work: () => unknown, options?: MapOptions) =>
+    runner().perform('map', name, () => planMap(runner(), items, work, options));
+  run.patched = (name: string) => patched(runner(), name);
+  run.continueAsNew = (value: unknown) => {
+    void continueAsNew(runner(), value);
+    return new Promise(() => {});
+  };
+}
+
+function planStep(runner: StepRunner, work: StepWork, options: StepOptions | undefined): Plan {
+  const { calls, link, mayHaveCrashed } = runner;
+  const { context } = link.host;
+  const { workflow, core } = context;
+  checkWork(work);
+  if (workflow !== undefined) {
+    const policy = stepPolicyOf(link.host.policy, workflow.stepTimeoutMs, options, core.isStrict);
+    return { start: (call) => calls.attempt(call, work, policy, mayHaveCrashed) };
+  }
+  if (options !== undefined && core.isStrict)
+    throw wrongValue('options', options, 'omitted: only the steps of store.workflow() have any');
+  if (options !== undefined) warnAbout(context, 'optionsOnQueue');
+  return { start: (call) => calls.runOnce(call, work) };
+}
+
+function planPause({ calls }: StepRunner, durationMs: number | undefined): Plan {
+  return { start: (call) => calls.pause(call, durationMs) };
+}
+
+function planChild(
+  { calls }: StepRunner,
+  queue: PushTarget<unknown>,
+  value: unknown,
+  options: ItemOptions,
+): Plan {
+  if (typeof queue?.prepare !== 'function')
+    throw wrongValue('queue', queue, 'the result of store.queue() or store.workflow()');
+  const { ifExists } = options ?? {};
+  if (ifExists) throw wrongValue('ifExists', ifExists, 'left out: invoke() waits for a known id');
+  return { start: (call) => calls.invoke(call, () => queue.prepare(value, options)) };
+}
+
+/** The answer is decided at once, and returns in a turn of its own, when the store has it. */
+function patched(runner: StepRunner, name: string): Promise<unknown> {
+  const { records, history, commands } = runner;
+  const { branch } = runner.context;
+  let isPatched = false;
+  const plan: Plan = {
+    begin(call) {
+      const known = records.get(call.key);
+      const hasLost = branch.lostAt !== undefined;
+      isPatched = known ? known.result === 'true' : !hasLost && !history.hasPassed(branch);
+      call.onRecorded = runner.reserveTurn(call, () => {
+        if (call.state === 'queued' && branch.closedAfterLock === undefined)
+          runner.settle(call, { value: isPatched });
+        else if (call.state === 'queued') runner.open.move(call, 'ended');
+      });
+      if (known === undefined && !hasLost) return runner.start(call);
+      runner.open.move(call, 'queued');
+      call.onRecorded();
+    },
+    start: (call) => commands.about(call, 'record a patch', recordPatch, { isPatched }),
+  };
+  const answer = branch.patches.get(name) ?? runner.perform('patch', name, () => plan);
+  branch.patches.set(name, answer);
+  return answer;
+}
+
+async function continueAsNew(runner: StepRunner, value: unknown): Promise<void> {
+  const { context, locks, state, records, link } = runner;
+  if (context.branch.lostAt !== undefined) return;
+  state.continued();
+  if (!state.isRunning) return;
+  if (!records.isCurrent) {
+    state.awaitUpgrade();
+    return state.leave(locks, () => state.putBack());
+  }
+  let encoding: Promise<Uint8Array>;
+  try {
+    if (context.step !== undefined)
+      throw new QuorateError(
+        'invalid-config',
+        'continueAsNew() was called inside a step: return it from the handler',
+      );
+    encoding = Promise.resolve(encodeValue(link.host.context.format as Format<unknown>, value));
+  } catch (error) {
+    return runner.reject(error);
+  }
+  state.leaving = context.branch;
+  const idle = new Promise<void>((resolve) => state.leave(locks, resolve));
+  await Promise.all([encoding, idle]).then(
+    ([body]) => link.host.continueAsNew(body),
+    (error: unknown) => link.host.fail(error),
+  );
+}

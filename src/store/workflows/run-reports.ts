@@ -1,0 +1,99 @@
+/** What a run with steps tells the store when its attempt ends. */
+import { markReruns } from '../../primitives/queue/branch-rules.ts';
+import type { Deadline } from '../../primitives/queue/deadlines.ts';
+import { eventsMax } from '../../primitives/queue/journal.ts';
+import { completeRun, continueRun } from '../../primitives/queue/run-endings.ts';
+import { holdsEvent, refOf } from '../../primitives/queue/step-record.ts';
+import { completeItem } from '../../primitives/queue/work.ts';
+import type { EncodedWrites } from '../keys/write-buffer.ts';
+import type { StepHost } from './step-host.ts';
+import type { StepRunner } from './step-runner.ts';
+
+type Completion = Parameters<typeof completeRun.run>[1];
+
+/** Completes the item, and reports the events that it has not consumed. Returns false if the claim has ended. */
+export async function complete(
+  host: StepHost,
+  runner: StepRunner | undefined,
+  given: Parameters<typeof completeItem.run>[1],
+  blobs: readonly Uint8Array[] | undefined,
+): Promise<boolean> {
+  const { core, name, workflow } = host.context;
+  if (!(runner?.records.isCurrent ?? (workflow && core.executor.cluster.has('release-0.5'))))
+    return (await core.executor.run(completeItem, given, {}, blobs)).value;
+  const { value } = await core.executor.run(
+    completeRun,
+    { ...given, ...consumed(runner) },
+    {},
+    blobs,
+  );
+  if (typeof value === 'boolean') return value;
+  core.unconsumedEvents.set(name, (core.unconsumedEvents.get(name) ?? 0) + value.count);
+  core.logger.warn(
+    { queue: name, id: host.id, events: value.names, count: value.count },
+    `run "${host.id}" of "${name}" completed with ${value.count} unconsumed event(s), named "${value.names.join('", "')}": wait for them, or keep them with run.continueAsNew()`,
+  );
+  return true;
+}
+
+export async function continueAsNew(
+  runner: StepRunner,
+  body: Uint8Array,
+  writes: EncodedWrites | undefined,
+): Promise<boolean> {
+  const { context, claim } = runner.link.host;
+  const args = { queue: context.queue, claim, changes: writes?.changes, ...consumed(runner) };
+  return (await context.core.executor.run(continueRun, args, {}, [...(writes?.blobs ?? []), body]))
+    .value;
+}
+
+function consumed(runner: StepRunner | undefined): Pick<Completion, 'seen' | 'unread'> {
+  if (runner === undefined) return { seen: 0 };
+  const { open, state, records, rules, root } = runner;
+  const inRaces = open
+    .all()
+    .flatMap((call) => call.unread?.(state.leaving) ?? [])
+    .flatMap((key) => {
+      const step = records.get(key);
+      return step !== undefined && holdsEvent(step) ? refOf(step) : [];
+    });
+  const unread = [...rules.unread(), ...inRaces].slice(-eventsMax);
+  return { seen: root.last?.order ?? 0, unread: unread.length > 0 ? unread : undefined };
+}
+
+/** Whether the error is a step's recorded failure. The step has no attempt left, so a rerun would replay it. */
+export function isRecordedFailure(runner: StepRunner | undefined, error: unknown): boolean {
+  return runner?.link.host.context.workflow !== undefined && runner.throwerOf(error) !== undefined;
+}
+
+/**
+ * Before a workflow fails for good, ends the steps and children that a retry would not wait for either,
+ * and stores what a retry runs again. Returns the deadlines outside branches, which go with the failure.
+ */
+export async function prepareFailure(
+  runner: StepRunner,
+  error: unknown,
+): Promise<Deadline[] | undefined> {
+  const { link, rules, open, calls, commands, root } = runner;
+  const { context, claim, id } = link.host;
+  const { core, queue, name, workflow } = context;
+  if (workflow === undefined) return undefined;
+  const thrower = runner.throwerOf(error);
+  const all = rules.deadlines(thrower?.contender);
+  const plain = all.filter(({ step }) => step.branch === undefined);
+  const deadlines = all.filter(({ step }) => step.branch !== undefined);
+  const ofOpenMaps = open.all().flatMap(({ reruns = [] }) => reruns);
+  const orders = [...root.uncaught(error), ...ofOpenMaps, ...runner.fatalOrders];
+  const changes: Promise<unknown>[] = open.all().flatMap((call) => {
+    const cause = rules.causeToStop(call, error, thrower);
+    return cause === undefined ? [] : calls.stop(call, cause);
+  });
+  if (runner.records.isCurrent && orders.length + deadlines.length > 0) {
+    const mark = () => core.executor.run(markReruns, { queue, claim, orders, deadlines });
+    changes.push(commands.request('record what a retry runs again', mark));
+  }
+  await Promise.all(changes).catch((err: unknown) =>
+    core.logger.warn({ queue: name, id, err }, 'could not stop a step'),
+  );
+  return plain.length === 0 ? undefined : plain;
+}

@@ -1,0 +1,137 @@
+/** Runs the callbacks of steps, with their signals and timeouts. */
+import { QuorateError } from '../../base/errors.ts';
+import type { Cancel } from '../../ports/callbacks.ts';
+import { escaped } from '../key-layout.ts';
+import type { WriteBuffer } from '../keys/write-buffer.ts';
+import type { StepRun } from '../queues/item-run.ts';
+import { after } from '../runtime/deadline.ts';
+import { LazySignal, withSignal } from '../runtime/lazy-signal.ts';
+import type { Call } from './branch.ts';
+import { callContexts } from './call-context.ts';
+import { warnAbout } from './misuse.ts';
+import type { HostLink } from './step-host.ts';
+import type { StepPolicy } from './step-policy.ts';
+
+export type StepWork = (step: StepRun) => unknown;
+
+/** One attempt of a step. */
+export interface Attempt {
+  readonly call: Call;
+  readonly number: number;
+  readonly buffer: WriteBuffer;
+  /** Absent on a plain queue. */
+  readonly policy: StepPolicy | undefined;
+  /** Set by `run.postpone()`. */
+  postponeMs?: number;
+  /** Why the run stopped waiting for the callback, if it did. */
+  cutOff?: 'timeout' | 'dismissed';
+}
+
+interface Running {
+  readonly signal: LazySignal;
+  stop(why: 'timeout' | 'dismissed', reason: unknown): void;
+  renew?: () => void;
+}
+
+export class StepCallbacks {
+  readonly #link: HostLink;
+  readonly #onStart: () => void;
+  readonly #running = new Map<Call, Running>();
+  /** Includes the signals of ended steps, which may have opened something that outlives them. */
+  readonly #signals: LazySignal[] = [];
+  #idPrefix: string | undefined;
+
+  constructor(link: HostLink, onStart: () => void) {
+    this.#link = link;
+    this.#onStart = onStart;
+  }
+
+  get isBusy(): boolean {
+    return this.#running.size > 0;
+  }
+
+  isRunning(call: Call): boolean {
+    return this.#running.has(call);
+  }
+
+  /** Called when the run's signal has fired. */
+  interrupt(): void {
+    for (const signal of this.#signals) signal.abort(() => this.#link.host.signal.reason);
+  }
+
+  /** Fires the signal of a step whose branch has lost. Its outcome is still awaited. */
+  signalLoss(call: Call): void {
+    const text = `step "${call.ref.name}" is no longer needed, because its branch lost a race`;
+    this.#running.get(call)?.signal.abort(() => new QuorateError('aborted', text));
+  }
+
+  /** Aborts running steps, by default all, and ignores their outcome. */
+  dismiss(why: string, calls: Iterable<Call> = this.#running.keys()): void {
+    for (const call of calls)
+      this.#running.get(call)?.stop('dismissed', new QuorateError('aborted', why));
+  }
+
+  progressed(): void {
+    for (const { renew } of this.#running.values()) renew?.();
+  }
+
+  /** Settles with the callback, or earlier if it times out or is dismissed. */
+  run(attempt: Attempt, work: StepWork): Promise<unknown> {
+    const { host } = this.#link;
+    const { clock, client } = host.context.core;
+    const { call, policy, buffer } = attempt;
+    const signal = new LazySignal();
+    this.#signals.push(signal);
+    return new Promise((resolve, reject) => {
+      let cancelTimeout: Cancel | undefined;
+      const endIo = client.backend.expectIo(attempt, policy?.timeoutMs ?? host.policy.visibilityMs);
+      const settle = (settler: (outcome: unknown) => void, outcome: unknown): void => {
+        cancelTimeout?.();
+        endIo?.();
+        if (attempt.cutOff === undefined)
+          buffer.onWrite = () => warnAbout(host.context, 'lateStepWrites');
+        if (this.#running.get(call) === running) this.#running.delete(call);
+        settler(outcome);
+      };
+      const running: Running = {
+        signal,
+        stop: (why, reason) => {
+          attempt.cutOff = why;
+          settle(reject, reason);
+          signal.abort(() => reason);
+        },
+      };
+      this.#running.set(call, running);
+      if (policy !== undefined) {
+        const arm = (): void => {
+          cancelTimeout?.();
+          cancelTimeout = after(clock, policy.timeoutMs, () => {
+            const text = `step "${call.ref.name}" did not finish within ${policy.timeoutMs} ms: raise its timeoutMs`;
+            running.stop('timeout', new QuorateError('timeout', text));
+          });
+        };
+        arm();
+        if (policy.isRenewable) running.renew = arm;
+        host.keepClaim();
+      }
+      this.#onStart();
+      try {
+        const given = { id: this.#idOf(call), attempt: attempt.number, writes: buffer.root() };
+        const context = { branch: call.branch, step: attempt };
+        const outcome = callContexts.run(context, () => work(withSignal(given, signal)));
+        Promise.resolve(outcome).then(
+          (value) => settle(resolve, value),
+          (error: unknown) => settle(reject, error),
+        );
+      } catch (error) {
+        settle(reject, error);
+      }
+    });
+  }
+
+  #idOf({ ref: { name, occurrence, branch } }: Call): string {
+    const { context, id, generation } = this.#link.host;
+    this.#idPrefix ??= `${escaped(context.name)}/${escaped(id)}${generation ? `/${generation}` : ''}`;
+    return `${this.#idPrefix}/${branch === undefined ? '' : `${branch}/`}${escaped(name)}/${occurrence}`;
+  }
+}

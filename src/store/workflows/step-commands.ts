@@ -1,0 +1,97 @@
+/** Sends a run's requests to the store. They resolve to undefined if the claim has ended. */
+import type { CancelSignal } from '../../base/cancel-signal.ts';
+import type { Step } from '../../primitives/queue/journal.ts';
+import type { Rule } from '../../primitives/view.ts';
+import type { Reply } from '../runtime/calls.ts';
+import { hasCode, isRejection } from '../runtime/failures.ts';
+import type { Call } from './branch.ts';
+import type { HostLink } from './step-host.ts';
+
+/** Keeps the batches of a wide run short, and with them the blocks of the event loop. */
+const inFlightMax = 128;
+
+type OwnArgs<Args> = Omit<Args, 'queue' | 'claim' | 'step' | 'caught'>;
+
+export class StepCommands {
+  readonly #link: HostLink;
+  /** Cluster time minus this process's monotonic time, as of the latest response. */
+  #offsetMs = 0;
+  #inFlight = 0;
+  readonly #waiting: (() => void)[] = [];
+
+  constructor(link: HostLink) {
+    this.#link = link;
+  }
+
+  /** An estimate of cluster time. */
+  get nowMs(): number {
+    return this.#link.host.context.core.clock.monotonicMs() + this.#offsetMs;
+  }
+
+  /** Retries through outages, or until `signal` fires. */
+  async request<Value>(
+    action: string,
+    send: () => Promise<Reply<Value>>,
+    signal?: CancelSignal,
+  ): Promise<Reply<Value> | undefined> {
+    const { host } = this.#link;
+    const { client, clock } = host.context.core;
+    const task = {
+      action,
+      fields: { queue: host.context.name, id: host.id },
+      isFinal: isRejection,
+    };
+    try {
+      const reply = await client.supervise(signal ? { ...task, signal } : task, send);
+      this.#offsetMs = reply.nowMs - clock.monotonicMs();
+      return reply;
+    } catch (error) {
+      if (signal?.aborted) return undefined;
+      if (!hasCode(error, 'lock-lost') && !hasCode(error, 'closing')) throw error;
+      host.lose(error.details.cancelled === true);
+      return undefined;
+    }
+  }
+
+  /**
+   * Sends a command that renews the claim.
+   * @param isWanted checked if the command had to wait for others
+   */
+  async change<Value>(
+    action: string,
+    send: () => Promise<Reply<Value>>,
+    isWanted?: () => boolean,
+  ): Promise<Reply<Value> | undefined> {
+    const waits = this.#inFlight >= inFlightMax;
+    if (waits) await new Promise<void>((resolve) => this.#waiting.push(resolve));
+    else this.#inFlight++;
+    try {
+      if (waits && isWanted?.() === false) return undefined;
+      const reply = await this.request(action, send);
+      if (reply !== undefined) this.#link.host.renewed();
+      return reply;
+    } finally {
+      const next = this.#waiting.shift();
+      if (next === undefined) this.#inFlight--;
+      else next();
+    }
+  }
+
+  /** Sends a command about one call, and returns the call's record. */
+  async about<Args>(
+    call: Call,
+    action: string,
+    rule: Rule<Args, Step>,
+    own: NoInfer<OwnArgs<Args>>,
+    { blobs, starts = false }: { blobs?: readonly Uint8Array[] | undefined; starts?: boolean } = {},
+  ): Promise<Step | undefined> {
+    const { context, claim } = this.#link.host;
+    // The store tracks what the handler itself has caught. For branches, see `markReruns`.
+    const caught = call.ref.branch === undefined ? call.caught : undefined;
+    const args = { queue: context.queue, claim, step: call.ref, caught, ...own } as Args;
+    const isWanted = () =>
+      !starts || (call.state === 'working' && call.branch.lostAt === undefined);
+    const send = () => context.core.executor.run(rule, args, {}, blobs);
+    return (await this.change(action, send, isWanted))?.value;
+  }
+}

@@ -1,0 +1,48 @@
+/** What durable steps need from the attempt that holds their item. */
+import type { ClaimRef, RetryPolicy } from '../../primitives/queue/lifecycle.ts';
+import type { suspendItem } from '../../primitives/queue/steps.ts';
+import type { QueueContext } from '../queues/queue-context.ts';
+
+/** What a suspended run waits for. */
+export type Suspension = Pick<Parameters<typeof suspendItem.run>[1], 'pending' | 'until'>;
+
+export interface StepHost {
+  readonly context: QueueContext;
+  /** The queue's policy, with the item's own attempts. */
+  readonly policy: RetryPolicy;
+  readonly id: string;
+  readonly claim: ClaimRef;
+  readonly attempt: number;
+  readonly signal: AbortSignal;
+  /** Whether the run's signal has fired. Reading this does not create the lazy AbortSignal. */
+  readonly aborted: boolean;
+  /** The number of the last lock scope opened before the handler started. Later ones are the handler's. */
+  readonly scopesBefore: number;
+  /** Whether the worker has used half of its `drainMs`. */
+  readonly isDrainEnding: boolean;
+  /** Distinguishes the item from those that it has replaced. */
+  readonly generation: string | undefined;
+  /** Fails the attempt, although the handler has not settled. */
+  fail(error: unknown): void;
+  /** Ends the attempt, and starts the item again with this payload and no steps. */
+  continueAsNew(body: Uint8Array): void;
+  /** Called when the store has restarted the item's visibility timeout. */
+  renewed(): void;
+  /** The run is working, so the claim must not time out. */
+  keepClaim(): void;
+  /** Makes the claim outlast a step's own timeout. Await the promise, if any, before the step starts. */
+  extendClaim(timeoutMs: number): Promise<void> | undefined;
+  /** Called when the worker learns that it no longer holds the item. */
+  lose(cancelled: boolean): void;
+  /** The handler can do nothing more until the store wakes the item. */
+  suspend(suspension: Suspension): void;
+  /** The handler was interrupted, and the item should run again after the delay. */
+  interrupted(delayMs: number): void;
+  /** The handler continued after it was suspended. */
+  resume(lingerMs: number): void;
+}
+
+/** The current attempt of a run. It changes when a run that stayed in memory is claimed again. */
+export interface HostLink {
+  host: StepHost;
+}

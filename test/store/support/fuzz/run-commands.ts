@@ -1,0 +1,116 @@
+/** Random commands about the steps of a run. */
+
+interface Source {
+  held(): {
+    readonly queue: string;
+    readonly claim: { readonly id: string; readonly token: number };
+  };
+  step(): { readonly name: string; readonly occurrence: number };
+  duration(): number;
+  push(): unknown;
+  maybe<Value>(make: () => Value): Value | undefined;
+  /** Like `maybe`, for a field that release 0.3 lacks. */
+  newer<Value>(make: () => Value): Value | undefined;
+  text(): string;
+  changes(): unknown;
+  below(count: number): number;
+}
+
+export function runCommands(source: Source): [string, () => [unknown, number?]][] {
+  const { held, step, text, duration, changes, push, maybe, newer, below } = source;
+  const own = () => ({
+    ...held(),
+    step: { ...step(), kind: 'step' },
+    caught: maybe(() => below(3)),
+  });
+  const some = <Value>(make: () => Value): Value[] => Array.from({ length: below(4) }, make);
+  const marker = (kind: string) => ({ ...held(), step: { kind, name: 'r', occurrence: below(2) } });
+  const ending = () => ({ ...held(), changes: maybe(changes), seen: below(3), unread: some(step) });
+  const loser = () => ({ step: step(), effect: ['done', 'unknown', 'none'][below(5)] });
+  const late = () => ({ step: step(), durationMs: 1, [below(2) ? 'result' : 'failure']: text() });
+  return [
+    [
+      'step',
+      () => [
+        {
+          ...held(),
+          step: step(),
+          durationMs: maybe(duration),
+          result: maybe(text),
+          changes: maybe(changes),
+          caught: newer(() => below(3)),
+          supersedes: newer(() => [0, below(3)]),
+        },
+        5,
+      ],
+    ],
+    [
+      'step-result',
+      () => {
+        const { queue, claim } = held();
+        const { name, occurrence } = step();
+        return [[queue, claim.id, claim.token, name, occurrence, duration(), text()]];
+      },
+    ],
+    ['step-start', () => [{ ...own(), attempts: below(3), isSuspect: below(2) > 0 }]],
+    [
+      'step-fail',
+      () => [
+        {
+          ...own(),
+          attempt: below(3),
+          failure: text(),
+          durationMs: duration(),
+          retryMs: maybe(duration),
+          jitter: [0, 0.5, -1, 1e308][below(4)],
+        },
+      ],
+    ],
+    ['step-stop', () => [{ ...own(), stoppedBy: below(3) }]],
+    ['step-postpone', () => [{ ...own(), delayMs: duration() }]],
+    ['invoke', () => [{ ...own(), child: push() }, 1]],
+    [
+      'suspend',
+      () => [{ ...held(), pending: Array.from({ length: [0, 1, 10][below(3)]! }, step) }],
+    ],
+    [
+      'race',
+      () => [
+        {
+          ...marker('race'),
+          winner: text(),
+          seen: below(3),
+          losers: some(loser),
+          ends: below(2) > 0,
+        },
+      ],
+    ],
+    ['patch', () => [{ ...marker('patch'), isPatched: below(2) > 0 }]],
+    [
+      'reruns',
+      () => [
+        {
+          ...held(),
+          orders: some(() => below(5)),
+          deadlines: some(() => ({ step: step(), lostTo: below(3) })),
+        },
+      ],
+    ],
+    [
+      'suspend',
+      () => [{ ...held(), pending: [], until: { seen: below(3), backsOff: below(2) > 0 } }],
+    ],
+    ['run-complete', () => [{ ...ending(), result: text() }, 5]],
+    ['run-continue', () => [ending(), 6]],
+    [
+      'stopping',
+      () => [
+        {
+          ...held(),
+          steps: below(3) ? some(late) : undefined,
+          ending: ['returned', 'unknown'][below(4)],
+        },
+      ],
+    ],
+  ];
+}
