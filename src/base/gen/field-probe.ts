@@ -58,6 +58,7 @@ export function inheritsField(): boolean {
     empty.bcrypt !== undefined ||
     empty.before !== undefined ||
     empty.began !== undefined ||
+    empty.begin !== undefined ||
     empty.beginning !== undefined ||
     empty.besideMs !== undefined ||
     empty.bind !== undefined ||
@@ -69,6 +70,7 @@ export function inheritsField(): boolean {
     empty.borrowedChunk !== undefined ||
     empty.borrowedRange !== undefined ||
     empty.borrowedSnapshot !== undefined ||
+    empty.branch !== undefined ||
     empty.bucket !== undefined ||
     empty.bufferedBytesMax !== undefined ||
     empty.bumpRevision !== undefined ||
@@ -79,11 +81,9 @@ export function inheritsField(): boolean {
     empty.bytesMax !== undefined ||
     empty.caFile !== undefined ||
     empty.cacheBytesMax !== undefined ||
-    empty.call !== undefined ||
     empty.caller !== undefined ||
     empty.cancelConnect !== undefined ||
     empty.cancelExpiry !== undefined ||
-    empty.cancelWake !== undefined ||
     empty.cancelled !== undefined ||
     empty.cancelledTokens !== undefined ||
     empty.case !== undefined ||
@@ -149,6 +149,7 @@ export function inheritsField(): boolean {
     empty.credentials !== undefined ||
     empty.critical !== undefined ||
     empty.cursor !== undefined ||
+    empty.cutOff !== undefined ||
     empty.damage !== undefined ||
     empty.dataDir !== undefined ||
     empty.deadMembers !== undefined ||
@@ -175,9 +176,9 @@ export function inheritsField(): boolean {
     empty.driftMaxMs !== undefined ||
     empty.dropped !== undefined ||
     empty.dryRun !== undefined ||
-    empty.dueInMs !== undefined ||
     empty.durationMs !== undefined ||
     empty.earlier !== undefined ||
+    empty.effect !== undefined ||
     empty.electionTicks !== undefined ||
     empty.encodeOutcome !== undefined ||
     empty.encodedEvents !== undefined ||
@@ -185,6 +186,7 @@ export function inheritsField(): boolean {
     empty.end !== undefined ||
     empty.ended !== undefined ||
     empty.endedMs !== undefined ||
+    empty.ending !== undefined ||
     empty.endpoint !== undefined ||
     empty.endsMs !== undefined ||
     empty.endsOnFailure !== undefined ||
@@ -227,6 +229,7 @@ export function inheritsField(): boolean {
     empty.firstSegmentBytes !== undefined ||
     empty.followerCommit !== undefined ||
     empty.force !== undefined ||
+    empty.forcePathStyle !== undefined ||
     empty.forgetAfterMs !== undefined ||
     empty.form !== undefined ||
     empty.formerParents !== undefined ||
@@ -238,6 +241,7 @@ export function inheritsField(): boolean {
     empty.gateway !== undefined ||
     empty.generation !== undefined ||
     empty.getForPromString !== undefined ||
+    empty.graceEndsMs !== undefined ||
     empty.graceMs !== undefined ||
     empty.group !== undefined ||
     empty.groupConcurrency !== undefined ||
@@ -245,6 +249,7 @@ export function inheritsField(): boolean {
     empty.groupScan !== undefined ||
     empty.groups !== undefined ||
     empty.groupsMax !== undefined ||
+    empty.hadSuspects !== undefined ||
     empty.handshakeTimeoutMs !== undefined ||
     empty.hardState !== undefined ||
     empty.hasCallback !== undefined ||
@@ -265,6 +270,7 @@ export function inheritsField(): boolean {
     empty.heartbeatTicks !== undefined ||
     empty.heartbeatTimeout !== undefined ||
     empty.heldBack !== undefined ||
+    empty.heldUntilMs !== undefined ||
     empty.hidesAdditions !== undefined ||
     empty.highWaterBytes !== undefined ||
     empty.hint !== undefined ||
@@ -298,14 +304,18 @@ export function inheritsField(): boolean {
     empty.interest !== undefined ||
     empty.intervalMs !== undefined ||
     empty.into !== undefined ||
+    empty.invokedBy !== undefined ||
+    empty.isAbridged !== undefined ||
     empty.isAnswered !== undefined ||
     empty.isAuthority !== undefined ||
     empty.isBorrowed !== undefined ||
     empty.isComplete !== undefined ||
     empty.isCountdown !== undefined ||
     empty.isCut !== undefined ||
+    empty.isCutOff !== undefined ||
     empty.isDetached !== undefined ||
     empty.isDirectory !== undefined ||
+    empty.isExcused !== undefined ||
     empty.isFatal !== undefined ||
     empty.isFinal !== undefined ||
     empty.isForwarded !== undefined ||
@@ -325,9 +335,12 @@ export function inheritsField(): boolean {
     empty.isRuledOut !== undefined ||
     empty.isShared !== undefined ||
     empty.isSlowExpected !== undefined ||
+    empty.isStepsLast !== undefined ||
     empty.isSubscribed !== undefined ||
     empty.isSuperseded !== undefined ||
     empty.isSuspect !== undefined ||
+    empty.isWanted !== undefined ||
+    empty.isWholeLog !== undefined ||
     empty.isWorkflow !== undefined ||
     empty.isolatedSinceMs !== undefined ||
     empty.issuer !== undefined ||
@@ -353,7 +366,9 @@ export function inheritsField(): boolean {
     empty.keysMax !== undefined ||
     empty.keysMin !== undefined ||
     empty.keysOnly !== undefined ||
+    empty.known !== undefined ||
     empty.kv !== undefined ||
+    empty.labelNames !== undefined ||
     empty.lacksBackup !== undefined ||
     empty.lamportTimes !== undefined ||
     empty.lane !== undefined ||
@@ -377,11 +392,12 @@ export function inheritsField(): boolean {
     empty.listen !== undefined ||
     empty.listenAlso !== undefined ||
     empty.listening !== undefined ||
-    empty.listens !== undefined ||
     empty.local !== undefined ||
     empty.log !== undefined ||
     empty.logger !== undefined ||
+    empty.longRunning !== undefined ||
     empty.lost !== undefined ||
+    empty.lostIn !== undefined ||
     empty.lostTo !== undefined ||
     empty.lostToken !== undefined ||
     empty.machine !== undefined ||
@@ -391,6 +407,7 @@ export function inheritsField(): boolean {
     empty.manual !== undefined ||
     empty.mark !== undefined ||
     empty.markCompacted !== undefined ||
+    empty.markers !== undefined ||
     empty.max !== undefined ||
     empty.mayBeAhead !== undefined ||
     empty.mayPause !== undefined ||
@@ -423,6 +440,7 @@ export function inheritsField(): boolean {
     empty.next !== undefined ||
     empty.nextDueMs !== undefined ||
     empty.noSync !== undefined ||
+    empty.notice !== undefined ||
     empty.notifyOutgoingListeners !== undefined ||
     empty.now !== undefined ||
     empty.nowMs !== undefined ||
@@ -435,12 +453,16 @@ export function inheritsField(): boolean {
     empty.onEnd !== undefined ||
     empty.onError !== undefined ||
     empty.onFailed !== undefined ||
+    empty.onMismatch !== undefined ||
     empty.onProgress !== undefined ||
+    empty.onRace !== undefined ||
+    empty.onRecorded !== undefined ||
     empty.onValue !== undefined ||
     empty.once !== undefined ||
     empty.onlyCancelled !== undefined ||
     empty.onlyKeepsTime !== undefined ||
     empty.onread !== undefined ||
+    empty.open !== undefined ||
     empty.openBucket !== undefined ||
     empty.openSocket !== undefined ||
     empty.options !== undefined ||
@@ -457,6 +479,8 @@ export function inheritsField(): boolean {
     empty.overrides !== undefined ||
     empty.owner !== undefined ||
     empty.paced !== undefined ||
+    empty.page !== undefined ||
+    empty.paged !== undefined ||
     empty.pagedBytes !== undefined ||
     empty.pages !== undefined ||
     empty.pair !== undefined ||
@@ -482,8 +506,8 @@ export function inheritsField(): boolean {
     empty.pingIntervalMsMin !== undefined ||
     empty.place !== undefined ||
     empty.points !== undefined ||
-    empty.policy !== undefined ||
     empty.position !== undefined ||
+    empty.postponeMs !== undefined ||
     empty.preVote !== undefined ||
     empty.prefill !== undefined ||
     empty.prefix !== undefined ||
@@ -520,6 +544,7 @@ export function inheritsField(): boolean {
     empty.reader !== undefined ||
     empty.readerConfirms !== undefined ||
     empty.reads !== undefined ||
+    empty.realTime !== undefined ||
     empty.records !== undefined ||
     empty.recovery !== undefined ||
     empty.recycle !== undefined ||
@@ -542,12 +567,14 @@ export function inheritsField(): boolean {
     empty.repeated !== undefined ||
     empty.repeatsProbesEmpty !== undefined ||
     empty.replaceLostDisk !== undefined ||
+    empty.reportedName !== undefined ||
     empty.reportsProgress !== undefined ||
     empty.requestBytesMax !== undefined ||
     empty.requestId !== undefined ||
     empty.requestTimeoutMs !== undefined ||
     empty.requireLeader !== undefined ||
     empty.requiredTerm !== undefined ||
+    empty.reruns !== undefined ||
     empty.reserveBytes !== undefined ||
     empty.reservesPrefix !== undefined ||
     empty.respond !== undefined ||
@@ -582,6 +609,8 @@ export function inheritsField(): boolean {
     empty.secret !== undefined ||
     empty.secretFile !== undefined ||
     empty.seeds !== undefined ||
+    empty.seen !== undefined ||
+    empty.seenAsLoser !== undefined ||
     empty.seenMs !== undefined ||
     empty.segmentBytes !== undefined ||
     empty.sent !== undefined ||
@@ -606,6 +635,7 @@ export function inheritsField(): boolean {
     empty.slowRequestMs !== undefined ||
     empty.snapshot !== undefined ||
     empty.snapshotPath !== undefined ||
+    empty.sole !== undefined ||
     empty.source !== undefined ||
     empty.spare !== undefined ||
     empty.spareSegmentsMax !== undefined ||
@@ -616,13 +646,14 @@ export function inheritsField(): boolean {
     empty.startAt !== undefined ||
     empty.started !== undefined ||
     empty.startedMs !== undefined ||
+    empty.starts !== undefined ||
     empty.state !== undefined ||
     empty.status !== undefined ||
     empty.steadyMs !== undefined ||
     empty.step !== undefined ||
     empty.stepDownOnRemoval !== undefined ||
-    empty.stepTimeoutMs !== undefined ||
     empty.steps !== undefined ||
+    empty.stop !== undefined ||
     empty.stopped !== undefined ||
     empty.stoppedBy !== undefined ||
     empty.store !== undefined ||
@@ -641,11 +672,15 @@ export function inheritsField(): boolean {
     empty.surroundings !== undefined ||
     empty.suspect !== undefined ||
     empty.suspects !== undefined ||
+    empty.suspended !== undefined ||
+    empty.suspicion !== undefined ||
     empty.tags !== undefined ||
+    empty.tail !== undefined ||
     empty.takeover !== undefined ||
     empty.takesTurns !== undefined ||
     empty.takings !== undefined ||
     empty.term !== undefined ||
+    empty.terms !== undefined ||
     empty.then !== undefined ||
     empty.third !== undefined ||
     empty.thread !== undefined ||
@@ -671,6 +706,8 @@ export function inheritsField(): boolean {
     empty.transactionOperationsMax !== undefined ||
     empty.treeBranchPageCount !== undefined ||
     empty.treeLeafPageCount !== undefined ||
+    empty.trial !== undefined ||
+    empty.trim !== undefined ||
     empty.trimmedMark !== undefined ||
     empty.ttl !== undefined ||
     empty.ttlMs !== undefined ||
@@ -683,10 +720,12 @@ export function inheritsField(): boolean {
     empty.unchanged !== undefined ||
     empty.uncommittedBytesMax !== undefined ||
     empty.unknownMember !== undefined ||
+    empty.unread !== undefined ||
     empty.unsentBytesMax !== undefined ||
     empty.until !== undefined ||
     empty.untimed !== undefined ||
     empty.url !== undefined ||
+    empty.use !== undefined ||
     empty.user !== undefined ||
     empty.username !== undefined ||
     empty.value !== undefined ||
@@ -704,6 +743,8 @@ export function inheritsField(): boolean {
     empty.wakesOne !== undefined ||
     empty.wallMs !== undefined ||
     empty.wants !== undefined ||
+    empty.warn !== undefined ||
+    empty.wasResolved !== undefined ||
     empty.watch !== undefined ||
     empty.watchFailed !== undefined ||
     empty.watchProgressIntervalMs !== undefined ||
