@@ -24,7 +24,6 @@ const slowest = [
   'test/store/calls/contention.test.ts',
   'test/store/rate-limits/windows.test.ts',
   'test/store/calls/followers-world.ci.test.ts',
-  'test/store/calls/follower-commit-world.ci.test.ts',
 ];
 
 /** Store tests that are left out: they need real time, sockets or disks, or cannot be bundled. */

@@ -1,6 +1,6 @@
 /** The kinds and encodings of RPCs between members, other than Raft messages. */
 import { ByteReader, ByteWriter } from '../base/binary.ts';
-import type { Position, Proposal } from '../raft/entry.ts';
+import type { Proposal } from '../raft/entry.ts';
 import type { GroupId } from './ids.ts';
 
 /** Wire identifiers. Never reuse a number. */
@@ -45,7 +45,7 @@ export const callKinds = {
   replaying: 19,
   /** The leader asks a voter to retain its log. Needs the feature `store-forwarding`. */
   retainLog: 20,
-  /** The leader has synced an entry. Needs the feature `follower-commit`. */
+  /** A leader of release 0.4 has synced an entry. Accepted and ignored. */
   announce: 21,
 } as const;
 
@@ -88,19 +88,6 @@ export function encodeLeaderCall(group: GroupId, payload: Uint8Array): Uint8Arra
 export function decodeLeaderCall(request: Uint8Array): { group: GroupId; payload: Uint8Array } {
   const reader = new ByteReader(request);
   return { group: reader.number(), payload: reader.raw(reader.remaining) };
-}
-
-export function encodeAnnouncement(group: GroupId, { term, index }: Position): Uint8Array {
-  return ByteWriter.pooled(24).number(group).number(term).number(index).finish();
-}
-
-/** @throws QuorateError `malformed-message` */
-export function decodeAnnouncement(payload: Uint8Array): { group: GroupId; position: Position } {
-  const reader = new ByteReader(payload);
-  const group = reader.number();
-  const position = { term: reader.number(), index: reader.number() };
-  reader.end();
-  return { group, position };
 }
 
 /** The payload of a call that only names a group. */

@@ -2,13 +2,7 @@
 import { QuorateError } from '../base/errors.ts';
 import { encodeJson } from '../base/json-bytes.ts';
 import { emptyBytes, NO_MEMBER } from '../raft/entry.ts';
-import {
-  callKinds,
-  decodeAnnouncement,
-  decodeForward,
-  decodeGroupCall,
-  decodeLeaderCall,
-} from './call-kinds.ts';
+import { callKinds, decodeForward, decodeGroupCall, decodeLeaderCall } from './call-kinds.ts';
 import type { ClientCalls } from './client-calls.ts';
 import type { Cluster } from './cluster/cluster.ts';
 import type { FeatureSwitch } from './cluster/feature-switch.ts';
@@ -103,11 +97,8 @@ export class IncomingCalls {
         return hashes.report(from, payload, answer);
       case callKinds.term:
         return answer({ ok: true, value: encodeTerm(this.#termOf(decodeGroupCall(payload))) });
-      case callKinds.announce: {
-        const { group, position } = decodeAnnouncement(payload);
-        this.#context.replicas.get(group)?.announced(from, position);
+      case callKinds.announce:
         return answer({ ok: true, value: emptyBytes });
-      }
       case callKinds.replaying:
         messages.replaying(decodeGroupCall(payload), from);
         return answer({ ok: true, value: emptyBytes });

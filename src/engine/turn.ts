@@ -6,7 +6,6 @@ import { AssertionError } from '../base/assert.ts';
 import { QuorateError } from '../base/errors.ts';
 import { type Entry, entryBytes, NO_MEMBER, type Position } from '../raft/entry.ts';
 import { decodeChange } from '../raft/wire/change.ts';
-import { sendAnnouncements } from './announcements.ts';
 import type { Appends } from './appends.ts';
 import { callKinds, encodeForward } from './call-kinds.ts';
 import type { Cluster } from './cluster/cluster.ts';
@@ -62,7 +61,6 @@ export class Turn {
   /** Flushes the replica's buffered work. Returns whether work remains for the next turn. */
   end(replica: Replica): boolean {
     const isWorkLeft = this.#flush(replica);
-    if (replica.awaited.length > 0) sendAnnouncements(this.#context, replica);
     replica.turnBytes = 0;
     replica.turnWork = 0;
     return isWorkLeft;

@@ -67,7 +67,7 @@ export interface KvOptions {
    * false.
    */
   readonly compactEarly?: boolean | undefined;
-  /** See the option of `openStore()`. Default false. */
+  /** @deprecated Has no effect. Default false. */
   readonly followerCommit?: boolean | undefined;
   readonly token?: TokenOptions | undefined;
   /** Verifies passwords imported from etcd. Without it, those users need new passwords. */
@@ -154,7 +154,6 @@ export async function openKv(options: KvOptions): Promise<Kv> {
       }),
       housekeeping,
       watches: hub,
-      followerCommit: options.followerCommit === true,
       requestBytesMax: options.storeRequestBytesMax ?? options.requestBytesMax ?? REQUEST_BYTES_MAX,
     }),
     elections: new Elections(keys, leases, callers),

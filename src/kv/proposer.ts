@@ -34,7 +34,7 @@ export const leaderRequestKinds = {
   store: 4,
   clock: 5,
   storeWithSender: 6,
-  // These two need the feature `follower-commit`.
+  // Only a follower of release 0.4 with `followerCommit` sends these two.
   storeAnnounced: 7,
   probe: 8,
 } as const;
@@ -189,16 +189,6 @@ export class Proposer {
     const sinceMs = this.#clock.monotonicMs();
     try {
       await this.group.whole(this.#waiting(options));
-    } catch (error) {
-      throw this.#toEtcdError(error, sinceMs);
-    }
-  }
-
-  /** Waits until this member has applied the log up to `index`. */
-  async applied(index: number, options: CallOptions): Promise<void> {
-    const sinceMs = this.#clock.monotonicMs();
-    try {
-      await this.group.applied(index, this.#waiting(options));
     } catch (error) {
       throw this.#toEtcdError(error, sinceMs);
     }

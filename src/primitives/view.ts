@@ -145,8 +145,6 @@ export interface Rule<Args, Result, Response = Result> {
   channel?(args: Args): string;
   /** One notification wakes one waiter instead of all. */
   readonly wakesOne?: boolean;
-  /** The result only prompts the client to claim or read, so a needless one is harmless. */
-  readonly isHint?: boolean;
 }
 
 export type AnyRule = Rule<unknown, unknown, unknown>;

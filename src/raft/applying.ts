@@ -2,7 +2,6 @@
 import { QuorateError } from '../base/errors.ts';
 import type { Core } from './core.ts';
 import { emptyBytes, entriesBytes, payloadBytes } from './entry.ts';
-import { commitAnnounced } from './follower-commit.ts';
 import type { Appended, Applied } from './input.ts';
 import { propose } from './proposals.ts';
 import { resumeUncommitted } from './reads.ts';
@@ -19,7 +18,6 @@ export function handleAppended(core: Core, { term, last, snapshotIndex }: Append
     if (!core.log.installing) core.replacedMembership = undefined;
     appliedTo(core, snapshotIndex, 0);
   }
-  commitAnnounced(core);
 }
 
 export function handleApplied(core: Core, { entries }: Applied): void {

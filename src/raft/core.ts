@@ -64,8 +64,6 @@ export class Core {
    * heard from a leader. Used only for leases. Unlike the election timer, nothing else resets it.
    */
   ticksSinceLeader = 0;
-  /** The highest index that the leader of `term` has announced; see follower-commit.ts. */
-  announcedIndex = 0;
 
   // Volatile state on candidates.
 

@@ -119,7 +119,7 @@ export interface ReadIndexReply extends Envelope {
   readonly incarnation: number;
   readonly readId: number;
   readonly index: number;
-  /** Internal: the index is announced rather than committed. `Raft` alone never sets it. */
+  /** Internal: the index is announced rather than committed. Only release 0.4 sends that. */
   readonly announced?: true;
 }
 

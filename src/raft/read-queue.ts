@@ -35,8 +35,8 @@ export class ReadQueue {
   postponed: ReadRequest[] = [];
   /** Leader: rounds not yet acknowledged by a quorum, in ascending order. */
   rounds: Round[] = [];
-  /** Confirmed reads whose index is announced, but not committed yet. */
-  readonly uncommitted: { readonly request: ReadRequest; readonly index: number }[] = [];
+  /** Follower: confirmed reads whose index is announced, but not committed yet. */
+  readonly uncommitted: ReadState[] = [];
   /** Leader: the latest round for which heartbeats were created. It increases within a term. */
   latestRound = 0;
   /** Leader: the latest round's heartbeats are still unsent, so reads may join it. */
@@ -62,7 +62,7 @@ export class ReadQueue {
     };
     this.postponed.forEach(own);
     for (const round of this.rounds) round.requests.forEach(own);
-    for (const { request } of this.uncommitted.splice(0)) own(request);
+    for (const { context } of this.uncommitted.splice(0)) this.dropped.push(context);
     for (const { context } of this.forwarded.values()) this.dropped.push(context);
     if (this.postponed.length > 0) this.postponed = [];
     if (this.rounds.length > 0) this.rounds = [];

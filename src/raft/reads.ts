@@ -13,14 +13,13 @@
  *    read began, and no later leader can have committed anything by then.
  * 5. For the same reason, the leader may run such a follower's read itself, if the follower was in
  *    the leader's term at some time after the read began; see `indexConfirmedBy`.
- * 6. A follower may have committed entries that the leader announced (follower-commit.ts), so the
- *    read index includes them. The host gets that index only once it is committed, because a later
- *    leader's log may never reach it. The follower of rule 4 commits it itself, so it loses no time.
+ * 6. A leader of release 0.4 may reply with an *announced* index, which only another follower knows to
+ *    be committed. The host gets it once it is committed here, because the next leader's log may never
+ *    reach it.
  */
 import { QuorateError } from '../base/errors.ts';
 import type { Core } from './core.ts';
 import { type MemberId, NO_MEMBER } from './entry.ts';
-import { handleAnnouncement } from './follower-commit.ts';
 import type { HeartbeatReply, ReadIndex, ReadIndexReply } from './message.ts';
 import type { Progress } from './progress.ts';
 import { jointCommitted } from './quorum.ts';
@@ -55,16 +54,11 @@ function admit(core: Core, request: ReadRequest, nowMs: number | undefined): voi
   else core.reads.postponed.push(request);
 }
 
-/** On the leader, the last entry that any member may have applied. */
-function readIndexOf({ log, announcedIndex }: Core): number {
-  return Math.max(log.committed, announcedIndex);
-}
-
-/** Resumes the reads that wait for an announced entry. Call it when entries have been applied. */
-export function resumeUncommitted(core: Core): void {
-  const { uncommitted } = core.reads;
-  if (uncommitted.length === 0) return;
-  for (const { request, index } of uncommitted.splice(0)) respond(core, request, index);
+/** Completes the reads whose announced index is committed. Call it when entries have been applied. */
+export function resumeUncommitted({ reads, log }: Core): void {
+  if (reads.uncommitted.length === 0) return;
+  for (const read of reads.uncommitted.splice(0))
+    (read.index > log.committed ? reads.uncommitted : reads.states).push(read);
 }
 
 /** Resumes postponed reads once the term's first entry is committed. */
@@ -78,7 +72,7 @@ export function confirmPostponed(core: Core): void {
 
 function confirm(core: Core, request: ReadRequest, nowMs: number | undefined): void {
   const { reads } = core;
-  const index = readIndexOf(core);
+  const index = core.log.committed;
   if (core.isOnlyVoter || (nowMs !== undefined && core.lease.holds(nowMs))) {
     return respond(core, request, index);
   }
@@ -111,7 +105,7 @@ export function confirmableTerm(core: Core): number {
 export function indexConfirmedBy(core: Core, { member, term }: Reader): number | undefined {
   if (core.role !== 'leader' || term !== core.term || !core.committedInTerm) return undefined;
   const isConfirmed = readerCompletesQuorum(core, { from: member, suspect: undefined });
-  return isConfirmed ? readIndexOf(core) : undefined;
+  return isConfirmed ? core.log.committed : undefined;
 }
 
 function readerCompletesQuorum(
@@ -148,23 +142,10 @@ export function replyToConfirmed(core: Core): void {
 
 function respond(core: Core, request: ReadRequest, index: number): void {
   const { from, incarnation, readId, context } = request;
-  const isAnnounced = index > core.log.committed;
-  if (isAnnounced && !readerCompletesQuorum(core, request))
-    core.reads.uncommitted.push({ request, index });
-  else if (from === core.id) core.reads.states.push({ context, index });
-  else {
-    const { id, term } = core;
-    const reply: ReadIndexReply = {
-      type: 'read-index-reply',
-      from: id,
-      to: from,
-      term,
-      incarnation,
-      readId,
-      index,
-    };
-    core.send(isAnnounced ? { ...reply, announced: true } : reply);
-  }
+  const { id, term } = core;
+  if (from === id) core.reads.states.push({ context, index });
+  else
+    core.send({ type: 'read-index-reply', from: id, to: from, term, incarnation, readId, index });
 }
 
 /** Handles the leader's reply. Replies to an earlier incarnation or a dropped read are ignored. */
@@ -177,10 +158,7 @@ export function handleReadIndexReply(core: Core, reply: ReadIndexReply): void {
   const forwarded = core.reads.forwarded.get(reply.readId);
   if (reply.incarnation !== core.incarnation || forwarded === undefined) return;
   core.reads.forwarded.delete(reply.readId);
-  const { incarnation, readId, index } = reply;
-  const { context } = forwarded;
-  if (reply.announced) {
-    handleAnnouncement(core, reply.from, reply);
-    respond(core, { from: core.id, incarnation, readId, context }, index);
-  } else core.reads.states.push({ context, index });
+  const read = { context: forwarded.context, index: reply.index };
+  if (reply.announced && read.index > core.log.committed) core.reads.uncommitted.push(read);
+  else core.reads.states.push(read);
 }

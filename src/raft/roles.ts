@@ -63,7 +63,6 @@ function reset(core: Core, term: number): void {
   }
   core.pendingChangeIndex = 0;
   core.uncommittedBytes = 0;
-  core.announcedIndex = 0;
   core.reads.drop(core.id);
   core.lease.reset();
   core.quiet = false;

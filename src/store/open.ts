@@ -35,10 +35,7 @@ export interface OpenStoreOptions extends MemberOptions, StoreOptions {
   readonly historyMs?: number;
   /** The size at which the store rejects new data with `no-space`. May be Infinity. Default 2 GiB. */
   readonly quotaBytes?: number;
-  /**
-   * Saves a round trip for this member's writes while the leader is distant, at the cost of CPU. A new
-   * watch on the leader can then begin with a write that has just completed. Default false.
-   */
+  /** @deprecated Has no effect: the leader commits every write. Default false. */
   readonly followerCommit?: boolean;
   /** Runs the member on a worker thread, so a blocked event loop does not stall the cluster. Default false. */
   readonly thread?: boolean;
@@ -231,7 +228,6 @@ async function serveStore(
     autoCompaction: { mode: 'periodic', retention: options.historyMs ?? historyMsDefault },
     storeRequestBytesMax: embeddedRequestBytesMax,
     compactEarly: true,
-    followerCommit: options.followerCommit,
     quotaBytes: options.quotaBytes,
     timeoutMs: openingMsMax,
     ...(signal === undefined ? {} : { signal }),

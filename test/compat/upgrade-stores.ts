@@ -3,15 +3,19 @@ import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import path from 'node:path';
 import { pathToFileURL } from 'node:url';
-import { expect, onTestFinished, type TestContext } from 'vitest';
+import { expect, onTestFinished, type TestContext, vi } from 'vitest';
 import { ByteReader } from '../../src/base/binary.ts';
 import type { KvMachine } from '../../src/kv/machine.ts';
+import { leaderRequestKinds } from '../../src/kv/proposer.ts';
 import type { kvService } from '../../src/kv/service.ts';
+import { decodeForwarded } from '../../src/kv/store/forwarded-request.ts';
 import { countPrefix, recordPrefix } from '../../src/mvcc/layout.ts';
 import { silentLogger as logger } from '../../src/ports/logger.ts';
+import { messageKinds } from '../../src/primitives/native/protocol.ts';
 import type { Store } from '../../src/store.ts';
 import { freePorts } from '../processes/ports.ts';
 import { until } from '../processes/waiting.ts';
+import { all } from '../store/support/virtual-cluster.ts';
 import { type Release, releasedCheckout } from './released.ts';
 import { type Length, rollout } from './rollout.ts';
 import { StoreLoad } from './store-load.ts';
@@ -19,7 +23,7 @@ import { StoreLoad } from './store-load.ts';
 const current = path.resolve(import.meta.dirname, '../..');
 const patient = { logger, timeoutMs: 60_000 };
 
-async function startReleased(context: TestContext, release: Release) {
+async function startReleased(context: TestContext, release: Release, options: object = {}) {
   const released = await releasedCheckout(context, release);
   const folder = mkdtempSync(path.join(tmpdir(), 'quorate-upgrade-'));
   onTestFinished(() => rmSync(folder, { recursive: true, force: true }));
@@ -32,7 +36,13 @@ async function startReleased(context: TestContext, release: Release) {
   const open = async (at: number, checkout: string): Promise<Store> => {
     const { openStore } = await entry(checkout, 'store');
     const dataDir = path.join(folder, `${at}`);
-    const store: Store = await openStore({ ...patient, name: `m${at}`, dataDir, peers });
+    const store: Store = await openStore({
+      ...patient,
+      ...options,
+      name: `m${at}`,
+      dataDir,
+      peers,
+    });
     onTestFinished(() => store.close());
     return store;
   };
@@ -96,10 +106,52 @@ export async function replayStoreLog(context: TestContext, release: Release) {
   await expectSameState(stores);
 }
 
+/** A follower of release 0.4 commits its own writes, under a leader of that release and a current one. */
+export async function mixWithFollowerCommit(context: TestContext) {
+  const { stores, open } = await startReleased(context, 'a8fd7da8', { followerCommit: true });
+  await stores[2]!.close();
+  stores[2] = await open(2, current);
+  const [writer, reader] = [stores[1]!, stores[2]];
+  await reader.counter('rounds').add();
+  // A member with a watch reads its own state, at an index that the leader may only have announced.
+  const watching = new AbortController();
+  const watched = all(reader.watch({ key: 'unchanged', signal: watching.signal }));
+  // The release asks for announcements only over slow links and on an idle machine, so ask for it.
+  const { proposer } = partsOf(writer);
+  const callLeader = proposer.callLeader.bind(proposer);
+  let announced = 0;
+  vi.spyOn(proposer, 'callLeader').mockImplementation((payload, options) => {
+    const hasSender = payload[0] === leaderRequestKinds.storeWithSender;
+    if (hasSender && decodeForwarded(payload).request[0] === messageKinds.commands) {
+      payload[0] = leaderRequestKinds.storeAnnounced;
+      announced++;
+    }
+    return callLeader(payload, options);
+  });
+  for (const leader of [stores[0]!, reader]) {
+    const { group } = partsOf(leader).proposer;
+    if (!group.leadership.isLeader) await group.transferLeadership(group.status().id);
+    await until('the writer to follow', () => proposer.leadership.leader === group.status().id);
+    await proposer.callLeader(Uint8Array.of(leaderRequestKinds.probe));
+    announced = 0;
+    const rounds = async (): Promise<void> => {
+      for (let round = 0; round < 25; round++) {
+        const sum = await writer.counter('rounds').add();
+        expect(await reader.counter('rounds').get()).toBeGreaterThanOrEqual(sum);
+      }
+    };
+    await Promise.all([rounds(), rounds(), rounds(), rounds()]);
+    expect(announced).toBeGreaterThan(0);
+  }
+  expect(await stores[0]!.counter('rounds').get()).toBe(201);
+  watching.abort();
+  await Promise.allSettled([watched]);
+}
+
+const partsOf = (store: Store) => (store.served!.kv as ReturnType<typeof kvService>).parts;
+
 async function expectSameState(stores: readonly Store[]): Promise<void> {
-  const machines = stores.map(
-    (store) => (store.served!.kv as ReturnType<typeof kvService>).parts.machine,
-  );
+  const machines = stores.map((store) => partsOf(store).machine);
   let states: ReturnType<typeof stateOf>[] = [];
   await until('the same applied index', () => {
     if (new Set(machines.map(({ appliedIndex }) => appliedIndex)).size > 1) return false;

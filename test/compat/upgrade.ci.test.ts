@@ -3,7 +3,7 @@ import { test } from 'vitest';
 import { latestRelease, releases } from './released.ts';
 import { upgradeEmbedded } from './upgrade-embedded.ts';
 import { upgradeServers } from './upgrade-servers.ts';
-import { replayStoreLog, upgradeStores } from './upgrade-stores.ts';
+import { mixWithFollowerCommit, replayStoreLog, upgradeStores } from './upgrade-stores.ts';
 
 test.for(releases)(
   'embedded members of release %s upgrade, with a new version of their state machine',
@@ -22,3 +22,6 @@ test.for(releases.slice(2))(
   "a store's log of release %s replays to the same state",
   (release, context) => replayStoreLog(context, release),
 );
+
+test('members of release 0.4 with followerCommit work beside a current one', (context) =>
+  mixWithFollowerCommit(context));

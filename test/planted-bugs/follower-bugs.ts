@@ -1,4 +1,4 @@
-/** Bugs in how a leader probes its followers, reads for them and lets them commit. */
+/** Bugs in how a leader probes its followers and reads for them. */
 import type { PlantedBug } from './planted-bug.ts';
 
 export const followerBugs: readonly PlantedBug[] = [
@@ -15,30 +15,6 @@ export const followerBugs: readonly PlantedBug[] = [
     ],
     seedsMax: 2,
     subject: 'slow leader',
-  },
-  {
-    name: 'announce an entry before the leader has synced it',
-    plants: [
-      {
-        module: 'raft/follower-commit',
-        find: 'core.progressOf(core.id)?.match ?? 0',
-        replace: 'core.log.lastIndex()',
-      },
-    ],
-    seedsMax: 2,
-    subject: 'lone copy',
-  },
-  {
-    name: 'read without the entries that a follower may have committed',
-    plants: [
-      {
-        module: 'raft/reads',
-        find: 'Math.max(log.committed, announcedIndex)',
-        replace: 'log.committed',
-      },
-    ],
-    seedsMax: 2,
-    subject: 'unacknowledged write',
   },
   {
     name: 'drop a repeated probe because it is empty',

@@ -39,10 +39,6 @@ const followers =
   subject === 'deposed pair' || subject === 'slow leader'
     ? await import('../store/support/simulation/follower-world.ts')
     : undefined;
-const distant =
-  subject === 'unacknowledged write' || subject === 'lone copy'
-    ? await import('../store/support/simulation/distant-world.ts')
-    : undefined;
 /** Hand-written scenarios from the member tests. Each throws on a violation. */
 const worlds: Partial<Record<SubjectName, (seed: number) => Promise<unknown>>> = {
   // Imported only if needed, because it loads all of the store's modules.
@@ -51,8 +47,6 @@ const worlds: Partial<Record<SubjectName, (seed: number) => Promise<unknown>>> =
   }),
   'deposed pair': async (seed) => followers!.runDeposedPair(seed),
   'slow leader': async (seed) => followers!.runSlowLeader(seed),
-  'unacknowledged write': async (seed) => distant!.runUnacknowledgedWrite(seed),
-  'lone copy': async (seed) => distant!.runLoneCopy(seed),
   'lost copy': runLostCopy,
   'turned bit': runTurnedBit,
   'broken links': runBrokenLinks,

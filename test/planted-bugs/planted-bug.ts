@@ -18,9 +18,6 @@ export type SubjectName =
   /** Reads on the followers of a store (`store/support/simulation/follower-world.ts`). */
   | 'deposed pair'
   | 'slow leader'
-  /** Followers that commit their own writes (`store/support/simulation/distant-world.ts`). */
-  | 'unacknowledged write'
-  | 'lone copy'
   /** Self-managing clusters (`cluster/random-deploys.ts`). */
   | 'deploys';
 

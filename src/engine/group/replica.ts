@@ -8,7 +8,6 @@ import type { TurnQueue } from '../../base/turn-queue.ts';
 import type { Random } from '../../ports/random.ts';
 import type { ConfigurationState } from '../../raft/configuration.ts';
 import { type Entry, entryBytes, type MemberId, type Proposal } from '../../raft/entry.ts';
-import { handleAnnouncement } from '../../raft/follower-commit.ts';
 import type { AppendTask, ApplyTask, Input } from '../../raft/input.ts';
 import type { Proposed } from '../../raft/proposals.ts';
 import type { Raft } from '../../raft/raft.ts';
@@ -22,15 +21,6 @@ import { type Answer, Proposals } from './proposals.ts';
 import { Reads } from './reads.ts';
 import type { AwaitApplied, Propose, Read } from './request.ts';
 import type { GroupState } from './state.ts';
-
-/** Further entries are not announced, so their followers wait for the leader's commit. */
-export const awaitedMax = 256;
-
-interface AwaitedEntry {
-  readonly member: MemberId;
-  /** 0 until the proposals of the current turn are appended. */
-  index: number;
-}
 
 export class Replica {
   readonly id: GroupId;
@@ -68,8 +58,6 @@ export class Replica {
   turnWork = 0;
   /** Set once a follower has said whether it accepts replication in batches. */
   deferred: DeferredAppends | undefined;
-  /** On a leader, the entries that followers want announced. */
-  awaited: AwaitedEntry[] = [];
   readonly #obstacle: () => string;
   /** Whether it is among the busy replicas. */
   awaitsTurn = false;
@@ -252,21 +240,7 @@ export class Replica {
     for (const reply of replies) if (reply.to === self) this.raft.step(reply);
     if (done !== undefined) this.raft.step(done);
     // A task that only records the commit index completes immediately and produces no output.
-    if (this.raft.hasReady() || this.isApplyPostponed || this.awaited.length > 0)
-      this.#busy.add(this);
-  }
-
-  /** Lets a follower commit up to `index` itself. The default is the last proposal of this turn. */
-  announceTo(member: MemberId, index = 0): void {
-    if (this.awaited.length < awaitedMax) this.awaited.push({ member, index });
-    this.#busy.add(this);
-  }
-
-  /** The leader has synced its log up to this position. */
-  announced(from: MemberId, position: Position): void {
-    if (this.isHeld) return;
-    handleAnnouncement(this.raft.core, from, position);
-    if (this.raft.hasReady()) this.#busy.add(this);
+    if (this.raft.hasReady() || this.isApplyPostponed) this.#busy.add(this);
   }
 
   /** The machine was restored from a snapshot, as part of an append task. */

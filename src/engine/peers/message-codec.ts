@@ -56,7 +56,7 @@ const suspectTypes: readonly MessageType[] = [
   'quiesce-reply',
 ];
 
-/** A read index that is announced rather than committed. Needs the feature `follower-commit`. */
+/** A read index that is announced rather than committed. Only release 0.4 sends it. */
 const announcedReadType = 20;
 
 /** The wire number of a message's type, which is below 32. */
@@ -65,7 +65,6 @@ export function typeNumber(message: Message): number {
     const at = suspectTypes.indexOf(message.type);
     if (at !== -1) return types.length + at;
   }
-  if (message.type === 'read-index-reply' && message.announced) return announcedReadType;
   return numbers.get(message.type)!;
 }
 

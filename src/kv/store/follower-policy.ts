@@ -27,10 +27,6 @@ const fewPointReads = new RegExp(
 );
 /** How long reads stay local after the leader has declined or failed one. */
 const localReadsMs = 1_000;
-/** How much longer than a round trip a follower may take to commit an announced entry. */
-export const localDelayMsMax = 15;
-/** How long an announcement, or a read that it made too slow, decides where reads run. */
-const announcedMs = 1_000;
 const busyRequestsPerSecond = 50;
 
 export interface LocalWatches {
@@ -46,10 +42,6 @@ export class FollowerPolicy {
   #countedFromMs = Number.NEGATIVE_INFINITY;
   #requests = 0;
   #isBusy = false;
-  #announcedIndex = 0;
-  #announcedUntilMs = Number.NEGATIVE_INFINITY;
-  #slowUntilMs = Number.NEGATIVE_INFINITY;
-  #leaderReadMs: number | undefined;
 
   constructor(clock: Clock, watches: LocalWatches) {
     this.#clock = clock;
@@ -88,31 +80,6 @@ export class FollowerPolicy {
     const reader = new ByteReader(request);
     reader.byte();
     return fewPointReads.test(reader.text());
-  }
-
-  /**
-   * While the leader announces entries, its own state is a round trip behind that of a follower that
-   * keeps up, so a local read is faster.
-   * @returns how long to try that before reading on the leader, or 0
-   */
-  localAttemptMs(announcedIndex: number, appliedIndex: number): number {
-    if (announcedIndex === 0 || this.#leaderReadMs === undefined) return 0;
-    const nowMs = this.#clock.monotonicMs();
-    if (nowMs < this.#slowUntilMs) return 0;
-    if (announcedIndex !== this.#announcedIndex && announcedIndex <= appliedIndex) {
-      this.#announcedIndex = announcedIndex;
-      this.#announcedUntilMs = nowMs + announcedMs;
-    }
-    return nowMs < this.#announcedUntilMs ? this.#leaderReadMs + localDelayMsMax : 0;
-  }
-
-  localAttemptFailed(): void {
-    this.#slowUntilMs = this.#clock.monotonicMs() + announcedMs;
-  }
-
-  leaderReadTook(durationMs: number): void {
-    // Local reads bring no new samples, so one outlier must not set their time limit.
-    this.#leaderReadMs = Math.min(durationMs, (this.#leaderReadMs ?? durationMs) + localDelayMsMax);
   }
 
   preferLocalReads(): void {

@@ -8,8 +8,6 @@ import { leaderRequestKinds } from '../proposer.ts';
 export interface Sender extends Reader {
   /** Whether the leader may replicate to it in batches. */
   readonly mayLag: boolean;
-  /** Whether it will commit this write itself, once the leader announces it. */
-  readonly commits: boolean;
 }
 
 export interface ForwardedRequest {
@@ -22,9 +20,7 @@ export function encodeForwarded({ sender, caller, request }: ForwardedRequest): 
   const writer = ByteWriter.pooled(request.length + (caller ? 64 : 16));
   if (sender === undefined) writer.byte(leaderRequestKinds.store);
   else {
-    writer.byte(
-      sender.commits ? leaderRequestKinds.storeAnnounced : leaderRequestKinds.storeWithSender,
-    );
+    writer.byte(leaderRequestKinds.storeWithSender);
     writer.number(sender.member).number(sender.term).flag(sender.mayLag);
   }
   writer.flag(caller !== undefined);
@@ -35,12 +31,10 @@ export function encodeForwarded({ sender, caller, request }: ForwardedRequest): 
 /** @throws QuorateError `malformed-message` */
 export function decodeForwarded(payload: Uint8Array): ForwardedRequest {
   const reader = new ByteReader(payload);
-  const kind = reader.byte();
-  const commits = kind === leaderRequestKinds.storeAnnounced;
   const sender =
-    commits || kind === leaderRequestKinds.storeWithSender
-      ? { member: reader.number(), term: reader.number(), mayLag: reader.flag(), commits }
-      : undefined;
+    reader.byte() === leaderRequestKinds.store
+      ? undefined
+      : { member: reader.number(), term: reader.number(), mayLag: reader.flag() };
   const caller = reader.flag() ? { user: reader.text(), revision: reader.number() } : undefined;
   return { sender, caller, request: reader.raw(reader.remaining) };
 }

@@ -28,8 +28,6 @@ import { Downtime } from './downtime.ts';
 import { FollowerPolicy, type LocalWatches, leaderReadLimits } from './follower-policy.ts';
 import { decodeForwarded, encodeForwarded, type Sender } from './forwarded-request.ts';
 import { GroupCommit } from './group-commit.ts';
-import { OwnCommits } from './own-commits.ts';
-import { toleratesStaleState } from './stale-waits.ts';
 import { StoreService } from './store-service.ts';
 
 export interface StoreRouterInit {
@@ -42,7 +40,6 @@ export interface StoreRouterInit {
   readonly requestBytesMax: number;
   readonly anchor: ClockAnchor;
   readonly watches: LocalWatches;
-  readonly followerCommit: boolean;
 }
 
 /** Work that is finishing may write this far beyond the quota. */
@@ -56,7 +53,6 @@ export class StoreRouter {
   readonly #groupCommit: GroupCommit;
   readonly #policy: FollowerPolicy;
   readonly #downtime: Downtime;
-  #ownCommits: OwnCommits;
   readonly #stopListening: () => void;
   /**
    * Fires when the leader changes, to abort forwarded requests that a paused leader would leave
@@ -72,9 +68,6 @@ export class StoreRouter {
     this.#groupCommit = new GroupCommit(clock);
     this.#policy = new FollowerPolicy(clock, init.watches);
     this.#downtime = this.#newDowntime();
-    this.#ownCommits = this.#newOwnCommits();
-    machine.store.onAnonymousBatch = (batch, applied) =>
-      this.#ownCommits.results.applied(batch, applied);
     this.#service = new StoreService({
       machine,
       clock,
@@ -104,7 +97,6 @@ export class StoreRouter {
       const changed = this.#leaderChanged;
       this.#leaderChanged = new CancelController();
       changed.fire(undefined);
-      this.#ownCommits = this.#newOwnCommits();
       this.#service.leadershipChanged();
       this.#downtime.leaderChanged();
     });
@@ -112,8 +104,6 @@ export class StoreRouter {
 
   storeRequest(request: Uint8Array, options: CallOptions = {}): Promise<Uint8Array> {
     const { isLeader } = this.#init.proposer.leadership;
-    if (!isLeader && this.#init.followerCommit && this.#commitsLocally(request, options))
-      return this.#ownCommits.write(request, (commits) => this.#forward(request, options, commits));
     if (request[0] !== messageKinds.queries)
       return isLeader ? this.#lead(request, options) : this.#forward(request, options);
     return isLeader
@@ -135,39 +125,14 @@ export class StoreRouter {
     return member.engine.replica(proposer.group.id);
   }
 
-  #newOwnCommits(): OwnCommits {
-    const { proposer, clock, logger } = this.#init;
-    return new OwnCommits({
-      clock,
-      logger,
-      probe: () => proposer.callLeader(Uint8Array.of(leaderRequestKinds.probe)),
-      respond: (applied) => this.#respondLocally(applied),
-    });
-  }
-
-  #commitsLocally(request: Uint8Array, { caller }: CallOptions): boolean {
-    if (request[0] !== messageKinds.commands || caller !== undefined) return false;
-    const replica = this.#forwardingReplica();
-    if (replica === undefined || !this.#init.member.engine.knows('follower-commit')) return false;
-    return this.#ownCommits.wants(replica, request);
-  }
-
-  #respondLocally(applied: AppliedBatch): Uint8Array | undefined {
-    const { machine } = this.#init;
-    const replica = this.#forwardingReplica();
-    if (replica === undefined || replica.diverged !== undefined || !machine.isComplete)
-      return undefined;
-    return machine.store.respond(applied, this.#service.nowMs);
-  }
-
-  #sender(commits: boolean): Sender | undefined {
+  #sender(): Sender | undefined {
     const replica = this.#forwardingReplica();
     if (replica === undefined) return undefined;
     const { core } = replica.raft;
     // A member that is recording the loss of its log has not told Raft yet.
     const term = replica.isHeld ? 0 : confirmableTerm(core);
-    replica.mayLag = this.#policy.countRequest() && !this.#ownCommits.distance.isNetworkBound;
-    return { member: core.id, term, mayLag: replica.mayLag, commits };
+    replica.mayLag = this.#policy.countRequest();
+    return { member: core.id, term, mayLag: replica.mayLag };
   }
 
   async #readAsFollower(request: Uint8Array, options: CallOptions): Promise<Uint8Array> {
@@ -175,16 +140,8 @@ export class StoreRouter {
     if (replica?.leader && this.#policy.readsOnLeader(request)) {
       const { clock, logger } = this.#init;
       const endsMs = clock.monotonicMs() + (options.timeoutMs ?? Number.POSITIVE_INFINITY);
-      const localMs = this.#policy.localAttemptMs(
-        replica.raft.core.announcedIndex,
-        replica.appliedIndex,
-      );
-      const local = localMs > 0 ? await this.#readWithin(localMs, request, options) : undefined;
-      if (local !== undefined) return local;
       try {
-        const sentMs = clock.monotonicMs();
         const response = await this.#forward(request, options);
-        this.#policy.leaderReadTook(clock.monotonicMs() - sentMs);
         if (response.length > 0) return response;
       } catch (err) {
         const timeoutMs = endsMs - clock.monotonicMs();
@@ -200,29 +157,6 @@ export class StoreRouter {
     return response;
   }
 
-  /** Reads locally. Returns undefined if that fails or takes too long, as it does with a slow disk. */
-  async #readWithin(
-    durationMs: number,
-    request: Uint8Array,
-    { caller, signal: given, timeoutMs }: CallOptions,
-  ): Promise<Uint8Array | undefined> {
-    const { clock, logger } = this.#init;
-    const signal = new CancelController();
-    const unlisten = whenFired([given], (reason) => signal.fire(reason));
-    const cancelTimer = clock.after(Math.ceil(durationMs), () => signal.fire(undefined));
-    try {
-      return await this.#service.handle(request, { caller, signal, timeoutMs });
-    } catch (err) {
-      if (!(err instanceof QuorateError) || given?.aborted) throw err;
-      logger.debug({ err }, 'a local read failed or was slow; reading on the leader');
-      this.#policy.localAttemptFailed();
-      return undefined;
-    } finally {
-      cancelTimer();
-      unlisten();
-    }
-  }
-
   #serveFollower(payload: Uint8Array): Promise<Uint8Array> {
     const { member, proposer } = this.#init;
     const { sender, caller, request } = decodeForwarded(payload);
@@ -230,7 +164,6 @@ export class StoreRouter {
     const replica = sender && member.engine.replica(proposer.group.id);
     if (sender === undefined || replica === undefined) return this.#lead(request, options);
     member.engine.messages.allowLag(replica, sender.member, sender.mayLag);
-    if (sender.commits) replica.announceTo(sender.member);
     if (request[0] !== messageKinds.queries) return this.#lead(request, options);
     return this.#readFor(sender, replica, request, options);
   }
@@ -245,9 +178,6 @@ export class StoreRouter {
     const { calls } = decodeMessage(request, queriesShape).header;
     const limits = isolateShallow({ timeoutMs: leaderReadLimits.waitMs });
     const index = indexConfirmedBy(replica.raft.core, sender);
-    // This read has to wait for another follower. An announcement makes the next ones local.
-    if (index !== undefined && index > replica.raft.core.log.committed)
-      replica.announceTo(sender.member, index);
     if (index === undefined) await proposer.readIndex(limits);
     else if (index > replica.appliedIndex) await proposer.group.applied(index, limits);
     return this.#service.read(calls, options.caller, leaderReadLimits.responseBytes) ?? declined;
@@ -257,22 +187,7 @@ export class StoreRouter {
     const catchingUp = this.#catchUp(options);
     if (catchingUp !== undefined) await catchingUp;
     if (!this.#downtime.isCurrent) await this.#downtime.counted();
-    const announced = isLongPoll(request) ? this.#applyAnnounced(request, options) : undefined;
-    if (announced !== undefined) await announced;
     return await this.#service.handle(request, options);
-  }
-
-  /** Waits run without a read index, but must see the writes that followers have completed. */
-  #applyAnnounced(request: Uint8Array, { timeoutMs }: CallOptions): Promise<void> | undefined {
-    const replica = this.#forwardingReplica();
-    const index = replica?.raft.core.announcedIndex ?? 0;
-    if (replica === undefined || index <= replica.appliedIndex) return undefined;
-    if (toleratesStaleState(request)) return undefined;
-    // The next leader's log may never reach that index.
-    const signal = this.#leaderChanged;
-    return this.#init.proposer.applied(index, { signal, timeoutMs }).catch((error) => {
-      throw signal.aborted ? notLeader() : error;
-    });
   }
 
   /** Undefined if this leader has applied all earlier entries. @throws QuorateError `no-leader` */
@@ -351,12 +266,12 @@ export class StoreRouter {
     return proposer.propose(command, { caller, signal, timeoutMs, requiredTerm: term });
   }
 
-  async #forward(request: Uint8Array, options: CallOptions, commits = false): Promise<Uint8Array> {
+  async #forward(request: Uint8Array, options: CallOptions): Promise<Uint8Array> {
     const { member, proposer, requestBytesMax } = this.#init;
     // Wait for a leader with a read, because `callLeader` would fail at once during an election.
     if (proposer.leadership.leader === 0) await proposer.readIndex(options);
     const { caller, timeoutMs } = options;
-    const payload = encodeForwarded({ sender: this.#sender(commits), caller, request });
+    const payload = encodeForwarded({ sender: this.#sender(), caller, request });
     const signal = new CancelController();
     const leaderChanged = this.#leaderChanged;
     const unlisten = whenFired([options.signal, leaderChanged], (reason) => signal.fire(reason));

@@ -93,8 +93,6 @@ export class StoreMachine {
    * included, through `withAdditions`.
    */
   onApplied: (notified: ReadonlySet<string>) => void = () => {};
-  /** Called for each batch that was applied without a user, under the same rule. */
-  onAnonymousBatch: (batch: Uint8Array, applied: AppliedBatch) => void = () => {};
   /** Called for an unexpected exception that does not stop the member. */
   onBug: (error: unknown) => void = () => {};
   readonly #state: KeyState;
@@ -165,10 +163,7 @@ export class StoreMachine {
       if (action !== 'commands') return undefined;
       this.#requireReady();
       this.#view.identity = identity;
-      const applied = this.#batches.apply(command.batch);
-      if (applied !== undefined && identity === undefined)
-        this.onAnonymousBatch(command.batch, applied);
-      return applied;
+      return this.#batches.apply(command.batch);
     });
   }
 

@@ -175,7 +175,6 @@ export const itemOutcomes = rule({
 export const whenFinished = rule({
   name: 'queue-finished',
   query: true,
-  isHint: true,
   args: is.object({ queue: is.name, known: is.count, onlyCancelled: is.optional(is.flag) }),
   channel: ({ queue, onlyCancelled }) => `${onlyCancelled ? 'cancelled' : 'finished'}/${queue}`,
   run(view, { queue, known, onlyCancelled }): number | null {

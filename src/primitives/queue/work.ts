@@ -255,7 +255,6 @@ export const whenReady = rule({
   args: is.name,
   channel: (queue) => `ready/${queue}`,
   wakesOne: true,
-  isHint: true,
   run(view, queue): true | null {
     const layout = openNativeQueue(view, 'read', queue, 'long polls');
     const suspect = layout.firstSuspect(true);

@@ -65,21 +65,8 @@ it.each([
   },
 );
 
-it('tries a local read for one second after an announcement, however slow the last read was', async () => {
-  const { policy, clock } = follower();
-  for (const durationMs of [10, 5_000]) policy.leaderReadTook(durationMs);
-  expect([policy.localAttemptMs(7, 6), policy.localAttemptMs(7, 7)]).toEqual([0, 40]);
-  await clock.advance(1_000);
-  expect(policy.localAttemptMs(7, 7)).toBe(0);
-});
-
 it('a forwarded request keeps its sender and its authenticated user, or their absence', () => {
-  const senders = [false, true].map((commits) => ({
-    member: 2,
-    term: 7,
-    mayLag: !commits,
-    commits,
-  }));
+  const senders = [false, true].map((mayLag) => ({ member: 2, term: 7, mayLag }));
   for (const sender of [undefined, ...senders])
     for (const caller of [undefined, { user: 'zoë', revision: 3 }]) {
       const sent = encodeForwarded({ sender, caller, request: Uint8Array.of(1, 2) });

@@ -8,22 +8,16 @@ const storeGroup = 1;
 export const replicaOf = ({ member }: Instance) => member.engine.replica(storeGroup)!;
 
 /** Starts the members on steady hardware, and stores `old` under `key`. */
-export async function followerWorld(
-  names = 'abc',
-  seed = 1,
-  engine?: MembershipWorld['engine'],
-  { delayMs = 0.1, options = {} } = {},
-) {
+export async function followerWorld(names = 'abc', seed = 1, engine?: MembershipWorld['engine']) {
   const w = new MembershipWorld(seed);
   w.engine = engine ?? w.engine;
-  w.options = options;
   const all = await w.cluster(names);
   const nodeOf = ({ member }: Instance) => w.world.node(member.name);
   const setSyncMs = (instance: Instance, ms: number): void => {
     const { volume } = nodeOf(instance);
     volume.faults = { ...volume.faults, operationMs: [0.05, 0.05], syncMs: [ms, ms] };
   };
-  w.world.network.setFaults({ delayMs: [delayMs, delayMs] });
+  w.world.network.setFaults({ delayMs: [0.1, 0.1] });
   for (const instance of all) setSyncMs(instance, 0.2);
   for (const { store } of all) await w.run(store.put('key', 'old'));
   // Wait until the leaders are balanced, and then until the first, local reads no longer count.

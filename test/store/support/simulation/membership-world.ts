@@ -23,7 +23,6 @@ export class MembershipWorld {
   /** The settings of the members that start from now on. */
   engine: Partial<EngineSettings> = { hashCheckEntries: 20, hashCheckMs: 500 };
   /** Their options. */
-  options: Partial<OpenStoreOptions> = {};
   #operators = 0;
 
   constructor(seed = 1) {
@@ -42,7 +41,6 @@ export class MembershipWorld {
       secret: 'shared',
       logger,
       ...address,
-      ...this.options,
       ...more,
     };
     const node = this.world.node(host);
