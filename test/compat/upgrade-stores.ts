@@ -108,14 +108,19 @@ export async function replayStoreLog(context: TestContext, release: Release) {
 
 /** A follower of release 0.4 commits its own writes, under a leader of that release and a current one. */
 export async function mixWithFollowerCommit(context: TestContext) {
-  const { stores, open } = await startReleased(context, 'a8fd7da8', { followerCommit: true });
+  const { stores, open } = await startReleased(context, 'a8fd7da8', {
+    followerCommit: true,
+    settings: { spreadLeadersMs: Number.POSITIVE_INFINITY },
+  });
   await stores[2]!.close();
   stores[2] = await open(2, current);
   const [writer, reader] = [stores[1]!, stores[2]];
   await reader.counter('rounds').add();
   // A member with a watch reads its own state, at an index that the leader may only have announced.
   const watching = new AbortController();
-  const watched = all(reader.watch({ key: 'unchanged', signal: watching.signal }));
+  const watched = Promise.allSettled([
+    all(reader.watch({ key: 'unchanged', signal: watching.signal })),
+  ]);
   // The release asks for announcements only over slow links and on an idle machine, so ask for it.
   const { proposer } = partsOf(writer);
   const callLeader = proposer.callLeader.bind(proposer);
@@ -129,9 +134,9 @@ export async function mixWithFollowerCommit(context: TestContext) {
     return callLeader(payload, options);
   });
   for (const leader of [stores[0]!, reader]) {
-    const { group } = partsOf(leader).proposer;
-    if (!group.leadership.isLeader) await group.transferLeadership(group.status().id);
-    await until('the writer to follow', () => proposer.leadership.leader === group.status().id);
+    const { id } = partsOf(leader).member;
+    await partsOf(reader).proposer.group.transferLeadership(id);
+    await until('the writer to follow', () => proposer.leadership.leader === id);
     await proposer.callLeader(Uint8Array.of(leaderRequestKinds.probe));
     announced = 0;
     const rounds = async (): Promise<void> => {
@@ -145,7 +150,7 @@ export async function mixWithFollowerCommit(context: TestContext) {
   }
   expect(await stores[0]!.counter('rounds').get()).toBe(201);
   watching.abort();
-  await Promise.allSettled([watched]);
+  await watched;
 }
 
 const partsOf = (store: Store) => (store.served!.kv as ReturnType<typeof kvService>).parts;

@@ -41,9 +41,9 @@ export class Transfers {
   }
 
   leadershipChanged({ id, leader }: Replica, self: MemberId): void {
-    if (leader === NO_MEMBER || leader === self) return;
-    for (const [ticket, { group }] of this.#waiting) {
-      if (group !== id) continue;
+    if (leader === NO_MEMBER) return;
+    for (const [ticket, { group, target }] of this.#waiting) {
+      if (group !== id || (leader === self && target !== self)) continue;
       this.#waiting.delete(ticket);
       this.#context.answer(ticket, { ok: true, value: leader });
     }
