@@ -87,7 +87,7 @@ export class Coordinator {
   /** Polls the members and starts the next change. Returns whether the roles are in flux. */
   step(blockedMs: number): boolean {
     const { member } = this.#host;
-    if (!member.engine.knows('assigned-voters')) return false;
+    if (!member.engine.knows('release-0.4')) return false;
     const { roles, state } = member.engine.system;
     const revision = roles?.revision ?? 0;
     if (this.#proof.revision !== revision) this.#proof = { revision, groups: new Set() };
@@ -348,7 +348,7 @@ export class Coordinator {
     if (voters === undefined) {
       const isAdopting =
         members.some(({ isUnmanaged }) => isUnmanaged) ||
-        (members.length > 1 && !member.engine.knows('assigned-voters'));
+        (members.length > 1 && !member.engine.knows('release-0.4'));
       return isAdopting ? undefined : 'the voters have not been assigned yet';
     }
     for (const { isVoter, name, state, requestedMs } of members) {

@@ -435,9 +435,9 @@ export class Manager implements MemberManager {
     }
     if (leader === NO_MEMBER || isForwarded) throw noLeaderError(SYSTEM_GROUP, leader);
     // A member that is still joining may only be behind, and must not admit others on that basis.
-    if (request.type === 'apply' && !engine.knows('assigned-voters'))
+    if (request.type === 'apply' && !engine.knows('release-0.4'))
       await readBarrier(member, SYSTEM_GROUP, forwardMsMax);
-    if (!engine.knows('assigned-voters')) return this.#unmanagedVerdict(request);
+    if (!engine.knows('release-0.4')) return this.#unmanagedVerdict(request);
     try {
       return await callMember(member, leader, { ...request, isForwarded: true }, forwardMsMax);
     } catch (error) {

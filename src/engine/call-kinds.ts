@@ -29,8 +29,8 @@ export const callKinds = {
   /** An application call from one member to another, outside any group. */
   member: 14,
   /**
-   * A remote client administers the cluster or uses the application's store. With the feature
-   * `assigned-voters`, members use it to coordinate their roles.
+   * A remote client administers the cluster or uses the application's store. With release
+   * 0.4, members use it to coordinate their roles.
    */
   clientOperator: 15,
   /**
@@ -39,11 +39,11 @@ export const callKinds = {
   standing: 16,
   /** A process that lost its disk requests the removal of the old member with its name. */
   replace: 17,
-  /** Requests a member's faults, as a JSON list of texts. Needs the feature `member-checks`. */
+  /** Requests a member's faults, as a JSON list of texts. Needs release 0.4. */
   faults: 18,
-  /** A follower has a long log to apply. Needs the feature `store-forwarding`. */
+  /** A follower has a long log to apply. Needs release 0.4. */
   replaying: 19,
-  /** The leader asks a voter to retain its log. Needs the feature `store-forwarding`. */
+  /** The leader asks a voter to retain its log. Needs release 0.4. */
   retainLog: 20,
   /** A leader of release 0.4 has synced an entry. Accepted and ignored. */
   announce: 21,

@@ -8,7 +8,7 @@
  */
 
 import type { QuorateError } from '../base/errors.ts';
-import { type Feature, knownFeatures } from '../base/features.ts';
+import { hasRelease, knownFeatures, type Release } from '../base/features.ts';
 import { Appends } from './appends.ts';
 import { releasableIndex } from './cache-release.ts';
 import { ClientCalls } from './client-calls.ts';
@@ -195,9 +195,9 @@ export class Engine {
     this.#context.observer = observer;
   }
 
-  /** Whether the feature is active in the cluster. Once true, it stays true. */
-  knows(feature: Feature): boolean {
-    return this.#context.system.state.features.has(feature);
+  /** Whether the release level is active in the cluster. Once true, it stays true. */
+  knows(release: Release): boolean {
+    return hasRelease(this.#context.system.state.features, release);
   }
 
   /** Whether the group's machine is installing a snapshot, so that its state is incomplete. */

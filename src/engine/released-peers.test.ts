@@ -1,7 +1,9 @@
 /** Released members reject calls that they do not know, so a catch-up must not make them. */
+
 import { expect, it, vi } from 'vitest';
 import { contextOf } from '../../test/engine/context.ts';
 import { DiskModel } from '../../test/engine/disk-model.ts';
+import { knownFeatures } from '../base/features.ts';
 import { callKinds } from './call-kinds.ts';
 import type { Replica } from './group/replica.ts';
 import { SYSTEM_GROUP } from './ids.ts';
@@ -40,5 +42,5 @@ it.each([
   ['leader', 'retainLog'],
 ] as const)('a %s calls %s only once every member supports it', (role, kind) => {
   expect(callsOf(role, [])).toEqual([]);
-  expect(callsOf(role, ['store-forwarding'])).toEqual([callKinds[kind]]);
+  expect(callsOf(role, knownFeatures)).toEqual([callKinds[kind]]);
 });

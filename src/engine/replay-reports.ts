@@ -3,6 +3,7 @@
  * has stored every entry, and could otherwise make each commit wait for it, while deferring a
  * follower that is idle; see deferred-appends.ts.
  */
+import { hasRelease } from '../base/features.ts';
 import { NO_MEMBER } from '../raft/entry.ts';
 import { callKinds, encodeGroupCall } from './call-kinds.ts';
 import type { Context } from './context.ts';
@@ -25,7 +26,7 @@ export class ReplayReports {
     if (replica.role !== 'follower' || leader === NO_MEMBER || this.#inFlight.has(replica)) return;
     if (replica.machine.kept === undefined) return;
     // Released members do not know this call, and none of them has the feature.
-    if (!context.system.state.features.has('store-forwarding')) return;
+    if (!hasRelease(context.system.state.features, 'release-0.4')) return;
     this.#inFlight.add(replica);
     context.call(leader, callKinds.replaying, encodeGroupCall(group), (result) => {
       this.#inFlight.delete(replica);

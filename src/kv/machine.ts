@@ -4,7 +4,7 @@
  */
 
 import { QuorateError } from '../base/errors.ts';
-import { allFeatures, type Features, noFeatures } from '../base/features.ts';
+import { allFeatures, type Features, hasRelease, noFeatures } from '../base/features.ts';
 import { withAdditions, withoutAdditions } from '../base/prototypes.ts';
 import type {
   CommandContext,
@@ -231,7 +231,7 @@ export class KvMachine implements Machine {
   access(identity: AuthIdentity | undefined, features = allFeatures): Access {
     return new Access(this.rules, identity, (lease) => {
       const keys = this.leaseKeys(lease);
-      if (!features.has('store-guards')) return keys;
+      if (!hasRelease(features, 'release-0.4')) return keys;
       return keys.concat(this.store.sessionKeys(lease, identity?.user).map((key) => toBytes(key)));
     });
   }
@@ -351,7 +351,7 @@ export class KvMachine implements Machine {
   #save(): void {
     withoutAdditions(() => {
       this.store.records.save();
-      this.model.save(this.#features.has('short-steps'));
+      this.model.save(hasRelease(this.#features, 'release-0.4'));
     });
   }
 
@@ -424,7 +424,7 @@ export class KvMachine implements Machine {
   #applyToModel(command: KvCommand): { value: unknown; events: KeyEvents } {
     const ranges = lockRangesIn(command);
     if (ranges.length > 0) this.store.promoteLocks(ranges);
-    if (this.#features.has('store-guards')) this.model.checkCost(command);
+    if (hasRelease(this.#features, 'release-0.4')) this.model.checkCost(command);
     const { outcome, events } = this.model.apply(command);
     if (ranges.length > 0 || command.type === 'lease-revoke')
       this.store.locks.index.observe(events);

@@ -6,12 +6,12 @@
  * instead.
  *
  * Release 0.1 logged client commands without validating their names, and rejected unknown ones on
- * apply. Entries logged before the feature `commands-known` was activated are still treated that
+ * apply. Entries logged before release 0.2 was activated are still treated that
  * way. Release 0.1 also skipped commands that had been removed from the definition, so clusters
  * that it created skip them until that activation.
  */
 import { QuorateError } from '../base/errors.ts';
-import { inForce } from '../base/features.ts';
+import { hasRelease, noFeatures } from '../base/features.ts';
 import type { CommandContext } from '../engine/group/machine.ts';
 import { unknown } from './call-wire.ts';
 import { type CommandHead, decodeHead } from './command-wire.ts';
@@ -38,7 +38,10 @@ export function versionRefusal(
     // An earlier machine version may have had this command, and an upgrade was activated between
     // the proposal and its apply.
     if (version < active) return unknown('command', name);
-    if (!inForce(context, 'commands-known') && (skips(name) || context.hasSession === true)) {
+    if (
+      !hasRelease(context.features ?? noFeatures, 'release-0.2') &&
+      (skips(name) || context.hasSession === true)
+    ) {
       return unknown('command', name);
     }
     const message =

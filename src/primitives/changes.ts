@@ -2,7 +2,7 @@
  * Validates and applies changes that commit together: the puts, deletes, pushes, messages and
  * events of a write, a transaction or a handler's `writes`.
  */
-import type { Feature } from '../base/features.ts';
+import type { Release } from '../base/features.ts';
 import { clearExpiry } from './key-expiry.ts';
 import { checkEvents, deliverEvent, eventShape } from './queue/events.ts';
 import { authorizeQueue } from './queue/open-queue.ts';
@@ -28,9 +28,9 @@ export const changesShape = is.object({
 export type Changes = is.Infer<typeof changesShape>;
 
 /** The cluster feature that these changes require, for the `needs` of a store operation. */
-export function featureOfChanges(changes: Changes | undefined): Feature | undefined {
-  if ((changes?.ttls ?? changes?.messages ?? changes?.events) !== undefined) return 'full-writes';
-  return changes?.pushes?.some(featureOfPush) ? 'queue-controls' : undefined;
+export function featureOfChanges(changes: Changes | undefined): Release | undefined {
+  if ((changes?.ttls ?? changes?.messages ?? changes?.events) !== undefined) return 'release-0.4';
+  return changes?.pushes?.some(featureOfPush) ? 'release-0.4' : undefined;
 }
 
 /** Applies all changes or, if it throws, none. */

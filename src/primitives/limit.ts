@@ -44,7 +44,7 @@ export const takeLimit = rule({
     const record = view.record(key);
     const { nowMs } = view;
     const call = { points, perMs, nowMs };
-    const byEnd = view.has('limit-windows-by-end');
+    const byEnd = view.has('release-0.4');
     if (byEnd && view.native && fitsOnlyWindow(record, call, cost)) {
       view.authorize('write', key);
       view.requireSpace();

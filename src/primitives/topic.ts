@@ -68,7 +68,7 @@ export type TopicMessage = is.Infer<typeof messageShape>;
 export const publish = rule({
   name: 'publish',
   args: messageShape,
-  needs: ({ removeAfterMs }) => (removeAfterMs === undefined ? undefined : 'topic-removal'),
+  needs: ({ removeAfterMs }) => (removeAfterMs === undefined ? undefined : 'release-0.4'),
   run(given, message, blobs): number {
     const view = open(given, 'write', message.topic);
     requireBlobs(blobs, 1);
@@ -135,7 +135,7 @@ const waiting = new WeakSet<object>();
  */
 export const followTopic = rule({
   name: 'topic-follow',
-  since: 'topic-removal',
+  since: 'release-0.4',
   query: true,
   args: is.object({
     topic: is.name,
@@ -256,7 +256,7 @@ function trim(view: NativeView, topic: ByteString, state: TopicState): void {
     if (endsMs > nowMs && (retained === 1 || (retained <= count && state.bytes <= bytes))) {
       return timers.arm(state, Math.max(endsMs, nowMs + 1_000), timerKinds.topic, topic);
     }
-    state.trimmedMark = view.has('topic-removal') ? markOf(view, key) : undefined;
+    state.trimmedMark = view.has('release-0.4') ? markOf(view, key) : undefined;
     const { length } = records.body(key)!;
     view.charge(length);
     state.bytes -= length;

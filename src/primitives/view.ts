@@ -6,7 +6,7 @@
  */
 
 import { QuorateError } from '../base/errors.ts';
-import type { Feature } from '../base/features.ts';
+import type { Release } from '../base/features.ts';
 import type { KeyValue } from '../mvcc/request.ts';
 import type { ByteString } from './byte-string.ts';
 import type { Downtime } from './downtime.ts';
@@ -28,10 +28,10 @@ interface CommonView {
   /** If false, `authorize` accepts everything, and callers need not build its arguments. */
   readonly checksAccess: boolean;
   /**
-   * Whether a cluster feature is active for this command. Always true where nothing is logged: in
+   * Whether a release level is active for this command. Always true where nothing is logged: in
    * queries, and on plain etcd.
    */
-  has(feature: Feature): boolean;
+  has(release: Release): boolean;
   /** @throws QuorateError `access-denied` */
   authorize(access: 'read' | 'write', key: ByteString, end?: ByteString): void;
   /** @throws QuorateError `lease-not-found`, `access-denied` */
@@ -126,10 +126,10 @@ export interface Rule<Args, Result, Response = Result> {
   /** The operation's name in the log. Once released, its behaviour must never change. */
   readonly name: string;
   readonly args: Shape<Args>;
-  /** The feature that introduced this name. */
-  readonly since?: Feature;
-  /** The cluster feature that these arguments require, if older releases would reject them. */
-  needs?(args: Args): Feature | undefined;
+  /** The release that introduced this name. */
+  readonly since?: Release;
+  /** The release that these arguments require, if older ones would reject them. */
+  needs?(args: Args): Release | undefined;
   /** A query changes nothing and is not logged. */
   readonly query?: boolean;
   /**

@@ -1,4 +1,5 @@
 /** Only the machine that wrote a log may replay it. Entries are never skipped. */
+
 import { afterEach, describe, expect, test } from 'vitest';
 import { connect } from '../../src/client.ts';
 import {
@@ -12,6 +13,7 @@ import {
 } from '../../src/index.ts';
 import { encodeEntry } from '../../src/machine/command-wire.ts';
 import { silentLogger } from '../../src/ports/logger.ts';
+import { featuresBefore } from '../compat/features.ts';
 import { until } from '../processes/waiting.ts';
 import { Driven } from './manual-driver.ts';
 
@@ -53,7 +55,7 @@ describe('applying a log entry whose command the state machine does not define',
 
   test('throws wrong-machine', () => {
     expect(() => new Driven(reserving).apply(entry)).toThrow(foreign);
-    expect(inSession(new Set(['commands-known']))).toThrow(foreign);
+    expect(inSession(featuresBefore('release-0.3'))).toThrow(foreign);
   });
 
   test('returns unknown-command instead of throwing when the entry is from a release that let clients log unknown commands', () => {

@@ -1,6 +1,5 @@
 /** Features activate once all members support them, at one entry per group, and stay active. */
 import { expect, test } from 'vitest';
-import { inForce } from '../../src/base/features.ts';
 import { SystemMachine } from '../../src/engine/cluster/system-machine.ts';
 import { GroupState } from '../../src/engine/group/state.ts';
 import type { CommandContext, Machine } from '../../src/index.ts';
@@ -9,13 +8,13 @@ import type { Member } from '../../src/member/member.ts';
 import { openMemberOn } from '../../src/member/open-member.ts';
 import { World } from '../../src/sim/world.ts';
 
-const feature = 'plain-values-kept';
+const feature = 'release-0.5';
 
 /** Records whether the feature was active for each command. */
 class Noting implements Machine {
   noted: boolean[] = [];
   apply(_command: Uint8Array, context: CommandContext) {
-    this.noted.push(inForce(context, feature));
+    this.noted.push(context.features?.has(feature) === true);
     return { ok: true, value: this.noted.length } as const;
   }
   snapshot() {
@@ -107,7 +106,7 @@ test("a group's encoded state includes its active cluster features, and uses for
   again.decode(bytes);
   expect([again.timeMs, [...again.features]]).toEqual([7, [feature]]);
   const later = Buffer.from(bytes);
-  later.write('q', bytes.indexOf('plain'));
+  later.write('q', bytes.indexOf(feature));
   expect(() => again.decode(later)).toThrow(expect.objectContaining({ code: 'version-mismatch' }));
 });
 

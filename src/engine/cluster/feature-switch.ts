@@ -11,7 +11,7 @@
  */
 import { ByteReader, ByteWriter } from '../../base/binary.ts';
 import { ByteSlab } from '../../base/byte-slab.ts';
-import { type Feature, type Features, knownFeatures } from '../../base/features.ts';
+import { type Feature, type Features, featuresOf, knownFeatures } from '../../base/features.ts';
 import type { MemberId } from '../../raft/entry.ts';
 import type { Context } from '../context.ts';
 import { noGuards, wrap } from '../group/envelope.ts';
@@ -40,7 +40,7 @@ export class FeatureSwitch {
     const { features } = system.state;
     if (system.role !== 'leader' || features.size === knownFeatures.length) return;
     const members = this.#cluster.participants;
-    const common = knownFeatures.filter((feature) => peers.allKnow(members, feature));
+    const common = featuresOf((release) => peers.allKnow(members, release));
     this.#offer(system, new Set<Feature>([...features, ...common]), members);
   }
 

@@ -2,7 +2,7 @@
 import { QuorateError } from '../../base/errors.ts';
 import type { MemberId } from '../../raft/entry.ts';
 
-/** The assignment of votes. Needs the feature `assigned-voters`. */
+/** The assignment of votes. Needs release 0.4. */
 export interface Roles {
   /** The version of the assignment. It grows with each change. */
   readonly revision: number;

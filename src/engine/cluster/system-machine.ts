@@ -71,7 +71,7 @@ export type SystemCommand =
       readonly id: MemberId;
       /**
        * Rejects the removal unless exactly this many members were removed before, which detects a
-       * concurrent removal. Needs the feature `member-checks`.
+       * concurrent removal. Needs release 0.4.
        */
       readonly removedBefore?: number;
     }

@@ -9,7 +9,6 @@ import {
   WiredNetwork,
   type WiredProcess,
 } from '../../../test/peers/wired-peers.ts';
-import { knownFeatures } from '../../base/features.ts';
 import type { PeerRecord } from './handshake.ts';
 
 /** Connects members 1 and 2, given member 2's options and member 1's membership record for it. */
@@ -57,7 +56,7 @@ describe('handshake rejections', () => {
   );
 
   test('a member that lacks a required feature is rejected, even on an established link', () => {
-    const [feature] = knownFeatures;
+    const feature = 'release-0.5';
     const { network, a, b } = meet({ features: ['another'] }, {}, { features: [feature] });
     expect([a.peers.allKnow([1], feature), a.peers.allKnow([1, 2], feature)]).toEqual([
       true,

@@ -21,7 +21,7 @@
  */
 import { ByteReader, ByteWriter } from '../../base/binary.ts';
 import { type ErrorCode, QuorateError } from '../../base/errors.ts';
-import { type Feature, type Features, noFeatures } from '../../base/features.ts';
+import { type Features, hasRelease, noFeatures, type Release } from '../../base/features.ts';
 import type { Random } from '../../ports/random.ts';
 import { type MemberId, NO_MEMBER } from '../../raft/entry.ts';
 import { featureMissing } from '../group/feature-names.ts';
@@ -178,15 +178,15 @@ export class Handshake {
     return hasProved && code === 'wrong-secret' && link.secret + 1 < this.#macs.length;
   }
 
-  /** Whether a member (or this one) supports a feature, according to its last handshake. */
-  knows(member: MemberId, feature: Feature): boolean {
+  /** Whether a member (or this one) supports a release, according to its last handshake. */
+  knows(member: MemberId, release: Release): boolean {
     const known = member === this.self.member ? this.self.features : this.#known.get(member);
-    return known?.includes(feature) === true;
+    return hasRelease(new Set(known), release);
   }
 
-  /** Whether a member's last handshake lacked a feature. False if there has been none. */
-  lacks(member: MemberId, feature: Feature): boolean {
-    return this.#known.get(member)?.includes(feature) === false;
+  /** Whether a member's last handshake lacked a release. False if there has been none. */
+  lacks(member: MemberId, release: Release): boolean {
+    return this.#known.has(member) && !this.knows(member, release);
   }
 
   /** @throws QuorateError `removed-member`, `wrong-incarnation`, `unknown-member`, `version-mismatch` */

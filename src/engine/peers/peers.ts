@@ -5,7 +5,7 @@
  * Raft retransmits. A slow peer's queue is bounded and does not affect other peers.
  */
 import { QuorateError } from '../../base/errors.ts';
-import type { Feature, Features } from '../../base/features.ts';
+import type { Features, Release } from '../../base/features.ts';
 import type { MemberId } from '../../raft/entry.ts';
 import type { Message } from '../../raft/message.ts';
 import type { GroupId } from '../ids.ts';
@@ -74,14 +74,14 @@ export class Peers implements LinkOwner {
     this.#links.handshake.required = features;
   }
 
-  /** Whether all of these members announced the feature in their last handshake. */
-  allKnow(members: readonly MemberId[], feature: Feature): boolean {
-    return members.every((member) => this.#links.handshake.knows(member, feature));
+  /** Whether all of these members announced the release in their last handshake. */
+  allKnow(members: readonly MemberId[], release: Release): boolean {
+    return members.every((member) => this.#links.handshake.knows(member, release));
   }
 
-  /** Whether one of these members did not announce the feature in its last handshake. */
-  anyLacks(members: readonly MemberId[], feature: Feature): boolean {
-    return members.some((member) => this.#links.handshake.lacks(member, feature));
+  /** Whether one of these members did not announce the release in its last handshake. */
+  anyLacks(members: readonly MemberId[], release: Release): boolean {
+    return members.some((member) => this.#links.handshake.lacks(member, release));
   }
 
   /** Handles an event from the stream driver. */

@@ -3,7 +3,9 @@
  * up. Otherwise the next leader would start over with a new snapshot, and in a group of three, writes
  * would wait for it.
  */
+
 import { ByteReader, ByteWriter } from '../../base/binary.ts';
+import { hasRelease } from '../../base/features.ts';
 import { callKinds } from '../call-kinds.ts';
 import type { Context } from '../context.ts';
 import type { Replica } from '../group/replica.ts';
@@ -69,7 +71,7 @@ export class SharedRetention {
     const group = replica.id;
     const index = Math.min(this.#snapshotsFrom(group), this.#catchingUp.lowestIndex(replica));
     // Released members do not know this call, and none of them has the feature.
-    if (index === Infinity || !context.system.state.features.has('store-forwarding')) return;
+    if (index === Infinity || !hasRelease(context.system.state.features, 'release-0.4')) return;
     const payload = new ByteWriter(20).number(group).number(index).finish();
     for (const member of replica.configuration.voters) {
       if (member === context.self || !context.peers.isUp(member)) continue;

@@ -1,8 +1,10 @@
 /** Sending snapshots, and when a machine's state must not be saved. */
+
 import { describe, expect, it, vi } from 'vitest';
 import { contextOf } from '../../../test/engine/context.ts';
 import { DiskModel } from '../../../test/engine/disk-model.ts';
 import { ByteReader } from '../../base/binary.ts';
+import { knownFeatures } from '../../base/features.ts';
 import { emptyConfiguration } from '../../raft/configuration.ts';
 import { emptyBytes } from '../../raft/entry.ts';
 import { callKinds } from '../call-kinds.ts';
@@ -45,7 +47,7 @@ describe('a snapshot for a disconnected member', () => {
 describe("the last request of a busy store's transfer", () => {
   it.each([
     ['has only the fields that released members know', [], [4, 2, 9, 3]],
-    ['allows pauses once every member supports that', ['store-forwarding'], [4, 2, 9, 3, 200_000]],
+    ['allows pauses once every member supports that', knownFeatures, [4, 2, 9, 3, 200_000]],
   ])('%s', (_, features, expected) => {
     const model = new DiskModel();
     const context = contextOf(model);

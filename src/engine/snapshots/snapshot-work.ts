@@ -5,7 +5,9 @@
  *
  * A group's initial state is a snapshot without a file: it is empty or carried in the message.
  */
+
 import { QuorateError } from '../../base/errors.ts';
+import { hasRelease } from '../../base/features.ts';
 import { emptyBytes, NO_MEMBER, type Position, type Snapshot } from '../../raft/entry.ts';
 import type { InstallSnapshot, Message } from '../../raft/message.ts';
 import { callKinds } from '../call-kinds.ts';
@@ -131,7 +133,7 @@ export class SnapshotWork {
       betweenChunks: this.#pausing(() => pace),
       // Released members do not know this field, and none of them has the feature.
       spareEntries: () =>
-        context.system.state.features.has('store-forwarding') ? (pace?.spareEntries ?? 0) : 0,
+        hasRelease(context.system.state.features, 'release-0.4') ? (pace?.spareEntries ?? 0) : 0,
       ended: (error) => {
         this.#sends.delete(name);
         if (pace !== undefined) this.#sendPaces.delete(pace);

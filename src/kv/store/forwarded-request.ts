@@ -4,7 +4,7 @@ import type { Reader } from '../../raft/reads.ts';
 import type { Caller } from '../api.ts';
 import { leaderRequestKinds } from '../proposer.ts';
 
-/** What a follower says about itself, with the feature `store-forwarding`. */
+/** What a follower says about itself, with release 0.4. */
 export interface Sender extends Reader {
   /** Whether the leader may replicate to it in batches. */
   readonly mayLag: boolean;

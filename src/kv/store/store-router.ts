@@ -76,9 +76,9 @@ export class StoreRouter {
       tickMs: { min: 5, max: 5_000 },
       isLeader: () => proposer.leadership.isLeader,
       advanced: () => this.#downtime.start(),
-      supports: (feature) => member.engine.knows(feature),
-      isRuledOut: (feature) =>
-        member.engine.peers.anyLacks(member.engine.cluster.participants, feature),
+      supports: (release) => member.engine.knows(release),
+      isRuledOut: (release) =>
+        member.engine.peers.anyLacks(member.engine.cluster.participants, release),
       space: () => this.#space(),
       readIndex: (options) => proposer.readIndex(options),
       propose: (command, options) =>
@@ -117,10 +117,10 @@ export class StoreRouter {
     void this.#downtime.close();
   }
 
-  /** Undefined if the member has closed, or some member lacks the feature `store-forwarding`. */
+  /** Undefined if the member has closed, or some member lacks release 0.4. */
   #forwardingReplica(): Replica | undefined {
     const { member, proposer } = this.#init;
-    if (member.isClosing || proposer.closed || !member.engine.knows('store-forwarding'))
+    if (member.isClosing || proposer.closed || !member.engine.knows('release-0.4'))
       return undefined;
     return member.engine.replica(proposer.group.id);
   }
@@ -215,7 +215,7 @@ export class StoreRouter {
         !member.isClosing &&
         // Just after a start, features may be unknown, but a saved clock offset proves this one
         // active.
-        (member.engine.knows('store-downtime') || anchor.nowMs !== undefined) &&
+        (member.engine.knows('release-0.4') || anchor.nowMs !== undefined) &&
         machine.isComplete &&
         machine.store.format !== undefined,
       nowMs: () => this.#service.nowMs,
@@ -288,11 +288,7 @@ export class StoreRouter {
       const isStatusRequest =
         request[0] === messageKinds.status || request[0] === messageKinds.finalize;
       // A leader of release 0.2 does not know the call.
-      if (
-        code === 'malformed-message' &&
-        isStatusRequest &&
-        !member.engine.knows('store-commands')
-      ) {
+      if (code === 'malformed-message' && isStatusRequest && !member.engine.knows('release-0.3')) {
         return encodeResponse({ mode: 'upgrading', nowMs: 0, requestBytesMax, migrating: false });
       }
       // The leader has no handler for the request. Its service may still be starting.

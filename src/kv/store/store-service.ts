@@ -4,7 +4,7 @@
  */
 
 import { QuorateError } from '../../base/errors.ts';
-import { type Feature, knownFeatures } from '../../base/features.ts';
+import { featuresOf, type Release } from '../../base/features.ts';
 import { has, isolateShallow, withAdditions, withoutAdditions } from '../../base/prototypes.ts';
 import type { Cancel } from '../../ports/callbacks.ts';
 import { type Clock, timerDelayMsMax } from '../../ports/clock.ts';
@@ -42,10 +42,10 @@ export interface StoreHost {
   isLeader(): boolean;
   /** Called after each log entry, once the store has switched to native commands. */
   advanced?(): void;
-  /** Whether every member supports a feature. */
-  supports(feature: Feature): boolean;
-  /** Whether some member is known to lack a feature. */
-  isRuledOut?(feature: Feature): boolean;
+  /** Whether every member supports a release. */
+  supports(release: Release): boolean;
+  /** Whether some member is known to lack a release. */
+  isRuledOut?(release: Release): boolean;
   /** One of `spaceLevels`. */
   space(): number;
   propose(command: StoreCommand, options: CallOptions): Promise<AppliedBatch | undefined>;
@@ -240,7 +240,7 @@ export class StoreService {
   async #status(action: 'activate' | 'finalize', options: CallOptions): Promise<Uint8Array> {
     const host = this.#host;
     const { store, rules } = host.machine;
-    const isSupported = (): boolean => host.supports('store-commands');
+    const isSupported = (): boolean => host.supports('release-0.3');
     await host.readIndex(options);
     this.#checkReadable();
     rules.checkUser(options.caller);
@@ -261,7 +261,7 @@ export class StoreService {
       mode: format !== undefined ? 'native' : isSupported() ? 'finalizable' : 'upgrading',
       nowMs: this.#time.nowMs,
       requestBytesMax: host.requestBytesMax,
-      features: knownFeatures.filter((feature) => host.supports(feature)),
+      features: featuresOf((release) => host.supports(release)),
       migrating: format?.migrating !== undefined,
       alarm:
         host.machine.model.alarms[0]?.alarm ??
@@ -273,7 +273,7 @@ export class StoreService {
   get #expectsFeatures(): boolean {
     const host = this.#host;
     const isStarting = host.clock.monotonicMs() - this.#startedMs < featureWait.afterStartMs;
-    return isStarting && has(host, 'isRuledOut') && host.isRuledOut?.('store-commands') === false;
+    return isStarting && has(host, 'isRuledOut') && host.isRuledOut?.('release-0.3') === false;
   }
 
   #propose(action: StoreCommand['action'], options: CallOptions, batch: Uint8Array = noBatch) {

@@ -21,7 +21,7 @@ export function probeMember(
   timeoutMs: number,
 ): Promise<readonly string[] | undefined> {
   const { peers } = host.engine;
-  const reportsFaults = peers.allKnow([member], 'member-checks');
+  const reportsFaults = peers.allKnow([member], 'release-0.4');
   const request = reportsFaults
     ? { kind: callKinds.faults, payload: emptyBytes }
     : { kind: callKinds.term, payload: encodeGroupCall(SYSTEM_GROUP) };

@@ -79,7 +79,7 @@ export class VersionRaising {
     const common = this.#versionOfAll();
     if (common <= active) return;
     const target = nextTarget(machine.definition, active, common);
-    const keepsPlain = target.keepsPlain && engine.knows('plain-values-kept');
+    const keepsPlain = target.keepsPlain && engine.knows('release-0.2');
     // Release 0.1 would reset the non-collection fields, so wait until no member runs that release.
     const { state } = machine.state.definition;
     const hasPlain = partsOf(state).some(({ kind }) => kind === 'value');

@@ -38,12 +38,12 @@ export interface AppliedBatch {
 }
 
 /**
- * Before the feature `store-guards`, error messages were saved in full. Beyond this total length
+ * Before release 0.4, error messages were saved in full. Beyond this total length
  * per batch they are clipped anyway, because the receipt would be too large to store.
  */
 const unclippedMessagesMax = 2 ** 20;
 /**
- * Before the feature `store-guards`, a batch's results had no size limit. Beyond this total, large
+ * Before release 0.4, a batch's results had no size limit. Beyond this total, large
  * ones are dropped, because the receipt or response might fail to encode.
  */
 const unbudgetedResultsMax = 32 * 2 ** 20;
@@ -97,11 +97,10 @@ export class BatchRunner {
 
   #apply(batch: Uint8Array): AppliedBatch | undefined {
     const view = this.#view;
-    const pipelines = view.has('store-pipelining');
-    const shape: typeof commandsShape = pipelines ? commandsShape : unpipelinedShape;
+    const isGuarded = view.has('release-0.4');
+    const shape: typeof commandsShape = isGuarded ? commandsShape : unpipelinedShape;
     const { header, blobs } = decodeMessage(batch, shape);
     const { client, sequence, sinceMs, calls, unacknowledged } = header;
-    const isGuarded = view.has('store-guards');
     const user = fromText(view.identity?.user ?? '');
     const receipt = receiptOf(view, client);
     if (receipt !== undefined && sequence <= receipt.sequence) {
@@ -131,8 +130,7 @@ export class BatchRunner {
       const earlier = latestBatches(receipt!, unacknowledged);
       const keptMs = Math.max(atMs, receipt!.atMs);
       next = { sequence, user, atMs: keptMs, results, sum, isComplete, earlier };
-    } else if (pipelines) next = { sequence, user, atMs, results, sum, isComplete };
-    else if (isGuarded) next = { sequence, user, atMs, results, sum };
+    } else if (isGuarded) next = { sequence, user, atMs, results, sum, isComplete };
     else next = { sequence, user, atMs, results };
     addOverdraft(view, header, receipt, next);
     saveReceipt(view, client, receipt, next);
@@ -185,7 +183,7 @@ export class BatchRunner {
 
   /**
    * Adds a result's size to the batch's total, and returns whether the result may be saved for
-   * retries. With `store-guards` it always may: the work budget ends the batch long before this
+   * retries. With release 0.4 it always may: the work budget ends the batch long before this
    * limit.
    */
   #keeps(size: number): boolean {
@@ -199,7 +197,7 @@ export class BatchRunner {
   #bounded(rejected: { error: WireError }): WireError {
     const { code, message, details = {} } = rejected.error;
     this.#messagesLength += message.length;
-    const clips = this.#view.has('store-guards') || this.#messagesLength > unclippedMessagesMax;
+    const clips = this.#view.has('release-0.4') || this.#messagesLength > unclippedMessagesMax;
     if (clips && message.length > messageLengthMax)
       rejected.error = wireError({ code, message, details });
     const { error } = rejected;

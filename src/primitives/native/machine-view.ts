@@ -1,7 +1,7 @@
 /** The transactional view over the state machine's keys and records. One instance serves all calls. */
 
 import { QuorateError } from '../../base/errors.ts';
-import { type Feature, type Features, noFeatures } from '../../base/features.ts';
+import { type Features, hasRelease, noFeatures, type Release } from '../../base/features.ts';
 import { latin1 } from '../../base/latin1.ts';
 import type { Access } from '../../mvcc/auth-access.ts';
 import type { AuthIdentity, AuthRules } from '../../mvcc/auth-rules.ts';
@@ -92,7 +92,7 @@ export class MachineView implements NativeView {
   }
 
   get isOverBudget(): boolean {
-    return this.budget.isSpent && this.has('store-guards');
+    return this.budget.isSpent && this.has('release-0.4');
   }
 
   get user(): string {
@@ -103,8 +103,8 @@ export class MachineView implements NativeView {
     this.budget.charge(bytes);
   }
 
-  has(feature: Feature): boolean {
-    return this.features.has(feature);
+  has(release: Release): boolean {
+    return hasRelease(this.features, release);
   }
 
   authorize(access: 'read' | 'write', key: ByteString, end: ByteString = ''): void {

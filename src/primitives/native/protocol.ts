@@ -17,7 +17,7 @@ export const messageKinds = {
   commands: 3,
   queries: 4,
   poll: 5,
-  /** Many waits in one long poll (see wait-protocol.ts). Needs the feature `store-waits`. */
+  /** Many waits in one long poll (see wait-protocol.ts). Needs release 0.4. */
   waits: 6,
 } as const;
 
@@ -57,7 +57,7 @@ function callsShape(value: unknown): value is readonly WireCall[] {
  * retries.
  */
 export const batchesInFlightMax = 8;
-/** The same for the parts of a heavy batch, with the feature `split-batches`. */
+/** The same for the parts of a heavy batch, with release 0.4. */
 export const partsInFlightMax = 24;
 
 const commandsFields = {
@@ -78,7 +78,7 @@ export const commandsShape = is.object({
   unacknowledged: is.optional(is.between(1, partsInFlightMax - 1)),
 });
 
-/** The shape of a batch before the feature `store-pipelining`. */
+/** The shape of a batch before release 0.4. */
 export const unpipelinedShape = is.object(commandsFields);
 
 export const queriesShape = is.object({ calls: callsShape, waitMs: is.optional(is.duration) });

@@ -11,14 +11,14 @@ import type { WireResult } from './protocol.ts';
 export interface BatchReceipt {
   readonly sequence: number;
   readonly results: readonly WireResult[];
-  /** A checksum of the batch. Absent before `store-guards`. */
+  /** A checksum of the batch. Absent before release 0.4. */
   readonly sum?: number | undefined;
 }
 
 export interface Receipt extends BatchReceipt {
   readonly user: string;
   readonly atMs: number;
-  /** All calls of the batch ran, so a pipelined batch may follow. Absent before `store-pipelining`. */
+  /** All calls of the batch ran, so a pipelined batch may follow. Absent before release 0.4. */
   readonly isComplete?: boolean;
   /** The batches that were in flight when this one was sent, oldest first. */
   readonly earlier?: readonly BatchReceipt[];

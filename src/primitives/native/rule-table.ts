@@ -3,7 +3,7 @@
  * cluster feature.
  */
 import { QuorateError } from '../../base/errors.ts';
-import { allFeatures, type Features } from '../../base/features.ts';
+import { allFeatures, type Features, hasRelease } from '../../base/features.ts';
 import { sortableLength } from '../byte-string.ts';
 import { addToCounter, getCounter, setCounter } from '../counter.ts';
 import { countHits } from '../hit-count.ts';
@@ -132,14 +132,15 @@ export const timerHandlers: Readonly<
 export function ruleFor(call: WireCall, query: boolean, features: Features = allFeatures): AnyRule {
   const { 0: name, 1: args } = call;
   const rule = rulesByName.get(name);
-  const isActive = rule !== undefined && (rule.since === undefined || features.has(rule.since));
+  const isActive =
+    rule !== undefined && (rule.since === undefined || hasRelease(features, rule.since));
   if (!isActive || (rule.query === true) !== query) {
     const text = `this member has no store operation "${name.slice(0, 64)}": upgrade the members`;
     throw new QuorateError('unknown-command', text);
   }
   if (rule.args(args)) {
     const needed = rule.needs?.(args);
-    if (needed === undefined || features.has(needed)) return rule;
+    if (needed === undefined || hasRelease(features, needed)) return rule;
   }
   throw new QuorateError(
     'malformed-message',

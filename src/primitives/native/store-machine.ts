@@ -76,7 +76,7 @@ interface Format {
 const formatKey = '#format';
 const timersAtOnce = 1_000;
 /**
- * With the feature `short-steps`, a log entry fires at most `timers` timers, plus more if its batch
+ * With release 0.4, a log entry fires at most `timers` timers, plus more if its batch
  * is large enough to create many. The leader logs extra ticks to fire the rest. Changing a number
  * here needs a new cluster feature.
  */
@@ -337,7 +337,7 @@ export class StoreMachine {
     const view = this.#view;
     let left = timersAtOnce;
     let changesMax = Number.POSITIVE_INFINITY;
-    if (view.has('short-steps')) {
+    if (view.has('release-0.4')) {
       left = Math.min(
         left,
         shortStep.timers + Math.floor(batchBytes / shortStep.batchBytesPerTimer),
@@ -384,7 +384,7 @@ export class StoreMachine {
    * operation, in an entry that may come from release 0.3, which continued after such bugs.
    */
   #tolerate(error: unknown): void {
-    if (this.#view.has('store-guards') || !isRuleBug(error)) throw error;
+    if (this.#view.has('release-0.4') || !isRuleBug(error)) throw error;
     this.#report(error);
   }
 }

@@ -21,7 +21,7 @@ const bounded = <Value>(shape: is.Shape<Value>): is.Shape<readonly Value[]> => {
  */
 export const awaitItems = rule({
   name: 'await',
-  since: 'queue-controls',
+  since: 'release-0.4',
   args: is.object({ queue: is.name, ids: bounded(is.name) }),
   run(view, { queue, ids }): number[] {
     const layout = openNativeQueue(view, 'read', queue, 'result()');
@@ -43,7 +43,7 @@ export const awaitItems = rule({
 
 export const stopAwaiting = rule({
   name: 'unawait',
-  since: 'queue-controls',
+  since: 'release-0.4',
   args: is.object({ queue: is.name, tickets: bounded(is.count) }),
   run(view, { queue, tickets }): null {
     const layout = openNativeQueue(view, 'read', queue, 'result()');

@@ -41,7 +41,7 @@ const hookFields = {
  */
 export const subscribeHook = rule({
   name: 'queue-hook',
-  since: 'queue-controls',
+  since: 'release-0.4',
   args: is.object(hookFields),
   run(view, { queue, state }): boolean {
     const layout = openNativeQueue(view, 'write', queue, 'onFailed and onCancelled');

@@ -135,7 +135,7 @@ export const itemOutcomes = rule({
     /** For each id, the ticket that `awaitItems` returned for it, or 0. */
     tickets: is.optional(is.list(is.count)),
   }),
-  needs: ({ tickets }) => (tickets === undefined ? undefined : 'queue-controls'),
+  needs: ({ tickets }) => (tickets === undefined ? undefined : 'release-0.4'),
   run(view, { queue, ids, tickets }): { outcomes: Outcome[]; finished: number | null } {
     const layout = openNativeQueue(view, 'read', queue, 'result()');
     const outcomes: Outcome[] = [];

@@ -234,12 +234,12 @@ export function editJournal(items: Items, item: RecordItem, addedSize = 0): Jour
   const key = journalKey(items.name, item.id);
   // The journal can be missing: release 0.3 could store two items with one id, and deleted their
   // shared journal along with the first.
-  const isLost = item.hasSteps && records.get(key) === undefined && items.view.has('store-guards');
+  const isLost = item.hasSteps && records.get(key) === undefined && items.view.has('release-0.4');
   if (!item.hasSteps || isLost)
     records.set<Journal>(key, { steps: [], events: [], ended: 0, size: 0 });
   item.hasSteps = true;
   if (item.state !== 'failed') item.bytes = Math.max(0, item.bytes + addedSize);
-  else if (addedSize > 0 && items.view.has('workflows')) {
+  else if (addedSize > 0 && items.view.has('release-0.4')) {
     // A failed item's size is part of its queue's total. Release 0.3 changed neither.
     item.bytes += addedSize;
     records.edit<QueueState>(queueKey(items.name)).retainedBytes.failed += addedSize;
@@ -248,7 +248,7 @@ export function editJournal(items: Items, item: RecordItem, addedSize = 0): Jour
   const journal = records.edit<Journal>(key, addedSize);
   journal.size += addedSize;
   // Charge for the scan: release 0.4 keeps all pending steps in the head.
-  if (journal.steps.length > pageSteps && items.view.has('workflows'))
+  if (journal.steps.length > pageSteps && items.view.has('release-0.4'))
     items.view.charge(journal.steps.length * scannedStepBytes);
   endDueSteps(items, item, journal, nowMs);
   return journal;
@@ -326,7 +326,7 @@ export function pageOut(items: Items, item: RecordItem, journal: Journal): void 
   const { steps } = journal;
   const isSmall =
     steps.length < pageSteps && (journal.size < pageSize || steps.reduce(addSize, 0) < pageSize);
-  if (isSmall || !view.has('workflows')) return;
+  if (isSmall || !view.has('release-0.4')) return;
   if (view.has('release-0.5')) return pageOutAll(items, item, journal);
   let page: Step[] = [];
   let size = 0;

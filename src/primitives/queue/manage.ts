@@ -32,14 +32,14 @@ export const configureQueue = rule({
 export const retryItem = rule({
   name: 'retry',
   args: is.object({ ...itemFields, from: is.optional(is.text) }),
-  needs: ({ from }) => (from === undefined ? undefined : 'workflows'),
+  needs: ({ from }) => (from === undefined ? undefined : 'release-0.4'),
   run(view, { queue, id, holding, from }): boolean {
     if (from !== undefined) native(view, 'the retry option `from`');
     const layout = openQueue(view, queue);
     checkFence(view, holding);
     const item = layout.failed(id);
     if (item === undefined) return false;
-    const rewinds = layout instanceof RecordLayout && view.has('workflows');
+    const rewinds = layout instanceof RecordLayout && view.has('release-0.4');
     if (rewinds) checkRewind(layout, item as RecordItem, from);
     resetAttempts(item);
     layout.requeue(item, 0);
@@ -55,7 +55,7 @@ export const discardItem = rule({
   run(view, { queue, id, holding }): boolean {
     const layout = openQueue(view, queue);
     checkFence(view, holding);
-    const freesAny = layout instanceof RecordLayout && view.has('queue-controls');
+    const freesAny = layout instanceof RecordLayout && view.has('release-0.4');
     const item = layout.failed(id) ?? (freesAny ? layout.get('completed', id) : undefined);
     if (item !== undefined) layout.remove(item);
     return item !== undefined;
@@ -93,7 +93,7 @@ export interface Purged {
  */
 export const purgeItems = rule({
   name: 'purge',
-  since: 'queue-controls',
+  since: 'release-0.4',
   args: is.object({
     queue: is.name,
     state: is.oneOf(purgeableStates),

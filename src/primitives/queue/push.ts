@@ -1,6 +1,6 @@
 /** Adds an item to a queue, as one of the changes of a write. */
 import { QuorateError } from '../../base/errors.ts';
-import type { Feature } from '../../base/features.ts';
+import type { Release } from '../../base/features.ts';
 import { toText } from '../byte-string.ts';
 import { queuePrefix } from '../record-keys.ts';
 import * as is from '../shape.ts';
@@ -28,8 +28,8 @@ export const pushShape = is.object({
 });
 export type Push = is.Infer<typeof pushShape>;
 
-export function featureOfPush({ ifExists, attemptsMax }: Push): Feature | undefined {
-  return ifExists === undefined && attemptsMax === undefined ? undefined : 'queue-controls';
+export function featureOfPush({ ifExists, attemptsMax }: Push): Release | undefined {
+  return ifExists === undefined && attemptsMax === undefined ? undefined : 'release-0.4';
 }
 
 export function checkPush(view: View, item: Push): void {
@@ -66,12 +66,12 @@ export function push(view: View, item: Push, body: Uint8Array): void {
   if (!view.native) return new KeyLayout(view, item.queue).insert(item.id, body);
   const layout = RecordLayout.of(view, item.queue);
   // Check generated ids too: a faulty client could repeat one, which would corrupt the indexes.
-  const checksAll = item.chosen || view.has('store-guards');
+  const checksAll = item.chosen || view.has('release-0.4');
   const known = checksAll ? layout.find(item.id) : layout.get('waiting', item.id);
   if (
     known === undefined &&
     item.chosen &&
-    view.has('queue-controls') &&
+    view.has('release-0.4') &&
     hasOwnRetention(layout.state)
   )
     dropUnclaimed(view, item.queue, item.id);

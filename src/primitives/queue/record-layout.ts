@@ -213,7 +213,7 @@ export class RecordLayout implements QueueLayout<RecordItem> {
   }
 
   sizeOf(item: RecordItem): number {
-    return this.view.has('store-guards') ? weightOf(item) : item.bytes;
+    return this.view.has('release-0.4') ? weightOf(item) : item.bytes;
   }
 
   start(item: RecordItem, { lease, by, policy }: ClaimRequest): Grant {
@@ -245,7 +245,7 @@ export class RecordLayout implements QueueLayout<RecordItem> {
     this.touch(item);
     // An item without its own timer is covered by the queue's, so only record the time: that is
     // cheaper.
-    if (item.timerMs === undefined && this.view.has('workflows'))
+    if (item.timerMs === undefined && this.view.has('release-0.4'))
       item.claim!.renewedMs = this.view.nowMs;
     else this.#setTimer(item, item.claim!.policy.visibilityMs);
   }
@@ -275,7 +275,7 @@ export class RecordLayout implements QueueLayout<RecordItem> {
 
   /** Makes an item due. It starts after those that were due before, except within its group. */
   wake(item: RecordItem): void {
-    const takesNewTurn = item.group === undefined && this.view.has('queue-due-order');
+    const takesNewTurn = item.group === undefined && this.view.has('release-0.4');
     this.move(item, 'waiting', undefined, takesNewTurn);
   }
 
@@ -303,13 +303,13 @@ export class RecordLayout implements QueueLayout<RecordItem> {
   /** Deletes the finished item that an index entry stands for. */
   removeEntry(state: FinishedState, entry: string): void {
     const item = this.get(state, idOfEntry(entry));
-    if (!this.view.has('store-guards') || (item?.state === state && entryOf(item) === entry))
+    if (!this.view.has('release-0.4') || (item?.state === state && entryOf(item) === entry))
       return this.remove(item!);
     // Release 0.3 let a push reuse a finished item's id, which left this entry behind.
     this.#index(state).delete(entry);
-    // Before `queue-controls`, the caller has already marked the state as edited. A second edit
+    // Before release 0.4, the caller has already marked the state as edited. A second edit
     // would count against the work budget, and old log entries would replay differently.
-    (this.view.has('queue-controls') ? this.#edit() : this.state).counts[state]--;
+    (this.view.has('release-0.4') ? this.#edit() : this.state).counts[state]--;
   }
 
   /** Deletes an entry of an unfinished state for which {@link RecordLayout.at} finds no item. */
@@ -339,7 +339,7 @@ export class RecordLayout implements QueueLayout<RecordItem> {
     const { nowMs, isFull } = this.view;
     const queue = this.#edit();
     const from = this.#tables[item.state];
-    if (state === 'cancelled' && item.claim !== undefined && this.view.has('queue-controls')) {
+    if (state === 'cancelled' && item.claim !== undefined && this.view.has('release-0.4')) {
       const tokens = [...(queue.cancelledTokens ?? []), item.claim.token];
       queue.cancelledTokens = tokens.slice(-cancelledTokensMax);
     }
@@ -386,12 +386,7 @@ export class RecordLayout implements QueueLayout<RecordItem> {
     }
     this.#purge(queue, state);
     const isUnclaimed = queue.counts[state] === 0 && next === undefined && !item.tickets;
-    if (
-      isUnclaimed &&
-      view.has('queue-controls') &&
-      ownerOf(name) === name &&
-      hasOwnRetention(queue)
-    )
+    if (isUnclaimed && view.has('release-0.4') && ownerOf(name) === name && hasOwnRetention(queue))
       keepUnclaimed(view, name, item);
   }
 
@@ -420,8 +415,7 @@ export class RecordLayout implements QueueLayout<RecordItem> {
   #enter(queue: QueueState, item: RecordItem, timeoutMs: number | undefined): void {
     const { state } = item;
     queue.counts[state]++;
-    if (item.crashes && state === 'waiting' && this.view.has('queue-controls'))
-      item.isSuspect = true;
+    if (item.crashes && state === 'waiting' && this.view.has('release-0.4')) item.isSuspect = true;
     if (!isFresh(item)) this.#index(state).add(entryOf(item));
     this.#order.count(queue, item, 1);
     this.#order.refresh(queue, item.group);
@@ -446,7 +440,7 @@ export class RecordLayout implements QueueLayout<RecordItem> {
     const { timers, nowMs } = this.view;
     const subject = `${this.name}/${item.id}`;
     // With this feature, items due in the same millisecond wake in push order, not id order.
-    const isOrdered = this.view.has('queue-due-order');
+    const isOrdered = this.view.has('release-0.4');
     if (item.timerMs !== undefined) {
       timers.delete(item.timerMs, timerKinds.item, subject);
       if (isOrdered)
@@ -465,7 +459,7 @@ export class RecordLayout implements QueueLayout<RecordItem> {
     if (keep === undefined) return;
     const { nowMs } = this.view;
     // With the default retention, keep an item 1 ms longer, so it is readable exactly a day later.
-    const inclusiveMs = keep === defaultRetention && this.view.has('store-downtime') ? 1 : 0;
+    const inclusiveMs = keep === defaultRetention && this.view.has('release-0.4') ? 1 : 0;
     for (let left = purgedAtOnce; queue.counts[state] > 0; left--) {
       if (left === 0) return this.#arm(queue, nowMs + 1);
       const oldest = this.#index(state).first()!;

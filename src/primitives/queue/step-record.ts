@@ -1,5 +1,5 @@
 /** What an item's journal records about one call of its handler. The stored layout must stay compatible. */
-import type { Feature } from '../../base/features.ts';
+import type { Release } from '../../base/features.ts';
 import type { ByteString } from '../byte-string.ts';
 import * as is from '../shape.ts';
 
@@ -110,7 +110,7 @@ export function labelOf({ name, branch }: StepRef): string {
   return branch === undefined ? name : `${branch}/${name}`;
 }
 
-export function featureOfRef({ branch }: StepRef): Feature | undefined {
+export function featureOfRef({ branch }: StepRef): Release | undefined {
   return branch === undefined ? undefined : 'release-0.5';
 }
 

@@ -57,7 +57,7 @@ export interface Recorded {
 
 const feature = 'durable steps';
 const ifGiven = (...values: unknown[]) =>
-  values.some((value) => value !== undefined) ? 'workflows' : undefined;
+  values.some((value) => value !== undefined) ? 'release-0.4' : undefined;
 
 const recordShape = is.object({
   queue: is.name,
@@ -93,7 +93,7 @@ export const recordStep = rule({
  */
 export const recordResult = rule({
   name: 'step-result',
-  since: 'workflows',
+  since: 'release-0.4',
   args: is.tuple(is.name, is.name, is.count, is.text, is.count, is.duration, is.text),
   run(view, [queue, id, token, name, occurrence, durationMs, json], blobs): number | Step {
     const ref = { kind: 'step', name, occurrence } as const;
@@ -288,7 +288,7 @@ const isPlain = (step: Step): boolean => step.branch === undefined && !isMarker(
 /** Waits until a step has ended after the given order, or the claim has ended. */
 export const whenStepEnds = rule({
   name: 'step-ended',
-  since: 'workflows',
+  since: 'release-0.4',
   query: true,
   args: is.object({ queue: is.name, claim: claimRefShape, after: is.count }),
   channel: ({ queue, claim }) => stepsChannel(queue, claim.id),

@@ -70,8 +70,7 @@ export const claimItems = rule({
   args: claimShape,
   needs({ policy, takesTurns, longRunning, graceMs }) {
     if ((longRunning ?? graceMs) !== undefined) return 'release-0.5';
-    if (policy.isWorkflow !== undefined) return 'workflows';
-    return takesTurns === undefined ? undefined : 'queue-controls';
+    return (policy.isWorkflow ?? takesTurns) === undefined ? undefined : 'release-0.4';
   },
   run(view, request): Claimed {
     const layout = openQueue(view, request.queue);
@@ -179,8 +178,8 @@ export const failItem = rule({
     deadlines: is.optional(is.list(deadlineShape)),
   }),
   needs({ policy, step, failure, deadlines, errorDetails }) {
-    if ((policy.isWorkflow ?? step ?? failure ?? deadlines) !== undefined) return 'workflows';
-    return errorDetails === undefined ? undefined : 'queue-controls';
+    const added = policy.isWorkflow ?? step ?? failure ?? deadlines ?? errorDetails;
+    return added === undefined ? undefined : 'release-0.4';
   },
   run(view, args): boolean {
     const layout = openQueue(view, args.queue);
@@ -239,7 +238,7 @@ export const extendClaim = rule({
   since: 'release-0.5',
   args: is.object({ queue: is.name, claim: claimRefShape, durationMs: is.duration }),
   run(view, { queue, claim: ref, durationMs }): null {
-    const layout = openNativeQueue(view, 'write', queue, 'workflows');
+    const layout = openNativeQueue(view, 'write', queue, 'release-0.4');
     const item = requireClaim(layout, ref);
     const claim = item.claim!;
     layout.touch(item);
@@ -272,7 +271,7 @@ export const whenRegularReady = rule({
   // Wake all waiters. If only one woke and it was this kind, nobody would take a crash-interrupted
   // item.
   wakesOne: false,
-  since: 'queue-controls',
+  since: 'release-0.4',
   run: (view, queue): true | null =>
     openNativeQueue(view, 'read', queue, 'long polls').nextRegular() === undefined ? null : true,
 });
@@ -293,15 +292,15 @@ export function onItemTimer(view: NativeView, subject: ByteString): void {
   const [queue, ...id] = subject.split('/');
   const layout = RecordLayout.of(view, queue!);
   // Release 0.3 could migrate an item whose id has a slash.
-  const item = layout.get('waiting', view.has('store-guards') ? id.join('/') : id[0]!)!;
+  const item = layout.get('waiting', view.has('release-0.4') ? id.join('/') : id[0]!)!;
   // Release 0.3 could overwrite an item with another of the same id, which left its timer behind.
-  if (item === undefined && view.has('store-guards')) return;
+  if (item === undefined && view.has('release-0.4')) return;
   if (item.claim === undefined) return layout.wake(item);
   if (isLost(layout.state, item.claim)) return requeueLost(layout, item);
   const leftMs = overtimeMs(view, item);
   if (leftMs > 0) return layout.timeOutIn(item, leftMs);
   const { policy } = item.claim;
-  const errorDetails = view.has('queue-controls') ? timeoutDetails : undefined;
+  const errorDetails = view.has('release-0.4') ? timeoutDetails : undefined;
   failAttempt(layout, item, policy, { error: timeoutMessage(policy), errorDetails });
   yieldToSuccessor(layout, item);
 }

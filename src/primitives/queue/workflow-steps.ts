@@ -46,7 +46,7 @@ const stepFields = {
 /** A query that does nothing, but fails if the cluster does not support workflows. */
 export const checkWorkflows = rule({
   name: 'workflows',
-  since: feature,
+  since: 'release-0.4',
   query: true,
   args: is.name,
   run(view): null {
@@ -62,7 +62,7 @@ export const checkWorkflows = rule({
  */
 export const startStep = rule({
   name: 'step-start',
-  since: feature,
+  since: 'release-0.4',
   args: is.object({
     ...stepFields,
     attempts: is.count,
@@ -110,7 +110,7 @@ export const startStep = rule({
 /** Records a failed attempt, and either starts the backoff or ends the step. Repeating it changes nothing. */
 export const failStep = rule({
   name: 'step-fail',
-  since: feature,
+  since: 'release-0.4',
   args: is.object({
     ...stepFields,
     attempt: is.count,
@@ -172,7 +172,7 @@ export const postponeStep = rule({
  */
 export const stopStep = rule({
   name: 'step-stop',
-  since: feature,
+  since: 'release-0.4',
   args: is.object({ ...stepFields, stoppedBy: is.count }),
   needs: ({ step }) => featureOfRef(step),
   run(view, { queue, claim, step: ref, caught, stoppedBy }): Step {
@@ -198,7 +198,7 @@ export const stopStep = rule({
 /** Pushes a child together with the step that waits for it. Repeating it changes nothing. */
 export const invokeChild = rule({
   name: 'invoke',
-  since: feature,
+  since: 'release-0.4',
   args: is.object({ ...stepFields, child: pushShape }),
   needs: ({ step }) => featureOfRef(step),
   run(view, { queue, claim, step: ref, caught, child: given }, blobs): Step {

@@ -2,7 +2,7 @@
  * The cluster behind `memoryStore`: the state machine that members replicate, without the
  * replication.
  */
-import { allFeatures, type Features } from '../../base/features.ts';
+import { allFeatures, type Features, hasRelease } from '../../base/features.ts';
 import { SeededRandom } from '../../base/seeded-random.ts';
 import { type Command, encodeCommand } from '../../kv/command.ts';
 import { KvMachine, type KvMachineOptions } from '../../kv/machine.ts';
@@ -65,7 +65,7 @@ export class MemoryCluster {
       requestBytesMax: embeddedRequestBytesMax,
       tickMs: { min: 0, max: Number.POSITIVE_INFINITY },
       isLeader: () => true,
-      supports: (feature) => this.features.has(feature),
+      supports: (release) => hasRelease(this.features, release),
       space: () => spaceLevels.free,
       propose: async (command) => this.apply(command),
       readIndex: async () => {},

@@ -216,7 +216,7 @@ export class WriteBuffer {
 
   #supported(ttls: Changes['ttls']): Changes['ttls'] {
     const core = this.#core;
-    if (core.isStrict || !core.executor.cluster.isNative || hasFeature(core, 'full-writes'))
+    if (core.isStrict || !core.executor.cluster.isNative || hasFeature(core, 'release-0.4'))
       return ttls;
     warnOnce(
       '`ttlMs` is ignored in writes and transactions until every member runs 0.4',

@@ -447,10 +447,10 @@ export class ItemAttempt implements StepHost {
       policy,
       ...describeFailure(err),
       errorDetails:
-        core.executor.cluster.isNative && core.executor.cluster.has('queue-controls')
+        core.executor.cluster.isNative && core.executor.cluster.has('release-0.4')
           ? encodeDetails(err)
           : undefined,
-      ...(core.executor.cluster.has('workflows') && {
+      ...(core.executor.cluster.has('release-0.4') && {
         step,
         failure: recordFailure(err, this.#isFatal),
       }),

@@ -71,7 +71,7 @@ function defineGetter(target: object, name: string, get: () => unknown): void {
  */
 function takesAttempts(core: Core, queue: string): boolean {
   const { mode } = core.executor.cluster;
-  if (mode === undefined || (mode === 'native' && hasFeature(core, 'queue-controls'))) return true;
+  if (mode === undefined || (mode === 'native' && hasFeature(core, 'release-0.4'))) return true;
   warnUnsupported(queue, 'attempts');
   return false;
 }

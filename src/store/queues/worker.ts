@@ -165,7 +165,7 @@ export class Worker implements AttemptOwner {
 
   #takesTurns(): boolean {
     const { cluster } = this.context.core.executor;
-    return cluster.isNative && cluster.has('queue-controls');
+    return cluster.isNative && cluster.has('release-0.4');
   }
 
   /**

@@ -13,7 +13,7 @@
  */
 
 import { QuorateError } from '../../base/errors.ts';
-import type { Feature } from '../../base/features.ts';
+import type { Release } from '../../base/features.ts';
 import { numberJson, stringifyJson } from '../../base/json.ts';
 import {
   batchCallsMax,
@@ -80,7 +80,7 @@ type Outcome = Received | { readonly header: undefined; readonly error: unknown 
 export const busyCallsMin = 12;
 const batchBytesMax = 512 * 1024;
 /**
- * The most claims per batch without `store-guards`, where responses are unbounded and a claim can
+ * The most claims per batch without release 0.4, where responses are unbounded and a claim can
  * return megabytes.
  */
 const unguardedClaimsMax = 8;
@@ -198,7 +198,7 @@ export class Batcher {
     if (!(window.at(-1)!.isPart ? this.#fitsPart() : this.#isLightlyLoaded())) return false;
     if (window.reduce((sum, { request }) => sum + request.length, 0) > batchBytesMax) return false;
     if (!this.#writes) return true;
-    return cluster.has('store-pipelining') && !cluster.isTimeStale && client.held === undefined;
+    return cluster.has('release-0.4') && !cluster.isTimeStale && client.held === undefined;
   }
 
   #fitsPart(): boolean {
@@ -288,7 +288,7 @@ export class Batcher {
     if (!(error instanceof QuorateError) || mayBeApplied(error)) return true;
     // Release 0.3 reports an oversized response, after applying the batch, like an oversized
     // request.
-    return isTooLarge(error) && calls.length > 1 && !this.#init.cluster.has('store-guards');
+    return isTooLarge(error) && calls.length > 1 && !this.#init.cluster.has('release-0.4');
   }
 
   #needsPreparation(): boolean {
@@ -345,9 +345,9 @@ export class Batcher {
     const calls: StoreCall[] = [];
     const blobs: Uint8Array[] = [];
     const work = new BatchWork(this.#items);
-    const splits = this.#writes && cluster.has('split-batches');
+    const splits = this.#writes && cluster.has('release-0.4');
     let json = '';
-    let claimsLeft = cluster.has('store-guards') ? batchCallsMax : unguardedClaimsMax;
+    let claimsLeft = cluster.has('release-0.4') ? batchCallsMax : unguardedClaimsMax;
     for (let size = 0; calls.length < this.#callsMax && !work.isFull; ) {
       const call = this.#queue.first;
       if (call === undefined || !this.#isSupported(call)) break;
@@ -456,9 +456,9 @@ function isTooLarge(error: unknown): boolean {
   return hasCode(error, 'request-too-large') || hasCode(error, 'message-too-large');
 }
 
-function upgradeRequired(feature: Feature): QuorateError {
-  const text = `this call needs the cluster feature "${feature}", which is not active: upgrade every member, and keep each online until all have started`;
-  return new QuorateError('native-store-required', text, { details: { feature } });
+function upgradeRequired(release: Release): QuorateError {
+  const text = `this call needs the cluster feature "${release}", which is not active: upgrade every member, and keep each online until all have started`;
+  return new QuorateError('native-store-required', text, { details: { feature: release } });
 }
 
 function isRepeated({ rule, args, blobs }: StoreCall, previous: StoreCall | undefined): boolean {

@@ -3,7 +3,7 @@
  * listeners per call would cost more than the call itself.
  */
 import { whenFired } from '../../base/cancel-signal.ts';
-import type { Feature } from '../../base/features.ts';
+import type { Release } from '../../base/features.ts';
 import type { Cancel } from '../../ports/callbacks.ts';
 import type { Clock } from '../../ports/clock.ts';
 import type { AnyRule } from '../../primitives/view.ts';
@@ -82,7 +82,7 @@ export class StoreCall {
   }
 
   /** The feature that every member must support before this call is sent. */
-  get feature(): Feature | undefined {
+  get feature(): Release | undefined {
     return this.rule.needs?.(this.args) ?? this.rule.since;
   }
 

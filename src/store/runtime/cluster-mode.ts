@@ -4,7 +4,7 @@
  * permanently.
  */
 import { QuorateError } from '../../base/errors.ts';
-import type { Feature } from '../../base/features.ts';
+import { hasRelease, noFeatures, type Release } from '../../base/features.ts';
 import { rangeRequest, txnRequest } from '../../mvcc/make-request.ts';
 import {
   decodeMessage,
@@ -39,7 +39,7 @@ export class ClusterMode {
   nowMs = 0;
   requestBytesMax = embeddedRequestBytesMax;
   readonly #client: RetryingClient;
-  #features: readonly string[] = [];
+  #features: ReadonlySet<string> = noFeatures;
   #optimisticOperationsMax: number | undefined;
   #timeSeenAt = { monotonicMs: 0, wallMs: 0 };
   #checkedMs = 0;
@@ -69,9 +69,9 @@ export class ClusterMode {
     this.#timeSeenAt = { monotonicMs: clock.monotonicMs(), wallMs: clock.wallMs() };
   }
 
-  /** Whether every member supported the feature at the latest check. */
-  has(feature: Feature): boolean {
-    return this.#features.includes(feature);
+  /** Whether every member supported the release at the latest check. */
+  has(release: Release): boolean {
+    return hasRelease(this.#features, release);
   }
 
   /**
@@ -153,7 +153,7 @@ export class ClusterMode {
   #learn(status: Status | undefined): void {
     this.#checkedMs = this.#client.clock.monotonicMs();
     this.#confirmedMs = this.#checkedMs;
-    this.#features = status?.features ?? [];
+    this.#features = new Set(status?.features);
     if (status?.mode === 'native') this.requestBytesMax = status.requestBytesMax;
     // A late response from before the switch to native commands must not switch the mode back.
     if (this.isNative) return;

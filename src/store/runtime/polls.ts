@@ -21,7 +21,7 @@ type RunQuery = (rule: AnyRule, args: unknown, limits: Limits) => Promise<Reply<
 
 const attemptMsMax = 7_000;
 /**
- * The most separate long polls. Members without `store-waits` need one per wait, and allow 256 per
+ * The most separate long polls. Members without release 0.4 need one per wait, and allow 256 per
  * client.
  */
 export const singlePollsMax = 100;
@@ -58,7 +58,7 @@ export class Polls {
    * `nowMs`.
    */
   poll(rule: AnyRule, args: unknown, signal: CancelSignal): Promise<Reply<unknown>> {
-    if (this.#cluster.has('store-waits')) return this.#multiplexed(rule, args, signal);
+    if (this.#cluster.has('release-0.4')) return this.#multiplexed(rule, args, signal);
     this.#cluster.refreshFeatures();
     return this.#singlePolls < singlePollsMax
       ? this.#single(rule, args, signal)

@@ -22,7 +22,7 @@ const staleRetryMs = 100;
 
 /** Whether every member supports removing topics. Until then, it checks again in the background. */
 export function hasTopicRemoval(core: Core): boolean {
-  return hasFeature(core, 'topic-removal');
+  return hasFeature(core, 'release-0.4');
 }
 
 export class TopicReader {

@@ -207,7 +207,7 @@ export class StepCalls {
     const isPlain =
       writes === undefined && call.caught === undefined && call.ref.branch === undefined;
     let step: Step | undefined;
-    if (isPlain && core.executor.cluster.has('workflows'))
+    if (isPlain && core.executor.cluster.has('release-0.4'))
       step = await this.#recordResult(call.ref, durationMs, result);
     else {
       const args = { durationMs, result, changes: writes?.changes };

@@ -50,7 +50,7 @@ export class StepRecords {
   /** Whether the cluster understands the commands and fields that came with workflows. */
   get hasWorkflows(): boolean {
     const { workflow, core } = this.#link.host.context;
-    return workflow !== undefined || core.executor.cluster.has('workflows');
+    return workflow !== undefined || core.executor.cluster.has('release-0.4');
   }
 
   get(ref: StepRef | string): Step | undefined {

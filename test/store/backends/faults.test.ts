@@ -1,4 +1,5 @@
 /** How the store handles what only a real backend reports: faults, removals, restores and limits. */
+
 import { describe, expect, it } from 'vitest';
 import { type ErrorCode, QuorateError } from '../../../src/base/errors.ts';
 import { encodeMessage } from '../../../src/primitives/native/protocol.ts';
@@ -6,6 +7,7 @@ import { cancelItem } from '../../../src/primitives/queue/manage.ts';
 import type { Backend, WatchReceiver } from '../../../src/store/backends/backend.ts';
 import { Pager } from '../../../src/store/keys/pager.ts';
 import { json, memoryStore } from '../../../src/store.ts';
+import { featuresBefore } from '../../compat/features.ts';
 import {
   failing,
   forever,
@@ -162,11 +164,11 @@ it.each(['null', '1', '{"results":1}', '{"results":[null]}', '{"results":[[1,1,0
 
 it('rejects only the call that needs a cluster feature that is not active, and names the feature in the error', async () => {
   const t = rig();
-  t.cluster.memory.features = new Set(['store-commands']);
+  t.cluster.memory.features = featuresBefore('release-0.4');
   const [before, purged, after] = [t.queue.push(1), t.queue.purge('waiting'), t.queue.push(2)];
-  const error = await rejects(purged, 'native-store-required', 'cluster feature "queue-controls"');
+  const error = await rejects(purged, 'native-store-required', 'cluster feature "release-0.4"');
   await Promise.all([before, after]);
-  expect([error.details, t.sent('purge')]).toEqual([{ feature: 'queue-controls' }, 0]);
+  expect([error.details, t.sent('purge')]).toEqual([{ feature: 'release-0.4' }, 0]);
   t.inject('status', failing('access-denied'));
   await rejects(t.queue.purge('waiting'), 'access-denied');
 });
@@ -271,7 +273,7 @@ it("a call that needs a cluster feature waits, with backoff, while the request f
   const t = rig();
   const { memory } = t.cluster;
   const { features } = memory;
-  memory.features = new Set(['store-commands']);
+  memory.features = featuresBefore('release-0.4');
   await t.queue.push(1);
   memory.features = features;
   t.inject('status', failing('no-leader'), 3);

@@ -77,7 +77,7 @@ describe('a read on a follower', () => {
   it('runs locally until every member supports forwarding', async () => {
     const { w, leader, followers } = await followerWorld();
     const { store, member } = followers[0]!;
-    vi.spyOn(member.engine, 'knows').mockImplementation((name) => name !== 'store-forwarding');
+    vi.spyOn(member.engine, 'knows').mockImplementation((name) => name < 'release-0.4');
     const localReads = receivedBy(leader, 'read-index');
     expect(await w.run(store.get('key'))).toBe('old');
     expect(localReads).toHaveLength(1);

@@ -1,7 +1,7 @@
 /** Pipelined batches apply once each and in order, whatever the network does with them. */
+
 import { describe, expect, it, onTestFinished, vi } from 'vitest';
 import { QuorateError } from '../../../src/base/errors.ts';
-import { knownFeatures } from '../../../src/base/features.ts';
 import { SeededRandom } from '../../../src/base/seeded-random.ts';
 import { EntryBudget } from '../../../src/primitives/native/entry-budget.ts';
 import {
@@ -11,6 +11,7 @@ import {
   partsInFlightMax,
 } from '../../../src/primitives/native/protocol.ts';
 import { batchEveryMs, periodMs } from '../../../src/store/runtime/batch-allowance.ts';
+import { featuresBefore } from '../../compat/features.ts';
 import { expectInOrder } from '../support/call-order.ts';
 import { items, numbers, rig } from '../support/rig.ts';
 import { faultyBackend } from '../support/simulation/faulty-backend.ts';
@@ -24,7 +25,7 @@ interface Sent {
   fail(maybeApplied: boolean, code?: 'connection-lost' | 'access-denied'): Promise<void>;
 }
 
-const beforePipelining = new Set(knownFeatures.slice(0, knownFeatures.indexOf('store-pipelining')));
+const beforePipelining = featuresBefore('release-0.4');
 
 /** A store whose command batches wait until the test decides their fate. */
 async function controlled(cluster = new VirtualCluster('native')) {
@@ -331,7 +332,7 @@ describe('the parts of a heavy batch', () => {
 
   it('stay one batch until every member supports splitting', async () => {
     const cluster = new VirtualCluster('native');
-    cluster.memory.features = new Set(knownFeatures.filter((name) => name !== 'split-batches'));
+    cluster.memory.features = featuresBefore('release-0.4');
     const t = await burst(3, cluster);
     await t.sent[0]!.deliver();
     expect([t.sent.length, await t.finish()]).toEqual([1, [1, 2, 3]]);

@@ -2,12 +2,14 @@
  * What a caller learns about a write in native mode: when it is retried, and when it may have been
  * applied.
  */
+
 import { expect, it } from 'vitest';
 import { QuorateError } from '../../../src/base/errors.ts';
 import { text } from '../../../src/store.ts';
+import { featuresBefore } from '../../compat/features.ts';
 import { failing, forever, losingReply, numbers, rejects, rig } from '../support/rig.ts';
 
-const released = new Set(['store-commands'] as const);
+const released = featuresBefore('release-0.4');
 
 it.each([
   ['this release', undefined],

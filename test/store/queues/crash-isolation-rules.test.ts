@@ -137,7 +137,7 @@ it('a claim from a worker that cannot alternate between interrupted and regular 
 });
 
 it('a claim of several items stops before a crash-interrupted item when the cluster has only the features of release 0.3', () => {
-  const t = new RuleRig('queue-controls');
+  const t = new RuleRig('release-0.4');
   t.push('suspect');
   t.claim();
   t.crash();

@@ -1,6 +1,8 @@
 /** An item's last attempt after a crash runs alone, while the rest of the queue keeps flowing. */
+
 import { expect, it } from 'vitest';
 import { json, type QueueOptions } from '../../../src/store.ts';
+import { featuresBefore } from '../../compat/features.ts';
 import { forever, numbers, rig } from '../support/rig.ts';
 
 /** A queue whose first items were running during a crash, and have one attempt left. Those have negative values. */
@@ -110,9 +112,7 @@ it('one of two workers stays free for new items after a crash, even when both wo
   const t = rig();
   const { memory } = t.cluster;
   const { features } = memory;
-  memory.features = new Set(
-    [...features].filter((name) => name !== 'queue-controls' && name !== 'release-0.5'),
-  );
+  memory.features = featuresBefore('release-0.4');
   await t.queue.pushMany(numbers(3).map((value) => ({ value })));
   const doomed = t.cluster.open();
   const options = { attempts: 2 };

@@ -1,7 +1,9 @@
 /** TTLs, messages and events in a handler's `writes`, and the `strict` option. */
+
 import { expect, expectTypeOf, it, onTestFinished, vi } from 'vitest';
 import { KeyvStorage } from '../../../src/keyv.ts';
 import { connectStore, json, memoryStore, openStore, type Store } from '../../../src/store.ts';
+import { featuresBefore } from '../../compat/features.ts';
 import { numbers, rejects, rig } from '../support/rig.ts';
 
 it("topic messages and events in a handler's `writes` take effect only when the attempt completes", async () => {
@@ -55,7 +57,7 @@ it('a transaction writes nothing if it sends an item more events than the item c
 
 it('a transaction writes a key without its TTL, and warns, when a member is too old to support TTLs in transactions', async () => {
   const t = rig();
-  t.cluster.memory.features = new Set(['store-commands']);
+  t.cluster.memory.features = featuresBefore('release-0.4');
   const warn = vi.spyOn(t.store.core.logger, 'warn');
   onTestFinished(() => warn.mockRestore());
   await t.store.transaction((txn) => txn.put('key', 'value', { ttlMs: 1_000 }));

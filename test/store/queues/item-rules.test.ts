@@ -94,7 +94,7 @@ it('when an item id is repeatedly pushed, claimed and cancelled, the last 32 cla
 
 it.each([
   [[], dayMs + 1],
-  [['store-downtime'], dayMs],
+  [['release-0.4'], dayMs],
 ] as const)(
   'with the cluster features %j disabled, a queue keeps a completed item for %i ms by default',
   (inactive, keptMs) => {

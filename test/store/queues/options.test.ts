@@ -1,6 +1,8 @@
 /** Each option of queues, items, workers and steps: which values are converted, and which are rejected. */
+
 import { describe, expect, it } from 'vitest';
 import { json, type Store, type WorkflowRun } from '../../../src/store.ts';
+import { featuresBefore } from '../../compat/features.ts';
 import { captureWarnings } from '../../member/warnings.ts';
 import { fail, forever, items, rejects, rig } from '../support/rig.ts';
 import { VirtualCluster } from '../support/virtual-cluster.ts';
@@ -310,7 +312,7 @@ it.each(['optimistic', 'native'] as const)(
     const warnings = captureWarnings();
     const t = rig(mode, { attempts: 2, retryMs: 1 });
     const { features } = t.cluster.memory;
-    if (mode === 'native') t.cluster.memory.features = new Set(['store-commands', 'store-guards']);
+    if (mode === 'native') t.cluster.memory.features = featuresBefore('release-0.4');
     const options = { attempts: 1, ifExists: 'replace' } as const;
     await t.queue.push(0, options);
     await t.queue.pushMany([{ value: 1, ...options }]);

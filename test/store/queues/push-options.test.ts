@@ -1,6 +1,8 @@
 /** `ifExists`, `runAt` and `attempts` of a push, and freeing ids with `discard()` and `purge()`. */
+
 import { describe, expect, it } from 'vitest';
 import { json, memoryStore } from '../../../src/store.ts';
+import { featuresBefore } from '../../compat/features.ts';
 import { captureWarnings } from '../../member/warnings.ts';
 import {
   fail,
@@ -210,7 +212,7 @@ it.each([{ runAt: new Date(Number.NaN) }, { runAt: 'soon' }, { attempts: 0 }, { 
 
 it('`ifExists: "replace"` and purge() fail when members are too old for them, as do per-item attempts and hooks on a strict store', async () => {
   const t = rig();
-  t.cluster.memory.features = new Set(['store-commands', 'store-guards']);
+  t.cluster.memory.features = featuresBefore('release-0.4');
   const strict = t.cluster.open(undefined, { strict: true }).queue('q');
   for (const call of [
     () => t.queue.push(1, replace),

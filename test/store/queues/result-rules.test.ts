@@ -2,7 +2,9 @@
  * Tickets are records that keep an item's outcome for `result()`. Tests which callers share one,
  * and how long it lasts.
  */
+
 import { describe, expect, it, vi } from 'vitest';
+import { hasRelease } from '../../../src/base/features.ts';
 import { awaitItems, stopAwaiting } from '../../../src/primitives/queue/awaiting.ts';
 import { itemOutcomes } from '../../../src/primitives/queue/inspect.ts';
 import { cancelItem, configureQueue } from '../../../src/primitives/queue/manage.ts';
@@ -154,9 +156,9 @@ describe('the outcome of a finished item that its queue does not retain, and tha
   });
 
   it('is not stored when the store is full or members are too old, and needs no separate record if the queue retains the item', () => {
-    for (const t of [new Rig(), new Rig('queue-controls'), new RuleRig()]) {
+    for (const t of [new Rig(), new Rig('release-0.4'), new RuleRig()]) {
       t.push('a');
-      t.space = t instanceof Rig && t.features.has('queue-controls') ? 1 : 0;
+      t.space = t instanceof Rig && hasRelease(t.features, 'release-0.4') ? 1 : 0;
       t.run(completeItem, t.hold());
       expect(t.records('#outcome/')).toEqual([]);
     }

@@ -1,6 +1,6 @@
 /** Work on all running items of a queue is spread over log entries when their payloads are large. */
 import { describe, expect, it } from 'vitest';
-import { type Feature, knownFeatures } from '../../../src/base/features.ts';
+import type { Release } from '../../../src/base/features.ts';
 import { cancelItem, configureQueue } from '../../../src/primitives/queue/manage.ts';
 import type { QueueState } from '../../../src/primitives/queue/queue-state.ts';
 import { completeItem, reportProgress } from '../../../src/primitives/queue/work.ts';
@@ -12,7 +12,7 @@ const payload = new Uint8Array(2 ** 20);
 const perEntry = 8;
 
 /** Session `a` runs `count` items, each in its own group. */
-function busy(inactive: Feature[] = [], queueOf = (_at: number) => 'q') {
+function busy(inactive: Release[] = [], queueOf = (_at: number) => 'q') {
   const t = new RuleRig(...inactive);
   const held = Array.from({ length: count }, (_, at) => {
     t.push(`i${at}`, { queue: queueOf(at), group: `g${at}` }, payload);
@@ -147,9 +147,7 @@ describe('a change of groupConcurrency', () => {
 });
 
 it('visits all items in one entry under the rules of release 0.3', () => {
-  const { t, reads, counts, limit } = busy(
-    knownFeatures.filter((each) => each !== 'store-commands'),
-  );
+  const { t, reads, counts, limit } = busy(['release-0.4', 'release-0.5']);
   limit(1);
   t.crash();
   expect(reads).toEqual([count, count]);

@@ -1,5 +1,7 @@
 /** The order in which delayed, resumed and new queue items start. */
+
 import { expect, it } from 'vitest';
+import { featuresBefore } from '../../compat/features.ts';
 import { rig } from '../support/rig.ts';
 
 async function startOrder(t: ReturnType<typeof rig>): Promise<unknown[]> {
@@ -36,7 +38,7 @@ it('items that became due before all members supported ordering by due time star
   const t = rig();
   const { memory } = t.cluster;
   const { features } = memory;
-  memory.features = new Set(['store-commands']);
+  memory.features = featuresBefore('release-0.4');
   for (const delayMs of [20, 10, 200, 100]) await t.queue.push(delayMs, { delayMs });
   await t.pass(50);
   memory.features = features;

@@ -1,7 +1,9 @@
 /** What workers and workflows log, word for word, when something goes wrong. */
+
 import { describe, expect, it } from 'vitest';
 import type { ErrorCode } from '../../../src/base/errors.ts';
 import { json, type QueueOptions, type WorkflowRun } from '../../../src/store.ts';
+import { featuresBefore } from '../../compat/features.ts';
 import { captureWarnings } from '../../member/warnings.ts';
 import { fail, failing, forever, rig, whenAborted } from '../support/rig.ts';
 import { workflowRig } from '../support/workflow-rig.ts';
@@ -275,7 +277,7 @@ describe('an onFailed or onCancelled hook', () => {
     const [t, warnings] = [rig(), captureWarnings()];
     const { memory } = t.cluster;
     const { features } = memory;
-    memory.features = new Set(['store-commands']);
+    memory.features = featuresBefore('release-0.4');
     const queue = t.store.queue('q', json());
     await queue.cancel(await queue.push(1));
     void queue.work(forever, { onCancelled: () => t.seen.push(t.now()) });

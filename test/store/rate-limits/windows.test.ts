@@ -2,7 +2,9 @@
  * Which calls share a rate-limit window: calls that pass the time left until a fixed end as
  * `perMs`, and several limits on one key.
  */
+
 import { describe, expect, it } from 'vitest';
+import { featuresBefore } from '../../compat/features.ts';
 import { rig } from '../support/rig.ts';
 import { modes } from '../support/virtual-cluster.ts';
 
@@ -140,7 +142,7 @@ describe.each(modes)('in %s mode', (mode) => {
 it('while some members are too old, limit() opens a separate window for each perMs, as release 0.3 did', async () => {
   const t = rig();
   const { memory } = t.cluster;
-  memory.features = new Set(['store-commands']);
+  memory.features = featuresBefore('release-0.4');
   for (const perMs of [60_000, 59_000])
     expect(await t.store.limit('k', { points: 5, perMs })).toMatchObject({ used: 1 });
   expect(JSON.stringify(memory.machine.store.records.get('quorate/limit/k'))).not.toMatch(

@@ -39,7 +39,7 @@ it("an old batch runs when the client's saved results prove that it is new", () 
 });
 
 it('without the feature store-guards, an old batch never runs and a batch from the future does', () => {
-  const t = new Rig('store-guards', 'store-pipelining');
+  const t = new Rig('release-0.4');
   expect(t.send(1, { sinceMs: t.nowMs + 2 * dayMs })).toHaveLength(1);
   expect(t.send(2, { sinceMs: 0 })).toBeUndefined();
 });

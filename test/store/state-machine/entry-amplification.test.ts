@@ -1,4 +1,5 @@
 /** Small entries that once cost far more than their size, or stopped every member. */
+
 import { describe, expect, it, vi } from 'vitest';
 import { allFeatures, type Features } from '../../../src/base/features.ts';
 import { type Command, encodeCommand } from '../../../src/kv/command.ts';
@@ -16,10 +17,11 @@ import {
 import type { StoreCommand } from '../../../src/primitives/native/store-machine.ts';
 import { LayeredStore } from '../../../src/storage/layered-store.ts';
 import { MemoryOrderedStore } from '../../../src/storage/memory-ordered-store.ts';
+import { featuresBefore } from '../../compat/features.ts';
 import { accessRules } from '../support/fuzz/harness.ts';
 import { numbers } from '../support/rig.ts';
 
-const released: Features = new Set(['store-commands']);
+const released: Features = featuresBefore('release-0.4');
 const policy = { attempts: 3, retryMs: 0, visibilityMs: 30_000 };
 const claim = ['claim', { queue: 'q', lease: 'a', by: 'me', max: 1, policy, isolation: 0 }, 0];
 

@@ -1,4 +1,5 @@
 /** What one log entry may cost, what counts as its outcome, and who may repeat it. */
+
 import { describe, expect, it, vi } from 'vitest';
 import { QuorateError } from '../../../src/base/errors.ts';
 import { allFeatures, type Features } from '../../../src/base/features.ts';
@@ -11,10 +12,11 @@ import { encodeMessage, messageKinds } from '../../../src/primitives/native/prot
 import { scanRows } from '../../../src/primitives/records/record-table.ts';
 import { LayeredStore } from '../../../src/storage/layered-store.ts';
 import { MemoryOrderedStore } from '../../../src/storage/memory-ordered-store.ts';
+import { featuresBefore } from '../../compat/features.ts';
 import { accessRules } from '../support/fuzz/harness.ts';
 import { numbers } from '../support/rig.ts';
 
-const released: Features = new Set(['store-commands']);
+const released: Features = featuresBefore('release-0.4');
 const policy = { attempts: 3, retryMs: 0, visibilityMs: 30_000 };
 const claim = (queue: string, more = {}) => [
   'claim',

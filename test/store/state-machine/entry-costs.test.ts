@@ -46,7 +46,7 @@ it('a topic without removeAfterMs keeps its offset after its messages expire, an
 it.each([
   [1_024, [], 0],
   [1_025, [], 1],
-  [1_025, ['store-guards'], 0],
+  [1_025, ['release-0.4'], 0],
 ] as const)(
   'an expiring key is indexed under a short alias if it is over 1,024 bytes (%i bytes, features %j disabled: %i aliases)',
   (length, off, count) => {

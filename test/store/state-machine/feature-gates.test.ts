@@ -1,6 +1,6 @@
 /** Which cluster feature each queue call needs, so that old and new members accept the same calls. */
 import { expect, it } from 'vitest';
-import { type Feature, noFeatures } from '../../../src/base/features.ts';
+import { featuresOf, noFeatures, type Release } from '../../../src/base/features.ts';
 import { ruleFor } from '../../../src/primitives/native/rule-table.ts';
 import { noRetention, policy, throws } from '../support/rule-rig.ts';
 import { ref, workflowPolicy } from '../support/step-rig.ts';
@@ -20,36 +20,36 @@ const plainArguments = {
   steps: held,
   write: { changes: { puts: ['k'], pushes: [item] } },
 };
-type Gate = [name: keyof typeof plainArguments, options: object, feature: Feature];
+type Gate = [name: keyof typeof plainArguments, options: object, feature: Release];
 
 it.each<Gate>([
-  ['claim', { policy: workflowPolicy }, 'workflows'],
-  ['claim', { takesTurns: false }, 'queue-controls'],
-  ['fail', { policy: workflowPolicy }, 'workflows'],
-  ['fail', { step: 's' }, 'workflows'],
-  ['fail', { failure: '{}' }, 'workflows'],
-  ['fail', { deadlines: [] }, 'workflows'],
-  ['fail', { errorDetails: '{}' }, 'queue-controls'],
-  ['outcomes', { tickets: [0] }, 'queue-controls'],
-  ['push', { ifExists: 'throw' }, 'queue-controls'],
-  ['push', { attemptsMax: 1 }, 'queue-controls'],
-  ['retry', { from: 's' }, 'workflows'],
-  ['send', { idempotencyKey: 'k' }, 'workflows'],
-  ['step', { caught: 0 }, 'workflows'],
-  ['step', { supersedes: [] }, 'workflows'],
-  ['steps', { after: 0 }, 'workflows'],
+  ['claim', { policy: workflowPolicy }, 'release-0.4'],
+  ['claim', { takesTurns: false }, 'release-0.4'],
+  ['fail', { policy: workflowPolicy }, 'release-0.4'],
+  ['fail', { step: 's' }, 'release-0.4'],
+  ['fail', { failure: '{}' }, 'release-0.4'],
+  ['fail', { deadlines: [] }, 'release-0.4'],
+  ['fail', { errorDetails: '{}' }, 'release-0.4'],
+  ['outcomes', { tickets: [0] }, 'release-0.4'],
+  ['push', { ifExists: 'throw' }, 'release-0.4'],
+  ['push', { attemptsMax: 1 }, 'release-0.4'],
+  ['retry', { from: 's' }, 'release-0.4'],
+  ['send', { idempotencyKey: 'k' }, 'release-0.4'],
+  ['step', { caught: 0 }, 'release-0.4'],
+  ['step', { supersedes: [] }, 'release-0.4'],
+  ['steps', { after: 0 }, 'release-0.4'],
   ['step', { step: { ...ref('s'), branch: 'm/0/0' } }, 'release-0.5'],
   ...(['write', 'complete', 'step'] as const).flatMap((name): Gate[] => [
-    [name, { changes: { ttls: [['k', 1]] } }, 'full-writes'],
-    [name, { changes: { messages: [{ topic: 't', retention: noRetention }] } }, 'full-writes'],
-    [name, { changes: { events: [event] } }, 'full-writes'],
-    [name, { changes: { pushes: [item, { ...item, attemptsMax: 1 }] } }, 'queue-controls'],
+    [name, { changes: { ttls: [['k', 1]] } }, 'release-0.4'],
+    [name, { changes: { messages: [{ topic: 't', retention: noRetention }] } }, 'release-0.4'],
+    [name, { changes: { events: [event] } }, 'release-0.4'],
+    [name, { changes: { pushes: [item, { ...item, attemptsMax: 1 }] } }, 'release-0.4'],
   ]),
 ])('the operation "%s" accepts %j only with the feature %s', (name, options, feature) => {
   const isQuery = name === 'steps' || name === 'outcomes';
   const plain = plainArguments[name];
   const call = [name, { ...plain, ...options }, 0] as const;
   expect(ruleFor([name, plain, 0], isQuery, noFeatures).name).toBe(name);
-  expect(ruleFor(call, isQuery, new Set([feature])).name).toBe(name);
+  expect(ruleFor(call, isQuery, new Set(featuresOf((each) => each === feature))).name).toBe(name);
   throws(() => ruleFor(call, isQuery, noFeatures), 'malformed-message', `"${name}" has invalid`);
 });

@@ -1,4 +1,5 @@
 /** How much of the conversion from keys to records fits into one log entry. */
+
 import { expect, it, vi } from 'vitest';
 import { allFeatures, type Features } from '../../../src/base/features.ts';
 import { latin1 } from '../../../src/base/latin1.ts';
@@ -6,9 +7,10 @@ import { KvMachine } from '../../../src/kv/machine.ts';
 import { toBytes } from '../../../src/primitives/byte-string.ts';
 import { LayeredStore } from '../../../src/storage/layered-store.ts';
 import { MemoryOrderedStore } from '../../../src/storage/memory-ordered-store.ts';
+import { featuresBefore } from '../../compat/features.ts';
 import { numbers } from '../support/rig.ts';
 
-const released: Features = new Set(['store-commands']);
+const released: Features = featuresBefore('release-0.4');
 
 /** Stores the values under numbered keys, and applies the first entry of the migration. */
 function startMigration(folder: string, values: readonly string[], features = allFeatures) {

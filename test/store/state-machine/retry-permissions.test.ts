@@ -1,6 +1,6 @@
 /** The permissions that a retried call needs to see its result again, and the features that a call needs. */
 import { expect, it } from 'vitest';
-import { type Feature, knownFeatures } from '../../../src/base/features.ts';
+import { featuresOf, type Release, releases } from '../../../src/base/features.ts';
 import { authorizeRetry } from '../../../src/primitives/native/retry-access.ts';
 import { ruleFor, rulesByName } from '../../../src/primitives/native/rule-table.ts';
 import type { View } from '../../../src/primitives/view.ts';
@@ -75,29 +75,30 @@ const workflow = { policy: { ...policy, isWorkflow: true } };
 const event = { ...item, name: 'n', value: '1' };
 const message = { topic: 't', retention: noRetention };
 
-function check(name: string, args: unknown, features: readonly Feature[]) {
+function check(name: string, args: unknown, active: readonly Release[]) {
+  const features = featuresOf((release) => active.includes(release));
   return () => ruleFor([name, args, 0], rulesByName.get(name)!.query === true, new Set(features));
 }
-const without = (feature: Feature) => knownFeatures.filter((each) => each !== feature);
+const without = (feature: Release) => releases.filter((each) => each !== feature);
 
-it.each<[string, Feature, unknown]>([
-  ['limit-hit', 'hit-counts', { key: 'quorate/limit/l', action: 'read', hits: 1, windowMs: 1 }],
+it.each<[string, Release, unknown]>([
+  ['limit-hit', 'release-0.4', { key: 'quorate/limit/l', action: 'read', hits: 1, windowMs: 1 }],
   ['limit-until', 'release-0.5', ['quorate/limit/l', 1, 1, 1, 1]],
-  ['topic-follow', 'topic-removal', { topic: 't', after: 0 }],
-  ['await', 'queue-controls', { queue: 'q', ids: [] }],
-  ['unawait', 'queue-controls', { queue: 'q', tickets: [] }],
-  ['purge', 'queue-controls', { queue: 'q', state: 'failed' }],
-  ['queue-hook', 'queue-controls', { queue: 'q', state: 'failed' }],
-  ['queue-regular-ready', 'queue-controls', 'q'],
+  ['topic-follow', 'release-0.4', { topic: 't', after: 0 }],
+  ['await', 'release-0.4', { queue: 'q', ids: [] }],
+  ['unawait', 'release-0.4', { queue: 'q', tickets: [] }],
+  ['purge', 'release-0.4', { queue: 'q', state: 'failed' }],
+  ['queue-hook', 'release-0.4', { queue: 'q', state: 'failed' }],
+  ['queue-regular-ready', 'release-0.4', 'q'],
   ['queue-hook-trim', 'release-0.5', { queue: 'q', state: 'failed' }],
   ['extend', 'release-0.5', { ...held, durationMs: 1 }],
-  ['workflows', 'workflows', 'q'],
-  ['step-start', 'workflows', { ...step, attempts: 1 }],
-  ['step-stop', 'workflows', { ...step, stoppedBy: 1 }],
-  ['step-fail', 'workflows', { ...step, attempt: 1, failure: '', durationMs: 0 }],
-  ['step-result', 'workflows', ['q', 'i', 1, 's', 0, 0, '']],
-  ['step-ended', 'workflows', { ...held, after: 0 }],
-  ['invoke', 'workflows', { ...step, child: item }],
+  ['workflows', 'release-0.4', 'q'],
+  ['step-start', 'release-0.4', { ...step, attempts: 1 }],
+  ['step-stop', 'release-0.4', { ...step, stoppedBy: 1 }],
+  ['step-fail', 'release-0.4', { ...step, attempt: 1, failure: '', durationMs: 0 }],
+  ['step-result', 'release-0.4', ['q', 'i', 1, 's', 0, 0, '']],
+  ['step-ended', 'release-0.4', { ...held, after: 0 }],
+  ['invoke', 'release-0.4', { ...step, child: item }],
 ])(
   'the command %s is rejected as unknown while the cluster feature %s is inactive, just as release 0.3 rejects it',
   (name, feature, args) => {
@@ -106,33 +107,33 @@ it.each<[string, Feature, unknown]>([
   },
 );
 
-it.each<[string, object, Feature, object]>([
-  ['push', { ifExists: 'replace' }, 'queue-controls', item],
-  ['push', { attemptsMax: 1 }, 'queue-controls', item],
-  ['claim', { takesTurns: true }, 'queue-controls', claim],
+it.each<[string, object, Release, object]>([
+  ['push', { ifExists: 'replace' }, 'release-0.4', item],
+  ['push', { attemptsMax: 1 }, 'release-0.4', item],
+  ['claim', { takesTurns: true }, 'release-0.4', claim],
   ['claim', { longRunning: 0 }, 'release-0.5', claim],
   ['claim', { graceMs: 1 }, 'release-0.5', claim],
-  ['claim', workflow, 'workflows', claim],
-  ['fail', { errorDetails: '{}' }, 'queue-controls', failure],
-  ['fail', workflow, 'workflows', failure],
-  ['fail', { step: 's' }, 'workflows', failure],
-  ['fail', { failure: '{}' }, 'workflows', failure],
-  ['outcomes', { tickets: [] }, 'queue-controls', { queue: 'q', ids: [] }],
-  ['retry', { from: 's' }, 'workflows', item],
-  ['send', { idempotencyKey: 'k' }, 'workflows', event],
-  ['steps', { after: 0 }, 'workflows', held],
-  ['step', { caught: 1 }, 'workflows', step],
-  ['step', { supersedes: [] }, 'workflows', step],
-  ['step', { changes: { ttls: [] } }, 'full-writes', step],
-  ['complete', { changes: { events: [event] } }, 'full-writes', { ...held, changes: {} }],
-  ['write', { changes: { messages: [message] } }, 'full-writes', { changes: { pushes: [item] } }],
+  ['claim', workflow, 'release-0.4', claim],
+  ['fail', { errorDetails: '{}' }, 'release-0.4', failure],
+  ['fail', workflow, 'release-0.4', failure],
+  ['fail', { step: 's' }, 'release-0.4', failure],
+  ['fail', { failure: '{}' }, 'release-0.4', failure],
+  ['outcomes', { tickets: [] }, 'release-0.4', { queue: 'q', ids: [] }],
+  ['retry', { from: 's' }, 'release-0.4', item],
+  ['send', { idempotencyKey: 'k' }, 'release-0.4', event],
+  ['steps', { after: 0 }, 'release-0.4', held],
+  ['step', { caught: 1 }, 'release-0.4', step],
+  ['step', { supersedes: [] }, 'release-0.4', step],
+  ['step', { changes: { ttls: [] } }, 'release-0.4', step],
+  ['complete', { changes: { events: [event] } }, 'release-0.4', { ...held, changes: {} }],
+  ['write', { changes: { messages: [message] } }, 'release-0.4', { changes: { pushes: [item] } }],
   [
     'write',
     { changes: { pushes: [item, { ...item, attemptsMax: 1 }] } },
-    'queue-controls',
+    'release-0.4',
     { changes: {} },
   ],
-  ['publish', { removeAfterMs: 1 }, 'topic-removal', message],
+  ['publish', { removeAfterMs: 1 }, 'release-0.4', message],
 ])(
   'the command %s with %j is rejected as malformed while the cluster feature %s is inactive',
   (name, added, feature, args) => {

@@ -2,6 +2,7 @@
  * A member's handling of raw store messages: validation, access control, deduplication and cluster
  * time.
  */
+
 import { expect, it, vi } from 'vitest';
 import { QuorateError } from '../../../src/base/errors.ts';
 import { allFeatures } from '../../../src/base/features.ts';
@@ -20,6 +21,7 @@ import {
 } from '../../../src/primitives/native/protocol.ts';
 import { LayeredStore } from '../../../src/storage/layered-store.ts';
 import { MemoryOrderedStore } from '../../../src/storage/memory-ordered-store.ts';
+import { featuresBefore } from '../../compat/features.ts';
 import { numbers, rejects, rig } from '../support/rig.ts';
 
 function member(features = allFeatures) {
@@ -373,7 +375,7 @@ it('fails with version-mismatch on a log entry or snapshot in another storage fo
 });
 
 it('when a log entry of release 0.3 throws unexpectedly, only that command or timer fails, and the bug is logged', async () => {
-  const t = member(new Set(['store-commands']));
+  const t = member(featuresBefore('release-0.4'));
   await t.call('write', { changes: { puts: ['k'], ttlMs: 10 } });
   t.machine.store.records.delete('#ttl/k');
   t.machine.store.records.set('#queue/q', {});

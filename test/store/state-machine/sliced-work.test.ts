@@ -1,4 +1,5 @@
 /** Bulk work of the store's machine runs in slices, without changing the replicated state. */
+
 import { expect, it, vi } from 'vitest';
 import { allFeatures, type Features } from '../../../src/base/features.ts';
 import { encodeCommand } from '../../../src/kv/command.ts';
@@ -8,6 +9,7 @@ import { encodeMessage, messageKinds } from '../../../src/primitives/native/prot
 import { scanRows } from '../../../src/primitives/records/record-table.ts';
 import { LayeredStore } from '../../../src/storage/layered-store.ts';
 import { MemoryOrderedStore } from '../../../src/storage/memory-ordered-store.ts';
+import { featuresBefore } from '../../compat/features.ts';
 import { numbers } from '../support/rig.ts';
 
 function replica(features: Features = allFeatures) {
@@ -91,7 +93,7 @@ it('flushes exactly the state at the requested log index, although commands ran 
 
 it.each([
   ['this release', allFeatures, 128],
-  ['earlier releases', new Set([...allFeatures].filter((name) => name !== 'short-steps')), 1_000],
+  ['earlier releases', featuresBefore('release-0.4'), 1_000],
 ])(
   'expires a bounded number of keys per log entry, for entries written by %s',
   (_, features, step) => {
@@ -134,7 +136,7 @@ it('pushes spread over many item groups write fewer bytes once all members suppo
     t.machine.store.records.save();
     return put.mock.calls.reduce((sum, [, value]) => sum + value.length, 0) / 20;
   };
-  const released = new Set([...allFeatures].filter((feature) => feature !== 'short-steps'));
+  const released = featuresBefore('release-0.4');
   expect(bytesPerPush(allFeatures)).toBeLessThan(0.6 * bytesPerPush(released));
 });
 

@@ -4,7 +4,7 @@
  */
 import { expect } from 'vitest';
 import type { ErrorCode } from '../../../src/base/errors.ts';
-import { type Feature, knownFeatures } from '../../../src/base/features.ts';
+import { type Feature, featuresOf, type Release } from '../../../src/base/features.ts';
 import { KvMachine } from '../../../src/kv/machine.ts';
 import { openSession } from '../../../src/primitives/lock.ts';
 import {
@@ -47,8 +47,8 @@ export class RuleRig {
   #sequence = 0;
 
   /** Opens the sessions `a` to `d`. */
-  constructor(...inactive: Feature[]) {
-    this.features = new Set(knownFeatures.filter((feature) => !inactive.includes(feature)));
+  constructor(...inactive: Release[]) {
+    this.features = new Set(featuresOf((release) => !inactive.includes(release)));
     this.machine.store.onApplied = (notified) => {
       this.notified = [...notified];
     };

@@ -2,6 +2,7 @@
  * Extends the fixture of `rule-rig.ts` with a running workflow item `a` and shorthands for steps.
  */
 
+import { hasRelease } from '../../../src/base/features.ts';
 import type { StepRef } from '../../../src/primitives/queue/journal.ts';
 import { cancelItem, retryItem } from '../../../src/primitives/queue/manage.ts';
 import type { Push } from '../../../src/primitives/queue/push.ts';
@@ -39,7 +40,7 @@ export class StepRig extends RuleRig {
   next(queue = 'q') {
     this.held = this.hold({
       queue,
-      policy: this.features.has('workflows') ? workflowPolicy : policy,
+      policy: hasRelease(this.features, 'release-0.4') ? workflowPolicy : policy,
     });
     return this.held;
   }

@@ -1,7 +1,9 @@
 /** Topics with `removeAfterMs`: what they leave behind, and what their subscribers see. */
+
 import { expect, it } from 'vitest';
 import { allFeatures } from '../../../src/base/features.ts';
 import { type Store, text } from '../../../src/store.ts';
+import { featuresBefore } from '../../compat/features.ts';
 import { numbers, rejects, rig } from '../support/rig.ts';
 
 const open = (store: Store, name = 't') =>
@@ -68,7 +70,7 @@ it('a subscriber continues after its topic was removed if it had read every mess
 
 it('a topic with removeAfterMs delivers messages during a rolling upgrade, but is removed only once all members support removal', async () => {
   const t = rig();
-  t.cluster.memory.features = new Set(['store-commands']);
+  t.cluster.memory.features = featuresBefore('release-0.4');
   const subscription = open(t.other).subscribe({ after: 0 });
   await open(t.store).publish('a');
   expect((await subscription.next()).value).toEqual({ offset: 1, value: 'a' });

@@ -2,9 +2,11 @@
  * A subscriber's position in a topic: the fingerprint ("mark") of its last message, removals, and
  * messages published before it subscribed.
  */
+
 import { describe, expect, it } from 'vitest';
 import { followTopic, publish, type TopicMessage } from '../../../src/primitives/topic.ts';
 import { json } from '../../../src/store.ts';
+import { featuresBefore } from '../../compat/features.ts';
 import { failing, numbers, rejects, rig } from '../support/rig.ts';
 import { body, dayMs, RuleRig } from '../support/rule-rig.ts';
 
@@ -173,7 +175,7 @@ it('a subscriber retries after a delay, instead of failing, when only a lagging 
 
 it('subscribe() rejects an offset past the end of the topic even when members are too old to support message fingerprints', async () => {
   const t = rig();
-  t.cluster.memory.features = new Set(['store-commands']);
+  t.cluster.memory.features = featuresBefore('release-0.4');
   const topic = t.store.topic('t');
   await topic.publish(1);
   expect(await topic.subscribe({ after: 1 }).ready).toBe(1);

@@ -1,4 +1,5 @@
 /** Idle waits cost nothing: they share one long poll, and a change checks only those that it concerns. */
+
 import { describe, expect, it, vi } from 'vitest';
 import { CancelController } from '../../../src/base/cancel-signal.ts';
 import { QuorateError } from '../../../src/base/errors.ts';
@@ -22,6 +23,7 @@ import { serveStoreCalls, storeRequestKinds } from '../../../src/store/backends/
 import { Core } from '../../../src/store/runtime/core.ts';
 import { queryEveryMs, singlePollsMax } from '../../../src/store/runtime/polls.ts';
 import type { Store } from '../../../src/store.ts';
+import { featuresBefore } from '../../compat/features.ts';
 import { forever, numbers, rejects } from '../support/rig.ts';
 import { faultyBackend } from '../support/simulation/faulty-backend.ts';
 import { VirtualCluster } from '../support/virtual-cluster.ts';
@@ -149,7 +151,7 @@ describe('topic subscriptions and queue workers', () => {
 
   it('hold a bounded number of long polls on older members, and share one after the upgrade', async () => {
     const cluster = new VirtualCluster('native');
-    cluster.memory.features = new Set(knownFeatures.slice(0, knownFeatures.indexOf('store-waits')));
+    cluster.memory.features = featuresBefore('release-0.4');
     const { store, other, polls, clock } = counted(cluster);
     const seen = numbers(150).map((at) => subscribe(store, `t${at}`));
     await clock.advance(100);

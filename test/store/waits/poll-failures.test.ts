@@ -1,5 +1,7 @@
 /** How a wait for a query's result handles a member whose long polls fail. */
+
 import { expect, it, vi } from 'vitest';
+import { knownFeatures } from '../../../src/base/features.ts';
 import { encodeMessage } from '../../../src/primitives/native/protocol.ts';
 import { claimStatus } from '../../../src/primitives/queue/inspect.ts';
 import { MemoryBackend } from '../../../src/store/backends/memory-backend.ts';
@@ -28,7 +30,7 @@ async function setUp(features: string[], respond: () => Promise<Uint8Array>) {
 
 it('a shared long poll times out, with the cause, at the first failure more than 7 s after the first', async () => {
   const failures: (() => void)[] = [];
-  const t = await setUp(['store-waits'], () =>
+  const t = await setUp([...knownFeatures], () =>
     new Promise<void>((resolve) => failures.push(resolve)).then(failing('no-leader')),
   );
   const failed = vi.fn();
@@ -48,7 +50,7 @@ it('a shared long poll times out, with the cause, at the first failure more than
 });
 
 it('a shared long poll that is denied fails at once as not applied, and rechecks the features', async () => {
-  const t = await setUp(['store-waits'], failing('permission-denied', true));
+  const t = await setUp([...knownFeatures], failing('permission-denied', true));
   await t.clock.advance(3_000);
   t.native.mockClear();
   const error = await rejects(t.cluster.within(0, t.poll()), 'permission-denied');

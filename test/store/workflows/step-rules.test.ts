@@ -166,7 +166,7 @@ describe("an item's journal of recorded steps", () => {
   it.each([
     [32 * 1024 - 2, [], 0],
     [32 * 1024 - 1, [], 1],
-    [32 * 1024, ['workflows'], 0],
+    [32 * 1024, ['release-0.4'], 0],
   ] as const)(
     'given a step result of %i characters, with the cluster features %j disabled, uses %i overflow records',
     (size, off, pages) => {

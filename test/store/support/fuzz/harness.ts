@@ -1,4 +1,5 @@
 /** Applies generated entries to two state machines, and checks that they agree and stay cheap. */
+
 import { createHash } from 'node:crypto';
 import { expect } from 'vitest';
 import { allFeatures, type Features } from '../../../../src/base/features.ts';
@@ -12,6 +13,7 @@ import { sizeOf } from '../../../../src/primitives/native/entry-budget.ts';
 import { scanRows } from '../../../../src/primitives/records/record-table.ts';
 import { LayeredStore } from '../../../../src/storage/layered-store.ts';
 import { MemoryOrderedStore } from '../../../../src/storage/memory-ordered-store.ts';
+import { featuresBefore } from '../../../compat/features.ts';
 import { EntryGenerator, type GeneratorOptions } from './generator.ts';
 import { legacyKeys } from './legacy-keys.ts';
 import { wakeUpCheck } from './wake-ups.ts';
@@ -35,7 +37,7 @@ export interface FuzzOptions extends GeneratorOptions {
   readonly upgradeAfter?: number;
 }
 
-export const releasedFeatures: Features = new Set(['store-commands']);
+export const releasedFeatures: Features = featuresBefore('release-0.4');
 
 const thisBuild: Build = { KvMachine, LayeredStore, MemoryOrderedStore };
 const tiny: KvMachineOptions = { records: { dirtyBytes: 0, generationBytes: 600 } };
