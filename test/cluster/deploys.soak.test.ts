@@ -3,7 +3,7 @@ import { join } from 'node:path';
 import { expect, onTestFailed, onTestFinished, type TestContext, test } from 'vitest';
 import { soakDurationMs } from '../soak/duration.ts';
 import { probeDisk } from './disk-probe.ts';
-import { seaweedMissing, startSeaweed } from './seaweed.ts';
+import { seaweed, startStore } from './s3-stores.ts';
 import { playLifecycle, Service } from './service.ts';
 
 const deploysMax = 100;
@@ -11,9 +11,9 @@ const storedBytes = 200 * 2 ** 20;
 const electionTimeoutMs = 1_000;
 
 async function serviceOnS3(context: TestContext): Promise<Service> {
-  const missing = seaweedMissing();
+  const missing = seaweed.missing();
   context.skip(missing !== undefined, missing);
-  const { endpoint, credentials, close } = await startSeaweed();
+  const { endpoint, credentials, close } = await startStore(seaweed);
   const service = new Service();
   onTestFailed(() => console.error(service.describe()));
   onTestFinished(() => service.close().finally(close));

@@ -33,6 +33,7 @@ export class S3Bucket implements Bucket {
    */
   #isS3 = false;
   #hasSucceeded = false;
+  #isMinio = false;
   /** Whether `If-Match` takes the ETag without its quotes. Unknown until one has matched. */
   #isUnquoted: boolean | undefined;
 
@@ -63,6 +64,8 @@ export class S3Bucket implements Bucket {
     if (expected === '' || expected === '*') return undefined;
     const write = (headers: Condition) => this.#writeIf(key, body, headers, options);
     if (expected === undefined) return write({ 'if-none-match': '*' });
+    // MinIO ignores `If-Match` if the object is missing. Only a simultaneous delete gets past this.
+    if (this.#isMinio && (await this.get(key, options)) === undefined) return undefined;
     const unquoted = /^"([^"*]+)"$/.exec(expected)?.[1] ?? expected;
     const isUnquoted = this.#isUnquoted;
     const version = await write({ 'if-match': isUnquoted ? unquoted : expected });
@@ -155,6 +158,7 @@ export class S3Bucket implements Bucket {
       });
       const code = response.status < 300 ? '' : parseError(response).code;
       this.#isS3 ||= code !== '';
+      this.#isMinio ||= response.headers.server === 'MinIO';
       this.#hasSucceeded ||= response.status < 300 || code === 'NoSuchKey';
       const unexpected = () => this.#errorOf(failed, response, Object.values(credentials));
       return { ...response, code, unexpected };

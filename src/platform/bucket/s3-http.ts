@@ -57,7 +57,11 @@ export class S3Http {
       const response = await new Promise<S3Response>((resolve, reject) => {
         outgoing.on('error', reject);
         outgoing.on('timeout', () => reject(new Error(`no response for ${silenceMsMax} ms`)));
-        outgoing.on('response', (incoming) => readResponse(incoming).then(resolve, reject));
+        outgoing.on('response', (incoming) => {
+          // MinIO closes the connection after it rejects an upload, without saying so.
+          if (body !== undefined && incoming.statusCode !== 200) outgoing.shouldKeepAlive = false;
+          readResponse(incoming).then(resolve, reject);
+        });
         outgoing.end(body);
       });
       // The store may have responded without reading the whole upload, so stop sending it.
