@@ -31,7 +31,7 @@ const computing = [
   'test/{store,gossip,kv}/**/{*-world,healing}{,.ci}.test.ts',
   'test/machine/world-upgrade.test.ts',
   'src/cluster/*.test.ts',
-  'test/cluster/{archive*,directory-takeover,probe,restoring,starting,interrupted-starts}.test.ts',
+  'test/cluster/{archive*,auto-recovery,coming-back,directory-takeover,probe,restoring,starting,interrupted-starts}.test.ts',
   'test/cluster/{closing,deploys,edges,failures,overlaps,scale,seeds,short-runs}.ci.test.ts',
 ];
 /**

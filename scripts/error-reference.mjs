@@ -40,7 +40,7 @@ const sectionsOf = (etcdCodes) => [
   {
     title: 'Operating a cluster',
     pattern: anyOf(`
-      ambiguous-member backup-damaged bucket-* cluster-restored corrupt-cluster directory-locked disk-*
+      ambiguous-member backup-damaged bucket-* cluster-restored writes-lost corrupt-cluster directory-locked disk-*
       duplicate-member format-too-new identity-damaged insecure-listener log-damaged member-failed
       name-taken native-store-required not-a-member not-a-voter peer-failed quarantine-damaged removed
       removed-member replica-diverged restore-unfinished short-write snapshot-damaged store-damaged

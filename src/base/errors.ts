@@ -406,6 +406,10 @@ export const errorCodes = {
     retryable: false,
     meaning: 'An operator has restored the store.',
   },
+  'writes-lost': {
+    retryable: false,
+    meaning: 'A recovery may have dropped writes that were not flushed.',
+  },
   'socket-failed': { retryable: true, meaning: 'The system reported an error on a socket.' },
   'gossip-too-large': {
     retryable: false,

@@ -24,6 +24,7 @@ export const errorRemedies: Readonly<
   'bucket-rejected':
     "Check the bucket's name, region and credentials. It needs get, put, list and delete permissions, and conditional writes.",
   'cluster-restored': 'Restart the process.',
+  'writes-lost': 'Read what is there, repeat what is missing, and flush again.',
   'key-not-provided': fixRequest,
   'key-not-found': 'Read again: the key was deleted, or never written.',
   'value-provided': fixRequest,

@@ -1,21 +1,23 @@
 /**
- * Starts an epoch (a new generation of the cluster): fills the directory with an empty cluster or
- * from the backup, and claims the cluster's record in the bucket. Several replicas may prepare at
- * once. The compare-and-swap picks one, and the others join it.
+ * Fills the directory for a claim to the next epoch: with an empty cluster, or from the backup. Several
+ * replicas may do so at once. pending-claim.ts picks one, and the others join it.
  */
 import type { CancelSignal } from '../base/cancel-signal.ts';
 import { QuorateError } from '../base/errors.ts';
 import { bootstrapState } from '../engine/cluster/initial-state.ts';
+import { revisionsPerRestore } from '../kv/restore-gap.ts';
 import { bumpRevision } from '../kv/revision-bump.ts';
 import { placeAnchor } from '../kv/store/clock-anchor.ts';
+import { listSnapshots } from '../member/archive/listing.ts';
+import { Objects } from '../member/archive/objects.ts';
 import { readArchive } from '../member/archive/read-archive.ts';
 import { inspectBackup } from '../member/backup/backup-source.ts';
 import { restoreMemberOn } from '../member/backup/restored-directory.ts';
 import { foundRestoredMember } from '../member/backup/restored-member.ts';
 import type { Ports } from '../ports/ports.ts';
 import type { LocalState, ReplicaDirectory } from './directory.ts';
-import { type ClusterRecord, firstRecord, type RecordRepository } from './record.ts';
-import { isRunning } from './takeover.ts';
+import { restoreCommand } from './notices.ts';
+import type { ClusterRecord, RecordRepository } from './record.ts';
 
 export interface ClaimHost {
   readonly ports: Ports;
@@ -25,11 +27,6 @@ export interface ClaimHost {
   readonly stop: CancelSignal;
 }
 
-/**
- * Each restore by an operator raises the revision by this much, which is more than a store can
- * issue between restores. Fencing tokens therefore keep growing even if writes were lost.
- */
-const revisionsPerRestore = 1e10;
 const termsPerRestore = 1e6;
 
 /** Creates the only member of an empty cluster. Its address is registered when it opens. */
@@ -48,7 +45,7 @@ export async function prepareBootstrap(host: ClaimHost, name: string): Promise<v
   if (objects.length > 0) {
     // Another replica may have bootstrapped since the record was read.
     if ((await records.read(stop)) !== undefined) return;
-    const text = `the bucket ${access.opened.location} has a backup but no cluster.json: put that object back, or empty the prefix to start a new store`;
+    const text = `the bucket ${access.opened.location} has a backup but no cluster.json: put that object back, or run: ${restoreCommand(access.opened.location)}`;
     throw new QuorateError('backup-damaged', text);
   }
   await directory.discard(undefined);
@@ -92,7 +89,7 @@ async function restoreSealed(
   // Verify the backup before deleting the old files, which may be the last good copy.
   if (backup !== undefined && local.hasData)
     await inspectBackup(backup.source, ports.crypto.createSha256());
-  await directory.discard(storeId);
+  await directory.discard(storeId, record);
   if (backup === undefined) await foundEmptyCluster(ports, name);
   else {
     const restores = sealed === undefined ? record.restores - record.recovery!.restores : 0;
@@ -108,12 +105,21 @@ async function restoreSealed(
   }
   if (sealed?.clockOffsetMs !== undefined) await placeAnchor(ports.disk, sealed.clockOffsetMs);
   const lacksBackup = backup === undefined;
-  await directory.mark({ storeId, claimsAfter: epoch, archive: record.archive, lacksBackup });
+  const owesSnapshot = sealed !== undefined && backup?.isOverdue;
+  await directory.mark({
+    storeId,
+    claimsAfter: epoch,
+    archive: record.archive,
+    lacksBackup,
+    owesSnapshot,
+  });
 }
 
-/** The backup to restore; undefined if an operator has restored a store that had no backup. */
-async function sealedBackup({ records, keys, stop: signal }: ClaimHost, record: ClusterRecord) {
+/** The backup to restore; undefined for a new store, or one that was restored without a backup. */
+async function sealedBackup(host: ClaimHost, record: ClusterRecord) {
+  const { records, keys, stop: signal } = host;
   const { sealed, recovery } = record;
+  if (sealed === undefined) await checkNoNewerBackup(host, record);
   const id = sealed === undefined ? recovery?.archive : record.archive;
   if (id === undefined) return undefined;
   const atMs = sealed === undefined ? recovery?.atMs : undefined;
@@ -123,56 +129,21 @@ async function sealedBackup({ records, keys, stop: signal }: ClaimHost, record: 
     backup?.groups.some((group) => group.name === name && group.index >= index);
   if (backup !== undefined && (sealed?.groups ?? []).every(reaches)) return backup;
   const { location } = records.access.opened;
-  const text = `the backup in ${location} lacks objects that it had when it was sealed: put them back, or accept the loss with quorate restore --bucket`;
+  const text = `the backup in ${location} lacks objects that it had when it was sealed: put them back, or accept the loss, and run: ${restoreCommand(location)}`;
   throw new QuorateError('backup-damaged', text);
 }
 
 /**
- * A member's attempt to start the epoch after `claimsAfter`, by compare-and-swap on the bucket's
- * record. It follows a bootstrap, a restore, or a restart after the member's final backup.
+ * A record without a seal skips the current backup, and one without a source starts an empty store.
+ * A flipped bit or an edit can produce either, so the bucket must show that nothing is skipped.
  */
-export interface Claim {
-  readonly storeId: string;
-  readonly clusterId: number;
-  readonly claimsAfter: number;
-  readonly archive: string | undefined;
-}
-
-/** Whether, according to the record, the claim to the next epoch is still open, won or lost. */
-export function claimState(
-  record: ClusterRecord | undefined,
-  { storeId, clusterId, claimsAfter, archive }: Claim,
-): 'open' | 'won' | 'lost' {
-  if (record === undefined) return claimsAfter === 0 ? 'open' : 'lost';
-  if (record.storeId !== storeId) return 'lost';
-  if (record.epoch > claimsAfter) return isRunning(record, clusterId) ? 'won' : 'lost';
-  // Compare the backup id too: a record that was deleted and created again may repeat an epoch.
-  if (record.state === 'sealed') return record.archive === archive ? 'open' : 'lost';
-  // A record that is still `running` can be claimed only by its own member, which failed to shut
-  // down cleanly.
-  return record.clusterId === clusterId ? 'open' : 'lost';
-}
-
-/**
- * Tries to start the next epoch by compare-and-swap on the bucket's record, and resolves to whether
- * this member won. If it rejects, the outcome is unknown. It cannot be cancelled: a winner that
- * stopped without knowing would leave the record `running`, and other replicas would wait for it.
- */
-export async function claimEpoch(
-  { records }: ClaimHost,
-  claim: Claim,
-  members: ClusterRecord['members'],
-): Promise<boolean> {
-  const { storeId, clusterId } = claim;
-  const change = (found: ClusterRecord | undefined): ClusterRecord | undefined => {
-    if (claimState(found, claim) !== 'open') return undefined;
-    if (found === undefined)
-      return { ...firstRecord(storeId, clusterId, records.access.randomId()), members };
-    const revision = found.clusterId === clusterId ? found.revision : 0;
-    const epoch = found.epoch + 1;
-    return { ...found, epoch, clusterId, state: 'running', sealed: undefined, members, revision };
-  };
-  // Retry once: if only the response was lost, the second attempt finds that this member has won.
-  const record = await records.update(change).catch(() => records.update(change));
-  return claimState(record, claim) === 'won';
+async function checkNoNewerBackup({ records, stop }: ClaimHost, record: ClusterRecord) {
+  const former = record.recovery?.archive === undefined ? record.formerArchives : [];
+  for (const id of [record.archive, ...former.map((each) => each.id)]) {
+    if ((await listSnapshots(new Objects(records.access.archive(id, []), stop))).length === 0)
+      continue;
+    const { location } = records.access.opened;
+    const text = `cluster.json in ${location} is damaged, because it ignores the backup in archive/${id}: put its previous version back, or run: ${restoreCommand(location)} --force`;
+    throw new QuorateError('backup-damaged', text);
+  }
 }

@@ -8,6 +8,7 @@ import { encodeJson } from '../base/json-bytes.ts';
 import { FIRST_VIEW_FILE } from '../engine/cluster/first-view.ts';
 import { JOINING_FILE } from '../engine/cluster/join-incarnation.ts';
 import { quarantinePath } from '../engine/guards/quarantine.ts';
+import { SYSTEM_GROUP } from '../engine/ids.ts';
 import { snapshotDirectory } from '../engine/log/format.ts';
 import {
   decodeIdentity,
@@ -17,12 +18,13 @@ import {
 } from '../engine/log/identity.ts';
 import { reservePath } from '../engine/log/reserve.ts';
 import { isSegmentFile, logDirectory } from '../engine/log/segment-format.ts';
-import { votePath } from '../engine/log/vote-format.ts';
+import { decodeVotes, slotBytes, votePath } from '../engine/log/vote-format.ts';
 import { isSnapshotFile } from '../engine/snapshots/snapshot-format.ts';
 import { storeAnchorPath } from '../kv/store/clock-anchor.ts';
 import type { Answer } from '../ports/callbacks.ts';
 import type { DirectoryLock, FileInfo } from '../ports/disk.ts';
 import type { Ports } from '../ports/ports.ts';
+import type { ClusterRecord } from './record.ts';
 
 /** The state of the directory's member. Empty if it has only just switched to `cluster`. */
 export interface Marker {
@@ -36,8 +38,21 @@ export interface Marker {
   readonly archive?: string | undefined;
   /** The member started an empty store, and must not serve until the bucket has a backup of it. */
   readonly lacksBackup?: boolean | undefined;
+  /** The backup that it restored needs a snapshot, which it uploads before it is ready. */
+  readonly owesSnapshot?: boolean | undefined;
   /** The files are incomplete, or belong to a member that has left. They are never opened again. */
   readonly isObsolete?: boolean | undefined;
+  /** The member's term when it sealed the backup. Any later start raises it. */
+  readonly sealedTerm?: number | undefined;
+  /** The member ran without `cluster` after it sealed the backup, and may have newer writes. */
+  readonly hasDiverged?: boolean | undefined;
+}
+
+/** Moves these files and the stores into a directory of their own, and resolves to its path. */
+export type SetAside = (files: readonly string[]) => Promise<string>;
+
+interface DirectoryPorts extends Pick<Ports, 'disk' | 'stores'> {
+  readonly setAside?: SetAside;
 }
 
 export interface LocalState {
@@ -69,18 +84,20 @@ const memberFolders = [
 const storeFolders = ['store', 'stores'];
 
 export class ReplicaDirectory {
-  readonly #ports: Pick<Ports, 'disk' | 'stores'>;
+  /** Called with the new place of a member that may have had writes which the store has lost. */
+  onSetAside: (path: string) => void = () => {};
+  readonly #ports: DirectoryPorts;
   readonly #lock: DirectoryLock;
   /** Writes of the marker must not overlap. */
   #writing: Promise<unknown> = Promise.resolve();
 
-  private constructor(ports: Pick<Ports, 'disk' | 'stores'>, lock: DirectoryLock) {
+  private constructor(ports: DirectoryPorts, lock: DirectoryLock) {
     this.#ports = ports;
     this.#lock = lock;
   }
 
   /** @throws QuorateError `directory-locked`, or a disk error */
-  static async open(ports: Pick<Ports, 'disk' | 'stores'>): Promise<ReplicaDirectory> {
+  static async open(ports: DirectoryPorts): Promise<ReplicaDirectory> {
     await settled<null>((done) => ports.disk.makeDirectory(folder, done));
     const lock = await settled<DirectoryLock>((done) => ports.disk.lock(folder, done));
     return new ReplicaDirectory(ports, lock);
@@ -98,7 +115,26 @@ export class ReplicaDirectory {
     const marker = marked === undefined ? {} : decodeMarker(marked);
     const bytes = await this.#readFile(identityPath, identityBytesMax);
     const identity = bytes === undefined || marker.isObsolete ? undefined : decodeIdentity(bytes);
-    return { marker, identity, hasData: bytes !== undefined };
+    const { sealedTerm, ...rest } = marker;
+    if (identity === undefined || sealedTerm === undefined)
+      return { marker, identity, hasData: bytes !== undefined };
+    const hasDiverged = (await this.#term(identity)) > sealedTerm;
+    return { marker: { ...rest, hasDiverged }, identity, hasData: true };
+  }
+
+  async markSealed(marker: Marker): Promise<void> {
+    const { identity } = await this.read();
+    await this.mark({ ...marker, sealedTerm: identity && (await this.#term(identity)) });
+  }
+
+  /** The system group's term. */
+  async #term(identity: Identity): Promise<number> {
+    const bytes = (await this.#readFile(votePath, 2 * slotBytes)) ?? new Uint8Array();
+    const terms = ([0, 1] as const).map((slot) => {
+      const table = decodeVotes(bytes.subarray(slot * slotBytes), slot, identity);
+      return table?.rows.get(SYSTEM_GROUP)?.term ?? 0;
+    });
+    return Math.max(...terms);
   }
 
   mark(marker: Marker): Promise<unknown> {
@@ -112,13 +148,17 @@ export class ReplicaDirectory {
     return written;
   }
 
-  /** Deletes the member's files, and leaves the directory marked as obsolete. */
-  async discard(storeId: string | undefined): Promise<void> {
+  /**
+   * Deletes the member's files, and leaves the directory marked as obsolete. They are set aside instead
+   * if the record says that a restore has replaced their cluster.
+   */
+  async discard(storeId: string | undefined, record?: ClusterRecord): Promise<void> {
     const { disk, stores } = this.#ports;
     // Take the member's lock too: a process without `cluster` may be using the directory.
     const lock = await settled<DirectoryLock>((done) => disk.lock('', done));
     try {
       await this.mark({ storeId, isObsolete: true });
+      if (await this.#wasReplaced(record)) await this.#setAside();
       for (const path of memberFiles) await this.#removeFile(path);
       for (const [path, isOwn] of memberFolders) {
         const names = await unlessMissing(
@@ -133,6 +173,24 @@ export class ReplicaDirectory {
     } finally {
       await settled<null>((done) => lock.release(done));
     }
+  }
+
+  async #wasReplaced(record: ClusterRecord | undefined): Promise<boolean> {
+    if (record?.replacedClusters === undefined) return false;
+    const bytes = await this.#readFile(identityPath, identityBytesMax);
+    return bytes !== undefined && record.replacedClusters.includes(decodeIdentity(bytes).clusterId);
+  }
+
+  async #setAside(): Promise<void> {
+    const { disk, setAside } = this.#ports;
+    const files = memberFiles.filter((path) => path !== identityPath && path !== reservePath);
+    for (const [path, isOwn] of memberFolders) {
+      const names = await unlessMissing(
+        settled<readonly string[]>((done) => disk.list(path, done)),
+      );
+      files.push(...(names ?? []).filter(isOwn).map((name) => `${path}/${name}`));
+    }
+    if (setAside !== undefined) this.onSetAside(await setAside([...files, identityPath]));
   }
 
   async isBootstrapRequested(): Promise<boolean> {

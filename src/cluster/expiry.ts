@@ -2,13 +2,13 @@
 import { Objects } from '../member/archive/objects.ts';
 import { deleteArchive } from '../member/archive/read-archive.ts';
 import { deleteExpired } from '../member/archive/retention.ts';
-import type { Member } from '../member/member.ts';
+import type { MemberControl } from './member-control.ts';
 import type { ClusterSettings } from './options.ts';
 import { withTimeout } from './pacer.ts';
 import type { ClusterRecord, RecordRepository } from './record.ts';
 
 export interface ExpiryInit {
-  readonly member: Member;
+  readonly member: MemberControl;
   readonly records: RecordRepository;
   readonly settings: Pick<ClusterSettings, 'retentionMs'>;
   readonly record: ClusterRecord;

@@ -132,6 +132,14 @@ export class Finder {
     if (found.length > 0) this.#resolved = found;
   }
 
+  /** Members find each other through DNS after all their addresses have changed. */
+  async keepResolving(stopped: CancelSignal): Promise<void> {
+    while (this.#init.settings.dns !== undefined && !stopped.aborted) {
+      await this.resolve();
+      await sleep(this.#init.ports.clock, 2 * applyEveryMs, [stopped]);
+    }
+  }
+
   /** Closes the client connection to a cluster that has ended, and tells the application. */
   async dropConnection(): Promise<void> {
     if (this.connection !== undefined) this.#init.onConnection?.(undefined, false);

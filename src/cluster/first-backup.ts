@@ -3,11 +3,10 @@
  * because a restore needs a backup to keep fencing tokens growing.
  */
 import { type CancelSignal, whenFired } from '../base/cancel-signal.ts';
-import { SYSTEM_GROUP } from '../engine/ids.ts';
 import type { Archiver } from '../member/archive/archiver.ts';
-import type { Member } from '../member/member.ts';
 import type { Ports } from '../ports/ports.ts';
 import { NO_MEMBER } from '../raft/entry.ts';
+import type { MemberControl } from './member-control.ts';
 import type { CoordinatorRequest } from './messages.ts';
 import { messageOf } from './notices.ts';
 import type { ClusterSettings } from './options.ts';
@@ -15,9 +14,8 @@ import { withTimeout } from './pacer.ts';
 
 export interface FirstBackupInit {
   readonly ports: Ports;
-  readonly member: Member;
+  readonly member: MemberControl;
   readonly settings: ClusterSettings;
-  readonly stop: CancelSignal;
   readonly hasClaimed: boolean;
   readonly lacksBackup?: boolean | undefined;
   /** Undefined unless this member uploads the backup. */
@@ -58,7 +56,7 @@ export class FirstBackup {
   async complete(): Promise<string | undefined> {
     if (!this.isDue) return undefined;
     const { member, lacksBackup, markBackedUp } = this.#init;
-    const { leader } = member.engine.replica(SYSTEM_GROUP)!;
+    const { leader } = member;
     // If another member has become the coordinator, it uploads the backup instead.
     if (leader === NO_MEMBER || leader === member.id) {
       const obstacle = await this.#awaitUpload();
@@ -87,7 +85,7 @@ export class FirstBackup {
 
   /** Waits a limited time for the upload, and returns why it is not done yet, if so. */
   async #awaitUpload(): Promise<string | undefined> {
-    const { ports, settings, stop } = this.#init;
+    const { ports, settings, member } = this.#init;
     const archiver = this.#init.archiver();
     if (archiver === undefined) return 'the first backup has not started';
     this.#upload ??= this.#flush().catch((error: unknown) => {
@@ -101,7 +99,11 @@ export class FirstBackup {
         whenFired([signal], () => reject(archiver.failure ?? new Error('it is still uploading')));
       });
     try {
-      await withTimeout(ports.clock, { timeoutMs: settings.failAfterMs, parent: stop }, wait);
+      await withTimeout(
+        ports.clock,
+        { timeoutMs: settings.failAfterMs, parent: member.stopped },
+        wait,
+      );
       return undefined;
     } catch (error) {
       return `the first backup is not complete (${messageOf(error)})`;
@@ -111,7 +113,7 @@ export class FirstBackup {
   async #flush(): Promise<void> {
     const archiver = this.#init.archiver();
     if (archiver === undefined) return;
-    await archiver.flush(this.#init.stop);
+    await archiver.flush(this.#init.member.stopped);
     await archiver.catchUp();
     if (this.#state === 'missing') this.#state = 'due';
   }

@@ -7,8 +7,10 @@ export interface History {
   readonly clusterId: number;
   /** Absent without a bucket, and while an outage has kept the record from being read. */
   readonly storeId?: string | undefined;
-  /** The number of restores by an operator. Present if `storeId` is. */
+  /** The number of restores. Present if `storeId` is. */
   readonly restores?: number | undefined;
+  /** How many of them were automatic. The application goes on after those. */
+  readonly recoveries?: number | undefined;
 }
 
 /** A backend whose store an operator may restore while processes share its directory. */
@@ -32,20 +34,24 @@ export class KnownHistory {
   }
 
   /**
-   * Moves on to `next` if that certainly has every write seen so far, and returns whether it has.
+   * Moves on to `next` unless an operator has restored or replaced the data, and returns whether it has.
    * A Raft cluster never loses one, even if its record is deleted and recreated with a new store id.
    */
-  advance({ clusterId, storeId, restores }: History): boolean {
+  advance({ clusterId, storeId, restores = 0, recoveries = 0 }: History): boolean {
     const seen = this.#current;
     const isSameCluster = clusterId === seen?.clusterId;
     const isSameStore =
-      storeId !== undefined && storeId === seen?.storeId && restores === seen.restores;
+      storeId !== undefined &&
+      storeId === seen?.storeId &&
+      restores - recoveries === (seen.restores ?? 0) - (seen.recoveries ?? 0);
     if (seen !== undefined && !isSameCluster && !isSameStore) return false;
-    // A record has no cluster id between an operator's restore and the next start.
+    // A record has no cluster id between a restore and the next start.
+    const hasRecovered = isSameStore && recoveries > (seen.recoveries ?? 0);
+    const isStale = isSameStore && recoveries < (seen.recoveries ?? 0);
     const addsNothing =
       clusterId === 0 || (isSameCluster && (isSameStore || storeId === undefined));
-    if (addsNothing) return true;
-    const next = { clusterId, storeId, restores };
+    if (isStale || (addsNothing && !hasRecovered)) return true;
+    const next = { clusterId, storeId, restores, recoveries };
     this.#current = next;
     for (const listener of this.#listeners) listener(next);
     return true;

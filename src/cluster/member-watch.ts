@@ -1,9 +1,9 @@
 /** The coordinator's knowledge of the members, which it polls for reports. */
 import { QuorateError } from '../base/errors.ts';
 import type { GroupId } from '../engine/ids.ts';
-import type { Member } from '../member/member.ts';
 import type { MemberId } from '../raft/entry.ts';
-import { callMember, type Report } from './messages.ts';
+import type { MemberControl } from './member-control.ts';
+import type { Report } from './messages.ts';
 import type { MemberView } from './plan.ts';
 
 /** A member with its latest report. */
@@ -31,7 +31,7 @@ interface Entry {
 }
 
 export interface WatchInit {
-  readonly member: Member;
+  readonly member: MemberControl;
   readonly failAfterMs: number;
   ownReport(confirm: number | undefined): Report;
   /** Called with the groups in which a report confirms an assignment of voters. */
@@ -49,15 +49,14 @@ export class MemberWatch {
   /** Requests a report from each connected member that has no such request in flight. */
   poll(confirm: number | undefined): void {
     const { member } = this.#init;
-    const { system, peers } = member.engine;
-    const { members } = system.state;
+    const { members } = member.system;
     for (const id of this.#entries.keys()) {
       if (!members.some((each) => each.id === id)) this.#entries.delete(id);
     }
     for (const { id } of members) {
       const entry = this.#entry(id);
       if (id === member.id) this.#note(entry, member.nowMs(), this.#init.ownReport(confirm));
-      else if (!entry.isPolling && peers.isUp(id)) void this.#poll(id, entry, confirm);
+      else if (!entry.isPolling && member.isUp(id)) void this.#poll(id, entry, confirm);
     }
   }
 
@@ -65,7 +64,7 @@ export class MemberWatch {
   async reach(id: MemberId): Promise<void> {
     const { member, failAfterMs } = this.#init;
     if (id !== member.id)
-      await callMember(member, id, { type: 'report', confirm: undefined }, failAfterMs);
+      await member.call(id, { type: 'report', confirm: undefined }, failAfterMs);
   }
 
   /** Discounts a time in which this process was blocked, so that the others do not seem silent. */
@@ -78,8 +77,7 @@ export class MemberWatch {
   /** Permanent learners are left out: an operator manages them. */
   members(voters: readonly MemberId[]): Watched[] {
     const { member, failAfterMs } = this.#init;
-    const { system, peers } = member.engine;
-    const managed = system.state.members.filter(({ awaitsPromotion }) => awaitsPromotion !== true);
+    const managed = member.system.members.filter(({ awaitsPromotion }) => awaitsPromotion !== true);
     return managed.map(({ id, name, address }) => {
       const { sinceMs, report, requestedMs, respondedMs, isUnmanaged } = this.#entry(id);
       const isVoter = voters.includes(id);
@@ -88,8 +86,8 @@ export class MemberWatch {
       const isDisconnected =
         id !== member.id &&
         (isVoter || report !== undefined) &&
-        !peers.isUp(id) &&
-        peers.silentMs(id) >= failAfterMs / 3;
+        !member.isUp(id) &&
+        member.silentMs(id) >= failAfterMs / 3;
       const isSilent = isDisconnected || silentMs >= failAfterMs;
       const state = isSilent ? 'silent' : stateOf(report, isVoter);
       const place = { zone: report?.zone ?? '', host: report?.host ?? '' };
@@ -100,6 +98,7 @@ export class MemberWatch {
         ...place,
         state,
         isVoter,
+        isNew: report?.isNew,
         report,
         requestedMs,
         silentMs,
@@ -132,7 +131,7 @@ export class MemberWatch {
     entry.isPolling = true;
     try {
       const request = { type: 'report', confirm } as const;
-      this.#note(entry, requestedMs, await callMember<Report>(member, id, request, failAfterMs));
+      this.#note(entry, requestedMs, await member.call<Report>(id, request, failAfterMs));
     } catch (err) {
       if (err instanceof QuorateError && err.code === 'unknown-command') {
         entry.isUnmanaged = true;
@@ -160,5 +159,6 @@ export class MemberWatch {
 function stateOf(report: Report | undefined, isVoter: boolean): MemberView['state'] {
   if (report !== undefined && report.leaving !== 'no') return 'leaving';
   if (report?.isFaulty === true) return 'faulty';
-  return isVoter || report?.isCaughtUp === true ? 'ready' : 'starting';
+  if (!isVoter && report?.isCaughtUp !== true) return 'starting';
+  return report?.isRetiring === true ? 'retiring' : 'ready';
 }

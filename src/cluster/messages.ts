@@ -6,13 +6,12 @@ import { QuorateError } from '../base/errors.ts';
 import { joinBytes } from '../base/join-bytes.ts';
 import { parseJson } from '../base/json.ts';
 import { encodeJson } from '../base/json-bytes.ts';
-import { callKinds } from '../engine/call-kinds.ts';
 import type { GroupId } from '../engine/ids.ts';
 import type { ArchivedGroup } from '../member/archive/archive.ts';
 import type { ManagedStatus } from '../member/cluster/manager.ts';
 import { operatorRequestKinds } from '../member/cluster/operator-calls.ts';
-import type { Member } from '../member/member.ts';
 import type { MemberId } from '../raft/entry.ts';
+import type { Grant } from './lease.ts';
 import type { Place } from './plan.ts';
 import type { Endpoint } from './record.ts';
 
@@ -36,10 +35,32 @@ export type CoordinatorRequest =
   | { readonly type: 'withdraw'; readonly id: string }
   /** A member asks whether it is ready, or may leave. `id` is new for each wait. */
   | { readonly type: 'ask'; readonly id: string }
-  | { readonly type: 'status' };
+  | { readonly type: 'status' }
+  /** A member asks for its share of the lease, which should cover sessions of this length. */
+  | { readonly type: 'lease'; readonly sessionTtlMs: number };
+
+/** Asks for an upload. A caller that repeats its request passes the ticket that it got. */
+export interface FlushRequest {
+  readonly type: 'flush';
+  readonly ticket?: string | undefined;
+}
+
+export interface FlushProgress {
+  /** Absent once the upload is complete. */
+  readonly ticket?: string | undefined;
+  /** Why the upload is not making progress, if that is known. */
+  readonly failure?: string | undefined;
+  readonly lacksBucket?: boolean;
+}
+
+/** A member that cannot use its bucket reads and swaps the record through another one. */
+export type RecordRequest =
+  | { readonly type: 'get-record' }
+  | { readonly type: 'swap-record'; readonly text: string; readonly expected?: string | undefined };
 
 export type RolesRequest =
-  | (CoordinatorRequest & { readonly isForwarded?: boolean })
+  | ((CoordinatorRequest | FlushRequest) & { readonly isForwarded?: boolean })
+  | RecordRequest
   | { readonly type: 'position' }
   /**
    * `confirm` is the revision of an assignment of voters. The member reports which of the groups
@@ -58,6 +79,12 @@ export interface Report extends Place {
   readonly mustStay: boolean;
   /** `urgent` once it can no longer wait for a successor to catch up. */
   readonly leaving: 'no' | 'yes' | 'urgent';
+  /** It is closing, and should give its vote away while it drains. Like those below, new in 0.5. */
+  readonly isRetiring?: boolean | undefined;
+  /** It is on probation. */
+  readonly isNew?: boolean | undefined;
+  /** It wants automatic recovery. */
+  readonly recovers?: boolean | undefined;
 }
 
 /** A member's log position. An operator's restore uses it to find the most up-to-date survivor. */
@@ -95,6 +122,8 @@ export interface Verdict {
    * and its data stays on their volumes.
    */
   readonly mayStop?: boolean;
+  /** In response to `lease`. Absent if the coordinator doesn't hold the lease. */
+  readonly grant?: Grant | undefined;
 }
 
 export function encodeRequest(request: RolesRequest): Uint8Array {
@@ -111,7 +140,17 @@ export function decodeRequest(bytes: Uint8Array): RolesRequest {
     case 'report':
     case 'position':
     case 'status':
+    case 'get-record':
       return request;
+    case 'lease':
+      if (Number.isFinite(request.sessionTtlMs)) return request;
+      break;
+    case 'flush':
+      if (isText(request.ticket ?? '')) return request;
+      break;
+    case 'swap-record':
+      if (typeof request.text === 'string' && isText(request.expected ?? '')) return request;
+      break;
     case 'ask':
     case 'withdraw':
       if (isText(request.id)) return request;
@@ -132,30 +171,4 @@ export function decodeMessage<Message>(bytes: Uint8Array): Message {
   } catch (cause) {
     throw new QuorateError('malformed-message', 'a message about roles is not JSON', { cause });
   }
-}
-
-/** @throws QuorateError `unreachable`, `timeout`, or `unknown-command` from an unmanaged member */
-export function callMember<Response>(
-  member: Member,
-  to: MemberId,
-  request: RolesRequest,
-  timeoutMs: number,
-): Promise<Response> {
-  return new Promise<Uint8Array>((resolve, reject) => {
-    const payload = encodeRequest(request);
-    const deadlineMs = member.nowMs() + timeoutMs;
-    const unlisten = member.manager!.onStop(() =>
-      reject(new QuorateError('closing', 'this member has closed')),
-    );
-    member.engine.peers.call(
-      to,
-      { kind: callKinds.clientOperator, payload, deadlineMs },
-      (result) => {
-        unlisten();
-        if (result.ok) resolve(result.value.slice());
-        else reject(result.error);
-      },
-    );
-    member.wake();
-  }).then((bytes) => decodeMessage<Response>(bytes));
 }

@@ -37,6 +37,11 @@ const gauges: readonly ClusterGauge[] = [
     help: 'The age of the oldest change that is not in the bucket yet.',
     read: ({ backupAgeMs }) => (backupAgeMs === undefined ? [] : [[{}, backupAgeMs / 1000]]),
   },
+  {
+    name: 'quorate_cluster_recoveries',
+    help: 'Automatic recoveries of the store so far. Each may have lost writes.',
+    read: ({ recoveries }) => (recoveries === undefined ? [] : [[{}, recoveries]]),
+  },
 ];
 
 /** What {@link registerMetrics} exports, for a replica that runs no member yet. */

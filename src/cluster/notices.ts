@@ -29,7 +29,17 @@ export class Notices {
 }
 
 export function restoreAdvice(location: string): string {
-  return `If a majority of the voters is permanently gone, run: quorate restore --bucket ${shellWord(location)}`;
+  return `If a majority of the voters is permanently gone, run: ${restoreCommand(location)}`;
+}
+
+export function restoreCommand(location: string): string {
+  return `quorate restore --bucket ${shellWord(location)}`;
+}
+
+/** What happens next to a cluster that is down. @param leaseMs set if this replica would recover it */
+export function downAdvice(location: string, leaseMs: number | undefined): string {
+  if (leaseMs === undefined) return restoreAdvice(location);
+  return `Unless it returns, it is recovered automatically once its lease has not been renewed for ${leaseMs} ms`;
 }
 
 /** Quotes text for a command that an operator may paste. */

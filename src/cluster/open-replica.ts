@@ -12,7 +12,7 @@ import type { Ports } from '../ports/ports.ts';
 import { isAuthenticated } from './addresses.ts';
 import { BucketAccess } from './bucket-access.ts';
 import type { Access } from './cluster-connection.ts';
-import { ReplicaDirectory } from './directory.ts';
+import { ReplicaDirectory, type SetAside } from './directory.ts';
 import { KnownHistory } from './history.ts';
 import { type ClusterMemberOptions, clusterSettings } from './options.ts';
 import { RecordRepository } from './record.ts';
@@ -21,6 +21,7 @@ import { ClusterReplica, type ReplicaInit } from './replica.ts';
 /** The platform interfaces of a member, plus those that only a self-managing replica needs. */
 export interface ClusterPorts extends Ports {
   readonly hostName?: string;
+  readonly setAside?: SetAside;
   /** @throws QuorateError `invalid-config` */
   openBucket?(bucket: string | BucketOptions | Bucket, use: BucketUse): Promise<OpenedBucket>;
 }
@@ -94,6 +95,12 @@ export async function openManagedMember(
   signal?.throwIfAborted();
   if (options.cluster.role === 'client')
     throw wrongValue('cluster.role', 'client', '`auto` for a member: use connect() for a client');
+  if (options.cluster.recover === 'auto')
+    throw wrongValue(
+      'cluster.recover',
+      'auto',
+      '`manual` for a member: only openStore() honours the lease',
+    );
   const stop = new CancelController();
   const unlisten = whenFired([signal], (reason) => stop.fire(reason));
   let replica: ClusterReplica | undefined;

@@ -8,6 +8,7 @@ import type { Archive, ArchivedGroup } from '../member/archive/archive.ts';
 import {
   type ArchivedState,
   deleteArchive,
+  readArchive,
   writeSnapshot,
 } from '../member/archive/read-archive.ts';
 import { inspectBackup } from '../member/backup/backup-source.ts';
@@ -22,10 +23,12 @@ import {
 import {
   type ClusterRecord,
   firstRecord,
+  type Loss,
   type RecordRepository,
   type Recovery,
   recordKey,
 } from './record.ts';
+import { type Replacement, restored } from './record-changes.ts';
 import {
   bestSurvivor,
   copySurvivor,
@@ -37,6 +40,8 @@ import {
 export interface RestoreInit extends SurvivorHost, BackupHost {
   /** Restores although the cluster may still have a quorum. */
   readonly force?: boolean | undefined;
+  /** For an automatic recovery: the record in which the lease was revoked. */
+  readonly revoked?: ClusterRecord | undefined;
   /** A stopped replica's directory to restore from. */
   readonly directory?:
     | { readonly path: string; readonly clusterId: number; backup(): AsyncIterable<Uint8Array> }
@@ -74,8 +79,10 @@ const repeats =
 
 /** @throws QuorateError `unsafe-change` if the cluster is running, or an error of the bucket or backup */
 export async function planRestore(init: RestoreInit): Promise<RestorePlan> {
-  const { records, force = false } = init;
-  const { record, lack } = await readRecord(init, force);
+  const { records, force = false, revoked } = init;
+  const { record, lack } = revoked
+    ? { record: revoked, lack: undefined }
+    : await readRecord(init, force);
   const surveying = findSurvivors(init, record).then((survey) => {
     if (!force) checkStopped(survey);
     return survey;
@@ -91,7 +98,12 @@ export async function planRestore(init: RestoreInit): Promise<RestorePlan> {
     if (prepare === undefined) return;
     const recovery = await prepare();
     await checkIdle();
-    await reseal(records, record, recovery, lack);
+    await reseal(
+      records,
+      record,
+      { recovery, loss: revoked && (await lossOf(init, recovery)) },
+      lack,
+    );
   };
   return { ...outcome, unreachable, apply };
 }
@@ -115,7 +127,7 @@ export async function planCopy(init: RestoreInit, into: RecordRepository): Promi
     const archive = access.archive(access.randomId(), keys);
     await uploaded(archive, () => writeSnapshot(archive, state.source.read()));
     const first = firstRecord(access.randomId(), 0, archive.id);
-    await reseal(into, first, { archive: archive.id, restores: 0 }, 'missing');
+    await reseal(into, first, { recovery: { archive: archive.id, restores: 0 } }, 'missing');
   };
   const loss = `The copy has the writes up to ${new Date(state.timeMs).toISOString()}. Replicas that start on it run its pending jobs and schedules.`;
   return { source: 'backup', backupTimeMs: state.timeMs, unreachable: [], loss, apply };
@@ -198,6 +210,8 @@ async function choose(
   const found = await verifiedBackup().catch((error: unknown) => {
     const isUnreadable =
       hasCode(error, 'backup-damaged') || (force && hasCode(error, 'wrong-secret'));
+    // Without the backup, nothing shows that a survivor has every flushed write.
+    if (init.revoked !== undefined) throw error;
     if (!isUnreadable || bestSurvivor(usable, undefined) === undefined) throw error;
     return undefined;
   });
@@ -243,39 +257,28 @@ export function isSealedWith({ sealed }: ClusterRecord, { groups }: ArchivedStat
   return sealed?.groups.every(isReached) === true;
 }
 
+/** @throws QuorateError `backup-damaged` instead of starting an empty store automatically */
+async function lossOf({ records, keys }: RestoreInit, { archive, atMs }: Recovery): Promise<Loss> {
+  const at = atMs === undefined ? {} : { atMs };
+  const state = archive && (await readArchive(records.access.archive(archive, keys), at));
+  if (!state) throw new QuorateError('backup-damaged', 'the bucket has no backup');
+  return { atMs: Math.floor(records.access.ports.clock.wallMs()), keptUntilMs: state.timeMs };
+}
+
 async function reseal(
   records: RecordRepository,
   planned: ClusterRecord,
-  recovery: Recovery,
+  chosen: Pick<Replacement, 'recovery' | 'loss'>,
   lack: Lack,
 ): Promise<void> {
   const archive = records.access.randomId();
-  const { restores } = planned;
-  const replacedMs = Math.floor(records.access.ports.clock.wallMs());
-  const known = planned.formerArchives.map(({ id }) => id);
-  const replaced = [...new Set([planned.archive, recovery.archive ?? planned.archive])]
-    .filter((id) => !known.includes(id))
-    .map((id) => ({ id, restores, replacedMs }));
+  const nowMs = Math.floor(records.access.ports.clock.wallMs());
   // Replicas start no empty store beside a backup, so the record may be absent for a moment.
   if (lack === 'damaged' && (await readRecord({ records, keys: [] }, true)).lack === 'damaged')
     await records.access.request(undefined, (bucket, options) => bucket.delete(recordKey, options));
-  const record = await records.update((current) => {
-    const found = current ?? (lack === undefined ? undefined : planned);
-    const isSame = found?.storeId === planned.storeId && found.epoch === planned.epoch;
-    if (!isSame || found.state !== planned.state) return undefined;
-    return {
-      storeId: found.storeId,
-      epoch: found.epoch + 1,
-      clusterId: 0,
-      state: 'sealed',
-      members: [],
-      archive,
-      restores: restores + 1,
-      recovery,
-      formerArchives: [...found.formerArchives, ...replaced],
-      revision: 0,
-    };
-  });
+  const record = await records.update((found) =>
+    restored(found ?? (lack && planned), planned, { ...chosen, archive, nowMs }),
+  );
   if (record?.archive === archive) return;
   const text = 'the cluster has sealed, restarted or taken over meanwhile, so nothing was restored';
   throw new QuorateError('unsafe-change', text);

@@ -5,6 +5,7 @@ import { parseAddress } from '../engine/peers/address.ts';
 import { engineDefaults } from '../engine/settings.ts';
 import type { MemberOptions } from '../member/options.ts';
 import type { Bucket, BucketOptions } from '../ports/bucket.ts';
+import { timerDelayMsMax } from '../ports/clock.ts';
 
 /** How identical replicas find each other and share the work. Set `bucket`, `dns` or both. */
 export interface ClusterOptions {
@@ -44,6 +45,21 @@ export interface ClusterOptions {
    * Keep it below the platform's grace period. Default 20,000.
    */
   readonly leaveTimeoutMs?: number | undefined;
+  /**
+   * How long a replica counts as new. A new one displaces no healthy voter, and new ones don't
+   * become a majority beside an established voter. Default 30,000.
+   */
+  readonly probationMs?: number | undefined;
+  /**
+   * `auto` restores the store without an operator when most voters are lost, which can lose writes that
+   * were not flushed. The store then pauses while it cannot renew its lease in the bucket. It needs
+   * `bucket` and `openStore()`. Default `manual`.
+   */
+  readonly recover?: 'manual' | 'auto' | undefined;
+  /** With `recover: 'auto'`: how long the lease in the bucket lasts. At least 100. Default 30,000. */
+  readonly leaseMs?: number | undefined;
+  /** How often changes are uploaded to the bucket, unless `flush()` asks for it. Default 1,000. */
+  readonly backupEveryMs?: number | undefined;
 }
 
 /** Options of `openMember()` for a cluster that manages its own membership. */
@@ -69,6 +85,10 @@ const clusterOptionNames: NamesOf<ClusterOptions> = {
   failAfterMs: 'number',
   forgetAfterMs: 'number',
   leaveTimeoutMs: 'number',
+  probationMs: 'number',
+  recover: ['manual', 'auto'],
+  leaseMs: 'number',
+  backupEveryMs: 'number',
 };
 
 /** The validated options, with defaults. */
@@ -84,13 +104,22 @@ export interface ClusterSettings {
   readonly failAfterMs: number;
   readonly forgetAfterMs: number;
   readonly leaveTimeoutMs: number;
+  readonly probationMs: number;
+  readonly recovers: boolean;
+  readonly leaseMs: number;
+  readonly backupEveryMs: number;
+  /** The TTL of this replica's sessions, in the whole seconds that the cluster grants. */
+  readonly sessionTtlMs: number;
 }
 
 const dnsPortDefault = 7400;
 const labelCharactersMax = 253;
 
 /** @throws QuorateError `invalid-config` */
-export function clusterSettings(options: ClusterMemberOptions, hostName: string): ClusterSettings {
+export function clusterSettings(
+  options: ClusterMemberOptions & { readonly sessionTtlMs?: number },
+  hostName: string,
+): ClusterSettings {
   const { cluster, settings } = options;
   checkOptions(cluster, clusterOptionNames, true);
   if (!cluster.bucket && !cluster.dns) {
@@ -100,6 +129,10 @@ export function clusterSettings(options: ClusterMemberOptions, hostName: string)
   if (options.discovery !== undefined) {
     const text = '`discovery` cannot be combined with `cluster`, which finds the members itself';
     throw new QuorateError('invalid-config', text, { details: { setting: 'discovery' } });
+  }
+  if (cluster.recover === 'auto' && !cluster.bucket) {
+    const text = "`cluster.recover: 'auto'` needs a `bucket`, which holds the lease and the backup";
+    throw new QuorateError('invalid-config', text, { details: { setting: 'cluster.recover' } });
   }
   const tickMs = options.tickMs ?? settings?.tickMs ?? engineDefaults.tickMs;
   const electionTimeoutMs = tickMs * (settings?.electionTicks ?? engineDefaults.electionTicks);
@@ -115,6 +148,11 @@ export function clusterSettings(options: ClusterMemberOptions, hostName: string)
     failAfterMs: duration('failAfterMs', cluster.failAfterMs ?? 3 * electionTimeoutMs, 1),
     forgetAfterMs: duration('forgetAfterMs', cluster.forgetAfterMs ?? 60_000, 0),
     leaveTimeoutMs: duration('leaveTimeoutMs', cluster.leaveTimeoutMs ?? 20_000, 0),
+    probationMs: duration('probationMs', cluster.probationMs ?? 30_000, 0),
+    recovers: cluster.recover === 'auto',
+    leaseMs: delay('leaseMs', cluster.leaseMs ?? 30_000, 100),
+    backupEveryMs: delay('backupEveryMs', cluster.backupEveryMs ?? 1_000, 1),
+    sessionTtlMs: Math.max(2, Math.ceil((options.sessionTtlMs ?? 10_000) / 1000) || 0) * 1000,
   };
 }
 
@@ -131,6 +169,11 @@ function count(name: string, value: number, min: number): number {
 function duration(name: string, value: number, min: number): number {
   if (value >= min) return value;
   throw wrongValue(`cluster.${name}`, value, `${min} or more`);
+}
+
+function delay(name: string, value: number, min: number): number {
+  if (value >= min && value <= timerDelayMsMax) return value;
+  throw wrongValue(`cluster.${name}`, value, `from ${min} to ${timerDelayMsMax}`);
 }
 
 function label(text: string): string {

@@ -7,11 +7,13 @@ export interface Place {
   readonly host: string;
 }
 
-/** A member as the coordinator sees it. Only a `ready` one can be given a vote. */
+/** A member as the coordinator sees it. A `retiring` one is closing, but still drains its work. */
 export interface MemberView extends Place {
   readonly id: MemberId;
-  readonly state: 'ready' | 'starting' | 'faulty' | 'leaving' | 'silent';
+  readonly state: 'ready' | 'starting' | 'faulty' | 'retiring' | 'leaving' | 'silent';
   readonly isVoter: boolean;
+  /** It is on probation: its process has only just started, and may belong to a failing release. */
+  readonly isNew?: boolean | undefined;
 }
 
 export interface VoterRules {
@@ -21,30 +23,50 @@ export interface VoterRules {
    * is safe only with a bucket: it decides which of the two continues if they lose contact.
    */
   readonly mayShrink: boolean;
+  /** Without a bucket, two voters are worse than three that include two new ones. */
+  readonly hasBucket?: boolean | undefined;
 }
 
 /** One more zone outweighs any number of hosts. */
 const zoneScore = 100;
 
-/** The next voters, ascending; undefined if no member is ready. */
+/** The voters that the cluster should have, ascending; undefined if no member can vote. */
 export function chooseVoters(
   members: readonly MemberView[],
-  { voters: target, mayShrink }: VoterRules,
+  { voters: target, mayShrink, hasBucket = false }: VoterRules,
 ): MemberId[] | undefined {
-  const ready = members.filter(({ state }) => state === 'ready');
-  if (ready.length === 0) return undefined;
+  const eligible = eligibleMembers(members);
+  if (eligible.length === 0) return undefined;
+  // Newcomers only fill vacancies, and do not outvote the established members.
+  const newcomers = eligible.filter(({ isNew, isVoter }) => isNew === true && !isVoter);
+  const preferred = eligible.filter((each) => !newcomers.includes(each));
+  const established = eligible.filter(({ isNew }) => isNew !== true).length;
+  const usable =
+    hasBucket && established > 0
+      ? Math.min(eligible.length, Math.max(preferred.length, 2 * established))
+      : eligible.length;
   const failed = members.filter(
     ({ isVoter, state }) => isVoter && (state === 'silent' || state === 'faulty'),
   );
   // A failed voter may return, so it stays a voter while the others remain a majority.
-  const spareVoters = Math.min(target - ready.length, ready.length - 1);
+  const spareVoters = Math.min(target - usable, usable - 1);
   const kept = mayShrink ? [] : failed.slice(0, Math.max(0, spareVoters));
-  const available = Math.min(target, ready.length);
+  const available = Math.min(target, usable);
   // Four voters tolerate no more failures than three.
   const isWasteful =
     kept.length === 0 && available > 2 && available < target && available % 2 === 0;
-  const chosen = bestSpread(ready, isWasteful ? available - 1 : available);
+  const count = isWasteful ? available - 1 : available;
+  const chosen = fill(bestSpread(preferred, Math.min(count, preferred.length)), newcomers, count);
   return [...chosen, ...kept].map(({ id }) => id).sort((a, b) => a - b);
+}
+
+/** Members that are closing vote only if no other can, and then the voters don't grow again. */
+function eligibleMembers(members: readonly MemberView[]): MemberView[] {
+  const ready = members.filter(({ state }) => state === 'ready');
+  if (ready.length > 0) return ready;
+  const retiring = members.filter(({ state }) => state === 'retiring');
+  const voting = retiring.filter(({ isVoter }) => isVoter);
+  return voting.length > 0 ? voting : retiring;
 }
 
 /** The members that are not needed as voters or standbys. */

@@ -3,21 +3,28 @@
  * the member's address there, takes over if the other of two voters fails, and stops the member
  * when the record names another cluster.
  */
-import type { CancelSignal } from '../base/cancel-signal.ts';
 import { QuorateError } from '../base/errors.ts';
-import { SYSTEM_GROUP } from '../engine/ids.ts';
 import { deleteArchive } from '../member/archive/read-archive.ts';
-import type { Member } from '../member/member.ts';
 import type { MemberId } from '../raft/entry.ts';
 import type { ReplicaDirectory } from './directory.ts';
-import { messageOf, Notices, restoreAdvice } from './notices.ts';
+import type { MemberControl } from './member-control.ts';
+import { downAdvice, messageOf, Notices } from './notices.ts';
 import type { ClusterSettings } from './options.ts';
-import { areGroupsDown } from './own-state.ts';
 import { Pacer } from './pacer.ts';
-import { type ClusterRecord, firstRecord, type RecordRepository } from './record.ts';
-import { claimTakeover, failedPartner, isRunning, type PairHost } from './takeover.ts';
+import {
+  type ClusterRecord,
+  firstRecord,
+  isRunning,
+  type RecordChange,
+  type RecordRepository,
+} from './record.ts';
+import { takenOver } from './record-changes.ts';
+import { relayRoutes } from './record-relay.ts';
+import { failedPartner } from './takeover.ts';
 
-export interface KeeperInit extends PairHost {
+export interface KeeperInit {
+  readonly member: MemberControl;
+  readonly records: RecordRepository;
   readonly settings: ClusterSettings;
   readonly directory: ReplicaDirectory;
   /** Undefined for an existing member that is switching to `cluster`. */
@@ -36,42 +43,77 @@ export interface KeeperInit extends PairHost {
 export const readEveryMs = 5_000;
 const retryMs = 500;
 
-export class RecordKeeper implements PairHost {
-  readonly member: Member;
+export class RecordKeeper {
   readonly records: RecordRepository;
-  readonly clusterId: number;
-  readonly stop: CancelSignal;
   /** Undefined until a member that is switching to `cluster` has found or created the record. */
   storeId: string | undefined;
   readonly #init: KeeperInit;
+  readonly #member: MemberControl;
   readonly #pacer: Pacer;
   readonly #outage: Notices;
   readonly #noQuorum: Notices;
+  #isStarted = false;
+  #isRelayed = false;
   #partner: MemberId | undefined;
   #hadLeader = false;
   #isDeleting = false;
 
   constructor(init: KeeperInit) {
-    this.member = init.member;
+    this.#member = init.member;
     this.records = init.records;
-    this.clusterId = init.clusterId;
-    this.stop = init.stop;
     this.storeId = init.storeId;
     this.#init = init;
     const { clock } = init.records.access.ports;
-    this.#pacer = new Pacer(clock, init.stop);
+    this.#pacer = new Pacer(clock, init.member.stopped);
     this.#outage = new Notices(clock, init.member.logger, 2 * retryMs);
     this.#noQuorum = new Notices(clock, init.member.logger, 3 * init.settings.failAfterMs);
   }
 
-  /** The latest record, if it is this cluster's. */
+  /** The latest record, if it is this cluster's and the member's claim is not provisional. */
   get record(): ClusterRecord | undefined {
     const { latest } = this.records;
-    return isRunning(latest, this.clusterId) ? latest : undefined;
+    return this.#isStarted && isRunning(latest, this.#member.clusterId) ? latest : undefined;
+  }
+
+  /** The store's id while the member's claim is provisional. */
+  get claimedStoreId(): string | undefined {
+    return this.#isStarted ? undefined : this.storeId;
+  }
+
+  /** Whether the latest attempt to use the record succeeded, directly or through another member. */
+  get isWorking(): boolean {
+    return this.records.access.isHealthy || this.#isRelayed;
+  }
+
+  /** Runs until the member stops. */
+  start(): void {
+    this.#isStarted = true;
+    void this.#run();
   }
 
   wake(): void {
     this.#pacer.wake();
+  }
+
+  /** Like {@link RecordRepository.update}, through another member if the own bucket fails. */
+  async update(change: RecordChange): Promise<ClusterRecord | undefined> {
+    const { records } = this;
+    const { ownRoute } = records;
+    const { stopped } = this.#member;
+    const relays = relayRoutes(this.#member);
+    let failure: unknown;
+    for (const route of this.#isRelayed ? [...relays, ownRoute] : [ownRoute, ...relays]) {
+      try {
+        const record = await records.update(change, stopped, route);
+        this.#isRelayed = route !== ownRoute;
+        return record;
+      } catch (error) {
+        if (stopped.aborted) throw error;
+        if (route === ownRoute) failure = error;
+      }
+    }
+    this.#isRelayed = false;
+    throw failure;
   }
 
   /**
@@ -79,49 +121,62 @@ export class RecordKeeper implements PairHost {
    * request.
    */
   check(): void {
-    const { member, record } = this;
+    const member = this.#member;
+    const { record } = this;
+    const { settings } = this.#init;
     const before = this.#partner;
-    this.#partner = record && failedPartner(member, record, this.#init.settings.failAfterMs);
+    const isNamed = record?.pair !== undefined || record?.sole !== undefined;
+    this.#partner = isNamed
+      ? failedPartner(member.partnerView(settings.failAfterMs), record)
+      : undefined;
     // Reread the record if the leader is gone: it may have just enabled two-voter takeover there.
-    if (this.#partner !== before || (this.#hadLeader && !this.#hasLeader)) this.wake();
-    this.#hadLeader = this.#hasLeader;
+    if (this.#partner !== before || (this.#hadLeader && !member.hasLeader)) this.wake();
+    this.#hadLeader = member.hasLeader;
     this.#standIn();
-    if (this.#hasLeader && !areGroupsDown(member)) return this.#noQuorum.reset();
-    const advice = restoreAdvice(this.records.access.opened.location);
-    this.#noQuorum.waiting(`the cluster has no quorum${member.engine.obstacle}. ${advice}`);
+    if (member.hasQuorum) return this.#noQuorum.reset();
+    const advice = downAdvice(
+      this.records.access.opened.location,
+      settings.recovers ? record?.lease?.durationMs : undefined,
+    );
+    this.#noQuorum.waiting(`the cluster has no quorum${member.obstacle}. ${advice}`);
   }
 
-  /** Runs until the member stops. */
-  async run(): Promise<void> {
-    while (!this.stop.aborted) {
+  async #run(): Promise<void> {
+    const member = this.#member;
+    const { stopped } = member;
+    while (!stopped.aborted) {
       let waitMs = retryMs;
       try {
         await this.#synchronize();
+        if (this.#isRelayed) await this.#retryOwnBucket();
         this.#outage.reset();
-        if (!this.stop.aborted && this.#hasLeader && this.record !== undefined)
-          waitMs = readEveryMs;
+        if (!stopped.aborted && member.hasQuorum && this.record !== undefined) waitMs = readEveryMs;
       } catch (error) {
-        if (!this.stop.aborted)
+        if (!stopped.aborted)
           this.#outage.waiting(`cannot use the cluster's record: ${messageOf(error)}`);
       }
       await this.#pacer.wait(waitMs);
     }
   }
 
-  /** A standby never campaigns, so it goes on naming a leader that is gone. */
-  get #hasLeader(): boolean {
-    const { engine, id: self } = this.member;
-    const { leader } = engine.replica(SYSTEM_GROUP)!;
-    return leader === self || engine.peers.isUp(leader);
+  async #retryOwnBucket(): Promise<void> {
+    await this.records.read(this.#member.stopped);
+    this.#isRelayed = false;
   }
 
   async #synchronize(): Promise<void> {
-    if (this.#partner !== undefined) await claimTakeover(this, this.#partner);
-    if (this.stop.aborted) return;
+    const member = this.#member;
+    const { stopped, clusterId, id: by } = member;
+    const evicted = this.#partner;
+    if (evicted !== undefined) {
+      const mayNameSole = member.knows('release-0.5');
+      await this.update((found) => takenOver(found, clusterId, { by, evicted }, mayNameSole));
+    }
+    if (stopped.aborted) return;
     this.#standIn();
-    const record = await this.records.update((found) => this.#maintained(found), this.stop);
-    if (this.stop.aborted || record === undefined) return;
-    if (!isRunning(record, this.clusterId)) return this.#yieldTo(record);
+    const record = await this.update((found) => this.#maintained(found));
+    if (stopped.aborted || record === undefined) return;
+    if (!isRunning(record, clusterId)) return this.#yieldTo(record);
     this.#init.onRecord(record);
     this.#standIn();
     void this.#deleteExpired(record);
@@ -133,14 +188,14 @@ export class RecordKeeper implements PairHost {
 
   /** The record with this member's address and without removed members; undefined if it is current. */
   #maintained(found: ClusterRecord | undefined): ClusterRecord | undefined {
-    if (this.stop.aborted) return undefined;
-    const { member, clusterId } = this;
+    const member = this.#member;
+    if (member.stopped.aborted) return undefined;
     // Recreate a missing record only with a leader. Without one, this member's cluster may be
     // obsolete.
-    const record = found ?? (this.#hasLeader ? this.#newRecord() : undefined);
-    if (!isRunning(record, clusterId)) return undefined;
-    const { removed } = member.engine.system.state;
-    const own = { id: member.id, name: member.name, address: member.advertise };
+    const record = found ?? (member.hasLeader ? this.#newRecord() : undefined);
+    if (!isRunning(record, member.clusterId)) return undefined;
+    const { removed } = member.system;
+    const own = member.entry;
     const isOwn = ({ id }: { readonly id: MemberId }) => id === own.id;
     const isListed = record.members.find(isOwn)?.address === own.address;
     const kept = record.members.filter(({ id }) => !removed.includes(id));
@@ -157,19 +212,16 @@ export class RecordKeeper implements PairHost {
    */
   #newRecord(): ClusterRecord {
     const { access } = this.records;
-    const first = firstRecord(access.randomId(), this.clusterId, access.randomId());
-    const { storeId, epoch, restores } = this.record ?? first;
-    return { ...first, storeId, epoch, restores };
+    const first = firstRecord(access.randomId(), this.#member.clusterId, access.randomId());
+    const { storeId, epoch, restores, recoveries, loss } = this.record ?? first;
+    return { ...first, storeId, epoch, restores, recoveries, loss };
   }
 
   #standIn(): void {
-    const { member } = this;
+    const member = this.#member;
     const takeover = this.record?.takeover;
-    const { standIn } = member.engine.messages;
-    if (takeover?.by !== member.id || standIn.replaces(takeover.evicted)) return;
-    standIn.evict(takeover.evicted);
-    member.wake();
-    const name = member.engine.system.member(takeover.evicted)?.name;
+    if (takeover?.by !== member.id || !member.standInFor(takeover.evicted)) return;
+    const name = member.system.members.find(({ id }) => id === takeover.evicted)?.name;
     const fields = { name, epoch: this.record?.epoch };
     member.logger.warn(fields, 'the other voter has failed; this member continues alone');
   }
@@ -178,33 +230,33 @@ export class RecordKeeper implements PairHost {
     const { location } = this.records.access.opened;
     if (record.storeId === this.storeId) {
       const text = `the cluster of this member has been replaced in epoch ${record.epoch}`;
-      return this.member.stop(new QuorateError('removed-member', text));
+      return this.#member.stop(new QuorateError('removed-member', text));
     }
     const error = foreignRecordError(location);
     // A member that has been serving only logs the error: running without a backup beats stopping.
     if (this.storeId !== undefined) throw error;
-    this.member.stop(error);
+    this.#member.stop(error);
   }
 
   /** Deletes one backup that a restore has replaced, once its retention period is over. */
   async #deleteExpired({ formerArchives }: ClusterRecord): Promise<void> {
     const { settings } = this.#init;
-    const { member, records, stop } = this;
+    const { access } = this.records;
+    const { stopped, clusterId, logger } = this.#member;
     const expired = formerArchives.find(
-      ({ replacedMs }) => member.wallMs() - replacedMs > settings.retentionMs,
+      ({ replacedMs }) => access.ports.clock.wallMs() - replacedMs > settings.retentionMs,
     );
     if (expired === undefined || this.#isDeleting || !this.#init.isBackedUp()) return;
     this.#isDeleting = true;
     try {
-      await deleteArchive(records.access.archive(expired.id, settings.keys), { signal: stop });
-      await records.update((record) => {
-        if (!isRunning(record, this.clusterId)) return undefined;
+      await deleteArchive(access.archive(expired.id, settings.keys), { signal: stopped });
+      await this.update((record) => {
+        if (!isRunning(record, clusterId)) return undefined;
         const kept = record.formerArchives.filter(({ id }) => id !== expired.id);
         return { ...record, formerArchives: kept };
-      }, stop);
+      });
     } catch (err) {
-      if (!stop.aborted)
-        member.logger.warn({ err }, 'could not delete an expired backup; retrying');
+      if (!stopped.aborted) logger.warn({ err }, 'could not delete an expired backup; retrying');
     } finally {
       this.#isDeleting = false;
     }

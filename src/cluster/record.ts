@@ -7,8 +7,10 @@ import { QuorateError } from '../base/errors.ts';
 import { parseJson } from '../base/json.ts';
 import { encodeJson } from '../base/json-bytes.ts';
 import type { ArchivedGroup } from '../member/archive/archive.ts';
+import type { BucketObject } from '../ports/bucket.ts';
 import type { MemberId } from '../raft/entry.ts';
 import type { BucketAccess } from './bucket-access.ts';
+import { restoreCommand } from './notices.ts';
 
 /** A member's name and peer address. */
 export interface Endpoint {
@@ -24,7 +26,7 @@ export interface FormerArchive {
   readonly replacedMs: number;
 }
 
-/** The state that an operator's restore has chosen. */
+/** The state that a restore has chosen. */
 export interface Recovery {
   /** Absent if there was no backup at all. */
   readonly archive?: string | undefined;
@@ -40,6 +42,33 @@ export interface Seal {
   readonly clockOffsetMs?: number | undefined;
 }
 
+/** A member's id, name and address. */
+export interface RecordedMember extends Endpoint {
+  readonly id: MemberId;
+}
+
+/** How long a cluster may go on after its last renewal, and its sessions after that. */
+export interface LeaseTerms {
+  readonly durationMs: number;
+  readonly sessionTtlMs: number;
+}
+
+/** Its presence allows automatic recovery. lease.ts has the safety argument. */
+export interface Lease extends LeaseTerms {
+  /** Grows with each renewal, and when a replica starts to recover. */
+  readonly renewals: number;
+  /** A replica has started to recover, so this cluster never serves again. */
+  readonly isRevoked?: boolean | undefined;
+}
+
+/** The latest automatic recovery. */
+export interface Loss {
+  /** When it happened, in Unix milliseconds. */
+  readonly atMs: number;
+  /** The time of the last write that was certainly kept. */
+  readonly keptUntilMs: number;
+}
+
 export interface ClusterRecord {
   /** Identifies the store. It stays the same through every shutdown and restore. */
   readonly storeId: string;
@@ -52,27 +81,66 @@ export interface ClusterRecord {
   readonly clusterId: number;
   /** While `sealed`, no cluster accepts writes, and any replica may restore the backup. */
   readonly state: 'running' | 'sealed';
-  readonly members: readonly (Endpoint & { readonly id: MemberId })[];
+  readonly members: readonly RecordedMember[];
+  /**
+   * While `sealed`: a replica that has restored the backup and is about to start it. It has served
+   * nothing, so any other replica may replace it.
+   */
+  readonly claim?: (RecordedMember & { readonly clusterId: number }) | undefined;
   /** The id of the continuous backup. */
   readonly archive: string;
   /** Set if a clean shutdown made the state `sealed`, rather than an operator's restore. */
   readonly sealed?: Seal | undefined;
-  /** The number of restores by an operator. Each may have lost writes. */
+  /** The number of restores, by an operator or automatic. Each may have lost writes. */
   readonly restores: number;
-  /** The state that the latest restore by an operator started from. */
+  /** How many of the restores were automatic. */
+  readonly recoveries?: number | undefined;
+  readonly loss?: Loss | undefined;
+  /** The Raft clusters that the latest restores replaced. Their directories may hold lost writes. */
+  readonly replacedClusters?: readonly number[] | undefined;
+  /** The state that the latest restore started from. */
   readonly recovery?: Recovery | undefined;
   readonly formerArchives: readonly FormerArchive[];
   /**
-   * The lowest revision of an assignment of voters that may still be recorded in `pair`. It makes a
-   * delayed write of an older pair fail.
+   * The lowest revision of an assignment of voters that may still be recorded in `pair`, `sole`
+   * or a new `lease`. It makes a delayed write for an older assignment fail.
    */
   readonly revision: number;
   /** Two voters, each of which has every committed entry and may take over. */
   readonly pair?: readonly MemberId[] | undefined;
+  /** A voter that is in every quorum, and may take over from the only other one. */
+  readonly sole?: MemberId | undefined;
   /**
    * Set from when one of two voters takes over until the other has been removed from every group.
    */
   readonly takeover?: { readonly by: MemberId; readonly evicted: MemberId } | undefined;
+  readonly lease?: Lease | undefined;
+  /** After an operator's restore: how long the replaced cluster may still serve under its lease. */
+  readonly startHoldMs?: number | undefined;
+  /** How long sessions of a replaced cluster may outlive its lease. None is granted until then. */
+  readonly sessionHoldMs?: number | undefined;
+}
+
+/** Whether the record belongs to this Raft cluster, and that has not shut down. */
+export function isRunning(
+  record: ClusterRecord | undefined,
+  clusterId: number,
+): record is ClusterRecord & { readonly state: 'running' } {
+  return record?.clusterId === clusterId && record.state === 'running';
+}
+
+/** Returns the next record, or undefined to leave it as it is. */
+export type RecordChange = (record: ClusterRecord | undefined) => ClusterRecord | undefined;
+
+/** A way to the record's object: the replica's own bucket, or another member's. */
+export interface RecordRoute {
+  get(signal: CancelSignal | undefined): Promise<BucketObject | undefined>;
+  /** Resolves to whether the object had the expected version. */
+  swap(
+    bytes: Uint8Array,
+    expected: string | undefined,
+    signal: CancelSignal | undefined,
+  ): Promise<boolean>;
 }
 
 interface Stored extends ClusterRecord {
@@ -100,10 +168,21 @@ export function noRecordError(location: string): QuorateError {
 
 export class RecordRepository {
   readonly access: BucketAccess;
+  readonly ownRoute: RecordRoute;
   #latest: Stored | undefined;
 
   constructor(access: BucketAccess) {
     this.access = access;
+    this.ownRoute = {
+      get: (signal) => access.request(signal, (bucket, options) => bucket.get(recordKey, options)),
+      swap: async (bytes, expected, signal) => {
+        await access.probe(signal);
+        const version = await access.request(signal, (bucket, options) =>
+          bucket.swap(recordKey, bytes, expected, options),
+        );
+        return version !== undefined;
+      },
+    };
   }
 
   /** The newest record seen so far, which may be out of date. */
@@ -113,7 +192,7 @@ export class RecordRepository {
 
   /** Resolves to undefined only if the bucket confirms that there is no record. */
   async read(signal?: CancelSignal): Promise<ClusterRecord | undefined> {
-    return (await this.#fetch(signal))?.record;
+    return (await this.#fetch(this.ownRoute, signal))?.record;
   }
 
   /**
@@ -122,19 +201,16 @@ export class RecordRepository {
    * @throws QuorateError `bucket-failed`, `bucket-rejected`, `backup-damaged`, `format-too-new`
    */
   async update(
-    change: (record: ClusterRecord | undefined) => ClusterRecord | undefined,
+    change: RecordChange,
     signal?: CancelSignal,
+    route = this.ownRoute,
   ): Promise<ClusterRecord | undefined> {
     for (let conflicts = 0; conflicts < conflictsMax; conflicts++) {
-      const found = await this.#fetch(signal);
+      const found = await this.#fetch(route, signal);
       const changed = change(found?.record);
       if (changed === undefined) return found?.record;
-      await this.access.probe(signal);
       const next = { ...changed, format: recordFormat, serial: (found?.record.serial ?? 0) + 1 };
-      const version = await this.access.request(signal, (bucket, options) =>
-        bucket.swap(recordKey, encodeJson(next), found?.version, options),
-      );
-      if (version === undefined) continue;
+      if (!(await route.swap(encodeJson(next), found?.version, signal))) continue;
       this.#note(next);
       return next;
     }
@@ -142,10 +218,8 @@ export class RecordRepository {
     throw new QuorateError('bucket-failed', text);
   }
 
-  async #fetch(signal: CancelSignal | undefined) {
-    const object = await this.access.request(signal, (bucket, options) =>
-      bucket.get(recordKey, options),
-    );
+  async #fetch(route: RecordRoute, signal: CancelSignal | undefined) {
+    const object = await route.get(signal);
     if (object === undefined) return undefined;
     const record = decodeRecord(object.bytes, this.access.opened.location);
     this.#note(record);
@@ -165,7 +239,7 @@ export class RecordRepository {
 
 function decodeRecord(bytes: Uint8Array, location: string): Stored {
   const damaged = (cause?: unknown) => {
-    const text = `${recordKey} in ${location} is not a cluster record: check the bucket's prefix, or put back the previous version of that object`;
+    const text = `${recordKey} in ${location} is not a cluster record: check the bucket's prefix, put back the previous version of that object, or run: ${restoreCommand(location)} --force`;
     return new QuorateError('backup-damaged', text, { cause });
   };
   let record: Stored;
@@ -183,7 +257,18 @@ function decodeRecord(bytes: Uint8Array, location: string): Stored {
     [format, serial, epoch, clusterId, restores, revision].every(Number.isSafeInteger) &&
     [record.storeId, record.archive].every((id) => typeof id === 'string') &&
     [record.members, record.formerArchives].every(Array.isArray) &&
-    ['running', 'sealed'].includes(record.state);
+    (record.state === 'running' || (record.state === 'sealed' && hasSource(record))) &&
+    (record.lease === undefined || isLease(record.lease));
   if (!isValid) throw damaged();
   return record;
+}
+
+/** A sealed record says what to restore. */
+function hasSource({ sealed, recovery }: ClusterRecord): boolean {
+  if (sealed === undefined) return Number.isSafeInteger(recovery?.restores);
+  return Array.isArray(sealed?.groups);
+}
+
+function isLease(lease: Lease): boolean {
+  return [lease?.durationMs, lease?.sessionTtlMs, lease?.renewals].every(Number.isFinite);
 }

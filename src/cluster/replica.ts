@@ -3,36 +3,39 @@
  * stays a client, or starts an epoch. After its member is removed, it does so again.
  *
  * It starts an empty cluster only by creating the record or on an operator's request, and restores
- * the backup only if the record is `sealed`: after a clean shutdown or an operator's restore. In
- * every other case it waits.
+ * the backup only if the record is `sealed`: after a clean shutdown, a restore or an automatic
+ * recovery. start-plan.ts decides.
  */
-import { CancelController, type CancelSignal, whenFired } from '../base/cancel-signal.ts';
+import { CancelController, type CancelSignal } from '../base/cancel-signal.ts';
 import { QuorateError } from '../base/errors.ts';
 import type { Identity } from '../engine/log/identity.ts';
 import type { Member } from '../member/member.ts';
-import { openMemberOn } from '../member/open-member.ts';
 import type { Tuning } from '../member/startup-options.ts';
-import { configuredEndpoints, listening } from './addresses.ts';
+import { configuredEndpoints } from './addresses.ts';
 import { applyEveryMs } from './applicants.ts';
-import {
-  type Claim,
-  type ClaimHost,
-  claimEpoch,
-  claimState,
-  foundEmptyCluster,
-  prepareBootstrap,
-  prepareRestore,
-} from './claim.ts';
+import { AutoRecovery } from './auto-recovery.ts';
+import { type ClaimHost, foundEmptyCluster, prepareBootstrap, prepareRestore } from './claim.ts';
 import type { LocalState, Marker, ReplicaDirectory } from './directory.ts';
 import { Finder, type FinderInit } from './finder.ts';
 import { type History, type KnownHistory, restoredError } from './history.ts';
-import { Manager, type ManagerInit } from './manager.ts';
+import { Manager } from './manager.ts';
+import type { MemberOrigin } from './member-bucket.ts';
+import type { MemberControl } from './member-control.ts';
 import type { Verdict } from './messages.ts';
-import { messageOf, Notices, notLeftWarning, restoreAdvice, shellWord } from './notices.ts';
+import { downAdvice, messageOf, Notices, notLeftWarning, shellWord } from './notices.ts';
+import { openOwnMember } from './open-own-member.ts';
 import { sleep } from './pacer.ts';
-import type { ClusterRecord, RecordRepository } from './record.ts';
+import {
+  type ClusterRecord,
+  isRunning,
+  type RecordChange,
+  type RecordRepository,
+} from './record.ts';
+import { type Claim, claimed, claimState } from './record-changes.ts';
 import { foreignRecordError, readEveryMs } from './record-keeper.ts';
-import { isRunning } from './takeover.ts';
+import { SealedWatch } from './sealed-watch.ts';
+import { divergedError, isTransient, noVerdict, waitReasons } from './start-errors.ts';
+import { directoryState, nextStart } from './start-plan.ts';
 
 export interface ReplicaInit extends FinderInit {
   readonly tuning: Tuning;
@@ -54,6 +57,9 @@ export class ClusterReplica {
   readonly #init: ReplicaInit;
   readonly #finder: Finder;
   readonly #notices: Notices;
+  readonly #sealed: SealedWatch;
+  readonly #startedMs: number;
+  readonly #closed = new CancelController();
   #isReady = false;
   #recordReadMs = Number.NEGATIVE_INFINITY;
   #hasBootstrapRequest = false;
@@ -62,13 +68,32 @@ export class ClusterReplica {
   /** The directory's contents at the last attempt to start; reset once its member is running. */
   #unopened = noDirectory;
   #hasReadRecord = false;
-  /** A write to the bucket to start a new epoch got no response, and may have taken effect. */
-  #isClaimInDoubt = false;
+  /** The latest member. */
+  #running: MemberControl | undefined;
+  /** Whether what the latest attempt waits for is about to happen. */
+  #isHurried = false;
 
   constructor(init: ReplicaInit) {
     this.#init = init;
     this.#finder = new Finder(init);
     this.#notices = new Notices(init.ports.clock, init.logger, 2_000);
+    this.#sealed = new SealedWatch(init);
+    this.#startedMs = init.ports.clock.monotonicMs();
+    const { ports, logger, access, records, directory, settings } = init;
+    if (records === undefined || directory === undefined) return;
+    directory.onSetAside = (path) =>
+      logger.warn({ path }, `moved the replaced member, which may have lost writes, to ${path}`);
+    void new AutoRecovery({
+      ...{ ports: { ...ports, logger }, logger, access, records, stop: this.#closed },
+      keys: settings.keys,
+      recovers: settings.recovers,
+      hasQuorum: () => {
+        if (init.stop.aborted) return true;
+        return this.#running?.stopped.aborted === false
+          ? this.#running.hasQuorum
+          : this.#finder.isConnected;
+      },
+    }).run();
   }
 
   /**
@@ -90,10 +115,11 @@ export class ClusterReplica {
     const finder = this.#finder;
     for (;;) {
       let waitMs = applyEveryMs;
+      this.#isHurried = false;
       try {
         const managed = await this.#attempt();
         if (managed !== undefined) return managed;
-        if (finder.isConnected && !this.#isReady) waitMs /= 10;
+        if (this.#isHurried || (finder.isConnected && !this.#isReady)) waitMs /= 10;
       } catch (error) {
         if (stop.aborted) throw stop.reason;
         if (this.#isFatal(error)) throw error;
@@ -118,6 +144,7 @@ export class ClusterReplica {
   /** Call it after the member has closed. */
   async close(): Promise<void> {
     const { directory, logger, options } = this.#init;
+    this.#closed.fire(undefined);
     if (this.#mayHoldVote)
       logger.warn({}, notLeftWarning('it was still starting', options.dataDir));
     await this.#finder.close();
@@ -129,7 +156,7 @@ export class ClusterReplica {
     const { identity, marker } = this.#unopened;
     const { records } = this.#init;
     if (identity === undefined || records === undefined) return false;
-    if (this.#isClaimInDoubt || !this.#hasReadRecord) return true;
+    if (!this.#hasReadRecord) return marker.claimsAfter !== 0;
     const { latest } = records;
     return latest === undefined ? marker.claimsAfter !== 0 : isRunning(latest, identity.clusterId);
   }
@@ -169,51 +196,59 @@ export class ClusterReplica {
     records: RecordRepository,
     local: LocalState,
   ): Promise<ManagedMember | undefined> {
-    const { directory, logger, stop } = this.#init;
-    const { identity, marker } = local;
+    const { logger, stop, settings, options } = this.#init;
     const { location } = records.access.opened;
+    const directory = directoryState(this.#init.directory && local);
     let record: ClusterRecord | undefined;
     try {
       record = await this.#readRecord(records);
     } catch (err) {
       // Raft alone keeps an existing member safe, so it needs no bucket to restart.
-      const mayResume = identity !== undefined && marker.claimsAfter === undefined;
-      if (stop.aborted || !mayResume || !isTransient(err)) throw err;
+      if (stop.aborted || directory.kind !== 'member' || !isTransient(err)) throw err;
       // Only the record can tell whether another cluster than the one seen so far was restored.
-      if (!this.#continuesWith({ clusterId: identity.clusterId })) throw err;
+      if (!this.#continuesWith({ clusterId: directory.identity.clusterId })) throw err;
       logger.warn({ err }, "starting without the cluster's record, which cannot be read");
-      return this.#resume(identity, marker);
+      return this.#resume(directory.identity, local.marker);
     }
-    if (identity !== undefined && marker.claimsAfter !== undefined) {
-      const { clusterId } = identity;
-      const { claimsAfter, archive } = marker;
-      const claim = { storeId: marker.storeId!, clusterId, claimsAfter, archive };
-      if (claimState(record, claim) !== 'lost') return this.#claim(identity, marker, claim, record);
-      this.#isClaimInDoubt = false;
-      // This replica lost the race to bootstrap. Delete its empty cluster, which would otherwise
-      // claim the bucket if the record went missing.
-      if (claimsAfter === 0) await directory!.discard(record!.storeId);
-      else if (record !== undefined && record.storeId !== claim.storeId)
-        throw foreignRecordError(location);
-    } else if (identity !== undefined) {
-      const isOwnCluster = record?.clusterId === identity.clusterId;
-      if (record === undefined || isRunning(record, identity.clusterId))
-        return this.#resume(identity, marker);
-      if (!isOwnCluster && record.storeId !== marker.storeId) throw foreignRecordError(location);
+    if (record?.state === 'sealed') await this.#finder.dropConnection();
+    const action = nextStart({
+      directory,
+      record,
+      ...(await this.#sealed.look(record, directory)),
+    });
+    switch (action.type) {
+      case 'resume':
+        return this.#resume(action.identity, local.marker);
+      case 'claim':
+        return this.#claim(action, local.marker, record);
+      case 'discard':
+        await this.#init.directory!.discard(record!.storeId);
+        return this.#attempt();
+      case 'restore':
+        await prepareRestore(this.#claimHost, action.record, {
+          name: this.#finder.names[0],
+          local,
+        });
+        return this.#attempt();
+      case 'bootstrap':
+        return this.#bootstrap(records, local);
+      case 'wait':
+        this.#isHurried = action.on === 'claim';
+        return this.#wait(waitReasons[action.on]);
+      case 'fail':
+        throw action.because === 'foreign'
+          ? foreignRecordError(location)
+          : divergedError(options.dataDir, location);
+      case 'apply': {
+        const { clusterId, epoch, lease } = action.record;
+        const verdict = await this.#apply(clusterId);
+        if (typeof verdict !== 'string') return this.#follow(verdict, action.record);
+        const advice = downAdvice(location, settings.recovers ? lease?.durationMs : undefined);
+        return this.#wait(
+          `the cluster of epoch ${epoch} was not sealed, and does not respond (${verdict}). ${advice}`,
+        );
+      }
     }
-    if (record === undefined) return this.#bootstrap(records, local);
-    if (record.state === 'sealed') {
-      await this.#finder.dropConnection();
-      if (directory === undefined)
-        return this.#wait('the cluster has stopped; waiting for a replica to start it');
-      await prepareRestore(this.#claimHost, record, { name: this.#finder.names[0], local });
-      return this.#attempt();
-    }
-    const verdict = await this.#apply(record.clusterId);
-    if (typeof verdict !== 'string') return this.#follow(verdict, record.storeId);
-    return this.#wait(
-      `the cluster of epoch ${record.epoch} was not sealed, and does not respond (${verdict}). ${restoreAdvice(location)}`,
-    );
   }
 
   async #readRecord(records: RecordRepository): Promise<ClusterRecord | undefined> {
@@ -244,7 +279,20 @@ export class ClusterReplica {
 
   /** Whether the application may go on with this data. If so, it counts as seen from now on. */
   #continuesWith(next: History): boolean {
-    return !this.#hasServed || this.#init.history.advance(next);
+    const { history, logger, records } = this.#init;
+    const seen = history.current;
+    if (seen === undefined) return true;
+    if (!history.advance(next)) return false;
+    const { loss } = records?.latest ?? {};
+    if (
+      loss !== undefined &&
+      seen.storeId !== undefined &&
+      history.current!.recoveries !== (seen.recoveries ?? 0)
+    ) {
+      const text = `the store was recovered automatically, and writes after ${new Date(loss.keptUntilMs).toISOString()} may be lost`;
+      logger.error({}, text);
+    }
+    return true;
   }
 
   async #bootstrap(
@@ -302,7 +350,11 @@ export class ClusterReplica {
   }
 
   /** Joins if the coordinator has admitted this replica, and otherwise works as a client. */
-  async #follow(verdict: Verdict, storeId: string | undefined): Promise<ManagedMember | undefined> {
+  async #follow(
+    verdict: Verdict,
+    record: ClusterRecord | undefined,
+  ): Promise<ManagedMember | undefined> {
+    const storeId = record?.storeId;
     const { directory, settings, onConnection } = this.#init;
     const { admittedAs: name, pending, clusterId } = verdict;
     this.#clusterId = clusterId;
@@ -321,21 +373,24 @@ export class ClusterReplica {
     this.#finder.holdReservation(name, joining);
     try {
       // Deleting the old files is safe: the cluster has a leader, so it has every committed write.
-      await directory!.discard(storeId);
+      await directory!.discard(storeId, record);
       await directory!.mark({ storeId });
       const member = await this.#open(name, clusterId, joining);
-      return this.#manage(member, { storeId, hasClaimed: false });
+      return this.#manage(member, { storeId });
     } finally {
       joining.fire(undefined);
     }
   }
 
-  async #resume(identity: Identity, { storeId, lacksBackup }: Marker): Promise<ManagedMember> {
+  async #resume(identity: Identity, marker: Marker): Promise<ManagedMember> {
+    const { storeId, lacksBackup } = marker;
     if (!this.#continuesWith({ clusterId: identity.clusterId })) throw restoredError();
     await this.#init.directory!.clearBootstrapRequest();
+    if (marker.claimsAfter !== undefined)
+      await this.#init.directory!.mark({ storeId, lacksBackup });
     await this.#finder.resolve();
     const member = await this.#open(identity.name, identity.clusterId);
-    return this.#manage(member, { storeId, lacksBackup, hasClaimed: false });
+    return this.#manage(member, { storeId, lacksBackup });
   }
 
   async #openConfigured(): Promise<ManagedMember> {
@@ -343,34 +398,38 @@ export class ClusterReplica {
     await this.#init.directory!.discard(undefined);
     await this.#init.directory!.mark({});
     const member = await this.#open(this.#finder.names[0], undefined);
-    return this.#manage(member, { storeId: undefined, hasClaimed: false });
+    return this.#manage(member, { storeId: undefined });
   }
 
-  /**
-   * Opens the member, and only then starts the new epoch in the bucket's record, so that a failure
-   * to listen leaves the record unchanged.
-   */
+  /** Opens the member, and announces its provisional claim. It confirms that before it serves. */
   async #claim(
-    { name, clusterId }: Identity,
-    { lacksBackup }: Marker,
-    claim: Claim,
-    before: ClusterRecord | undefined,
+    { identity, claim }: { readonly identity: Identity; readonly claim: Claim },
+    marker: Marker,
+    seen: ClusterRecord | undefined,
   ): Promise<ManagedMember | undefined> {
-    const { storeId } = claim;
+    const { records, directory, stop } = this.#init;
     await this.#finder.dropConnection();
-    const member = await this.#open(name, clusterId);
+    // Opening the member raises its term, so keep what the term has shown.
+    if (marker.hasDiverged !== undefined) await directory!.mark(marker);
+    const member = await this.#open(identity.name, identity.clusterId);
     try {
-      const own = { id: member.id, name, address: member.advertise };
-      this.#isClaimInDoubt = true;
-      const hasWon = await claimEpoch(this.#claimHost, claim, [own]);
-      this.#isClaimInDoubt = false;
-      if (hasWon) {
-        await this.#init.directory!.mark({ storeId, lacksBackup });
-        const record = this.#init.records!.latest!;
-        if (!this.#continuesWith(record)) throw restoredError();
-        member.logger.info({ epoch: record.epoch }, 'started an epoch of the store');
-        const claimed = before?.state === 'sealed' ? before : undefined;
-        return this.#manage(member, { storeId, lacksBackup, hasClaimed: true, claimed });
+      const holder = { id: member.id, name: identity.name, address: member.advertise };
+      const change: RecordChange = (found) => claimed(found, claim, holder, seen?.claim?.clusterId);
+      // If only the response was lost, the record shows the claim.
+      const before = await records!.update(change, stop).catch(async (error: unknown) => {
+        const found = await records!.read(stop);
+        if (found?.claim?.address !== holder.address) throw error;
+        return found;
+      });
+      const isHeld = before?.state === 'running' || before?.claim?.clusterId === claim.clusterId;
+      if (isHeld && claimState(before, claim) === 'open') {
+        const { lacksBackup, owesSnapshot } = marker;
+        return this.#manage(member, {
+          storeId: claim.storeId,
+          lacksBackup,
+          owesSnapshot,
+          claimed: { claim, before },
+        });
       }
     } catch (error) {
       await member.close();
@@ -380,87 +439,39 @@ export class ClusterReplica {
     return this.#attempt();
   }
 
-  /**
-   * @param clusterId undefined to bootstrap or join as `peers` and `join` say
-   * @param joining ends an attempt to join
-   */
-  async #open(
-    name: string,
-    clusterId: number | undefined,
-    joining?: CancelSignal,
-  ): Promise<Member> {
-    const { ports, options, settings, access, tuning, stop, logger } = this.#init;
-    const { cluster: _, ...plain } = options;
-    const finder = this.#finder;
-    const opening = new AbortController();
-    const unlisten = whenFired([stop, joining], () => opening.abort());
-    // To join, use the coordinator's list: the record may list dead hosts, each costing a timeout.
-    const endpoints = () => (joining?.aborted === false ? finder.reported : finder.endpoints);
-    const addresses = () => endpoints().flatMap((each) => (each.name === name ? [] : each.address));
-    const where = listening(options, settings, ports.streams, finder.endpoints);
-    try {
-      const member = await openMemberOn(
-        ports,
-        { ...plain, ...access, ...where, name, logger, signal: opening.signal },
-        { ...tuning, isManaged: true, ...(clusterId && { seeds: { clusterId, addresses } }) },
-      );
-      await member.joined.catch(async (error: unknown) => {
-        await member.closed;
-        throw error;
-      });
-      if (!opening.signal.aborted) return member;
-      throw await member.closed;
-    } catch (cause) {
-      if (!opening.signal.aborted) throw cause;
-      const text = 'the cluster did not let this replica join in time';
-      throw new QuorateError('timeout', text, { cause });
-    } finally {
-      unlisten();
-    }
+  #open(name: string, clusterId: number | undefined, joining?: CancelSignal): Promise<Member> {
+    return openOwnMember(this.#init, this.#finder, { name, clusterId, joining });
   }
 
-  #manage(
-    member: Member,
-    origin: Pick<ManagerInit, 'storeId' | 'lacksBackup' | 'hasClaimed' | 'claimed'>,
-  ): ManagedMember {
+  #manage(member: Member, origin: MemberOrigin): ManagedMember {
     const { ports, settings, records, onConnection } = this.#init;
     const directory = this.#init.directory!;
-    const mustStay = onConnection === undefined;
     const manager = new Manager({
       ports,
       member,
       settings,
       directory,
       records,
-      mustStay,
+      mustStay: onConnection === undefined,
+      probationEndsMs: this.#startedMs + settings.probationMs,
       onRecord: (record) => this.#continuesWith(record),
       ...origin,
     });
+    const { member: control, bucket } = manager;
     this.#notices.reset();
     this.#unopened = noDirectory;
-    this.#clusterId = member.engine.clusterId;
+    this.#clusterId = control.clusterId;
+    this.#running = control;
     // Keep the client connection's addresses current: the application uses it until the member
     // catches up.
-    member.onMembership(() =>
-      this.#finder.connection?.use(
-        member.engine.cluster.members.filter(({ id }) => id !== member.id),
-      ),
-    );
-    const stopped = new CancelController();
-    manager.onStop(() => stopped.fire(undefined));
-    void this.#keepResolving(stopped);
+    member.onMembership(() => this.#finder.connection?.use(control.peers));
+    void this.#finder.keepResolving(control.stopped);
     member.addCleanup(async () => {
-      if (member.wasRemoved) await directory.mark({ storeId: manager.storeId, isObsolete: true });
+      // What becomes of a directory that lost its claim is decided at the next start.
+      if (!member.wasRemoved || bucket?.isConfirmed === false) return;
+      await directory.mark({ storeId: bucket?.keeper.storeId, isObsolete: true });
     });
     return { member, manager };
-  }
-
-  /** Members find each other through DNS after all their addresses have changed. */
-  async #keepResolving(stopped: CancelSignal): Promise<void> {
-    while (this.#init.settings.dns !== undefined && !stopped.aborted) {
-      await this.#finder.resolve();
-      await sleep(this.#init.ports.clock, 2 * applyEveryMs, [stopped]);
-    }
   }
 
   #wait(reason: string): undefined {
@@ -472,15 +483,4 @@ export class ClusterReplica {
     const { ports, directory, records, settings, stop } = this.#init;
     return { ports, directory: directory!, records: records!, keys: settings.keys, stop };
   }
-}
-
-function noVerdict(reason: string): string {
-  return `a cluster exists, but has no quorum (${reason}). Start its other members, on their volumes`;
-}
-
-/** Errors that another attempt can get past. */
-function isTransient(error: unknown): boolean {
-  if (!(error instanceof QuorateError)) return false;
-  const isRace = ['name-taken', 'removed-member'].includes(error.code);
-  return isRace || (error.retryable && !/^(disk|directory|address)-/.test(error.code));
 }

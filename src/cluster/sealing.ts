@@ -6,26 +6,25 @@
  * 4. It seals the record. From then on, another replica may restore the backup.
  */
 import type { CancelSignal } from '../base/cancel-signal.ts';
-import type { Member } from '../member/member.ts';
 import type { Ports } from '../ports/ports.ts';
 import type { ReplicaDirectory } from './directory.ts';
 import { type ExpiryInit, expireBackups } from './expiry.ts';
+import type { MemberControl } from './member-control.ts';
 import { messageOf } from './notices.ts';
 import { sleep, withTimeout } from './pacer.ts';
-import type { ClusterRecord, RecordRepository, Seal } from './record.ts';
-import { isRunning } from './takeover.ts';
+import type { ClusterRecord, RecordChange, RecordRepository, Seal } from './record.ts';
+import { sealed } from './record-changes.ts';
 
 export interface SealInit extends ExpiryInit {
   readonly ports: Ports;
-  readonly member: Member;
+  readonly member: MemberControl;
+  readonly dataDir: string;
   readonly records: RecordRepository;
   readonly record: ClusterRecord;
   readonly directory: ReplicaDirectory;
   readonly deadlineMs: number;
   /** Whether the store will still lack its first backup, because `upload` uploads nothing. */
-  readonly lacksBackup?: boolean | undefined;
-  /** Fires if the member stops. */
-  readonly stop: CancelSignal;
+  readonly lacksBackup: boolean;
 }
 
 const retryMs = 100;
@@ -44,42 +43,32 @@ export async function prepareSeal(
   init: SealInit,
   upload: (signal: CancelSignal) => Promise<Seal | undefined>,
 ): Promise<void> {
-  const { ports, member, directory, record, deadlineMs, stop } = init;
-  const timeoutMs = deadlineMs - member.nowMs();
+  const { ports, member, directory, record, deadlineMs, lacksBackup } = init;
+  const limits = { timeoutMs: deadlineMs - member.nowMs(), parent: member.stopped };
   try {
-    const sealed = await withTimeout(ports.clock, { timeoutMs, parent: stop }, async (signal) => {
-      await freeze(init, signal);
+    const backup = await withTimeout(ports.clock, limits, async (signal) => {
+      while (!member.freezeWrites()) {
+        await sleep(ports.clock, 1, [signal]);
+        if (signal.aborted) throw signal.reason;
+      }
       return upload(signal);
     });
     const { storeId, epoch, archive } = record;
-    await directory.mark({ storeId, claimsAfter: epoch, archive, lacksBackup: init.lacksBackup });
-    member.addCleanup(() => seal(init, sealed).catch((error) => reportUnsealed(member, error)));
-    if (sealed !== undefined) member.addCleanup(() => expireBackups(init), { isLast: true });
+    await directory.markSealed({ storeId, claimsAfter: epoch, archive, lacksBackup });
+    let isSealed = false;
+    const done = (): void => {
+      isSealed = backup !== undefined;
+    };
+    member.afterStop(() => seal(init, backup).then(done, (error) => reportUnsealed(init, error)));
+    member.afterStop(async () => (isSealed ? expireBackups(init) : undefined), { isLast: true });
   } catch (error) {
-    reportUnsealed(member, error);
+    reportUnsealed(init, error);
   }
 }
 
-async function freeze({ ports, member }: SealInit, signal: CancelSignal): Promise<void> {
-  const replicas = [...member.engine.replicas()];
-  for (const replica of replicas) replica.isFrozen = true;
-  while (replicas.some(({ appliedIndex, raft }) => appliedIndex < raft.core.log.lastIndex())) {
-    await sleep(ports.clock, 1, [signal]);
-    if (signal.aborted) throw signal.reason;
-  }
-  if (!replicas.every(({ raft }) => raft.core.isOnlyVoter))
-    throw new Error('another member has become a voter');
-}
-
-async function seal(init: SealInit, sealed: Seal | undefined): Promise<void> {
+async function seal(init: SealInit, backup: Seal | undefined): Promise<void> {
   const { ports, member, records, record: own, deadlineMs } = init;
-  const change = (record: ClusterRecord | undefined): ClusterRecord | undefined => {
-    if (!isRunning(record, own.clusterId) || record.epoch !== own.epoch) return undefined;
-    if (record.archive !== own.archive) return undefined;
-    // Clear all member ids from the record, because the next cluster reuses the same numbers.
-    const noMembers = { members: [], pair: undefined, takeover: undefined };
-    return { ...record, state: 'sealed', sealed, ...noMembers };
-  };
+  const change: RecordChange = (found) => sealed(found, own, backup);
   const timeoutMs = deadlineMs - member.nowMs();
   const record = await withTimeout(ports.clock, { timeoutMs }, async (signal) => {
     for (let attemptMs = firstAttemptMs; ; attemptMs *= 2) {
@@ -102,7 +91,10 @@ async function seal(init: SealInit, sealed: Seal | undefined): Promise<void> {
   member.logger.info({ epoch: own.epoch }, 'sealed the backup; the next replica will restore it');
 }
 
-export function reportUnsealed(member: Member, error: unknown): void {
-  const text = `could not seal the backup: ${messageOf(error)}. The newest writes may be only in ${member.dataDir}: keep that directory, and start the next replica with it`;
+export function reportUnsealed(
+  { member, dataDir }: Pick<SealInit, 'member' | 'dataDir'>,
+  error: unknown,
+): void {
+  const text = `could not seal the backup: ${messageOf(error)}. The newest writes may be only in ${dataDir}: keep that directory, and start the next replica with it`;
   member.logger.error({ err: error }, text);
 }

@@ -1,26 +1,28 @@
 import { expect, test } from 'vitest';
-import { SYSTEM_GROUP } from '../engine/ids.ts';
-import type { Member } from '../member/member.ts';
-import type { ClusterRecord } from './record.ts';
-import { failedPartner } from './takeover.ts';
+import { type ClusterRecord, firstRecord } from './record.ts';
+import { failedPartner, type PartnerView } from './takeover.ts';
 
-const storeGroup = 7;
-
-/** Whom member 1 would take over from, after member 2 has been silent for a minute. */
-function partnerOf({ quarantines = [] as object[], suspect = [] as number[] }) {
-  const engine = {
-    peers: { silentMs: () => 60_000, isUp: () => false },
-    log: { isSuspect: (group: number) => suspect.includes(group) },
-    system: { state: { groups: [{ id: storeGroup }] } },
-    quarantines,
-  };
-  const record = { pair: [1, 2] } as unknown as ClusterRecord;
-  return failedPartner({ id: 1, engine } as unknown as Member, record, 3_000);
+/** Whom member 1 would take over from, after every other member has failed. */
+function partnerOf(record: Partial<ClusterRecord>, view: Partial<PartnerView> = {}) {
+  const roles = { revision: 1, store: 'store' };
+  const usual = { self: 1, roles, voters: [1, 2], isIntact: true, hasFailed: () => true };
+  return failedPartner({ ...usual, ...view }, { ...firstRecord('store', 1, 'a'), ...record });
 }
 
-test('a voter takes over only if it has not diverged and has lost no part of any log', () => {
-  expect(partnerOf({})).toBe(2);
-  expect(partnerOf({ quarantines: [{ group: storeGroup }] })).toBeUndefined();
-  expect(partnerOf({ suspect: [storeGroup] })).toBeUndefined();
-  expect(partnerOf({ suspect: [SYSTEM_GROUP] })).toBeUndefined();
+test('only a voter that the record names takes over, and only from a failed one', () => {
+  expect(partnerOf({ pair: [1, 2] })).toBe(2);
+  expect(partnerOf({ sole: 1 })).toBe(2);
+  expect(partnerOf({})).toBeUndefined();
+  expect(partnerOf({ sole: 2 })).toBeUndefined();
+  expect(partnerOf({ pair: [2, 3] })).toBeUndefined();
+  expect(partnerOf({ pair: [1, 2] }, { hasFailed: () => false })).toBeUndefined();
+  expect(partnerOf({ sole: 1 }, { voters: [1] })).toBeUndefined();
+});
+
+test('a voter that has diverged or lost part of a log does not take over', () => {
+  expect(partnerOf({ pair: [1, 2] }, { isIntact: false })).toBeUndefined();
+});
+
+test('a sole voter does not take over through a record that its assignment does not name', () => {
+  expect(partnerOf({ sole: 1, storeId: 'other' })).toBeUndefined();
 });

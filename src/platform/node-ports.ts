@@ -18,6 +18,7 @@ import { NodeClock } from './node-clock.ts';
 /** The I/O interfaces (ports), plus those that a replica of a self-managing cluster needs. */
 export interface NodePorts extends Ports {
   readonly hostName: string;
+  setAside(files: readonly string[]): Promise<string>;
   openBucket(bucket: string | BucketOptions | Bucket, use?: BucketUse): Promise<OpenedBucket>;
 }
 
@@ -43,6 +44,8 @@ export function nodePorts(options: { dataDir: string; logger?: Logger }): NodePo
     crypto: new NodeCrypto(),
     logger: options.logger ?? jsonLogger({ level: 'warn' }),
     hostName: hostname(),
+    setAside: async (files) =>
+      (await import('./files/set-aside.ts')).setAside(options.dataDir, files),
     openBucket: async (bucket, use) =>
       (await import('./bucket/open-bucket.ts')).openBucket(bucket, options.dataDir, use),
   };

@@ -21,6 +21,10 @@ export function drainMsOf(core: Core, options: { readonly drainMs?: unknown }): 
 export async function closeStore(core: Core, drainMs: number, graceMs: number): Promise<void> {
   const { client, tasks } = core;
   const { farewellMs } = client.backend;
+  if (core.leavesCluster) {
+    client.backend.retire(true);
+    tasks.holdRejections();
+  }
   if (drainMs > 0) await tasks.drain(drainMs);
   await tasks.end(graceMs, farewellMs);
   await disconnect(core, farewellMs);
@@ -42,13 +46,17 @@ export async function closeRemoved(core: Core): Promise<void> {
   await disconnect(core, removedFarewellMs);
 }
 
-async function disconnect({ client, sessions }: Core, farewellMs: number): Promise<void> {
+async function disconnect(
+  { client, sessions, leavesCluster }: Core,
+  farewellMs: number,
+): Promise<void> {
   await sessions.end({ timeoutMs: farewellMs }).catch((error: unknown) => {
     client.backend.logger.debug(
       { err: error },
       'could not revoke the session; it will expire after its TTL',
     );
   });
-  client.closed.fire(undefined);
-  await client.backend.close();
+  // Pending calls go on until the member has left or sealed: see `holdRejections`.
+  if (!leavesCluster) client.closed.fire(undefined);
+  await client.backend.close().finally(() => client.closed.fire(undefined));
 }

@@ -9,9 +9,13 @@ import { type HasHistory, type History, KnownHistory } from '../cluster/history.
 import { type ClusterPorts, openReplica } from '../cluster/open-replica.ts';
 import type { ClusterMemberOptions } from '../cluster/options.ts';
 import type { ClusterReplica, ManagedMember } from '../cluster/replica.ts';
+import type { Kv } from '../kv/api.ts';
+import type { KvParts } from '../kv/service.ts';
 import type { Member } from '../member/member.ts';
 import type { Tuning } from '../member/startup-options.ts';
+import { encodeMessage, messageKinds } from '../primitives/native/protocol.ts';
 import type { Backend, BackendCloseOptions } from './backends/backend.ts';
+import { endRestoredSessions, longestSessionMs } from './backends/lease-gate.ts';
 import { RemoteBackend } from './backends/remote-backend.ts';
 import { SwitchingBackend } from './backends/switching-backend.ts';
 import { storeClosed } from './runtime/deadline.ts';
@@ -42,7 +46,9 @@ class Clustered {
   /** Fires once, when the replica is ready or has failed. */
   readonly #opened = new CancelController();
   #replica: ClusterReplica | undefined;
-  #member: Member | undefined;
+  #managed: ManagedMember | undefined;
+  #isRetiring = false;
+  #hasWarned = false;
   #remote: { readonly connection: ClusterConnection; readonly backend: RemoteBackend } | undefined;
   #running: Promise<void> = Promise.resolve();
 
@@ -51,7 +57,13 @@ class Clustered {
     this.history = new KnownHistory(init.options.history);
     const { clock, random, logger } = init.ports;
     const ports = { clock, random, logger: init.options.logger ?? logger };
-    this.backend = new SwitchingBackend(ports, (options) => this.#close(options));
+    this.backend = new SwitchingBackend(ports, {
+      retire: (isRetiring) => {
+        this.#isRetiring = isRetiring;
+        this.#managed?.manager.retire(isRetiring);
+      },
+      close: (options) => this.#close(options),
+    });
   }
 
   async open(): Promise<void> {
@@ -88,15 +100,28 @@ class Clustered {
   }
 
   /** Resolves when the member has been removed, or has closed with the store. */
-  async #serveOn({ member, manager }: ManagedMember): Promise<void> {
-    this.#member = member;
+  async #serveOn(managed: ManagedMember): Promise<void> {
+    const { member, manager } = managed;
+    const { bucket } = manager;
+    this.#managed = managed;
+    if (this.#isRetiring) manager.retire(true);
     try {
       if (this.#stop.aborted) return await member.close();
       const local = await this.#init.serve(member);
+      const { kv } = local.served!;
+      manager.store = {
+        isRecoverable: () => this.#isRecoverable(kv),
+        longestSessionMs: () => longestSessionMs(kv),
+      };
       await manager.caughtUp();
+      // A restore raises the revision, after which an unused store would no longer switch by itself.
+      if (bucket?.firstBackup.barsEntry === true) await activateNativeCommands(kv);
+      const holdMs = bucket?.keeper.records.latest?.sessionHoldMs;
+      if (holdMs !== undefined && !bucket!.isConfirmed) await endRestoredSessions(kv);
       this.backend.use(local);
       await this.#dropRemote();
-      await (this.#opened.aborted ? manager.backedUp() : manager.ready());
+      const hasDuties = bucket !== undefined && (!bucket.isConfirmed || bucket.firstBackup.isDue);
+      if (!this.#opened.aborted || hasDuties) await manager.ready();
       this.#becomeReady();
     } catch (error) {
       // If the member stopped by itself, its own error is more specific.
@@ -106,10 +131,23 @@ class Clustered {
       }
     }
     const error = await member.closed;
-    this.#member = undefined;
+    this.#managed = undefined;
     this.backend.use(this.#remote?.backend, 'this replica is looking for the cluster');
     if (error !== null && !member.wasRemoved) throw error;
     if (error !== null) member.logger.info({ reason: error.message }, 'no longer a member');
+  }
+
+  /** A store of release 0.2 keeps keys with a TTL in leases, which cannot be told from sessions. */
+  #isRecoverable(kv: Kv): boolean {
+    const { isComplete, store } = partsOf(kv).machine;
+    if (!isComplete || store.format !== undefined || store.isUnused) return true;
+    if (!this.#hasWarned)
+      this.backend.logger.warn(
+        {},
+        "`cluster.recover: 'auto'` has no effect until you call finalize()",
+      );
+    this.#hasWarned = true;
+    return false;
   }
 
   #useConnection(connection: ClusterConnection | undefined, isReady: boolean): void {
@@ -140,11 +178,21 @@ class Clustered {
 
   async #close({ keepsPlace = false }: BackendCloseOptions): Promise<void> {
     this.#stop.fire(storeClosed());
-    await (keepsPlace ? this.#member?.closeInPlace() : this.#member?.close());
+    const member = this.#managed?.member;
+    await (keepsPlace ? member?.closeInPlace() : member?.close());
     await this.#running;
     await this.#replica?.close();
     await this.#remote?.backend.close();
   }
+}
+
+/** The first request for a new store's status does that. This one bypasses the lease gate. */
+function activateNativeCommands(kv: Kv): Promise<unknown> {
+  return partsOf(kv).store.storeRequest(encodeMessage(messageKinds.status, '{}'));
+}
+
+function partsOf(kv: Kv): KvParts {
+  return (kv as Kv & { readonly parts: KvParts }).parts;
 }
 
 function asCoded(error: unknown): QuorateError {

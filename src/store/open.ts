@@ -17,6 +17,7 @@ import type { Ports } from '../ports/ports.ts';
 import { embeddedRequestBytesMax } from '../primitives/native/protocol.ts';
 import type { Backend } from './backends/backend.ts';
 import { KvBackend } from './backends/kv-backend.ts';
+import { gateCalls } from './backends/lease-gate.ts';
 import { serveStoreCalls } from './backends/store-calls.ts';
 import { connectSuccessors } from './backends/successors.ts';
 import { checkNumber } from './check-number.ts';
@@ -233,6 +234,7 @@ async function serveStore(
     ...(signal === undefined ? {} : { signal }),
   });
   await caughtUp(member);
+  if (member.manager !== undefined) gateCalls(kv, member.manager);
   const { clock, random } = ports;
   member.onStoreCall(serveStoreCalls(kv, clock, member.closed));
   return new KvBackend({ clock, random, logger, kv, member, connectSuccessors });

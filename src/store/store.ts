@@ -1,9 +1,12 @@
 /**
  * The `Store` class: shared keys and coordination primitives, with the same API on every backend.
+ *
+ * Length: the store's documented public API in one class; other files do the work.
  */
 
 import type { Registry } from 'prom-client';
 import { checkOptions, type NamesOf } from '../base/known-options.ts';
+import { hasCluster } from '../cluster/has-cluster.ts';
 import type { SessionFile } from '../ports/session-file.ts';
 import type { Backend, Served, StoreMember } from './backends/backend.ts';
 import { backupOf } from './backup.ts';
@@ -17,6 +20,7 @@ import {
   type QuotaOptions,
   reset,
 } from './counters/limit.ts';
+import { flushStore } from './flush.ts';
 import { healthOf, type StoreHealth } from './health.ts';
 import { keyBytes, namedKey } from './key-layout.ts';
 import { type Format, type FormatLike, type Json, json, text } from './keys/formats.ts';
@@ -97,7 +101,8 @@ export class Store extends Keyspace<string> {
     checkNumber('sessionTtlMs', sessionTtlMs, { min: sessionTtlMsMin, max: durationMsMax });
     const { pendingBytesMax, strict } = options;
     checkNumber('pendingBytesMax', pendingBytesMax, { min: 1 });
-    const core = new Core(backend, { instance, timeoutMs, sessionTtlMs, pendingBytesMax, strict });
+    const given = { instance, timeoutMs, sessionTtlMs, pendingBytesMax, strict };
+    const core = new Core(backend, { ...given, leavesCluster: hasCluster(options) });
     super(core, { prefix: keyBytes(''), own: false }, text);
     this.#core = core;
     this.#closed = new Promise((resolve) => {
@@ -447,6 +452,18 @@ export class Store extends Keyspace<string> {
   backup(options: CallOptions = {}): AsyncIterable<Uint8Array> {
     checkOptions(options, callOptionNames, this.#core.isStrict);
     return { [Symbol.asyncIterator]: () => backupOf(this.#core, options) };
+  }
+
+  /**
+   * Resolves once every write that was acknowledged before the call is in the cluster's bucket, so that
+   * it survives the loss of every replica. Concurrent calls share an upload. Without a bucket, it
+   * resolves at once and promises nothing.
+   *
+   * @throws QuorateError `writes-lost` if a recovery may have dropped writes of this store that were not
+   *   flushed. That lasts until the store's next write. `timeout`, `aborted`, `closing`
+   */
+  flush(options: CallOptions = {}): Promise<void> {
+    return flushStore(this.#core, options);
   }
 
   /** @internal For the adapters. */

@@ -64,6 +64,10 @@ export class ClusterWorld {
   readonly replicas: Replica[] = [];
   /** Every log line from `info` up, as `level host: message`. */
   readonly lines: string[] = [];
+  /** The warnings about a new store, which every first start logs. They are not in `lines`. */
+  readonly foundings: string[] = [];
+  /** The hosts that have set a directory aside. A simulated disk cannot move it. */
+  readonly setAside: string[] = [];
   /** What DNS returns. By default, the running replicas. */
   dns: () => readonly string[] = () => this.running.map(({ node }) => node.ip);
   onReady: (replica: Replica) => void = () => {};
@@ -151,11 +155,10 @@ export class ClusterWorld {
   loggerOf(host: string): Logger {
     const log = (level: string) => (facts: LogFacts, message: string) => {
       const cause = facts.err === undefined ? '' : ` (${facts.err})`;
-      this.lines.push(`${level} ${host}: ${message}${cause}`);
+      const line = `${level} ${host}: ${message}${cause}`;
+      (message.startsWith('founded a new') ? this.foundings : this.lines).push(line);
       if (process.env.QUORATE_TRACE)
-        process.stderr.write(
-          `${Math.round(this.world.nowMs)} ${this.lines.at(-1)} ${JSON.stringify(facts)}\n`,
-        );
+        process.stderr.write(`${Math.round(this.world.nowMs)} ${line} ${JSON.stringify(facts)}\n`);
     };
     const levels = { debug: () => {}, info: log('info'), warn: log('warn'), error: log('error') };
     const logger: Logger = { ...levels, child: () => logger };
@@ -226,7 +229,8 @@ export class ClusterWorld {
 
   async #open(replica: Replica, simulated: Ports): Promise<Store> {
     const { name, abort } = replica;
-    const ports = this.portsOf(simulated);
+    const setAside = async () => `${name}/${this.setAside.push(name)}`;
+    const ports = { ...this.portsOf(simulated), setAside };
     replica.ports = ports;
     const { cluster, ...given } = replica.options;
     const isManaged = cluster !== undefined || !('cluster' in replica.options);

@@ -48,7 +48,7 @@ describe('cluster membership', () => {
     await cluster.scaleUp(3, { cluster: { zone: 'a', standbys: 0 } });
     await cluster.scaleUp(1, { cluster: { zone: 'B ', standbys: 0 } });
     await cluster.scaleUp(1, { cluster: { zone: 'b', standbys: 0 } });
-    await cluster.pass(2_000);
+    await cluster.pass(32_000);
     expect(cluster.voters.map(({ options }) => options.cluster!.zone)).toEqual(['a', 'a', 'B ']);
     expect(await cluster.roles()).toBe('3+0+2');
     for (const replica of cluster.running) await add(cluster, replica);
@@ -100,7 +100,7 @@ describe('two replicas', () => {
   test('keep serving during a bucket outage, but neither fail over to one nor add a third', async () => {
     const cluster = new ClusterWorld();
     const [first, second] = (await cluster.scaleUp(2)) as [Replica, Replica];
-    cluster.bucket.cutOff.add('r1').add('r2');
+    cluster.bucket.cutOff.add('*');
     const third = cluster.start();
     expect(await add(cluster, first)).toBe(1);
     await cluster.pass(12_000);

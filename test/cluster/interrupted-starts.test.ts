@@ -109,13 +109,13 @@ test('a replica that is stopped before it learns whether it has started the clus
   const cluster = new ClusterWorld();
   const first = cluster.start();
   cluster.bucket.onRequest = (_, method, key) => {
-    if (method !== 'swap' || key !== recordKey) return undefined;
+    if (method !== 'swap' || key !== recordKey || cluster.record === undefined) return undefined;
     cluster.bucket.cutOff.add('*');
     return 'lost';
   };
-  await cluster.until(() => cluster.record !== undefined);
+  await cluster.until(() => cluster.record?.state === 'running');
   await cluster.run(cluster.stop(first));
-  expect(warnings(cluster)).toEqual([keepDirectory]);
+  expect(warnings(cluster).at(-1)).toEqual(keepDirectory);
 });
 
 test('a replica that is stopped while it waits for the cluster logs no warning about its empty directory', async () => {

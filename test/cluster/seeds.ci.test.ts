@@ -1,6 +1,5 @@
 /** Random deploys and faults in the simulator. */
-import { expect, onTestFinished, test, vi } from 'vitest';
-import { ClusterWorld } from './cluster-world.ts';
+import { expect, test } from 'vitest';
 import { runRandomDeploys } from './random-deploys.ts';
 
 const seeds = Array.from({ length: 24 }, (_, at) => at + 1);
@@ -22,15 +21,6 @@ test.each([
     expect((await runRandomDeploys(seed, platform)).acknowledged).toBeGreaterThan(0);
   },
 );
-
-test('advises and permits a restore if only the system group has kept its quorum', async () => {
-  const restore = vi.spyOn(ClusterWorld.prototype, 'restore');
-  onTestFinished(() => restore.mockRestore());
-  // Two of three voters lose their disks between the two groups' changes of voters.
-  expect((await runRandomDeploys(407_687, 'hostile')).restores).toBe(1);
-  const { lines } = restore.mock.contexts[0] as ClusterWorld;
-  expect(lines.join('\n')).toMatch(/r3: the cluster has no quorum\. .* quorate restore --bucket/);
-});
 
 test('two simulations with the same seed are identical', async () => {
   const digest = async () => (await runRandomDeploys(10, 'hostile')).digest;

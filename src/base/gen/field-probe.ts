@@ -52,6 +52,7 @@ export function inheritsField(): boolean {
     empty.backlog !== undefined ||
     empty.backoffMs !== undefined ||
     empty.backupAgeMs !== undefined ||
+    empty.backupEveryMs !== undefined ||
     empty.backupTimeMs !== undefined ||
     empty.base !== undefined ||
     empty.batchBytesMax !== undefined ||
@@ -205,6 +206,7 @@ export function inheritsField(): boolean {
     empty.excludeAlarms !== undefined ||
     empty.exists !== undefined ||
     empty.exp !== undefined ||
+    empty.expected !== undefined ||
     empty.expectsChurn !== undefined ||
     empty.expires !== undefined ||
     empty.exponentialBackoff !== undefined ||
@@ -243,6 +245,7 @@ export function inheritsField(): boolean {
     empty.getForPromString !== undefined ||
     empty.graceEndsMs !== undefined ||
     empty.graceMs !== undefined ||
+    empty.grant !== undefined ||
     empty.group !== undefined ||
     empty.groupConcurrency !== undefined ||
     empty.groupName !== undefined ||
@@ -252,11 +255,13 @@ export function inheritsField(): boolean {
     empty.hadSuspects !== undefined ||
     empty.handshakeTimeoutMs !== undefined ||
     empty.hardState !== undefined ||
+    empty.hasBucket !== undefined ||
     empty.hasCallback !== undefined ||
     empty.hasChildren !== undefined ||
     empty.hasCopiedWrites !== undefined ||
     empty.hasCrashed !== undefined ||
     empty.hasCredentials !== undefined ||
+    empty.hasDiverged !== undefined ||
     empty.hasGap !== undefined ||
     empty.hasReader !== undefined ||
     empty.hasSession !== undefined ||
@@ -322,16 +327,21 @@ export function inheritsField(): boolean {
     empty.isHandled !== undefined ||
     empty.isHint !== undefined ||
     empty.isHurried !== undefined ||
+    empty.isLeased !== undefined ||
     empty.isLegacy !== undefined ||
     empty.isLongPoll !== undefined ||
     empty.isLost !== undefined ||
     empty.isManaged !== undefined ||
+    empty.isNew !== undefined ||
     empty.isObsolete !== undefined ||
     empty.isOperated !== undefined ||
     empty.isOrphan !== undefined ||
+    empty.isOverdue !== undefined ||
     empty.isReady !== undefined ||
     empty.isRecord !== undefined ||
     empty.isRemote !== undefined ||
+    empty.isRetiring !== undefined ||
+    empty.isRevoked !== undefined ||
     empty.isRuledOut !== undefined ||
     empty.isShared !== undefined ||
     empty.isSlowExpected !== undefined ||
@@ -339,6 +349,7 @@ export function inheritsField(): boolean {
     empty.isSubscribed !== undefined ||
     empty.isSuperseded !== undefined ||
     empty.isSuspect !== undefined ||
+    empty.isSwapped !== undefined ||
     empty.isWanted !== undefined ||
     empty.isWholeLog !== undefined ||
     empty.isWorkflow !== undefined ||
@@ -370,16 +381,20 @@ export function inheritsField(): boolean {
     empty.kv !== undefined ||
     empty.labelNames !== undefined ||
     empty.lacksBackup !== undefined ||
+    empty.lacksBucket !== undefined ||
     empty.lamportTimes !== undefined ||
     empty.lane !== undefined ||
     empty.last !== undefined ||
+    empty.lastRecovery !== undefined ||
     empty.leader !== undefined ||
     empty.learnerAddresses !== undefined ||
     empty.learners !== undefined ||
     empty.learnersMax !== undefined ||
     empty.lease !== undefined ||
+    empty.leaseMs !== undefined ||
     empty.least !== undefined ||
     empty.leaveTimeoutMs !== undefined ||
+    empty.leavesCluster !== undefined ||
     empty.level !== undefined ||
     empty.lifetime !== undefined ||
     empty.like !== undefined ||
@@ -396,6 +411,7 @@ export function inheritsField(): boolean {
     empty.log !== undefined ||
     empty.logger !== undefined ||
     empty.longRunning !== undefined ||
+    empty.loss !== undefined ||
     empty.lost !== undefined ||
     empty.lostIn !== undefined ||
     empty.lostTo !== undefined ||
@@ -477,6 +493,7 @@ export function inheritsField(): boolean {
     empty.over !== undefined ||
     empty.overflowPages !== undefined ||
     empty.overrides !== undefined ||
+    empty.owesSnapshot !== undefined ||
     empty.owner !== undefined ||
     empty.paced !== undefined ||
     empty.page !== undefined ||
@@ -518,6 +535,7 @@ export function inheritsField(): boolean {
     empty.prevKv !== undefined ||
     empty.priority !== undefined ||
     empty.privateKey !== undefined ||
+    empty.probationMs !== undefined ||
     empty.problems !== undefined ||
     empty.process !== undefined ||
     empty.progress !== undefined ||
@@ -545,7 +563,11 @@ export function inheritsField(): boolean {
     empty.readerConfirms !== undefined ||
     empty.reads !== undefined ||
     empty.realTime !== undefined ||
+    empty.record !== undefined ||
     empty.records !== undefined ||
+    empty.recover !== undefined ||
+    empty.recoveries !== undefined ||
+    empty.recovers !== undefined ||
     empty.recovery !== undefined ||
     empty.recycle !== undefined ||
     empty.refresh !== undefined ||
@@ -555,6 +577,7 @@ export function inheritsField(): boolean {
     empty.rejection !== undefined ||
     empty.rejoinAfterLeave !== undefined ||
     empty.relayFactor !== undefined ||
+    empty.release !== undefined ||
     empty.released !== undefined ||
     empty.reliable !== undefined ||
     empty.removal !== undefined ||
@@ -567,6 +590,7 @@ export function inheritsField(): boolean {
     empty.repeated !== undefined ||
     empty.repeatsProbesEmpty !== undefined ||
     empty.replaceLostDisk !== undefined ||
+    empty.replacedClusters !== undefined ||
     empty.reportedName !== undefined ||
     empty.reportsProgress !== undefined ||
     empty.requestBytesMax !== undefined ||
@@ -596,6 +620,7 @@ export function inheritsField(): boolean {
     empty.reviver !== undefined ||
     empty.revocationListPath !== undefined ||
     empty.revocationLists !== undefined ||
+    empty.revoked !== undefined ||
     empty.role !== undefined ||
     empty.roles !== undefined ||
     empty.roundTripMs !== undefined ||
@@ -605,6 +630,7 @@ export function inheritsField(): boolean {
     empty.runAt !== undefined ||
     empty.running !== undefined ||
     empty.sealed !== undefined ||
+    empty.sealedTerm !== undefined ||
     empty.second !== undefined ||
     empty.secret !== undefined ||
     empty.secretFile !== undefined ||
@@ -619,9 +645,11 @@ export function inheritsField(): boolean {
     empty.serverName !== undefined ||
     empty.service !== undefined ||
     empty.session !== undefined ||
+    empty.sessionHoldMs !== undefined ||
     empty.sessionKeyPrefix !== undefined ||
     empty.sessionToken !== undefined ||
     empty.sessionTtlMs !== undefined ||
+    empty.setAside !== undefined ||
     empty.settings !== undefined ||
     empty.shape !== undefined ||
     empty.share !== undefined ||
@@ -644,6 +672,7 @@ export function inheritsField(): boolean {
     empty.stale !== undefined ||
     empty.standbys !== undefined ||
     empty.startAt !== undefined ||
+    empty.startHoldMs !== undefined ||
     empty.started !== undefined ||
     empty.startedMs !== undefined ||
     empty.starts !== undefined ||
@@ -681,6 +710,7 @@ export function inheritsField(): boolean {
     empty.takings !== undefined ||
     empty.term !== undefined ||
     empty.terms !== undefined ||
+    empty.text !== undefined ||
     empty.then !== undefined ||
     empty.third !== undefined ||
     empty.thread !== undefined ||

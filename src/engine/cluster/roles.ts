@@ -16,6 +16,8 @@ export interface Roles {
    * be recorded there.
    */
   readonly store?: string;
+  /** Members serve only under the cluster's lease in the bucket. Needs the feature `release-0.5`. */
+  readonly isLeased?: true;
 }
 
 /** Both commands are rejected unless the current revision is `after`. */

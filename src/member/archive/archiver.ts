@@ -25,6 +25,7 @@ export interface ArchiverInit {
 }
 
 interface Flush {
+  readonly isFinal: boolean;
   resolve(groups: readonly ArchivedGroup[]): void;
   reject(error: unknown): void;
 }
@@ -81,15 +82,16 @@ export class Archiver {
   /**
    * Uploads everything that was applied before the call, and resolves to what is restorable. It
    * retries until `signal` fires, and then rejects with the last failure. It also works while stopped.
+   * @param isFinal whether to include housekeeping entries, and to check that no object has vanished
    * @throws QuorateError `unknown-group` if a group is not open on this member, `closing`, `aborted`
    */
-  async flush(signal: CancelSignal): Promise<readonly ArchivedGroup[]> {
+  async flush(signal: CancelSignal, isFinal = true): Promise<readonly ArchivedGroup[]> {
     const { engine } = this.#init.member;
     const closed = engine.system.state.groups.find(({ id }) => engine.replica(id) === undefined);
     if (closed !== undefined) throw notOpenError(closed.name);
     const run = this.#running();
     try {
-      return await run.flush(signal);
+      return await run.flush(signal, isFinal);
     } finally {
       if (!this.#isStarted && this.#run === run && !run.isFlushing) this.stop();
     }
@@ -171,7 +173,7 @@ class ArchiverRun {
     this.#held.clear();
   }
 
-  flush(signal: CancelSignal): Promise<readonly ArchivedGroup[]> {
+  flush(signal: CancelSignal, isFinal: boolean): Promise<readonly ArchivedGroup[]> {
     let unlink = (): void => {};
     return new Promise<readonly ArchivedGroup[]>((resolve, reject) => {
       const ending =
@@ -181,7 +183,7 @@ class ArchiverRun {
           unlink();
           settle(value);
         };
-      const flush: Flush = { resolve: ending(resolve), reject: ending(reject) };
+      const flush: Flush = { isFinal, resolve: ending(resolve), reject: ending(reject) };
       this.#flushes.add(flush);
       unlink = whenFired([signal], (cause) => {
         const text = 'the upload of the backup did not finish before its signal fired';
@@ -222,7 +224,7 @@ class ArchiverRun {
     this.#isWoken = false;
     try {
       this.#holdLogs();
-      const groups = await this.#uploader.round(flushes.length > 0);
+      const groups = await this.#uploader.round(flushes.some(({ isFinal }) => isFinal));
       if (groups !== undefined) {
         this.#failure = undefined;
         for (const flush of flushes) flush.resolve(groups);

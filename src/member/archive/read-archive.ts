@@ -8,7 +8,7 @@ import { listSnapshots } from './listing.ts';
 import { Objects } from './objects.ts';
 import { planRestore } from './restore-plan.ts';
 import { deleteAllButLast } from './retention.ts';
-import { importSnapshot } from './stream-import.ts';
+import { fenceCluster, importSnapshot } from './stream-import.ts';
 
 /** A state that an archive can restore. */
 export interface ArchivedState {
@@ -19,6 +19,8 @@ export interface ArchivedState {
   readonly ends: readonly (ArchivedGroup & { readonly term: number })[];
   /** When the last included change was made. */
   readonly timeMs: number;
+  /** Whether earlier runs were too short to upload the snapshot that was due. */
+  readonly isOverdue: boolean;
 }
 
 /** The latest time that a `Date` can represent. */
@@ -46,6 +48,7 @@ export async function readArchive(
     source: archiveSource(objects, plan),
     groups: snapshot.groups.map(({ head }, at) => ({ name: head.name, index: ends[at]!.index })),
     ends: snapshot.groups.map(({ head }, at) => ({ name: head.name, ...ends[at]! })),
+    isOverdue: plan.isOverdue === true,
     timeMs: changedMs > 0 ? changedMs : snapshot.timeMs,
   };
 }
@@ -61,6 +64,15 @@ export async function writeSnapshot(
   { signal }: { readonly signal?: CancelSignal } = {},
 ): Promise<readonly ArchivedGroup[]> {
   return importSnapshot(new Objects(archive, signal), backup);
+}
+
+/** Resolves once this Raft cluster can add nothing more to the archive's log. */
+export function fenceArchive(
+  archive: Archive,
+  clusterId: number,
+  signal: CancelSignal,
+): Promise<void> {
+  return fenceCluster(new Objects(archive, signal), clusterId);
 }
 
 /** Deletes every object. If it is interrupted, call it again. */

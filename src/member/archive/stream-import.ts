@@ -97,6 +97,11 @@ export async function importSnapshot(
   return heads.map(({ name, index }) => ({ name, index }));
 }
 
+/** Appends a segment that makes every later upload of this cluster fail. */
+export async function fenceCluster(objects: Objects, clusterId: number): Promise<void> {
+  await append(objects, await readHead(objects), (last) => successor({ ...last, clusterId }, 0));
+}
+
 async function readHead(objects: Objects): Promise<SegmentHead> {
   const { last } = await findLogEnd(objects, (await listSnapshots(objects)).at(-1));
   return last === 0 ? emptyHead : readSegment(objects, last);

@@ -21,6 +21,15 @@ export interface ManagedStatus {
    * restore. Absent without a bucket.
    */
   readonly epoch?: number;
+  /** The duration of the cluster's lease in the bucket. Absent unless it recovers automatically. */
+  readonly leaseMs?: number;
+  /** The number of automatic recoveries so far. Absent without a bucket. */
+  readonly recoveries?: number;
+  /**
+   * The latest automatic recovery: when it happened, and the time of the last write that it certainly
+   * kept, in Unix milliseconds. Later writes may be lost. Absent if there was none.
+   */
+  readonly lastRecovery?: { readonly atMs: number; readonly keptUntilMs: number };
 }
 
 export interface MemberManager {
@@ -42,8 +51,11 @@ export interface MemberManager {
   readonly isLeaving: boolean;
   /** Whether the member has caught up once since it started. */
   readonly hasCaughtUp: boolean;
-  /** Calls `listener` when the member stops. Returns a function that unsubscribes. */
-  onStop(listener: () => void): () => void;
+  /**
+   * Why the member must not serve the store now; undefined if it may.
+   * @param sessionTtlMs the TTL of the session that the call grants or renews, if any
+   */
+  obstacle(sessionTtlMs?: number): string | undefined;
   /** Called as soon as the member stops, with the reason. */
   stopped(error: QuorateError | null): void;
 }

@@ -10,8 +10,8 @@ import { diskError, systemCode } from '../system-errors.ts';
 import { removeTree, rename } from './durable-files.ts';
 
 /** Folders that hold stores, but are none themselves. */
-const storeFolders = ['store', 'stores'];
-const storeFiles = ['data.mdb', 'lock.mdb'];
+export const storeFolders = ['store', 'stores'];
+export const storeFiles = ['data.mdb', 'lock.mdb'];
 
 export class NodeStores implements Stores {
   readonly #root: string;

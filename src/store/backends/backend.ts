@@ -257,6 +257,14 @@ export abstract class Backend {
     throw nativeRequired('backups');
   }
 
+  /** Resolves once every acknowledged write is in the bucket; to false if there is no bucket. */
+  async flush(_limits: AttemptLimits): Promise<boolean> {
+    return false;
+  }
+
+  /** Says that the store is closing, so that its member can give its vote away during the drain. */
+  retire(_isRetiring: boolean): void {}
+
   /** Calls `listener` once if the backend shuts down by itself. Returns an unsubscribe function. */
   onEnd(_listener: (error: QuorateError) => void): () => void {
     return () => {};

@@ -2,6 +2,7 @@
 
 import type { Registry } from 'prom-client';
 import { QuorateError } from '../../base/errors.ts';
+import { requestFlush } from '../../cluster/flush-client.ts';
 import type { CallOptions, Kv, WatchResponse } from '../../kv/api.ts';
 import { watchRequest } from '../../kv/watch/watch-request.ts';
 import type { Member } from '../../member/member.ts';
@@ -144,6 +145,12 @@ export class KvBackend extends Backend {
 
   override backup(): AsyncIterable<Uint8Array> {
     return this.#member.backup();
+  }
+
+  override async flush({ signal }: AttemptLimits): Promise<boolean> {
+    const { manager } = this.#member;
+    if (manager === undefined) return false;
+    return requestFlush((request) => manager.answer(request.subarray(1)), signal);
   }
 
   override onEnd(listener: (error: QuorateError) => void): () => void {

@@ -7,6 +7,7 @@ import { parseJson } from '../../base/json.ts';
 import { encodeJson } from '../../base/json-bytes.ts';
 import type { Client } from '../../client/client.ts';
 import type { Lane } from '../../client/connection.ts';
+import { requestFlush } from '../../cluster/flush-client.ts';
 import type { ManagedStatus } from '../../member/cluster/manager.ts';
 import { hexadecimalId } from '../../member/cluster/member-lookup.ts';
 import {
@@ -117,6 +118,17 @@ export class RemoteBackend extends Backend {
 
   override async *backup(): AsyncIterable<Uint8Array> {
     yield* await this.#client.backup();
+  }
+
+  override async flush(limits: AttemptLimits): Promise<boolean> {
+    try {
+      return await requestFlush((bytes) => this.#request(bytes, limits, 'ordinary'), limits.signal);
+    } catch (error) {
+      if (hasCode(error, 'unknown-command')) return false;
+      if (!hasCode(error, 'malformed-message')) return rethrowLost(error);
+      const text = 'flush() needs release 0.5, which the member in use does not run: upgrade it';
+      throw new QuorateError('version-mismatch', text, { cause: error });
+    }
   }
 
   override close(): Promise<void> {

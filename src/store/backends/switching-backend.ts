@@ -45,11 +45,17 @@ const endings: ReadonlySet<ErrorCode> = new Set<ErrorCode>([
  */
 export const switchingFarewellMs = 3_000;
 
+/** Gets the calls that concern the switched backends' lifetime. */
+export interface SwitchOwner {
+  retire(isRetiring: boolean): void;
+  close(options: BackendCloseOptions): Promise<void>;
+}
+
 export class SwitchingBackend extends Backend {
   /** A long-poll duration that suits every backend, because a switch may redirect the poll. */
   override readonly pollMs = 1_000;
   readonly #registry = new LiveRegistry(() => snapshotOf(this.#current?.metricsRegistry));
-  readonly #onClose: (options: BackendCloseOptions) => Promise<void>;
+  readonly #owner: SwitchOwner;
   readonly #ended = new CancelController();
   #current: Backend | undefined;
   /** Fires when `#current` changes, or when no further backend will follow. */
@@ -60,9 +66,9 @@ export class SwitchingBackend extends Backend {
   #over: QuorateError | undefined;
   #closing: Promise<void> | undefined;
 
-  constructor(ports: BackendPorts, onClose: (options: BackendCloseOptions) => Promise<void>) {
+  constructor(ports: BackendPorts, owner: SwitchOwner) {
     super(ports);
-    this.#onClose = onClose;
+    this.#owner = owner;
     this.#registry.include(embeddedMetricNames);
   }
 
@@ -145,6 +151,14 @@ export class SwitchingBackend extends Backend {
 
   override fault(limits: AttemptLimits): Promise<MemberFault | undefined> {
     return this.#forward(limits, false, (backend, left) => backend.fault(left));
+  }
+
+  override flush(limits: AttemptLimits): Promise<boolean> {
+    return this.#forward(limits, false, (backend, left) => backend.flush(left));
+  }
+
+  override retire(isRetiring: boolean): void {
+    this.#owner.retire(isRetiring);
   }
 
   watch(range: WatchedRange, receiver: WatchReceiver): BackendWatch {
@@ -241,8 +255,10 @@ export class SwitchingBackend extends Backend {
   }
 
   override close(options: BackendCloseOptions = {}): Promise<void> {
-    if (this.#over === undefined) this.#finish(storeClosed());
-    this.#closing ??= this.#onClose(options);
+    // Calls fail only afterwards, because an uncaught rejection would end the process too early.
+    this.#closing ??= this.#owner.close(options).finally(() => {
+      if (this.#over === undefined) this.#finish(storeClosed());
+    });
     return this.#closing;
   }
 

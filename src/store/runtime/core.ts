@@ -21,12 +21,15 @@ export interface CoreOptions {
   readonly sessionTtlMs: number;
   readonly strict?: boolean | undefined;
   readonly pendingBytesMax?: number | undefined;
+  readonly leavesCluster?: boolean;
 }
 
 export class Core {
   readonly #instance: CoreOptions['instance'];
   /** Whether an option that would be ignored with a warning is an error. */
   readonly isStrict: boolean;
+  /** Whether closing hands over a vote or seals a backup. */
+  readonly leavesCluster: boolean;
   readonly clock: Clock;
   readonly logger: Logger;
   readonly client: RetryingClient;
@@ -63,6 +66,7 @@ export class Core {
     } = options;
     this.#instance = instance;
     this.isStrict = options.strict === true;
+    this.leavesCluster = options.leavesCluster === true;
     this.clock = backend.clock;
     this.logger = backend.logger;
     this.client = new RetryingClient(backend, timeoutMs);

@@ -7,6 +7,7 @@ import type { Random } from '../../ports/random.ts';
 import type { AttemptLimits, Backend } from '../backends/backend.ts';
 import { aborted, after, Deadline, type Limits, storeClosed } from './deadline.ts';
 import { isQuorateError, isTransient, withOutcome } from './failures.ts';
+import { UnflushedWrites } from './unflushed-writes.ts';
 
 /** Background work that must not stop silently. */
 export interface Supervised {
@@ -31,6 +32,7 @@ export function backoffMs(failures: number, random: Random): number {
 export class RetryingClient {
   /** The highest revision that a native call has returned. */
   seenRevision = 0;
+  readonly unflushed = new UnflushedWrites();
   readonly backend: Backend;
   /** The default timeout of calls. */
   readonly timeoutMs: number;

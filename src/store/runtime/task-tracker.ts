@@ -12,6 +12,9 @@ export function checkWork(work: unknown): void {
   throw new QuorateError('invalid-config', `the handler must be a function, not ${typeof work}`);
 }
 
+/** A handler that outlasts this may be waiting for a call whose rejection is held back. */
+const heldMsMax = 500;
+
 export class TaskTracker {
   /** Fires when the store starts to close. Workers and schedules start nothing new after that. */
   readonly draining = new CancelController();
@@ -26,6 +29,7 @@ export class TaskTracker {
   readonly #drained = new CancelController();
   readonly #handBacks = new Set<() => Promise<unknown>>();
   readonly #idle = new CancelController();
+  #held: Set<() => void> | undefined;
 
   constructor(client: RetryingClient) {
     this.#client = client;
@@ -52,9 +56,10 @@ export class TaskTracker {
       const fail = (error: unknown): void => {
         done();
         if (error === abandoned) return;
-        if (hasCode(error, 'closing') || hasCode(ownCauseOf(error), 'closing'))
-          promise.catch(() => {});
-        reject(error);
+        if (!hasCode(error, 'closing') && !hasCode(ownCauseOf(error), 'closing'))
+          return reject(error);
+        promise.catch(() => {});
+        this.#deliver(() => reject(error), isEndless);
       };
       task().then((result) => {
         done();
@@ -62,6 +67,28 @@ export class TaskTracker {
       }, fail);
     });
     return promise;
+  }
+
+  /**
+   * Holds back the rejections that closing causes until the store has closed. The member may still have
+   * to leave or seal, and an uncaught rejection would end the process before that.
+   */
+  holdRejections(): void {
+    this.#held ??= new Set();
+    this.#client.closed.subscribe(() => this.#release());
+  }
+
+  /** Calls `reject` now, or once it is no longer held back. */
+  #deliver(reject: () => void, isEndless: boolean): void {
+    const { closed } = this.#client;
+    if (this.#held === undefined || closed.aborted) reject();
+    else if (isEndless) closed.subscribe(reject);
+    else this.#held.add(reject);
+  }
+
+  #release(): void {
+    for (const reject of this.#held ?? []) reject();
+    this.#held?.clear();
   }
 
   /**
@@ -117,7 +144,11 @@ export class TaskTracker {
   /** Signals all handlers and waits up to `graceMs` for them. Resolves to whether all have stopped. */
   async stop(graceMs: number): Promise<boolean> {
     this.ending.fire(new QuorateError('closing', 'the store is closing'));
-    if (this.#running > 0 && graceMs > 0) await this.#client.rest(graceMs, this.#idle);
+    const sliceMs = this.#held === undefined ? graceMs : heldMsMax;
+    for (let leftMs = graceMs; this.#running > 0 && leftMs > 0; leftMs -= sliceMs) {
+      await this.#client.rest(Math.min(leftMs, sliceMs), this.#idle);
+      if (this.#running > 0) this.#release();
+    }
     return this.#running === 0;
   }
 

@@ -33,11 +33,14 @@ export class Owner {
   readonly #serveConsoles: ServeConsoles;
   readonly #logger: Logger;
   readonly #clients = new Map<LocalLink, WorkerChannel>();
+  /** The stores that are closing: connected ones, and this one. */
+  readonly #retiring = new Set<LocalLink | Owner>();
   readonly #opened: Promise<Backend>;
   #onOpened!: (backend: Backend) => void;
   #client: RetryingClient | undefined;
   #sweepDue = new CancelController();
   #isClosing = false;
+  #hasRetired = false;
 
   constructor(ownership: Ownership, serveConsoles: ServeConsoles, logger: Logger) {
     this.#logger = logger;
@@ -61,6 +64,15 @@ export class Owner {
     const swept = new CancelController();
     void this.#keepSweeping(client, swept);
     await client.rest(sweepWaitMs, swept);
+  }
+
+  retire(isRetiring: boolean, store: LocalLink | Owner = this): void {
+    if (isRetiring) this.#retiring.add(store);
+    else this.#retiring.delete(store);
+    // While any store stays open, the member passes to that one and keeps its vote.
+    const isLast = [this, ...this.#clients.keys()].every((each) => this.#retiring.has(each));
+    if (isLast !== this.#hasRetired) this.#client?.backend.retire(isLast);
+    this.#hasRetired = isLast && this.#client !== undefined;
   }
 
   /** Makes the other stores fail with `error` too, so that they do not reopen the directory. */
@@ -106,7 +118,9 @@ export class Owner {
     if (this.#isClosing) return link.close();
     const channel: WorkerChannel = new Channel(link);
     this.#clients.set(link, channel);
+    this.retire(false, link);
     channel.serve({
+      retire: (isRetiring) => this.retire(isRetiring, link),
       attach: async () => {
         const backend = await this.#opened;
         if (channel.ended.aborted) return;
@@ -119,6 +133,7 @@ export class Owner {
     void link.closed.then((err) => {
       this.#logger.debug({ err }, 'a store that shares the data directory has disconnected');
       this.#clients.delete(link);
+      if (!this.#isClosing) this.retire(false, link);
       disconnect(link, channel);
       this.#sweepDue.fire(undefined);
     });

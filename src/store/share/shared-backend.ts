@@ -86,6 +86,9 @@ class Participant {
   /** The outcome of closing the real backend, which `close()` reports. */
   #released: Promise<void> | undefined;
   #hasOpened = false;
+  #isRetiring = false;
+  /** The directory's owner, in this process or another. */
+  #owner: Pick<Backend, 'retire'> | undefined;
   readonly #history = new KnownHistory();
   #failure: unknown;
   #lastObstacle: unknown;
@@ -93,7 +96,13 @@ class Participant {
   constructor(init: SharedBackendInit) {
     this.#init = init;
     const { ports, signal } = init;
-    this.front = new SwitchingBackend(ports, () => this.#close());
+    this.front = new SwitchingBackend(ports, {
+      retire: (isRetiring) => {
+        this.#isRetiring = isRetiring;
+        this.#owner?.retire(isRetiring);
+      },
+      close: () => this.#close(),
+    });
     this.front.use(undefined, noOwner);
     const cancelWarning = ports.clock.after(warnAfterMs, () => {
       if (this.#lastObstacle !== undefined) ports.logger.warn({ err: this.#lastObstacle }, noOwner);
@@ -141,7 +150,7 @@ class Participant {
     channel.serve({ ended: (error) => this.#fail(error) });
     this.#lastObstacle = new QuorateError('timeout', 'its log says what it is waiting for');
     const attached = (): void => {
-      if (!channel.ended.aborted) this.#use(proxy);
+      if (!channel.ended.aborted) this.#use(proxy, proxy);
     };
     channel.call('attach', undefined).then(attached, () => link.close());
     await fired(lost, this.#left);
@@ -172,7 +181,7 @@ class Participant {
         this.#fail(error);
       });
       await owner.serve(backend);
-      this.#use(backend);
+      this.#use(backend, owner);
       await fired(this.#left);
       unlisten();
       keepsPlace = await owner.dismiss();
@@ -208,7 +217,9 @@ class Participant {
     }
   }
 
-  #use(backend: Backend & HasHistory): void {
+  #use(backend: Backend & HasHistory, owner: Pick<Backend, 'retire'>): void {
+    this.#owner = owner;
+    if (this.#isRetiring) owner.retire(true);
     backend.history?.follow((history) => this.#checkHistory(history));
     if (hasCode(this.#failure, 'cluster-restored')) return;
     this.front.use(backend);

@@ -27,6 +27,7 @@ export function serveBackend(channel: WorkerChannel, backend: Backend & HasHisto
     native: (request, limits) => backend.native(request, limits),
     members: (_, limits) => backend.members(limits),
     fault: (_, limits) => backend.fault(limits),
+    flush: (_, limits) => backend.flush(limits),
     metrics: () => snapshotOf(backend.metricsRegistry),
   });
   for (const name of callNames)
@@ -116,6 +117,14 @@ export class ProxyBackend extends Backend {
 
   override fault(limits: AttemptLimits): Promise<MemberFault | undefined> {
     return this.#channel.call('fault', undefined, limits);
+  }
+
+  override flush(limits: AttemptLimits): Promise<boolean> {
+    return this.#channel.call('flush', undefined, limits);
+  }
+
+  override retire(isRetiring: boolean): void {
+    this.#channel.notify('retire', isRetiring);
   }
 
   override backup(): AsyncIterable<Uint8Array> {

@@ -39,7 +39,7 @@ export function hostMember(
       serveConsoles(channel, backend, options.name ?? '');
       serveRenewals(channel, backend, port.sharedNowMs, options.blockedMsMax);
       backend.onEnd((error) => channel.notify('ended', error));
-      channel.serve({ close: (how) => backend.close(how) });
+      channel.serve({ retire: (is) => backend.retire(is), close: (how) => backend.close(how) });
       return { pollMs: backend.pollMs };
     },
   });

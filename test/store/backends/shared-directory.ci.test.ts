@@ -161,7 +161,11 @@ function recording() {
     openSharedBackend({
       ...{ ports, directory: new NodeSharedDirectory(dataDir), needsLastClose: true },
       serveConsoles: () => {},
-      open: async () => new SwitchingBackend(ports, async (how) => void closes.push(how)),
+      open: async () =>
+        new SwitchingBackend(ports, {
+          retire: () => {},
+          close: async (how) => void closes.push(how),
+        }),
       ...more,
     });
   return { closes, attach };

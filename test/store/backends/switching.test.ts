@@ -15,7 +15,10 @@ function setUp() {
   const another = (overrides: Overrides = {}): Backend =>
     override(new MemoryBackend(cluster.memory, ++seed), overrides);
   const closes: unknown[] = [];
-  const backend = new SwitchingBackend(another(), async (options) => void closes.push(options));
+  const backend = new SwitchingBackend(another(), {
+    retire: () => {},
+    close: async (options) => void closes.push(options),
+  });
   backend.use(another());
   const store = new Store(backend, { instance: 'a' });
   return { cluster, another, backend, store, closes };

@@ -1,0 +1,117 @@
+/**
+ * Restores a cluster that has let its lease expire, without an operator. lease.ts has the safety
+ * argument. The steps may be repeated or run by several replicas, and the first to finish wins:
+ * 1. Revoke the lease, so that the cluster never serves again.
+ * 2. Fence its backup, so that every completed `flush()` is in what is read next.
+ * 3. Choose a survivor or the backup, and seal the record with it, as an operator's restore does.
+ */
+import type { CancelSignal } from '../base/cancel-signal.ts';
+import { fenceArchive } from '../member/archive/read-archive.ts';
+import type { Logger } from '../ports/logger.ts';
+import { findBackup } from './bucket-backup.ts';
+import { hasExpired, type LeaseWatch, renewalsPerLease, watched } from './lease.ts';
+import { messageOf, Notices, restoreAdvice } from './notices.ts';
+import { planRestore, type RestoreInit } from './operator-restore.ts';
+import { sleep } from './pacer.ts';
+import type { ClusterRecord } from './record.ts';
+import { hasSameLease, recordState, revoked } from './record-changes.ts';
+import { bestSurvivor, findSurvivors } from './survivors.ts';
+
+export interface RecoveryInit extends Pick<RestoreInit, 'ports' | 'records' | 'keys' | 'access'> {
+  readonly logger: Logger;
+  /** Whether this replica may begin a recovery. Any replica may finish one. */
+  readonly recovers: boolean;
+  readonly stop: CancelSignal;
+  /** Whether this replica is in touch with a quorum of its cluster. */
+  hasQuorum(): boolean;
+}
+
+const readEveryMsMax = 500;
+
+export class AutoRecovery {
+  readonly #init: RecoveryInit;
+  readonly #notices: Notices;
+  #watch: LeaseWatch | undefined;
+  /** The record with this replica's revocation. */
+  #revoked: ClusterRecord | undefined;
+
+  constructor(init: RecoveryInit) {
+    this.#init = init;
+    this.#notices = new Notices(init.ports.clock, init.logger, 0);
+  }
+
+  /** Runs until the replica stops. Never rejects. */
+  async run(): Promise<void> {
+    const { ports, records, stop } = this.#init;
+    while (!stop.aborted) {
+      try {
+        await this.#step();
+      } catch (error) {
+        const advice = restoreAdvice(records.access.opened.location);
+        if (!stop.aborted)
+          this.#notices.waiting(`cannot recover the store yet: ${messageOf(error)}. ${advice}`);
+      }
+      const leaseMs = records.latest?.lease?.durationMs ?? Number.POSITIVE_INFINITY;
+      await sleep(ports.clock, Math.min(readEveryMsMax, leaseMs / renewalsPerLease), [stop]);
+    }
+  }
+
+  get #isStranded(): boolean {
+    const { records, recovers, hasQuorum } = this.#init;
+    if (recordState(records.latest) === 'recovering') return true;
+    return recovers && records.latest?.lease !== undefined && !hasQuorum();
+  }
+
+  async #step(): Promise<void> {
+    const { ports, records, logger, stop } = this.#init;
+    const record = this.#isStranded
+      ? await records.read(stop).catch((err: unknown) => {
+          logger.debug({ err }, "could not read the cluster's lease; watching it from the start");
+          return undefined;
+        })
+      : undefined;
+    const nowMs = ports.clock.monotonicMs();
+    const watch = watched(this.#watch, record, nowMs);
+    this.#watch = watch;
+    if (watch === undefined) return this.#notices.reset();
+    if (!hasSameLease(this.#revoked, watch.record)) {
+      if (!hasExpired(watch)) return;
+      // If this write fails, so may the cluster's, so watch the lease from the start again.
+      this.#watch = undefined;
+      if (!(await this.#revoke(watch.record))) return;
+    }
+    await this.#restore(this.#revoked!);
+  }
+
+  /** Resolves to whether this replica has revoked the lease. */
+  async #revoke(record: ClusterRecord): Promise<boolean> {
+    const { records, stop } = this.#init;
+    // A revocation cannot be undone, so first make sure that there is something to go on with.
+    const source =
+      (await findBackup(this.#init, record)) ??
+      bestSurvivor((await findSurvivors(this.#init, record)).survivors, undefined);
+    if (source === undefined) throw new Error('the bucket has no backup');
+    let isWritten = false;
+    const result = await records.update((found) => {
+      const next = this.#isStranded ? revoked(found, record) : undefined;
+      isWritten = next !== undefined;
+      return next;
+    }, stop);
+    if (isWritten) this.#revoked = result;
+    return isWritten;
+  }
+
+  async #restore(record: ClusterRecord): Promise<void> {
+    const { records, keys, logger, stop } = this.#init;
+    await fenceArchive(records.access.archive(record.archive, keys), record.clusterId, stop);
+    const { apply, source, from, loss } = await planRestore({
+      ...this.#init,
+      force: true,
+      revoked: record,
+    });
+    if (stop.aborted) return;
+    await apply();
+    const text = `the cluster of epoch ${record.epoch} lost its quorum, and was recovered automatically. ${loss}`;
+    logger.error({ source, from }, text);
+  }
+}

@@ -1,0 +1,57 @@
+/** Keeps a member of a self-managing cluster from serving while it may have been replaced. */
+import { QuorateError } from '../../base/errors.ts';
+import type { Kv, LeaseGranted, LeaseStatus } from '../../kv/api.ts';
+import type { MemberManager } from '../../member/cluster/manager.ts';
+import { ownPrefix } from '../key-layout.ts';
+
+const calls = ['storeRequest', 'range', 'txn', 'put', 'deleteRange'] as const;
+const sessionCalls = ['leaseGrant', 'leaseKeepAlive'] as const;
+
+/** Checks each call of `kv` before it starts, and again before it responds. See cluster/lease.ts. */
+export function gateCalls(kv: Kv, manager: MemberManager): void {
+  const check = (maybeApplied: boolean, sessionTtlMs?: number): void => {
+    const obstacle = manager.obstacle(sessionTtlMs);
+    if (obstacle !== undefined) throw new QuorateError('no-leader', obstacle, { maybeApplied });
+  };
+  const gate = <Result>(
+    name: (typeof calls | typeof sessionCalls)[number],
+    ttlMsOf: (value: Result) => number | undefined,
+  ): void => {
+    const call = kv[name] as (input: unknown, options: unknown) => Promise<Result>;
+    const gated = async (input: Result, options: unknown): Promise<Result> => {
+      check(false, ttlMsOf(input));
+      const result = await call(input, options);
+      check(name !== 'range', ttlMsOf(result));
+      return result;
+    };
+    Object.assign(kv, { [name]: gated });
+  };
+  for (const name of calls) gate(name, () => undefined);
+  // A renewal's request is only the id, so its TTL is known from the response.
+  for (const name of sessionCalls)
+    gate<LeaseGranted>(name, ({ ttlSeconds = 0 }) => Math.max(0, ttlSeconds) * 1000);
+}
+
+/** Ends the sessions that a recovery has restored, whose holders may belong to the replaced cluster. */
+export async function endRestoredSessions(kv: Kv): Promise<void> {
+  for await (const { id } of sessionsOf(kv)) {
+    await kv.leaseRevoke(id).catch((error: unknown) => {
+      if (!(error instanceof QuorateError) || error.code !== 'lease-not-found') throw error;
+    });
+  }
+}
+
+export async function longestSessionMs(kv: Kv): Promise<number> {
+  let seconds = 0;
+  for await (const { grantedTtlSeconds } of sessionsOf(kv))
+    seconds = Math.max(seconds, grantedTtlSeconds);
+  return seconds * 1000;
+}
+
+/** A lease with keys of the application is no session: release 0.2 stored a key's TTL that way. */
+async function* sessionsOf(kv: Kv): AsyncGenerator<LeaseStatus> {
+  for (const id of await kv.leases()) {
+    const lease = await kv.leaseTimeToLive({ id, keys: true });
+    if (lease.keys.every((key) => new TextDecoder().decode(key).startsWith(ownPrefix))) yield lease;
+  }
+}
