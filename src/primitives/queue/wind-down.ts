@@ -18,7 +18,7 @@ import {
   stepCount,
 } from './journal.ts';
 import { type ClaimRef, claimRefShape, type QueueLayout } from './lifecycle.ts';
-import { noticeQueueOf } from './notices.ts';
+import { noticeQueueOf, trimmed } from './notices.ts';
 import { authorizeQueue, openNativeQueue } from './open-queue.ts';
 import { type QueueState, queueKey, type RecordItem } from './queue-state.ts';
 import { RecordLayout } from './record-layout.ts';
@@ -184,7 +184,8 @@ function releaseNotice(layout: RecordLayout, stopping: Stopping, late: readonly 
   for (const step of late)
     if (steps.get(keyOf(step))?.endedMs === undefined) steps.set(keyOf(step), step);
   copy.steps = [...steps.values()];
-  const bytes = encodeRecord(copy, body);
+  const whole = encodeRecord(copy, body);
+  const bytes = layout.view.isFull ? trimmed(whole) : whole;
   layout.view.charge(bytes.length);
   notices.remove(notice);
   notices.insert({ id: notice.id, trace: notice.trace }, bytes, 0);

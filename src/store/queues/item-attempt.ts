@@ -348,6 +348,8 @@ export class ItemAttempt implements StepHost {
     this.#timer ??= new ClaimTimer(core.clock, {
       onHalfway: workflow && (() => this.keepClaim()),
       onTimeout: () => {
+        // An outage is not the handler's fault. The store's response shows whether the claim lasts.
+        if (workflow && this.#steps?.commands.isWaiting) return this.renewed();
         const error = new QuorateError('timeout', timeoutMessage(policy));
         void this.#decide(() => this.#fail(error));
         this.abort(error);

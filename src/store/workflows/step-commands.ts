@@ -17,6 +17,7 @@ export class StepCommands {
   /** Cluster time minus this process's monotonic time, as of the latest response. */
   #offsetMs = 0;
   #inFlight = 0;
+  #unanswered = 0;
   readonly #waiting: (() => void)[] = [];
 
   constructor(link: HostLink) {
@@ -26,6 +27,11 @@ export class StepCommands {
   /** An estimate of cluster time. */
   get nowMs(): number {
     return this.#link.host.context.core.clock.monotonicMs() + this.#offsetMs;
+  }
+
+  /** Whether the run waits for the store to respond, other than to a long poll. */
+  get isWaiting(): boolean {
+    return this.#unanswered > 0;
   }
 
   /** Retries through outages, or until `signal` fires. */
@@ -41,6 +47,7 @@ export class StepCommands {
       fields: { queue: host.context.name, id: host.id },
       isFinal: isRejection,
     };
+    if (signal === undefined) this.#unanswered++;
     try {
       const reply = await client.supervise(signal ? { ...task, signal } : task, send);
       this.#offsetMs = reply.nowMs - clock.monotonicMs();
@@ -50,6 +57,8 @@ export class StepCommands {
       if (!hasCode(error, 'lock-lost') && !hasCode(error, 'closing')) throw error;
       host.lose(error.details.cancelled === true);
       return undefined;
+    } finally {
+      if (signal === undefined) this.#unanswered--;
     }
   }
 

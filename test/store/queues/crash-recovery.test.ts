@@ -213,6 +213,18 @@ it('a suspect whose group is full does not hold up the others', async () => {
 });
 
 describe('workflows', () => {
+  it('an outage that outlasts the visibility timeout, but not the session, does not fail a run', async () => {
+    const t = fleet();
+    const flow = t.store.workflow('q', json(), { attempts: 1, visibilityMs: 500 });
+    const id = await flow.push(0);
+    void flow.work((_, run) => run.step('s', () => t.sleep(100).then(() => t.seen.push(0))));
+    await t.pass(0);
+    t.cluster.setConnected(t.store, false);
+    await t.pass(2_000);
+    t.cluster.setConnected(t.store, true);
+    expect(await t.within(5_000, t.remote.result(id))).toBe(1);
+  });
+
   it("a step's last attempt survives a poison step that joins it after five minutes", async () => {
     const t = fleet();
     await t.queue.pushMany(['long', 'poison'].map((value) => ({ value })));
