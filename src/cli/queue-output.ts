@@ -9,6 +9,10 @@ export type QueueRow = QueueInfo & { readonly completedPerSecond?: number };
 type Item = ItemInfo<Uint8Array>;
 
 const previewLength = 48;
+const listedMax = 10;
+
+export const retryAdvice =
+  'it only replays the recorded outcomes. Unless the code has changed, retry with --from STEP';
 
 export function queueTable(queues: readonly QueueRow[]): string {
   if (queues.length === 0) return 'No queues.';
@@ -63,28 +67,67 @@ export function itemText(item: Item): string {
     Progress: JSON.stringify(item.progress),
     Result: JSON.stringify(item.result),
     Error: item.error,
+    'Failed step': item.failedStep,
+    Retry: item.retryRunsNoStep && `would run no step again: ${retryAdvice}`,
   });
-  const sections = [
-    table(
-      fields.flatMap(([name, value]) => (value === undefined ? [] : [[`${name}:`, `${value}`]])),
+  const isSuspended = item.state === 'sleeping' || item.state === 'delayed';
+  const lists = [
+    ...listRows('Invoked by:', (item.parents ?? []).map(refText)),
+    ...listRows(
+      'Unconsumed events:',
+      (item.events ?? []).map(({ name }) => name),
     ),
+    ...listRows('Waiting for:', isSuspended ? item.steps.flatMap(waitText) : []),
+  ];
+  const sections = [
+    table([
+      ...fields.flatMap(([name, value]) => (value === undefined ? [] : [[`${name}:`, `${value}`]])),
+      ...lists,
+    ]),
     item.steps.length > 0 && stepTable(item.steps),
     item.stack?.split('\n').map(printable).join('\n'),
   ];
   return sections.filter(Boolean).join('\n\n');
 }
 
+function listRows(title: string, values: readonly string[]): string[][] {
+  const rest = values.length > listedMax ? [`and ${values.length - listedMax} more`] : [];
+  return [...values.slice(0, listedMax), ...rest].map((value, at) => [at ? '' : title, value]);
+}
+
+/** As `quorate queue show` takes them. */
+const refText = ({ queue, id }: { queue: string; id: string }): string => `${queue} ${id}`;
+/** As `--from` takes it. */
+const labelOf = ({ branch, name }: StepInfo): string => (branch ? `${branch}/${name}` : name);
+
+function waitText(step: StepInfo): string[] {
+  const { kind, endedAt, wakeAt, retryAt, child } = step;
+  const name = `"${labelOf(step)}"`;
+  if (endedAt !== undefined) return [];
+  if (child !== undefined) return [`child ${name}: ${refText(child)}`];
+  if (retryAt !== undefined) return [`the next attempt of ${name} at ${retryAt.toISOString()}`];
+  if (kind !== 'wait' && kind !== 'sleep') return [];
+  const until = wakeAt === undefined ? '' : ` until ${wakeAt.toISOString()}`;
+  return [`${kind === 'wait' ? 'event' : 'sleep'} ${name}${until}`];
+}
+
 function stepTable(steps: readonly StepInfo[]): string {
   return table([
-    ['STEP', 'KIND', 'INSTANCE', 'STARTED', 'DURATION', 'RESULT'],
-    ...steps.map(({ name, kind, by = '-', startedAt, endedAt, result }) => [
-      name,
-      kind,
-      by,
-      startedAt.toISOString(),
-      endedAt === undefined ? 'pending' : `${endedAt.getTime() - startedAt.getTime()}ms`,
-      preview(JSON.stringify(result)),
-    ]),
+    ['STEP', 'KIND', 'ATTEMPTS', 'INSTANCE', 'STARTED', 'DURATION', 'CHILD', 'RESULT'],
+    ...steps.map((step) => {
+      const { kind, by = '-', startedAt, endedAt, result, error, child } = step;
+      const attempts = step.attempts ?? (endedAt === undefined ? 0 : 1);
+      return [
+        labelOf(step),
+        kind,
+        kind === 'step' && child === undefined ? String(attempts) : '-',
+        by,
+        startedAt.toISOString(),
+        endedAt === undefined ? 'pending' : `${endedAt.getTime() - startedAt.getTime()}ms`,
+        child === undefined ? '-' : refText(child),
+        preview(error === undefined ? JSON.stringify(result) : `failed: ${error}`),
+      ];
+    }),
   ]);
 }
 

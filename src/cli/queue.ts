@@ -1,17 +1,25 @@
 /** `quorate queue`: inspects and manages the queues of a store. */
 import { durationMs } from '../base/duration.ts';
 import { printable } from '../base/printable.ts';
-import { applyToAll, applyToItem, type ItemAction } from '../operator/queues.ts';
+import { applyToAll, applyToItem, type ItemAction, sendToItem } from '../operator/queues.ts';
 import { type ItemState, itemStates } from '../primitives/queue/lifecycle.ts';
 import { bytes, type Queue, QuorateError, type Store } from '../store.ts';
 import { asOperator, operatorUsage } from './operator-access.ts';
-import { itemJson, itemTable, itemText, type QueueRow, queueTable } from './queue-output.ts';
+import {
+  itemJson,
+  itemTable,
+  itemText,
+  type QueueRow,
+  queueTable,
+  retryAdvice,
+} from './queue-output.ts';
 import { type Output, runSubcommand, type Subcommand, usageError } from './subcommands.ts';
 
 export const queueUsage = `quorate queue [list]                         list queues with their counts
 quorate queue items QUEUE STATE              list the items in a state
 quorate queue show QUEUE ID                  show an item's payload, stack trace and steps
 quorate queue retry|cancel|discard QUEUE ID  change one item, or many with --all STATE
+quorate queue send QUEUE ID EVENT [JSON]     send an event to an item
 quorate queue pause|resume QUEUE             stop or resume starting items
 
   STATE is one of: ${itemStates.join(', ')}
@@ -20,22 +28,34 @@ quorate queue pause|resume QUEUE             stop or resume starting items
   --limit 50             items: the maximum number to list
   --reverse              items: newest first
   --all STATE            retry, cancel, discard: all items in this state instead of ID
+  --from STEP            retry: also run this step and all later ones again
+  --idempotency-key KEY  send: do nothing if the item has had this event with this key
 ${operatorUsage}
 
   Examples: quorate queue items emails failed --json
             quorate queue retry emails --all failed --member 10.0.0.1:7001 --secret-file secret`;
 
-const flagKinds = { sample: 'text', limit: 'number', reverse: 'switch', all: 'text' } as const;
+const flagKinds = {
+  sample: 'text',
+  limit: 'number',
+  reverse: 'switch',
+  all: 'text',
+  from: 'text',
+  'idempotency-key': 'text',
+} as const;
 
 /** Runs the command. Throws `invalid-config` for invalid arguments, and the store's errors. */
 export function queueCommand(args: readonly string[]): Promise<number> {
   return asOperator(args, flagKinds, ({ store }, { flags, positionals }) => {
-    const { all, sample, limit = 50, reverse } = flags;
+    const { all, sample, from, limit = 50, reverse } = flags;
     const open = (name: string) => store.queue(name, bytes);
     const change = (action: ItemAction): Subcommand => ({
       operands: all === undefined ? ['QUEUE', 'ID'] : ['QUEUE'],
-      flags: ['all'],
+      flags: action === 'retry' ? ['all', 'from'] : ['all'],
       async run(name, id) {
+        if (all !== undefined && from !== undefined)
+          throw usageError('--from cannot be used with --all: retry each item by its id');
+        if (all === undefined && action === 'retry') return retryItem(open(name), id, from);
         let changed = 1;
         if (all === undefined) await applyToItem(open(name), action, id);
         else changed = await applyToAll(open(name), action, stateOf(all));
@@ -76,6 +96,16 @@ export function queueCommand(args: readonly string[]): Promise<number> {
         retry: change('retry'),
         cancel: change('cancel'),
         discard: change('discard'),
+        send: {
+          operands: ['QUEUE', 'ID', 'EVENT', ...(positionals.length > 4 ? ['JSON'] : [])],
+          flags: ['idempotency-key'],
+          async run(queue, id, name, json = '') {
+            const event = { name, json, idempotencyKey: flags['idempotency-key'] };
+            const { isAwaited } = await sendToItem(open(queue), id, event);
+            const note = isAwaited ? '' : ' The item is not waiting for it, so it is stored.';
+            return { json: { sent: true, isAwaited }, text: `Sent "${printable(name)}".${note}` };
+          },
+        },
         pause: toggle('pause'),
         resume: toggle('resume'),
       },
@@ -103,6 +133,20 @@ async function sampleQueues(store: Store, sampleMs: number): Promise<QueueRow[]>
     completedPerSecond:
       Math.max(0, queue.totals.completed - (before.get(queue.name) ?? 0)) / seconds,
   }));
+}
+
+async function retryItem(queue: Queue<Uint8Array>, id: string, from?: string): Promise<Output> {
+  const item = from === undefined ? await queue.get(id).catch(withoutSteps) : undefined;
+  await applyToItem(queue, 'retry', id, from);
+  if (!item?.retryRunsNoStep) return { json: { changed: 1 }, text: 'Retried 1 item.' };
+  const text = `Retried 1 item, but no step runs again: ${retryAdvice}.`;
+  return { json: { changed: 1, retryRunsNoStep: true }, text };
+}
+
+/** Plain etcd has no `get()`, and no steps either. */
+function withoutSteps(error: unknown): undefined {
+  if (error instanceof QuorateError && error.code === 'native-store-required') return undefined;
+  throw error;
 }
 
 async function showItem(queue: Queue<Uint8Array>, id: string): Promise<Output> {

@@ -2,7 +2,14 @@
  * Console calls that inspect and manage queues. Responses are bounded because the browser polls them.
  */
 
-import { applyToAll, applyToItem, itemActions, payloadOf } from '../operator/queues.ts';
+import {
+  applyToAll,
+  applyToItem,
+  branchText,
+  itemActions,
+  payloadOf,
+  sendToItem,
+} from '../operator/queues.ts';
 import {
   type Described,
   getItem,
@@ -12,8 +19,10 @@ import {
 } from '../primitives/queue/inspect.ts';
 import { itemStates } from '../primitives/queue/lifecycle.ts';
 import { isFinished } from '../primitives/queue/queue-state.ts';
+import { labelOf, type Step } from '../primitives/queue/step-record.ts';
 import { nameOfWire, wireName } from '../store/key-layout.ts';
 import { bytes } from '../store/keys/formats.ts';
+import { attemptsOf, parentsOf, refOf } from '../store/queues/item-links.ts';
 import { Queue } from '../store/queues/queue.ts';
 import type { Reply } from '../store/runtime/calls.ts';
 import type { Core } from '../store/runtime/core.ts';
@@ -28,6 +37,8 @@ const pageQueues = 50;
 const pageItems = 20;
 const previewLength = 200;
 const stepResultLength = 1_000;
+const shownStepsMax = 1_000;
+const shownNamesMax = 20;
 
 export const queueCalls: DataCalls = {
   queues: withStore('read', async (fields, core): Promise<Paged<QueueSummary>> => {
@@ -57,7 +68,7 @@ export const queueCalls: DataCalls = {
     const items = reply.value.items.map((item): ItemSummary => {
       const { id, state, attempts, payload, error, pushedMs } = detailsOf(
         core,
-        item,
+        { ...item, steps: [] },
         reply,
         previewLength,
       );
@@ -77,9 +88,17 @@ export const queueCalls: DataCalls = {
       queueOf(fields, core),
       fields.oneOf('action', itemActions),
       fields.text('id'),
+      fields.has('from') ? fields.text('from') : undefined,
     );
     return { changed: 1 };
   }),
+
+  'send-event': withStore('write', (fields, core) =>
+    sendToItem(queueOf(fields, core), fields.text('id'), {
+      name: fields.text('name'),
+      json: fields.text('value'),
+    }),
+  ),
 
   'change-items': withStore('write', async (fields, core) => {
     const action = fields.oneOf('action', itemActions);
@@ -113,6 +132,19 @@ function detailsOf(
   const wallMs = (clusterMs: number | undefined) =>
     clusterMs === undefined ? undefined : clusterMs + offsetMs;
   const payload = item.blob === undefined ? undefined : payloadOf(reply.blobs[item.blob]!);
+  const { steps = [] } = item;
+  const shown = shownSteps(steps);
+  // As `from`, a bare name selects the latest step of that name in any branch.
+  const latest = new Map(
+    steps.flatMap((step) =>
+      step.kind === 'patch'
+        ? []
+        : ([
+            [step.name, step],
+            [labelOf(step), step],
+          ] as const),
+    ),
+  );
   return {
     id: nameOfWire(item.id),
     state: item.state,
@@ -128,9 +160,19 @@ function detailsOf(
     progress: item.progress,
     result: truncate(item.result, lengthMax),
     failedStep: item.failedStep,
-    steps: (item.steps ?? []).map((step) => ({
+    parents: parentsOf(item).slice(0, shownNamesMax),
+    retryRunsNoStep: item.retryRunsNoStep === true,
+    events: [...new Set(item.events?.map(({ name }) => name))].slice(0, shownNamesMax),
+    omittedSteps: steps.length - shown.length,
+    steps: shown.map((step) => ({
       name: step.name,
       kind: step.kind,
+      branch: step.branch && branchText(step.branch),
+      from: latest.get(labelOf(step)) === step ? labelOf(step) : undefined,
+      attempts: attemptsOf(step),
+      child: step.child && refOf(step.child),
+      winner: step.winner,
+      hasLost: step.lostIn !== undefined,
       by: step.by,
       startedMs: step.startedMs + offsetMs,
       endedMs: wallMs(step.endedMs),
@@ -144,6 +186,14 @@ function detailsOf(
     dueMs: item.state === 'running' ? undefined : wallMs(item.timerMs),
     nowMs,
   };
+}
+
+function shownSteps(steps: readonly Step[]): readonly Step[] {
+  if (steps.length <= shownStepsMax) return steps;
+  const isOpen = ({ endedMs, failure }: Step) => endedMs === undefined || failure !== undefined;
+  const shown = new Set(steps.filter(isOpen).slice(0, shownStepsMax / 2));
+  for (let at = steps.length - 1; shown.size < shownStepsMax; at--) shown.add(steps[at]!);
+  return steps.filter((step) => shown.has(step));
 }
 
 function truncate(text: string | undefined, lengthMax: number): string | undefined {

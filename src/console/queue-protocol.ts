@@ -41,16 +41,37 @@ export interface ItemDetails extends ItemSummary {
   /** The handler's result, as JSON text. */
   readonly result: string | undefined;
   readonly failedStep: string | undefined;
+  /** Of a long run: the first unfinished and failed steps, and the latest ones. */
   readonly steps: readonly StepDetails[];
+  readonly omittedSteps: number;
+  /** The names of the events that no wait has taken. */
+  readonly events: readonly string[];
+  readonly parents: readonly ItemRef[];
+  readonly retryRunsNoStep: boolean;
   readonly startedMs: number | undefined;
   readonly finishedMs: number | undefined;
   readonly dueMs: number | undefined;
   readonly nowMs: number;
 }
 
+export interface ItemRef {
+  readonly queue: string;
+  readonly id: string;
+}
+
 export interface StepDetails {
   readonly name: string;
   readonly kind: 'step' | 'sleep' | 'wait' | 'race' | 'patch';
+  /** The races and maps around it, each with the key of its branch. */
+  readonly branch: string | undefined;
+  /** The `from` with which a retry starts here. Absent if that would select a later step. */
+  readonly from: string | undefined;
+  /** The attempts that have ended. */
+  readonly attempts: number;
+  readonly child: ItemRef | undefined;
+  readonly winner: string | undefined;
+  /** Its branch lost a race. */
+  readonly hasLost: boolean;
   readonly by: string | undefined;
   readonly startedMs: number;
   readonly endedMs: number | undefined;

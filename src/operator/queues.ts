@@ -27,13 +27,66 @@ export function payloadOf(bytes: Uint8Array): { encoding: 'utf8' | 'base64'; tex
 }
 
 /** @throws QuorateError `item-not-found` if the item is gone or in another state */
-export async function applyToItem(queue: RawQueue, action: ItemAction, id: string): Promise<void> {
-  if (await queue[action](id)) return;
+export async function applyToItem(
+  queue: RawQueue,
+  action: ItemAction,
+  id: string,
+  from?: string,
+): Promise<void> {
+  if (
+    await (action === 'retry' && from !== undefined ? queue.retry(id, { from }) : queue[action](id))
+  )
+    return;
   const kind = { retry: 'failed', cancel: 'unfinished', discard: 'finished' }[action];
   throw new QuorateError(
     'item-not-found',
     `cannot ${action} "${id}": queue "${queue.name}" has no ${kind} item with this id`,
   );
+}
+
+/**
+ * Sends an event whose value an operator has typed. An empty text stands for null.
+ * @returns whether the item was waiting for it just before, which reveals a misspelt name
+ * @throws QuorateError `invalid-config`, `item-not-found`
+ */
+export async function sendToItem(
+  queue: RawQueue,
+  id: string,
+  event: {
+    readonly name: string;
+    readonly json: string;
+    readonly idempotencyKey?: string | undefined;
+  },
+): Promise<{ isAwaited: boolean }> {
+  const { name, json, idempotencyKey } = event;
+  let value: unknown;
+  try {
+    // `trim` also removes a byte order mark.
+    value = JSON.parse(json.trim() || 'null');
+  } catch (cause) {
+    const text = `the value of event "${name}" is not JSON: put a text in double quotes (${Object(cause).message})`;
+    throw new QuorateError('invalid-config', text);
+  }
+  const steps = (await queue.get(id))?.steps ?? [];
+  if (await queue.send(id, name, value, idempotencyKey === undefined ? {} : { idempotencyKey }))
+    return {
+      isAwaited: steps.some((step) => step.kind === 'wait' && step.name === name && !step.endedAt),
+    };
+  throw new QuorateError(
+    'item-not-found',
+    `cannot send "${name}" to "${id}": queue "${queue.name}" has no unfinished or failed item with this id`,
+  );
+}
+
+/** Turns the path `delivery/0/shipped` into `delivery › shipped`. A repeated race or map gets a number. */
+export function branchText(path: string): string {
+  const parts = path.split('/').map((part) => part.replace(/%2[5F]/g, decodeURIComponent));
+  const groups: string[] = [];
+  for (let at = 0; at < parts.length; at += 3) {
+    const [name, occurrence, key] = parts.slice(at, at + 3);
+    groups.push(`${name}${occurrence === '0' ? '' : ` #${Number(occurrence) + 1}`} › ${key}`);
+  }
+  return groups.join(' › ');
 }
 
 /**

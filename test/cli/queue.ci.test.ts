@@ -2,24 +2,28 @@
 import { expect, onTestFinished, test, vi } from 'vitest';
 import { commands } from '../../src/cli/commands.ts';
 import { bytes } from '../../src/store.ts';
-import { deploy, failedQueue, idleJob, markup } from '../console/queue-fixtures.ts';
+import { deploy, failedQueue, idleJob, markup, sleepingOrder } from '../console/queue-fixtures.ts';
 import { until } from '../processes/waiting.ts';
+
+function cli(flags: readonly string[]) {
+  const log = vi.spyOn(console, 'log').mockImplementation(() => {});
+  onTestFinished(() => log.mockRestore());
+  const text = async (line: string): Promise<string> => {
+    const [command, ...args] = line.split(' ');
+    expect(await (await commands[command!]!()).run([...flags, '--timeout=60s', ...args])).toBe(0);
+    return log.mock.lastCall![0];
+  };
+  const json = async (line: string) => JSON.parse(await text(`${line} --json`));
+  const fails = (line: string, code: string) => expect(text(line)).rejects.toMatchObject({ code });
+
+  return { text, json, fails };
+}
 
 test.each(['embedded', 'server'] as const)(
   '`quorate queue` and `quorate schedule` inspect and change the queues and scheduled jobs of a store (%s)',
   async (kind) => {
     const { store, flags } = await deploy(kind);
-    const log = vi.spyOn(console, 'log').mockImplementation(() => {});
-    onTestFinished(() => log.mockRestore());
-    const text = async (line: string): Promise<string> => {
-      const [command, ...args] = line.split(' ');
-      expect(await (await commands[command!]!()).run([...flags, '--timeout=60s', ...args])).toBe(0);
-      return log.mock.lastCall![0];
-    };
-    const json = async (line: string) => JSON.parse(await text(`${line} --json`));
-    const fails = (line: string, code: string) =>
-      expect(text(line)).rejects.toMatchObject({ code });
-
+    const { text, json, fails } = cli(flags);
     const queue = await failedQueue(store, 'orders', 120);
     await text('queue pause orders');
     expect(await text('queue')).toMatch(/orders +paused( +0){5} +120/);
@@ -72,3 +76,39 @@ test.each(['embedded', 'server'] as const)(
     expect(await json('schedule')).toEqual([]);
   },
 );
+
+test('`quorate queue` shows what a run waits for, sends it an event and retries it from a step', async () => {
+  const { store, flags } = await deploy('embedded');
+  const { text, json, fails } = cli(flags);
+  const { orders, carrier } = await sleepingOrder(store);
+  const failure = () =>
+    until('the order to fail', async () => (await orders.counts()).failed === 1);
+  expect(await text('queue show orders o')).toMatch(
+    /Waiting for: +event "decision\/0\/.*\/approval"\n +sleep "decision\/0\/late\/deadline" until/,
+  );
+  await fails('queue send orders o approval ada', 'invalid-config');
+  await fails('queue send orders x approval', 'item-not-found');
+  expect(await text('queue send orders o aproval')).toContain('not waiting for it');
+  expect(await text('queue show orders o')).toMatch(/Unconsumed events: +aproval/);
+  expect(await json('queue send orders o approval \ufeff"ada" --idempotency-key k')).toEqual({
+    sent: true,
+    isAwaited: true,
+  });
+  await failure();
+  await text('queue send orders o approval "bob" --idempotency-key k');
+  expect(await text('queue show orders o')).toMatch(
+    /would run no step again.*ship .*ship\/ments s\/1/s,
+  );
+  expect(await text('queue show ship/ments s/1')).toMatch(
+    /Invoked by: +orders o\n.*label +step +3 .*failed: the carrier refused/s,
+  );
+
+  carrier.isUp = true;
+  expect(await text('queue retry orders o')).toContain('no step runs again');
+  await failure();
+  await fails('queue retry orders o --from shop', 'invalid-name');
+  await fails('queue retry orders --all failed --from ship', 'invalid-config');
+  await fails('queue discard orders o --from ship', 'invalid-config');
+  expect(await json('queue retry orders o --from ship')).toEqual({ changed: 1 });
+  expect(await orders.result('o')).toEqual(['ada', 'labelled']);
+});

@@ -88,3 +88,33 @@ export async function idleJob(store: Store) {
   await until('the job to be stored', async () => (await store.jobs()).length === 1);
   return schedule;
 }
+
+/**
+ * The order `o` waits for an approval, and then invokes a shipment, whose step `label` fails three
+ * times. The order catches that, refunds and fails. `carrier.isUp` lets the step succeed.
+ */
+export async function sleepingOrder(store: Store) {
+  const [orders, shipments] = [store.workflow('orders'), store.workflow('ship/ments')];
+  const carrier = { isUp: false, calls: 0 };
+  const label = (): string => {
+    // Even the repaired carrier needs a second attempt.
+    if (++carrier.calls < 5 || !carrier.isUp) throw new Error('the carrier refused');
+    return 'labelled';
+  };
+  void shipments.work((_, run) => run.step('label', label, { attempts: 3, retryMs: 1 }));
+  void orders.work(async (_, run) => {
+    const { value } = await run.race('decision', {
+      [markup]: () => run.waitFor('approval'),
+      late: () => run.sleep('deadline', 86_400_000),
+    });
+    try {
+      return [value, await run.invoke('ship', shipments, null, { id: 's/1' })];
+    } catch (error) {
+      await run.step('refund', () => {});
+      throw error;
+    }
+  });
+  await orders.push(null, { id: 'o' });
+  await until('the order to sleep', async () => (await orders.counts()).sleeping === 1);
+  return { orders, carrier };
+}

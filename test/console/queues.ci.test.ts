@@ -4,7 +4,7 @@ import { expect, test } from 'vitest';
 import { putRequest } from '../../src/mvcc/make-request.ts';
 import { until } from '../processes/waiting.ts';
 import { browserPages, confirm, row } from './browser.ts';
-import { deploy, failedQueue, idleJob, markup } from './queue-fixtures.ts';
+import { deploy, failedQueue, idleJob, markup, sleepingOrder } from './queue-fixtures.ts';
 
 const pages = browserPages();
 const name = 'orders/é?';
@@ -79,6 +79,54 @@ test.each(kinds)(
   },
 );
 
+test('the console shows what a run waits for, sends it an event, links its child and retries it from a step', async () => {
+  const { store, url } = await deploy('embedded');
+  const { orders, carrier } = await sleepingOrder(store);
+  const page = await pages.open(`${url}read-only/#/queues?queue=orders&id=o`);
+  const list = (name: string) => page.getByRole('list', { name });
+  await list('Waiting for').getByText(`Event “decision › ${markup} › approval”`).waitFor();
+  await list('Waiting for')
+    .getByText(/Sleep “decision › late › deadline” until/)
+    .waitFor();
+  expect(await page.getByRole('button', { name: 'Send event' }).count()).toBe(0);
+
+  await page.goto(page.url().replace('read-only/', ''));
+  await page.getByRole('button', { name: 'Send event' }).click();
+  await page.getByLabel('Event name').fill('aproval');
+  await confirm(page, 'Send');
+  await page.getByText('The item is not waiting for “aproval”').waitFor();
+  await page.getByRole('definition').getByText('aproval').waitFor();
+  await page.getByRole('button', { name: 'Send event' }).click();
+  expect(await page.getByLabel('Event name').inputValue()).toBe('approval');
+  await page.getByLabel('Value').fill('ada');
+  await page.getByRole('button', { name: 'Send', exact: true }).click();
+  await page.getByRole('alert').getByText('is not JSON').waitFor();
+  await page.getByLabel('Value').fill('"ada"');
+  await confirm(page, 'Send');
+  await page.getByText('A retry would run no step again').waitFor();
+  await list('Steps').getByText(`won by ${markup}`).waitFor();
+  await list('Steps').getByText('lost the race').waitFor();
+  expect(await page.locator('img').count()).toBe(0);
+
+  await list('Steps').getByRole('link', { name: 'ship/ments / s/1' }).click();
+  await list('Steps').getByText('on a, 3 attempts').waitFor();
+  expect(await page.getByText('A retry would run no step again').count()).toBe(0);
+  await list('Invoked by').getByRole('link', { name: 'orders / o' }).click();
+
+  carrier.isUp = true;
+  await page.setViewportSize({ width: 390, height: 800 });
+  await list('Steps').getByText('refund').waitFor();
+  expect(await page.evaluate('document.documentElement.scrollWidth')).toBe(390);
+  await page.getByRole('button', { name: 'Retry from step' }).click();
+  await page.getByRole('combobox').selectOption({ label: 'ship' });
+  await confirm(page, 'Retry');
+  expect(await orders.result('o')).toEqual(['ada', 'labelled']);
+  // A completed child still links to its parent, and shows the attempt that failed.
+  await list('Steps').getByRole('link', { name: 'ship/ments / s/1' }).click();
+  await list('Steps').getByText('2 attempts').waitFor();
+  await list('Invoked by').getByRole('link', { name: 'orders / o' }).waitFor();
+});
+
 test("managing failed queue items in the console does not call finalize(), which would make a store's upgrade irreversible", async () => {
   const { store, url } = await deploy('embedded');
   expect(await call(url, 'queue', { queue: name })).toMatchObject({ native: false });
@@ -92,7 +140,14 @@ test("managing failed queue items in the console does not call finalize(), which
   await page.getByRole('link', { name }).click();
   await page.getByText('broken').nth(1).waitFor();
   expect(await page.getByRole('main').getByRole('button').count()).toBe(0);
-  for (const method of ['change-item', 'change-items', 'change-queue', 'run-job', 'delete-job']) {
+  for (const method of [
+    'change-item',
+    'change-items',
+    'change-queue',
+    'send-event',
+    'run-job',
+    'delete-job',
+  ]) {
     expect(await call(`${url}read-only/`, method)).toMatchObject({ code: 'access-denied' });
   }
   await page.goto(page.url().replace('read-only/', ''));

@@ -266,7 +266,32 @@ export const en = {
   lastError: 'Last error',
   failedStep: 'Failed step',
   steps: 'Steps',
-  stepKinds: { sleep: 'sleep', wait: 'event' },
+  stepKinds: { sleep: 'sleep', wait: 'event', race: 'race', patch: 'patch' },
+  stepsOmitted: (count: number) => `${count} steps are not shown. “quorate queue show” prints all.`,
+  wonBy: (branch: string) => `won by ${branch}`,
+  lostRace: 'lost the race',
+  parents: 'Invoked by',
+  waitingFor: 'Waiting for',
+  waitKinds: {
+    wait: (name: string) => `Event “${name}”`,
+    sleep: (name: string) => `Sleep “${name}”`,
+    child: (name: string) => `Child “${name}”`,
+    retry: (name: string) => `The next attempt of “${name}”`,
+  },
+  retryRunsNoStep:
+    'A retry would run no step again: it only replays the recorded outcomes. Unless the code has changed, retry from a step instead.',
+  retryFrom: 'Retry from step',
+  fromStep: 'Step',
+  retryFromHint:
+    'This step and all that were recorded after it run again, with the same idempotency keys. Events that they consumed must be sent again.',
+  storedEvents: 'Unconsumed events',
+  sendEvent: 'Send event',
+  sendEventTo: (id: string) => `Send an event to ${id}`,
+  send: 'Send',
+  eventName: 'Event name',
+  eventValue: 'Value (JSON, optional)',
+  eventSent: 'Event sent.',
+  eventStored: (name: string) => `The item is not waiting for “${name}”, so the event is stored.`,
   onInstance: (name: string) => `on ${name}`,
   until: (time: string) => `until ${time}`,
   timedOut: 'timed out',
@@ -278,7 +303,8 @@ export const en = {
   itemAction: { retry: 'Retry', cancel: 'Cancel item', discard: 'Discard' },
   bulkAction: { retry: 'Retry all', cancel: 'Cancel all', discard: 'Discard all' },
   itemHint: {
-    retry: 'Attempts are reset. Recorded steps do not run again.',
+    retry:
+      'Attempts are reset. Steps that succeeded, or whose failure was caught, do not run again.',
     cancel:
       'A running handler is aborted and its pending writes are dropped. Recorded steps are not undone.',
     discard: 'The payload, error and steps are deleted permanently.',

@@ -12,6 +12,7 @@ import { ownerOf } from './notices.ts';
 import { authorizeQueue, openNativeQueue } from './open-queue.ts';
 import { emptyQueue, isFinished, type QueueState, type RecordItem } from './queue-state.ts';
 import { queueNames, RecordLayout } from './record-layout.ts';
+import { retryRunsNoStep } from './retry-effect.ts';
 import { abridged } from './step-record.ts';
 import { isAttached, type SavedOutcome, savedOutcome } from './tickets.ts';
 
@@ -26,6 +27,7 @@ export interface Described extends Item, Partial<Omit<RecordItem, keyof Item>> {
   readonly blob: number | undefined;
   readonly steps?: readonly Step[];
   readonly events?: readonly StoredEvent[] | undefined;
+  readonly retryRunsNoStep?: true;
 }
 
 export interface Page {
@@ -81,7 +83,9 @@ export const getItem = rule({
   run(view, { queue, id }): Described | null {
     const layout = openNativeQueue(view, 'read', queue, 'get() on a queue');
     const item = layout.find(id);
-    return item === undefined ? null : describe(layout, item);
+    if (item === undefined) return null;
+    const described = describe(layout, item);
+    return retryRunsNoStep(layout, item) ? { ...described, retryRunsNoStep: true } : described;
   },
 });
 

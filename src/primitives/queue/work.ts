@@ -30,6 +30,7 @@ import {
   noteCrash,
   policyShape,
   refundAttempt,
+  timeoutDetails,
   timeoutMessage,
 } from './lifecycle.ts';
 import { openNativeQueue, openQueue } from './open-queue.ts';
@@ -61,7 +62,6 @@ export interface Claimed extends Outlook {
   cancelled?: number;
 }
 
-const timeoutDetails = '{"name":"QuorateError","code":"timeout"}';
 /** A claim takes one item of any size, or several up to this size. */
 const claimBytesMax = 512 * 1024;
 

@@ -13,6 +13,7 @@ import type { Core } from '../runtime/core.ts';
 import type { CallOptions } from '../runtime/options.ts';
 import { failureMessage } from '../workflows/recorded-failure.ts';
 import { decodeDetails, type ErrorDetails } from './error-details.ts';
+import { attemptsOf, parentsOf, refOf } from './item-links.ts';
 import type { QueueContext } from './queue-context.ts';
 
 /** A dead-lettered item. */
@@ -41,7 +42,7 @@ export interface StepInfo {
   readonly result: Json | undefined;
   /** The message of a workflow step's last failure, which is final if the step has ended. */
   readonly error?: string;
-  /** With `error`: how many attempts have failed. */
+  /** If any attempt has failed: how many have ended, including one that succeeded. */
   readonly attempts?: number;
   /** When the step's next attempt is due. */
   readonly retryAt?: Date;
@@ -67,6 +68,13 @@ export interface ItemInfo<Value> extends ErrorDetails {
   readonly stack: string | undefined;
   /** The step whose error failed the item. */
   readonly failedStep?: string;
+  /**
+   * Set by `get()` for a failed item whose `retry()` would only replay recorded outcomes, as after
+   * a compensation. Pass `from` to run steps again.
+   */
+  readonly retryRunsNoStep?: true;
+  /** The items that called `run.invoke()` for this one. Once it has completed, only the first. */
+  readonly parents?: readonly { readonly queue: string; readonly id: string }[];
   readonly steps: readonly StepInfo[];
   /** The events that no wait has taken, oldest first. Absent if there are none. */
   readonly events?: readonly { readonly name: string; readonly value: Json | undefined }[];
@@ -125,6 +133,7 @@ export async function itemInfo<Value>(
   const steps = (await unabridged(context, item)).filter(
     (step): step is Step & Pick<StepInfo, 'kind'> => step.kind !== 'race' && step.kind !== 'patch',
   );
+  const parents = parentsOf(item);
   const value =
     blob === undefined
       ? undefined
@@ -146,6 +155,8 @@ export async function itemInfo<Value>(
     stack,
     ...decodeDetails(item.errorDetails),
     ...(item.failedStep !== undefined && { failedStep: item.failedStep }),
+    ...(item.retryRunsNoStep && { retryRunsNoStep: true }),
+    ...(parents.length > 0 && { parents }),
     steps: steps.map((step) => ({
       name: step.name,
       kind: step.kind,
@@ -155,14 +166,13 @@ export async function itemInfo<Value>(
       endedAt: dateOf(step.endedMs),
       wakeAt: dateOf(step.wakeMs),
       result: parsed(step.result),
+      ...(step.failures && { attempts: attemptsOf(step) }),
       ...(step.failure !== undefined && {
         error: failureMessage(step.failure),
         attempts: step.failures ?? 1,
       }),
       ...(step.retryAtMs !== undefined && { retryAt: dateOf(step.retryAtMs)! }),
-      ...(step.child && {
-        child: { queue: nameOfWire(step.child.queue), id: nameOfWire(step.child.id) },
-      }),
+      ...(step.child && { child: refOf(step.child) }),
     })),
     ...(events && { events: events.map(({ name, value }) => ({ name, value: parsed(value) })) }),
     pushedAt: dateOf(item.pushedMs),

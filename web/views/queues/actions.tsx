@@ -32,9 +32,10 @@ interface Target {
   readonly state: ItemState;
   /** The item to act on. Without it, the buttons apply to all items in the state. */
   readonly id?: string;
+  readonly runsNoStep?: boolean;
 }
 
-export function ItemActions({ queue, state, id }: Target) {
+export function ItemActions({ queue, state, id, runsNoStep }: Target) {
   const text = words.value;
   if (state === 'completed' || state === 'cancelled') return null;
   const actions = state === 'failed' ? (['retry', 'discard'] as const) : (['cancel'] as const);
@@ -60,7 +61,9 @@ export function ItemActions({ queue, state, id }: Target) {
               ? text.bulkConfirm(labels[action], text.states[state], queue)
               : text.actionConfirm(labels[action], id)
           }
-          explanation={text.itemHint[action]}
+          explanation={
+            action === 'retry' && runsNoStep ? text.retryRunsNoStep : text.itemHint[action]
+          }
           dismiss={action === 'cancel' ? text.back : undefined}
           isDangerous={action !== 'retry'}
           run={() => run(action)}

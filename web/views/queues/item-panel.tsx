@@ -6,7 +6,8 @@ import { useQuery } from '../../state/query.ts';
 import { shownAs } from '../../state/value-forms.ts';
 import { timeText, words } from '../../words/words.ts';
 import { ItemActions } from './actions.tsx';
-import { StepTimeline } from './step-timeline.tsx';
+import { RepairActions } from './repair.tsx';
+import { ItemLink, StepTimeline, Waits } from './step-timeline.tsx';
 
 interface ItemPanelProps {
   readonly queue: string;
@@ -29,7 +30,15 @@ export function ItemPanel({ queue, id, backLink }: ItemPanelProps) {
           )}
         </h2>
         <div class="tools">
-          {item && <ItemActions queue={queue} state={item.state} id={id} />}
+          {item && (
+            <ItemActions
+              queue={queue}
+              state={item.state}
+              id={id}
+              runsNoStep={item.retryRunsNoStep}
+            />
+          )}
+          {item && <RepairActions queue={queue} item={item} />}
           <a class="button plain" href={backLink}>
             {text.close}
           </a>
@@ -51,6 +60,7 @@ function Details({ item }: { readonly item: ItemDetails }) {
         values={{
           [text.attempts]: item.attempts,
           [text.failedStep]: item.failedStep,
+          [text.storedEvents]: item.events.join(', ') || undefined,
           [text.priority]: item.priority || undefined,
           [text.group]: item.group,
           [text.instance]: item.by,
@@ -60,6 +70,20 @@ function Details({ item }: { readonly item: ItemDetails }) {
           [text.due]: item.dueMs && timeText(item.dueMs),
         }}
       />
+      {item.retryRunsNoStep && <Notice kind="warn">{text.retryRunsNoStep}</Notice>}
+      {item.parents.length > 0 && (
+        <>
+          <h3>{text.parents}</h3>
+          <ul class="item-links" aria-label={text.parents}>
+            {item.parents.map((parent, at) => (
+              <li key={at}>
+                <ItemLink item={parent} />
+              </li>
+            ))}
+          </ul>
+        </>
+      )}
+      <Waits item={item} />
       {item.steps.length > 0 && <StepTimeline item={item} />}
       {error !== undefined && (
         <>

@@ -1,9 +1,47 @@
-/** An item's recorded steps, sleeps and waits as a waterfall. */
-import type { ItemDetails, StepDetails } from '../../../src/console/queue-protocol.ts';
+/** An item's recorded steps, sleeps and waits as a waterfall, and the links to its parents and children. */
+import type { ItemDetails, ItemRef, StepDetails } from '../../../src/console/queue-protocol.ts';
+import { linkTo } from '../../state/route.ts';
 import { durationText, timeText, words } from '../../words/words.ts';
 
+const waitsShownMax = 10;
+
+export function ItemLink({ item: { queue, id } }: { readonly item: ItemRef }) {
+  return <a href={linkTo('queues', { queue, id })}>{`${queue} / ${id}`}</a>;
+}
+
+export const titleOf = ({ branch, name }: StepDetails): string =>
+  branch === undefined ? name : `${branch} › ${name}`;
+
+/** What must happen before a suspended run goes on. */
+export function Waits({ item: { state, steps } }: { readonly item: ItemDetails }) {
+  const text = words.value;
+  const waits = steps.filter(
+    ({ kind, endedMs, wakeMs, child }) =>
+      endedMs === undefined && (kind === 'wait' || child || wakeMs),
+  );
+  if ((state !== 'sleeping' && state !== 'delayed') || waits.length === 0) return null;
+  return (
+    <>
+      <h3>{text.waitingFor}</h3>
+      <ul class="item-links" aria-label={text.waitingFor}>
+        {waits.slice(0, waitsShownMax).map((step, at) => {
+          const { kind, child, wakeMs } = step;
+          const what = kind === 'wait' || kind === 'sleep' ? kind : child ? 'child' : 'retry';
+          return (
+            <li key={at}>
+              {text.waitKinds[what](titleOf(step))} {child && <ItemLink item={child} />}
+              {wakeMs && <span class="soft">{text.until(timeText(wakeMs))}</span>}
+            </li>
+          );
+        })}
+        {waits.length > waitsShownMax && <li class="soft">…</li>}
+      </ul>
+    </>
+  );
+}
+
 export function StepTimeline({
-  item: { steps, finishedMs, nowMs },
+  item: { steps, omittedSteps, finishedMs, nowMs },
 }: {
   readonly item: ItemDetails;
 }) {
@@ -16,10 +54,12 @@ export function StepTimeline({
   return (
     <>
       <h3>{text.steps}</h3>
+      {omittedSteps > 0 && <p class="soft">{text.stepsOmitted(omittedSteps)}</p>}
       <ol class="steps" aria-label={text.steps}>
         {steps.map((step, at) => (
           <li key={at} data-state={stateOf(step)}>
             <span>
+              {step.branch !== undefined && <span class="soft">{`${step.branch} › `}</span>}
               {step.name} <span class="soft small">{noteOf(step)}</span>
             </span>
             <span class="step-track" title={timeText(step.startedMs)}>
@@ -32,6 +72,11 @@ export function StepTimeline({
               />
             </span>
             <span class="soft small">{durationText(endOf(step) - step.startedMs)}</span>
+            {step.child && (
+              <code>
+                <ItemLink item={step.child} />
+              </code>
+            )}
             {(step.error ?? step.result) && <code class="soft">{step.error ?? step.result}</code>}
           </li>
         ))}
@@ -40,16 +85,23 @@ export function StepTimeline({
   );
 }
 
-function stateOf({ kind, error, endedMs }: StepDetails): string {
+function stateOf({ kind, error, endedMs, result, hasLost }: StepDetails): string {
+  if (hasLost && result === undefined) return 'cancelled';
   if (error !== undefined) return endedMs === undefined ? 'delayed' : 'failed';
-  return kind === 'step' && endedMs !== undefined ? 'completed' : 'sleeping';
+  return kind !== 'sleep' && kind !== 'wait' && endedMs !== undefined ? 'completed' : 'sleeping';
 }
 
-function noteOf({ kind, by, endedMs, wakeMs, result }: StepDetails): string {
+function noteOf(step: StepDetails): string {
   const text = words.value;
-  if (kind === 'step') return by === undefined ? '' : text.onInstance(by);
-  const label = text.stepKinds[kind];
-  if (endedMs === undefined)
-    return wakeMs === undefined ? label : `${label}, ${text.until(timeText(wakeMs))}`;
-  return kind === 'wait' && result === undefined ? `${label}, ${text.timedOut}` : label;
+  const { kind, by, endedMs, wakeMs, result, attempts, winner, hasLost } = step;
+  const notes = [
+    kind === 'step' ? by !== undefined && text.onInstance(by) : text.stepKinds[kind],
+    attempts > 1 && text.attemptCount(attempts),
+    winner !== undefined && text.wonBy(winner),
+    endedMs === undefined && wakeMs !== undefined && text.until(timeText(wakeMs)),
+    hasLost
+      ? text.lostRace
+      : kind === 'wait' && endedMs !== undefined && result === undefined && text.timedOut,
+  ];
+  return notes.filter(Boolean).join(', ');
 }
