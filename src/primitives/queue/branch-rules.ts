@@ -22,6 +22,7 @@ import { claimRefShape } from './lifecycle.ts';
 import { openNativeQueue } from './open-queue.ts';
 import type { RecordItem } from './queue-state.ts';
 import type { RecordLayout } from './record-layout.ts';
+import { rewind } from './rewind.ts';
 import {
   anyRefShape,
   groupPath,
@@ -175,12 +176,15 @@ export const markReruns = rule({
     claim: claimRefShape,
     orders: is.list(is.count),
     deadlines: is.list(is.object({ step: stepRefShape, lostTo: is.count })),
+    /** The item has another attempt, which should run them again as a retry would. */
+    rewinds: is.optional(is.flag),
   }),
-  run(view, { queue, claim, orders, deadlines }): null {
+  run(view, { queue, claim, orders, deadlines, rewinds }): null {
     const layout = openNativeQueue(view, 'write', queue, feature);
     const item = requireClaim(layout, claim);
     markDeadlines(layout, item, deadlines);
     editJournal(layout, item).reruns = orders.slice(0, 2 * journalLimits(view).steps);
+    if (rewinds) rewind(layout, item, undefined);
     return null;
   },
 });

@@ -31,6 +31,7 @@ import {
   continueAsNew,
   isRecordedFailure,
   prepareFailure,
+  prepareNextAttempt,
 } from '../workflows/run-reports.ts';
 import type { StepHost, Suspension } from '../workflows/step-host.ts';
 import type { StepRunner } from '../workflows/step-runner.ts';
@@ -463,7 +464,8 @@ export class ItemAttempt implements StepHost {
       core.client.persist(this.#task('record a failed attempt'), () =>
         core.executor.run(failItem, { ...args, deadlines }),
       );
-    return isFinal && this.#steps ? prepareFailure(this.#steps, err).then(record) : record();
+    if (this.#steps === undefined) return record();
+    return (isFinal ? prepareFailure : prepareNextAttempt)(this.#steps, err).then(record);
   }
 
   #release(delayMs: number): Promise<unknown> {

@@ -83,13 +83,13 @@ function runMap(
       );
     }
     if (running > 0 || branches.length < items.length || call.state !== 'branching') return;
-    state.maps--;
+    state.maps.delete(call);
     call.contender.order = call.branch.last?.order ?? 0;
     runner.settle(call, failure === undefined ? { value: results } : { error: failure.error });
   };
 
   if (call.branch.isRacing) call.branch.groups.push(branches);
   call.reruns = reruns;
-  state.maps++;
+  state.maps.add(call);
   fill();
 }

@@ -66,6 +66,23 @@ export function isRecordedFailure(runner: StepRunner | undefined, error: unknown
   return runner?.link.host.context.workflow !== undefined && runner.throwerOf(error) !== undefined;
 }
 
+/** Lets the item's next attempt repeat the races that its own code has made throw. A replay would only rethrow. */
+export async function prepareNextAttempt(runner: StepRunner, error: unknown): Promise<undefined> {
+  const { link, records, root, commands } = runner;
+  const uncaught = new Set(root.uncaught(error));
+  if (uncaught.size === 0) return;
+  const orders = [...records.all()].flatMap(({ kind, failure, order = 0 }) =>
+    kind === 'race' && failure !== undefined && uncaught.has(order) ? order : [],
+  );
+  if (orders.length === 0) return;
+  const { context, claim, id } = link.host;
+  const { core, queue, name } = context;
+  const args = { queue, claim, orders, deadlines: [], rewinds: true };
+  await commands
+    .request('reopen a race', () => core.executor.run(markReruns, args))
+    .catch((err: unknown) => core.logger.warn({ queue: name, id, err }, 'could not reopen a race'));
+}
+
 /**
  * Before a workflow fails for good, ends the steps and children that a retry would not wait for either,
  * and stores what a retry runs again. Returns the deadlines outside branches, which go with the failure.

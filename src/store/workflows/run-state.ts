@@ -62,8 +62,8 @@ export class RunState {
   over = new CancelController();
   /** The branch that has called `continueAsNew()`. */
   leaving: Branch | undefined;
-  /** How many maps are open. */
-  maps = 0;
+  /** The maps that have not returned. */
+  readonly maps = new Set<Call>();
   /** Set while a suspended run stays in memory: the history that it belongs to. */
   keptEpoch: number | undefined;
   readonly #parts: Parts;
@@ -269,7 +269,8 @@ export class RunState {
     const suspension = records.isCurrent
       ? { pending: [], until }
       : { pending: Array.from(open.parked, ({ ref }) => ref) };
-    const isKept = this.maps > 0 && records.count >= keptRecordsMin && open.enclosed.size === 0;
+    const isInMap = [...this.maps].some(({ state }) => state === 'branching');
+    const isKept = isInMap && records.count >= keptRecordsMin && open.enclosed.size === 0;
     if (isKept && !host.aborted) this.keptEpoch = records.header.epoch ?? host.claim.token;
     this.#phase = { name: 'suspended', host, idleMs, isDisturbed: false };
     host.suspend(suspension);

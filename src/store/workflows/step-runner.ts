@@ -65,7 +65,7 @@ export class StepRunner {
   readonly #thrown = new Map<unknown, Call>();
   /** Set if a workflow has resumed. */
   #gate: ReplayGate | undefined;
-  /** While a load is in progress: the steps that it has read. */
+  /** The steps that were read while the run was suspended or loading, and so were not delivered. */
   #read: Step[] | undefined;
   #loadedOrder = 0;
   #returned = 0;
@@ -108,7 +108,7 @@ export class StepRunner {
    * @returns the steps that it has read, or undefined if the claim or that history has ended
    */
   async load(epoch?: number): Promise<readonly Step[] | undefined> {
-    const read: Step[] = [];
+    const read = this.#read ?? [];
     this.#read = read;
     const isLoaded = await this.records.load(epoch);
     this.#read = undefined;
@@ -344,8 +344,9 @@ export class StepRunner {
   #onRead(step: Step, isNew: boolean): void {
     const call = this.open.get(keyOf(step));
     if (isNew && call === undefined) this.history.add(step);
+    if (!this.state.isRunning) this.#read ??= [];
     this.#read?.push(step);
-    if (this.#read !== undefined || step.order === undefined || !this.state.isRunning) return;
+    if (this.#read !== undefined || step.order === undefined) return;
     if (call !== undefined && call.state !== 'branching' && call.state !== 'queued')
       this.#enqueue(call, step);
   }

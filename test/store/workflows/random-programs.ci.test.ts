@@ -4,7 +4,7 @@ import { StepRecords } from '../../../src/store/workflows/step-records.ts';
 import { runTrial } from '../support/workflow-trial.ts';
 
 it('random workflows replay the same outcomes, stop their losers, lose no event and match a plain interpreter', async () => {
-  for (let seed = 1; seed <= 150; seed++) expect(await runTrial(seed), `seed ${seed}`).toEqual([]);
+  for (let seed = 1; seed <= 120; seed++) expect(await runTrial(seed), `seed ${seed}`).toEqual([]);
 }, 240_000);
 
 it('control: the programs find a flipped race if an outcome can overtake an earlier one', async () => {

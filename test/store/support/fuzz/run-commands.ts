@@ -91,6 +91,7 @@ export function runCommands(source: Source): [string, () => [unknown, number?]][
       () => [
         {
           ...held(),
+          rewinds: maybe(() => true),
           orders: some(() => below(5)),
           deadlines: some(() => ({ step: step(), lostTo: below(3) })),
         },

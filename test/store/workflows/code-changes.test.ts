@@ -1,0 +1,193 @@
+/** Deploys while runs are in flight: `patched()`, mismatches and `continueAsNew()`. */
+import { describe, expect, it } from 'vitest';
+import { allFeatures } from '../../../src/base/features.ts';
+import { forgetWarnings } from '../../../src/base/warnings.ts';
+import type { WorkflowOptions, WorkflowRun } from '../../../src/store.ts';
+import { forever, numbers, rejects, whenAborted } from '../support/rig.ts';
+import { running, workflowRig } from '../support/workflow-rig.ts';
+
+type Rig = ReturnType<typeof workflowRig>;
+type Code = (run: WorkflowRun, isNew: boolean, t: Rig) => unknown;
+
+/** Runs the old code for 100 ms, and then deploys the new code. */
+async function deployed(
+  code: Code,
+  options: WorkflowOptions = {},
+  stop: 'close' | 'crash' = 'close',
+) {
+  const t = await running((run, t) => code(run, false, t), options);
+  await t.pass(100);
+  if (stop === 'crash') t.cluster.crash(t.store);
+  else await t.within(10_000, t.store.close());
+  const version = { isNew: true };
+  const flow = t.other.workflow('w', undefined, options);
+  void flow.work((_, run) => code(run, version.isNew, t));
+  return { ...t, flow, version, result: () => t.within(60_000, flow.result('a')) };
+}
+
+describe('patched()', () => {
+  it('is decided per branch, and stays the same on replays and in a loop', async () => {
+    const t = await deployed(
+      (run, isNew) =>
+        run.map('m', [10, 20_000], async (ms) => {
+          await run.sleep('before', ms);
+          const answers = [isNew && (await run.patched('p'))];
+          if (answers[0]) await run.step('check', () => {});
+          await run.sleep('after', 30_000);
+          return [...answers, await run.patched('p')];
+        }),
+      { onMismatch: 'fail' },
+    );
+    expect(await t.result()).toEqual([
+      [false, false],
+      [true, true],
+    ]);
+  });
+
+  it('is false for a branch that had ended after that point', async () => {
+    const t = await deployed((run, isNew) =>
+      run.map('m', [10, 20_000], (ms) => run.sleep('s', ms).then(() => isNew && run.patched('p'))),
+    );
+    expect(await t.result()).toEqual([false, true]);
+  });
+
+  it.each(['close', 'crash'] as const)(
+    'is false for a run that a %s interrupted inside the old step',
+    async (stop) => {
+      const code: Code = async (run, isNew) => {
+        await run.step('first', () => {});
+        if (isNew && (await run.patched('p'))) return 'new step';
+        return run.step('old', ({ signal }) =>
+          isNew ? 'old step' : stop === 'crash' ? forever() : whenAborted(signal),
+        );
+      };
+      expect(await (await deployed(code, {}, stop)).result()).toBe('old step');
+    },
+  );
+
+  it('is true after a step that the new code has dropped', async () => {
+    const t = await deployed(async (run, isNew) => {
+      if (!isNew) await run.step('dropped', () => {});
+      await run.sleep('s', 20_000);
+      return run.patched('p');
+    });
+    expect(await t.result()).toBe(true);
+  });
+});
+
+describe('a call that a deploy has inserted', () => {
+  const order: Code = async (run, isNew, t) => {
+    await run.step('charge', () => {});
+    if (isNew)
+      await run.step('check', () => t.seen.push('check')).catch(() => t.seen.push('catch'));
+    await run.map('m', [0], () => run.step('ship', () => {}));
+    await run.sleep('review', 20_000);
+  };
+
+  it('runs, and is logged and counted', async () => {
+    const t = await deployed(order);
+    await t.result();
+    expect([t.seen, t.logged()]).toEqual([
+      ['check'],
+      [{ queue: 'w', id: 'a', call: 'check', recorded: 'm/0/0/ship' }],
+    ]);
+    expect(await t.other.metrics()).toContain('workflow_mismatches_total{queue="w"} 1');
+  });
+
+  it("fails the item with onMismatch: 'fail', and retry() continues it after a rollback", async () => {
+    const t = await deployed(order, { onMismatch: 'fail' });
+    await rejects(t.result(), 'item-failed', '"check"', 'ship');
+    expect(await t.flow.get('a')).toMatchObject({ attempts: 1 });
+    t.version.isNew = false;
+    await t.flow.retry('a');
+    await t.result();
+    expect(t.seen).toEqual([]);
+  });
+
+  it('is not suspected in parallel code, even if one part first waits for a lock', async () => {
+    const t = await running(
+      (run, t) =>
+        Promise.all([
+          t.store.lock('l', () => t.sleep(t.now() && 200).then(() => run.step('locked', () => {}))),
+          run
+            .step('slow', () => t.sleep(50))
+            .then(() => run.sleep('s', 1_000))
+            .then(() => run.step('last', () => {})),
+        ]),
+      { onMismatch: 'fail' },
+    );
+    await t.within(5_000, t.flow.result('a'));
+    expect(t.logged()).toEqual([]);
+  });
+});
+
+describe('continueAsNew()', () => {
+  it('keeps the id, events, their keys and waiting callers, and gives its steps new ids', async () => {
+    const t = workflowRig({});
+    const ids = new Set<string>();
+    await t.flow.push([], { id: 'a' });
+    for (const event of numbers(5))
+      await t.flow.send('a', 'e', event, { idempotencyKey: `${event}` });
+    const result = t.flow.result('a');
+    void t.flow.work(async (taken, run) => {
+      const event = await run.waitFor('e', { timeoutMs: 1_000 });
+      if (event === undefined) return taken;
+      await run.step('s', ({ id }) => void ids.add(id));
+      run.writes.put('last', `${event}`);
+      return run.continueAsNew([...(taken as number[]), event]);
+    });
+    await t.pass(10);
+    await t.flow.send('a', 'e', 'repeated', { idempotencyKey: '0' });
+    expect(await t.within(1_000, result)).toEqual(numbers(5));
+    expect([ids.size, await t.store.get('last'), (await t.item()).steps.length]).toEqual([
+      5,
+      '4',
+      1,
+    ]);
+  });
+
+  it('keeps a waiting parent, cancels children, and takes back the event of an unfinished race', async () => {
+    const t = await running((run, t) => run.invoke('c', t.child, 'first', { id: 'c' }));
+    void t.child.work((value, run) =>
+      value !== 'first'
+        ? run.waitFor('e')
+        : run.race('r', {
+            busy: () => run.waitFor('e').then(() => run.sleep('debounce', 1_000)),
+            child: () => run.invoke('g', t.queue, 0, { id: 'g' }),
+            roll: () => run.sleep('s', 100).then(() => run.continueAsNew('second')),
+          }),
+    );
+    await t.child.send('c', 'e', 7);
+    expect(await t.within(200, t.flow.result('a'))).toBe(7);
+    expect(await t.queue.get('g')).toMatchObject({ state: 'cancelled' });
+  });
+});
+
+it('a run that completes with unconsumed events reports them', async () => {
+  const t = await running((run, t) => run.step('s', () => t.sleep(10)));
+  await t.flow.send('a', 'late', 1);
+  await t.within(10, t.flow.result('a'));
+  expect(t.logged()).toEqual([{ queue: 'w', id: 'a', events: ['late'], count: 1 }]);
+  expect((await t.item()).events).toEqual([{ name: 'late', value: 1 }]);
+  expect(await t.store.metrics()).toContain('workflow_unconsumed_events_total{queue="w"} 1');
+});
+
+it.each<[string, (run: WorkflowRun, value: unknown) => unknown]>([
+  ['race', (run) => run.race('r', { a: () => run.step('s', () => {}) })],
+  ['map', (run) => run.map('m', [0], () => run.step('s', () => {}))],
+  ['patched', (run) => run.patched('p')],
+  ['continueAsNew', (run, value) => value === 1 || run.continueAsNew(1)],
+])('%s() waits for the upgrade to release 0.5, and uses no attempt', async (_, handler) => {
+  forgetWarnings();
+  const t = workflowRig({ attempts: 1 });
+  t.cluster.memory.features = new Set([...allFeatures].filter((name) => name !== 'release-0.5'));
+  await t.flow.push(0, { id: 'a' });
+  void t.flow.work((value, run) => handler(run, value));
+  await t.pass(60_000);
+  expect([(await t.item()).steps, t.cluster.lines.map(({ text }) => text)]).toEqual([
+    [],
+    [expect.stringContaining('release 0.5')],
+  ]);
+  t.cluster.memory.features = allFeatures;
+  await t.within(20_000, t.flow.result('a'));
+});
