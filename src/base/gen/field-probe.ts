@@ -325,7 +325,6 @@ export function inheritsField(): boolean {
     empty.isFinal !== undefined ||
     empty.isForwarded !== undefined ||
     empty.isHandled !== undefined ||
-    empty.isHint !== undefined ||
     empty.isHurried !== undefined ||
     empty.isLeased !== undefined ||
     empty.isLegacy !== undefined ||
@@ -621,6 +620,7 @@ export function inheritsField(): boolean {
     empty.revocationListPath !== undefined ||
     empty.revocationLists !== undefined ||
     empty.revoked !== undefined ||
+    empty.rewinds !== undefined ||
     empty.role !== undefined ||
     empty.roles !== undefined ||
     empty.roundTripMs !== undefined ||
