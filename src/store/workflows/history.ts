@@ -13,6 +13,7 @@ import type { StepRecords } from './step-records.ts';
 
 /** How long a parallel part of the handler gets to reach its recorded call, as when it first takes a lock. */
 const parallelGraceMs = 1_000;
+const tieGraceMs = 240;
 const recheckMs = 20;
 
 const rankOf = ({ order, endedMs }: Step): number =>
@@ -30,6 +31,10 @@ export class History {
   constructor(link: HostLink, records: StepRecords) {
     this.#link = link;
     this.#records = records;
+  }
+
+  get #fails(): boolean {
+    return this.#link.host.context.workflow?.onMismatch === 'fail';
   }
 
   get isEmpty(): boolean {
@@ -78,7 +83,7 @@ export class History {
 
   /** A recorded call that the branch, or one around it, has skipped or has yet to reach. */
   missedBy(from: Branch): Step | undefined {
-    if (this.#hasReported || this.isEmpty) return undefined;
+    if (this.isEmpty || (this.#hasReported && !this.#fails)) return undefined;
     for (let branch: Branch | undefined = from; branch !== undefined; branch = branch.parent) {
       const [step] = this.#unreached.get(branch.path ?? '')?.values() ?? [];
       if (step !== undefined) return step;
@@ -90,18 +95,17 @@ export class History {
    * Call it before a new call starts, once the replay has come to rest.
    * @throws QuorateError `workflow-mismatch` with `onMismatch: 'fail'`
    */
-  async check(call: Call, isWanted: () => boolean): Promise<void> {
+  async check(branch: Branch, label: string, isWanted: () => boolean): Promise<void> {
     const { client } = this.#link.host.context.core;
-    let missed = this.missedBy(call.branch);
-    if (missed !== undefined && this.#ranInParallel(missed)) {
-      for (let leftMs = parallelGraceMs; leftMs > 0 && missed && isWanted(); leftMs -= recheckMs) {
-        await client.rest(recheckMs);
-        missed = this.missedBy(call.branch);
-      }
+    let missed = this.missedBy(branch);
+    let leftMs = missed === undefined ? 0 : this.#graceMsFor(missed);
+    for (; leftMs > 0 && missed !== undefined && isWanted(); leftMs -= recheckMs) {
+      await client.rest(recheckMs);
+      missed = this.missedBy(branch);
     }
     if (missed === undefined || !isWanted()) return;
-    const error = this.report(labelOf(call.ref), labelOf(missed));
-    if (this.#link.host.context.workflow!.onMismatch === 'fail') throw error;
+    const error = this.report(label, labelOf(missed));
+    if (this.#fails) throw error;
   }
 
   /** Logs and counts a mismatch, once per execution. Returns it as an error. */
@@ -109,9 +113,11 @@ export class History {
     const { context, id } = this.#link.host;
     const { core, name } = context;
     const text = `run "${id}" of workflow "${name}" starts the new call "${call}" without having reached the recorded "${recorded}": its code has changed, so guard the change with run.patched(), or roll it back`;
+    if (!this.#hasReported) {
+      core.logger.warn({ queue: name, id, call, recorded }, text);
+      core.mismatches.set(name, (core.mismatches.get(name) ?? 0) + 1);
+    }
     this.#hasReported = true;
-    core.logger.warn({ queue: name, id, call, recorded }, text);
-    core.mismatches.set(name, (core.mismatches.get(name) ?? 0) + 1);
     return new QuorateError('workflow-mismatch', text);
   }
 
@@ -123,14 +129,17 @@ export class History {
     if (known === undefined || rankOf(step) > rankOf(known)) entries.set(entry, step);
   }
 
-  #ranInParallel(missed: Step): boolean {
+  /** Only a call that overlapped another one can belong to a parallel part of the handler. */
+  #graceMsFor(missed: Step): number {
     const endOf = ({ endedMs = Number.POSITIVE_INFINITY }: Step): number => endedMs;
+    let graceMs = 0;
     for (const step of this.#records.all()) {
       if (step.branch !== missed.branch || keyOf(step) === keyOf(missed)) continue;
-      // A step that took no time still overlaps one that began with it and lasted longer.
-      const [first, second] = step.startedMs <= missed.startedMs ? [step, missed] : [missed, step];
-      if (second.startedMs < endOf(first)) return true;
+      if (step.startedMs < endOf(missed) && missed.startedMs < endOf(step)) return parallelGraceMs;
+      // If one of them took no time, the records do not show whether it came first.
+      if (step.startedMs === missed.startedMs && endOf(step) !== endOf(missed))
+        graceMs = tieGraceMs;
     }
-    return false;
+    return graceMs;
   }
 }

@@ -112,7 +112,7 @@ function patched(runner: StepRunner, name: string): Promise<unknown> {
 }
 
 async function continueAsNew(runner: StepRunner, value: unknown): Promise<void> {
-  const { context, locks, state, records, link } = runner;
+  const { context, locks, state, records, history, link } = runner;
   if (context.branch.lostAt !== undefined) return;
   state.continued();
   if (!state.isRunning) return;
@@ -127,9 +127,15 @@ async function continueAsNew(runner: StepRunner, value: unknown): Promise<void> 
         'invalid-config',
         'continueAsNew() was called inside a step: return it from the handler',
       );
+    if (history.missedBy(context.branch) !== undefined) {
+      const isWanted = () => state.isRunning && context.branch.lostAt === undefined;
+      await runner.whenQuiet();
+      await history.check(context.branch, 'continueAsNew', isWanted);
+      if (!isWanted()) return;
+    }
     encoding = Promise.resolve(encodeValue(link.host.context.format as Format<unknown>, value));
   } catch (error) {
-    return runner.reject(error);
+    return runner.reject(error, locks);
   }
   state.leaving = context.branch;
   const idle = new Promise<void>((resolve) => state.leave(locks, resolve));

@@ -111,7 +111,9 @@ export class StepCallbacks {
           });
         };
         arm();
-        if (policy.isRenewable) running.renew = arm;
+        // Outside the step's context, or a virtual clock would take the step to be waiting for this timer.
+        if (policy.isRenewable)
+          running.renew = () => callContexts.run({ branch: call.branch }, arm);
         host.keepClaim();
       }
       this.#onStart();

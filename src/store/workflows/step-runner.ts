@@ -5,7 +5,13 @@
  */
 import { QuorateError } from '../../base/errors.ts';
 import { journalLimits } from '../../primitives/queue/journal.ts';
-import { isMarker, keyOf, type Step, type StepRef } from '../../primitives/queue/step-record.ts';
+import {
+  isMarker,
+  keyOf,
+  labelOf,
+  type Step,
+  type StepRef,
+} from '../../primitives/queue/step-record.ts';
 import { nativeRequired } from '../../primitives/view.ts';
 import { ownCauseOf } from '../runtime/failures.ts';
 import { lockScopes } from '../runtime/lock-scopes.ts';
@@ -212,9 +218,9 @@ export class StepRunner {
   }
 
   /** Fails the run for an invalid call, which never returns. */
-  reject(error: unknown): void {
+  reject(error: unknown, locks = this.locks): void {
     this.state.continued();
-    this.#halt(error, this.locks);
+    this.#halt(error, locks);
     this.state.check();
   }
 
@@ -314,7 +320,8 @@ export class StepRunner {
     const mayDiffer = isNew && this.history.missedBy(branch) !== undefined;
     if (this.#gate && wasRunning && (mayDiffer || ((startsWork || isNew) && !this.#gate.isOpen))) {
       await this.whenQuiet();
-      if (mayDiffer) await this.history.check(call, () => isWanted() && state.mayStart);
+      if (mayDiffer)
+        await this.history.check(branch, labelOf(ref), () => isWanted() && state.mayStart);
       if (!isWanted()) return this.#drop(call);
       wasRunning = state.isRunning;
     }

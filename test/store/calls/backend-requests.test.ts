@@ -82,7 +82,7 @@ it('keeps a worker within its concurrency limit when a handler races waitFor() a
     value === 0 ? Promise.race([run.waitFor('e'), t.sleep(10)]) : forever(),
   );
   await t.pass(100);
-  expect(await t.queue.counts()).toMatchObject({ running: 1, sleeping: 1 });
+  expect(await t.queue.counts()).toMatchObject({ running: 1, completed: 1, waiting: 2 });
 });
 
 it("does not reload a workflow's recorded steps for steps that run while waitFor() is pending", async () => {

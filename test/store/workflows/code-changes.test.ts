@@ -104,6 +104,26 @@ describe('a call that a deploy has inserted', () => {
     expect(t.seen).toEqual([]);
   });
 
+  it.each<[string, (run: WorkflowRun, t: Rig) => Promise<unknown>]>([
+    [
+      'parallel steps',
+      (run, t) => Promise.all(['a', 'b'].map((name) => run.step(name, () => t.seen.push(name)))),
+    ],
+    ['continueAsNew()', (run) => run.continueAsNew(0)],
+  ])("runs nothing with onMismatch: 'fail' if it is %s", async (_, inserted) => {
+    const t = await deployed(
+      async (run, isNew, t) => {
+        if (isNew) await inserted(run, t);
+        await run.step('ship', () => {});
+        await run.waitFor('review');
+      },
+      { onMismatch: 'fail' },
+    );
+    await t.flow.send('a', 'review');
+    await rejects(t.result(), 'item-failed', '"ship"');
+    expect(t.seen).toEqual([]);
+  });
+
   it('is not suspected in parallel code, even if one part first waits for a lock', async () => {
     const t = await running(
       (run, t) =>

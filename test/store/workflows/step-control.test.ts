@@ -120,7 +120,13 @@ it('advance() lets a step finish its real I/O before any time passes', async () 
   const flow = store.workflow('w');
   void flow.work(async (_, run) => {
     const race = run.race('r', {
-      io: () => run.step('s', () => realSleep(20)),
+      io: () =>
+        run.step('s', () =>
+          run
+            .progress()
+            .then(() => store.get('k'))
+            .then(() => realSleep(20)),
+        ),
       late: () => run.sleep('s', 1),
     });
     return (await race).winner;
