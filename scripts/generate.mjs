@@ -1,6 +1,6 @@
 /**
  * `npm run generate`: generates TypeScript from the `.proto` files in src/etcd/proto, and the tables
- * in docs/errors.md and src/base/gen from the source. The output is committed, so users
+ * in docs/errors.md from the source. The output is committed, so users
  * and `npm test` do not need the generator. Tests check that it is current.
  */
 import { spawnSync } from 'node:child_process';
@@ -8,7 +8,6 @@ import { readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { pathToFileURL } from 'node:url';
 import { errorReference } from './error-reference.mjs';
-import { fieldProbe, fieldProbePath } from './field-probe.mjs';
 import { builtPath } from './programs.mjs';
 import { root } from './set-up/root.mjs';
 import { setUpOrExit } from './set-up.mjs';
@@ -46,6 +45,5 @@ async function writeErrorPage() {
 
 if (process.argv[1] === import.meta.filename) {
   generate(join(folder, 'gen'));
-  writeFileSync(fieldProbePath, fieldProbe());
   await writeErrorPage();
 }

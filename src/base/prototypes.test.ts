@@ -1,13 +1,6 @@
 import { expect, it, onTestFinished, vi } from 'vitest';
 import { parseJson, stringifyJson } from './json.ts';
-import {
-  checkPrototypes,
-  has,
-  isolate,
-  withAdditions,
-  withoutAdditions,
-  withoutCollisions,
-} from './prototypes.ts';
+import { checkPrototypes, has, isolate, withAdditions, withoutAdditions } from './prototypes.ts';
 
 /**
  * Runs `run` with a property added to a prototype. It is synchronous, so that the test runner never
@@ -87,41 +80,19 @@ it('nested withoutAdditions() calls inspect Object.prototype only once, and agai
   expect([withoutAdditions(() => withAdditions(host)), host()]).toEqual([undefined, undefined]);
 });
 
-it('withoutCollisions() inspects Object.prototype only for nested withoutAdditions() calls, and then once', () => {
-  const checks = vi.spyOn(Object, 'getOwnPropertyNames');
-  onTestFinished(() => checks.mockRestore());
-  withoutCollisions(() => {});
-  const alone = checks.mock.calls.length;
-  withoutCollisions(() => [1, 2, 3].map(() => withoutAdditions(() => {})));
-  expect([alone, checks.mock.calls.length]).toEqual([0, 1]);
-});
-
-it.each([
-  ['session', false],
-  ['suspect', false],
-  ['finalized', false],
-  ['idempotencyKey', false],
-  ['asMember', false],
-  ['anyName', true],
-])('withoutCollisions() hides a new property %s (enumerable: %s)', (name, enumerable) => {
+it.each([true, false])('withoutAdditions() hides a new property (enumerable: %s)', (enumerable) => {
+  const name = 'anyName';
   const seen = extended(Object.prototype, name, 1, () => {
     Object.defineProperty(Object.prototype, name, { enumerable });
-    return withoutCollisions(() => Reflect.get({}, name));
+    return withoutAdditions(() => Reflect.get({}, name));
   });
   expect(seen).toBeUndefined();
 });
 
-it('withoutAdditions() hides a property that was added during or after withoutCollisions()', () => {
-  const read = () => withoutAdditions(() => Reflect.get({}, 'anyName'));
-  const host = () => [read(), extended(Object.prototype, 'anyName', 1, read)];
-  const seen = [...withoutCollisions(() => [read(), ...withAdditions(host), read()]), ...host()];
-  expect(new Set(seen)).toEqual(new Set([undefined]));
-});
-
-it('withoutCollisions() hides a new getter that throws', () => {
+it('withoutAdditions() hides a new getter that throws', () => {
   const seen = extended(Object.prototype, 'session', 1, () => {
     Object.defineProperty(Object.prototype, 'session', { get: () => JSON.parse('') });
-    return withoutCollisions(() => Reflect.get({}, 'session'));
+    return withoutAdditions(() => Reflect.get({}, 'session'));
   });
   expect(seen).toBeUndefined();
 });

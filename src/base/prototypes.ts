@@ -1,8 +1,10 @@
 /**
  * Keeps what the host program adds to `Object.prototype` out of our data, where an absent optional
  * field would otherwise take the inherited value. While nothing is added, objects are left as they are.
+ *
+ * There are three kinds of boundary: the engine's events and the machine's commands and queries run in
+ * {@link withoutAdditions}, decoded JSON passes {@link isolate}, and a proposal's options {@link ownFields}.
  */
-import { inheritsField } from './gen/field-probe.ts';
 
 const standardNames: ReadonlySet<string> = new Set([
   ...['constructor', 'hasOwnProperty', 'isPrototypeOf', 'propertyIsEnumerable', 'toLocaleString'],
@@ -19,11 +21,9 @@ for (const name of standardNames) {
 }
 
 /** The result of the latest {@link checkPrototypes}. */
-export let isExtended = false;
+let isExtended = false;
 /** Set while only our code has run since a check that found no additions. */
 let isKnownClean = false;
-/** Set inside {@link withoutCollisions}, where the result of a check lasts until host code runs. */
-let keepsResult = false;
 
 /**
  * Looks for additions to `Object.prototype`, and returns whether there are any. {@link isolate} relies
@@ -57,8 +57,7 @@ export function isolateShallow<Value extends object>(value: Value): Value {
 /** Like {@link isolateShallow}, but copies: for options, which may be shared or frozen. */
 export function ownFields<Value extends object>(value: Value): Value {
   // Options arrive between the engine's events, so an addition may be newer than the last check.
-  if (!isExtended && mayCollide()) checkPrototypes();
-  return isExtended ? isolateShallow({ ...value }) : value;
+  return checkPrototypes() ? isolateShallow({ ...value }) : value;
 }
 
 /** Iterative, because JSON can be nested more deeply than the call stack allows. */
@@ -106,55 +105,19 @@ export function withoutAdditions<Result>(run: () => Result): Result {
   try {
     return run();
   } finally {
-    isKnownClean &&= keepsResult;
-    if (hides) reveal();
-  }
-}
-
-const empty = {};
-
-/**
- * A cheap test that misses only additions which are new since the last {@link checkPrototypes}, not
- * enumerable, and not named like one of our optional fields.
- */
-function mayCollide(): boolean {
-  if (isKnownClean) return false;
-  if (isExtended) return true;
-  for (const _ in empty) return true;
-  try {
-    return inheritsField();
-  } catch {
-    // Only a getter that the host has added can throw.
-    return true;
-  }
-}
-
-/**
- * Like {@link withoutAdditions}, but only if {@link mayCollide}. For the engine's frequent events, on
- * which the full check is too slow. Commands still need that check.
- */
-export function withoutCollisions<Result>(run: () => Result): Result {
-  if (isKnownClean || keepsResult || mayCollide()) return withoutAdditions(run);
-  keepsResult = true;
-  try {
-    return run();
-  } finally {
-    keepsResult = false;
     isKnownClean = false;
+    if (hides) reveal();
   }
 }
 
 /** Runs code that may be the host's with its additions in place. */
 export function withAdditions<Result>(run: () => Result): Result {
   const wasHidden = hidden !== undefined;
-  const keptResult = keepsResult;
   isKnownClean = false;
-  keepsResult = false;
   if (wasHidden) reveal();
   try {
     return run();
   } finally {
-    keepsResult = keptResult;
     if (wasHidden) hide();
   }
 }

@@ -5,7 +5,7 @@
 
 import { AssertionError } from '../../base/assert.ts';
 import { QuorateError } from '../../base/errors.ts';
-import { withoutAdditions, withoutCollisions } from '../../base/prototypes.ts';
+import { withoutAdditions } from '../../base/prototypes.ts';
 import type { Effect } from '../../engine/effect.ts';
 import type { Event } from '../../engine/event.ts';
 import type { Startup } from '../../engine/startup.ts';
@@ -86,9 +86,8 @@ export class Driver {
     const { clock, startup } = this.#init;
     const beganMs = clock.monotonicMs();
     try {
-      const guard = event.type === 'tick' ? withoutAdditions : withoutCollisions;
       const effects = this.#init.hidesAdditions
-        ? guard(() => this.#taker.handle(event))
+        ? withoutAdditions(() => this.#taker.handle(event))
         : this.#taker.handle(event);
       for (const effect of effects) this.#perform(effect);
     } catch (error) {

@@ -6,11 +6,10 @@
 import { QuorateError } from '../../base/errors.ts';
 import { allFeatures, type Features } from '../../base/features.ts';
 import { latin1 } from '../../base/latin1.ts';
-import { withAdditions, withoutAdditions, withoutCollisions } from '../../base/prototypes.ts';
+import { withAdditions, withoutAdditions } from '../../base/prototypes.ts';
 import type { AuthIdentity } from '../../mvcc/auth-rules.ts';
 import type { TxnOperation } from '../../mvcc/request.ts';
 import type { ByteString } from '../byte-string.ts';
-import { getKey } from '../keys.ts';
 import { sessionKeys } from '../queue/claims.ts';
 import { onSessionEnd } from '../queue/work.ts';
 import { rejectRecordKey } from '../record-keys.ts';
@@ -264,10 +263,7 @@ export class StoreMachine {
     identity: AuthIdentity | undefined,
     nowMs: number,
   ): QueryResults {
-    const isPointRead = calls.every((call) => call[0] === getKey.name);
-    return (isPointRead ? withoutCollisions : withoutAdditions)(() =>
-      this.#query(calls, identity, nowMs),
-    );
+    return withoutAdditions(() => this.#query(calls, identity, nowMs));
   }
 
   #query(
