@@ -60,7 +60,7 @@ export interface StoreOptions {
    */
   readonly sessionTtlMs?: number;
   /**
-   * How many bytes the pending calls may hold, counting 1 to 1.4 KiB each plus their data. Further calls
+   * How many bytes the pending calls may hold, counting about 1 KiB each plus their data. Further calls
    * reject with `store-overloaded`, except those that finish work or release locks. May be Infinity.
    * Default: 90% of the process's heap limit.
    */

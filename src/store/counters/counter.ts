@@ -6,7 +6,6 @@ import { counterPrefix } from '../../primitives/record-keys.ts';
 import { wireName } from '../key-layout.ts';
 import type { Core } from '../runtime/core.ts';
 import { type CallOptions, callOptionNames } from '../runtime/options.ts';
-import { callOverheadBytes } from '../runtime/pending-bytes.ts';
 
 /** An atomic counter shared by all instances. */
 export class Counter {
@@ -25,7 +24,7 @@ export class Counter {
    * @throws QuorateError `out-of-range` if the sum would exceed ±(2^53 − 1); nothing is added then
    */
   add(by = 1, options: CallOptions = {}): Promise<number> {
-    return this.#core.pendingBytes.guard(callOverheadBytes, () => {
+    return this.#core.pendingBytes.guard('plain', () => {
       checkInteger(by);
       checkOptions(options, callOptionNames, this.#core.isStrict);
       return this.#core.executor.runFor('value', addToCounter, [this.#key, by], options);

@@ -8,7 +8,6 @@ import { wireName } from '../key-layout.ts';
 import type { Core } from '../runtime/core.ts';
 import { hasCode } from '../runtime/failures.ts';
 import { type CallOptions, callOptionNames } from '../runtime/options.ts';
-import { callOverheadBytes } from '../runtime/pending-bytes.ts';
 
 /** A fixed window that starts with the first point taken. */
 export interface LimitOptions extends CallOptions {
@@ -56,7 +55,7 @@ export function limit(
   key: string,
   options: LimitOptions | QuotaOptions,
 ): Promise<LimitAnswer> {
-  return core.pendingBytes.guard(callOverheadBytes, () => {
+  return core.pendingBytes.guard('plain', () => {
     checkOptions(options, limitOptionNames, core.isStrict);
     const { resetAt, perMs } = options as Partial<LimitOptions & QuotaOptions>;
     // Earlier releases ignored `resetAt`, so beside `perMs`, only a date counts.

@@ -23,7 +23,6 @@ import {
   type WriteOptions,
   writeOptionNames,
 } from '../runtime/options.ts';
-import { callOverheadBytes, valueCallOverheadBytes } from '../runtime/pending-bytes.ts';
 import { changesOf, checkRevision } from './changes.ts';
 import { type CompareAndSet, compareAndSet } from './compare-and-set.ts';
 import { DecodePacer } from './decode-pacer.ts';
@@ -124,7 +123,7 @@ export class Keyspace<Value, Given = Value> {
 
   /** Returns the value, or undefined if the key does not exist. */
   get(key: Key, options: CallOptions = {}): Promise<Value | undefined> {
-    return this.#core.pendingBytes.guard(callOverheadBytes, () => {
+    return this.#core.pendingBytes.guard('plain', () => {
       checkOptions(options, callOptionNames, this.#core.isStrict);
       const at = this.#ranges.wireKey(key);
       if (needsRange(at)) return this.entry(key, options).then((entry) => entry?.value);
@@ -152,7 +151,7 @@ export class Keyspace<Value, Given = Value> {
 
   /** Writes a key. @returns the revision of the write */
   put(key: Key, value: Given, options: PutOptions = {}): Promise<number> {
-    return this.#core.pendingBytes.guard(valueCallOverheadBytes, () => {
+    return this.#core.pendingBytes.guard('value', () => {
       checkOptions(options, putOptionNames, this.#core.isStrict);
       const at = this.#ranges.written(key);
       const changes = putOf(at, options);
@@ -168,7 +167,7 @@ export class Keyspace<Value, Given = Value> {
 
   /** Deletes a key. It also works in a full store. @returns whether the key existed */
   delete(key: Key, options: WriteOptions = {}): Promise<boolean> {
-    return this.#core.pendingBytes.guard(callOverheadBytes, () => {
+    return this.#core.pendingBytes.guard('plain', () => {
       checkOptions(options, writeOptionNames, this.#core.isStrict);
       const at = this.#ranges.written(key);
       const args = { changes: { deletes: [at] }, exists: at, holding: fenceOf(options.holding) };

@@ -17,7 +17,7 @@ import type { ItemOptions } from '../queues/options.ts';
 import { hasFeature } from '../runtime/active-features.ts';
 import type { Core } from '../runtime/core.ts';
 import type { Hold } from '../runtime/held-bytes.ts';
-import { itemOverheadBytes, operationBytes, valueOverheadBytes } from '../runtime/pending-bytes.ts';
+import { writeBytes } from '../runtime/pending-bytes.ts';
 import { encodeValue, text } from './formats.ts';
 import type { Part, Parted } from './part.ts';
 import { Ranges } from './ranges.ts';
@@ -97,8 +97,6 @@ const rootPart = { ranges: new Ranges({ prefix: new Uint8Array(0), own: false })
 const lifetimeNames = { ttlMs: true };
 /** Space for the command that wraps the writes. */
 const envelopeBytes = 2_048;
-/** The heap that a buffered write uses besides its data and its value. */
-const writeOverheadBytes = 64;
 
 export class WriteBuffer {
   /** Called for each write, to detect those that will be lost. */
@@ -149,7 +147,8 @@ export class WriteBuffer {
       push: (queue, value, options = {}) => {
         const prepared = queue.prepare(value, options);
         this.#append(this.#pushes, prepared, stringifyJson(prepared.push).length);
-        this.#hold?.add(itemOverheadBytes);
+        // An item has an id and options besides its value, so it counts twice.
+        this.#hold?.add(writeBytes);
         return prepared.id;
       },
       publish: (topic, value) => {
@@ -158,7 +157,7 @@ export class WriteBuffer {
       },
       send: (queue, id, name, ...[event = null, options = {}]) => {
         const prepared = queue.prepareEvent(id, name, event, options);
-        if (this.#grow({ operations: 1, values: 1, bytes: stringifyJson(prepared).length }))
+        if (this.#grow({ operations: 1, bytes: stringifyJson(prepared).length }))
           this.#events.push(prepared);
       },
       in: (keyspace) => this.view(keyspace.part()),
@@ -230,9 +229,8 @@ export class WriteBuffer {
       (Number(ttlMs !== undefined) - Number(this.#ttls.has(key))) * (key.length + 20);
     const previous = this.#keys.get(key);
     const operations = this.#keys.has(key) ? 0 : 1;
-    const values = Number(value !== undefined) - Number(previous !== undefined);
     const bytes = ttlBytes + operations * (key.length + 6) + sizeOf(value) - sizeOf(previous);
-    if (!this.#grow({ operations, values, bytes })) return;
+    if (!this.#grow({ operations, bytes })) return;
     this.#keys.set(key, value && this.#countLater(value, key));
     if (ttlMs === undefined) this.#ttls.delete(key);
     else this.#ttls.set(key, ttlMs);
@@ -243,8 +241,7 @@ export class WriteBuffer {
     item: Item,
     headerBytes: number,
   ): void {
-    if (!this.#grow({ operations: 1, values: 1, bytes: headerBytes + 4 + sizeOf(item.body) }))
-      return;
+    if (!this.#grow({ operations: 1, bytes: headerBytes + 4 + sizeOf(item.body) })) return;
     const body = this.#countLater(item.body);
     list.push(body === item.body ? item : { ...item, body });
   }
@@ -266,7 +263,7 @@ export class WriteBuffer {
   }
 
   /** Returns false if the write must be ignored, because its transaction was rejected. */
-  #grow({ operations, values, bytes }: Record<'operations' | 'values' | 'bytes', number>): boolean {
+  #grow({ operations, bytes }: Record<'operations' | 'bytes', number>): boolean {
     this.onWrite?.();
     const { cluster } = this.#core.executor;
     const operationsMax = cluster.operationsMax + (cluster.isNative ? 0 : this.#spareOperations);
@@ -276,10 +273,7 @@ export class WriteBuffer {
     }
     if (cluster.isNative && bytes > 0 && this.#bytes + bytes > cluster.requestBytesMax)
       throw tooLarge(this.#bytes + bytes, cluster.requestBytesMax);
-    let overheadBytes = operations * writeOverheadBytes + values * valueOverheadBytes;
-    // Count the transaction too, or it and its writes could each fill an allowance, and together the heap.
-    if (this.size === 0) overheadBytes += operationBytes.transaction;
-    if (this.#hold?.add(bytes + overheadBytes) === false) return false;
+    if (this.#hold?.add(bytes + operations * writeBytes) === false) return false;
     this.#bytes += bytes;
     return true;
   }

@@ -49,7 +49,6 @@ import {
   type WriteOptions,
   writeOptionNames,
 } from '../runtime/options.ts';
-import { valueCallOverheadBytes } from '../runtime/pending-bytes.ts';
 import { checkWork } from '../runtime/task-tracker.ts';
 import { tracePush } from '../tracing.ts';
 import { describeEvent } from './describe-event.ts';
@@ -141,7 +140,7 @@ export class Queue<Value, Given = Value> {
 
   /** Adds an item. @returns its id @throws QuorateError `item-exists` with `ifExists: 'throw'` */
   push(value: Given, options: PushOptions = noOptions): Promise<string> {
-    return this.#context.core.pendingBytes.guard(valueCallOverheadBytes, () =>
+    return this.#context.core.pendingBytes.guard('value', () =>
       tracePush(this.name, () => {
         checkOptions(options, pushOptionNames, this.#isStrict());
         const context = this.#context;
@@ -177,7 +176,7 @@ export class Queue<Value, Given = Value> {
       });
       return this.#pushAll(ids, buffer.encode(), options);
     };
-    return core.pendingBytes.guard(valueCallOverheadBytes, () => tracePush(this.name, start));
+    return core.pendingBytes.guard('value', () => tracePush(this.name, start));
   }
 
   /** Used by `writes.push`; it does not push anything by itself. */

@@ -1,4 +1,7 @@
-/** Bounds the memory of a store's pending calls, so that a burst cannot exhaust the host's heap. */
+/**
+ * Bounds the memory of a store's pending calls, so that a burst cannot exhaust the host's heap. All of
+ * them share one allowance, and each counts a fixed cost plus its data.
+ */
 import { QuorateError } from '../../base/errors.ts';
 import { has } from '../../base/prototypes.ts';
 import type { Clock } from '../../ports/clock.ts';
@@ -33,34 +36,24 @@ import {
   stopStep,
 } from '../../primitives/queue/workflow-steps.ts';
 import { lastOffset } from '../../primitives/topic.ts';
-import { type HeldBytes, Hold, headroomBytes, heldBytesFloor } from './held-bytes.ts';
+import { type Allowance, Hold, headroomBytes } from './held-bytes.ts';
+
+/** The fixed cost of a call, and of each write in it. A queue item counts as two writes. */
+export const callBytes = 1_024;
+export const writeBytes = 320;
+/** The fixed cost of an operation, which makes several calls or waits. */
+export const operationBytes = 6 * callBytes;
+
+type Operation = 'lock' | 'once' | 'result' | 'transaction' | 'compareAndSet';
+/** `values` are those that transactions and `compareAndSet` hold before they commit. */
+type Use = Operation | 'call' | 'values';
 
 /**
- * The size charged per call in addition to its data. A call uses about two thirds of that on the
- * heap, which leaves space for the application when the limit is close to the heap's.
+ * The share of the allowance that each use gets even if the others have filled it. Otherwise accepted
+ * operations would keep out their own calls, and callers that wait for a result or a lock would keep out
+ * the work that they wait for.
  */
-export const callOverheadBytes = 1_024;
-/** The same for a call that has a value to encode. */
-export const valueCallOverheadBytes = 1_408;
-/** The same for each further value of a call, and what being a queue item adds to that. */
-export const valueOverheadBytes = 320;
-export const itemOverheadBytes = 256;
-/** The same for operations that make several calls or wait, including one pending call. */
-export const operationBytes = {
-  lock: 7_168,
-  once: 7_168,
-  transaction: 6_144,
-  result: 5_120,
-  compareAndSet: 3_072,
-  setting: 3_072,
-};
-type Operation = keyof typeof operationBytes;
-const holdsValues: ReadonlySet<Operation> = new Set(['transaction', 'compareAndSet', 'setting']);
-/**
- * The share of the limit that each operation may always use. Otherwise callers that wait for a result
- * or lock would keep out the transactions that they wait for.
- */
-const guaranteedShare = 1 / 8;
+const guaranteedShare = 1 / 4;
 
 /**
  * When this many calls are counted as still encoding their values, schedule a reset of that count.
@@ -99,23 +92,18 @@ export interface Sized {
 export class PendingBytes {
   readonly #clock: Clock;
   readonly #max: number;
-  #bytes = 0;
-  /** Counted apart from `#bytes`, so that accepted operations leave room for their own calls. */
-  #reservedBytes = 0;
-  readonly #reservedBy = {
+  #total = 0;
+  readonly #used: Record<Use, number> = {
+    call: 0,
+    values: 0,
     lock: 0,
     once: 0,
-    transaction: 0,
     result: 0,
+    transaction: 0,
     compareAndSet: 0,
-    setting: 0,
   };
   /** Calls that have passed {@link PendingBytes.guard}, and are still encoding their values. */
   #entering = 0;
-  /**
-   * The size assumed for each call that is still encoding: the largest that any of them declared.
-   */
-  #enteringBytes = 0;
   /**
    * All calls rejected in one turn share this error. One each, with its stack, would fill the heap
    * too.
@@ -124,27 +112,28 @@ export class PendingBytes {
 
   /** Whether values have stopped fitting in this turn. Further ones are rejected without being encoded. */
   #isFull = false;
-  readonly #held: HeldBytes;
+  readonly #forValues: Allowance;
 
   constructor(clock: Clock, max: number) {
     this.#clock = clock;
     this.#max = max;
-    this.#held = {
-      total: 0,
-      max: Math.max(max, heldBytesFloor),
+    this.#forValues = {
       clock,
-      overloaded: (bytes) => this.#overloaded(bytes).error,
+      count: (bytes) => this.#count('values', bytes),
+      excessBytes: (bytes) => this.#excessBytes('values', bytes),
+      overloaded: () => this.#overloaded().error,
     };
   }
 
   /**
    * Starts a frequent call, unless the store is overloaded. A synchronous loop would otherwise fill the
    * heap with suspended calls before the first of them is rejected. An exception becomes a rejection.
+   * @param kind whether the call has a value to encode
    * @param start should not be an async function, whose frame would double the memory of the call
    */
-  guard<Result>(overheadBytes: number, start: () => Promise<Result>): Promise<Result> {
+  guard<Result>(kind: 'plain' | 'value', start: () => Promise<Result>): Promise<Result> {
     try {
-      return this.#enter(overheadBytes) ?? start();
+      return this.#enter(kind) ?? start();
     } catch (error) {
       return Promise.reject(error);
     }
@@ -152,21 +141,16 @@ export class PendingBytes {
 
   /** Counts an operation until `unreserve`, or returns its rejection. */
   reserve(kind: Operation): Promise<never> | undefined {
-    const { total, max } = this.#held;
     // Reject before the operation encodes a value that could not be held.
-    if (total > max + headroomBytes && holdsValues.has(kind)) return this.#rejection(total);
-    const bytes = operationBytes[kind];
-    const hasShare = this.#reservedBy[kind] >= guaranteedShare * this.#max;
-    if (hasShare && this.#reservedBytes + bytes > this.#max)
-      return this.#rejection(this.#reservedBytes);
-    this.#reservedBytes += bytes;
-    this.#reservedBy[kind] += bytes;
+    const holdsValues = kind === 'transaction' || kind === 'compareAndSet';
+    if (holdsValues && this.#excessBytes('values', 0) > headroomBytes) return this.#rejection();
+    if (!this.#fits(kind, operationBytes)) return this.#rejection();
+    this.#count(kind, operationBytes);
     return undefined;
   }
 
   unreserve(kind: Operation): void {
-    this.#reservedBytes -= operationBytes[kind];
-    this.#reservedBy[kind] -= operationBytes[kind];
+    this.#count(kind, -operationBytes);
   }
 
   /** Counts an operation while it runs, or rejects it. An exception becomes a rejection. */
@@ -176,41 +160,50 @@ export class PendingBytes {
 
   /** Starts counting the values of an operation that yields before `admit` sees them. */
   hold(): Hold {
-    return new Hold(this.#held);
+    return new Hold(this.#forValues);
   }
 
   /** Counts a call and returns its size, or returns the error to reject it with. */
   admit({ rule, args, blobs }: Sized): number | QuorateError {
     if (this.#entering > 0) this.#entering--;
-    let bytes = (blobs.length > 0 ? valueCallOverheadBytes : callOverheadBytes) + sizeOf(args);
+    const writes = blobs.length + (blobs.length > 1 ? itemsIn(args as object) : 0);
+    let bytes = callBytes + writes * writeBytes + sizeOf(args);
     for (const blob of blobs) bytes += blob.length;
-    if (blobs.length > 1)
-      bytes +=
-        (blobs.length - 1) * valueOverheadBytes + itemsIn(args as object) * itemOverheadBytes;
-    // A single call may exceed the limit, or it could never be made.
-    if (this.#bytes + bytes > this.#max && this.#bytes > 0 && !isEssential(rule, args)) {
-      this.#isFull ||= this.#overload !== undefined || this.#bytes > this.#max / 2;
-      return this.#overloaded(this.#bytes).error;
+    if (!this.#fits('call', bytes) && !isEssential(rule, args)) {
+      this.#isFull ||= this.#overload !== undefined || this.#total > this.#max / 2;
+      return this.#overloaded().error;
     }
-    this.#bytes += bytes;
+    this.#count('call', bytes);
     return bytes;
   }
 
   release(bytes: number): void {
-    this.#bytes -= bytes;
+    this.#count('call', -bytes);
     this.#isFull = false;
   }
 
-  #enter(overheadBytes: number): Promise<never> | undefined {
-    const bytes = this.#bytes + this.#entering * this.#enteringBytes;
-    const mayFit = !this.#isFull || overheadBytes < valueCallOverheadBytes;
-    if (bytes === 0 || (mayFit && bytes + overheadBytes <= this.#max)) {
-      if (this.#entering === 0 || overheadBytes > this.#enteringBytes)
-        this.#enteringBytes = overheadBytes;
-      if (++this.#entering === enteringSoonReset) void this.#resetSoon();
-      return undefined;
-    }
-    return this.#rejection(bytes);
+  #count(use: Use, bytes: number): void {
+    this.#total += bytes;
+    this.#used[use] += bytes;
+  }
+
+  /** By how much these further bytes would exceed both the allowance and the guaranteed share. */
+  #excessBytes(use: Use, bytes: number): number {
+    return bytes + Math.min(this.#total - this.#max, this.#used[use] - guaranteedShare * this.#max);
+  }
+
+  /** A single call or operation may exceed the limit, or it could never be made. */
+  #fits(use: Use, bytes: number): boolean {
+    return this.#used[use] === 0 || this.#excessBytes(use, bytes) <= 0;
+  }
+
+  #enter(kind: 'plain' | 'value'): Promise<never> | undefined {
+    const isFirst = this.#entering === 0 && this.#used.call === 0;
+    const isFull = this.#isFull && kind === 'value';
+    if (!isFirst && (isFull || this.#excessBytes('call', (this.#entering + 1) * callBytes) > 0))
+      return this.#rejection();
+    if (++this.#entering === enteringSoonReset) void this.#resetSoon();
+    return undefined;
   }
 
   async #runReserved<Result>(kind: Operation, start: () => Promise<Result>): Promise<Result> {
@@ -221,8 +214,8 @@ export class PendingBytes {
     }
   }
 
-  #rejection(bytes: number): Promise<never> {
-    const overload = this.#overloaded(bytes);
+  #rejection(): Promise<never> {
+    const overload = this.#overloaded();
     // Reject in a later turn, so that a caller that retries at once cannot starve the event loop.
     overload.rejection ??= new Promise((_, reject) =>
       this.#clock.endOfTurn(() => reject(overload.error)),
@@ -239,8 +232,9 @@ export class PendingBytes {
     this.#entering = 0;
   }
 
-  #overloaded(bytes: number): { readonly error: QuorateError; rejection?: Promise<never> } {
+  #overloaded(): { readonly error: QuorateError; rejection?: Promise<never> } {
     if (this.#overload !== undefined) return this.#overload;
+    const bytes = this.#total + this.#entering * callBytes;
     this.#overload = { error: overloaded(bytes, this.#max) };
     this.#clock.endOfTurn(() => {
       this.#overload = undefined;
@@ -261,8 +255,12 @@ function isEssential(rule: Sized['rule'], args: unknown): boolean {
   // Without a `progress` field, this is the worker renewing its claim. A handler's `progress()`
   // always sets the field, even to undefined.
   if (rule === reportProgress) return !Object.hasOwn(args as object, 'progress');
-  // Records the end of a `once` or a scheduled run.
-  return rule.name === 'write' && (args as { completion?: boolean }).completion === true;
+  if (rule.name !== 'write') return false;
+  // Commits an operation whose values are counted already, or records the end of a `once` or a scheduled run.
+  return (
+    Object.hasOwn(args as object, 'unchanged') ||
+    (args as { completion?: boolean }).completion === true
+  );
 }
 
 function overloaded(pendingBytes: number, pendingBytesMax: number): QuorateError {

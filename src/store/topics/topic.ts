@@ -20,7 +20,6 @@ import type { Core } from '../runtime/core.ts';
 import type { Limits } from '../runtime/deadline.ts';
 import { hasCode, isRejection } from '../runtime/failures.ts';
 import { type CallOptions, callOptionNames } from '../runtime/options.ts';
-import { valueCallOverheadBytes } from '../runtime/pending-bytes.ts';
 import { type Page, ReadAhead } from './read-ahead.ts';
 import { hasTopicRemoval, TopicReader } from './topic-reader.ts';
 
@@ -100,7 +99,7 @@ export class Topic<Value, Given = Value> {
 
   /** Appends a message once a majority has stored it. @returns its offset */
   publish(value: Given, options: CallOptions = {}): Promise<number> {
-    return this.#core.pendingBytes.guard(valueCallOverheadBytes, () => {
+    return this.#core.pendingBytes.guard('value', () => {
       checkOptions(options, callOptionNames, this.#core.isStrict);
       return whenEncoded(encodeValue(this.#format, value), (body) => this.append(body, options));
     });

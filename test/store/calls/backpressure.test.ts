@@ -6,8 +6,13 @@ import { ManualClock } from '../../../src/store/backends/manual-clock.ts';
 import { MemoryBackend } from '../../../src/store/backends/memory-backend.ts';
 import { MemoryCluster } from '../../../src/store/backends/memory-cluster.ts';
 import { Executor } from '../../../src/store/runtime/executor.ts';
-import { headroomBytes, heldBytesFloor } from '../../../src/store/runtime/held-bytes.ts';
-import { operationBytes, PendingBytes } from '../../../src/store/runtime/pending-bytes.ts';
+import { headroomBytes } from '../../../src/store/runtime/held-bytes.ts';
+import {
+  callBytes,
+  operationBytes,
+  PendingBytes,
+  writeBytes,
+} from '../../../src/store/runtime/pending-bytes.ts';
 import { Store } from '../../../src/store/store.ts';
 import { bytes, json, memoryStore } from '../../../src/store.ts';
 import { numbers, rejects, rig } from '../support/rig.ts';
@@ -20,20 +25,20 @@ const codesOf = async (calls: readonly Promise<unknown>[]): Promise<string[]> =>
     each.status === 'fulfilled' ? 'ok' : `${each.reason.code} ${each.reason.maybeApplied}`,
   );
 
-describe.each<[string, number, (store: Store) => Promise<unknown>]>([
-  ['push', 1_408, (store) => store.queue('q').push(1)],
-  ['pushMany', 1_408, (store) => store.queue('q').pushMany([{ value: 1 }])],
-  ['put', 1_408, (store) => store.put('key', '')],
-  ['get', 1_024, (store) => store.get('key')],
-  ['publish', 1_408, (store) => store.topic('t').publish(1)],
-  ['add', 1_024, (store) => store.counter('c').add()],
-  ['limit', 1_024, (store) => store.limit('l', { points: 1, perMs: 1_000 })],
-])('a burst of %s() calls', (_, callBytes, call) => {
+describe.each<[string, (store: Store) => Promise<unknown>]>([
+  ['push', (store) => store.queue('q').push(1)],
+  ['pushMany', (store) => store.queue('q').pushMany([{ value: 1 }])],
+  ['put', (store) => store.put('key', '')],
+  ['get', (store) => store.get('key')],
+  ['publish', (store) => store.topic('t').publish(1)],
+  ['add', (store) => store.counter('c').add()],
+  ['limit', (store) => store.limit('l', { points: 1, perMs: 1_000 })],
+])('a burst of %s() calls', (_, call) => {
   it('is rejected beyond pendingBytesMax, and later calls succeed', async () => {
     const store = memoryStore({ pendingBytesMax });
     const codes = await codesOf(numbers(200).map(() => call(store)));
     const accepted = codes.lastIndexOf('ok') + 1;
-    expect(accepted).toBeGreaterThan((0.8 * pendingBytesMax) / callBytes);
+    expect(accepted).toBeGreaterThan((0.8 * pendingBytesMax) / (callBytes + writeBytes));
     expect(accepted).toBeLessThan(pendingBytesMax / callBytes);
     expect(codes).toEqual(
       numbers(200).map((at) => (at < accepted ? 'ok' : 'store-overloaded false')),
@@ -42,32 +47,28 @@ describe.each<[string, number, (store: Store) => Promise<unknown>]>([
   });
 });
 
-it.each<[string, number, (store: Store, name: string) => Promise<unknown>]>([
-  ['lock', operationBytes.lock, (store, name) => store.lock(name, () => {})],
-  ['once', operationBytes.lock, (store, name) => store.once(name, () => {})],
-  [
-    'transaction',
-    operationBytes.transaction,
-    (store, name) => store.transaction((txn) => txn.put(name, '')),
-  ],
-  [
-    'compareAndSet',
-    operationBytes.compareAndSet,
-    (store, name) => store.compareAndSet(name, { expected: undefined, value: '' }),
-  ],
-  ['result', operationBytes.result, (store) => store.queue('q').result('done')],
+it.each<[string, (store: Store, name: string) => Promise<unknown>]>([
+  ['lock', (store, name) => store.lock(name, () => {})],
+  ['once', (store, name) => store.once(name, () => {})],
+  ['transaction', (store, name) => store.transaction((txn) => txn.put(name, ''))],
+  ['compareAndSet', (store, name) => store.compareAndSet(name, { expected: undefined, value: '' })],
+  ['result', (store) => store.queue('q').result('done')],
 ])(
   'admits only the %s() calls that fit in pendingBytesMax, and completes those',
-  async (_, bytes, call) => {
+  async (_, call) => {
     const store = memoryStore({ pendingBytesMax });
     await store.queue('q').push(1, { id: 'done' });
     void store.queue('q').work(() => {});
     await store.advance(100);
-    const fitting = Math.floor(pendingBytesMax / bytes);
     for (const round of ['a', 'b']) {
-      const codes = codesOf(numbers(50).map((at) => call(store, round + at)));
+      const calls = numbers(50).map((at) => call(store, round + at));
+      // The calls that are rejected before they start share one promise.
+      const started = calls.indexOf(calls.at(-1)!);
+      expect(started).toBeGreaterThan(pendingBytesMax / (operationBytes + 2 * callBytes));
+      expect(started).toBeLessThan(pendingBytesMax / operationBytes);
+      const codes = codesOf(calls);
       await store.advance(1_000);
-      expect(await codes).toEqual(numbers(50).map((at) => (at < fitting ? 'ok' : overloaded[0])));
+      expect(await codes).toEqual(numbers(50).map((at) => (at < started ? 'ok' : overloaded[0])));
     }
   },
 );
@@ -88,7 +89,7 @@ it('does not serialize the values of calls that are rejected as overload', async
   const queue = memoryStore({ pendingBytesMax }).queue('q');
   let encoded = 0;
   await codesOf(numbers(1_000).map(() => queue.push({ toJSON: () => ++encoded } as never)));
-  expect(encoded).toBeLessThan(pendingBytesMax / 1_408);
+  expect(encoded).toBeLessThan(pendingBytesMax / callBytes);
 });
 
 it("counts pushes against pendingBytesMax while they wait for their queue's options to be stored", async () => {
@@ -103,7 +104,7 @@ it("counts pushes against pendingBytesMax while they wait for their queue's opti
   await store.advance(100);
   const admitted = (await Promise.all(calls)).flat().filter((code) => code === 'timeout false');
   expect(admitted.length).toBeGreaterThan(50);
-  expect(admitted.length).toBeLessThan(pendingBytesMax / 1_408);
+  expect(admitted.length).toBeLessThan(pendingBytesMax / callBytes);
   store.reconnect();
   await store.advance(5_000);
   await queue.push('x'.repeat(2 * pendingBytesMax));
@@ -157,8 +158,10 @@ it('renews the session, releases locks and finishes work while it is overloaded'
   const native = backend.native.bind(backend);
   backend.native = (request, limits) =>
     Buffer.from(request).includes('stuck') ? new Promise(() => {}) : native(request, limits);
-  void codesOf(numbers(100).map(() => store.get('stuck')));
-  await clock.advance(6_500);
+  for (const ms of [...Array(13).fill(500), 0]) {
+    void codesOf(numbers(100).map(() => store.get('stuck')));
+    await clock.advance(ms);
+  }
   await rejects(store.put('key', ''), 'store-overloaded');
   await held;
   expect(await other.queue('q').size()).toBe(0);
@@ -243,6 +246,17 @@ it('callers that wait for a result leave room for the transactions of its handle
   expect(new Set(await codes)).toEqual(new Set(['ok', ...overloaded]));
 });
 
+it('counts operations and calls against one allowance', async () => {
+  const store = memoryStore({ pendingBytesMax });
+  await store.queue('q').push(1, { id: 'waiting' });
+  void codesOf(numbers(10).map(() => store.queue('q').result('waiting')));
+  await store.advance(100);
+  const codes = await codesOf(numbers(100).map(() => store.get('key')));
+  const fitting = (pendingBytesMax - 10 * operationBytes) / callBytes;
+  expect(codes.lastIndexOf('ok')).toBeGreaterThan(0.8 * fitting);
+  expect(codes.lastIndexOf('ok')).toBeLessThan(fitting);
+});
+
 it('one value that is too large does not keep small ones out of a nearly empty store', async () => {
   const store = memoryStore({ pendingBytesMax });
   const puts = [1, pendingBytesMax, 1].map((length) => store.put('key', 'x'.repeat(length)));
@@ -267,7 +281,7 @@ it.each(['compareAndSet', 'transaction', 'set'] as const)(
     const codes = await codesOf(numbers(100).map(call));
     expect(new Set(codes)).toEqual(new Set(['ok', ...overloaded]));
     const held = admit.mock.calls.filter(([{ blobs }]) => blobs.length > 0);
-    expect(held.length).toBeLessThanOrEqual((heldBytesFloor + headroomBytes) / value.length + 1);
+    expect(held.length).toBeLessThanOrEqual((2 ** 22 + headroomBytes) / value.length + 1);
     // A caller that retries at once must not keep the accepted calls from finishing.
     const retried = async (at: number): Promise<void> => {
       for (let left = 200; left > 0; left--) if ((await codesOf([call(at)]))[0] === 'ok') return;

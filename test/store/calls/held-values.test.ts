@@ -1,5 +1,6 @@
 /** The values that transactions, `compareAndSet` and settings hold are bounded, and always released. */
 import { describe, expect, it, onTestFinished, vi } from 'vitest';
+import { callBytes } from '../../../src/store/runtime/pending-bytes.ts';
 import { bytes, memoryStore, type Transaction } from '../../../src/store.ts';
 import { numbers } from '../support/rig.ts';
 
@@ -9,7 +10,7 @@ const formats = [
   ['a synchronous', bytes],
   ['an asynchronous', asyncBytes],
 ] as const;
-/** How many of these values fit under a low limit: in waiting callbacks, and in total. */
+/** How many of these values fit under the limit: in waiting callbacks, and in total. */
 const [waitingMax, heldMax] = [32, 48];
 const overloaded = 'store-overloaded';
 
@@ -21,7 +22,7 @@ const codeOf = (call: Promise<unknown>): Promise<string> =>
     (error) => error.code ?? error.message,
   );
 
-function setUp(format = bytes, pendingBytesMax = 2 ** 23) {
+function setUp(format = bytes, pendingBytesMax = 2 ** 25) {
   const store = memoryStore({ pendingBytesMax });
   onTestFinished(() => store.close());
   const keys = store.keyspace('k/', format);
@@ -74,7 +75,7 @@ describe.each(formats)('with %s format', (_, format) => {
       void codeOf(keys.compareAndSet('key', { expected: mebibyte, value: mebibyte }));
       await nextTurn();
     }
-    expect(read.mock.calls.length).toBe(heldMax / 2 + 1);
+    expect(read.mock.calls.length).toBe(heldMax / 2);
   });
 
   it('counts pushes and messages, but only the last write to a key', async () => {
@@ -206,7 +207,7 @@ it('the rejected calls in a burst of small settings share one promise', async ()
   const setting = await store.setting('s', bytes, { initial: value });
   const calls = new Set(numbers(1_000).map(() => setting.set(value)));
   expect(new Set(await Promise.all([...calls].map(codeOf)))).toEqual(new Set(['ok', overloaded]));
-  expect(calls.size).toBeLessThan(40);
+  expect(calls.size).toBeLessThan(100_000 / callBytes);
 });
 
 it('a failed transaction still reads its own writes, as in release 0.3', async () => {

@@ -9,14 +9,15 @@ import { completeItem, reportProgress } from '../../../src/primitives/queue/work
 import { startStep } from '../../../src/primitives/queue/workflow-steps.ts';
 import { ManualClock } from '../../../src/store/backends/manual-clock.ts';
 import {
+  callBytes,
   PendingBytes,
   type Sized,
-  valueCallOverheadBytes,
+  writeBytes,
 } from '../../../src/store/runtime/pending-bytes.ts';
 import { rejects } from '../support/rig.ts';
 
 const put: Sized = { rule: write, args: { key: 'k' }, blobs: [new Uint8Array(100)] };
-const putBytes = valueCallOverheadBytes + sizeOf(put.args) + 100;
+const putBytes = callBytes + writeBytes + sizeOf(put.args) + 100;
 
 it('admits calls up to exactly the limit, and rejects the rest with one error per turn', async () => {
   const clock = new ManualClock(0);
@@ -45,6 +46,7 @@ it.each<[string, boolean, Sized['rule'], object]>([
   ['renewing a claim', true, reportProgress, {}],
   ['reporting progress', false, reportProgress, { progress: undefined }],
   ['recording the end of a run', true, write, { completion: true }],
+  ['committing a transaction', true, write, { unchanged: [] }],
   ['writing a key', false, write, {}],
 ])('an overloaded store allows %s: %s', (_, isAllowed, rule, args) => {
   const pending = new PendingBytes(new ManualClock(0), 1);
@@ -53,16 +55,12 @@ it.each<[string, boolean, Sized['rule'], object]>([
 });
 
 it.each([
-  [[50, 50, 1], 2],
-  [[101, 1], 1],
-  [[10, 50, 1], 2],
-  [[50, 10, 1], 2],
-])(
-  'of calls of %j bytes that are still encoding, a limit of 100 starts %i, counting each as the largest',
-  async (sizes, count) => {
-    const pending = new PendingBytes(new ManualClock(0), 100);
-    let started = 0;
-    await Promise.allSettled(sizes.map((size) => pending.guard(size, async () => started++)));
-    expect(started).toBe(count);
-  },
-);
+  [1, 1],
+  [2 * callBytes, 2],
+  [3 * callBytes - 1, 2],
+])('counts calls that are still encoding: a limit of %i starts %i', async (max, count) => {
+  const pending = new PendingBytes(new ManualClock(0), max);
+  let started = 0;
+  await Promise.allSettled([1, 2, 3].map(() => pending.guard('value', async () => started++)));
+  expect(started).toBe(count);
+});
