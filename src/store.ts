@@ -3,7 +3,7 @@
  * backends: an embedded member, any etcd v3 cluster, and memory for tests.
  */
 
-import { checkOptions, checkOptionValues, type NamesOf, wrongValue } from './base/known-options.ts';
+import { checkOptions, type NamesOf, notOptions, wrongValue } from './base/known-options.ts';
 import { has } from './base/prototypes.ts';
 import { warnOnce } from './base/warnings.ts';
 import type { Client } from './client/client.ts';
@@ -272,7 +272,8 @@ export function connectStore(
 export function connectStore(options: ConnectStoreOptions | ConnectMembersOptions): Store;
 /** Both signatures create the same store. */
 export function connectStore(options: ConnectStoreOptions | ConnectMembersOptions): Store {
-  checkOptionValues(options, { endpoints: true, client: true, name: true });
+  if (typeof options !== 'object' || options === null)
+    throw notOptions(options, { endpoints: true, client: true, name: true });
   if (has(options, 'tls') && options.tls) checkEnforceable(options.tls);
   const ports = portsWith(options.logger);
   const named = { name: hostName(), ...options };

@@ -1,10 +1,5 @@
 import { expect, it, vi } from 'vitest';
-import {
-  checkOptions,
-  checkOptionsStrictly,
-  checkOptionValues,
-  type NamesOf,
-} from './known-options.ts';
+import { checkOptions, checkOptionsStrictly, type NamesOf } from './known-options.ts';
 
 const warn = vi.fn();
 const logger = { warn };
@@ -66,11 +61,6 @@ it.each([{ match: 'a*' }, { match: undefined }, /a/, new Set(['a'])])(
     );
   },
 );
-
-it('checkOptionValues checks the types of known options, and ignores unknown ones', () => {
-  expect(() => checkOptionValues({ timeout: 1 }, known)).not.toThrow();
-  expect(() => checkOptionValues({ priority: 'high' }, known)).toThrow('must be a number');
-});
 
 interface Kinds {
   readonly limit: number;

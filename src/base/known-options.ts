@@ -92,26 +92,14 @@ export function checkOptionsStrictly(given: unknown, known: OptionTable): void {
   check(given, known, rejectUnknown);
 }
 
-/**
- * Checks only the types of known options, for an object whose names are checked elsewhere.
- * @throws QuorateError `invalid-config`
- */
-export function checkOptionValues(given: unknown, known: OptionTable): void {
-  check(given, known, undefined);
-}
-
-function check(
-  given: unknown,
-  known: OptionTable,
-  onUnknown: typeof warnUnknown | undefined,
-): void {
+function check(given: unknown, known: OptionTable, onUnknown: typeof warnUnknown): void {
   if (!isObject(given)) throw notOptions(given, known);
   const options = given as Given;
   for (const name of Object.keys(options)) {
     if (Object.hasOwn(known, name)) {
       const wanted = mismatch(options[name], known[name]);
       if (wanted !== undefined) throw wrongValue(name, options[name], wanted);
-    } else onUnknown?.(name, options, known);
+    } else onUnknown(name, options, known);
   }
 }
 

@@ -21,6 +21,7 @@ import type { Clock } from '../ports/clock.ts';
 import type { Crypto } from '../ports/crypto.ts';
 import type { Logger } from '../ports/logger.ts';
 import type { Random } from '../ports/random.ts';
+import { sleep } from '../ports/sleep.ts';
 import type { Streams } from '../ports/streams.ts';
 
 /** The platform services that a client depends on. */
@@ -153,7 +154,7 @@ export class Connection {
         this.#at = (this.#at + live) % length;
         return true;
       }
-      await new Promise<void>((resolve) => void clock.after(FIND_POLL_MS, resolve));
+      await sleep(clock, FIND_POLL_MS);
     }
     return false;
   }

@@ -3,17 +3,18 @@
  * time out. A request that may have taken effect is resent only if it has a session or is
  * read-only.
  */
+import { backoffAfter } from '../base/backoff.ts';
 import type { CancelSignal } from '../base/cancel-signal.ts';
 import { QuorateError } from '../base/errors.ts';
 import type { ClientCall, ClientCallType } from '../engine/client-calls.ts';
 import type { RequestOptions } from '../member/requests.ts';
+import { sleep } from '../ports/sleep.ts';
 import type { ClientPorts, Connection, Lane } from './connection.ts';
 
 /** The timeout of one attempt, after which another member is tried. */
 const ATTEMPT_MS_MAX = 2000;
 /** The backoff between attempts. It doubles each time, with up to 50% jitter. */
-const WAIT_MS_MIN = 10;
-const WAIT_MS_MAX = 500;
+const backoff = { firstMs: 10, maxMs: 500 };
 /** The maximum number of pending requests. */
 const REQUESTS_MAX = 10_000;
 
@@ -141,7 +142,7 @@ export class Request {
     const repeatable = changesNothing || call.session !== undefined;
     let hopeless = 0;
     this.attempts = 0;
-    for (let waitMs = WAIT_MS_MIN; ; waitMs = Math.min(2 * waitMs, WAIT_MS_MAX)) {
+    for (;;) {
       const leftMs = Math.max(1, this.#deadlineMs - this.#ports.clock.monotonicMs());
       // A membership change is not sent twice, so it waits longer. Half of the time remains for
       // other members, in case this one never accepts the connection.
@@ -164,7 +165,9 @@ export class Request {
         this.#isUnknown ||= error.maybeApplied && !changesNothing;
         this.#lastError = error;
       }
-      await this.within(this.#sleep(waitMs * (0.5 + this.#ports.random.fraction() / 2)));
+      const { clock, random } = this.#ports;
+      const waitMs = backoffAfter(this.attempts, backoff) * (0.5 + random.fraction() / 2);
+      await this.within(sleep(clock, waitMs));
     }
   }
 
@@ -173,10 +176,6 @@ export class Request {
     if (!this.#isUnknown || error.maybeApplied) return error;
     const { code, message, details } = error;
     return new QuorateError(code, message, { maybeApplied: true, details, cause: error });
-  }
-
-  #sleep(ms: number): Promise<void> {
-    return new Promise((resolve) => void this.#ports.clock.after(ms, resolve));
   }
 }
 

@@ -1,5 +1,7 @@
 /** Waits until a member that has just joined can serve requests. */
+
 import type { Member } from '../member/member.ts';
+import { sleep } from '../ports/sleep.ts';
 
 const POLL_MS = 10;
 
@@ -10,7 +12,7 @@ const POLL_MS = 10;
  */
 export async function caughtUp(member: Member): Promise<void> {
   while (!isCaughtUp(member)) {
-    await new Promise<void>((resolve) => void member.after(POLL_MS, resolve));
+    await sleep(member, POLL_MS);
   }
 }
 

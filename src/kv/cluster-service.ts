@@ -15,6 +15,7 @@ import type { Member } from '../member/member.ts';
 import type { Clock } from '../ports/clock.ts';
 import type { Logger } from '../ports/logger.ts';
 import type { Random } from '../ports/random.ts';
+import { sleep } from '../ports/sleep.ts';
 import type { CallOptions, ClusterMember, KvCluster, MemberAdded, MemberState } from './api.ts';
 import type { ClusterCommand, ClusterRow } from './cluster-table.ts';
 import type { KvMachine } from './machine.ts';
@@ -398,7 +399,7 @@ export class ClusterService implements KvCluster {
       } catch (error) {
         this.#logger.debug({ err: error }, "could not publish this member's URLs yet");
       }
-      await new Promise<void>((resolve) => void this.#clock.after(PUBLISH_AGAIN_MS, resolve));
+      await sleep(this.#clock, PUBLISH_AGAIN_MS);
     }
   }
 

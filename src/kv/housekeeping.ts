@@ -9,6 +9,7 @@ import type { Cancel } from '../ports/callbacks.ts';
 import type { Clock } from '../ports/clock.ts';
 import type { Disk } from '../ports/disk.ts';
 import type { Logger } from '../ports/logger.ts';
+import { sleep } from '../ports/sleep.ts';
 import { EarlyCompaction } from './early-compaction.ts';
 import { HistorySweeper } from './history-sweeper.ts';
 import type { KvMachine } from './machine.ts';
@@ -184,7 +185,7 @@ export class Housekeeping {
   /** Makes the Raft group run, which flushes its store, and gives the flush time to finish. */
   async #turn(): Promise<void> {
     await this.#proposer.readIndex().catch(() => {});
-    await new Promise<void>((resolve) => void this.#clock.after(STORE_TURN_MS, resolve));
+    await sleep(this.#clock, STORE_TURN_MS);
   }
 
   /** Whether writes that need more space are allowed. */

@@ -4,6 +4,7 @@
  * asks for that confirmation before it lets leases expire; otherwise a leader that was replaced
  * without noticing would end leases that are still alive.
  */
+
 import { ByteReader, ByteWriter } from '../base/binary.ts';
 import { QuorateError } from '../base/errors.ts';
 import type { KvOutcome } from '../mvcc/command.ts';
@@ -13,6 +14,7 @@ import type { Cancel } from '../ports/callbacks.ts';
 import type { Clock } from '../ports/clock.ts';
 import type { Logger } from '../ports/logger.ts';
 import type { Random } from '../ports/random.ts';
+import { sleep } from '../ports/sleep.ts';
 import type { CallOptions, KvLeases, LeaseGranted, LeaseStatus } from './api.ts';
 import { LeaseClock } from './lease-clock.ts';
 import type { KvMachine } from './machine.ts';
@@ -338,8 +340,7 @@ export class LeaseService implements KvLeases {
   }
 
   #pause(): Promise<void> {
-    const delayMs = this.#proposer.electionTimeoutMs / 20;
-    return new Promise((resolve) => void this.#clock.after(delayMs, resolve));
+    return sleep(this.#clock, this.#proposer.electionTimeoutMs / 20);
   }
 }
 

@@ -2,8 +2,10 @@
  * Runs large range reads incrementally, yielding between steps. Concurrency is limited, because
  * each pins a store snapshot and a growing response; further reads are queued.
  */
+
 import { QuorateError } from '../base/errors.ts';
 import type { Clock } from '../ports/clock.ts';
+import { sleep } from '../ports/sleep.ts';
 import type { ScanPacer } from './scan-pacer.ts';
 
 /** The number of keys read per step, which takes a few milliseconds. */
@@ -51,7 +53,7 @@ export class LongReads {
     this.#count++;
     try {
       for (let hasMore = long.step(stepKeys); hasMore; ) {
-        await new Promise<void>((resolve) => void this.#clock.after(0, resolve));
+        await sleep(this.#clock, 0);
         hasMore = await this.#scans.run(() => {
           check();
           return long.step(stepKeys);

@@ -7,6 +7,7 @@ import type { Member } from '../member/member.ts';
 import type { HashKv } from '../mvcc/hash-kv.ts';
 import type { Clock } from '../ports/clock.ts';
 import type { Crypto } from '../ports/crypto.ts';
+import { sleep } from '../ports/sleep.ts';
 import type {
   Alarm,
   AlarmRequest,
@@ -139,7 +140,7 @@ export class Maintenance implements KvMaintenance {
         hashing.close();
         throw new QuorateError('request-canceled', 'the request was aborted by the caller');
       }
-      await new Promise<void>((resolve) => void this.#clock.after(0, resolve));
+      await sleep(this.#clock, 0);
     }
   }
 

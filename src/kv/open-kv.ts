@@ -8,6 +8,7 @@ import type { Bcrypt } from '../ports/bcrypt.ts';
 import type { Clock } from '../ports/clock.ts';
 import type { Logger } from '../ports/logger.ts';
 import type { Ports } from '../ports/ports.ts';
+import { sleep } from '../ports/sleep.ts';
 import type { OrderedStore } from '../ports/store.ts';
 import { LayeredStore } from '../storage/layered-store.ts';
 import { MemoryOrderedStore } from '../storage/memory-ordered-store.ts';
@@ -200,7 +201,7 @@ async function recollected(
     return applied < commit;
   };
   while (isBehind() && !hasEnded && signal?.aborted !== true) {
-    await new Promise<void>((resolve) => void clock.after(1, resolve));
+    await sleep(clock, 1);
   }
 }
 

@@ -1,7 +1,9 @@
 /** Decides whether a cluster accepts writes, by trying one that changes nothing. */
+
 import { type ErrorCode, QuorateError } from '../base/errors.ts';
 import type { ManagedStatus } from '../member/cluster/manager.ts';
 import type { TxnRequest } from '../mvcc/request.ts';
+import { isMajority } from '../raft/quorum.ts';
 import type { OperatedMember } from './operation.ts';
 
 /** The result of `Operator.health`. */
@@ -72,5 +74,5 @@ export async function checkHealth(
 
 function hasQuorum(members: readonly OperatedMember[]): boolean {
   const voters = members.filter(({ role }) => role === 'voter');
-  return 2 * voters.filter(({ reachable }) => reachable).length > voters.length;
+  return isMajority(voters, ({ reachable }) => reachable);
 }

@@ -4,6 +4,7 @@ import { QuorateError } from '../base/errors.ts';
 import type { ManagedStatus } from '../member/cluster/manager.ts';
 import { decimalId, embeddedMemberId } from '../member/cluster/member-lookup.ts';
 import type { TxnRequest } from '../mvcc/request.ts';
+import { isMajority } from '../raft/quorum.ts';
 import type { RemoteBackend } from '../store/backends/remote-backend.ts';
 import type { OperatedMember, Operation } from './operation.ts';
 
@@ -75,7 +76,7 @@ export class RemoteOperation implements Operation {
   async #othersAreConnected(leaving: number): Promise<boolean> {
     const { members } = await this.#status();
     const voters = members.filter(({ id, role }) => id !== leaving && role === 'voter');
-    return 2 * voters.filter(({ reachable }) => reachable).length > voters.length;
+    return isMajority(voters, ({ reachable }) => reachable);
   }
 
   async promote(member: string): Promise<void> {

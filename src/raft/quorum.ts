@@ -16,6 +16,14 @@ export function majority(voters: number): number {
   return Math.floor(voters / 2) + 1;
 }
 
+/** Whether `isCounted` holds for a majority of `voters`. False if there are none. */
+export function isMajority<Voter>(
+  voters: readonly Voter[],
+  isCounted: (voter: Voter) => boolean,
+): boolean {
+  return voters.filter(isCounted).length >= majority(voters.length);
+}
+
 /**
  * The highest index that a majority of `voters` has reached (§5.3). A voter unknown to `reachedBy`
  * counts as 0. Returns Infinity if there are no voters.

@@ -3,6 +3,7 @@
  * update could be replicated. It uses the addresses configured at startup: one configured with a
  * member's name is tried for that member, and one without is probed to see which member responds.
  */
+import { backoffAfter } from '../../base/backoff.ts';
 import { emptyBytes, type MemberId } from '../../raft/entry.ts';
 import { callKinds } from '../call-kinds.ts';
 import type { Context } from '../context.ts';
@@ -18,8 +19,7 @@ export interface Hints {
 }
 
 /** The delay between passes over all addresses. It doubles while no new member is found. */
-const PROBE_MS_MIN = 250;
-const PROBE_MS_MAX = 10_000;
+const probeBackoff = { firstMs: 250, maxMs: 10_000 };
 /** DNS also lists the client replicas, so most addresses may lead to no member. */
 const PROBES_AT_ONCE = 16;
 const ANSWER_MS_MAX = 2000;
@@ -37,7 +37,7 @@ export class AddressResolver {
   #untried: string[] = [];
   #inFlight = 0;
   #nextPassMs = 0;
-  #waitMs = PROBE_MS_MIN;
+  #passes = 0;
 
   constructor(context: Context, hints: Hints, found: (answer: Joined) => void) {
     this.#context = context;
@@ -56,7 +56,7 @@ export class AddressResolver {
     if (nowMs < this.#nextPassMs) return;
     const others = [...records].filter(([id, { removed }]) => id !== self && !removed);
     if (others.every(([id]) => peers.isUp(id))) {
-      this.#waitMs = PROBE_MS_MIN;
+      this.#passes = 0;
       this.#untried = [];
       return;
     }
@@ -93,8 +93,7 @@ export class AddressResolver {
       peers.closeLink(link);
       this.#onResponse(address, responder, result);
       if (!this.#isPassOver) return;
-      this.#nextPassMs = this.#context.nowMs + this.#waitMs;
-      this.#waitMs = Math.min(2 * this.#waitMs, PROBE_MS_MAX);
+      this.#nextPassMs = this.#context.nowMs + backoffAfter(++this.#passes, probeBackoff);
     });
   }
 
@@ -105,7 +104,7 @@ export class AddressResolver {
     } else if (responder !== undefined && this.#byId.get(responder) !== address) {
       this.#byId.set(responder, address);
       // A connected member's second address, as with dual-stack DNS, is no progress.
-      if (!this.#context.peers.isUp(responder)) this.#waitMs = PROBE_MS_MIN;
+      if (!this.#context.peers.isUp(responder)) this.#passes = 0;
       this.#found(decodeJoined(result.value));
     }
   }

@@ -3,8 +3,10 @@
  * logged once and reported in request errors. Unreachable voters are reported earlier, while they
  * can still be removed.
  */
+
 import type { QuorateError } from '../../base/errors.ts';
 import { type MemberId, NO_MEMBER } from '../../raft/entry.ts';
+import { isMajority } from '../../raft/quorum.ts';
 import type { Context } from '../context.ts';
 import type { Replica } from '../group/replica.ts';
 import type { SystemMachine } from './system-machine.ts';
@@ -86,9 +88,7 @@ export class Majority {
   }
 
   #reaches(voters: readonly MemberId[]): boolean {
-    let reached = 0;
-    for (const id of voters) if (this.#isReached(id)) reached++;
-    return voters.length === 0 || 2 * reached > voters.length;
+    return voters.length === 0 || isMajority(voters, (id) => this.#isReached(id));
   }
 
   #isReached(id: MemberId): boolean {

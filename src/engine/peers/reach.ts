@@ -2,6 +2,7 @@
  * A peer's reconnect state and last error. The backoff doubles on each failure, with 50% jitter so
  * that peers do not redial in lockstep. The side whose link would be discarded dials later.
  */
+import { backoffAfter } from '../../base/backoff.ts';
 import type { QuorateError } from '../../base/errors.ts';
 import type { Random } from '../../ports/random.ts';
 
@@ -25,12 +26,11 @@ export class Reach {
   lastError: QuorateError | undefined = undefined;
   readonly #settings: ReachSettings;
   readonly #deferMs: number;
-  #backoffMs: number;
+  #failures = 0;
   #attempts = 0;
 
   constructor(nowMs: number, patient: boolean, settings: ReachSettings) {
     this.#settings = settings;
-    this.#backoffMs = settings.dialBackoffMsMin;
     this.#deferMs = patient ? DEFER_FACTOR * settings.dialBackoffMsMin : 0;
     this.nextDialMs = nowMs + (patient ? FIRST_DEFER_FACTOR * settings.dialBackoffMsMin : 0);
   }
@@ -46,14 +46,15 @@ export class Reach {
   /** Schedules the next dial after a link closed or an attempt failed. */
   lost(nowMs: number, error: QuorateError, random: Random): void {
     this.lastError = error;
-    const waitMs = this.#backoffMs * (0.5 + random.fraction() / 2);
+    const { dialBackoffMsMin: firstMs, dialBackoffMsMax: maxMs } = this.#settings;
+    const waitMs =
+      backoffAfter(++this.#failures, { firstMs, maxMs }) * (0.5 + random.fraction() / 2);
     this.nextDialMs = nowMs + this.#deferMs + waitMs;
-    this.#backoffMs = Math.min(this.#backoffMs * 2, this.#settings.dialBackoffMsMax);
   }
 
   /** Resets the backoff, because the link stayed up for a while. */
   held(): void {
-    this.#backoffMs = this.#settings.dialBackoffMsMin;
+    this.#failures = 0;
   }
 
   /** Resets the backoff and dials soon, because the peer's address changed. */

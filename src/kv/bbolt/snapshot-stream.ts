@@ -3,11 +3,13 @@
  * of the store is scanned twice, with yields, so memory use and event loop delay are independent of
  * its size.
  */
+
 import type { CancelSignal } from '../../base/cancel-signal.ts';
 import { QuorateError } from '../../base/errors.ts';
 import type { ModelSnapshot } from '../../mvcc/model-snapshot.ts';
 import type { Clock } from '../../ports/clock.ts';
 import type { Crypto } from '../../ports/crypto.ts';
+import { sleep } from '../../ports/sleep.ts';
 import type { SnapshotStream } from '../api.ts';
 import { layOut, writeFile } from './bbolt-writer.ts';
 import { type DatabaseExtras, etcdBuckets } from './etcd-database.ts';
@@ -29,7 +31,7 @@ export async function streamSnapshot(
     readonly signal: CancelSignal | undefined;
   },
 ): Promise<SnapshotStream> {
-  const pause = (): Promise<void> => new Promise((resolve) => void clock.after(0, resolve));
+  const pause = (): Promise<void> => sleep(clock, 0);
   const planning = layOut(etcdBuckets(snapshot, fields));
   for (;;) {
     const step = planning.next();

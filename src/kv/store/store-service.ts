@@ -9,6 +9,7 @@ import { has, isolateShallow, withAdditions, withoutAdditions } from '../../base
 import type { Cancel } from '../../ports/callbacks.ts';
 import { type Clock, timerDelayMsMax } from '../../ports/clock.ts';
 import type { Logger } from '../../ports/logger.ts';
+import { sleep } from '../../ports/sleep.ts';
 import type { AppliedBatch } from '../../primitives/native/batch-runner.ts';
 import { spaceLevels } from '../../primitives/native/machine-view.ts';
 import {
@@ -250,7 +251,7 @@ export class StoreService {
         (left > 0 || this.#expectsFeatures) && !isSupported();
         left--
       ) {
-        await new Promise<void>((resolve) => void host.clock.after(featureWait.eachMs, resolve));
+        await sleep(host.clock, featureWait.eachMs);
         this.#checkReadable();
       }
       if (isSupported()) await this.#propose(action, options);
@@ -335,7 +336,7 @@ export class StoreService {
       await this.#propose('tick', isolateShallow({}));
     } catch (err) {
       this.#host.logger.debug({ err }, 'could not log cluster time; retrying');
-      await new Promise<void>((resolve) => void this.#host.clock.after(retryMs, resolve));
+      await sleep(this.#host.clock, retryMs);
     }
     this.#tick = undefined;
     this.#advance();

@@ -14,6 +14,7 @@ import type { Engine } from '../../engine/engine.ts';
 import type { GroupId } from '../../engine/ids.ts';
 import type { Cancel } from '../../ports/callbacks.ts';
 import type { Ports } from '../../ports/ports.ts';
+import { sleep } from '../../ports/sleep.ts';
 import { type RequestOptions, requestOptionNames } from '../requests.ts';
 import { type BackupChunk, BackupIterator } from './backup-iterator.ts';
 import { tailEntries } from './log-tail.ts';
@@ -120,7 +121,7 @@ export class Backups {
       if (iterator.log === undefined) return;
       const diskRead = async (): Promise<void> => {
         this.#host.wake();
-        await new Promise<void>((resolve) => this.#ports.clock.after(1, resolve));
+        await sleep(this.#ports.clock, 1);
         iterator.check();
       };
       for await (const bytes of tailEntries(iterator.log, iterator.head, diskRead)) {

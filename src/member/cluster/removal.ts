@@ -3,13 +3,16 @@
  * every group. The command is conditional on the membership that was checked, so two concurrent
  * removals cannot each count the other's member towards that majority.
  */
+
 import { QuorateError } from '../../base/errors.ts';
 import type { NamesOf } from '../../base/known-options.ts';
 import type { SystemCommand } from '../../engine/cluster/system-machine.ts';
 import type { Engine } from '../../engine/engine.ts';
 import type { Event } from '../../engine/event.ts';
 import { SYSTEM_GROUP } from '../../engine/ids.ts';
+import { sleep } from '../../ports/sleep.ts';
 import type { MemberId } from '../../raft/entry.ts';
+import { isMajority } from '../../raft/quorum.ts';
 import { type RequestOptions, type Requests, requestOptionNames } from '../requests.ts';
 import { memberIdIn } from './member-lookup.ts';
 import { type ProbeHost, probeMember } from './probe.ts';
@@ -135,7 +138,7 @@ async function checkMajority(
         if (faults !== undefined) live.add(id);
       });
     }
-    await new Promise<void>((resolve) => void host.after(PROBE_EVERY_MS, resolve));
+    await sleep(host, PROBE_EVERY_MS);
   }
 }
 
@@ -156,7 +159,7 @@ function votersWithoutMajority(
     // Removing the only voter is safe if a live member can take over: it stays until that one
     // catches up.
     if (voting.length === 0 && eligible.some((id) => live.has(id))) continue;
-    if (2 * voting.filter((id) => live.has(id)).length <= voting.length) return voting;
+    if (!isMajority(voting, (id) => live.has(id))) return voting;
   }
   return undefined;
 }

@@ -7,6 +7,7 @@
  * log, where a fixed program would replay it with a different outcome.
  */
 
+import { backoffAfter } from '../../base/backoff.ts';
 import { QuorateError } from '../../base/errors.ts';
 import type { Engine } from '../../engine/engine.ts';
 import { encodeEntry, type TypedEntry } from '../../machine/command-wire.ts';
@@ -41,16 +42,14 @@ export interface RaisedGroup {
 
 type Activation = TypedEntry & { readonly type: 'activate' };
 
-/** The first retry delay. It doubles each time, up to the maximum. */
-const retryMs = 1000;
-const retryMsMax = 300_000;
+const backoff = { firstMs: 1000, maxMs: 300_000 };
 
 export class VersionRaising {
   readonly #group: RaisedGroup;
   readonly #host: RaisingHost;
   /** The kinds of version entry that are being proposed or waiting for a retry. */
   readonly #busy = new Map<TypedEntry['type'], Cancel | undefined>();
-  #retryMs = retryMs;
+  #failures = 0;
   #ended = false;
   #wondering: Cancel | undefined;
   #outdatedUpTo = 0;
@@ -93,7 +92,7 @@ export class VersionRaising {
   #wonder(entry: Activation): void {
     const { machine, id } = this.#group;
     if (this.#wondering !== undefined) return;
-    this.#wondering = this.#host.after(retryMs, () => {
+    this.#wondering = this.#host.after(backoff.firstMs, () => {
       try {
         const isComplete = this.#host.engine.replica(id)?.isInstalling === false;
         if (isComplete && machine.activeVersion < entry.version) machine.tryVersion(entry);
@@ -137,15 +136,15 @@ export class VersionRaising {
     };
     const failed = (err: unknown): void => {
       if (this.#ended) return;
-      const fields = { err, group: this.#group.name, version, againMs: this.#retryMs };
+      const againMs = backoffAfter(++this.#failures, backoff);
+      const fields = { err, group: this.#group.name, version, againMs };
       if (!isClosing(err)) {
         this.#host.logger.warn(fields, `${failures[type]}; retrying`);
       }
-      this.#busy.set(type, this.#host.after(this.#retryMs, again));
-      this.#retryMs = Math.min(2 * this.#retryMs, retryMsMax);
+      this.#busy.set(type, this.#host.after(againMs, again));
     };
     this.#attempt(entry, options).then(() => {
-      this.#retryMs = retryMs;
+      this.#failures = 0;
       again();
     }, failed);
   }

@@ -1,4 +1,5 @@
 /** The store's two retry loops: one for a call with a deadline, one for background work. */
+import { backoffAfter } from '../../base/backoff.ts';
 import { CancelController, type CancelSignal, whenFired } from '../../base/cancel-signal.ts';
 import { QuorateError } from '../../base/errors.ts';
 import type { RangeRequest, RangeResponse } from '../../mvcc/request.ts';
@@ -25,8 +26,7 @@ const warnEveryMs = 30_000;
 
 /** Exponential backoff with jitter. */
 export function backoffMs(failures: number, random: Random): number {
-  const delayMs = Math.min(backoff.firstMs * 2 ** (failures - 1), backoff.maxMs);
-  return delayMs * (0.5 + random.fraction());
+  return backoffAfter(failures, backoff) * (0.5 + random.fraction());
 }
 
 export class RetryingClient {
