@@ -6,6 +6,9 @@
  * each load, `--stored` first adds that many keys and as many waiting items, and `--only` matches the parts
  * `900`, `catch-up` (with `900`), `90`, `zones` and `failover`. `--synced-only` leaves out default Redis,
  * on which no ratio depends. It needs Linux and `redis-server`.
+ *
+ * Quorate runs as the guides recommend, with `cluster` and one schedule. `--fixed` measures fixed members
+ * without a thread or a schedule instead.
  */
 import { readFileSync } from 'node:fs';
 import { setTimeout as sleep } from 'node:timers/promises';
@@ -24,6 +27,7 @@ import type { Reply } from './store/protocol.ts';
 
 const durationMs = Number(flags.ms ?? 15_000);
 const stored = Number(flags.stored);
+const ourSetup = flags.fixed ? 'fixed' : 'quorate';
 const peerNames = flags['synced-only'] ? (['synced'] as const) : (['synced', 'single'] as const);
 const stealRow = 'steal time, % of a core';
 const catchUpMsMax = 900_000;
@@ -82,7 +86,7 @@ function measure(subject: Subject, perSecond: number): Promise<Figures> {
  * end of the load, the load continues until it is.
  */
 function measureCatchUp(perSecond: number): Promise<{ figures: Figures; tookMs: number }> {
-  return withProcesses(worker, { contender: 'quorate' }, async (run: Run<WorkerCommand>, all) => {
+  return withProcesses(worker, { contender: ourSetup }, async (run: Run<WorkerCommand>, all) => {
     const leads = await run(() => ({ kind: 'leads' }));
     const follower = all.detach(leads.findIndex(({ count }) => !count));
     follower.kill('SIGSTOP');
@@ -118,7 +122,7 @@ function printRows(load: string, ours: Figures, peers: readonly Figures[]): void
 
 /** Kills or pauses the leader, and returns the highest request latency on the other instances. */
 function failoverMs(signal: 'SIGKILL' | 'SIGSTOP'): Promise<number> {
-  return warmedUp({ contender: 'quorate' }, async (run, { detach }) => {
+  return warmedUp({ contender: ourSetup }, async (run, { detach }) => {
     const leader = detach((await run(() => ({ kind: 'leads' }))).findIndex(({ count }) => count));
     const [replies] = await Promise.all([
       run(traffic(300, 5_000)),
@@ -137,7 +141,7 @@ const loads = [
 ];
 for (const { part, perSecond, hasZones } of loads.filter(({ part }) => only.test(part))) {
   const figures: Figures[] = [];
-  for (const contender of ['quorate', ...peerNames] as const)
+  for (const contender of [ourSetup, ...peerNames] as const)
     figures.push(await measure({ contender, hasZones }, perSecond));
   const [ours, ...peers] = figures;
   printRows(`${perSecond} requests/s${hasZones ? ', 1 ms added each way' : ''}`, ours!, peers);

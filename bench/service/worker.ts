@@ -72,9 +72,9 @@ async function onRedis(): Promise<Record<string, (keys: string[]) => Promise<unk
   };
 }
 
-const calls = (await (contender === 'quorate' ? onQuorate() : onRedis())) as Awaited<
-  ReturnType<typeof onQuorate>
->;
+const calls = (await (contender === 'quorate' || contender === 'fixed'
+  ? onQuorate()
+  : onRedis())) as Awaited<ReturnType<typeof onQuorate>>;
 
 async function request(): Promise<number> {
   const startMs = performance.now();

@@ -27,14 +27,19 @@ export async function connectQuorate(): Promise<current.Store> {
     name: `m${index}`,
     address: `127.0.0.1:${port}`,
   }));
-  return quorate.openStore({
+  const member = {
     ...options,
     dataDir: join(directory, `${at}`),
-    peers,
     listen: `127.0.0.1:${ports[at]}`,
     advertise: peers[at]!.address,
-    thread: contender === 'thread',
-  });
+  };
+  if (contender === 'fixed') return quorate.openStore({ ...member, peers });
+  const cluster = { bucket: join(directory, 'bucket') };
+  const store = await quorate.openStore({ ...member, cluster });
+  store.schedule('nightly', '0 3 * * *', () => {});
+  // The first replica serves alone until the others have joined, which would flatter the results.
+  while ((await store.members()).filter(({ voter }) => voter).length < 3) await sleep(100);
+  return store;
 }
 
 export async function connectRedis() {

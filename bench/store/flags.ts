@@ -11,6 +11,7 @@ const { values } = parseArgs({
     'host-ms': { type: 'string', default: '0' },
     against: { type: 'string' },
     'synced-only': { type: 'boolean', default: false },
+    fixed: { type: 'boolean', default: false },
     profile: { type: 'boolean', default: false },
   },
 });

@@ -23,7 +23,7 @@ const { against } = flags;
 const contenders: readonly Subject[] = [
   { contender: 'quorate' },
   against === undefined
-    ? { contender: 'thread' }
+    ? { contender: 'fixed' }
     : { contender: 'quorate', build: pathToFileURL(resolve(against, 'dist/src/store.js')).href },
   { contender: 'synced' },
   { contender: 'single' },
@@ -131,7 +131,7 @@ async function latency(runs: readonly Run<WorkerCommand>[]): Promise<string[]> {
   return [
     'median ms of one `limit()`, others idle / blocking for 50 ms',
     ...idle.map((each, at) => `${each} / ${blocking[at]}`),
-    ...['', '', '', '`thread`: ≤ 2 × idle'],
+    ...['', '', '', '≤ 2 × idle'],
   ];
 }
 
@@ -140,7 +140,7 @@ export async function printOperations(): Promise<void> {
   if (rows.length === 0) return;
   const print = (cells: readonly string[]): void => console.log(`| ${cells.join(' | ')} |`);
   console.log(
-    `| Operations per second | Quorate | ${against ?? 'with `thread`'} | Synced Redis | Default Redis | × ${against === undefined ? '`thread`' : 'that build'} | × synced (range) | × default | Target |\n|---|--:|--:|--:|--:|--:|--:|--:|--:|`,
+    `| Operations per second | Quorate | ${against ?? 'Fixed members'} | Synced Redis | Default Redis | × ${against === undefined ? 'fixed' : 'that build'} | × synced (range) | × default | Target |\n|---|--:|--:|--:|--:|--:|--:|--:|--:|`,
   );
   const swapped = against === undefined ? undefined : await swappedThroughput(rows);
   await withContenders(contenders, async (runs) => {

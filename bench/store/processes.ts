@@ -6,7 +6,7 @@ import { tmpdir } from 'node:os';
 import { join, resolve } from 'node:path';
 import { freePorts } from '../../test/processes/ports.ts';
 import { profileLines } from '../member/profile.ts';
-import { profiling } from './flags.ts';
+import { flags, profiling } from './flags.ts';
 import type { Reply, Setup } from './protocol.ts';
 import { startRelay } from './relay.ts';
 import { serversReady, startServers } from './servers.ts';
@@ -52,7 +52,9 @@ export async function withProcesses<WorkerCommand, Result>(
     free.slice(3).map((from, at) => startRelay({ from, to: ports[at]! })),
   );
   const setup = { contender, build, directory, libraries, ports, remotePorts };
-  const isOurs = (contender === 'quorate' || contender === 'etcd') && build === undefined;
+  const isOurs =
+    (contender === 'quorate' || contender === 'etcd' || (contender === 'fixed' && flags.fixed)) &&
+    build === undefined;
   const servers = startServers(setup);
   const exits = servers.map((server) => once(server, 'exit'));
   const apps: ChildProcess[] = [];

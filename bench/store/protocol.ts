@@ -2,7 +2,8 @@
 import { Session } from 'node:inspector/promises';
 import { type CpuProfile, type Profile, profileOf } from '../member/profile.ts';
 
-export type Contender = 'quorate' | 'thread' | 'synced' | 'single' | 'dbos' | 'etcd';
+/** `quorate` is the recommended setup. `fixed` has fixed members, and neither a thread nor a schedule. */
+export type Contender = 'quorate' | 'fixed' | 'synced' | 'single' | 'dbos' | 'etcd';
 
 export interface Setup {
   readonly contender: Contender;

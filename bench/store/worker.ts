@@ -86,7 +86,7 @@ async function onRedis(): Promise<Record<Row, (durationMs?: number) => unknown>>
   };
 }
 
-const operations = await (contender === 'quorate' || contender === 'thread'
+const operations = await (contender === 'quorate' || contender === 'fixed'
   ? onQuorate()
   : onRedis());
 
