@@ -31,8 +31,9 @@ const computing = [
   'test/{store,gossip,kv}/**/{*-world,healing}{,.ci}.test.ts',
   'test/machine/world-upgrade.test.ts',
   'src/cluster/*.test.ts',
+  'test/cluster/lifecycle/*.test.ts',
   'test/cluster/{archive*,auto-recovery,coming-back,directory-takeover,probe,restoring,starting,interrupted-starts}.test.ts',
-  'test/cluster/{closing,deploys,edges,failures,overlaps,scale,seeds,short-runs}.ci.test.ts',
+  'test/cluster/{closing,deploys,edges,failures,overlaps,scale,seeds,short-runs,slips}.ci.test.ts',
 ];
 /**
  * Tests that open members and servers with real sockets and files. standard-error.test.ts is

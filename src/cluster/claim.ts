@@ -15,6 +15,7 @@ import { inspectBackup } from '../member/backup/backup-source.ts';
 import { restoreMemberOn } from '../member/backup/restored-directory.ts';
 import { foundRestoredMember } from '../member/backup/restored-member.ts';
 import type { Ports } from '../ports/ports.ts';
+import { wrongKeyError } from './backup-keys.ts';
 import type { LocalState, ReplicaDirectory } from './directory.ts';
 import { restoreCommand } from './notices.ts';
 import type { ClusterRecord, RecordRepository } from './record.ts';
@@ -71,7 +72,8 @@ export async function prepareRestore(
   try {
     await restoreSealed(host, record, target);
   } catch (error) {
-    if (!(error instanceof QuorateError) || error.code !== 'backup-damaged') throw error;
+    if (!(error instanceof QuorateError) || error.code !== 'backup-damaged')
+      throw wrongKeyError(error, host.records.access.opened.location);
     // If the epoch has changed, the backup is not corrupt: another replica restored it first, and
     // deleted expired objects while this one was reading them.
     if ((await host.records.read(host.stop))?.epoch === record.epoch) throw error;

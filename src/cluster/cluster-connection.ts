@@ -1,9 +1,12 @@
 /** A replica's connection to a cluster of which it is not a member. */
+import type { CancelSignal } from '../base/cancel-signal.ts';
 import { Client } from '../client/client.ts';
 import type { ClientPorts } from '../client/connection.ts';
 import type { MemberOptions } from '../member/options.ts';
 import type { RequestOptions } from '../member/requests.ts';
 import {
+  type BucketQuestion,
+  type BucketSighting,
   type CoordinatorRequest,
   decodeMessage,
   encodeRequest,
@@ -62,6 +65,10 @@ export class ClusterConnection {
   /** The connected member's own log position. This request is not forwarded to the coordinator. */
   position(): Promise<Position> {
     return this.#send({ type: 'position' }, {});
+  }
+
+  sighting(question: BucketQuestion, signal: CancelSignal): Promise<BucketSighting> {
+    return this.#send(question, { signal });
   }
 
   async #send<Response>(request: RolesRequest, limits: RequestOptions): Promise<Response> {

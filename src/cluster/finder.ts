@@ -44,6 +44,8 @@ export class Finder {
   connection: ClusterConnection | undefined;
   /** Whether the coordinator answered the latest request. */
   isConnected = false;
+  /** Whether the replica has proven its configuration. Until then, it doesn't offer to join. */
+  isProven = true;
   /** The members that the coordinator named last. */
   reported: readonly Endpoint[] = [];
   readonly #init: FinderInit;
@@ -179,7 +181,13 @@ export class Finder {
       zone: settings.zone,
       host: settings.host,
       names: this.names,
-      joins: onConnection === undefined ? 'always' : mayJoin ? 'if-needed' : 'never',
+      joins: !this.isProven
+        ? 'never'
+        : onConnection === undefined
+          ? 'always'
+          : mayJoin
+            ? 'if-needed'
+            : 'never',
       joinsAs,
     };
     try {

@@ -3,6 +3,7 @@
  * coordinator and keeps the backup while the member leads the system group, and waits until the
  * member is ready or has left.
  */
+import { whenFired } from '../base/cancel-signal.ts';
 import { QuorateError } from '../base/errors.ts';
 import { encodeJson } from '../base/json-bytes.ts';
 import { noLeaderError } from '../engine/errors.ts';
@@ -13,6 +14,7 @@ import type { Member } from '../member/member.ts';
 import type { RequestOptions } from '../member/requests.ts';
 import type { Ports } from '../ports/ports.ts';
 import { NO_MEMBER } from '../raft/entry.ts';
+import { lookForProbe } from './bucket-check.ts';
 import { Coordinator } from './coordinator.ts';
 import { depart } from './departure.ts';
 import type { ReplicaDirectory } from './directory.ts';
@@ -46,6 +48,7 @@ export interface ManagerInit extends MemberOrigin {
    * client.
    */
   readonly mustStay: boolean;
+  readonly backupKey: string | undefined;
   /** When this replica stops being new, on the monotonic clock. */
   readonly probationEndsMs: number;
   /** Called with each record that names the member's cluster. */
@@ -128,6 +131,10 @@ export class Manager implements MemberManager {
     return this.member.own.hasCaughtUp;
   }
 
+  onStop(listener: () => void): () => void {
+    return whenFired([this.member.stopped], listener);
+  }
+
   stopped(error: QuorateError | null): void {
     this.member.stopped.fire(error ?? new QuorateError('closing', 'this member has closed'));
   }
@@ -146,6 +153,8 @@ export class Manager implements MemberManager {
       case 'get-record':
       case 'swap-record':
         return encodeJson(await answerRelay(this.member, this.#init.records, request));
+      case 'look':
+        return encodeJson(await lookForProbe(this.member, this.#init.records, request));
       case 'flush':
         return encodeJson(await this.#flush(request, request.isForwarded === true));
       default:
@@ -345,6 +354,7 @@ export class Manager implements MemberManager {
       isRetiring: phase.name === 'retiring',
       isNew: nowMs < probationEndsMs,
       recovers: settings.recovers && this.store?.isRecoverable() !== false,
+      keyIds: this.bucket && (this.bucket.keyIds ?? null),
     };
   }
 

@@ -1,7 +1,9 @@
 /** Ties together what a member does with the bucket: its claim, the record, the backup and the lease. */
 import { whenFired } from '../base/cancel-signal.ts';
+import { QuorateError } from '../base/errors.ts';
 import type { Archiver } from '../member/archive/archiver.ts';
 import type { Ports } from '../ports/ports.ts';
+import { keyIdsOf, sharedKeys } from './backup-keys.ts';
 import type { ReplicaDirectory } from './directory.ts';
 import { FirstBackup } from './first-backup.ts';
 import { Flusher } from './flusher.ts';
@@ -37,12 +39,21 @@ export interface MemberBucketInit extends MemberOrigin {
   readonly directory: ReplicaDirectory;
   readonly records: RecordRepository;
   readonly mustStay: boolean;
+  /** The key of the backup when this replica started: empty for none, undefined if unknown. */
+  readonly backupKey: string | undefined;
   isLeaving(): boolean;
   /** Asks for the next {@link MemberBucket.step} soon. */
   wake(): void;
   longestSessionMs(): Promise<number>;
   requestGrant(sessionTtlMs: number): Promise<Grant | undefined>;
   onRecord(record: ClusterRecord): void;
+}
+
+interface Backup {
+  readonly id: string;
+  readonly keys: readonly string[];
+  readonly archiver: Archiver;
+  isRunning: boolean;
 }
 
 const retryMs = 100;
@@ -56,7 +67,9 @@ export class MemberBucket {
   readonly flusher: Flusher;
   readonly #init: MemberBucketInit;
   readonly #claim: PendingClaim | undefined;
-  #backup: { readonly id: string; readonly archiver: Archiver; isRunning: boolean } | undefined;
+  /** Undefined until they are derived. */
+  keyIds: readonly string[] | undefined;
+  #backup: Backup | undefined;
 
   constructor(init: MemberBucketInit) {
     const { ports, member, settings, claimed, lacksBackup = false, mustStay } = init;
@@ -82,6 +95,16 @@ export class MemberBucket {
     const onWon = (record: ClusterRecord) => this.#won(record);
     this.#claim = claimed && new PendingClaim({ ...claimed, member, keeper, lacksBackup, onWon });
     if (claimed === undefined) keeper.start();
+    keyIdsOf(init.records.access, member.clusterId, settings.keys).then(
+      (ids) => {
+        this.keyIds = ids;
+        init.wake();
+      },
+      (cause: unknown) =>
+        member.stop(
+          new QuorateError('member-failed', 'could not derive the encryption keys', { cause }),
+        ),
+    );
     whenFired([member.stopped], () => this.#backup?.archiver.stop());
   }
 
@@ -116,20 +139,35 @@ export class MemberBucket {
     const { settings, records, member } = this.#init;
     const id =
       this.keeper.record?.archive ?? (this.#backsUpEarly ? this.#claim!.archive : undefined);
-    if (id !== this.#backup?.id) {
+    const shared = this.#sharedKeys(view);
+    // A member that has just joined changes nothing until it has reported its keys.
+    const keys = shared ?? this.#backup?.keys;
+    if (id !== this.#backup?.id || keys?.[0] !== this.#backup?.keys[0]) {
       this.#backup?.archiver.stop();
       this.#backup = undefined;
-      if (id === undefined) return;
-      const archive = records.access.archive(id, settings.keys);
+      if (id === undefined || keys === undefined) return;
       const { retentionMs, backupEveryMs: intervalMs } = settings;
+      const archive = records.access.archive(id, keys);
       const archiver = member.archiver({ archive, retentionMs, intervalMs });
-      this.#backup = { id, archiver, isRunning: false };
+      this.#backup = { id, keys, archiver, isRunning: false };
     }
     const backup = this.#backup;
-    if (backup === undefined || backup.isRunning === (view !== undefined)) return;
-    backup.isRunning = view !== undefined;
-    if (backup.isRunning) backup.archiver.start();
+    const runs = view !== undefined && (shared !== undefined || backup?.isRunning === true);
+    if (backup === undefined || backup.isRunning === runs) return;
+    backup.isRunning = runs;
+    if (runs) backup.archiver.start();
     else backup.archiver.stop();
+  }
+
+  /** Only the coordinator knows the members' keys. Another member continues with the key that it found. */
+  #sharedKeys(view: RoleView | undefined): readonly string[] | undefined {
+    const { settings, backupKey: found, member } = this.#init;
+    const { keys } = settings;
+    if (this.keyIds === undefined) return undefined;
+    const polls = view !== undefined && member.knows('release-0.4');
+    if (polls) return sharedKeys({ keys, ids: this.keyIds, found }, view.members);
+    if (found === '' && !member.knows('release-0.5')) return [];
+    return found ? [found, ...keys] : keys;
   }
 
   /** Uploads the first backup if that need not wait for the claim. Returns why it is not done yet. */

@@ -58,7 +58,24 @@ export type RecordRequest =
   | { readonly type: 'get-record' }
   | { readonly type: 'swap-record'; readonly text: string; readonly expected?: string | undefined };
 
+/** Asks whether the member's bucket has the object that a starting replica has written. */
+export interface BucketQuestion {
+  readonly type: 'look';
+  /** Absent if the replica may not write. */
+  readonly id?: string | undefined;
+  readonly isForwarded?: boolean;
+}
+
+export interface BucketSighting {
+  /** Absent if no member could look. */
+  readonly isSeen?: boolean | undefined;
+  /** The latest record that the member has read. */
+  readonly last?: { readonly storeId: string; readonly epoch: number } | undefined;
+  readonly lacksBucket?: boolean;
+}
+
 export type RolesRequest =
+  | BucketQuestion
   | ((CoordinatorRequest | FlushRequest) & { readonly isForwarded?: boolean })
   | RecordRequest
   | { readonly type: 'position' }
@@ -85,6 +102,8 @@ export interface Report extends Place {
   readonly isNew?: boolean | undefined;
   /** It wants automatic recovery. */
   readonly recovers?: boolean | undefined;
+  /** Identifies its encryption keys. Null until it has derived them. */
+  readonly keyIds?: readonly string[] | null | undefined;
 }
 
 /** A member's log position. An operator's restore uses it to find the most up-to-date survivor. */
@@ -142,6 +161,9 @@ export function decodeRequest(bytes: Uint8Array): RolesRequest {
     case 'status':
     case 'get-record':
       return request;
+    case 'look':
+      if (/^[0-9a-f]{0,64}$/.test(request.id ?? '')) return request;
+      break;
     case 'lease':
       if (Number.isFinite(request.sessionTtlMs)) return request;
       break;

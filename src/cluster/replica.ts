@@ -12,12 +12,13 @@ import type { Identity } from '../engine/log/identity.ts';
 import type { Member } from '../member/member.ts';
 import type { Tuning } from '../member/startup-options.ts';
 import { configuredEndpoints } from './addresses.ts';
+import { Admission } from './admission.ts';
 import { applyEveryMs } from './applicants.ts';
 import { AutoRecovery } from './auto-recovery.ts';
 import { type ClaimHost, foundEmptyCluster, prepareBootstrap, prepareRestore } from './claim.ts';
-import type { LocalState, Marker, ReplicaDirectory } from './directory.ts';
-import { Finder, type FinderInit } from './finder.ts';
-import { type History, type KnownHistory, restoredError } from './history.ts';
+import type { LocalState, Marker } from './directory.ts';
+import { Finder } from './finder.ts';
+import { restoredError } from './history.ts';
 import { Manager } from './manager.ts';
 import type { MemberOrigin } from './member-bucket.ts';
 import type { MemberControl } from './member-control.ts';
@@ -32,17 +33,14 @@ import {
   type RecordRepository,
 } from './record.ts';
 import { type Claim, claimed, claimState } from './record-changes.ts';
-import { foreignRecordError, readEveryMs } from './record-keeper.ts';
+import { type FollowerInit, RecordFollower } from './record-follower.ts';
+import { foreignRecordError } from './record-keeper.ts';
 import { SealedWatch } from './sealed-watch.ts';
 import { divergedError, isTransient, noVerdict, waitReasons } from './start-errors.ts';
 import { directoryState, nextStart } from './start-plan.ts';
 
-export interface ReplicaInit extends FinderInit {
+export interface ReplicaInit extends FollowerInit {
   readonly tuning: Tuning;
-  /** Undefined for a replica that stays a client. */
-  readonly directory: ReplicaDirectory | undefined;
-  /** What the application has seen, also through the previous owner of a shared directory. */
-  readonly history: KnownHistory;
 }
 
 /** A running member and its manager. */
@@ -57,17 +55,17 @@ export class ClusterReplica {
   readonly #init: ReplicaInit;
   readonly #finder: Finder;
   readonly #notices: Notices;
+  readonly #follower: RecordFollower;
   readonly #sealed: SealedWatch;
+  readonly #admission: Admission;
   readonly #startedMs: number;
   readonly #closed = new CancelController();
   #isReady = false;
-  #recordReadMs = Number.NEGATIVE_INFINITY;
   #hasBootstrapRequest = false;
   /** The Raft cluster that this replica was last in touch with. */
   #clusterId = 0;
   /** The directory's contents at the last attempt to start; reset once its member is running. */
   #unopened = noDirectory;
-  #hasReadRecord = false;
   /** The latest member. */
   #running: MemberControl | undefined;
   /** Whether what the latest attempt waits for is about to happen. */
@@ -77,6 +75,8 @@ export class ClusterReplica {
     this.#init = init;
     this.#finder = new Finder(init);
     this.#notices = new Notices(init.ports.clock, init.logger, 2_000);
+    this.#admission = new Admission(init, this.#finder);
+    this.#follower = new RecordFollower(init, this.#finder);
     this.#sealed = new SealedWatch(init);
     this.#startedMs = init.ports.clock.monotonicMs();
     const { ports, logger, access, records, directory, settings } = init;
@@ -103,6 +103,7 @@ export class ClusterReplica {
   serve(): void {
     const { history, records } = this.#init;
     const clusterId = this.#clusterId;
+    this.#finder.isProven = true;
     history.advance(records?.latest?.clusterId === clusterId ? records.latest : { clusterId });
   }
 
@@ -156,7 +157,7 @@ export class ClusterReplica {
     const { identity, marker } = this.#unopened;
     const { records } = this.#init;
     if (identity === undefined || records === undefined) return false;
-    if (!this.#hasReadRecord) return marker.claimsAfter !== 0;
+    if (!this.#follower.hasRead) return marker.claimsAfter !== 0;
     const { latest } = records;
     return latest === undefined ? marker.claimsAfter !== 0 : isRunning(latest, identity.clusterId);
   }
@@ -165,7 +166,7 @@ export class ClusterReplica {
     if (!(error instanceof QuorateError)) return true;
     if (error.code === 'cluster-restored' || error.code === 'wrong-cluster') return true;
     const mayPass = this.#finder.isConnected || error.code.startsWith('bucket-');
-    return !isTransient(error) && !(this.#hasServed && mayPass);
+    return !isTransient(error) && !(this.#follower.hasServed && mayPass);
   }
 
   async #attempt(): Promise<ManagedMember | undefined> {
@@ -183,10 +184,10 @@ export class ClusterReplica {
     if (typeof verdict !== 'string') return this.#follow(verdict, undefined);
     if (this.#isAdopting(local)) return this.#openConfigured();
     if (await this.#finder.reachesMember()) return this.#wait(noVerdict(verdict));
-    if (wasRequested && this.#hasBootstrapRequest && !this.#hasServed && !local.hasData)
+    if (wasRequested && this.#hasBootstrapRequest && !this.#follower.hasServed && !local.hasData)
       return this.#bootstrapOnRequest();
     const advice =
-      local.hasData || this.#hasServed || directory === undefined
+      local.hasData || this.#follower.hasServed || directory === undefined
         ? 'Start the replicas that stopped last, on their volumes'
         : `For the first start only, run this beside one replica: quorate bootstrap --data ${shellWord(options.dataDir)}`;
     return this.#wait(`no cluster responds at ${settings.dns!.host} (${verdict}). ${advice}`);
@@ -201,12 +202,12 @@ export class ClusterReplica {
     const directory = directoryState(this.#init.directory && local);
     let record: ClusterRecord | undefined;
     try {
-      record = await this.#readRecord(records);
+      record = await this.#follower.read(records);
     } catch (err) {
       // Raft alone keeps an existing member safe, so it needs no bucket to restart.
       if (stop.aborted || directory.kind !== 'member' || !isTransient(err)) throw err;
       // Only the record can tell whether another cluster than the one seen so far was restored.
-      if (!this.#continuesWith({ clusterId: directory.identity.clusterId })) throw err;
+      if (!this.#follower.continuesWith({ clusterId: directory.identity.clusterId })) throw err;
       logger.warn({ err }, "starting without the cluster's record, which cannot be read");
       return this.#resume(directory.identity, local.marker);
     }
@@ -218,8 +219,17 @@ export class ClusterReplica {
     });
     switch (action.type) {
       case 'resume':
+        await this.#admission.check(record, action.identity.name).catch((err: unknown) => {
+          // Raft alone keeps an existing member safe, so an outage must not keep it from starting.
+          if (stop.aborted || !isTransient(err)) throw err;
+          logger.warn(
+            { err },
+            'starting without having checked the bucket and the encryption keys',
+          );
+        });
         return this.#resume(action.identity, local.marker);
       case 'claim':
+        await this.#admission.checkKeys(record);
         return this.#claim(action, local.marker, record);
       case 'discard':
         await this.#init.directory!.discard(record!.storeId);
@@ -241,6 +251,7 @@ export class ClusterReplica {
           : divergedError(options.dataDir, location);
       case 'apply': {
         const { clusterId, epoch, lease } = action.record;
+        await this.#admission.check(record);
         const verdict = await this.#apply(clusterId);
         if (typeof verdict !== 'string') return this.#follow(verdict, action.record);
         const advice = downAdvice(location, settings.recovers ? lease?.durationMs : undefined);
@@ -251,50 +262,6 @@ export class ClusterReplica {
     }
   }
 
-  async #readRecord(records: RecordRepository): Promise<ClusterRecord | undefined> {
-    const { ports, stop, directory, logger } = this.#init;
-    const { connection, isConnected } = this.#finder;
-    const nowMs = ports.clock.monotonicMs();
-    const read = async (): Promise<ClusterRecord | undefined> => {
-      this.#recordReadMs = nowMs;
-      const record = await records.read(stop);
-      this.#hasReadRecord = true;
-      if (directory !== undefined) await records.access.probe(stop);
-      return record;
-    };
-    // A replica that knows the cluster must not depend on the bucket to reach it.
-    const knowsCluster =
-      connection !== undefined || (this.#hasServed && records.latest !== undefined);
-    const inBackground = knowsCluster && (isConnected || !records.access.isHealthy);
-    if (inBackground && nowMs - this.#recordReadMs >= (isConnected ? readEveryMs : applyEveryMs))
-      read().catch((err: unknown) => logger.debug({ err }, "could not read the cluster's record"));
-    const record = inBackground ? records.latest : await read();
-    if (record === undefined || this.#continuesWith(record)) return record;
-    throw restoredError(`the store in ${records.access.opened.location}`);
-  }
-
-  get #hasServed(): boolean {
-    return this.#init.history.current !== undefined;
-  }
-
-  /** Whether the application may go on with this data. If so, it counts as seen from now on. */
-  #continuesWith(next: History): boolean {
-    const { history, logger, records } = this.#init;
-    const seen = history.current;
-    if (seen === undefined) return true;
-    if (!history.advance(next)) return false;
-    const { loss } = records?.latest ?? {};
-    if (
-      loss !== undefined &&
-      seen.storeId !== undefined &&
-      history.current!.recoveries !== (seen.recoveries ?? 0)
-    ) {
-      const text = `the store was recovered automatically, and writes after ${new Date(loss.keptUntilMs).toISOString()} may be lost`;
-      logger.error({}, text);
-    }
-    return true;
-  }
-
   async #bootstrap(
     records: RecordRepository,
     local: LocalState,
@@ -303,9 +270,10 @@ export class ClusterReplica {
     if (this.#isAdopting(local)) return this.#openConfigured();
     // The bucket names no cluster. Before creating one, ask to join any that is running: its entry in
     // the bucket may have been deleted, or it may be about to start using this bucket.
+    await this.#admission.check(undefined);
     const verdict = await this.#apply(undefined);
     if (typeof verdict !== 'string') return this.#follow(verdict, undefined);
-    if (this.#init.directory === undefined || this.#hasServed)
+    if (this.#init.directory === undefined || this.#follower.hasServed)
       return this.#wait(
         `the bucket ${location} has no cluster; waiting for a replica to start one`,
       );
@@ -332,7 +300,7 @@ export class ClusterReplica {
   #isAdopting({ hasData }: LocalState): boolean {
     const { options, directory } = this.#init;
     const isConfigured = configuredEndpoints(options).length > 0;
-    return isConfigured && directory !== undefined && !hasData && !this.#hasServed;
+    return isConfigured && directory !== undefined && !hasData && !this.#follower.hasServed;
   }
 
   /**
@@ -345,7 +313,7 @@ export class ClusterReplica {
     if (this.#init.stop.aborted) throw this.#init.stop.reason;
     if (!(verdict instanceof QuorateError)) return verdict;
     const isMisconfigured = ['wrong-secret', 'version-mismatch'].includes(verdict.code);
-    if (isMisconfigured && !this.#hasServed) throw verdict;
+    if (isMisconfigured && !this.#follower.hasServed) throw verdict;
     return verdict.message;
   }
 
@@ -354,6 +322,7 @@ export class ClusterReplica {
     verdict: Verdict,
     record: ClusterRecord | undefined,
   ): Promise<ManagedMember | undefined> {
+    if (!this.#finder.isProven) return this.#wait('no member has checked the bucket yet');
     const storeId = record?.storeId;
     const { directory, settings, onConnection } = this.#init;
     const { admittedAs: name, pending, clusterId } = verdict;
@@ -364,7 +333,7 @@ export class ClusterReplica {
       : name === undefined && pending === undefined;
     onConnection?.(this.#finder.connection, this.#isReady);
     if (name === undefined) {
-      if (!this.#isReady && !this.#hasServed)
+      if (!this.#isReady && !this.#follower.hasServed)
         return this.#wait(`this replica is not ready: ${pending}`);
       this.#notices.reset();
       return undefined;
@@ -384,7 +353,7 @@ export class ClusterReplica {
 
   async #resume(identity: Identity, marker: Marker): Promise<ManagedMember> {
     const { storeId, lacksBackup } = marker;
-    if (!this.#continuesWith({ clusterId: identity.clusterId })) throw restoredError();
+    if (!this.#follower.continuesWith({ clusterId: identity.clusterId })) throw restoredError();
     await this.#init.directory!.clearBootstrapRequest();
     if (marker.claimsAfter !== undefined)
       await this.#init.directory!.mark({ storeId, lacksBackup });
@@ -453,8 +422,9 @@ export class ClusterReplica {
       directory,
       records,
       mustStay: onConnection === undefined,
+      backupKey: this.#admission.backupKey,
       probationEndsMs: this.#startedMs + settings.probationMs,
-      onRecord: (record) => this.#continuesWith(record),
+      onRecord: (record) => this.#follower.continuesWith(record),
       ...origin,
     });
     const { member: control, bucket } = manager;

@@ -6,6 +6,7 @@ import { warnOnce } from '../base/warnings.ts';
 import { hasCluster } from '../cluster/has-cluster.ts';
 import type { ClusterPorts } from '../cluster/open-replica.ts';
 import type { ClusterOptions } from '../cluster/options.ts';
+import { identityPath } from '../engine/log/identity.ts';
 import { isLoopback, parseAddress } from '../engine/peers/address.ts';
 import { caughtUp } from '../kv/caught-up.ts';
 import { openKv } from '../kv/open-kv.ts';
@@ -177,13 +178,24 @@ async function whenUnlocked<Opened>(
 
 async function open(ports: Ports, options: OpenStoreOptions, tuning: Tuning): Promise<KvBackend> {
   const { logger = ports.logger } = options;
+  const isNew = await new Promise((resolve) =>
+    ports.disk.stat(identityPath, (found) => resolve(hasCode(found, 'file-not-found'))),
+  );
   const member = await whenUnlocked(ports, options, () =>
     openMemberOn(ports, options, { ...tuning, hidesAdditions: true }),
   );
   try {
-    return await serveStore(ports, member, options, () => {
+    const backend = await serveStore(ports, member, options, () => {
       return member.successors && connectSuccessors({ ...ports, logger }, member.successors);
     });
+    // Credentials without any peer suggest a replica whose `cluster` option went missing.
+    const { secret, tls, peers, join, discovery } = options;
+    const isAlone = [peers, join, discovery].every((each) => each === undefined);
+    if (isNew && isAlone && (secret !== undefined || tls !== undefined)) {
+      const text = `founded a new, empty store in ${options.dataDir}, because neither \`cluster\`, \`peers\` nor \`join\` is set`;
+      logger.warn({}, text);
+    }
+    return backend;
   } catch (error) {
     await member.close();
     // If the member stopped by itself, report the cause: pending calls only see that it closed.

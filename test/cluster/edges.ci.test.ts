@@ -52,7 +52,13 @@ test('when two voters with different buckets are partitioned, only one continues
   const listen = `0.0.0.0:${second.member!.address.port}`;
   const bucket = new SimulatedBucket(cluster.world).of(second.name, first.ports!.clock);
   cluster.kill(second);
+  // It starts while no member can check its bucket.
+  cluster.world.network.partition([first.name], [second.name]);
+  cluster.bucket.cutOff.add(first.name);
   const moved = cluster.start({ listen, cluster: { bucket } }, second);
+  await cluster.pass(600);
+  cluster.world.network.heal();
+  cluster.bucket.cutOff.clear();
   await cluster.run(moved.opened);
   const leader = first.member!;
   leader.engine

@@ -271,7 +271,9 @@ test('a client takes over from voters that stop together just after the standby 
   cluster.kill(standby, 'lost');
   const stopping = Promise.all(voters.map((voter) => cluster.stop(voter)));
   await cluster.pass(1_000);
-  expect(await cluster.run(client.store!.counter('n').add(), 500)).toBe(1);
+  // The client may have been connected to the standby, and need one attempt to notice.
+  for (const { member } of voters) expect(member!.engine.system.roles!.voters).toHaveLength(3);
+  expect(await cluster.run(client.store!.counter('n').add(), 3_000)).toBe(1);
   await cluster.run(stopping);
   expect([cluster.record!.epoch, cluster.voters.length]).toEqual([1, 1]);
 });

@@ -208,8 +208,10 @@ class Run {
   #start(volumeOf?: Replica): Replica {
     if (volumeOf !== undefined && this.#random.below(2) === 0) volumeOf.node.readdress();
     const zone = this.#pick(['a', 'a', 'b', 'c']);
-    const options = { cluster: { zone, standbys: 1, leaveTimeoutMs: 10_000 } };
-    return this.cluster.start(volumeOf ? {} : options, volumeOf);
+    const options = { cluster: { zone, standbys: 1, leaveTimeoutMs: 10_000, probationMs: 4_000 } };
+    const replica = this.cluster.start(volumeOf ? {} : options, volumeOf);
+    replica.node.clocks.rate = 0.96 + 0.08 * this.#random.fraction();
+    return replica;
   }
 
   #stop(replica: Replica): void {

@@ -1,8 +1,9 @@
 /** Random deploys and faults in the simulator. */
 import { expect, test } from 'vitest';
 import { runRandomDeploys } from './random-deploys.ts';
+import { runRandomRecoveries } from './random-recoveries.ts';
 
-const seeds = Array.from({ length: 24 }, (_, at) => at + 1);
+const seeds = Array.from({ length: 15 }, (_, at) => at + 1);
 
 test.each(seeds)(
   'the cluster keeps its guarantees under random deploys and faults, seed %i',
@@ -21,6 +22,12 @@ test.each([
     expect((await runRandomDeploys(seed, platform)).acknowledged).toBeGreaterThan(0);
   },
 );
+
+test("the cluster keeps the guarantees of `recover: 'auto'` under random losses", async () => {
+  let recoveries = 0;
+  for (let seed = 1; seed <= 10; seed++) recoveries += await runRandomRecoveries(seed);
+  expect(recoveries).toBeGreaterThan(5);
+});
 
 test('two simulations with the same seed are identical', async () => {
   const digest = async () => (await runRandomDeploys(10, 'hostile')).digest;

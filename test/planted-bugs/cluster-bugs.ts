@@ -1,4 +1,4 @@
-/** Bugs in the bootstrap, final backup and two-voter failover of self-managing clusters. */
+/** Bugs in the bootstrap, final backup, two-voter failover, lease and flush of self-managing clusters. */
 import type { Plant, PlantedBug } from './planted-bug.ts';
 
 const bug = (name: string, firstSeed: number, ...plants: Plant[]): PlantedBug => ({
@@ -9,29 +9,57 @@ const bug = (name: string, firstSeed: number, ...plants: Plant[]): PlantedBug =>
   subject: 'deploys',
 });
 
+const recoveryBug = (name: string, firstSeed: number, ...plants: Plant[]): PlantedBug => ({
+  ...bug(name, firstSeed, ...plants),
+  subject: 'recoveries',
+});
+
 export const clusterBugs: readonly PlantedBug[] = [
-  bug('bootstrap without a conditional create', 1, {
-    module: 'cluster/claim',
-    find: "if (claimState(found, claim) !== 'open')",
-    replace:
-      "if (claim.claimsAfter === 0) found = undefined;\nif (claimState(found, claim) !== 'open')",
+  bug('confirm a claim that another replica has won', 1, {
+    module: 'cluster/record-changes',
+    find: "if (record.storeId !== storeId)\n        return 'lost';",
+    replace: "if (record.storeId !== storeId)\n        return claimsAfter === 0 ? 'open' : 'lost';",
   }),
-  bug('restore a record that was not sealed', 4, {
+  bug('restore a record that was not sealed', 1, {
     module: 'cluster/replica',
     find: 'return this.#wait(`the cluster of epoch',
     replace:
       "await records.update((found) => ({ ...found, state: 'sealed', sealed: { groups: [] } }));\n" +
       'return this.#wait(`the cluster of epoch',
   }),
-  bug('seal without uploading the tail', 8, {
+  bug('seal without uploading the tail', 1, {
     module: 'cluster/manager',
     find: 'groups: await archiver.flush(signal),',
     replace: 'groups: [],',
   }),
-  bug('take over without winning the record', 10, {
+  bug('take over without winning the record', 1, {
     module: 'cluster/record-keeper',
-    find: 'await claimTakeover(this, this.#partner);',
-    replace:
-      '{ this.member.engine.messages.standIn.evict(this.#partner); await claimTakeover(this, this.#partner); }',
+    find: 'const mayNameSole =',
+    replace: 'member.standInFor(evicted);\nconst mayNameSole =',
+  }),
+  recoveryBug('serve without the lease', 1, {
+    module: 'cluster/lease-share',
+    find: 'if (nowMs >= this.#share.untilMs)',
+    replace: 'if (this.#share.untilMs === 0)',
+  }),
+  recoveryBug('count the lease five times as long as the record says', 1, {
+    module: 'cluster/lease-holder',
+    find: 'const untilMs = sentMs + terms.durationMs',
+    replace: 'const untilMs = sentMs + 5 * terms.durationMs',
+  }),
+  recoveryBug('grant locks while the earlier sessions may be alive', 1, {
+    module: 'cluster/record-changes',
+    find: 'longest(found.sessionHoldMs, lease?.sessionTtlMs)',
+    replace: 'undefined',
+  }),
+  recoveryBug('flush without waiting for the upload', 1, {
+    module: 'cluster/flusher',
+    find: 'await withTimeout(clock, limits, (signal) => archiver.flush(signal, false));',
+    replace: 'archiver.flush(stopped, false).catch(() => {});',
+  }),
+  recoveryBug('flush without reporting lost writes', 1, {
+    module: 'store/runtime/unflushed-writes',
+    find: 'return lost > after;',
+    replace: 'return false;',
   }),
 ];

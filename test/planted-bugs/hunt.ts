@@ -45,6 +45,9 @@ const worlds: Partial<Record<SubjectName, (seed: number) => Promise<unknown>>> =
   ...(subject === 'deploys' && {
     deploys: (await import('../cluster/random-deploys.ts')).runForViolations,
   }),
+  ...(subject === 'recoveries' && {
+    recoveries: (await import('../cluster/random-recoveries.ts')).runRecoveriesForViolations,
+  }),
   'deposed pair': async (seed) => followers!.runDeposedPair(seed),
   'slow leader': async (seed) => followers!.runSlowLeader(seed),
   'lost copy': runLostCopy,

@@ -19,7 +19,9 @@ export type SubjectName =
   | 'deposed pair'
   | 'slow leader'
   /** Self-managing clusters (`cluster/random-deploys.ts`). */
-  | 'deploys';
+  | 'deploys'
+  /** The same with `recover: 'auto'` (`cluster/random-recoveries.ts`). */
+  | 'recoveries';
 
 /** A piece of code and its replacement. */
 export interface Plant {

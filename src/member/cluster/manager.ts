@@ -56,6 +56,8 @@ export interface MemberManager {
    * @param sessionTtlMs the TTL of the session that the call grants or renews, if any
    */
   obstacle(sessionTtlMs?: number): string | undefined;
+  /** Calls `listener` when the member stops. Returns a function that unsubscribes. */
+  onStop(listener: () => void): () => void;
   /** Called as soon as the member stops, with the reason. */
   stopped(error: QuorateError | null): void;
 }

@@ -1,0 +1,53 @@
+/**
+ * What a replica proves before it first uses the cluster. One that would stall the backup or split the
+ * store never becomes ready, so the platform stops its deploy while the old replicas still serve.
+ */
+import { checkKeys } from './backup-keys.ts';
+import { checkSameBucket } from './bucket-check.ts';
+import type { Finder, FinderInit } from './finder.ts';
+import type { ClusterRecord } from './record.ts';
+
+export class Admission {
+  /** The key that the backup was written with: empty for none, and undefined if that is unknown. */
+  backupKey: string | undefined;
+  readonly #init: FinderInit;
+  readonly #finder: Finder;
+  #areKeysChecked = false;
+
+  constructor(init: FinderInit, finder: Finder) {
+    this.#init = init;
+    this.#finder = finder;
+    finder.isProven = init.records === undefined;
+  }
+
+  /** @throws QuorateError `wrong-secret`, or the bucket's error */
+  async checkKeys(record: ClusterRecord | undefined): Promise<void> {
+    const { records, settings, stop } = this.#init;
+    if (this.#areKeysChecked || record === undefined || settings.isClient) return;
+    this.backupKey = await checkKeys(records!.access, record, { keys: settings.keys, stop });
+    this.#areKeysChecked = true;
+  }
+
+  /**
+   * Checks the keys, and the bucket if a member responds.
+   * @param own the name of the directory's member, which is not running
+   * @throws QuorateError `wrong-cluster`, `wrong-secret`, or the bucket's error
+   */
+  async check(record: ClusterRecord | undefined, own?: string): Promise<void> {
+    const { ports, logger, access, records, stop } = this.#init;
+    const finder = this.#finder;
+    if (finder.isProven) return;
+    await finder.resolve();
+    const endpoints = finder.endpoints.filter(({ name }) => name !== own);
+    const check = {
+      ports: { ...ports, logger },
+      access,
+      records: records!,
+      record,
+      endpoints,
+      stop,
+    };
+    const [isSame] = await Promise.all([checkSameBucket(check), this.checkKeys(record)]);
+    finder.isProven = isSame;
+  }
+}

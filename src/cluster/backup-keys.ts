@@ -1,0 +1,87 @@
+/** Keeps the backup readable for every member while a deploy changes the encryption keys. */
+import type { CancelSignal } from '../base/cancel-signal.ts';
+import { QuorateError } from '../base/errors.ts';
+import { segmentKey } from '../member/archive/archive.ts';
+import { findLogEnd, listSnapshots } from '../member/archive/listing.ts';
+import { currentKeyId } from '../member/archive/object-format.ts';
+import { Objects } from '../member/archive/objects.ts';
+import type { BucketAccess } from './bucket-access.ts';
+import type { Watched } from './member-watch.ts';
+import type { ClusterRecord } from './record.ts';
+
+/**
+ * Checks that these keys decrypt the backup. Resolves to the key that it was last written with: empty
+ * if it is not encrypted, and undefined if there is no intact backup.
+ * @throws QuorateError `wrong-secret`, or the bucket's error
+ */
+export async function checkKeys(
+  access: BucketAccess,
+  record: ClusterRecord,
+  { keys, stop }: { readonly keys: readonly string[]; readonly stop: CancelSignal },
+): Promise<string | undefined> {
+  for (const id of [record.archive, record.recovery?.archive ?? []].flat()) {
+    const archive = access.archive(id, keys);
+    const objects = new Objects(archive, stop);
+    const snapshot = (await listSnapshots(objects)).at(-1);
+    if (snapshot === undefined) continue;
+    const { last } = await findLogEnd(objects, snapshot);
+    const keyIdOf = (key: string) =>
+      objects
+        .read(key, ({ keyId }) => keyId)
+        .catch((cause: unknown) => rethrowWrongKey(cause, access));
+    const [keyId] = await Promise.all([segmentKey(last), snapshot.key].map(keyIdOf));
+    if (!keyId) return keyId;
+    for (const key of keys)
+      if ((await currentKeyId(access.archive(id, [key]))) === keyId) return key;
+  }
+  return undefined;
+}
+
+/** A corrupt object is no obstacle, because the running cluster replaces a corrupt backup. */
+function rethrowWrongKey(cause: unknown, { opened }: BucketAccess): undefined {
+  if (cause instanceof QuorateError && cause.code === 'backup-damaged') return undefined;
+  throw wrongKeyError(cause, opened.location);
+}
+
+/** Names the setting if the error is about a key. */
+export function wrongKeyError(cause: unknown, location: string): unknown {
+  if (!(cause instanceof QuorateError) || cause.code !== 'wrong-secret') return cause;
+  const text = `\`cluster.encryptionKey\` lacks the key that the backup in ${location} is encrypted with. To change the key, deploy [newKey, oldKey] first, and drop the old one in a later deploy`;
+  const details = { ...cause.details, setting: 'cluster.encryptionKey' };
+  return new QuorateError('wrong-secret', text, { cause, details });
+}
+
+/** What members of a cluster compare instead of their keys. */
+export function keyIdsOf(
+  access: BucketAccess,
+  clusterId: number,
+  keys: readonly string[],
+): Promise<string[]> {
+  return Promise.all(keys.map((key) => currentKeyId(access.archive(`keys-${clusterId}`, [key]))));
+}
+
+export interface OwnKeys {
+  readonly keys: readonly string[];
+  readonly ids: readonly string[];
+  /** The result of {@link checkKeys}, if it ran. */
+  readonly found: string | undefined;
+}
+
+/**
+ * The keys to upload with, starting with the first that every member has. Undefined until the members
+ * have reported. An uploader without keys cannot continue an encrypted backup, so it exposes none.
+ */
+export function sharedKeys(
+  { keys, ids, found }: OwnKeys,
+  members: readonly Pick<Watched, 'state' | 'report' | 'isUnmanaged'>[],
+): readonly string[] | undefined {
+  if (keys.length === 0) return keys;
+  const others = members.filter(({ state, isUnmanaged }) => state !== 'silent' && !isUnmanaged);
+  if (others.some(({ report }) => report === undefined || report.keyIds === null)) return undefined;
+  // A member of release 0.4 doesn't report its keys, but has the one that it uploads with.
+  const assumed = found === undefined ? ids : ids.filter((_, at) => keys[at] === found);
+  const lists = others.map(({ report }) => report!.keyIds ?? assumed);
+  const first = keys.find((_, at) => lists.every((list) => list.includes(ids[at]!)));
+  if (first !== undefined) return [first, ...keys.filter((key) => key !== first)];
+  return found === '' && lists.some(({ length }) => length === 0) ? [] : keys;
+}
