@@ -1,6 +1,6 @@
 /**
  * Tells which branch or step makes a call. Tracking async context slows every promise down before Node
- * 24, so it is enabled only while a run with steps is in memory.
+ * 24, so it is enabled only while a step's callback runs, or a run with branches is in memory.
  */
 import type { Branch, Outcome } from './branch.ts';
 
@@ -20,22 +20,26 @@ interface ContextStorage {
 class CallContexts {
   /** Set by the entry point, because this layer cannot import Node's modules. */
   storage: ContextStorage | undefined;
-  readonly #users = new Set<Branch>();
+  readonly #users = new Set<object>();
 
   get current(): CallContext | undefined {
     return this.storage?.getStore() ?? undefined;
   }
 
-  /** The context stays known until {@link CallContexts.release} is called for its run. */
-  run<Result>(context: CallContext, callback: () => Result): Result {
-    this.#users.add(context.branch.root);
+  /** The context stays known until {@link CallContexts.release} is called for `user`. */
+  run<Result>(user: object, context: CallContext, callback: () => Result): Result {
+    this.retain(user);
     return this.storage === undefined ? callback() : this.storage.run(context, callback);
   }
 
-  release(root: Branch): void {
+  retain(user: object): void {
+    this.#users.add(user);
+  }
+
+  release(user: object): void {
     const { storage } = this;
     // Node 24 erases the context in which `disable()` is called, so give it one of its own.
-    if (this.#users.delete(root) && this.#users.size === 0)
+    if (this.#users.delete(user) && this.#users.size === 0)
       storage?.run(null, () => storage.disable());
   }
 }
@@ -50,7 +54,7 @@ export function runBranch(
 ): void {
   // `await` shows that a call which the branch only returns is handled, and takes the fewest microtasks.
   callContexts
-    .run({ branch }, async () => await work())
+    .run(branch.root, { branch }, async () => await work())
     .then(
       (value) => onEnd({ value }),
       (error: unknown) => onEnd({ error }),

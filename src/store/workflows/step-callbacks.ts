@@ -88,6 +88,7 @@ export class StepCallbacks {
       const settle = (settler: (outcome: unknown) => void, outcome: unknown): void => {
         cancelTimeout?.();
         endIo?.();
+        callContexts.release(attempt);
         if (attempt.cutOff === undefined)
           buffer.onWrite = () => warnAbout(host.context, 'lateStepWrites');
         if (this.#running.get(call) === running) this.#running.delete(call);
@@ -97,6 +98,8 @@ export class StepCallbacks {
         signal,
         stop: (why, reason) => {
           attempt.cutOff = why;
+          // The callback may go on, and its calls must not count as the handler's.
+          callContexts.retain(call.branch.root);
           settle(reject, reason);
           signal.abort(() => reason);
         },
@@ -113,14 +116,14 @@ export class StepCallbacks {
         arm();
         // Outside the step's context, or a virtual clock would take the step to be waiting for this timer.
         if (policy.isRenewable)
-          running.renew = () => callContexts.run({ branch: call.branch }, arm);
+          running.renew = () => callContexts.run(attempt, { branch: call.branch }, arm);
         host.keepClaim();
       }
       this.#onStart();
       try {
         const given = { id: this.#idOf(call), attempt: attempt.number, writes: buffer.root() };
         const context = { branch: call.branch, step: attempt };
-        const outcome = callContexts.run(context, () => work(withSignal(given, signal)));
+        const outcome = callContexts.run(attempt, context, () => work(withSignal(given, signal)));
         Promise.resolve(outcome).then(
           (value) => settle(resolve, value),
           (error: unknown) => settle(reject, error),

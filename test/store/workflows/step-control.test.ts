@@ -47,6 +47,14 @@ it('postpone() beside a running step postpones the item, not the step', async ()
   expect([await t.within(600, t.flow.result('a')), t.seen]).toEqual([510, ['step']]);
 });
 
+it('postpone() in a step that has timed out does not postpone the item', async () => {
+  const t = await running(async (run, t) => {
+    const hung = () => t.sleep(20).then(() => run.postpone(60_000));
+    await run.step('s', hung, { timeoutMs: 10, attempts: 1 }).catch(() => t.sleep(50));
+  });
+  await t.within(60, t.flow.result('a'));
+});
+
 it.each<[string, (run: WorkflowRun, t: Rig) => unknown]>([
   [
     'inside a step, which a replay skips',
