@@ -40,7 +40,8 @@ store = await openStore({
   dataDir: env.STORE_DATA_DIR,
   secret: env.STORE_SECRET,${isPlaced ? '\n  advertise: env.POD_IP,' : ''}
   cluster: {
-    bucket: env.STORE_BUCKET,${isPlaced ? '\n    host: env.NODE_NAME,\n    zone: env.ZONE,' : ''}
+    bucket: env.STORE_BUCKET,
+    recover: 'auto',${isPlaced ? '\n    host: env.NODE_NAME,\n    zone: env.ZONE,' : ''}
   },
   signal: opening.signal,
 }).catch((error) => (opening.signal.aborted ? process.exit(0) : Promise.reject(error)));
@@ -56,7 +57,9 @@ await once(server.close(), 'close');
 await store.close({ drainMs: 10_000 });
 process.exit(exitCode);`;
   const lines = code.split('\n').map((line) => `#   ${line}`.trimEnd());
-  return `# ${script}, an ES module, needs these lines:\n#\n${lines.join('\n')}`;
+  return `# With recover: 'auto', the store returns by itself after losing most replicas' data. That may lose the last second of
+# writes unless you await store.flush(), and a bucket outage of over 30 s pauses the store.
+# ${script}, an ES module, needs these lines:\n#\n${lines.join('\n')}`;
 }
 
 /** A Compose file. Its only volume, if any, is the shared directory that serves as the bucket. */
@@ -183,7 +186,7 @@ ${spread.join('\n')}
 ${environment(app)}
           ports:
             - { name: http, containerPort: ${port} }
-          # No liveness probe: a restart does not help a replica that waits for a quorum or the bucket.
+          # No liveness or startup probe: a restart only delays a replica that waits for a quorum or for the lease to end.
           readinessProbe:
             httpGet: { path: /readyz, port: http }
             periodSeconds: 2

@@ -48,7 +48,8 @@ test('generates a Kubernetes Deployment with its Service and disruption budget',
     ports: [{ name: service.spec.ports[0].targetPort, containerPort: 8080 }],
     readinessProbe: { httpGet: { path: '/readyz', port: 'http' } },
   });
-  expect(container.livenessProbe).toBeUndefined();
+  expect([container.livenessProbe, container.startupProbe]).toEqual([undefined, undefined]);
+  expect(text).toMatch(/^# +recover: 'auto',$/m);
   expect(template.spec.terminationGracePeriodSeconds).toBeGreaterThan(
     container.lifecycle.preStop.sleep.seconds + shutdownSeconds,
   );
