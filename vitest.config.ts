@@ -32,7 +32,7 @@ const computing = [
   'test/machine/world-upgrade.test.ts',
   'src/cluster/*.test.ts',
   'test/cluster/lifecycle/*.test.ts',
-  'test/cluster/{archive*,auto-recovery,coming-back,directory-takeover,probe,restoring,starting,interrupted-starts}.test.ts',
+  'test/cluster/{archive*,auto-recovery,coming-back,directory-takeover,probe,restoring,stalled-backup,starting,interrupted-starts}.test.ts',
   'test/cluster/{closing,deploys,edges,failures,overlaps,scale,seeds,short-runs,slips}.ci.test.ts',
 ];
 /**

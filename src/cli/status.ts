@@ -9,7 +9,7 @@ export const statusUsage = `quorate status [flags]       show a cluster's member
 ${operatorUsage}
 
   Exits with 1 if the cluster does not accept writes: no leader, no quorum, an alarm or a full disk.
-  Also if a member is quarantined, or its configured peers belong to another cluster.
+  Also if a member is quarantined, or its configured peers belong to another cluster, or the backup has stalled.
 
   Examples: quorate status
             quorate status --member 127.0.0.1:7001 --json`;
@@ -30,7 +30,8 @@ export function statusCommand(args: readonly string[]): Promise<number> {
         ].join('\n'),
       );
     if (!healthy && !flags.json) {
-      const verdict = problems.every(isMemberFault) ? 'is unhealthy' : 'does not accept writes';
+      const isMinor = (each: string) => each === cluster?.backupProblem || isMemberFault(each);
+      const verdict = problems.every(isMinor) ? 'is unhealthy' : 'does not accept writes';
       console.log(`\nThe cluster ${verdict}: ${problems.join('; ')}`);
     }
     return healthy ? 0 : 1;
@@ -51,12 +52,20 @@ export function memberTable(members: readonly OperatedMember[], cluster?: Manage
   return table([['NAME', 'ID', 'ROLE', 'STATE', 'ADDRESS', 'SIZE', ''], ...rows]);
 }
 
-function summary({ clients, failuresTolerated, backupAgeMs }: ManagedStatus): string {
+function summary(status: ManagedStatus): string {
+  const { clients, failuresTolerated, backupAgeMs, leaseMs, lastRecovery } = status;
+  const [at, kept] = [lastRecovery?.atMs, lastRecovery?.keptUntilMs].map((ms) =>
+    new Date(ms ?? 0).toISOString(),
+  );
   const backup = backupAgeMs === undefined ? 'none' : `${(backupAgeMs / 1000).toFixed(1)} s behind`;
   return table([
     ['Client replicas:', String(clients)],
     ['Failures tolerated:', String(failuresTolerated)],
     ['Backup:', backup],
+    ...(leaseMs === undefined
+      ? []
+      : [['Recovery:', `automatic, with a lease of ${leaseMs / 1000} s`]]),
+    ...(lastRecovery ? [['Last recovery:', `${at}; writes after ${kept} may be lost`]] : []),
   ]);
 }
 

@@ -3,8 +3,10 @@
  * role-plan.ts makes the decisions. It keeps no state that its successor needs. Each change is
  * conditional on the assignment that it was planned from, so a deposed coordinator can do no harm.
  */
+
 import { QuorateError } from '../base/errors.ts';
 import { type GroupId, SYSTEM_GROUP } from '../engine/ids.ts';
+import { stalledAfterMs } from '../member/archive/archiver.ts';
 import type { ManagedStatus } from '../member/cluster/manager.ts';
 import type { MemberId } from '../raft/entry.ts';
 import { type Applicant, Applicants, applyEveryMs } from './applicants.ts';
@@ -34,6 +36,8 @@ export interface CoordinatorHost {
   /** Undefined without a bucket. */
   readonly keeper: RecordKeeper | undefined;
   backupAgeMs(): number;
+  /** The last failure of an upload, if any. */
+  backupFailure(): unknown;
   report(confirm: number | undefined): Report;
   /** Asks for the next {@link Coordinator.step} soon. */
   wake(): void;
@@ -64,6 +68,7 @@ export class Coordinator {
     this.#host = host;
     this.#sinceMs = host.member.nowMs();
     this.#watch = new MemberWatch({
+      backupProblem: () => this.backupProblem,
       member: host.member,
       failAfterMs: host.settings.failAfterMs,
       ownReport: (confirm) => host.report(confirm),
@@ -317,8 +322,19 @@ export class Coordinator {
     applicant.admittedAs = taken.some((each) => each.name === name) ? fallback : name;
   }
 
+  get backupProblem(): string | undefined {
+    const host = this.#host;
+    const ageMs = host.keeper === undefined ? 0 : host.backupAgeMs();
+    if (ageMs < stalledAfterMs(host.settings.backupEveryMs)) return undefined;
+    const failure = host.backupFailure();
+    const cause =
+      failure === undefined ? 'the bucket is slow or does not respond' : messageOf(failure);
+    return `the backup is ${Math.round(ageMs / 1000)} s behind: ${cause}`;
+  }
+
   #status(view: RoleView): ManagedStatus {
     const { members, record, bucket } = view;
+    const { backupProblem } = this;
     const { voters = [] } = view.roles;
     const working = members.filter(
       ({ isVoter, state }) => isVoter && state !== 'silent' && state !== 'faulty',
@@ -333,6 +349,7 @@ export class Coordinator {
       clients: this.#applicants.clients,
       failuresTolerated: Math.max(0, working.length - needed),
       ...(bucket !== 'none' && { backupAgeMs: Math.round(this.#host.backupAgeMs()) }),
+      ...(backupProblem && { backupProblem }),
       ...(record && { epoch: record.epoch, recoveries: record.recoveries ?? 0 }),
       ...(record?.lease && { leaseMs: record.lease.durationMs }),
       ...(record?.loss && { lastRecovery: record.loss }),

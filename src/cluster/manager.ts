@@ -84,6 +84,7 @@ export class Manager implements MemberManager {
   readonly #init: ManagerInit;
   readonly #pacer: Pacer;
   readonly #firstGroups: readonly GroupId[];
+  #backupProblem: string | undefined;
   #coordinator: Coordinator | undefined;
   #phase: Phase = { name: 'serving' };
   #trustsSilenceAtMs = 0;
@@ -147,6 +148,7 @@ export class Manager implements MemberManager {
     const request = decodeRequest(payload);
     switch (request.type) {
       case 'report':
+        this.#backupProblem = request.backupProblem;
         return encodeJson(this.#report(request.confirm));
       case 'position':
         return encodeJson(await this.member.own.position());
@@ -160,6 +162,10 @@ export class Manager implements MemberManager {
       default:
         return encodeJson(await this.#consult(request, request.isForwarded === true));
     }
+  }
+
+  get backupProblem(): string | undefined {
+    return this.#coordinator === undefined ? this.#backupProblem : this.#coordinator.backupProblem;
   }
 
   async status(): Promise<ManagedStatus | undefined> {
@@ -332,6 +338,7 @@ export class Manager implements MemberManager {
       keeper: bucket?.keeper,
       // No uploader runs until the record has been read, so count from this coordinator's start.
       backupAgeMs: () => bucket?.archiver?.lagMs ?? member.nowMs() - sinceMs,
+      backupFailure: () => bucket?.archiver?.failure,
       report: (confirm) => this.#report(confirm),
       wake: () => this.#pacer.wake(),
     });

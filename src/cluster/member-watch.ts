@@ -33,6 +33,8 @@ interface Entry {
 export interface WatchInit {
   readonly member: MemberControl;
   readonly failAfterMs: number;
+  /** Sent with each poll, so that every member's health check can report it. */
+  backupProblem(): string | undefined;
   ownReport(confirm: number | undefined): Report;
   /** Called with the groups in which a report confirms an assignment of voters. */
   confirmed(revision: number, groups: readonly GroupId[]): void;
@@ -63,8 +65,8 @@ export class MemberWatch {
   /** Rejects unless the member responds now. Its latest report may predate a failure. */
   async reach(id: MemberId): Promise<void> {
     const { member, failAfterMs } = this.#init;
-    if (id !== member.id)
-      await member.call(id, { type: 'report', confirm: undefined }, failAfterMs);
+    const backupProblem = this.#init.backupProblem();
+    if (id !== member.id) await member.call(id, { type: 'report', backupProblem }, failAfterMs);
   }
 
   /** Discounts a time in which this process was blocked, so that the others do not seem silent. */
@@ -130,7 +132,11 @@ export class MemberWatch {
     const requestedMs = member.nowMs();
     entry.isPolling = true;
     try {
-      const request = { type: 'report', confirm } as const;
+      const request = {
+        type: 'report',
+        confirm,
+        backupProblem: this.#init.backupProblem(),
+      } as const;
       this.#note(entry, requestedMs, await member.call<Report>(id, request, failAfterMs));
     } catch (err) {
       if (err instanceof QuorateError && err.code === 'unknown-command') {

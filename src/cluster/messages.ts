@@ -83,7 +83,11 @@ export type RolesRequest =
    * `confirm` is the revision of an assignment of voters. The member reports which of the groups
    * that it leads have adopted it.
    */
-  | { readonly type: 'report'; readonly confirm?: number | undefined };
+  | {
+      readonly type: 'report';
+      readonly confirm?: number | undefined;
+      readonly backupProblem?: string | undefined;
+    };
 
 /** A member's own state. */
 export interface Report extends Place {

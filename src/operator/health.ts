@@ -8,7 +8,7 @@ import type { OperatedMember } from './operation.ts';
 
 /** The result of `Operator.health`. */
 export interface ClusterHealth {
-  /** Whether the cluster accepts writes, and no member is quarantined or split from its peers. */
+  /** Whether the cluster accepts writes, its backup keeps up, and no member is quarantined or split from its peers. */
   readonly healthy: boolean;
   /** The reasons why the cluster is unhealthy. */
   readonly problems: readonly string[];

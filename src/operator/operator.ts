@@ -73,7 +73,12 @@ function operator(
     async health() {
       const [members, cluster] = await Promise.all([operation.members(), operation.managed?.()]);
       const health = await checkHealth(members, (probe) => operation.transact(probe, timeoutMs));
-      return cluster === undefined ? health : { ...health, cluster };
+      if (cluster === undefined) return health;
+      const problems = [
+        ...health.problems,
+        ...(cluster.backupProblem ? [cluster.backupProblem] : []),
+      ];
+      return { ...health, healthy: problems.length === 0, problems, cluster };
     },
     add: (address, options) => operation.add(address, options),
     remove: async (member, options = {}) =>

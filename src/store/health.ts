@@ -18,6 +18,8 @@ export interface StoreHealth {
   readonly status: 'ok' | 'no-quorum' | 'no-space' | 'corrupt' | 'closed' | 'error';
   /** What is wrong. Absent if `ok`. */
   readonly message?: string;
+  /** A problem that does not affect readiness, with its cause: the backup has stalled. */
+  readonly warning?: string;
 }
 
 /** The default timeout, just under the one second that Kubernetes gives a probe by default. */
@@ -62,11 +64,11 @@ function probe({ client, executor }: Core, { signal, timeoutMs = timeoutMsDefaul
     // hang.
     checks.catch(() => {});
     const fault = await backend.fault(limits);
-    if (fault !== undefined) return { ok: false, ...fault };
+    if (fault !== undefined && fault.status !== 'ok') return { ok: false, ...fault };
     const [status] = await checks;
     const alarm = status === undefined ? await backend.alarm(limits) : status.alarm;
     return alarm === undefined
-      ? { ok: true, status: 'ok' }
+      ? { ok: true, status: 'ok', ...(fault && { warning: fault.message }) }
       : { ok: false, status: alarm, message: messages[alarm] };
   });
 }

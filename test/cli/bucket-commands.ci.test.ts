@@ -2,8 +2,8 @@
 import { expect, onTestFinished, test } from 'vitest';
 import { silentLogger as logger } from '../../src/ports/logger.ts';
 import { openStore } from '../../src/store.ts';
-import { startMockS3 } from '../cluster/mock-s3.ts';
-import { patienceMs } from '../processes/waiting.ts';
+import { type Fault, s3Error, startMockS3 } from '../cluster/mock-s3.ts';
+import { patienceMs, until } from '../processes/waiting.ts';
 import { Shell } from './shell.ts';
 
 const credentials = { accessKeyId: 'dummy-id', secretAccessKey: 'dummy-secret' };
@@ -85,4 +85,22 @@ test("role credentials come from the application's SDK, and `--at` is checked", 
   expect(await restore('--at 2999-01-01T00:00Z')).toEqual(says(2, 'is in the future'));
   expect(mock.requests.at(-1)!.headers.authorization).toContain('Credential=role-id/');
   expect((await restore('--at 2026-02-30T00:00Z')).text).toContain('must be a time that exists');
+});
+
+test('`quorate status` fails with the cause while the backup is stalled', async () => {
+  const { shell, mock, store, env } = await setUp();
+  let isDenied = true;
+  const denyUploads: Fault = (response, serve, { method }) => {
+    mock.faults.push(denyUploads);
+    return isDenied && method === 'PUT' ? s3Error(403, 'AccessDenied')(response) : serve();
+  };
+  mock.faults.push(...Array(50).fill(denyUploads));
+  await store.put('card', 'changed');
+  await until('the warning', async () => (await store.health()).warning !== undefined);
+  const status = await shell.run('quorate status --bucket s3://test/shop', {
+    ...env,
+    STORE_SECRET: 'secret',
+  });
+  isDenied = false;
+  expect(status).toEqual({ code: 1, text: expect.stringMatching(/is unhealthy: .*AccessDenied/) });
 });

@@ -6,9 +6,6 @@ import { Table } from '../parts/table.tsx';
 import { hasMember, managed, update } from '../state/live.ts';
 import { durationText, numberText, words } from '../words/words.ts';
 
-/** The backup lag that triggers a warning: three times the longest lag of a healthy backup. */
-const backupLateMs = 30_000;
-
 export function Roles() {
   const text = words.value;
   const status = managed.value;
@@ -32,6 +29,8 @@ export function Roles() {
 function Summary({ status }: { readonly status: ManagedStatus }) {
   const text = words.value;
   const { roles, clients, failuresTolerated, backupAgeMs, epoch } = status;
+  const { backupProblem, leaseMs, lastRecovery } = status;
+  const dated = (ms: number): string => new Date(ms).toISOString();
   const count = (role: string): number => roles.filter((each) => each.role === role).length;
   return (
     <>
@@ -45,10 +44,16 @@ function Summary({ status }: { readonly status: ManagedStatus }) {
           [text.clients]: numberText(clients),
           [text.backup]: backupText(backupAgeMs),
           [text.epoch]: epoch,
+          [text.recoveryLease]: leaseMs && durationText(leaseMs),
         }}
       />
       {failuresTolerated === 0 && <Notice kind="warn">{text.noFailureTolerated}</Notice>}
-      {(backupAgeMs ?? 0) >= backupLateMs && <Notice kind="bad">{text.backupLate}</Notice>}
+      {backupProblem && <Notice kind="bad">{`${text.backupLate} ${backupProblem}`}</Notice>}
+      {lastRecovery && (
+        <Notice kind="warn">
+          {text.recovered(dated(lastRecovery.atMs), dated(lastRecovery.keptUntilMs))}
+        </Notice>
+      )}
     </>
   );
 }

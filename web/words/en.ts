@@ -45,6 +45,9 @@ export const en = {
   backup: 'Backup',
   backupCurrent: 'Up to date',
   backupBehind: (age: string) => `${age} behind`,
+  recoveryLease: 'Lease for automatic recovery',
+  recovered: (at: string, kept: string) =>
+    `The store recovered automatically at ${at}. Writes after ${kept} may be lost.`,
   backupLate: "The backup is falling behind. Check the bucket and the leader's log.",
   noBucket: 'No bucket',
   isClient: 'This replica is a client: it stores no data, and sends its calls to the members.',

@@ -47,6 +47,8 @@ export const zh: Words = {
   backup: '备份',
   backupCurrent: '已是最新',
   backupBehind: (age) => `落后 ${age}`,
+  recoveryLease: '自动恢复的租约',
+  recovered: (at, kept) => `存储已于 ${at} 自动恢复。${kept} 之后的写入可能已丢失。`,
   backupLate: '备份严重落后。请检查存储桶和领导者的日志。',
   noBucket: '未配置存储桶',
   isClient: '此副本是客户端：它不存储数据，而是把调用发给成员。',

@@ -35,6 +35,11 @@ const warnAfterMs = 10_000;
 const warnEveryMs = 60_000;
 const retentionEveryMs = { min: 1000, max: 600_000 };
 
+/** The lag at which a backup with this interval between uploads counts as stalled. */
+export function stalledAfterMs(intervalMs: number): number {
+  return Math.max(warnAfterMs, 3 * intervalMs);
+}
+
 /**
  * Uploads a member's application groups to an archive. Several archivers may write to it at once.
  */
@@ -260,7 +265,7 @@ class ArchiverRun {
       if (this.#hasStopped()) return;
       this.#watch();
       const { lagMs } = this;
-      if (lagMs < Math.max(warnAfterMs, 3 * intervalMs)) {
+      if (lagMs < stalledAfterMs(intervalMs)) {
         if (this.#warnedMs !== undefined) logger.info({ lagMs }, 'the backup has caught up');
         this.#warnedMs = undefined;
       } else if (member.nowMs() - (this.#warnedMs ?? -Infinity) >= warnEveryMs) {

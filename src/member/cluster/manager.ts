@@ -16,6 +16,8 @@ export interface ManagedStatus {
   readonly failuresTolerated: number;
   /** The age of the oldest change that is not in the bucket yet; 0 if there is none. Absent without a bucket. */
   readonly backupAgeMs?: number;
+  /** Says that the backup has stalled, and why. Absent while it keeps up. */
+  readonly backupProblem?: string;
   /**
    * The cluster's generation. It grows with each bootstrap, restart from the backup, takeover and
    * restore. Absent without a bucket.
@@ -39,6 +41,8 @@ export interface MemberManager {
    * Returns the cluster's status, or undefined while some member runs without the `cluster` option.
    */
   status(): Promise<ManagedStatus | undefined>;
+  /** The status's `backupProblem`, as the coordinator last reported it. */
+  readonly backupProblem: string | undefined;
   ready(options: RequestOptions): Promise<void>;
   /**
    * Hands over the member's vote or, if it is the last member, completes the backup. Never rejects.

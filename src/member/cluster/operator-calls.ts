@@ -47,6 +47,7 @@ export interface ClusterStatus {
    * Set if the request had `roles`, and the cluster manages its own membership and has a leader.
    */
   readonly managed?: ManagedStatus | undefined;
+  readonly backupProblem?: string | undefined;
 }
 
 /** Handles application-level requests from non-members. */
@@ -111,7 +112,12 @@ export class OperatorCalls {
       // Ignore a failure: it means that there is no leader, which `problems` already reports.
       const managed =
         request.roles === true && (await this.#member.manager?.status().catch(() => undefined));
-      const status = { ...this.#status(), ...(managed && { managed }) };
+      const backupProblem = this.#member.manager?.backupProblem;
+      const status = {
+        ...this.#status(),
+        ...(backupProblem && { backupProblem }),
+        ...(managed && { managed }),
+      };
       return encodeJson(request.faults === true ? await this.#withFaults(status) : status);
     }
     if (!this.#mayChange) {

@@ -98,9 +98,9 @@ export interface Served {
   readonly member: Member;
 }
 
-/** Why a member is unhealthy even while its cluster has a quorum. */
+/** What is wrong with a member even while its cluster has a quorum. `ok` is only a warning. */
 export interface MemberFault {
-  readonly status: 'corrupt' | 'error';
+  readonly status: 'corrupt' | 'error' | 'ok';
   readonly message: string;
 }
 

@@ -118,7 +118,9 @@ export class KvBackend extends Backend {
       const message = `${quarantines.join(', ')} on this member, because its state has diverged: open it with repair: true, or replace it`;
       return { status: 'corrupt', message };
     }
-    return split === undefined ? undefined : { status: 'error', message: split };
+    if (split !== undefined) return { status: 'error', message: split };
+    const message = this.#member.manager?.backupProblem;
+    return message === undefined ? undefined : { status: 'ok', message };
   }
 
   override get memberName(): string {

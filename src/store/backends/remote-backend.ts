@@ -108,12 +108,15 @@ export class RemoteBackend extends Backend {
   }
 
   /**
-   * Reports only a split cluster. A quarantined member rejects requests, so the client uses
+   * Reports only a split cluster or a stalled backup. A quarantined member rejects requests, so the client uses
    * another.
    */
   override async fault(limits: AttemptLimits): Promise<MemberFault | undefined> {
-    const { split } = await this.cluster({ type: 'status' }, limits).catch(rethrowLost);
-    return split === undefined ? undefined : { status: 'error', message: split };
+    const { split, backupProblem } = await this.cluster({ type: 'status' }, limits).catch(
+      rethrowLost,
+    );
+    if (split !== undefined) return { status: 'error', message: split };
+    return backupProblem === undefined ? undefined : { status: 'ok', message: backupProblem };
   }
 
   override async *backup(): AsyncIterable<Uint8Array> {

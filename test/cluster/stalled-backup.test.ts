@@ -1,0 +1,21 @@
+/** A backup that has stalled is reported everywhere, and takes no replica out of service. */
+import { expect, test } from 'vitest';
+import { ClusterWorld } from './cluster-world.ts';
+
+test('the status and the health of every role name the cause, until the backup catches up', async () => {
+  const cluster = new ClusterWorld();
+  const replicas = await cluster.scaleUp(3, { cluster: { voters: 1, standbys: 1 } });
+  const health = () => cluster.run(Promise.all(replicas.map(({ store }) => store!.health())));
+  const ok = { ok: true, status: 'ok' };
+  cluster.bucket.cutOff.add('*');
+  await cluster.run(replicas[0]!.store!.put('key', 'value'));
+  await cluster.pass(5_000);
+  expect(await health()).toEqual([ok, ok, ok]);
+  await cluster.pass(8_000);
+  const warning = expect.stringMatching(/^the backup is 1\d s behind: .*bucket outage/);
+  expect(await health()).toEqual(Array(3).fill({ ...ok, warning }));
+  expect(await cluster.status()).toMatchObject({ backupProblem: warning, clients: 1 });
+  cluster.bucket.cutOff.clear();
+  await cluster.pass(5_000);
+  expect(await health()).toEqual([ok, ok, ok]);
+});
