@@ -2,8 +2,8 @@
  * Keeps what the host program adds to `Object.prototype` out of our data, where an absent optional
  * field would otherwise take the inherited value. While nothing is added, objects are left as they are.
  *
- * There are three kinds of boundary: the engine's events and the machine's commands and queries run in
- * {@link withoutAdditions}, decoded JSON passes {@link isolate}, and a proposal's options {@link ownFields}.
+ * The boundaries: the engine's events and the machine's commands and queries run in
+ * {@link withoutAdditions}, decoded JSON and records pass {@link isolate}, and a proposal's options {@link ownFields}.
  */
 
 const standardNames: ReadonlySet<string> = new Set([
@@ -21,7 +21,7 @@ for (const name of standardNames) {
 }
 
 /** The result of the latest {@link checkPrototypes}. */
-let isExtended = false;
+export let isExtended = false;
 /** Set while only our code has run since a check that found no additions. */
 let isKnownClean = false;
 

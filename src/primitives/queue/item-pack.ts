@@ -1,5 +1,5 @@
 /** Up to 16 queue items in one record. The stored layout must stay compatible. */
-import { definedValues } from '../../base/prototypes.ts';
+import { definedValues, isolate } from '../../base/prototypes.ts';
 import type { ByteString } from '../byte-string.ts';
 import { Composite } from '../records/records.ts';
 import { itemStates } from './lifecycle.ts';
@@ -56,6 +56,10 @@ export class Pack extends Composite {
   get isEmpty(): boolean {
     for (let at = packItems - 1; at >= 0; at--) if (this.slots[at] !== null) return false;
     return true;
+  }
+
+  override isolate(): void {
+    isolate(this.slots);
   }
 
   toJSON(): StoredPack {

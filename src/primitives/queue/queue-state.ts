@@ -2,6 +2,7 @@
  * What a native queue stores about itself and about each item. The stored layout must stay
  * compatible.
  */
+import { isolateShallow } from '../../base/prototypes.ts';
 import { type ByteString, sortable, sortableLength } from '../byte-string.ts';
 import * as is from '../shape.ts';
 import { storedError, storedTrace } from './item-texts.ts';
@@ -198,6 +199,7 @@ function initItem(
   pushedMs: number,
   bytes: number,
 ): void {
+  isolateShallow(this);
   this.id = id;
   this.attempts = 0;
   this.state = 'waiting';

@@ -9,6 +9,7 @@
  * in between, so it may be flushed or snapshotted only right after `save`.
  */
 import { ByteSlab } from '../../base/byte-slab.ts';
+import { isExtended, isolate } from '../../base/prototypes.ts';
 import { packedBytesMax } from '../../storage/byte-blocks.ts';
 import type { LayeredStore } from '../../storage/layered-store.ts';
 import type { ByteString } from '../byte-string.ts';
@@ -67,6 +68,21 @@ export const coldLimits = { kept: 32, busyChanges: 256, bytesPerEntry: 8 * 1024 
 /** A value that keeps its body in parts, so that it can change one without copying the others. */
 export abstract class Composite {
   abstract readonly parts: readonly (Uint8Array | undefined)[];
+  /**
+   * Calls `isolate` on the objects that it holds, to hide additions to `Object.prototype` from
+   * them.
+   */
+  abstract isolate(): void;
+}
+
+/**
+ * Hides additions to `Object.prototype` from a value. It runs on every access, because the addition
+ * may have come after the record was cached.
+ */
+function isolated<Value>(value: Value): Value {
+  if (!isExtended) return value;
+  if (value instanceof Composite) value.isolate();
+  return isolate(value);
 }
 
 export class Records {
@@ -103,7 +119,7 @@ export class Records {
     // A command reads dozens of records, so a cache hit makes no further calls. In a process that
     // V8 has not optimized yet, those calls would be a fifth of all that a workflow makes.
     const { value } = this.#young.get(key) ?? this.#load(key);
-    return value as Value | undefined;
+    return (isExtended ? isolated(value) : value) as Value | undefined;
   }
 
   body(key: ByteString): Uint8Array | undefined {
@@ -115,7 +131,7 @@ export class Records {
     const cached = this.#young.get(key) ?? this.#load(key);
     if (cached.dirtyAt !== clean && addedBytes === 0) this.changes++;
     else this.#changed(cached, addedBytes);
-    return cached.value as Value;
+    return (isExtended ? isolated(cached.value) : cached.value) as Value;
   }
 
   /** Takes ownership of `value` and `body`. */
@@ -135,7 +151,7 @@ export class Records {
     const cached = this.#load(key);
     cached.value = value;
     cached.body = undefined;
-    return value;
+    return isolated(value);
   }
 
   delete(key: ByteString): void {
@@ -298,7 +314,7 @@ export class Records {
     cached.value = value;
     cached.body = body;
     cached.isCold = false;
-    return value;
+    return isolated(value);
   }
 
   #changed(cached: Cached, addedBytes: number): void {
