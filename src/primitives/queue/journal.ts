@@ -80,6 +80,8 @@ export interface Journal {
     | undefined;
   /** The `order` of each race, and of each failed step in a branch, that a retry runs again. */
   reruns?: number[] | undefined;
+  /** For a child that has continued as new: the checksum of its first payload, and that `generation`. */
+  origin?: { readonly checksum: number; readonly generation: string | undefined };
   /** The name and idempotency key of each event received, to drop duplicate `send()` calls. */
   sent?: [name: string, key: string][];
   /** The handler caught the failures of steps up to this `order`, and continued. */

@@ -13,34 +13,17 @@ import {
 } from './journal.ts';
 import { type Item, setFailure } from './lifecycle.ts';
 import type { RecordItem } from './queue-state.ts';
-import { addSize, groupPath, groupsOf, labelOf, type Step } from './step-record.ts';
+import { cutsOf, stepsFrom } from './rewind-cut.ts';
+import { addSize, groupPath, type Step } from './step-record.ts';
 
 /** @throws QuorateError `invalid-name` */
 export function checkRewind(items: Items, item: RecordItem, from: string | undefined): void {
   if (from === undefined || from === item.failedStep) return;
-  if (cutOf(stepsOf(items, item), from) >= 0) return;
+  if (cutsOf(stepsOf(items, item), from).length > 0) return;
   throw new QuorateError(
     'invalid-name',
     `item "${toText(item.id)}" has no step "${from}" to retry from: get() lists its steps`,
   );
-}
-
-/** The index of the latest step named `from`, or of the first step in the latest race or map of that name. */
-function cutOf(steps: readonly Step[], from: string | undefined): number {
-  if (from === undefined) return -1;
-  const groupIn = (step: Step): string | undefined =>
-    groupsOf(step).findLast(({ path, parent }) => {
-      const occurrence = Number(path.slice(path.lastIndexOf('/') + 1));
-      return path === groupPath({ name: from, occurrence, branch: parent || undefined });
-    })?.path;
-  const isNamed = (step: Step): boolean => step.name === from || labelOf(step) === from;
-  const at = steps.findLastIndex((step) => isNamed(step) && step.kind !== 'patch');
-  if (at >= 0 && steps[at]!.kind !== 'race') return at;
-  const last = at < 0 ? steps.findLast(groupIn) : undefined;
-  const path = at < 0 ? last && groupIn(last) : groupPath(steps[at]!);
-  const first =
-    path === undefined ? -1 : steps.findIndex(({ branch }) => branch?.startsWith(`${path}/`));
-  return first < 0 ? at : first;
 }
 
 /** Applies {@link planRewind}. Call it once the item has left the failed state. */
@@ -65,7 +48,7 @@ export function rewind(items: Items, item: RecordItem, from: string | undefined)
 
 /**
  * What a retry removes so that it runs again: failed steps, unless the handler caught the failure and
- * went on; the step named `from` and all later ones; and what a removed race had stopped.
+ * went on; the step named `from` and what followed it; and what a removed race had stopped.
  */
 export function planRewind(
   items: Items,
@@ -81,22 +64,23 @@ export function planRewind(
   // A queue that is not a workflow records no failed steps. If `from` names the step that failed,
   // nothing was recorded after it, so nothing is cut.
   const isUnrecorded = from === failedStep && !steps.some(({ failure }) => failure !== undefined);
-  const cut = isUnrecorded ? -1 : cutOf(steps, from);
-  const cutSteps = cut < 0 ? [] : steps.slice(cut);
+  const cuts = isUnrecorded || from === undefined ? [] : cutsOf(steps, from, journal.reruns);
+  const cutSteps = stepsFrom(steps, cuts);
+  const [named, later] = [new Set(cuts.map(({ at }) => steps[at])), new Set(cutSteps)];
   const cutOrders = new Set(cutSteps.map(({ order }) => order));
-  const isReopened = (step: Step, at: number): boolean =>
-    step.kind === 'race' && (reruns.has(step.order) || (cut >= 0 && at >= cut));
+  const isReopened = (step: Step): boolean =>
+    step.kind === 'race' && (reruns.has(step.order) || later.has(step));
   const reopened = new Set<string | undefined>(steps.filter(isReopened).map(groupPath));
   for (const step of steps.toReversed())
     if (step.kind === 'race' && reopened.has(step.lostIn)) reopened.add(groupPath(step));
   const kept: Step[] = [];
   const removed: Step[] = [];
-  for (const [at, step] of steps.entries()) {
+  for (const step of steps) {
     const { kind, name, occurrence, startedMs, failure, child, order, stoppedBy, branch, lostIn } =
       step;
     // A patch is kept, so that a run stays with the code that it chose.
     const isCut =
-      kind !== 'patch' && (at === cut || (cut >= 0 && at > cut && stoppedBy === undefined));
+      kind !== 'patch' && (named.has(step) || (later.has(step) && stoppedBy === undefined));
     // A step that began before the handler last caught a failure was left behind, like the other
     // members of a rejected `Promise.all`. Nothing awaits it now, so it is not rerun if it failed.
     const isLeft = (step.caught ?? 0) < caught && name !== failedStep;
@@ -112,9 +96,7 @@ export function planRewind(
         ? isUncaught
         : (name === failedStep && isUncaught) || cutOrders.has(stoppedBy);
     const isRerun =
-      (failure !== undefined && (isCut || isNeeded)) ||
-      reopened.has(lostIn) ||
-      isReopened(step, at);
+      (failure !== undefined && (isCut || isNeeded)) || reopened.has(lostIn) || isReopened(step);
     if (!isCut && !isRerun) {
       kept.push(step);
       continue;

@@ -1,4 +1,5 @@
 /** The store operations that end a run with steps, and account for the events that it has not consumed. */
+import { crc32c } from '../../base/crc32c.ts';
 import { applyChanges, changesShape } from '../changes.ts';
 import * as is from '../shape.ts';
 import { requireBlobs, rule } from '../view.ts';
@@ -7,6 +8,7 @@ import {
   addEventSize,
   editJournal,
   findStep,
+  type Journal,
   journalOf,
   type StoredEvent,
   stepsOf,
@@ -78,6 +80,7 @@ export const continueRun = rule({
     applyChanges(view, changes, blobs.slice(0, -1), true);
     const events = unconsumed(layout, item, args);
     const { sent = [], lingerMs } = journalOf(layout, item) ?? {};
+    const origin = originOf(layout, item);
     const { id, priority, group, trace, attemptsMax } = item;
     layout.remove(item);
     const pushed = { id, priority, group, trace, attemptsMax, ifExists: 'replace' } as const;
@@ -101,10 +104,17 @@ export const continueRun = rule({
     for (const event of events) journal.events.push(event);
     journal.sent = sent.slice(first);
     if (lingerMs !== undefined) journal.lingerMs = lingerMs;
+    if (origin !== undefined) journal.origin = origin;
     next.pagedBytes = keysSize;
     return true;
   },
 });
+
+function originOf(layout: RecordLayout, item: RecordItem): Journal['origin'] {
+  const { origin } = journalOf(layout, item) ?? {};
+  if (origin !== undefined || item.invokedBy === undefined) return origin;
+  return { checksum: crc32c(layout.bodyOf(item)!), generation: item.generation };
+}
 
 /** The item, if this claim suspended it and no worker has started it since. */
 function suspendedBy(layout: RecordLayout, { id, token }: { id: string; token: number }) {

@@ -1,6 +1,7 @@
 /** Decides whether `run.invoke()` pushes a child, resumes one, or only waits for an existing item. */
 import { compareBytes } from '../../base/compare-bytes.ts';
-import { editJournal, openSteps, touchStep } from './journal.ts';
+import { crc32c } from '../../base/crc32c.ts';
+import { editJournal, journalOf, openSteps, touchStep } from './journal.ts';
 import { type Push, push } from './push.ts';
 import type { RecordItem } from './queue-state.ts';
 import type { RecordLayout } from './record-layout.ts';
@@ -25,9 +26,10 @@ export function startChild(
   const action = known === undefined ? 'push' : actionFor(children, known, request);
   if (action === 'resume') resume(children, known!);
   if (action !== 'push') return action === 'resume';
+  const first = known && (journalOf(children, known)?.origin ?? known);
   push(children.view, { ...item, ifExists: known && 'replace' }, body);
   // Idempotency keys stay the same through a retry.
-  if (known !== undefined && isRerun) children.find(item.id)!.generation = known.generation;
+  if (first !== undefined && isRerun) children.find(item.id)!.generation = first.generation;
   return true;
 }
 
@@ -42,7 +44,10 @@ function actionFor(
   if (state === 'completed') return isCut && result === '' ? 'push' : 'wait';
   if (state !== 'failed' && state !== 'cancelled') return 'wait';
   const stored = children.bodyOf(child);
-  const isOutdated = stored === undefined || (isCut && compareBytes(stored, body) !== 0);
+  if (stored === undefined) return 'push';
+  const { origin } = journalOf(children, child) ?? {};
+  const isOutdated =
+    isCut && (origin ? origin.checksum !== crc32c(body) : compareBytes(stored, body) !== 0);
   return isOutdated || (state === 'cancelled' && !isOrphan) ? 'push' : 'resume';
 }
 

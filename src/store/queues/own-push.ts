@@ -2,6 +2,8 @@
 import { warnOnce } from '../../base/warnings.ts';
 import type { ClaimRef } from '../../primitives/queue/lifecycle.ts';
 import type { EncodedWrites } from '../keys/write-buffer.ts';
+import { callContexts } from '../workflows/call-context.ts';
+import type { ItemOptions } from './options.ts';
 import type { QueueContext } from './queue-context.ts';
 
 export function warnAboutOwnPush(
@@ -12,6 +14,24 @@ export function warnAboutOwnPush(
   if (!pushes.some((push) => push.id === id && push.queue === queue && !push.ifExists)) return;
   warnOnce(
     `a handler of queue "${name}" pushed an item with its own id, which does nothing: pass ifExists: 'replace' to run it after the current one`,
+    core.logger,
+  );
+}
+
+/**
+ * The same for `push()` and `pushMany()`, whose caller is known only inside a step. Elsewhere, a push
+ * without a delay may be a harmless duplicate, but one that asks for a later run loses that run.
+ */
+export function warnAboutRunningId(
+  { core, name }: QueueContext,
+  id: string,
+  options: ItemOptions,
+): void {
+  if (options.id === undefined || options.ifExists !== undefined) return;
+  if (!options.delayMs && !options.runAt && callContexts.current?.step === undefined) return;
+  if (![...core.workers].some((isRunning) => isRunning(name, id))) return;
+  warnOnce(
+    `a push to queue "${name}" does nothing, because this process is running the item with its id: a handler that pushes its own id must pass ifExists: 'replace'; if this is intended, pass ifExists: 'ignore'`,
     core.logger,
   );
 }

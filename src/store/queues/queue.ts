@@ -77,6 +77,7 @@ import {
   type SendOptions,
   strictly,
 } from './options.ts';
+import { warnAboutRunningId } from './own-push.ts';
 import { PendingPush } from './pending-push.ts';
 import { purgeQueue } from './purge.ts';
 import { describePush } from './push-args.ts';
@@ -145,6 +146,7 @@ export class Queue<Value, Given = Value> {
         checkOptions(options, pushOptionNames, this.#isStrict());
         const context = this.#context;
         const described = describePush(context, options, this.#leniently);
+        warnAboutRunningId(context, described.id, options);
         const body = encodeForCall(this.#format, value, context.core.executor.cluster);
         return new PendingPush(context, described, options).start(body, this.#settings);
       }),
@@ -172,7 +174,9 @@ export class Queue<Value, Given = Value> {
             'an object such as { value, id, priority, group, delayMs }',
           );
         const { value, ...itemOptions } = item;
-        return writes.push<Given>(this, value, itemOptions);
+        const id = writes.push<Given>(this, value, itemOptions);
+        warnAboutRunningId(this.#context, id, itemOptions);
+        return id;
       });
       return this.#pushAll(ids, buffer.encode(), options);
     };

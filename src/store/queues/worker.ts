@@ -98,6 +98,9 @@ export class Worker implements AttemptOwner {
     const unregister = core.tasks.onGraceEnd(() =>
       Promise.all([...this.#attempts].map((attempt) => attempt.handBack())),
     );
+    const isRunning = (queue: string, id: string): boolean =>
+      queue === name && [...this.#attempts].some((each) => each.id === id && each.undecided);
+    core.workers.add(isRunning);
     const task = { action: 'claim queue items', fields: { queue: name }, signal: this.#quit };
     while (!this.#quit.aborted) {
       if (this.#freeSlots() > 0) await core.client.persist(task, () => this.#round());
@@ -108,6 +111,7 @@ export class Worker implements AttemptOwner {
     const isBusy = ({ undecided, session }: ItemAttempt): boolean => undecided || session.alive;
     while ([...this.#attempts].some(isBusy)) await this.#nextChange();
     this.keptRuns.clear();
+    core.workers.delete(isRunning);
     unregister();
     this.#unlistenSession();
   }

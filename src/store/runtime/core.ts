@@ -49,6 +49,8 @@ export class Core {
    * A mutex for running an item that has crashed several times, so only one such item runs at once.
    */
   readonly quarantine = { taken: false };
+  /** Each worker of this store, as a test of whether it is running an item. */
+  readonly workers = new Set<(queue: string, id: string) => boolean>();
   /** Failed attempts of this instance by queue, for the metrics. */
   readonly failedAttempts = new Map<string, number>();
   /** By workflow: executions whose code did not match their history, and events that no wait took. */

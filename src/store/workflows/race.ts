@@ -2,6 +2,7 @@
  * `run.race()`. The first branch to settle wins, which the order of outcomes decides. The race returns
  * once the store has its winner, and nothing of the other branches is running.
  */
+import { QuorateError } from '../../base/errors.ts';
 import { wrongValue } from '../../base/known-options.ts';
 import { decideRace, type Loser, losersPerCall } from '../../primitives/queue/branch-rules.ts';
 import { groupPath, keyOf, labelOf, refOf, type Step } from '../../primitives/queue/step-record.ts';
@@ -9,7 +10,6 @@ import { whenStopped } from '../../primitives/queue/wind-down.ts';
 import { escaped } from '../key-layout.ts';
 import { describeError, hasCode } from '../runtime/failures.ts';
 import { lockScopes } from '../runtime/lock-scopes.ts';
-import { checkWork } from '../runtime/task-tracker.ts';
 import { Branch, type Call, type Outcome } from './branch.ts';
 import { runBranch } from './call-context.ts';
 import { recordFailure, reviveFailure } from './recorded-failure.ts';
@@ -31,7 +31,9 @@ export function planRace(runner: StepRunner, given: Record<string, () => unknown
     throw wrongValue('branches', given, 'an object with at least one function');
   for (const [key, work] of entries) {
     escaped(key);
-    checkWork(work);
+    if (typeof work === 'function') continue;
+    const text = `branch "${key}" of a race must be a function, not ${typeof work}: write ${key}: () => run.step(…), so that the race can start and stop it`;
+    throw new QuorateError('invalid-config', text);
   }
   let race: Race;
   return {

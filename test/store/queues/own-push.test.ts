@@ -19,6 +19,12 @@ it.each<[string, number, Handler]>([
     0,
     ({ id, writes }, own) => writes.push(own, 0, { id, ifExists: 'replace', ...later }),
   ],
+  ['its own id directly', 1, ({ id }, own) => own.size().then(() => own.push(0, { id, ...later }))],
+  ['its own id in a batch', 1, ({ id }, own) => own.pushMany([{ value: 0, id, ...later }])],
+  ['its own id directly in a step', 1, ({ id, step }, own) => step('s', () => own.push(0, { id }))],
+  ['a declared duplicate', 0, ({ id }, own) => own.push(0, { id, ifExists: 'ignore', ...later })],
+  ['another id directly', 0, (_, own) => own.push(0, { id: 'c', ...later })],
+  ['its id directly to another queue', 0, ({ id }, _, other) => other.push(0, { id, ...later })],
   ['another id', 0, ({ writes }, own) => writes.push(own, 0, { id: 'c', ...later })],
   ['its id to another queue', 0, ({ id, writes }, _, other) => writes.push(other, 0, { id })],
 ])('two handlers that push %s cause %i warnings', async (_, count, handler) => {
@@ -31,4 +37,17 @@ it.each<[string, number, Handler]>([
   expect(t.cluster.lines.map(({ text }) => text)).toEqual(
     Array(count).fill(expect.stringMatching(/queue "q".*its own id.*ifExists: 'replace'/)),
   );
+});
+
+it('a producer that repeats the push of a running item causes no warning', async () => {
+  captureWarnings();
+  const t = rig();
+  const queue = t.store.queue<unknown>('q');
+  await queue.push(0, { id: 'a' });
+  void queue.work(() => t.sleep(100));
+  await t.pass(50);
+  await queue.push(0, { id: 'a' });
+  await t.pass(100);
+  await queue.push(0, { id: 'a', ...later });
+  expect(t.cluster.lines).toEqual([]);
 });

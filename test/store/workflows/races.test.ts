@@ -268,3 +268,10 @@ it('a native race has the same winner on replay when its step is recorded just a
   await t.within(2_000, t.flow.result('a'));
   expect(new Set(t.seen)).toEqual(new Set(['deadline']));
 });
+
+it('a race that is given a promise names the branch and the fix', async () => {
+  const t = await running((run) => run.race('r', { late: run.sleep('s', 10) as never }), {
+    attempts: 1,
+  });
+  expect((await t.item()).error).toMatch(/branch "late" .* write late: \(\) =>/);
+});
