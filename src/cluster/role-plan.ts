@@ -91,7 +91,8 @@ export function nextRoleAction(view: RoleView): RoleAction | undefined {
 
 function takeoverStep(view: RoleView, { takeover, epoch }: ClusterRecord): RoleAction | undefined {
   const { by, evicted } = takeover!;
-  if (by !== view.self) return undefined;
+  // Not only the winner: a slow takeover can arrive after another member has become its partner.
+  if (evicted === view.self) return undefined;
   if (view.members.some(({ id }) => id === evicted))
     return { type: 'assign', voters: [by], isLeased: view.roles.isLeased === true, evicted };
   return view.isSettled ? { type: 'finish-takeover', epoch } : undefined;

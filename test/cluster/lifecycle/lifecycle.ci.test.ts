@@ -1,0 +1,75 @@
+/** Every interleaving of a start, a close and faults, in the lifecycle's pure functions. */
+import { expect, test } from 'vitest';
+import * as changes from '../../../src/cluster/record-changes.ts';
+import { nextRoleAction } from '../../../src/cluster/role-plan.ts';
+import { search } from './search.ts';
+import { initialState, type Rules } from './world.ts';
+
+const rules: Rules = { ...changes, nextRoleAction };
+
+test.each([
+  ['new', 1, 2],
+  [0, 1, 2],
+  [0, 2, 1],
+  [1, 1, 2],
+  [2, 1, 2],
+  [3, 0, 2],
+] as const)(
+  'with %s replicas, %i starts, a close and %i faults, the store is safe and comes back',
+  (running, starts, faults) => {
+    expect(search(rules, initialState(running, starts, faults))).toBeGreaterThan(1_000);
+  },
+);
+
+const waits = /waits for an operator/;
+const unsafe = /may lack writes|without every write|sealed while|second cluster/;
+
+test.each<[string, number, Partial<Rules>, RegExp]>([
+  [
+    'a claim that is confirmed at once',
+    0,
+    {
+      claimed: (found, claim, holder) => changes.confirmed(found, claim, { holder, archive: 'a' }),
+    },
+    waits,
+  ],
+  [
+    'a release that names nobody between one voter and two',
+    1,
+    { released: (found, at, release) => changes.released(found, at, { ...release, keeps: [] }) },
+    waits,
+  ],
+  ['a withdrawal that writes nothing', 0, { withdrawn: () => undefined }, waits],
+  [
+    'voters that are named whatever the revision',
+    1,
+    { named: (found, at, ids) => changes.named(found && { ...found, revision: 0 }, at, ids) },
+    unsafe,
+  ],
+  [
+    'a release that ignores a takeover',
+    2,
+    {
+      released: (found, ...rest) =>
+        changes.released(found && { ...found, takeover: undefined, revision: 0 }, ...rest),
+    },
+    /./,
+  ],
+  [
+    'a change that needs no release',
+    2,
+    { isReleased: () => true, released: () => undefined },
+    unsafe,
+  ],
+  [
+    'a takeover by a member that the record has dropped',
+    1,
+    {
+      takenOver: (found, id, takeover, names) =>
+        changes.takenOver(found && { ...found, sole: takeover.by }, id, takeover, names),
+    },
+    unsafe,
+  ],
+])('the search finds %s', (_, running, bug, violation) => {
+  expect(() => search({ ...rules, ...bug }, initialState(running, 1, 1))).toThrow(violation);
+});
