@@ -236,6 +236,12 @@ async function openShared(options: OpenStoreOptions, needsLastClose: boolean): P
   const backend = await openSharedBackend({
     ...{ ports, directory, name, signal, directoryWaitMs, needsLastClose },
     serveConsoles: (channel, own) => serveConsoles(channel, own, { instance, readPage }),
+    check: async (served) => {
+      if (!hasCluster(options)) return;
+      const { checkVisitor } = await import('./cluster/visitor-check.ts');
+      const { nodePorts } = await import('./platform/node-ports.ts');
+      await checkVisitor(nodePorts({ dataDir, logger: ports.logger }), options, served);
+    },
     open: (own) => openEmbedded({ ...options, ...own, dataDir: directory.dataDir }),
   });
   const store = await storeOn(backend, { ...options, name: instance });

@@ -5,7 +5,8 @@
 import { checkKeys } from './backup-keys.ts';
 import { checkSameBucket } from './bucket-check.ts';
 import type { Finder, FinderInit } from './finder.ts';
-import type { ClusterRecord } from './record.ts';
+import type { ClusterRecord, Endpoint } from './record.ts';
+import { isTransient } from './start-errors.ts';
 
 export class Admission {
   /** The key that the backup was written with: empty for none, and undefined if that is unknown. */
@@ -28,17 +29,35 @@ export class Admission {
     this.#areKeysChecked = true;
   }
 
+  /** Like {@link check}, for a directory's member. Raft alone keeps that safe, so it needs no bucket. */
+  async checkMember(
+    record: ClusterRecord | undefined,
+    name: string,
+    peers: readonly Endpoint[] = [],
+  ): Promise<void> {
+    const { logger, stop } = this.#init;
+    await this.check(record, name, peers).catch((err: unknown) => {
+      if (stop.aborted || !isTransient(err)) throw err;
+      logger.warn({ err }, 'starting without having checked the bucket and the encryption keys');
+    });
+  }
+
   /**
    * Checks the keys, and the bucket if a member responds.
-   * @param own the name of the directory's member, which is not running
+   * @param own the name of this replica's member, which must not be the one to respond
    * @throws QuorateError `wrong-cluster`, `wrong-secret`, or the bucket's error
    */
-  async check(record: ClusterRecord | undefined, own?: string): Promise<void> {
+  async check(
+    record: ClusterRecord | undefined,
+    own?: string,
+    peers: readonly Endpoint[] = [],
+  ): Promise<void> {
     const { ports, logger, access, records, stop } = this.#init;
     const finder = this.#finder;
     if (finder.isProven) return;
     await finder.resolve();
-    const endpoints = finder.endpoints.filter(({ name }) => name !== own);
+    const endpoints =
+      peers.length > 0 ? peers : finder.endpoints.filter(({ name }) => name !== own);
     const check = {
       ports: { ...ports, logger },
       access,

@@ -17,7 +17,7 @@ import type { ClusterRecord } from './record.ts';
 export async function checkKeys(
   access: BucketAccess,
   record: ClusterRecord,
-  { keys, stop }: { readonly keys: readonly string[]; readonly stop: CancelSignal },
+  { keys, stop }: { readonly keys: readonly string[]; readonly stop: CancelSignal | undefined },
 ): Promise<string | undefined> {
   for (const id of [record.archive, record.recovery?.archive ?? []].flat()) {
     const archive = access.archive(id, keys);

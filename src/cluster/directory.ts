@@ -188,7 +188,7 @@ export class ReplicaDirectory {
       const names = await unlessMissing(
         settled<readonly string[]>((done) => disk.list(path, done)),
       );
-      files.push(...(names ?? []).filter(isOwn).map((name) => `${path}/${name}`));
+      files.push(path, ...(names ?? []).filter(isOwn).map((name) => `${path}/${name}`));
     }
     if (setAside !== undefined) this.onSetAside(await setAside([...files, identityPath]));
   }

@@ -128,6 +128,13 @@ export class Manager implements MemberManager {
     return this.#phase.name === 'leaving';
   }
 
+  get isNeeded(): boolean {
+    const { member, bucket } = this;
+    if (bucket === undefined || member.stopped.aborted) return false;
+    const { voters, roles } = member.partnerView(0);
+    return [...voters, ...(roles?.voters ?? [])].includes(member.id);
+  }
+
   get hasCaughtUp(): boolean {
     return this.member.own.hasCaughtUp;
   }

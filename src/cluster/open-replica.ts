@@ -38,13 +38,7 @@ export async function openReplica(
   if (options.name !== undefined && (typeof options.name !== 'string' || options.name === ''))
     throw wrongValue('name', options.name, 'non-empty text, or left out');
   const { logger = ports.logger } = options;
-  const given = options.cluster.bucket || undefined;
-  const use = { isShared: isAuthenticated(options), warn: (text: string) => logger.warn({}, text) };
-  const opened =
-    given === undefined
-      ? undefined
-      : ((await ports.openBucket?.(given, use)) ?? { bucket: given as Bucket, location: 'BUCKET' });
-  const bucket = opened && new BucketAccess(opened, ports);
+  const bucket = await openClusterBucket(ports, options);
   const access = await accessOf(options, bucket, parts.stop);
   const directory = settings.isClient ? undefined : await ReplicaDirectory.open(ports);
   const records = bucket && new RecordRepository(bucket);
@@ -58,6 +52,20 @@ export async function openReplica(
     directory,
     records,
   });
+}
+
+export async function openClusterBucket(
+  ports: ClusterPorts,
+  options: ClusterMemberOptions,
+): Promise<BucketAccess | undefined> {
+  const { logger = ports.logger } = options;
+  const given = options.cluster.bucket || undefined;
+  const use = { isShared: isAuthenticated(options), warn: (text: string) => logger.warn({}, text) };
+  const opened =
+    given === undefined
+      ? undefined
+      : ((await ports.openBucket?.(given, use)) ?? { bucket: given as Bucket, location: 'BUCKET' });
+  return opened && new BucketAccess(opened, ports);
 }
 
 async function accessOf(

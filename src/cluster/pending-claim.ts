@@ -49,7 +49,8 @@ export class PendingClaim {
       if (this.state === 'won' || this.state === 'lost') return;
       this.state = 'in-doubt';
       const record = await lease.renewWith(view, (found) => {
-        const next = confirmed(found, claim, { holder: member.entry, archive: this.archive });
+        const upgraded = found && view.isUpgraded ? { ...found, isUpgraded: true } : found;
+        const next = confirmed(upgraded, claim, { holder: member.entry, archive: this.archive });
         return (isAlone && named(next, { clusterId: claim.clusterId, revision }, voters)) || next;
       });
       await this.#settle(record);

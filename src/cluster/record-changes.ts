@@ -296,6 +296,8 @@ export function restored(found: Found, planned: ClusterRecord, next: Replacement
     recovery,
     formerArchives: [...formerArchives, ...replaced],
     revision: 0,
+    // An earlier state may predate the upgrade, and be wanted for a rollback.
+    isUpgraded: recovery.atMs === undefined ? found.isUpgraded : undefined,
     startHoldMs: longest(found.startHoldMs, hasExpired ? undefined : lease?.durationMs),
     sessionHoldMs: longest(found.sessionHoldMs, lease?.sessionTtlMs),
   };

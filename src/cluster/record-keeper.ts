@@ -199,9 +199,11 @@ export class RecordKeeper {
     const isOwn = ({ id }: { readonly id: MemberId }) => id === own.id;
     const isListed = record.members.find(isOwn)?.address === own.address;
     const kept = record.members.filter(({ id }) => !removed.includes(id));
-    if (isListed && kept.length === record.members.length) return undefined;
+    const isUpgraded = member.knows('release-0.5') || record.isUpgraded;
+    const isCurrent = kept.length === record.members.length && isUpgraded === record.isUpgraded;
+    if (isListed && isCurrent) return undefined;
     if (removed.includes(own.id)) return undefined;
-    return { ...record, members: [...kept.filter((each) => !isOwn(each)), own] };
+    return { ...record, isUpgraded, members: [...kept.filter((each) => !isOwn(each)), own] };
   }
 
   /**

@@ -115,6 +115,8 @@ export interface ClusterRecord {
    */
   readonly takeover?: { readonly by: MemberId; readonly evicted: MemberId } | undefined;
   readonly lease?: Lease | undefined;
+  /** The store has activated release 0.5. */
+  readonly isUpgraded?: boolean | undefined;
   /** After an operator's restore: how long the replaced cluster may still serve under its lease. */
   readonly startHoldMs?: number | undefined;
   /** How long sessions of a replaced cluster may outlive its lease. None is granted until then. */
@@ -150,7 +152,8 @@ interface Stored extends ClusterRecord {
 }
 
 export const recordKey = 'cluster.json';
-const recordFormat = 1;
+/** Release 0.4 reads only format 1. It would claim a backup of 0.5 before it finds that it cannot run it. */
+const recordFormat = 2;
 const conflictsMax = 20;
 
 /** The record of a store's first epoch. */
@@ -209,7 +212,8 @@ export class RecordRepository {
       const found = await this.#fetch(route, signal);
       const changed = change(found?.record);
       if (changed === undefined) return found?.record;
-      const next = { ...changed, format: recordFormat, serial: (found?.record.serial ?? 0) + 1 };
+      const format = changed.state === 'sealed' && changed.isUpgraded === true ? recordFormat : 1;
+      const next = { ...changed, format, serial: (found?.record.serial ?? 0) + 1 };
       if (!(await route.swap(encodeJson(next), found?.version, signal))) continue;
       this.#note(next);
       return next;

@@ -137,6 +137,13 @@ export class ClusterReplica {
     }
   }
 
+  /** Makes up for the checks of a member that has resumed while no other one responded. */
+  async checkResumed({ member }: ManagedMember): Promise<void> {
+    const { records } = this.#init;
+    if (records?.access.isHealthy === true && member.members().length > 1)
+      await this.#admission.checkMember(records.latest, member.name, this.#running!.peers);
+  }
+
   /** Closes the connection as a client, which a member that has caught up no longer needs. */
   releaseConnection(): Promise<void> {
     return this.#finder.releaseConnection();
@@ -219,14 +226,7 @@ export class ClusterReplica {
     });
     switch (action.type) {
       case 'resume':
-        await this.#admission.check(record, action.identity.name).catch((err: unknown) => {
-          // Raft alone keeps an existing member safe, so an outage must not keep it from starting.
-          if (stop.aborted || !isTransient(err)) throw err;
-          logger.warn(
-            { err },
-            'starting without having checked the bucket and the encryption keys',
-          );
-        });
+        await this.#admission.checkMember(record, action.identity.name);
         return this.#resume(action.identity, local.marker);
       case 'claim':
         await this.#admission.checkKeys(record);

@@ -68,7 +68,8 @@ export async function prepareSeal(
 
 async function seal(init: SealInit, backup: Seal | undefined): Promise<void> {
   const { ports, member, records, record: own, deadlineMs } = init;
-  const change: RecordChange = (found) => sealed(found, own, backup);
+  const isUpgraded = member.knows('release-0.5') || undefined;
+  const change: RecordChange = (found) => sealed(found && { ...found, isUpgraded }, own, backup);
   const timeoutMs = deadlineMs - member.nowMs();
   const record = await withTimeout(ports.clock, { timeoutMs }, async (signal) => {
     for (let attemptMs = firstAttemptMs; ; attemptMs *= 2) {

@@ -118,6 +118,7 @@ class Clustered {
       if (bucket?.firstBackup.barsEntry === true) await activateNativeCommands(kv);
       const holdMs = bucket?.keeper.records.latest?.sessionHoldMs;
       if (holdMs !== undefined && !bucket!.isConfirmed) await endRestoredSessions(kv);
+      await this.#replica!.checkResumed(managed);
       this.backend.use(local);
       await this.#dropRemote();
       const hasDuties = bucket !== undefined && (!bucket.isConfirmed || bucket.firstBackup.isDue);

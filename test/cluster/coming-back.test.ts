@@ -171,6 +171,7 @@ describe('close()', () => {
       call.catch((error) => `${error.code} when ${cluster.record!.state}`);
     const forever = ({ signal }: { signal: AbortSignal }) =>
       new Promise((resolve) => signal.addEventListener('abort', resolve));
+    void store.lock('slow', () => cluster.sleep(3_000));
     void store.lead('l', forever);
     void store.lock('l', forever);
     await cluster.pass(100);

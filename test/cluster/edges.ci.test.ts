@@ -42,35 +42,18 @@ test('a replica may restart a stopped cluster only while the bucket names the ba
   expect(states).toEqual(['lost', 'open']);
 });
 
-test('when two voters with different buckets are partitioned, only one continues alone', async () => {
+test('a voter that restarts with another bucket while its partner is silent never becomes ready', async () => {
   const cluster = new ClusterWorld();
-  await cluster.scaleUp(2);
-  const [first, second] = cluster.voters.sort((a, b) => a.member!.id - b.member!.id) as [
-    Replica,
-    Replica,
-  ];
+  const [first, second] = (await cluster.scaleUp(2)) as [Replica, Replica];
   const listen = `0.0.0.0:${second.member!.address.port}`;
   const bucket = new SimulatedBucket(cluster.world).of(second.name, first.ports!.clock);
   cluster.kill(second);
-  // It starts while no member can check its bucket.
-  cluster.world.network.partition([first.name], [second.name]);
-  cluster.bucket.cutOff.add(first.name);
+  first.node.pause();
   const moved = cluster.start({ listen, cluster: { bucket } }, second);
   await cluster.pass(600);
-  cluster.world.network.heal();
-  cluster.bucket.cutOff.clear();
-  await cluster.run(moved.opened);
-  const leader = first.member!;
-  leader.engine
-    .replica(SYSTEM_GROUP)!
-    .step({ type: 'transfer-leadership', target: moved.member!.id });
-  leader.wake();
-  await cluster.until(() => moved.member!.engine.replica(SYSTEM_GROUP)!.role === 'leader');
-  await cluster.pass(2_000);
-  cluster.world.network.partition([first.name], [moved.name]);
-  const writes = [first, moved].map(({ store }) => store!.put('key', 'x', { timeoutMs: 8_000 }));
-  const outcomes = await cluster.run(Promise.allSettled(writes));
-  expect(outcomes.map(({ status }) => status)).toEqual(['fulfilled', 'rejected']);
+  first.node.resume();
+  await expect(cluster.run(moved.opened)).rejects.toMatchObject({ code: 'wrong-cluster' });
+  await cluster.run(first.store!.put('key', 'x'));
 });
 
 test("a client replica starts no empty store when the only voter and the bucket's cluster record are lost", async () => {

@@ -15,11 +15,20 @@ const recoveryBug = (name: string, firstSeed: number, ...plants: Plant[]): Plant
 });
 
 export const clusterBugs: readonly PlantedBug[] = [
-  bug('confirm a claim that another replica has won', 1, {
-    module: 'cluster/record-changes',
-    find: "if (record.storeId !== storeId)\n        return 'lost';",
-    replace: "if (record.storeId !== storeId)\n        return claimsAfter === 0 ? 'open' : 'lost';",
-  }),
+  bug(
+    'serve after losing the claim',
+    1,
+    {
+      module: 'cluster/replica',
+      find: "if (isHeld && claimState(before, claim) === 'open')",
+      replace: 'if (true)',
+    },
+    {
+      module: 'cluster/pending-claim',
+      find: "claimState(record, claim) === 'won'",
+      replace: 'true',
+    },
+  ),
   bug('restore a record that was not sealed', 1, {
     module: 'cluster/replica',
     find: 'return this.#wait(`the cluster of epoch',
@@ -27,37 +36,37 @@ export const clusterBugs: readonly PlantedBug[] = [
       "await records.update((found) => ({ ...found, state: 'sealed', sealed: { groups: [] } }));\n" +
       'return this.#wait(`the cluster of epoch',
   }),
-  bug('seal without uploading the tail', 1, {
+  bug('seal without uploading the tail', 24, {
     module: 'cluster/manager',
     find: 'groups: await archiver.flush(signal),',
     replace: 'groups: [],',
   }),
-  bug('take over without winning the record', 1, {
+  bug('take over without winning the record', 17, {
     module: 'cluster/record-keeper',
     find: 'const mayNameSole =',
     replace: 'member.standInFor(evicted);\nconst mayNameSole =',
   }),
-  recoveryBug('serve without the lease', 1, {
+  recoveryBug('serve without the lease', 7, {
     module: 'cluster/lease-share',
     find: 'if (nowMs >= this.#share.untilMs)',
     replace: 'if (this.#share.untilMs === 0)',
   }),
-  recoveryBug('count the lease five times as long as the record says', 1, {
+  recoveryBug('count the lease five times as long as the record says', 7, {
     module: 'cluster/lease-holder',
     find: 'const untilMs = sentMs + terms.durationMs',
     replace: 'const untilMs = sentMs + 5 * terms.durationMs',
   }),
   recoveryBug('grant locks while the earlier sessions may be alive', 1, {
-    module: 'cluster/record-changes',
-    find: 'longest(found.sessionHoldMs, lease?.sessionTtlMs)',
-    replace: 'undefined',
+    module: 'cluster/lease-holder',
+    find: 'const isHeld = renewal.record.sessionHoldMs !== undefined;',
+    replace: 'const isHeld = false;',
   }),
   recoveryBug('flush without waiting for the upload', 1, {
     module: 'cluster/flusher',
     find: 'await withTimeout(clock, limits, (signal) => archiver.flush(signal, false));',
     replace: 'archiver.flush(stopped, false).catch(() => {});',
   }),
-  recoveryBug('flush without reporting lost writes', 1, {
+  recoveryBug('flush without reporting lost writes', 35, {
     module: 'store/runtime/unflushed-writes',
     find: 'return lost > after;',
     replace: 'return false;',

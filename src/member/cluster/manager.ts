@@ -53,6 +53,8 @@ export interface MemberManager {
    * error.
    */
   readonly isLeaving: boolean;
+  /** Whether the member votes in a cluster with a bucket, so that it must leave or seal. */
+  readonly isNeeded: boolean;
   /** Whether the member has caught up once since it started. */
   readonly hasCaughtUp: boolean;
   /**

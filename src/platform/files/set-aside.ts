@@ -9,23 +9,26 @@ const folder = 'set-aside';
 
 /**
  * Replaces the directory that was set aside before. If it is interrupted, call it again.
- * @param files the member's files, relative to `root`. While the last one is there, the
- *   move is not complete.
+ * @param files the member's files and folders, relative to `root`. The folders are only created.
+ *   While the last file is there, the move is not complete.
  * @returns the new directory
  */
 export async function setAside(root: string, files: readonly string[]): Promise<string> {
   const target = path.join(root, folder);
   const partial = `${target}.tmp`;
   try {
+    // A move that was complete but not renamed is not the latest any more.
+    if (fs.existsSync(path.join(partial, files.at(-1)!))) await removeTree(partial);
+    await removeTree(target);
     const stores = (await Promise.all(storeFolders.map((name) => storesIn(root, name)))).flat();
     for (const name of [...stores, ...files]) {
-      if (!fs.existsSync(path.join(root, name))) continue;
+      const from = fs.statSync(path.join(root, name), { throwIfNoEntry: false });
       const to = path.join(partial, name);
-      await fs.promises.mkdir(path.dirname(to), { recursive: true });
-      await rename(path.join(root, name), to);
+      if (from === undefined) continue;
+      await fs.promises.mkdir(from.isDirectory() ? to : path.dirname(to), { recursive: true });
+      if (!from.isDirectory()) await rename(path.join(root, name), to);
       await syncDirectory(path.dirname(to));
     }
-    await removeTree(target);
     await rename(partial, target);
     await syncDirectory(root);
     return target;

@@ -265,6 +265,11 @@ export abstract class Backend {
   /** Says that the store is closing, so that its member can give its vote away during the drain. */
   retire(_isRetiring: boolean): void {}
 
+  /** Whether this process's member votes, so that its crash could strand the store. Never rejects. */
+  async isNeeded(): Promise<boolean> {
+    return false;
+  }
+
   /** Calls `listener` once if the backend shuts down by itself. Returns an unsubscribe function. */
   onEnd(_listener: (error: QuorateError) => void): () => void {
     return () => {};

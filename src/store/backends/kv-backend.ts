@@ -155,6 +155,10 @@ export class KvBackend extends Backend {
     return requestFlush((request) => manager.answer(request.subarray(1)), signal);
   }
 
+  override async isNeeded(): Promise<boolean> {
+    return this.#member.manager?.isNeeded === true;
+  }
+
   override onEnd(listener: (error: QuorateError) => void): () => void {
     let wanted = true;
     void this.#member.closed.then((error) => {

@@ -157,6 +157,10 @@ export class SwitchingBackend extends Backend {
     return this.#forward(limits, false, (backend, left) => backend.flush(left));
   }
 
+  override async isNeeded(): Promise<boolean> {
+    return (await this.#current?.isNeeded()) === true;
+  }
+
   override retire(isRetiring: boolean): void {
     this.#owner.retire(isRetiring);
   }

@@ -12,8 +12,7 @@ export function checkWork(work: unknown): void {
   throw new QuorateError('invalid-config', `the handler must be a function, not ${typeof work}`);
 }
 
-/** A handler that outlasts this may be waiting for a call whose rejection is held back. */
-const heldMsMax = 500;
+const voteCheckMs = 50;
 
 export class TaskTracker {
   /** Fires when the store starts to close. Workers and schedules start nothing new after that. */
@@ -86,6 +85,16 @@ export class TaskTracker {
     else this.#held.add(reject);
   }
 
+  /** A running handler may be waiting for a rejection, which can do no harm once the vote is gone. */
+  async #releaseEarly(): Promise<void> {
+    const client = this.#client;
+    for (;;) {
+      await client.rest(voteCheckMs, this.#idle);
+      if (this.#running === 0 || client.closed.aborted) return;
+      if (this.#held!.size > 0 && !(await client.backend.isNeeded())) this.#release();
+    }
+  }
+
   #release(): void {
     for (const reject of this.#held ?? []) reject();
     this.#held?.clear();
@@ -144,11 +153,8 @@ export class TaskTracker {
   /** Signals all handlers and waits up to `graceMs` for them. Resolves to whether all have stopped. */
   async stop(graceMs: number): Promise<boolean> {
     this.ending.fire(new QuorateError('closing', 'the store is closing'));
-    const sliceMs = this.#held === undefined ? graceMs : heldMsMax;
-    for (let leftMs = graceMs; this.#running > 0 && leftMs > 0; leftMs -= sliceMs) {
-      await this.#client.rest(Math.min(leftMs, sliceMs), this.#idle);
-      if (this.#running > 0) this.#release();
-    }
+    if (this.#held !== undefined) void this.#releaseEarly();
+    if (this.#running > 0 && graceMs > 0) await this.#client.rest(graceMs, this.#idle);
     return this.#running === 0;
   }
 

@@ -36,6 +36,8 @@ export interface SharedBackendInit {
    */
   readonly needsLastClose: boolean;
   readonly serveConsoles: ServeConsoles;
+  /** Rejects if this store could not take the directory over from the process that it first uses. */
+  check?(served: History | undefined): Promise<void>;
   open(options: {
     name: string;
     signal: AbortSignal;
@@ -149,8 +151,13 @@ class Participant {
     });
     channel.serve({ ended: (error) => this.#fail(error) });
     this.#lastObstacle = new QuorateError('timeout', 'its log says what it is waiting for');
-    const attached = (): void => {
-      if (!channel.ended.aborted) this.#use(proxy, proxy);
+    const attached = async (): Promise<void> => {
+      try {
+        if (!this.#hasOpened) await this.#init.check?.(proxy.history.current);
+        if (!channel.ended.aborted) this.#use(proxy, proxy);
+      } catch (error) {
+        this.#fail(error);
+      }
     };
     channel.call('attach', undefined).then(attached, () => link.close());
     await fired(lost, this.#left);
@@ -286,6 +293,10 @@ class OwnerProxy extends ProxyBackend {
   /** The member runs in another process. */
   override get memberName(): undefined {
     return undefined;
+  }
+
+  override async isNeeded(): Promise<boolean> {
+    return false;
   }
 
   override get farewellMs(): number {

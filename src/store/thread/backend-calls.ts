@@ -27,6 +27,7 @@ export function serveBackend(channel: WorkerChannel, backend: Backend & HasHisto
     native: (request, limits) => backend.native(request, limits),
     members: (_, limits) => backend.members(limits),
     fault: (_, limits) => backend.fault(limits),
+    isNeeded: () => backend.isNeeded(),
     flush: (_, limits) => backend.flush(limits),
     metrics: () => snapshotOf(backend.metricsRegistry),
   });
@@ -121,6 +122,11 @@ export class ProxyBackend extends Backend {
 
   override flush(limits: AttemptLimits): Promise<boolean> {
     return this.#channel.call('flush', undefined, limits);
+  }
+
+  override isNeeded(): Promise<boolean> {
+    // The call fails only if the member is gone.
+    return this.#channel.call('isNeeded', undefined).catch(() => false);
   }
 
   override retire(isRetiring: boolean): void {

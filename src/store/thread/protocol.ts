@@ -65,6 +65,7 @@ interface WorkerApi extends Calls {
   leave(input: undefined): void;
   native(request: Uint8Array): Uint8Array;
   flush(input: undefined): boolean;
+  isNeeded(input: undefined): boolean;
   retire(isRetiring: boolean): void;
   members(input: undefined): readonly StoreMember[];
   fault(input: undefined): MemberFault | undefined;
