@@ -11,6 +11,8 @@ import { isTransient } from './start-errors.ts';
 export class Admission {
   /** The key that the backup was written with: empty for none, and undefined if that is unknown. */
   backupKey: string | undefined;
+  /** The member has resumed with another bucket location, which no other member has confirmed. */
+  hasMoved = false;
   readonly #init: FinderInit;
   readonly #finder: Finder;
   #areKeysChecked = false;
@@ -54,7 +56,7 @@ export class Admission {
   ): Promise<void> {
     const { ports, logger, access, records, stop } = this.#init;
     const finder = this.#finder;
-    if (finder.isProven) return;
+    if (finder.isProven && !this.hasMoved) return;
     await finder.resolve();
     const endpoints =
       peers.length > 0 ? peers : finder.endpoints.filter(({ name }) => name !== own);
@@ -67,6 +69,7 @@ export class Admission {
       stop,
     };
     const [isSame] = await Promise.all([checkSameBucket(check), this.checkKeys(record)]);
-    finder.isProven = isSame;
+    finder.isProven ||= isSame;
+    if (isSame) this.hasMoved = false;
   }
 }

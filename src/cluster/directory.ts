@@ -66,6 +66,7 @@ export interface LocalState {
 const folder = 'cluster';
 const markerPath = `${folder}/state.json`;
 const bootstrapPath = `${folder}/bootstrap`;
+const bucketPath = `${folder}/bucket`;
 const markerBytesMax = 4096;
 /** Only these are ever deleted, because the directory may hold the application's files too. */
 const memberFiles = [
@@ -191,6 +192,18 @@ export class ReplicaDirectory {
       files.push(path, ...(names ?? []).filter(isOwn).map((name) => `${path}/${name}`));
     }
     if (setAside !== undefined) this.onSetAside(await setAside([...files, identityPath]));
+  }
+
+  /** The location of the bucket that the member was last known to share with the others. */
+  async readBucket(): Promise<string | undefined> {
+    const bytes = await this.#readFile(bucketPath, markerBytesMax);
+    return bytes && new TextDecoder().decode(bytes);
+  }
+
+  async writeBucket(location: string): Promise<void> {
+    if ((await this.readBucket()) === location) return;
+    const bytes = new TextEncoder().encode(location);
+    await settled<null>((done) => this.#ports.disk.writeAtomically(bucketPath, bytes, done));
   }
 
   async isBootstrapRequested(): Promise<boolean> {

@@ -27,11 +27,15 @@ export interface HolderInit {
 }
 
 const retryMsMax = 250;
+const slowRenewalsMax = 5;
 
 export class LeaseHolder {
   readonly #init: HolderInit;
   readonly #notices: Notices;
   #renewal: Renewal | undefined;
+  /** `leaseMs`, unless the bucket is too slow for that. */
+  #durationMs: number;
+  #slowRenewals = 0;
   /** When the next renewal is due; never while one is in progress. */
   #renewsAtMs = 0;
   /** The longest session TTL that a member has asked for, until nobody repeats that. */
@@ -42,6 +46,7 @@ export class LeaseHolder {
   constructor(init: HolderInit) {
     this.#init = init;
     const { member, keeper, leaseMs } = init;
+    this.#durationMs = leaseMs;
     this.#notices = new Notices(keeper.records.access.ports.clock, member.logger, leaseMs / 6);
   }
 
@@ -108,12 +113,24 @@ export class LeaseHolder {
       return next ?? changed;
     });
     if (!isRenewed || record === undefined) return record;
+    this.#checkPace(member.nowMs() - sentMs);
     const untilMs = sentMs + terms.durationMs * (1 - margin);
     this.#renewal = { record, terms, untilMs, steadySinceMs: steadySinceMs ?? member.nowMs() };
     const { sessionHoldMs = Number.POSITIVE_INFINITY } = record;
     if (record.sessionHoldMs === undefined || this.#holdEndsMs === Number.POSITIVE_INFINITY)
       this.#holdEndsMs = member.nowMs() + sessionHoldMs;
     return record;
+  }
+
+  /** A lease that ends before the next renewal arrives would pause the store, and block its rollback. */
+  #checkPace(tookMs: number): void {
+    this.#slowRenewals = 3 * tookMs > this.#durationMs ? this.#slowRenewals + 1 : 0;
+    if (this.#slowRenewals < slowRenewalsMax) return;
+    const { member, leaseMs } = this.#init;
+    this.#slowRenewals = 0;
+    this.#durationMs *= 2;
+    const text = `\`cluster.leaseMs\` is ${leaseMs}, but a renewal takes ${Math.round(tookMs)} ms, so the lease now lasts ${this.#durationMs} ms: raise the option`;
+    member.logger.warn({}, text);
   }
 
   #cover(sessionTtlMs: number): void {
@@ -123,9 +140,9 @@ export class LeaseHolder {
   }
 
   get #terms(): LeaseTerms {
-    const { leaseMs, sessionTtlMs } = this.#init;
+    const { sessionTtlMs } = this.#init;
     return {
-      durationMs: leaseMs,
+      durationMs: this.#durationMs,
       sessionTtlMs: Math.max(sessionTtlMs, this.#longest.sessionTtlMs),
     };
   }

@@ -49,6 +49,7 @@ export interface ManagerInit extends MemberOrigin {
    */
   readonly mustStay: boolean;
   readonly backupKey: string | undefined;
+  mayTakeOver(): boolean;
   /** When this replica stops being new, on the monotonic clock. */
   readonly probationEndsMs: number;
   /** Called with each record that names the member's cluster. */

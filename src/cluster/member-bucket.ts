@@ -42,6 +42,7 @@ export interface MemberBucketInit extends MemberOrigin {
   /** The key of the backup when this replica started: empty for none, undefined if unknown. */
   readonly backupKey: string | undefined;
   isLeaving(): boolean;
+  mayTakeOver(): boolean;
   /** Asks for the next {@link MemberBucket.step} soon. */
   wake(): void;
   longestSessionMs(): Promise<number>;

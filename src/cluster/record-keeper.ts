@@ -31,6 +31,8 @@ export interface KeeperInit {
   readonly storeId: string | undefined;
   /** Whether the store's first backup is still missing. Saved in the directory for restarts. */
   lacksBackup(): boolean;
+  /** False while its bucket may be a copy, through which both of two voters could take over. */
+  mayTakeOver(): boolean;
   /** Whether this member uploads the backup, and the backup is up to date. */
   isBackedUp(): boolean;
   /** Called with each record that names this member's cluster. */
@@ -126,9 +128,10 @@ export class RecordKeeper {
     const { settings } = this.#init;
     const before = this.#partner;
     const isNamed = record?.pair !== undefined || record?.sole !== undefined;
-    this.#partner = isNamed
-      ? failedPartner(member.partnerView(settings.failAfterMs), record)
-      : undefined;
+    this.#partner =
+      isNamed && this.#init.mayTakeOver()
+        ? failedPartner(member.partnerView(settings.failAfterMs), record)
+        : undefined;
     // Reread the record if the leader is gone: it may have just enabled two-voter takeover there.
     if (this.#partner !== before || (this.#hadLeader && !member.hasLeader)) this.wake();
     this.#hadLeader = member.hasLeader;

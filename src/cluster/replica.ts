@@ -139,9 +139,12 @@ export class ClusterReplica {
 
   /** Makes up for the checks of a member that has resumed while no other one responded. */
   async checkResumed({ member }: ManagedMember): Promise<void> {
-    const { records } = this.#init;
-    if (records?.access.isHealthy === true && member.members().length > 1)
+    const { records, directory } = this.#init;
+    if (records === undefined) return;
+    if (member.members().length === 1) this.#admission.hasMoved = false;
+    else if (records.access.isHealthy)
       await this.#admission.checkMember(records.latest, member.name, this.#running!.peers);
+    if (!this.#admission.hasMoved) await directory!.writeBucket(records.access.opened.location);
   }
 
   /** Closes the connection as a client, which a member that has caught up no longer needs. */
@@ -226,6 +229,8 @@ export class ClusterReplica {
     });
     switch (action.type) {
       case 'resume':
+        this.#admission.hasMoved =
+          ((await this.#init.directory!.readBucket()) ?? location) !== location;
         await this.#admission.checkMember(record, action.identity.name);
         return this.#resume(action.identity, local.marker);
       case 'claim':
@@ -423,6 +428,7 @@ export class ClusterReplica {
       records,
       mustStay: onConnection === undefined,
       backupKey: this.#admission.backupKey,
+      mayTakeOver: () => !this.#admission.hasMoved,
       probationEndsMs: this.#startedMs + settings.probationMs,
       onRecord: (record) => this.#follower.continuesWith(record),
       ...origin,

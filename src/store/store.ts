@@ -20,7 +20,7 @@ import {
   type QuotaOptions,
   reset,
 } from './counters/limit.ts';
-import { flushStore } from './flush.ts';
+import { Flushes } from './flush.ts';
 import { healthOf, type StoreHealth } from './health.ts';
 import { keyBytes, namedKey } from './key-layout.ts';
 import { type Format, type FormatLike, type Json, json, text } from './keys/formats.ts';
@@ -90,6 +90,7 @@ export class Store extends Keyspace<string> {
   readonly #closed: Promise<void>;
   #closing: Promise<void> | undefined;
   #registry: Registry | undefined;
+  #flushes: Flushes | undefined;
 
   /** Use `openStore`, `connectStore` or `memoryStore`. */
   constructor(
@@ -460,10 +461,12 @@ export class Store extends Keyspace<string> {
    * resolves at once and promises nothing.
    *
    * @throws QuorateError `writes-lost` if a recovery may have dropped writes of this store that were not
-   *   flushed. That lasts until the store's next write. `timeout`, `aborted`, `closing`
+   *   flushed. Repeat the writes after any error, not only the flush. `timeout`, `aborted`, `closing`
    */
-  flush(options: CallOptions = {}): Promise<void> {
-    return flushStore(this.#core, options);
+  async flush(options: CallOptions = {}): Promise<void> {
+    checkOptions(options, callOptionNames, this.#core.isStrict);
+    this.#flushes ??= new Flushes(this.#core.client);
+    await this.#flushes.flush(options);
   }
 
   /** @internal For the adapters. */

@@ -1,5 +1,5 @@
 /** `recover: 'auto'`, its lease, and `flush()`. */
-import { describe, expect, test } from 'vitest';
+import { describe, expect, test, vi } from 'vitest';
 import { recordKey } from '../../src/cluster/record.ts';
 import { text } from '../../src/store/keys/formats.ts';
 import { ClusterWorld, type Replica, type ReplicaOptions } from './cluster-world.ts';
@@ -236,6 +236,14 @@ describe('the lease', () => {
     expect(await add(cluster, old[0]!)).toBe(5);
   });
 
+  test('that is too short for the bucket is lengthened, with a warning', async () => {
+    const cluster = new ClusterWorld();
+    const replica = await one(cluster, withAuto({ leaseMs: 100 }));
+    await cluster.until(() => cluster.record!.lease!.durationMs > 100);
+    expect(cluster.lines).toContainEqual(expect.stringContaining('`cluster.leaseMs` is 100'));
+    expect(await add(cluster, replica)).toBe(1);
+  });
+
   test('records shorter terms only once the longer ones have run out', async () => {
     const cluster = new ClusterWorld();
     const first = await one(cluster, auto);
@@ -266,6 +274,9 @@ describe('flush()', () => {
     const flushAll = () => Promise.all(all.map(({ store }) => store!.flush()));
     expect(await requestsOf(cluster, flushAll)).toEqual(['swap']);
     expect(await requestsOf(cluster, flushAll)).toEqual([]);
+    const calls = vi.spyOn(all[0]!.backend!, 'flush');
+    await cluster.run(Promise.all(Array.from({ length: 100 }, () => all[0]!.store!.flush())));
+    expect(calls).toHaveBeenCalledOnce();
     for (const replica of all) cluster.kill(replica);
     await cluster.run(cluster.restore());
     expect(await count(cluster, await one(cluster))).toBe(1);

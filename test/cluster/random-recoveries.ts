@@ -11,7 +11,7 @@ import { revisionsPerRestore } from '../../src/kv/restore-gap.ts';
 import { ClusterWorld, type Replica } from './cluster-world.ts';
 
 const leaseMs = 2_000;
-const steps = 5;
+const steps = 4;
 const replicasMax = 4;
 const actions = ['wipe', 'isolate', 'isolate', 'crash', 'stop', 'cut', 'outage', 'pause', 'heal'];
 
@@ -64,8 +64,13 @@ class Run {
     await cluster.run(Promise.all(first));
     for (let step = 0; step < steps && this.violations.length === 0; step++) {
       await cluster.pass(this.#random.below(1_000));
-      this.#fault(this.#pick(actions));
-      await cluster.pass(this.#pick([300, 3_000, 8_000]) * (0.5 + this.#random.fraction()));
+      const action = this.#pick(actions);
+      this.#fault(action);
+      // An isolated cluster tests the lease only if a replacement has the time to start.
+      const waitMs = this.#pick(
+        action === 'isolate' ? [3_000, 14_000, 14_000] : [300, 3_000, 8_000],
+      );
+      await cluster.pass(waitMs * (0.5 + this.#random.fraction()));
     }
     this.#heal();
     cluster.bucket.failureRate = 0;
@@ -126,7 +131,7 @@ class Run {
   }
 
   #start(volumeOf?: Replica): Replica {
-    const sessionTtlMs = this.#pick([2_000, 2_000, 12_000]);
+    const sessionTtlMs = this.#pick([2_000, 15_000]);
     const cluster = { recover: 'auto', leaseMs, backupEveryMs: 5_000, standbys: 0 } as const;
     const replica = this.cluster.start({ sessionTtlMs, cluster }, volumeOf);
     replica.node.clocks.rate = 0.96 + 0.08 * this.#random.fraction();

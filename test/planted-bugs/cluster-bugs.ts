@@ -17,7 +17,7 @@ const recoveryBug = (name: string, firstSeed: number, ...plants: Plant[]): Plant
 export const clusterBugs: readonly PlantedBug[] = [
   bug(
     'serve after losing the claim',
-    1,
+    8,
     {
       module: 'cluster/replica',
       find: "if (isHeld && claimState(before, claim) === 'open')",
@@ -46,12 +46,12 @@ export const clusterBugs: readonly PlantedBug[] = [
     find: 'const mayNameSole =',
     replace: 'member.standInFor(evicted);\nconst mayNameSole =',
   }),
-  recoveryBug('serve without the lease', 7, {
+  recoveryBug('serve without the lease', 1, {
     module: 'cluster/lease-share',
     find: 'if (nowMs >= this.#share.untilMs)',
     replace: 'if (this.#share.untilMs === 0)',
   }),
-  recoveryBug('count the lease five times as long as the record says', 7, {
+  recoveryBug('count the lease five times as long as the record says', 1, {
     module: 'cluster/lease-holder',
     find: 'const untilMs = sentMs + terms.durationMs',
     replace: 'const untilMs = sentMs + 5 * terms.durationMs',
@@ -66,7 +66,7 @@ export const clusterBugs: readonly PlantedBug[] = [
     find: 'await withTimeout(clock, limits, (signal) => archiver.flush(signal, false));',
     replace: 'archiver.flush(stopped, false).catch(() => {});',
   }),
-  recoveryBug('flush without reporting lost writes', 35, {
+  recoveryBug('flush without reporting lost writes', 1, {
     module: 'store/runtime/unflushed-writes',
     find: 'return lost > after;',
     replace: 'return false;',
