@@ -24,6 +24,7 @@ export class Handling<Host extends StepHost & Pick<ItemRun, 'progress'>> {
   /** Created by the first durable call, or for an item that has steps. */
   steps: StepRunner | undefined;
   postponeMs: number | undefined;
+  #hasReturned = false;
   #run: { attempt: number; fencingToken: number } | undefined;
 
   constructor(host: Host) {
@@ -32,6 +33,7 @@ export class Handling<Host extends StepHost & Pick<ItemRun, 'progress'>> {
   }
 
   runner(): StepRunner {
+    if (this.#hasReturned) this.#warnAboutLostWork();
     if (this.steps !== undefined) return this.steps;
     const steps = new StepRunner(this.host);
     this.writes.onWrite = () => {
@@ -59,6 +61,16 @@ export class Handling<Host extends StepHost & Pick<ItemRun, 'progress'>> {
     addCalls(run, context, () => this.runner());
     this.#run = run;
     return withSignal(run, this.signal) as ItemRun;
+  }
+
+  returned(): void {
+    this.#hasReturned = true;
+    if (this.steps?.rules.hasUnfinishedWork) this.#warnAboutLostWork();
+  }
+
+  #warnAboutLostWork(): void {
+    const { context } = this.host;
+    if (context.workflow && !this.steps?.rules.hasRaced) warnAbout(context, 'unawaitedCall');
   }
 
   moveTo(host: Host): void {

@@ -188,6 +188,7 @@ export class ItemAttempt implements StepHost {
       return void this.#decide(() => this.#interruptedOrFailed(error));
     }
     const isDone = outcome !== undefined && postponeMs === undefined;
+    if (isDone) this.#handling.returned();
     if (steps !== undefined) await steps.state.settled('returned');
     if (isSuspended) {
       // The store completes it unless a worker has started it again. Otherwise it must run again.

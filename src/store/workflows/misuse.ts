@@ -13,6 +13,8 @@ const warnings = {
     "uses a step's writes after the step has ended, so they are lost: await that work inside the step",
   ioOutsideStep:
     'awaited something outside a step while a sleep or wait was pending, so that code can run again: move it into run.step()',
+  unawaitedCall:
+    'returned before one of its steps, children, races or maps had ended, so that work is lost: await every call, and use run.map() instead of forEach()',
   lockAroundRetry:
     'holds a lock around a step that must be retried, so the lock is released meanwhile: take it inside one step',
   caughtOnQueue: `went on after a step threw. That step is not recorded, and runs again on resume: ${useWorkflow}`,

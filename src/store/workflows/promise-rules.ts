@@ -20,6 +20,8 @@ import type { StepRecords } from './step-records.ts';
 const holdIdleMsMax = 5_000;
 
 export class PromiseRules {
+  /** Whether a workflow has passed a call to a native race, which has a warning of its own. */
+  hasRaced = false;
   readonly #link: HostLink;
   readonly #open: OpenCalls;
   readonly #records: StepRecords;
@@ -116,6 +118,19 @@ export class PromiseRules {
     });
   }
 
+  /** Whether the handler has begun work that has not ended, and that nothing has made unneeded. */
+  get hasUnfinishedWork(): boolean {
+    return this.#open.all().some((call) => {
+      const isWork = call.ref.kind === 'step' || call.ref.kind === 'race';
+      return isWork && call.branch.lostAt === undefined && !this.isOutrun(call);
+    });
+  }
+
+  /** Whether the handler may be waiting for one of its open calls. */
+  get awaitsCall(): boolean {
+    return this.#open.all().some(({ contender }) => contender.isHandled || contender.hasCallback);
+  }
+
   /** The losers of races that are still running. */
   losers(): Call[] {
     return this.#open
@@ -187,11 +202,13 @@ export class PromiseRules {
       const call = this.#open.get(keyOf(ref));
       if (call?.state === 'held') this.#restart(call);
     };
-    const onRace = (): void =>
+    const onRace = (): void => {
+      this.hasRaced = true;
       warnOnce(
         `workflow "${name}" passes a call to Promise.race or Promise.any, whose losers go on: use run.race(), which stops them`,
         core.logger,
       );
+    };
     state = { tracker: new RaceTracker(onAwaitedAgain, workflow && onRace), named: new Map() };
     this.#branches.set(branch, state);
     return state;

@@ -2,6 +2,7 @@
 import { CancelController } from '../../base/cancel-signal.ts';
 import type { Cancel } from '../../ports/callbacks.ts';
 import { wireDuration } from '../check-number.ts';
+import { isPermanent } from '../queues/item-run.ts';
 import { after } from '../runtime/deadline.ts';
 import type { Branch, Call } from './branch.ts';
 import { callContexts } from './call-context.ts';
@@ -167,12 +168,13 @@ export class RunState {
   }
 
   /**
-   * The handler threw after it was suspended. If a race was open, it was suspended too early. Otherwise
-   * a timeout around the whole handler may have ended it, which must not fail a sleeping run.
+   * The handler threw after it was suspended. It was suspended too early, and runs again, unless a timeout
+   * around the whole handler may have ended it. That must not fail a sleeping run.
    */
   threwLate(err: unknown): void {
     const { context, id } = this.#host;
-    if (this.#overlapped) return this.continued();
+    if (this.#overlapped || isPermanent(err) || !this.#parts.rules.awaitsCall)
+      return this.continued();
     this.forget();
     context.core.logger.warn(
       { queue: context.name, id, err },

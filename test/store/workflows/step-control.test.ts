@@ -3,7 +3,7 @@ import { setTimeout as realSleep } from 'node:timers/promises';
 import { describe, expect, it } from 'vitest';
 import { allFeatures } from '../../../src/base/features.ts';
 import { forgetWarnings } from '../../../src/base/warnings.ts';
-import { memoryStore, type WorkflowRun } from '../../../src/store.ts';
+import { memoryStore, PermanentError, type WorkflowRun } from '../../../src/store.ts';
 import { fail, forever, numbers, whenAborted } from '../support/rig.ts';
 import { ref, StepRig } from '../support/step-rig.ts';
 import { running, workflowRig } from '../support/workflow-rig.ts';
@@ -65,11 +65,43 @@ it.each<[string, (run: WorkflowRun, t: Rig) => unknown]>([
     'after the step has ended',
     (run, t) => run.step('s', ({ writes }) => void t.sleep(5).then(() => writes.put('k', ''))),
   ],
+  ['await every call', (run, t) => void run.step('s', () => t.sleep(5))],
+  ['await every call', (run) => void run.map('m', [1], () => run.sleep('s', 5))],
 ])('a worker warns about misuse: %s', async (text, handler) => {
   forgetWarnings();
   const t = await running(handler);
   await t.within(10, t.flow.result('a'));
   expect(t.cluster.lines.map((line) => line.text)).toEqual([expect.stringContaining(text)]);
+});
+
+it('a worker warns about a call that is made after the handler has returned', async () => {
+  forgetWarnings();
+  const t = await running((run, t) => void t.sleep(5).then(() => run.sleep('s', 1)));
+  await t.pass(10);
+  expect(t.cluster.lines[0]!.text).toContain('await every call');
+});
+
+it.each<[string, (run: WorkflowRun, io: Promise<void>) => unknown]>([
+  [
+    'before it awaits its call',
+    async (run, io) => {
+      const approval = run.waitFor('approval');
+      await io.then(() => Promise.reject(new Error('invalid')));
+      return approval;
+    },
+  ],
+  [
+    'a PermanentError',
+    (run, io) =>
+      Promise.all([
+        run.waitFor('approval'),
+        io.then(() => Promise.reject(new PermanentError('invalid'))),
+      ]),
+  ],
+])('a suspended handler that throws %s fails its item', async (_, handler) => {
+  const t = await running((run, t) => handler(run, t.sleep(100)), { attempts: 1 });
+  await t.pass(1_000);
+  expect(await t.item()).toMatchObject({ state: 'failed', error: 'invalid' });
 });
 
 describe('onCancelled', () => {
