@@ -15,7 +15,7 @@ export interface JournalPart extends Recorded {
   readonly version?: number | undefined;
   readonly epoch?: number | undefined;
   readonly count?: number;
-  /** The last `order` that the handler had when it last suspended, unless it may have done so too early. */
+  /** The last `order` that the handler went on from: to a suspension that was not early, or to a retried step. */
   readonly seen?: number | undefined;
 }
 
@@ -38,7 +38,7 @@ export const readJournal = rule({
     const item = token === undefined ? layout.find(id) : requireClaim(layout, { id, token });
     const journal = item && journalOf(layout, item);
     if (journal === undefined) return { steps: [] };
-    const { pages = [], lingerMs, ended, lost, version, epoch, suspended } = journal;
+    const { pages = [], lingerMs, ended, lost, version, epoch, suspended, passed } = journal;
     const after = known?.ended ?? 0;
     const isNew = ({ order }: Step): boolean => order === undefined || order > after;
     const steps: Step[] = [];
@@ -60,7 +60,7 @@ export const readJournal = rule({
       version,
       epoch,
       count: stepCount(journal),
-      seen: lingerMs === undefined ? suspended?.seen : undefined,
+      seen: (lingerMs === undefined ? suspended?.seen : undefined) ?? passed,
     };
   },
 });

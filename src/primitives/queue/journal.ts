@@ -80,6 +80,8 @@ export interface Journal {
     | undefined;
   /** The `order` of each race, and of each failed step in a branch, that a retry runs again. */
   reruns?: number[] | undefined;
+  /** The handler had gone on from the outcomes up to this `order`, to steps that a retry has removed. */
+  passed?: number;
   /** For a child that has continued as new: the checksum of its first payload, and that `generation`. */
   origin?: { readonly checksum: number; readonly generation: string | undefined };
   /** The name and idempotency key of each event received, to drop duplicate `send()` calls. */

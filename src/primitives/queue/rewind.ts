@@ -36,6 +36,9 @@ export function rewind(items: Items, item: RecordItem, from: string | undefined)
     const left = withoutDeadlines(kept, removed);
     rewriteSteps(items, item, left, steps.reduce(addSize, 0) - left.reduce(addSize, 0));
     forgetEvents(journal, cutSteps);
+    const passed = removed.reduce((max, { order = 0 }) => Math.max(max, order - 1), -1);
+    if (items.view.has('release-0.5') && passed > (journal.passed ?? -1))
+      editJournal(items, item).passed = passed;
   }
   if ((journal.epoch ?? journal.reruns) !== undefined)
     Object.assign(editJournal(items, item), {

@@ -3,7 +3,7 @@ import { describe, expect, it } from 'vitest';
 import { allFeatures } from '../../../src/base/features.ts';
 import { forgetWarnings } from '../../../src/base/warnings.ts';
 import type { WorkflowOptions, WorkflowRun } from '../../../src/store.ts';
-import { forever, numbers, rejects, whenAborted } from '../support/rig.ts';
+import { fail, forever, numbers, rejects, whenAborted } from '../support/rig.ts';
 import { running, workflowRig } from '../support/workflow-rig.ts';
 
 type Rig = ReturnType<typeof workflowRig>;
@@ -64,6 +64,23 @@ describe('patched()', () => {
       expect(await (await deployed(code, {}, stop)).result()).toBe('old step');
     },
   );
+
+  it.each([
+    [undefined, [false, true]],
+    ['quote', [true, true]],
+  ])('stays false before a step that had failed (retry from: %s)', async (from, expected) => {
+    const t = await deployed(
+      async (run, isNew) => {
+        await run.step('quote', () => {});
+        const before = isNew && (await run.patched('before'));
+        await run.step('charge', () => isNew || fail());
+        return [before, await run.patched('after')];
+      },
+      { attempts: 1 },
+    );
+    await t.flow.retry('a', from === undefined ? {} : { from });
+    expect(await t.result()).toEqual(expected);
+  });
 
   it('is true after a step that the new code has dropped', async () => {
     const t = await deployed(async (run, isNew) => {
