@@ -79,6 +79,11 @@ export function withClusterDefaults(
       warnOnce('the option `cluster` is ignored, because it has neither `bucket` nor `dns`');
     return options;
   }
+  // With the name that `share` adds, such a value would be ignored, and each replica would run alone.
+  if (!hasCluster({ ...options, name: '' })) {
+    const text = "`cluster` needs a `bucket` or `dns`, such as { bucket: 's3://my-bucket/shop' }";
+    throw new QuorateError('invalid-config', text, { details: { setting: 'cluster' } });
+  }
   const { strict = true, admits, service } = options;
   // Clients do not share a directory: if one became its owner, no process would run the member.
   if (options.cluster.role === 'client')

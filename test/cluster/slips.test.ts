@@ -127,3 +127,19 @@ test("a registry that was merged while the replica was a client has all of a mem
   await until('samples', async () => /^quorate_backup_age_seconds /m.test(await merged.metrics()));
   expect(warnings.join()).not.toContain('local directory');
 });
+
+test.each([
+  ['cluster', 's3://my-bucket/shop'],
+  ['cluster', { Bucket: './bucket' }],
+  ['cluster', {}],
+  ['cluster', { bucket: 5 }],
+  ['dataDir', undefined],
+  ['dataDir', null],
+  ['dataDir', 5],
+])('a replica with %s: %j is rejected with the name of the option', async (name, value) => {
+  const opening = open({ name: undefined, cluster: { bucket: './bucket' }, [name]: value });
+  await expect(opening).rejects.toMatchObject({
+    code: 'invalid-config',
+    message: expect.stringContaining(name),
+  });
+});

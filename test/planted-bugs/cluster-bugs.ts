@@ -51,17 +51,17 @@ export const clusterBugs: readonly PlantedBug[] = [
     find: 'if (nowMs >= this.#share.untilMs)',
     replace: 'if (this.#share.untilMs === 0)',
   }),
-  recoveryBug('count the lease five times as long as the record says', 1, {
+  recoveryBug('count the lease five times as long as the record says', 3, {
     module: 'cluster/lease-holder',
     find: 'const untilMs = sentMs + terms.durationMs',
     replace: 'const untilMs = sentMs + 5 * terms.durationMs',
   }),
-  recoveryBug('grant locks while the earlier sessions may be alive', 1, {
+  recoveryBug('grant locks while the earlier sessions may be alive', 7, {
     module: 'cluster/lease-holder',
     find: 'const isHeld = renewal.record.sessionHoldMs !== undefined;',
     replace: 'const isHeld = false;',
   }),
-  recoveryBug('flush without waiting for the upload', 1, {
+  recoveryBug('flush without waiting for the upload', 2, {
     module: 'cluster/flusher',
     find: 'await withTimeout(clock, limits, (signal) => archiver.flush(signal, false));',
     replace: 'archiver.flush(stopped, false).catch(() => {});',
