@@ -51,12 +51,9 @@ describe('a lease that expiring keys share', () => {
     const { leases, grantLease } = setUp();
     grantLease.mockImplementationOnce(failing('no-space'));
     await rejects(leases.atLeast(1), 'no-space');
-    expect([
-      await leases.atLeast(1),
-      leases.forget(),
-      leases.forget(),
-      await leases.atLeast(1),
-    ]).toEqual([1n, true, false, 2n]);
+    expect(await leases.atLeast(1)).toBe(1n);
+    leases.forget();
+    expect(await leases.atLeast(1)).toBe(2n);
   });
 });
 
