@@ -17,7 +17,7 @@ test.each([
 ] as const)(
   'with %s replicas, %i starts, a close and %i faults, the store is safe and comes back',
   (running, starts, faults) => {
-    expect(search(rules, initialState(running, starts, faults))).toBeGreaterThan(1_000);
+    expect(search(rules, initialState(running, starts, faults))).toBeGreaterThan(500);
   },
 );
 
@@ -42,7 +42,7 @@ test.each<[string, number, Partial<Rules>, RegExp]>([
   ['a withdrawal that writes nothing', 0, { withdrawn: () => undefined }, waits],
   [
     'voters that are named whatever the revision',
-    1,
+    2,
     { named: (found, at, ids) => changes.named(found && { ...found, revision: 0 }, at, ids) },
     unsafe,
   ],

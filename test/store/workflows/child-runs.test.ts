@@ -149,7 +149,7 @@ describe('run.invoke() in a parent workflow', () => {
       'does not fit',
       'step-limit',
       async (run, { child }) => {
-        for (const _ of numbers(135)) await run.invoke('big', child, 250_000);
+        await Promise.all(numbers(135).map(() => run.invoke('big', child, 250_000)));
       },
     ],
   ])(
