@@ -132,12 +132,16 @@ export class SimulatedFeatures {
       this.#starts.set(item.claim!.token, item);
       if (isPaused && !text.includes('"paused":false'))
         this.#violations.push('a start while paused');
+      // An item that a crash interrupted keeps its group's slot, also against a later, more urgent one.
+      const isAhead = (other: RecordItem): boolean =>
+        other.isSuspect === true ||
+        ((other.priority! - item.priority! || other.sequence - item.sequence) < 0 &&
+          !(item.crashes !== undefined && other.sequence > item.sequence));
       const overtaken = items.find(
-        ({ group, state, sinceMs, priority, sequence }) =>
-          group === item.group &&
-          sinceMs < item.startedMs! &&
-          (state === 'delayed' ||
-            (state === 'waiting' && (priority! - item.priority! || sequence - item.sequence) < 0)),
+        (other) =>
+          other.group === item.group &&
+          other.sinceMs < item.startedMs! &&
+          (other.state === 'delayed' || (other.state === 'waiting' && isAhead(other))),
       );
       if (overtaken !== undefined) this.#violations.push(`${item.id} overtook ${overtaken.id}`);
     }
