@@ -1,6 +1,7 @@
 /**
  * `npm run sim`: sets up the checkout and runs the simulator with the given arguments. `--bugs`
  * injects known bugs one at a time and verifies that each is found; `--cost` reports how quickly.
+ * `--clusters` runs seeds of self-managing clusters.
  */
 import { spawnSync } from 'node:child_process';
 import { join } from 'node:path';
@@ -12,10 +13,14 @@ await setUpOrExit();
 
 const args = process.argv.slice(2);
 const [first = ''] = args;
-const bugsProgram = { '--bugs': programs.plantedBugs, '--cost': programs.plantedBugsCost }[first];
+const testProgram = {
+  '--bugs': programs.plantedBugs,
+  '--cost': programs.plantedBugsCost,
+  '--clusters': programs.clusterSeeds,
+}[first];
 const program =
-  bugsProgram === undefined
+  testProgram === undefined
     ? [join(root, 'dist', 'cli', 'main.js'), 'sim', ...args]
-    : [builtPath(bugsProgram), ...args.slice(1)];
+    : [builtPath(testProgram), ...args.slice(1)];
 const run = spawnSync(process.execPath, program, { cwd: root, stdio: 'inherit' });
 process.exitCode = run.status ?? 1;
