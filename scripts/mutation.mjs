@@ -1,6 +1,6 @@
 /**
- * `npm run mutation -- [--sample N] [--seed TEXT] [PATH…]`: mutation testing of the store with Stryker.
- * Prints the mutants that survive, and fails if fewer than 85 % are killed.
+ * `npm run mutation -- [--scope store|cluster] [--sample N] [--seed TEXT] [PATH…]`: mutation testing
+ * with Stryker. Prints the mutants that survive, and fails if fewer than 85 % are killed.
  */
 import { createHash } from 'node:crypto';
 import { readFileSync } from 'node:fs';
@@ -8,7 +8,7 @@ import { join, relative } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { parseArgs } from 'node:util';
 import { nameOf } from './mutation/sample-checker.mjs';
-import { mutatedFiles } from './mutation/scope.mjs';
+import { scopeNamed } from './mutation/scope.mjs';
 import { loadStryker, strykerFolder } from './mutation/stryker.mjs';
 import { root } from './set-up/root.mjs';
 
@@ -17,15 +17,19 @@ import { root } from './set-up/root.mjs';
 const scoreMin = 85;
 const { values, positionals } = parseArgs({
   allowPositionals: true,
-  options: { sample: { type: 'string' }, seed: { type: 'string', default: String(Date.now()) } },
+  options: {
+    scope: { type: 'string', default: 'store' },
+    sample: { type: 'string' },
+    seed: { type: 'string', default: String(Date.now()) },
+  },
 });
 const size = Number(values.sample ?? Number.POSITIVE_INFINITY);
 if (!(size >= 1)) throw new Error(`--sample is ${values.sample}: it must be 1 or more`);
 
 process.chdir(root);
-const files = mutatedFiles().filter(
-  (file) => positionals.length === 0 || positionals.some((path) => file.startsWith(path)),
-);
+const files = scopeNamed(values.scope)
+  .files()
+  .filter((file) => positionals.length === 0 || positionals.some((path) => file.startsWith(path)));
 if (files.length === 0) throw new Error(`no file in scope starts with ${positionals.join(', ')}`);
 const { Stryker, Instrumenter, vitestPlugin } = await loadStryker();
 
@@ -59,7 +63,7 @@ const results = await new Stryker({
   checkers: ['sample'],
   testRunner: 'vitest',
   vitest: { related: false },
-  buildCommand: `node ${relative(root, fileURLToPath(new URL('./mutation/bundle.mjs', import.meta.url)))}`,
+  buildCommand: `node ${relative(root, fileURLToPath(new URL('./mutation/bundle.mjs', import.meta.url)))} ${values.scope}`,
   ignorePatterns: [
     '/*',
     '!/src',

@@ -5,13 +5,15 @@
 import { writeFileSync } from 'node:fs';
 import { fileURLToPath } from 'node:url';
 import { build } from 'rolldown';
-import { testFiles } from './scope.mjs';
+import { scopeNamed } from './scope.mjs';
 
 // Stryker counts only failed tests, so an error while loading a module must fail a test.
-const suites = testFiles().map(
-  (file) =>
-    `describe('${file}', () => import('./${file}').catch((error) => it('loads', () => { throw error; })));`,
-);
+const suites = scopeNamed(process.argv[2])
+  .tests()
+  .map(
+    (file) =>
+      `describe('${file}', () => import('./${file}').catch((error) => it('loads', () => { throw error; })));`,
+  );
 writeFileSync('suites.mjs', `import { describe, it } from 'vitest';\n${suites.join('\n')}`);
 await build({
   input: 'suites.mjs',

@@ -10,11 +10,9 @@ const filesIn = (/** @type {string} */ folder) =>
     .map((file) => `${folder}/${file.replaceAll('\\', '/')}`)
     .filter((file) => file.endsWith('.ts'))
     .sort();
-const sources = () => ['src/primitives', 'src/store', 'src/kv/store'].flatMap(filesIn);
+const storeSources = () => ['src/primitives', 'src/store', 'src/kv/store'].flatMap(filesIn);
+const clusterSources = () => ['src/cluster', 'src/member/archive'].flatMap(filesIn);
 const isTest = (/** @type {string} */ file) => file.endsWith('.test.ts');
-
-export const mutatedFiles = () =>
-  sources().filter((file) => !isTest(file) && !transports.test(file));
 
 const slowest = [
   'test/store/backends/clustered-world.ci.test.ts',
@@ -39,11 +37,44 @@ const unsuitable = [
 ];
 const isQuickTest = (/** @type {string} */ file) => isTest(file) && !/\.(ci|soak)\./.test(file);
 
-/** The slowest test files come last, because a mutant's run stops at the first failure. */
-export const testFiles = () => [
+const storeTests = () => [
   ...[
-    ...sources().filter((file) => isTest(file) && !transports.test(file)),
+    ...storeSources().filter((file) => isTest(file) && !transports.test(file)),
     ...filesIn('test/store').filter((file) => isQuickTest(file) && !unsuitable.includes(file)),
   ].filter((file) => !slowest.includes(file)),
   ...slowest,
 ];
+
+/** The simulated tests of `cluster`, from the fastest to the slowest. */
+const clusterTests = [
+  ...['probe', 'archive-scale.ci', 'stalled-backup', 'archive-reading', 'directory-takeover'],
+  ...[
+    'safety.ci',
+    'archive',
+    'interrupted-starts',
+    'closing.ci',
+    'restoring',
+    'edges.ci',
+    'scale.ci',
+  ],
+  ...['overlaps.ci', 'starting', 'auto-recovery.ci', 'archive.ci', 'failures.ci', 'coming-back.ci'],
+  ...['slips.ci', 'deploys.ci'],
+].map((name) => `test/cluster/${name}.test.ts`);
+
+/** The slowest test files come last, because a mutant's run stops at the first failure. */
+const scopes = {
+  store: {
+    files: () => storeSources().filter((file) => !isTest(file) && !transports.test(file)),
+    tests: storeTests,
+  },
+  cluster: {
+    files: () => clusterSources().filter((file) => !isTest(file)),
+    tests: () => [...clusterSources().filter(isTest), ...clusterTests],
+  },
+};
+
+/** @param {string | undefined} name */
+export function scopeNamed(name) {
+  if (name === 'store' || name === 'cluster') return scopes[name];
+  throw new Error(`--scope is ${name}: it must be store or cluster`);
+}
