@@ -8,17 +8,25 @@ const states = {
   '-': 'leaving',
   '?': 'silent',
   '!': 'faulty',
+  '~': 'retiring',
 } as const;
 
 /**
- * Parses one word per member: `V` (voter) or `s` (standby), a symbol for its state, and optionally
+ * Parses one word per member: `V` (voter) or `s` (standby), or `N` and `n` on probation, a symbol for its state, and optionally
  * `@ZONE/HOST`. Ids count from 1.
  */
 function members(text: string): MemberView[] {
   return text.split(' ').map((word, at) => {
     const [, role, sign, zone = '', host = `host${at}`] =
-      /^(.)([.?!-]?)(?:@(\w*)(?:\/(\w+))?)?$/.exec(word)!;
-    return { id: at + 1, isVoter: role === 'V', state: states[sign as ''], zone, host };
+      /^(.)([.?!~-]?)(?:@(\w*)(?:\/(\w+))?)?$/.exec(word)!;
+    return {
+      id: at + 1,
+      isVoter: role === 'V' || role === 'N',
+      isNew: role === 'N' || role === 'n',
+      state: states[sign as ''],
+      zone,
+      host,
+    };
   });
 }
 
@@ -35,6 +43,9 @@ test.each([
   ['V V V s', 5, true, [1, 2, 3]],
   ['V V V V V?', 5, false, [1, 2, 3, 4, 5]],
   ['V@a V@a V@b s@a s@c', 3, true, [1, 3, 5]],
+  ['V~ V~ V s', 3, true, [3, 4]],
+  ['V~ s~ V~', 3, true, [1, 3]],
+  ['V- s~', 3, true, [2]],
   ['V@/x V@/x V@/y s@/z', 3, true, [1, 3, 4]],
 ])(
   'from the members "%s", with a target of %i voters (may shrink: %s), chooses the voters %j',
@@ -48,6 +59,18 @@ test.each([
     expect(chooseVoters(after, { voters, mayShrink })).toEqual(expected);
   },
 );
+
+test.each([
+  ['V n n', true, [1, 2]],
+  ['V n n', false, [1, 2, 3]],
+  ['V V n n', true, [1, 2, 3]],
+  ['N n n', true, [1, 2, 3]],
+  ['V N N', true, [1, 2, 3]],
+  ['V V n s', true, [1, 2, 4]],
+  ['V@a V@a V@a n@b', false, [1, 2, 3]],
+])('on probation among "%s" (bucket: %s), the voters are %j', (text, hasBucket, expected) => {
+  expect(chooseVoters(members(text), { voters: 3, mayShrink: true, hasBucket })).toEqual(expected);
+});
 
 const limits = { voters: 3, standbys: 1 };
 

@@ -71,3 +71,112 @@ test('a restore waits out a lease that was not revoked, and an automatic one nee
     recoveries: 1,
   });
 });
+
+const sealed = changes.sealed(running, running, { groups: [] })!;
+const claim = { storeId: 's', clusterId: 8, claimsAfter: 1, archive: 'a' };
+const rival = { ...claim, clusterId: 9 };
+const holder = { id: 1, name: 'n', address: 'n:1' };
+
+test('each change leads to the state that the diagram shows', () => {
+  const claimed = changes.claimed(sealed, claim, holder, undefined);
+  const taken = changes.takenOver(running, 7, takeover, true);
+  const records = [undefined, sealed, claimed, running, taken, changes.revoked(running, running)];
+  expect(records.map(changes.recordState).join()).toBe(
+    'missing,sealed,claimed,running,taking-over,recovering',
+  );
+});
+
+test('a seal names no member, and needs the epoch and backup that were uploaded', () => {
+  expect(sealed).toEqual({
+    ...firstRecord('s', 7, 'a'),
+    revision: 2,
+    state: 'sealed',
+    sealed: { groups: [] },
+  });
+  for (const other of [{ epoch: 2 }, { archive: 'b' }])
+    expect(changes.sealed({ ...running, ...other }, running, undefined)).toBeUndefined();
+});
+
+test('a claim is replaced only on purpose, and withdrawn only by its holder', () => {
+  const claimed = changes.claimed(sealed, claim, holder, undefined)!;
+  expect(claimed).toEqual({ ...sealed, claim: { ...holder, clusterId: 8 } });
+  expect(changes.claimed(claimed, claim, holder, undefined)).toEqual(claimed);
+  expect(changes.claimed(claimed, rival, holder, undefined)).toBeUndefined();
+  expect(changes.claimed(claimed, rival, holder, 8)!.claim!.clusterId).toBe(9);
+  expect(changes.claimed(running, { ...claim, clusterId: 7 }, holder, undefined)).toBeUndefined();
+  expect(changes.claimed(sealed, { ...claim, archive: 'b' }, holder, undefined)).toBeUndefined();
+  expect(changes.withdrawn(claimed, claim)).toEqual(sealed);
+  expect(changes.withdrawn(claimed, rival)).toEqual(claimed);
+  expect(changes.withdrawn(running, claim)).toBeUndefined();
+  expect(changes.withdrawn(undefined, { ...claim, claimsAfter: 0 })).toBeUndefined();
+});
+
+test('the first claim creates a sealed record without a backup', () => {
+  const first = { ...claim, claimsAfter: 0, archive: undefined };
+  const claimed = changes.claimed(undefined, first, holder, undefined);
+  expect(claimed).toMatchObject({
+    epoch: 0,
+    state: 'sealed',
+    archive: 's',
+    recovery: { restores: 0 },
+  });
+  const started = { ...firstRecord('s', 8, 'b'), members: [holder] };
+  for (const found of [claimed, undefined])
+    expect(changes.confirmed(found, first, { holder, archive: 'b' })).toMatchObject(started);
+});
+
+test('one confirmation starts the epoch, with a new revision unless the cluster is the same', () => {
+  const confirm = (found: ClusterRecord | undefined, by = claim) =>
+    changes.confirmed(found, by, { holder, archive: 'a' });
+  const started = confirm({ ...sealed, startHoldMs: 1 });
+  expect(started).toEqual({ ...firstRecord('s', 8, 'a'), epoch: 2, members: [holder] });
+  expect([confirm(started), confirm(started, rival)]).toEqual([undefined, undefined]);
+  expect(confirm(sealed, { ...claim, clusterId: 7 })!.revision).toBe(2);
+});
+
+test('a takeover names its winner only if every member knows that, and happens once', () => {
+  const taken = { ...running, epoch: 2, revision: 3, pair: undefined, takeover };
+  expect(changes.takenOver(running, 7, takeover, false)).toEqual(taken);
+  expect(changes.takenOver(running, 7, takeover, true)).toEqual({ ...taken, sole: 1 });
+  expect(changes.takenOver({ ...taken, sole: 1 }, 7, takeover, true)).toBeUndefined();
+  expect(changes.takenOver(running, 7, { by: 1, evicted: 3 }, true)).toBeUndefined();
+  expect(changes.takeoverFinished(running, at, 1)).toBeUndefined();
+  expect(changes.takeoverFinished(taken, at, 2)).toEqual({ ...taken, takeover: undefined });
+});
+
+test('a release keeps the lease unless it ends it, and the hold on sessions ends once', () => {
+  const released = changes.released(running, at, release);
+  expect(released!.lease).toEqual(lease);
+  expect(changes.isReleased(released, at, { ...release, endsLease: true })).toBe(false);
+  expect(changes.holdEnded({ ...running, sessionHoldMs: 1 }, 7)).toEqual(running);
+  expect(changes.holdEnded({ ...running, sessionHoldMs: 1 }, 8)).toBeUndefined();
+  expect(changes.holdEnded(running, 7)).toBeUndefined();
+});
+
+test('a restore applies only to the record that it was planned from', () => {
+  for (const found of [undefined, sealed, { ...running, epoch: 2 }, { ...running, storeId: 'x' }])
+    expect(changes.restored(found, running, replacement)).toBeUndefined();
+});
+
+test('a restore remembers what it replaces, and an earlier state may predate the upgrade', () => {
+  const loss = { atMs: 1, keptUntilMs: 0 };
+  const older = { id: 'older', restores: 0, replacedMs: 0 };
+  const history = { restores: 2, recoveries: 1, loss, isUpgraded: true, formerArchives: [older] };
+  const found = { ...sealed, ...history, replacedClusters: [11, 12, 13, 14, 15, 16, 17, 18] };
+  const from = (recovery: object) =>
+    changes.restored(found, found, { ...replacement, recovery: { restores: 0, ...recovery } })!;
+  expect(from({})).toEqual({
+    ...firstRecord('s', 0, 'b'),
+    ...{ ...history, restores: 3, epoch: 2, state: 'sealed', recovery: { restores: 0 } },
+    formerArchives: [older, { id: 'a', restores: 2, replacedMs: 1 }],
+    replacedClusters: [12, 13, 14, 15, 16, 17, 18, 7],
+  });
+  const ids = ({ formerArchives }: ClusterRecord) => formerArchives.map(({ id }) => id).join();
+  expect([ids(from({ archive: 'older' })), ids(from({ archive: 'copy' }))]).toEqual([
+    'older,a',
+    'older,a,copy',
+  ]);
+  expect(from({ atMs: 1 }).isUpgraded).toBeUndefined();
+  const again = changes.restored(from({}), from({}), replacement)!;
+  expect(again.replacedClusters).toEqual(from({}).replacedClusters);
+});
