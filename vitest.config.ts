@@ -32,8 +32,8 @@ const computing = [
   'test/machine/world-upgrade.test.ts',
   'src/cluster/*.test.ts',
   'test/cluster/lifecycle/*.test.ts',
-  'test/cluster/{archive*,directory-takeover,probe,restoring,stalled-backup,starting,interrupted-starts}.test.ts',
-  'test/cluster/{auto-recovery,closing,coming-back,deploys,edges,failures,overlaps,scale,seeds,short-runs,slips}.ci.test.ts',
+  'test/cluster/{archive*,directory-takeover,probe,record,restoring,stalled-backup,starting,interrupted-starts}.test.ts',
+  'test/cluster/{auto-recovery,closing,coming-back,deploys,edges,failures,overlaps,safety,scale,seeds,short-runs,slips}.ci.test.ts',
 ];
 /**
  * Tests that open members and servers with real sockets and files. standard-error.test.ts is

@@ -47,7 +47,14 @@ const storeTests = () => [
 
 /** The simulated tests of `cluster`, from the fastest to the slowest. */
 const clusterTests = [
-  ...['probe', 'archive-scale.ci', 'stalled-backup', 'archive-reading', 'directory-takeover'],
+  ...[
+    'record',
+    'probe',
+    'archive-scale.ci',
+    'stalled-backup',
+    'archive-reading',
+    'directory-takeover',
+  ],
   ...[
     'safety.ci',
     'archive',

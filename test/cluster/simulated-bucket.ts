@@ -9,6 +9,8 @@ export class SimulatedBucket {
   readonly memory = new MemoryBucket();
   /** The hosts that cannot reach it; `*` for all. */
   readonly cutOff = new Set<string>();
+  /** The requests of these hosts take effect no earlier than the given time. */
+  readonly heldUntilMs = new Map<string, number>();
   /** The share of requests that fail: before their effect, after it, or with a late effect. */
   failureRate = 0;
   /** Called before a request takes effect. Returning `lost` drops the response. */
@@ -47,7 +49,8 @@ export class SimulatedBucket {
       if (this.cutOff.has(host) || this.cutOff.has('*') || fault === 0) return fail();
       if (fault === 1) fail();
       const delayMs = fault === 1 ? 200 + random.below(3_000) : wayMs();
-      this.#world.after(delayMs, `bucket: ${method}`, () => {
+      const heldMs = Math.max(0, (this.heldUntilMs.get(host) ?? 0) - this.#world.nowMs);
+      this.#world.after(heldMs + delayMs, `bucket: ${method}`, () => {
         const isLost = this.onRequest?.(host, method, key) === 'lost' || fault === 2;
         void effect().then((value) =>
           isLost ? fail() : clock.after(wayMs(), () => resolve(value)),

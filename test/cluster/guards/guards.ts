@@ -1,0 +1,275 @@
+/**
+ * The sentences of the safety arguments, each with its guard and a test that fails without that guard.
+ * catalogue.test.ts checks that all three exist, and removal.soak.test.ts that the test does fail.
+ */
+
+export interface Guard {
+  /** The file whose comments make the argument, below `src/`. */
+  readonly argument: string;
+  /** Words from the sentence. */
+  readonly says: string;
+  /** The guard's file below `src/`, a piece of its text, and what replaces that to remove the guard. */
+  readonly removal: readonly [file: string, find: string, replace: string];
+  /** The test's file, and words from its name. */
+  readonly test: readonly [file: string, name: string];
+}
+
+type Row = [says: string, removal: Guard['removal'], test: Guard['test']];
+
+const argument = (file: string, rows: readonly Row[]): Guard[] =>
+  rows.map(([says, removal, test]) => ({ argument: file, says, removal, test }));
+const testIn = (file: string) => (name: string) => [file, name] as const;
+const codeIn =
+  (file: string) =>
+  (find: string, replace = '') =>
+    [`${file}.ts`, find, replace] as const;
+
+const safety = testIn('test/cluster/safety.ci.test.ts');
+const recovery = testIn('test/cluster/auto-recovery.ci.test.ts');
+const failures = testIn('test/cluster/failures.ci.test.ts');
+const changesTest = testIn('src/cluster/record-changes.test.ts');
+const rolesTest = testIn('src/cluster/role-plan.test.ts');
+
+const changes = codeIn('cluster/record-changes');
+const roles = codeIn('cluster/role-plan');
+const holder = codeIn('cluster/lease-holder');
+const share = codeIn('cluster/lease-share');
+const gate = codeIn('store/backends/lease-gate');
+const messages = codeIn('engine/messages');
+const sealing = codeIn('cluster/sealing');
+const flusher = codeIn('cluster/flusher');
+
+const lease = argument('cluster/lease.ts', [
+  [
+    'knows that it needs the lease before the record has one',
+    roles(' && members.every(({ report }) => report?.revision === roles.revision)'),
+    rolesTest('the lease leaves the record'),
+  ],
+  [
+    'needs it until the record has none',
+    roles('const endsLease = roles.isLeased === true && !isLeased', 'const endsLease = false'),
+    rolesTest('the lease leaves the record'),
+  ],
+  [
+    'Only a leader that has just confirmed its quorum renews',
+    holder('await member.confirmQuorum();'),
+    safety('lost its quorum without knowing it'),
+  ],
+  [
+    'It counts the lease from before its request',
+    holder('const untilMs = sentMs +', 'const untilMs = member.nowMs() +'),
+    safety('ends a tenth early'),
+  ],
+  [
+    'a member counts its share from before its own request',
+    share('untilMs: sentMs + grant.forMs', 'untilMs: member.nowMs() + grant.forMs'),
+    safety('however late the response'),
+  ],
+  [
+    'Both end early',
+    holder('terms.durationMs * (1 - margin);', 'terms.durationMs;'),
+    safety('ends a tenth early'),
+  ],
+  [
+    'checked against that share before it starts',
+    gate('check(false, ttlMsOf(input));'),
+    safety('is checked before a call starts'),
+  ],
+  [
+    'again before it responds',
+    gate("check(name !== 'range', ttlMsOf(result));"),
+    safety('is checked again before a call responds'),
+  ],
+  [
+    'counts from after it read a renewal',
+    codeIn('cluster/auto-recovery')(
+      'const { ports, records, logger, stop } = this.#init;',
+      'const { records, logger, stop } = this.#init; const sentMs = this.#init.ports.clock.monotonicMs(); const ports = { clock: { monotonicMs: () => sentMs } };',
+    ),
+    safety('is watched from after the read'),
+  ],
+  [
+    'a compare-and-swap that fails if there was another',
+    changes(' || !hasSameLease(found, watched)'),
+    changesTest('revoked only if it was not renewed'),
+  ],
+  [
+    'no renewal succeeds after that',
+    changes(" && recordState(record) !== 'recovering'"),
+    changesTest('succeeds only while the cluster owns the record'),
+  ],
+  [
+    'only under a lease that records at least its TTL',
+    share('if (sessionTtlMs === 0) return undefined;', 'return undefined;'),
+    recovery('covers a long session'),
+  ],
+  [
+    'a new lease covers the sessions that exist',
+    holder('if (isFirst) this.#cover(await this.#init.longestSessionMs());'),
+    recovery('covers a long session'),
+  ],
+  [
+    'ends the sessions that it restored',
+    codeIn('store/clustered')('await endRestoredSessions(kv);', ';'),
+    safety('leaves no restored session alive'),
+  ],
+  [
+    'grants none until that TTL has passed too',
+    holder('isHeld ? 0 : '),
+    recovery('covers a long session'),
+  ],
+  [
+    'Shorter terms are recorded only once',
+    codeIn('cluster/lease')('steadyMs >= found.durationMs + found.sessionTtlMs', 'true'),
+    recovery('records shorter terms only once'),
+  ],
+  [
+    'Only elapsed time counts',
+    codeIn('cluster/auto-recovery')('ports.clock.monotonicMs()', 'ports.clock.wallMs()'),
+    safety('does not expire when a wall clock jumps'),
+  ],
+]);
+
+const takeover = argument('cluster/takeover.ts', [
+  [
+    'only after each group has proven',
+    codeIn('cluster/coordinator')(
+      'this.#host.member.system.groups.every(({ id }) => proven.has(id)) &&',
+    ),
+    safety('named only after every group has adopted them'),
+  ],
+  [
+    'A group that is created later starts with the same voters',
+    codeIn('engine/cluster/system-machine')(
+      'this.roles?.voters ?? command.voters',
+      'command.voters',
+    ),
+    safety('a group that is created later'),
+  ],
+  [
+    'the record drops every member that could be outside a quorum',
+    roles('from.length + to.length - common.length <= 2 ? common : []', 'common'),
+    rolesTest('dropped from the record before there are three'),
+  ],
+  [
+    "The same write raises the record's revision",
+    changes('revision: assigned.revision + 1,'),
+    changesTest('a release defeats delayed writes'),
+  ],
+  [
+    'a delayed attempt to name the old voters fails',
+    changes('if (found.revision > revision) return undefined;'),
+    changesTest('a release defeats delayed writes'),
+  ],
+  [
+    'only after the previous change has settled',
+    roles('!isSettled || !names(record, current[0]!)', '!names(record, current[0]!)'),
+    rolesTest('only a named and settled one'),
+  ],
+  [
+    'leaves only the winner named',
+    changes('pair: undefined,\n    sole: mayNameSole', 'sole: mayNameSole'),
+    changesTest('a takeover blocks the other voter'),
+  ],
+  [
+    'none that the record has dropped',
+    changes('!names(found, by) || (found.sole !== by && !names(found, evicted))', 'false'),
+    changesTest('a release defeats delayed writes'),
+  ],
+  [
+    "drops the other's messages",
+    messages(' || this.standIn.replaces(message.from)'),
+    safety('exchange no Raft message'),
+  ],
+  [
+    'The loser cannot commit without the winner',
+    codeIn('cluster/record-keeper')(
+      'const mayNameSole =',
+      'member.standInFor(evicted); const mayNameSole =',
+    ),
+    failures('let only one side of a partition continue'),
+  ],
+  [
+    'needs a message that the winner sent after the read began',
+    messages('return this.standIn.take(replica, message);', 'this.standIn.take(replica, message);'),
+    safety('exchange no Raft message'),
+  ],
+  [
+    'goes on with the loser as in ordinary Raft until it reads the record',
+    codeIn('cluster/record-keeper')(
+      'takeover?.by !== member.id ||',
+      'takeover?.by !== member.id || this.#partner === undefined ||',
+    ),
+    safety('finish a takeover although the loser is back'),
+  ],
+  [
+    'the takeover in the record blocks every release',
+    changes(
+      'if (!isOwn(found, assigned.clusterId) || found.takeover !== undefined)',
+      'if (!isOwn(found, assigned.clusterId))',
+    ),
+    changesTest('a takeover blocks the other voter'),
+  ],
+  [
+    'has lost part of its log',
+    codeIn('cluster/member-control')(' && !isSuspect'),
+    safety('a log that has lost its tail'),
+  ],
+  [
+    'never claims a takeover',
+    codeIn('cluster/takeover')('view.isIntact && '),
+    testIn('src/cluster/takeover.test.ts')('has diverged or lost part of a log'),
+  ],
+]);
+
+const seal = argument('cluster/sealing.ts', [
+  [
+    'The only voter stops appending',
+    sealing('while (!member.freezeWrites())', 'while (false)'),
+    safety('acknowledges no write that the sealed backup lacks'),
+  ],
+  [
+    'It uploads the tail',
+    codeIn('cluster/manager')('await archiver.flush(signal)', '[]'),
+    safety('acknowledges no write that the sealed backup lacks'),
+  ],
+  [
+    'marks its directory, so that a restart must claim a new epoch',
+    sealing('await directory.markSealed(', 'void ('),
+    failures('logs an error if the final backup fails'),
+  ],
+  [
+    'It stops serving, reads included',
+    sealing('member.afterStop(() => seal(init, backup)', 'await (seal(init, backup)'),
+    safety('has stopped serving when it seals'),
+  ],
+]);
+
+const flush = [
+  ...argument('cluster/flusher.ts', [
+    [
+      'a read barrier',
+      flusher('await this.#member.awaitWrites();'),
+      safety('while the uploader lacks'),
+    ],
+    [
+      'an upload that begins after it',
+      flusher('this.#started + 1;', 'this.#started + (this.#running ? 0 : 1);'),
+      safety('an upload that began before the call'),
+    ],
+  ]),
+  ...argument('cluster/auto-recovery.ts', [
+    [
+      'Revoke the lease, so that the cluster never serves again',
+      changes('if (loss !== undefined && !hasExpired) return undefined;'),
+      changesTest('an automatic one needs the revocation'),
+    ],
+    [
+      'Fence its backup',
+      codeIn('cluster/auto-recovery')('await fenceArchive(', 'void ('),
+      safety('cannot complete in a cluster that is being recovered'),
+    ],
+  ]),
+];
+
+export const guards: readonly Guard[] = [...lease, ...takeover, ...seal, ...flush];
