@@ -56,11 +56,13 @@ export function queueCommand(args: readonly string[]): Promise<number> {
         if (all !== undefined && from !== undefined)
           throw usageError('--from cannot be used with --all: retry each item by its id');
         if (all === undefined && action === 'retry') return retryItem(open(name), id, from);
-        let changed = 1;
         if (all === undefined) await applyToItem(open(name), action, id);
-        else changed = await applyToAll(open(name), action, stateOf(all));
+        const json =
+          all === undefined ? { changed: 1 } : await applyToAll(open(name), action, stateOf(all));
+        const { changed, runNoStep } = json;
+        const note = runNoStep ? `, but in ${runNoStep} no step runs again: ${retryAdvice}` : '';
         const done = { retry: 'Retried', cancel: 'Cancelled', discard: 'Discarded' }[action];
-        return { json: { changed }, text: `${done} ${changed} item${changed === 1 ? '' : 's'}.` };
+        return { json, text: `${done} ${changed} item${changed === 1 ? '' : 's'}${note}.` };
       },
     });
     const toggle = (action: 'pause' | 'resume'): Subcommand => ({

@@ -103,7 +103,7 @@ export const queueCalls: DataCalls = {
   'change-items': withStore('write', async (fields, core) => {
     const action = fields.oneOf('action', itemActions);
     const state = fields.oneOf('state', itemStates);
-    return { changed: await applyToAll(queueOf(fields, core), action, state) };
+    return applyToAll(queueOf(fields, core), action, state);
   }),
 
   'change-queue': withStore('write', async (fields, core) => {

@@ -91,14 +91,14 @@ export function branchText(path: string): string {
 
 /**
  * Applies an action to the items in a state, oldest first.
- * @returns how many items changed
+ * @returns how many items changed and, if any, how many of the retried ones run no step again
  * @throws QuorateError `invalid-config` if the action does not apply to the state
  */
 export async function applyToAll(
   queue: RawQueue,
   action: ItemAction,
   state: ItemState,
-): Promise<number> {
+): Promise<{ changed: number; runNoStep?: number }> {
   if (!statesOf[action].includes(state)) {
     throw new QuorateError(
       'invalid-config',
@@ -107,15 +107,19 @@ export async function applyToAll(
   }
   // Stop at the initial count, or retried items that fail again would be retried forever.
   const limit = (await queue.counts())[state];
-  const batch: string[] = [];
+  const batch: { id: string; isIdle: boolean }[] = [];
   let changed = 0;
+  let runNoStep = 0;
   const flush = async (): Promise<void> => {
-    const outcomes = await Promise.all(batch.splice(0).map((id) => queue[action](id)));
+    const items = batch.splice(0);
+    const outcomes = await Promise.all(items.map(({ id }) => queue[action](id)));
     changed += outcomes.filter(Boolean).length;
+    runNoStep += items.filter(({ isIdle }, at) => isIdle && outcomes[at]).length;
   };
-  for await (const { id } of queue.list(state, { limit })) {
-    if (batch.push(id) === batchItems) await flush();
+  for await (const { id, retryRunsNoStep = false } of queue.list(state, { limit })) {
+    if (batch.push({ id, isIdle: action === 'retry' && retryRunsNoStep }) === batchItems)
+      await flush();
   }
   await flush();
-  return changed;
+  return runNoStep > 0 ? { changed, runNoStep } : { changed };
 }

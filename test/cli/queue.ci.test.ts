@@ -106,6 +106,8 @@ test('`quorate queue` shows what a run waits for, sends it an event and retries 
   carrier.isUp = true;
   expect(await text('queue retry orders o')).toContain('no step runs again');
   await failure();
+  expect(await text('queue retry orders --all failed')).toContain('in 1 no step runs again');
+  await failure();
   await fails('queue retry orders o --from shop', 'invalid-name');
   await fails('queue retry orders --all failed --from ship', 'invalid-config');
   await fails('queue discard orders o --from ship', 'invalid-config');

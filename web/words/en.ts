@@ -316,6 +316,7 @@ export const en = {
   bulkConfirm: (action: string, state: string, queue: string) =>
     `${action} ${state.toLowerCase()} items in ${queue}?`,
   itemsChanged: (count: number) => `${count} ${count === 1 ? 'item' : 'items'} changed.`,
+  itemsRunNoStep: (count: number) => ` In ${count}, no step runs again: retry those from a step.`,
   back: 'Back',
 
   accessOn:

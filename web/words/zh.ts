@@ -309,6 +309,7 @@ export const zh: Words = {
   actionConfirm: (action, name) => `${action} ${name}？`,
   bulkConfirm: (action, state, queue) => `将 ${queue} 中${state}的任务${action}？`,
   itemsChanged: (count) => `已更改 ${count} 个任务。`,
+  itemsRunNoStep: (count: number) => `其中 ${count} 项不会重新运行任何步骤，请从某个步骤重试。`,
   back: '返回',
 
   accessOn: '访问控制已开启：所有人都需要登录，并按角色获得权限。',

@@ -73,28 +73,27 @@ export const subscribeHook = rule({
 });
 
 /**
- * Drops the payloads of the notices that wait for a worker, after a purge in a full store. Each
- * goes to the back of its queue, so they keep their order. Returns the `until` to call it again
- * with, or null when it is done.
+ * Drops the payloads of the notices that wait for a worker or for their next attempt, after a purge in a
+ * full store. Returns the position to call it again with, or null when it is done.
  */
 export const trimNotices = rule({
   name: 'queue-hook-trim',
   since: 'release-0.5',
-  args: is.object({ ...hookFields, until: is.optional(is.text) }),
-  run(view, { queue, state, until: given }): string | null {
+  args: is.object({
+    ...hookFields,
+    calls: is.oneOf(['delayed', 'waiting']),
+    after: is.optional(is.text),
+  }),
+  run(view, { queue, state, calls, after }): string | null {
     const layout = openNativeQueue(view, 'write', queue, 'purge()');
     const notices = layout.sibling(noticeQueueOf(queue, state));
-    const until = given ?? notices.entries('waiting', 1, undefined, true)[0] ?? '';
-    for (let count = 0; ; count++) {
-      const [entry] = notices.entries('waiting', 1);
-      const notice =
-        entry === undefined || entry > until ? undefined : notices.at('waiting', entry);
-      if (notice === undefined) return null;
-      if (count === itemsAtOnce || (count > 0 && layout.view.isOverBudget)) return until;
-      const body = trimmed(notices.bodyOf(notice)!);
-      notices.remove(notice);
-      notices.insert({ id: notice.id, trace: notice.trace }, body, 0);
+    const entries = notices.entries(calls, itemsAtOnce, after);
+    for (const entry of entries) {
+      const notice = notices.at(calls, entry);
+      if (notice !== undefined) notices.replaceBody(notice, trimmed(notices.bodyOf(notice)!));
+      if (layout.view.isOverBudget) return entry;
     }
+    return entries.length === itemsAtOnce ? entries.at(-1)! : null;
   },
 });
 

@@ -83,9 +83,7 @@ export const getItem = rule({
   run(view, { queue, id }): Described | null {
     const layout = openNativeQueue(view, 'read', queue, 'get() on a queue');
     const item = layout.find(id);
-    if (item === undefined) return null;
-    const described = describe(layout, item);
-    return retryRunsNoStep(layout, item) ? { ...described, retryRunsNoStep: true } : described;
+    return item === undefined ? null : describe(layout, item);
   },
 });
 
@@ -214,7 +212,8 @@ function finishedTotal({ state: { totals } }: RecordLayout): number {
 function describe(layout: RecordLayout, item: RecordItem): Described {
   const body = layout.bodyOf(item);
   const [steps, events] = [abridged(stepsOf(layout, item)), journalOf(layout, item)?.events];
-  const described = { ...item, blob: body && layout.view.attach(body), steps };
+  let described: Described = { ...item, blob: body && layout.view.attach(body), steps };
+  if (retryRunsNoStep(layout, item)) described = { ...described, retryRunsNoStep: true };
   return events?.length ? { ...described, events } : described;
 }
 

@@ -15,8 +15,9 @@ export interface JournalPart extends Recorded {
   readonly version?: number | undefined;
   readonly epoch?: number | undefined;
   readonly count?: number;
-  /** The last `order` that the handler went on from: to a suspension that was not early, or to a retried step. */
+  /** The last `order` that the handler had when it last suspended, unless that may have been early. */
   readonly seen?: number | undefined;
+  readonly passed?: number | undefined;
 }
 
 /** Steps can change between the parts. The `ended` and `version` of the first say how far all are read. */
@@ -60,7 +61,8 @@ export const readJournal = rule({
       version,
       epoch,
       count: stepCount(journal),
-      seen: (lingerMs === undefined ? suspended?.seen : undefined) ?? passed,
+      seen: lingerMs === undefined ? suspended?.seen : undefined,
+      passed,
     };
   },
 });

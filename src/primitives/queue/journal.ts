@@ -25,7 +25,7 @@ export function journalLimits(cluster: Pick<View, 'has'>): { steps: number; size
 }
 export const journalSizeMax = 32 * 2 ** 20;
 const limits = { steps: 10_000, size: journalSizeMax };
-const releasedLimits = { steps: 1_000, size: 2 * 2 ** 20 };
+export const releasedLimits = { steps: 1_000, size: 2 * 2 ** 20 };
 /** For the events that no wait has taken yet. They stay in the head. */
 export const eventsMax = 1_000;
 export const eventsSizeMax = 2 * 2 ** 20;
@@ -80,7 +80,7 @@ export interface Journal {
     | undefined;
   /** The `order` of each race, and of each failed step in a branch, that a retry runs again. */
   reruns?: number[] | undefined;
-  /** The handler had gone on from the outcomes up to this `order`, to steps that a retry has removed. */
+  /** The last `order` before a retry removed steps. The handler had gone on from all outcomes up to it. */
   passed?: number;
   /** For a child that has continued as new: the checksum of its first payload, and that `generation`. */
   origin?: { readonly checksum: number; readonly generation: string | undefined };

@@ -95,7 +95,7 @@ export const claimShape = is.object({
    */
   takesTurns: is.optional(is.flag),
   /**
-   * How many of the worker's items have run for `isolationMs`. If given, the store decides how
+   * How many of the worker's items no longer delay a last attempt. If given, the store decides how
    * suspects run (see `suspicion.ts`), and `isolation` does not apply.
    */
   longRunning: is.optional(is.count),
@@ -153,6 +153,15 @@ const backoffMsMax = 3_600_000;
 /** An item that was running during a crash may have caused it, so each crash isolates it further. */
 export function isolationOf({ crashes = 0 }: Item): number {
   return Math.min(crashes, isolations.process);
+}
+
+/**
+ * In the key layout: how many items that have crashed may start together with this one. Each further
+ * crash halves that, and a last attempt runs alone.
+ */
+export function rerunLimit(item: Item, { policy, max }: ClaimRequest): number {
+  const { crashes = 1, attempts, attemptsMax = policy.attempts } = item;
+  return attempts + 1 < attemptsMax ? Math.ceil(max / (1 << Math.min(crashes - 1, 30))) : 1;
 }
 
 /** Whether the item has crashed only once, and a second crash would not dead-letter it. */

@@ -139,6 +139,13 @@ export class RecordLayout implements QueueLayout<RecordItem> {
     return this.#tables[state].body(id);
   }
 
+  /** Only for an unfinished item without steps. */
+  replaceBody(item: RecordItem, body: Uint8Array): void {
+    this.#tables.waiting.delete(item.id);
+    item.bytes = body.length;
+    this.#tables.waiting.add(item, body);
+  }
+
   /** Marks an item as modified without changing its state. */
   touch({ state, id }: RecordItem, addedBytes = 0): void {
     this.#tables[state].touch(id, addedBytes);

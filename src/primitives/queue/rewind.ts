@@ -36,9 +36,7 @@ export function rewind(items: Items, item: RecordItem, from: string | undefined)
     const left = withoutDeadlines(kept, removed);
     rewriteSteps(items, item, left, steps.reduce(addSize, 0) - left.reduce(addSize, 0));
     forgetEvents(journal, cutSteps);
-    const passed = removed.reduce((max, { order = 0 }) => Math.max(max, order - 1), -1);
-    if (items.view.has('release-0.5') && passed > (journal.passed ?? -1))
-      editJournal(items, item).passed = passed;
+    if (items.view.has('release-0.5')) editJournal(items, item).passed = journal.ended;
   }
   if ((journal.epoch ?? journal.reruns) !== undefined)
     Object.assign(editJournal(items, item), {
@@ -105,15 +103,18 @@ export function planRewind(
       continue;
     }
     removed.push(step);
-    if (!isRerun || child === undefined) continue;
-    // Keep the link, so that the same child is retried and its completed steps do not run again.
+    const { effect } = step;
+    if (!isRerun || (child ?? effect) === undefined) continue;
+    // Keep the link, so that the same child is retried and its completed steps do not run again. Keep the
+    // effect, which the race must report if another branch now wins.
     kept.push({
       kind,
       name,
       occurrence,
       ...(branch !== undefined && { branch }),
       startedMs,
-      child: { ...child, isDetached: true, isCut },
+      ...(child !== undefined && { child: { ...child, isDetached: true, isCut } }),
+      ...(effect !== undefined && { effect }),
     });
   }
   return { steps, kept, removed, cutSteps };

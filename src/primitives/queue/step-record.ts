@@ -14,6 +14,7 @@ export const plainRefShape: is.Shape<StepRef> = is.object(refFields);
 export const stepRefShape: is.Shape<StepRef> = is.object({
   ...refFields,
   branch: is.optional(is.text),
+  beside: is.optional(is.count),
 });
 /** Also accepts the records of races and patches, which only their own commands create. */
 export const anyRefShape = is.object({
@@ -21,6 +22,8 @@ export const anyRefShape = is.object({
   kind: is.oneOf(['step', 'sleep', 'wait', 'race', 'patch']),
   /** `name/occurrence/key` for each race or map around the call, outermost first, with escaped names. */
   branch: is.optional(is.text),
+  /** The hash of another call of its branch that was open at the same time. It is no part of the key. */
+  beside: is.optional(is.count),
 });
 export type StepRef = is.Infer<typeof anyRefShape>;
 
@@ -110,8 +113,8 @@ export function labelOf({ name, branch }: StepRef): string {
   return branch === undefined ? name : `${branch}/${name}`;
 }
 
-export function featureOfRef({ branch }: StepRef): Release | undefined {
-  return branch === undefined ? undefined : 'release-0.5';
+export function featureOfRef({ branch, beside }: StepRef): Release | undefined {
+  return (branch ?? beside) === undefined ? undefined : 'release-0.5';
 }
 
 export function sizeOfRef({ name, branch }: StepRef): number {
@@ -146,6 +149,12 @@ export function abridged(steps: readonly Step[]): readonly Step[] {
     const child = step.child && { queue: step.child.queue, id: step.child.id };
     return { ...step, result: undefined, failure, child, isAbridged: true };
   });
+}
+
+/** Whether a retry has removed the step, and kept only its child or its `effect`, until it starts again. */
+export function isRewound({ child, effect, endedMs, token, failures }: Step): boolean {
+  if (child !== undefined) return child.isDetached === true;
+  return effect !== undefined && (endedMs ?? token ?? failures) === undefined;
 }
 
 export const isMarker = ({ kind }: StepRef): boolean => kind === 'race' || kind === 'patch';

@@ -59,6 +59,8 @@ const feature = 'durable steps';
 const ifGiven = (...values: unknown[]) =>
   values.some((value) => value !== undefined) ? 'release-0.4' : undefined;
 
+export const rivalsMax = 64;
+
 const recordShape = is.object({
   queue: is.name,
   claim: claimRefShape,
@@ -71,15 +73,22 @@ const recordShape = is.object({
   caught: is.optional(is.count),
   /** The `occurrence` numbers of the earlier waits that this one replaces, oldest first. */
   supersedes: is.optional(is.list(is.count)),
+  /** Waits that begin together in a race. Those with a stored event end first, the oldest event first. */
+  rivals: is.optional(
+    (refs): refs is readonly StepRef[] => is.list(stepRefShape)(refs) && refs.length <= rivalsMax,
+  ),
 });
 
 /** Records a step's result with its writes, or starts a sleep or wait. Repeating it changes nothing. */
 export const recordStep = rule({
   name: 'step',
   args: recordShape,
-  needs: ({ step, caught, supersedes, changes }) =>
-    featureOfRef(step) ?? featureOfChanges(changes) ?? ifGiven(caught, supersedes),
+  needs({ step, caught, supersedes, changes, rivals }) {
+    if (rivals !== undefined) return 'release-0.5';
+    return featureOfRef(step) ?? featureOfChanges(changes) ?? ifGiven(caught, supersedes);
+  },
   run(view, args, blobs): Step {
+    if (args.rivals !== undefined) takeStoredEvents(view, args, args.rivals);
     const { step, isRepeat } = record(view, args, blobs);
     if (isRepeat) return copyOf(step);
     // Omit a step's result from the response: the worker that sent it already has it.
@@ -103,6 +112,20 @@ export const recordResult = rule({
     return step.failure === undefined ? step.order! : copyOf(step);
   },
 });
+
+function takeStoredEvents(
+  view: View,
+  { queue, claim }: is.Infer<typeof recordShape>,
+  rivals: readonly StepRef[],
+): void {
+  const layout = openNativeQueue(view, 'write', queue, feature);
+  const left = [...rivals];
+  for (const event of journalOf(layout, requireClaim(layout, claim))?.events.slice() ?? []) {
+    const at = left.findIndex(({ kind, name }) => kind === 'wait' && name === event.name);
+    if (at >= 0)
+      record(view, { queue, claim, step: { ...left.splice(at, 1)[0]!, kind: 'wait' } }, []);
+  }
+}
 
 /** Records a step. The returned object is the one in the journal, so copy it before saving it. */
 function record(
@@ -132,7 +155,7 @@ function record(
   noteProgress(journal, args.caught);
   if (ref.kind === 'step') {
     const step: Step = known ?? newStep(ref, nowMs - (durationMs ?? 0));
-    if (ref.branch !== undefined) Object.assign(step, ref);
+    if (featureOfRef(ref) !== undefined) Object.assign(step, ref);
     step.by = item.by && storedInstance(item.by);
     if (known === undefined) journal.steps.push(step);
     else Object.assign(step, { failure: undefined, retryAtMs: undefined, token: undefined });

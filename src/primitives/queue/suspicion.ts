@@ -26,10 +26,10 @@ export interface Company {
   readonly hadCompany: boolean;
 }
 
-/** How long a suspect restricts other items, and how long a running item delays a last attempt. */
+/** How long a suspect restricts other items. */
 export const isolationMs = 300_000;
-/** How long a strict suspect waits for an idle worker. Some items never end. */
-const strictMs = 3_600_000;
+/** How long a last attempt waits for a regular item, and a strict one for any. Some items never end. */
+export const strictMs = 3_600_000;
 const overrunsMax = 16;
 const excusesMax = 3;
 const noLimit = 2 ** 31;

@@ -30,6 +30,7 @@ import {
   noteCrash,
   policyShape,
   refundAttempt,
+  rerunLimit,
   timeoutDetails,
   timeoutMessage,
 } from './lifecycle.ts';
@@ -77,7 +78,7 @@ export const claimItems = rule({
     view.requireLease(request.lease);
     if (view.native) noteWorker(view, request.lease, request.queue);
     const claimed: Claimed = { grants: [], failed: [], isolation: isolations.none, drained: false };
-    for (let taken = 0, bytes = 0; taken < request.max; taken++) {
+    for (let taken = 0, bytes = 0, room = request.max; taken < request.max; taken++) {
       const { item, terms }: { item: Item | undefined; terms?: Terms } =
         request.takesTurns && layout instanceof RecordLayout
           ? chooseItem(layout, request, claimed, claimed.grants.length === 0)
@@ -94,22 +95,26 @@ export const claimItems = rule({
       }
       const isShared = terms !== undefined || (!view.native && mayCrashAgain(item, request.policy));
       const isolation = isShared ? isolations.none : isolationOf(item);
-      if (isolation > isolations.none && claimed.grants.length > 0) break;
+      if (isolation > isolations.none)
+        room = Math.min(room, view.native ? 1 : rerunLimit(item, request));
+      const count = claimed.grants.length;
+      if (count > 0 && (isolation !== claimed.isolation || count >= room)) break;
       claimed.isolation = isolation;
       if (isolation > request.isolation) break;
       item.attempts++;
       claimed.grants.push(layout.start(item, request));
-      if (isShared) {
-        const count = (claimed.reruns?.count ?? 0) + 1;
-        claimed.reruns = { count, isAlone: terms?.isAlone === true };
-      }
+      if (isShared)
+        claimed.reruns = {
+          count: (claimed.reruns?.count ?? 0) + 1,
+          isAlone: terms?.isAlone === true,
+        };
       if (layout instanceof RecordLayout) {
         const claim = (item as RecordItem).claim!;
         if (request.graceMs !== undefined) claim.graceMs = request.graceMs;
         if (terms !== undefined)
           beginTrial(layout.view, layout.editWorker(claim.lease), claim, terms);
       }
-      if (isolation > isolations.none) break;
+      if (isolation > isolations.none && count + 1 >= room) break;
     }
     if (layout instanceof KeyLayout) {
       claimed.firstDueMs = layout.firstDueMs;

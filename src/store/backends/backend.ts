@@ -225,7 +225,7 @@ export abstract class Backend {
   expectRequest(): void {}
 
   /** Tells a virtual clock that work starts which may do real I/O. Call the result when it ends. */
-  expectIo(_work: object, _timeoutMs: number): (() => void) | undefined {
+  expectIo(_work: object | undefined, _timeoutMs: number): (() => void) | undefined {
     return undefined;
   }
 

@@ -89,10 +89,14 @@ export class ManualClock implements Clock {
     this.endOfTurn(callback);
   }
 
-  /** Holds the clock back for a moment of real time, until the returned function is called. */
-  expectIo(work: object, timeoutMs: number): Cancel | undefined {
+  /**
+   * Holds the clock back for a moment of real time, until the returned function is called.
+   * @param given the work's async context. Without one, the clock is held back only before the timeout.
+   */
+  expectIo(given: object | undefined, timeoutMs: number): Cancel | undefined {
     if (this.#realTime === undefined) return undefined;
-    const io: Io = { timeoutAtMs: this.#nowMs + timeoutMs, timers: 0 };
+    const io: Io = { timeoutAtMs: this.#nowMs + timeoutMs, timers: given ? 0 : 1 };
+    const work = given ?? io;
     this.#io.set(work, io);
     return () => {
       this.#io.delete(work);

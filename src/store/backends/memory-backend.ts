@@ -70,7 +70,7 @@ export class MemoryBackend extends Backend {
     return this.#connected ? this.#memory.machine.model.revision : undefined;
   }
 
-  override expectIo(work: object, timeoutMs: number): Cancel | undefined {
+  override expectIo(work: object | undefined, timeoutMs: number): Cancel | undefined {
     return this.#memory.clock.expectIo(work, timeoutMs);
   }
 

@@ -24,6 +24,7 @@ import type { Session } from '../runtime/session.ts';
 import { type OpenSpan, startItemSpan } from '../tracing.ts';
 import { reportCancelled } from '../workflows/cancelled-run.ts';
 import type { KeptRuns } from '../workflows/kept-runs.ts';
+import { lostHint } from '../workflows/lost-promises.ts';
 import { warnAbout } from '../workflows/misuse.ts';
 import { recordFailure } from '../workflows/recorded-failure.ts';
 import {
@@ -82,12 +83,14 @@ export class ItemAttempt implements StepHost {
    * recheck.
    */
   cancellations = 0;
-  startedMs = 0;
+  /** From then on, the last attempt of an item that has crashed no longer waits for this one. */
+  longFromMs = 0;
   readonly #owner: AttemptOwner;
   readonly #details: GrantDetails;
   readonly #span: OpenSpan | undefined;
   #handling: Handling<ItemAttempt>;
   #timer: ClaimTimer | undefined;
+  #endIo: (() => void) | undefined;
   #extension: ClaimExtension | undefined;
   /** Set once the handler has settled, is suspended or was abandoned. */
   #ending: Ending | undefined;
@@ -138,8 +141,8 @@ export class ItemAttempt implements StepHost {
     return this.#handling.host === this ? this.#handling.steps : undefined;
   }
 
-  /** Never rejects. It stays pending if the handler suspends. */
-  async run(body: Uint8Array): Promise<void> {
+  /** Never rejects. It stays pending if the handler suspends. `own-push.ts` looks for its name. */
+  async handleQueueItem(body: Uint8Array): Promise<void> {
     const { queue, format } = this.context;
     const { keptRuns, handler } = this.#owner;
     const key = `${queuePrefix}${toText(queue)}/waiting/${toText(this.claim.id)}`;
@@ -352,12 +355,14 @@ export class ItemAttempt implements StepHost {
       onTimeout: () => {
         // An outage is not the handler's fault. The store's response shows whether the claim lasts.
         if (workflow && this.#steps?.commands.isWaiting) return this.renewed();
-        const error = new QuorateError('timeout', timeoutMessage(policy));
+        const error = new QuorateError('timeout', timeoutMessage(policy) + lostHint(this.#steps));
         void this.#decide(() => this.#fail(error));
         this.abort(error);
       },
     });
     this.#timer.restart(delayMs);
+    this.#endIo?.();
+    this.#endIo = core.client.backend.expectIo(undefined, delayMs);
   }
 
   #endHandler(ending: Ending): void {
@@ -371,6 +376,7 @@ export class ItemAttempt implements StepHost {
   /** Only the first outcome counts. */
   #decide(report: () => Promise<unknown>): Promise<void> {
     this.#timer?.cancel();
+    this.#endIo?.();
     this.#report ??= report().then(() => {
       this.#span?.end();
       this.#owner.reported(this);

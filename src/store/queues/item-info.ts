@@ -69,7 +69,7 @@ export interface ItemInfo<Value> extends ErrorDetails {
   /** The step whose error failed the item. */
   readonly failedStep?: string;
   /**
-   * Set by `get()` for a failed item whose `retry()` would only replay recorded outcomes, as after
+   * Set for a failed item whose `retry()` would only replay recorded outcomes, as after
    * a compensation. Pass `from` to run steps again.
    */
   readonly retryRunsNoStep?: true;

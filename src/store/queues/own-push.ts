@@ -19,8 +19,8 @@ export function warnAboutOwnPush(
 }
 
 /**
- * The same for `push()` and `pushMany()`, whose caller is known only inside a step. Elsewhere, a push
- * without a delay may be a harmless duplicate, but one that asks for a later run loses that run.
+ * The same for `push()` and `pushMany()`. A producer's push without a delay is a harmless duplicate, but
+ * one that asks for a later run loses that run.
  */
 export function warnAboutRunningId(
   { core, name }: QueueContext,
@@ -28,10 +28,21 @@ export function warnAboutRunningId(
   options: ItemOptions,
 ): void {
   if (options.id === undefined || options.ifExists !== undefined) return;
-  if (!options.delayMs && !options.runAt && callContexts.current?.step === undefined) return;
-  if (![...core.workers].some((isRunning) => isRunning(name, id))) return;
+  let isRunning = false;
+  for (const runs of core.workers) isRunning ||= runs(name, id);
+  if (!isRunning || !(options.delayMs || options.runAt || isInHandler())) return;
   warnOnce(
     `a push to queue "${name}" does nothing, because this process is running the item with its id: a handler that pushes its own id must pass ifExists: 'replace'; if this is intended, pass ifExists: 'ignore'`,
     core.logger,
   );
+}
+
+/** Async context for every handler would slow all promises down before Node 24, just for a warning. */
+function isInHandler(): boolean {
+  if (callContexts.current !== undefined) return true;
+  const { stackTraceLimit } = Error;
+  Reflect.set(Error, 'stackTraceLimit', 50);
+  const { stack } = new Error();
+  Reflect.set(Error, 'stackTraceLimit', stackTraceLimit);
+  return String(stack).includes('handleQueueItem');
 }

@@ -26,15 +26,13 @@ export async function purgeQueue(
       // The store may stop being full halfway, with the remaining items copied to the hook's calls.
       trim ??= value.trim;
     } while (until !== undefined);
-    while (trim !== undefined) {
-      const reply: Reply<string | null> = await executor.run(
-        trimNotices,
-        { queue, state: trim, until },
-        options,
-      );
-      if (reply.value === null) break;
-      until = reply.value;
-    }
+    // In this order, a call that becomes due meanwhile is not missed.
+    for (const calls of ['delayed', 'waiting'] as const)
+      for (let after: string | null = ''; trim !== undefined && after !== null; ) {
+        const args = { queue, state: trim, calls, after };
+        const reply: Reply<string | null> = await executor.run(trimNotices, args, options);
+        after = reply.value;
+      }
     return deleted;
   } catch (error) {
     throw deleted > 0 ? withOutcome(error, true) : error;

@@ -5,7 +5,7 @@
 
 import { CancelController, whenFired } from '../../base/cancel-signal.ts';
 import { isolations } from '../../primitives/queue/lifecycle.ts';
-import { isolationMs } from '../../primitives/queue/suspicion.ts';
+import { isolationMs, strictMs } from '../../primitives/queue/suspicion.ts';
 import {
   type Claimed,
   claimItems,
@@ -98,8 +98,11 @@ export class Worker implements AttemptOwner {
     const unregister = core.tasks.onGraceEnd(() =>
       Promise.all([...this.#attempts].map((attempt) => attempt.handBack())),
     );
-    const isRunning = (queue: string, id: string): boolean =>
-      queue === name && [...this.#attempts].some((each) => each.id === id && each.undecided);
+    const isRunning = (queue: string, id: string): boolean => {
+      if (queue === name)
+        for (const each of this.#attempts) if (each.id === id) return each.undecided;
+      return false;
+    };
     core.workers.add(isRunning);
     const task = { action: 'claim queue items', fields: { queue: name }, signal: this.#quit };
     while (!this.#quit.aborted) {
@@ -123,8 +126,10 @@ export class Worker implements AttemptOwner {
 
   reported(attempt: ItemAttempt): void {
     this.#attempts.delete(attempt);
-    if (this.#isolation === isolations.process) this.context.core.quarantine.taken = false;
-    this.#isolation = isolations.none;
+    if (this.#attempts.size === 0) {
+      if (this.#isolation === isolations.process) this.context.core.quarantine.taken = false;
+      this.#isolation = isolations.none;
+    }
     this.#changed();
   }
 
@@ -217,7 +222,7 @@ export class Worker implements AttemptOwner {
    * A claim request has no timeout: items granted after the caller stopped waiting would be stuck.
    */
   async #claim(session: Session, isolation: number): Promise<Reply<Claimed>> {
-    const { core, queue, policy } = this.context;
+    const { core, queue, policy, workflow } = this.context;
     const fromMs = this.#scan.fromMs();
     const isCurrent = this.#takesTurns() && core.executor.cluster.has('release-0.5');
     const args = {
@@ -230,7 +235,7 @@ export class Worker implements AttemptOwner {
       takesTurns: this.#takesTurns() || undefined,
       longRunning: isCurrent ? this.#longRunning(session) : undefined,
       // A new leader restarts the TTL of every session, so one TTL would not be enough.
-      graceMs: isCurrent && policy.isWorkflow ? wireDuration(2 * core.sessionTtlMs) : undefined,
+      graceMs: isCurrent && workflow ? wireDuration(2 * core.sessionTtlMs) : undefined,
       fromMs,
     };
     try {
@@ -248,12 +253,10 @@ export class Worker implements AttemptOwner {
 
   #longRunning(session: Session): number {
     if (this.#needed === isolations.none) return 0;
-    const beforeMs = this.context.core.clock.monotonicMs() - isolationMs;
+    const nowMs = this.context.core.clock.monotonicMs();
     let count = 0;
-    for (const attempt of this.#attempts) {
-      if (attempt.startedMs > beforeMs) break;
-      if (attempt.undecided && attempt.session === session) count++;
-    }
+    for (const attempt of this.#attempts)
+      if (attempt.longFromMs <= nowMs && attempt.undecided && attempt.session === session) count++;
     return count;
   }
 
@@ -266,9 +269,11 @@ export class Worker implements AttemptOwner {
         'a queue item has no attempts left and was dead-lettered',
       );
     }
-    if (value.reruns?.isAlone === false) {
+    const isolated = value.isolation > isolations.none ? value.grants.length : 0;
+    const { count = isolated, isAlone = count === 1 } = value.reruns ?? {};
+    if (count > 0 && !isAlone) {
       core.logger.warn(
-        { queue: name, count: value.reruns.count },
+        { queue: name, count },
         'queue items were running when their worker died; retrying them',
       );
     }
@@ -283,18 +288,18 @@ export class Worker implements AttemptOwner {
         details,
       );
       attempt.cancellations = value.cancelled ?? 0;
-      attempt.startedMs = startedMs;
+      attempt.longFromMs = startedMs + (isAlone ? isolationMs : strictMs);
       this.#attempts.add(attempt);
       started.push(attempt);
       this.#handlers++;
       this.#isolation = value.isolation;
-      if (value.isolation > isolations.none || value.reruns?.isAlone) {
+      if (isAlone) {
         core.logger.warn(
           { queue: name, id: attempt.id, attempt: details.attempt },
           'a queue item was running when its worker died; retrying it alone',
         );
       }
-      void attempt.run(blobs[details.blob]!);
+      void attempt.handleQueueItem(blobs[details.blob]!);
     }
     core.clock.endOfTurn(() => {
       const elapsedMs = core.clock.monotonicMs() - startedMs;

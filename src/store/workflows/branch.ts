@@ -26,6 +26,11 @@ export interface Call {
   readonly ref: StepRef;
   readonly key: string;
   readonly branch: Branch;
+  /** The {@link Branch.position} at which it was made. */
+  readonly position: number;
+  /** See `StepRef`. */
+  beside?: number | undefined;
+  promise?: Promise<unknown>;
   readonly contender: Contender;
   /** The `order` of the latest failure that its branch had caught when it made this call. */
   readonly caught: number | undefined;
@@ -71,6 +76,8 @@ interface Failure {
 export class Branch {
   /** Undefined for the handler itself. */
   readonly path: string | undefined;
+  /** The race or map that it belongs to. */
+  readonly group: Call | undefined;
   readonly parent: Branch | undefined;
   readonly root: Branch;
   /** Whether it or an ancestor is a branch of a race. */
@@ -78,10 +85,14 @@ export class Branch {
   /** In a race: its calls so far, and the branches of its own races and maps. */
   readonly calls: Call[] = [];
   readonly groups: Branch[][] = [];
+  /** Its calls that have not ended, oldest first. */
+  readonly open = new Set<Call>();
   readonly patches = new Map<string, Promise<unknown>>();
   readonly failures: Failure[] = [];
   /** The `order` of the latest failure after which it made another call. */
   caught = 0;
+  /** A patch was true, and no step has followed it yet. */
+  isNewlyPatched = false;
   /** The latest outcome that it or a descendant has had. */
   last: Step | undefined;
   /** Set when it has lost in this execution: the last lock scope that was opened before the race. */
@@ -90,12 +101,19 @@ export class Branch {
   readonly #occurrences = new Map<string, number>();
 
   /** @param seenAsLoser for a branch of a race: the race's `seen`, if it is recorded with another winner */
-  constructor(parent?: Branch, path?: string, seenAsLoser?: () => number | undefined) {
+  constructor(group?: Call, path?: string, seenAsLoser?: () => number | undefined) {
+    const parent = group?.branch;
+    this.group = group;
     this.parent = parent;
     this.root = parent?.root ?? this;
     this.path = path;
     this.isRacing = seenAsLoser !== undefined || parent?.isRacing === true;
     this.#seenAsLoser = seenAsLoser;
+  }
+
+  /** The `order` of the latest outcome that its code follows. Those of sibling branches do not count. */
+  get position(): number {
+    return this.last?.order ?? this.group?.position ?? 0;
   }
 
   /** Numbers a call by kind and name, which is how a replay finds its record. @throws QuorateError `invalid-name` */

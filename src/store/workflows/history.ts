@@ -1,21 +1,24 @@
 /** The recorded calls that this execution has not reached. They show where its code differs from the last. */
 import { QuorateError } from '../../base/errors.ts';
+import { hashOf } from '../../primitives/queue/journal-index.ts';
 import {
   groupPath,
   groupsOf,
+  isRewound,
   keyOf,
   labelOf,
   type Step,
+  type StepRef,
 } from '../../primitives/queue/step-record.ts';
 import type { Branch, Call } from './branch.ts';
 import type { HostLink } from './step-host.ts';
 import type { StepRecords } from './step-records.ts';
 
-/** How long a parallel part of the handler gets to reach its recorded call, as when it first takes a lock. */
-const parallelGraceMs = 1_000;
-const tieGraceMs = 240;
-const recheckMs = 20;
+/** As `beside`: the first call inside a lock, which a replay reaches only once it has the lock again. */
+const lockWait = 0;
 
+const entryOf = (ref: StepRef): string => (ref.kind === 'race' ? groupPath(ref) : keyOf(ref));
+const endOf = ({ endedMs = Number.POSITIVE_INFINITY }: Step): number => endedMs;
 const rankOf = ({ order, endedMs }: Step): number =>
   order ?? (endedMs === undefined ? Number.POSITIVE_INFINITY : 0);
 
@@ -25,8 +28,11 @@ export class History {
   /** By branch, and then by a step's key. A race or map is listed by its path, with its latest step. */
   readonly #unreached = new Map<string, Map<string, Step>>();
   readonly #reachedGroups = new Set<string>();
+  /** The branches whose unreached calls may be those of a parallel lane that has fallen behind. */
+  readonly #lagging = new Set<string>();
+  readonly #enteredLocks = new Set<object>();
   #hasReported = false;
-  #passedOrder = -1;
+  #loaded: StepRecords['header'] = {};
 
   constructor(link: HostLink, records: StepRecords) {
     this.#link = link;
@@ -43,18 +49,29 @@ export class History {
 
   /** Call it when an attempt has read the journal. */
   loaded(): void {
-    const { seen = -1, hasCrashed, ended = 0 } = this.#records.header;
-    this.#passedOrder = hasCrashed ? ended : seen;
+    this.#loaded = this.#records.header;
   }
 
   add(step: Step): void {
     // A retry keeps these although it removes the calls before them.
-    if (step.kind === 'patch' || step.stoppedBy !== undefined || step.child?.isDetached) return;
+    if (step.kind === 'patch' || step.stoppedBy !== undefined || isRewound(step)) return;
     for (const { path, parent } of groupsOf(step)) this.#add(parent, path, step);
-    this.#add(step.branch ?? '', step.kind === 'race' ? groupPath(step) : keyOf(step), step);
+    this.#add(step.branch ?? '', entryOf(step), step);
   }
 
-  reach({ ref, key }: Call): void {
+  /** Call it for each call. It also notes what runs side by side, which a later replay must know. */
+  reach(call: Call): void {
+    const { ref, key, branch, locks } = call;
+    const [other] = branch.open;
+    if (locks[0] !== undefined && !this.#enteredLocks.has(locks[0])) {
+      this.#enteredLocks.add(locks[0]);
+      call.beside = lockWait;
+    }
+    if (other !== undefined) {
+      call.beside ??= hashOf(entryOf(other.ref));
+      other.beside ??= hashOf(entryOf(ref));
+    }
+    call.beside ??= branch.group?.beside;
     const entry = ref.kind === 'race' ? groupPath(ref) : key;
     if (ref.kind === 'race') this.#reachedGroups.add(entry);
     const entries = this.isEmpty ? undefined : this.#unreached.get(ref.branch ?? '');
@@ -69,10 +86,11 @@ export class History {
   /**
    * Whether an earlier execution went on from where this branch is now. Outcomes arrive in the same order
    * every time, so it did if it suspended later, or recorded a later call. If it crashed, it may have been
-   * inside the next step, which has no record yet.
+   * inside the next step, which has no record yet. A retry removes the step that a branch had gone on to.
    */
   hasPassed(from: Branch): boolean {
-    if ((from.root.last?.order ?? 0) <= this.#passedOrder) return true;
+    const { seen = -1, hasCrashed, ended = 0, passed = -1 } = this.#loaded;
+    if (from.root.position <= (hasCrashed ? ended : seen) || from.position <= passed) return true;
     for (let branch: Branch | undefined = from; branch !== undefined; branch = branch.parent) {
       const { order = 0, endedMs = 0 } = branch.last ?? {};
       for (const step of this.#unreached.get(branch.path ?? '')?.values() ?? [])
@@ -81,12 +99,12 @@ export class History {
     return false;
   }
 
-  /** A recorded call that the branch, or one around it, has skipped or has yet to reach. */
-  missedBy(from: Branch): Step | undefined {
+  /** The branch, or the nearest around it, that has skipped a recorded call or has yet to reach one. */
+  behind(from: Branch): string | undefined {
     if (this.isEmpty || (this.#hasReported && !this.#fails)) return undefined;
     for (let branch: Branch | undefined = from; branch !== undefined; branch = branch.parent) {
-      const [step] = this.#unreached.get(branch.path ?? '')?.values() ?? [];
-      if (step !== undefined) return step;
+      const { path = '' } = branch;
+      if (this.#unreached.has(path) && !this.#lagging.has(path)) return path;
     }
     return undefined;
   }
@@ -95,17 +113,18 @@ export class History {
    * Call it before a new call starts, once the replay has come to rest.
    * @throws QuorateError `workflow-mismatch` with `onMismatch: 'fail'`
    */
-  async check(branch: Branch, label: string, isWanted: () => boolean): Promise<void> {
-    const { client } = this.#link.host.context.core;
-    let missed = this.missedBy(branch);
-    let leftMs = missed === undefined ? 0 : this.#graceMsFor(missed);
-    for (; leftMs > 0 && missed !== undefined && isWanted(); leftMs -= recheckMs) {
-      await client.rest(recheckMs);
-      missed = this.missedBy(branch);
+  check(branch: Branch, label: string): void {
+    // An execution that had the same outcomes made all its calls before it suspended, and not this one.
+    const isProven = branch.root.position <= (this.#loaded.seen ?? -1);
+    for (let path = this.behind(branch); path !== undefined; path = this.behind(branch)) {
+      const missed = this.#unreached.get(path)!;
+      if (!isProven && this.#mayLag(missed)) this.#lagging.add(path);
+      else {
+        const [step] = missed.values();
+        const error = this.report(label, labelOf(step!));
+        if (this.#fails) throw error;
+      }
     }
-    if (missed === undefined || !isWanted()) return;
-    const error = this.report(label, labelOf(missed));
-    if (this.#fails) throw error;
   }
 
   /** Logs and counts a mismatch, once per execution. Returns it as an error. */
@@ -129,17 +148,23 @@ export class History {
     if (known === undefined || rankOf(step) > rankOf(known)) entries.set(entry, step);
   }
 
-  /** Only a call that overlapped another one can belong to a parallel part of the handler. */
-  #graceMsFor(missed: Step): number {
-    const endOf = ({ endedMs = Number.POSITIVE_INFINITY }: Step): number => endedMs;
-    let graceMs = 0;
+  /**
+   * Whether the records show that these calls ran beside others that this execution has made, as in a
+   * `Promise.all`. The lanes of that can be reached in any order.
+   */
+  #mayLag(missed: ReadonlyMap<string, Step>): boolean {
+    const [first] = missed.values();
+    const hashes = new Set(Array.from(missed.keys(), hashOf));
+    if (first!.beside === lockWait) return true;
+    for (const { beside } of missed.values()) if (beside && !hashes.has(beside)) return true;
     for (const step of this.#records.all()) {
-      if (step.branch !== missed.branch || keyOf(step) === keyOf(missed)) continue;
-      if (step.startedMs < endOf(missed) && missed.startedMs < endOf(step)) return parallelGraceMs;
-      // If one of them took no time, the records do not show whether it came first.
-      if (step.startedMs === missed.startedMs && endOf(step) !== endOf(missed))
-        graceMs = tieGraceMs;
+      if (step.kind === 'patch' || missed.has(entryOf(step))) continue;
+      if (groupsOf(step).some(({ path }) => missed.has(path))) continue;
+      if (step.beside !== undefined && hashes.has(step.beside)) return true;
+      // The records of release 0.4 have only times, which are rounded.
+      const overlaps = step.startedMs + 1 < endOf(first!) && first!.startedMs + 1 < endOf(step);
+      if (overlaps && step.branch === first!.branch) return true;
     }
-    return graceMs;
+    return false;
   }
 }

@@ -1,6 +1,6 @@
 /**
- * A worker's runs that are suspended inside a map. They stay in memory, so that a finished child costs
- * one outcome and not a replay of its parent. It is only a cache: any worker can replay them instead.
+ * A worker's runs that are large, or suspended inside a map. They stay in memory, so that a wake-up costs
+ * one outcome and not a replay. It is only a cache: any worker can replay them instead.
  */
 import type { StepHost } from './step-host.ts';
 import type { StepRunner } from './step-runner.ts';

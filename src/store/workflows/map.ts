@@ -73,7 +73,7 @@ function runMap(
       hasTurn = started === branchesPerTurn;
       if (hasTurn) return runner.reserveTurn(call, fill)();
       const index = branches.length;
-      const branch = new Branch(call.branch, `${path}/${index}`);
+      const branch = new Branch(call, `${path}/${index}`);
       branches.push(branch);
       running++;
       runBranch(

@@ -29,6 +29,7 @@ export class OpenCalls {
 
   add(call: Call): void {
     this.#byKey.set(call.key, call);
+    call.branch.open.add(call);
     this.#count(call, 1);
   }
 
@@ -38,7 +39,10 @@ export class OpenCalls {
     call.state = state;
     call.pending = pending;
     this.#count(call, 1);
-    if (state === 'ended') this.#byKey.delete(call.key);
+    if (state === 'ended') {
+      this.#byKey.delete(call.key);
+      call.branch.open.delete(call);
+    }
     const dueMs = dueMsOf(pending);
     if (dueMs !== undefined) this.#timers.add(dueMs, call);
   }

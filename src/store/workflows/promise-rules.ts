@@ -126,9 +126,13 @@ export class PromiseRules {
     });
   }
 
-  /** Whether the handler may be waiting for one of its open calls. */
+  /** Whether the handler may be waiting for its open calls alone, and not for other work that races one. */
   get awaitsCall(): boolean {
-    return this.#open.all().some(({ contender }) => contender.isHandled || contender.hasCallback);
+    return this.#open
+      .all()
+      .some(({ contender: { isHandled, hasCallback, race } }) =>
+        this.hasRaced && race?.size === 1 ? false : isHandled || hasCallback,
+      );
   }
 
   /** The losers of races that are still running. */

@@ -12,6 +12,7 @@ import { describeError, hasCode } from '../runtime/failures.ts';
 import { lockScopes } from '../runtime/lock-scopes.ts';
 import { Branch, type Call, type Outcome } from './branch.ts';
 import { runBranch } from './call-context.ts';
+import { markLost } from './lost-promises.ts';
 import { recordFailure, reviveFailure } from './recorded-failure.ts';
 import type { Plan, StepRunner } from './step-runner.ts';
 
@@ -51,6 +52,8 @@ class Race {
   readonly #path: string;
   readonly #lastLockBefore = lockScopes.latest;
   readonly #branches = new Map<string, Branch>();
+  /** What the function of each branch has returned. */
+  readonly #returned = new Map<Branch, unknown>();
   #won: { readonly winner: string; readonly seen: number; readonly outcome: Outcome } | undefined;
   /** The losers' calls that were working when the race was decided. */
   #working: readonly Call[] = [];
@@ -69,10 +72,7 @@ class Race {
         const record = records.get(call.key);
         return record?.winner === key && record.failure === undefined ? undefined : record?.seen;
       };
-      this.#branches.set(
-        key,
-        new Branch(call.branch, `${this.#path}/${escaped(key)}`, seenAsLoser),
-      );
+      this.#branches.set(key, new Branch(call, `${this.#path}/${escaped(key)}`, seenAsLoser));
     }
     if (call.branch.isRacing) call.branch.groups.push([...this.#branches.values()]);
     const { winner, seen, failure } = records.get(call.key) ?? {};
@@ -85,8 +85,11 @@ class Race {
     call.outcome = () => this.#outcome();
     call.unread = (leaving) =>
       this.#unfollowed([...this.#branches.values()].filter((branch) => !leaving?.isWithin(branch)));
-    for (const [key, work] of entries)
-      runBranch(this.#branches.get(key)!, work, (outcome) => this.#settled(key, outcome));
+    for (const [key, work] of entries) {
+      const branch = this.#branches.get(key)!;
+      const start = () => this.#returned.set(branch, work()).get(branch);
+      runBranch(branch, start, (outcome) => this.#settled(key, outcome));
+    }
     if (winner === undefined || failure === undefined) return;
     // The winner's own code threw. The race must throw again even if that code now does not.
     this.#won = { winner, seen: seen!, outcome: { error: reviveFailure(failure) } };
@@ -224,6 +227,15 @@ class Race {
     const { winner, outcome } = this.#won!;
     const call = this.#call;
     this.#runner.close(this.#losers(), this.#lastLockBefore);
+    for (const loser of this.#losers()) {
+      const cut = loser
+        .tree()
+        .flatMap(({ calls }) => calls.filter(({ returnedAt }) => !returnedAt));
+      for (const { promise } of cut) markLost(promise);
+      if (cut.length === 0) continue;
+      markLost(this.#returned.get(loser));
+      this.#runner.hasCutLoser = true;
+    }
     const steps = this.#steps()
       .filter(({ kind }) => kind === 'step')
       .sort(

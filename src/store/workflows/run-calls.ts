@@ -60,7 +60,11 @@ function planStep(runner: StepRunner, work: StepWork, options: StepOptions | und
   checkWork(work);
   if (workflow !== undefined) {
     const policy = stepPolicyOf(link.host.policy, workflow.stepTimeoutMs, options, core.isStrict);
-    return { start: (call) => calls.attempt(call, work, policy, mayHaveCrashed) };
+    const { branch } = runner.context;
+    // A race must know which losers a crash has cut off, and code that is rolled back that a patch had begun.
+    const recordsStart = branch.isRacing || branch.isNewlyPatched;
+    branch.isNewlyPatched = false;
+    return { start: (call) => calls.attempt(call, work, policy, { mayHaveCrashed, recordsStart }) };
   }
   if (options !== undefined && core.isStrict)
     throw wrongValue('options', options, 'omitted: only the steps of store.workflow() have any');
@@ -95,6 +99,7 @@ function patched(runner: StepRunner, name: string): Promise<unknown> {
       const known = records.get(call.key);
       const hasLost = branch.lostAt !== undefined;
       isPatched = known ? known.result === 'true' : !hasLost && !history.hasPassed(branch);
+      branch.isNewlyPatched ||= isPatched;
       call.onRecorded = runner.reserveTurn(call, () => {
         if (call.state === 'queued' && branch.closedAfterLock === undefined)
           runner.settle(call, { value: isPatched });
@@ -127,11 +132,10 @@ async function continueAsNew(runner: StepRunner, value: unknown): Promise<void> 
         'invalid-config',
         'continueAsNew() was called inside a step: return it from the handler',
       );
-    if (history.missedBy(context.branch) !== undefined) {
-      const isWanted = () => state.isRunning && context.branch.lostAt === undefined;
+    if (history.behind(context.branch) !== undefined) {
       await runner.whenQuiet();
-      await history.check(context.branch, 'continueAsNew', isWanted);
-      if (!isWanted()) return;
+      if (!state.isRunning || context.branch.lostAt !== undefined) return;
+      history.check(context.branch, 'continueAsNew');
     }
     encoding = Promise.resolve(encodeValue(link.host.context.format as Format<unknown>, value));
   } catch (error) {

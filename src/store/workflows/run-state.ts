@@ -1,6 +1,7 @@
 /** The lifecycle of one execution: when it suspends, hands over, halts or ends. */
 import { CancelController } from '../../base/cancel-signal.ts';
 import type { Cancel } from '../../ports/callbacks.ts';
+import { releasedLimits } from '../../primitives/queue/journal.ts';
 import { wireDuration } from '../check-number.ts';
 import { isPermanent } from '../queues/item-run.ts';
 import { after } from '../runtime/deadline.ts';
@@ -272,7 +273,10 @@ export class RunState {
       ? { pending: [], until }
       : { pending: Array.from(open.parked, ({ ref }) => ref) };
     const isInMap = [...this.maps].some(({ state }) => state === 'branching');
-    const isKept = isInMap && records.count >= keptRecordsMin && open.enclosed.size === 0;
+    // Release 0.4 always replayed a run, which handlers within its limits may rely on.
+    const isLarge = records.count > releasedLimits.steps || records.size > releasedLimits.size;
+    const isCostly = isLarge || (isInMap && records.count >= keptRecordsMin);
+    const isKept = isCostly && records.isCurrent && open.enclosed.size === 0;
     if (isKept && !host.aborted) this.keptEpoch = records.header.epoch ?? host.claim.token;
     this.#phase = { name: 'suspended', host, idleMs, isDisturbed: false };
     host.suspend(suspension);

@@ -1,7 +1,7 @@
 /** The work behind one call of a handler: running a step's attempt, and recording its outcome. */
 import { QuorateError } from '../../base/errors.ts';
 import { type Step, type StepRef, stepResultSizeMax } from '../../primitives/queue/journal.ts';
-import { recordResult, recordStep } from '../../primitives/queue/steps.ts';
+import { recordResult, recordStep, rivalsMax } from '../../primitives/queue/steps.ts';
 import type { LateStep } from '../../primitives/queue/wind-down.ts';
 import {
   failStep,
@@ -37,6 +37,8 @@ export class StepCalls {
   postponeMs = 0;
   /** The handler has returned, so no attempt starts any more. */
   isOver = false;
+  /** The waits that begin in races in this tick. The first command names them all. */
+  readonly #rivals: StepRef[] = [];
   readonly #link: HostLink;
   readonly #commands: StepCommands;
   readonly #callbacks: StepCallbacks;
@@ -76,11 +78,10 @@ export class StepCalls {
     call: Call,
     work: StepWork,
     policy: StepPolicy,
-    mayHaveCrashed: boolean,
+    { mayHaveCrashed, recordsStart }: { mayHaveCrashed: boolean; recordsStart: boolean },
   ): Promise<Step | undefined> {
     const { host } = this.#link;
     const { attempts } = policy;
-    const { isRacing } = call.branch;
     const isStopped = () => this.isOver || host.aborted || call.branch.lostAt !== undefined;
     const extending = policy.isRenewable ? undefined : host.extendClaim(policy.timeoutMs);
     if (extending !== undefined) {
@@ -88,9 +89,8 @@ export class StepCalls {
       if (isStopped()) return undefined;
     }
     let failures = 0;
-    // In a race every start is recorded, so that the race knows which losers a crash has cut off.
-    if (isRacing || mayHaveCrashed || attempts === 1 || this.#records.get(call.key)) {
-      const args = { attempts, isSuspect: mayHaveCrashed && !isRacing };
+    if (recordsStart || mayHaveCrashed || attempts === 1 || this.#records.get(call.key)) {
+      const args = { attempts, isSuspect: mayHaveCrashed && !recordsStart };
       const step = await this.#commands.about(call, 'start a step', startStep, args, {
         starts: true,
       });
@@ -114,9 +114,21 @@ export class StepCalls {
   }
 
   /** Starts a sleep or wait, or checks whether it has ended. */
-  pause(call: Call, durationMs: number | undefined): Promise<Step | undefined> {
-    const args = { durationMs, supersedes: call.supersedes?.length ? call.supersedes : undefined };
-    return this.#commands.about(call, 'record a step', recordStep, args, { starts: true });
+  async pause(call: Call, durationMs: number | undefined): Promise<Step | undefined> {
+    const { ref, branch, key, supersedes } = call;
+    // A later occurrence may have to take over the event of a wait that it supersedes.
+    const isRival =
+      branch.isRacing && ref.kind === 'wait' && ref.occurrence === 0 && !this.#records.get(key);
+    if (isRival) this.#rivals.push(ref);
+    if (branch.isRacing) await undefined;
+    const rivals = this.#rivals.splice(0).slice(0, rivalsMax);
+    const args = {
+      durationMs,
+      supersedes: supersedes?.length ? supersedes : undefined,
+      rivals: rivals.length > 1 ? rivals : undefined,
+    };
+    // A rival may have an event already, so the race needs its record even if it has lost meanwhile.
+    return this.#commands.about(call, 'record a step', recordStep, args, { starts: !isRival });
   }
 
   /**
@@ -204,8 +216,7 @@ export class StepCalls {
     const writes = buffer.size === 0 ? undefined : await buffer.encode();
     if (writes !== undefined) warnAboutOwnPush(context, claim, writes);
     const durationMs = elapsedMs();
-    const isPlain =
-      writes === undefined && call.caught === undefined && call.ref.branch === undefined;
+    const isPlain = (writes ?? call.caught ?? call.ref.branch ?? call.beside) === undefined;
     let step: Step | undefined;
     if (isPlain && core.executor.cluster.has('release-0.4'))
       step = await this.#recordResult(call.ref, durationMs, result);

@@ -97,7 +97,11 @@ export class StepCommands {
     const { context, claim } = this.#link.host;
     // The store tracks what the handler itself has caught. For branches, see `markReruns`.
     const caught = call.ref.branch === undefined ? call.caught : undefined;
-    const args = { queue: context.queue, claim, step: call.ref, caught, ...own } as Args;
+    const { ref, beside } = call;
+    const isNoted =
+      beside !== undefined && context.workflow && context.core.executor.cluster.has('release-0.5');
+    const step = isNoted ? { ...ref, beside } : ref;
+    const args = { queue: context.queue, claim, step, caught, ...own } as Args;
     const isWanted = () =>
       !starts || (call.state === 'working' && call.branch.lostAt === undefined);
     const send = () => context.core.executor.run(rule, args, {}, blobs);

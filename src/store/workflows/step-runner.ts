@@ -63,6 +63,7 @@ export class StepRunner {
   readonly state: RunState;
   /** The previous run crashed, and this one is still replaying the steps that it had recorded. */
   mayHaveCrashed = false;
+  hasCutLoser = false;
   /** The `order` of each failure that halted the run. */
   readonly fatalOrders: number[] = [];
   readonly #scopesBefore: number;
@@ -191,6 +192,7 @@ export class StepRunner {
         ref,
         key,
         branch,
+        position: branch.position,
         contender,
         caught,
         locks,
@@ -202,9 +204,9 @@ export class StepRunner {
         reject,
       };
     });
-    this.open.add(call);
     this.history.reach(call);
-    if (branch.isRacing) branch.calls.push(call);
+    this.open.add(call);
+    if (branch.isRacing) branch.calls.push(Object.assign(call, { promise }));
     // A replayed failure can reject before the handler awaits it. Avoid an unhandled rejection.
     if (context.workflow !== undefined || this.records.get(call.key)?.failure)
       promise.catch(() => {});
@@ -317,12 +319,11 @@ export class StepRunner {
     const isPending = !call.supersedes?.length && calls.isPending(known);
     const startsWork = ref.kind === 'step' && !isPending;
     const isNew = records.get(call.key) === undefined && !isMarker(ref);
-    const mayDiffer = isNew && this.history.missedBy(branch) !== undefined;
+    const mayDiffer = isNew && this.history.behind(branch) !== undefined;
     if (this.#gate && wasRunning && (mayDiffer || ((startsWork || isNew) && !this.#gate.isOpen))) {
       await this.whenQuiet();
-      if (mayDiffer)
-        await this.history.check(branch, labelOf(ref), () => isWanted() && state.mayStart);
       if (!isWanted()) return this.#drop(call);
+      if (mayDiffer && state.mayStart) this.history.check(branch, labelOf(ref));
       wasRunning = state.isRunning;
     }
     // An interrupted call stays pending. Throwing would run the handler's `catch` blocks for a shutdown.

@@ -68,6 +68,14 @@ it.each(modes)('in %s mode, a last attempt runs alone even after one crash', asy
   expect([await t.crashWorker(options), await t.crashWorker(options)]).toEqual([16, 1]);
 });
 
+it("on plain etcd, further crashes halve the worker's slots, and the last attempt runs alone", async () => {
+  const t = fleet('optimistic');
+  await t.queue.pushMany(items(40));
+  const started: number[] = [];
+  for (const _ of numbers(5)) started.push(await t.crashWorker());
+  expect(started).toEqual([40, 40, 20, 10, 1]);
+});
+
 it('further crashes halve how many suspects share a process, and regular items fill the other slots', async () => {
   const t = fleet();
   await t.queue.pushMany(items(16));
@@ -177,7 +185,7 @@ it('a poison item is dead-lettered although its worker is always busy with long 
     void store.queue('q', json(), options).work(handler, { concurrency: 2 });
   });
   while ((await t.failed()).length === 0 && t.now() < 120 * minuteMs) await t.pass(minuteMs);
-  expect([await t.failed(), starts <= 4]).toEqual([['poison'], true]);
+  expect([await t.failed(), starts]).toEqual([['poison'], 3]);
 });
 
 it.each([

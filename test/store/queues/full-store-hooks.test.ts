@@ -1,7 +1,7 @@
 /** In a full store, a hook's pending calls give up their payloads, so that a purge frees space. */
 import { expect, it } from 'vitest';
 import { PermanentError } from '../../../src/store.ts';
-import { items, numbers, rig } from '../support/rig.ts';
+import { fail, items, numbers, rig } from '../support/rig.ts';
 
 /** A queue whose hooks have no worker. Item 0 has failed after two steps. */
 async function withoutWorker() {
@@ -70,4 +70,21 @@ it('a purge in a full store also drops the payloads of earlier calls, which keep
   expect(calls.filter(([id]) => id !== '0')).toEqual(
     numbers(300).map((at) => [`c${at}`, undefined]),
   );
+});
+
+it('a purge in a full store drops the payload of a call that backs off, and keeps its attempts', async () => {
+  const t = rig();
+  await t.queue.push(1, { id: '1' });
+  void t.queue.work(() => Promise.reject(new PermanentError('bad')), {
+    onFailed: ({ value }, { attempt }) => t.seen.push([attempt, value]) > 1 || fail(),
+  });
+  await t.pass(10);
+  t.cluster.setFull(true);
+  await t.queue.purge('failed');
+  t.cluster.setFull(false);
+  await t.pass(2_000);
+  expect(t.seen).toEqual([
+    [1, 1],
+    [2, undefined],
+  ]);
 });

@@ -20,6 +20,8 @@ it.each<[string, number, Handler]>([
     ({ id, writes }, own) => writes.push(own, 0, { id, ifExists: 'replace', ...later }),
   ],
   ['its own id directly', 1, ({ id }, own) => own.size().then(() => own.push(0, { id, ...later }))],
+  ['its own id without a delay', 1, ({ id }, own) => own.push(0, { id })],
+  ['its own id later', 1, async ({ id }, own) => void (await own.push(await own.size(), { id }))],
   ['its own id in a batch', 1, ({ id }, own) => own.pushMany([{ value: 0, id, ...later }])],
   ['its own id directly in a step', 1, ({ id, step }, own) => step('s', () => own.push(0, { id }))],
   ['a declared duplicate', 0, ({ id }, own) => own.push(0, { id, ifExists: 'ignore', ...later })],

@@ -82,6 +82,29 @@ describe('patched()', () => {
     expect(await t.result()).toEqual(expected);
   });
 
+  it('stays false in the branches of a failed map, however late they restart', async () => {
+    const t = await deployed(
+      (run, isNew) =>
+        run.map(
+          'm',
+          [true, false, true],
+          async (fails) => {
+            const before = isNew && (await run.patched('before'));
+            await run.step('charge', () => isNew || !fails || fail());
+            return [before, isNew && (await run.patched('after'))];
+          },
+          { concurrency: 1 },
+        ),
+      { attempts: 1 },
+    );
+    await t.flow.retry('a');
+    expect(await t.result()).toEqual([
+      [false, true],
+      [false, false],
+      [false, true],
+    ]);
+  });
+
   it('is true after a step that the new code has dropped', async () => {
     const t = await deployed(async (run, isNew) => {
       if (!isNew) await run.step('dropped', () => {});
@@ -141,20 +164,122 @@ describe('a call that a deploy has inserted', () => {
     expect(t.seen).toEqual([]);
   });
 
-  it('is not suspected in parallel code, even if one part first waits for a lock', async () => {
-    const t = await running(
-      (run, t) =>
-        Promise.all([
-          t.store.lock('l', () => t.sleep(t.now() && 200).then(() => run.step('locked', () => {}))),
-          run
-            .step('slow', () => t.sleep(50))
-            .then(() => run.sleep('s', 1_000))
-            .then(() => run.step('last', () => {})),
-        ]),
-      { onMismatch: 'fail' },
+  it.each(['close', 'crash'] as const)(
+    'is noticed after a %s inside a later step',
+    async (stop) => {
+      const code: Code = async (run, isNew) => {
+        if (isNew) await run.step('check', () => {});
+        await Promise.all(['a', 'b'].map((name) => run.step(name, () => {})));
+        await run.step('ship', ({ signal }) => isNew || whenAborted(signal));
+      };
+      await rejects(
+        (await deployed(code, { onMismatch: 'fail' }, stop)).result(),
+        'item-failed',
+        '"check"',
+      );
+    },
+  );
+
+  it('is noticed beside a wait that stays pending', async () => {
+    const code: Code = async (run, isNew) => {
+      void run.waitFor('cancel');
+      await order(run, isNew, undefined as never);
+    };
+    await rejects(
+      (await deployed(code, { onMismatch: 'fail' })).result(),
+      'item-failed',
+      '"check"',
     );
-    await t.within(5_000, t.flow.result('a'));
-    expect(t.logged()).toEqual([]);
+  });
+
+  it('is noticed when a rollback leaves a patch whose step had crashed', async () => {
+    const code: Code = async (run, isRolledBack, t) => {
+      if (!isRolledBack && (await run.patched('p'))) return run.step('charge-v2', forever);
+      return run.step('charge', () => t.seen.push('charged again'));
+    };
+    const t = await deployed(code, { onMismatch: 'fail' }, 'crash');
+    await rejects(t.result(), 'item-failed', '"charge"', 'charge-v2');
+    expect(t.seen).toEqual([]);
+  });
+
+  it('is not suspected when the guard of a patch is removed', async () => {
+    const code: Code = async (run, isNew) => {
+      if (isNew || (await run.patched('p'))) await run.step('check', () => {});
+      await run.sleep('s', 20_000);
+      return run.step('last', () => 'done');
+    };
+    expect(await (await deployed(code, { onMismatch: 'fail' })).result()).toBe('done');
+  });
+});
+
+it('a new call after a step that a deploy has removed is a mismatch', async () => {
+  const t = await deployed(async (run, isNew) => {
+    if (!isNew) await run.step('dropped', () => {});
+    await run.sleep('s', 20_000);
+    await run.step('last', () => {});
+  });
+  await t.result();
+  expect(t.logged()).toEqual([{ queue: 'w', id: 'a', call: 'last', recorded: 'dropped' }]);
+});
+
+describe('a lane of a Promise.all that a replay reaches ten seconds late causes no mismatch', () => {
+  const late = (isReplay: boolean, t: Rig) => (isReplay ? t.sleep(10_000) : Promise.resolve());
+  const finish = async (run: WorkflowRun, t: Rig) => {
+    await run.sleep('s', 1_000);
+    await run.step('last', () => t.sleep(15_000));
+  };
+
+  it.each<[string, 'close' | 'crash', Code]>([
+    [
+      'beside a sleep',
+      'close',
+      (run, isReplay, t) =>
+        Promise.all([late(isReplay, t).then(() => run.step('late', () => {})), finish(run, t)]),
+    ],
+    [
+      'if it has a map',
+      'close',
+      (run, isReplay, t) =>
+        Promise.all([
+          late(isReplay, t).then(() => run.map('m', [0], () => run.step('late', () => {}))),
+          finish(run, t),
+        ]),
+    ],
+    [
+      'beside a step that had crashed',
+      'crash',
+      (run, isReplay, t) =>
+        Promise.all([
+          late(isReplay, t).then(() => run.step('late', () => {})),
+          run.step('slow', () => t.sleep(15_000)),
+        ]),
+    ],
+    [
+      'if it waits for a lock, and had ended before the other began',
+      'close',
+      (run, isReplay, t) =>
+        Promise.all([
+          late(isReplay, t).then(() => t.other.lock('l', () => run.step('late', () => {}))),
+          t.sleep(50).then(() => finish(run, t)),
+        ]),
+    ],
+  ])('%s', async (_, stop, code) => {
+    const t = await deployed(code, { onMismatch: 'fail' }, stop);
+    await t.result();
+    expect(await t.other.metrics()).not.toMatch(/workflow_mismatches_total\{/);
+  });
+
+  it('in a run that release 0.4 has recorded', async () => {
+    const t = workflowRig({ onMismatch: 'fail' });
+    t.cluster.memory.features = new Set([...allFeatures].filter((name) => name !== 'release-0.5'));
+    await t.flow.push(0, { id: 'a' });
+    void t.flow.work((_, run) =>
+      Promise.all([
+        t.sleep(t.now() === 0 ? 5 : 10_000).then(() => run.step('late', () => {})),
+        run.step('first', () => t.sleep(10)).then(() => finish(run, t)),
+      ]),
+    );
+    await t.within(20_000, t.flow.result('a'));
   });
 });
 

@@ -186,6 +186,26 @@ describe('a race that throws', () => {
     expect(t.seen).toEqual(['note']);
   });
 
+  it('can have another winner on retry(), and then still reports the step that was cut off', async () => {
+    const t = await running((run, t) =>
+      run.race('r', {
+        ship: () =>
+          run.step('ship', ({ signal }) => (t.now() ? whenAborted(signal) : forever()), {
+            attempts: 1,
+            timeoutMs: 50,
+          }),
+        cancel: () => run.waitFor('cancel'),
+      }),
+    );
+    await t.pass(100);
+    await t.flow.send('a', 'cancel');
+    await t.flow.retry('a');
+    expect(await t.within(100, t.flow.result('a'))).toMatchObject({
+      winner: 'cancel',
+      unknown: ['ship'],
+    });
+  });
+
   it.each([
     [true, 'refunded'],
     [false, 'late'],
@@ -205,6 +225,49 @@ describe('a race that throws', () => {
       expect(await t.within(2_000, t.flow.result('a'))).toBe(result);
     },
   );
+});
+
+it.each([
+  [['approve', 'cancel'], 'approve'],
+  [['cancel', 'approve'], 'cancel'],
+])(
+  'of the stored events %j, the oldest wins a race, and the other stays',
+  async (events, winner) => {
+    const t = await running(async (run, t) => {
+      await run.step('busy', () => t.sleep(10));
+      const outcome = await run.race('r', {
+        none: () => run.sleep('poll', 0),
+        approve: () => run.waitFor('approve'),
+        cancel: () => run.waitFor('cancel'),
+      });
+      return [outcome.winner, await run.waitFor(events[1]!)];
+    });
+    for (const name of events) await t.flow.send('a', name, name);
+    expect(await t.within(10, t.flow.result('a'))).toEqual([winner, events[1]]);
+  },
+);
+
+it.each([
+  ['call', 'has lost its race'],
+  ['branch', 'has lost its race'],
+  ['helper', "no promise of a race's loser"],
+])("awaiting the promise of a loser's %s fails with an error that says why", async (what, text) => {
+  const t = await running(
+    async (run) => {
+      const kept = new Map<string, Promise<void>>();
+      const keep = (name: string, promise: Promise<void>) => kept.set(name, promise).get(name);
+      const helper = async () => await keep('call', run.sleep('long', 1e9));
+      const branch = async () => await keep('helper', helper());
+      await run.race('r', {
+        slow: () => keep('branch', branch()),
+        fast: () => run.step('s', () => {}),
+      });
+      void kept.get(what)!.then(() => {});
+      await kept.get(what);
+    },
+    { attempts: 1 },
+  );
+  await rejects(t.within(30_000, t.flow.result('a')), 'item-failed', text);
 });
 
 it('retry() from the name of a race repeats the whole race', async () => {

@@ -226,3 +226,32 @@ it('all of 200 parents get the large result of one child', async () => {
   expect(new Set(lengths)).toEqual(new Set([100_000]));
   expect(t.records().filter((key) => key.startsWith('#unnotified'))).toEqual([]);
 });
+
+it('advance() does not time out a plain handler that does real I/O', async () => {
+  const store = memoryStore();
+  const queue = store.queue('q');
+  void queue.work(() => realSleep(20, 'done'));
+  const id = await queue.push(0);
+  await store.advance(60_000);
+  expect(await queue.get(id)).toMatchObject({ result: 'done', attempts: 1 });
+  await store.close();
+});
+
+it('a handler fails if its I/O throws after it was suspended in a race with that I/O', async () => {
+  const t = await running(
+    (run, t) => Promise.race([run.waitFor('cancel'), t.sleep(100).then(fail)]),
+    { attempts: 1 },
+  );
+  await t.pass(1_000);
+  expect(await t.item()).toMatchObject({ state: 'failed', error: expect.stringContaining('bad') });
+});
+
+it('a large run stays in memory between its children', async () => {
+  const t = await running(async (run, t) => {
+    t.seen.push('replay');
+    for (const _ of numbers(40)) await run.invoke('c', t.child, 0);
+  });
+  void t.child.work(() => 'x'.repeat(200_000));
+  await t.within(10, t.flow.result('a'));
+  expect(t.seen.length).toBeLessThanOrEqual(12);
+});

@@ -42,13 +42,16 @@ export function ItemActions({ queue, state, id, runsNoStep }: Target) {
   const isBulk = id === undefined;
   const labels = isBulk ? text.bulkAction : text.itemAction;
   const run = async (action: string): Promise<void> => {
-    const { changed } = await call<{ changed: number }>(isBulk ? 'change-items' : 'change-item', {
-      queue,
-      state,
-      id,
-      action,
-    });
-    showToast(text.itemsChanged(changed));
+    const { changed, runNoStep } = await call<{ changed: number; runNoStep?: number }>(
+      isBulk ? 'change-items' : 'change-item',
+      {
+        queue,
+        state,
+        id,
+        action,
+      },
+    );
+    showToast(`${text.itemsChanged(changed)}${runNoStep ? text.itemsRunNoStep(runNoStep) : ''}`);
   };
   return (
     <div class="tools">

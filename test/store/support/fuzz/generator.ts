@@ -370,7 +370,10 @@ export class EntryGenerator {
       ],
     ],
     ['queue-hook', this.#hook],
-    ['queue-hook-trim', this.#hook],
+    [
+      'queue-hook-trim',
+      () => [{ ...Object(this.#hook()[0]), calls: this.#pick(['delayed', 'waiting']) }],
+    ],
     ['await', () => [{ queue: this.#queue(), ids: [this.#id(), this.#id()] }]],
     ['unawait', () => [{ queue: this.#queue(), tickets: [this.#ticket(), this.#ticket()] }]],
     [

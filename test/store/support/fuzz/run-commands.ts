@@ -40,6 +40,7 @@ export function runCommands(source: Source): [string, () => [unknown, number?]][
           changes: maybe(changes),
           caught: newer(() => below(3)),
           supersedes: newer(() => [0, below(3)]),
+          rivals: below(4) === 0 ? newer(() => [step(), step()]) : undefined,
         },
         5,
       ],
