@@ -40,9 +40,4 @@ export class NodeClock implements Clock {
   nextSlice(callback: () => void): void {
     void slices.next().then(callback);
   }
-
-  idleMs(): number | undefined {
-    // Fake timers replace `performance`, and other runtimes report zero.
-    return performance.nodeTiming?.idleTime || undefined;
-  }
 }

@@ -35,6 +35,6 @@ export interface Clock {
    * in the current turn, so do not use it to wait for I/O or for other callbacks.
    */
   nextSlice(callback: () => void): void;
-  /** How long the event loop has waited for events so far. Undefined if that is not measured. */
+  /** @deprecated Never called. */
   idleMs?(): number | undefined;
 }

@@ -30,7 +30,6 @@ import {
 } from '../../primitives/native/protocol.ts';
 import { claimItems } from '../../primitives/queue/work.ts';
 import type { Shape } from '../../primitives/shape.ts';
-import { BatchAllowance } from './batch-allowance.ts';
 import { BatchWork, ItemEstimates } from './batch-work.ts';
 import { CallQueue } from './call-queue.ts';
 import type { PendingCalls, StoreCall } from './calls.ts';
@@ -73,11 +72,10 @@ interface Received {
 type Outcome = Received | { readonly header: undefined; readonly error: unknown };
 
 /**
- * With this many pending calls, or if callers only react to responses, the store stops pipelining
- * and waits for each batch. The overhead of a batch exceeds the cost of its calls, so many small
- * batches would lower the throughput.
+ * With this many pending calls, the store stops pipelining and waits for each batch. The overhead of a
+ * batch exceeds the cost of its calls, so many small batches would lower the throughput.
  */
-export const busyCallsMin = 12;
+const busyCallsMin = 12;
 const batchBytesMax = 512 * 1024;
 /**
  * The most claims per batch without release 0.4, where responses are unbounded and a claim can
@@ -95,14 +93,11 @@ export class Batcher {
   readonly #id: string;
   #sequence = 0;
   readonly #queue = new CallQueue();
-  readonly #allowance: BatchAllowance;
   #running = false;
   /** The batches in flight, with consecutive sequence numbers. */
   readonly #window: Batch[] = [];
   #hasFailed = false;
   #isPipeliningDue = false;
-  /** A decaying measure of how many calls were pending when recent responses arrived. */
-  #load = 0;
   /**
    * The most calls per batch. Halved while batches are rejected as too large, until one call is
    * left.
@@ -118,7 +113,6 @@ export class Batcher {
   constructor(init: BatcherInit, kind: 'commands' | 'queries') {
     const { random } = init.client.backend;
     this.#init = init;
-    this.#allowance = new BatchAllowance(init.client.clock);
     this.#writes = kind === 'commands';
     this.#id = [0, 1, 2].map(() => random.uint32().toString(36)).join('.');
   }
@@ -210,14 +204,11 @@ export class Batcher {
   }
 
   #isLightlyLoaded(): boolean {
-    const { pending } = this.#init;
-    if (this.#window.length >= batchesInFlightMax || pending.isClosedLoop) return false;
-    return Math.max(this.#load, pending.count) < busyCallsMin && !this.#allowance.isSpent;
+    return this.#window.length < batchesInFlightMax && this.#init.pending.count < busyCallsMin;
   }
 
   #attempt(batch: Batch): void {
     for (const call of batch.calls) call.maybeApplied = this.#writes;
-    if (this.#writes) this.#allowance.spend();
     batch.attempt = this.#exchange(batch);
     if (batch.isPart) this.#pipelineSoon();
   }
@@ -399,8 +390,7 @@ export class Batcher {
         'the cluster no longer knows whether this write was applied: read the state before you retry';
       return this.#reject(batch, new QuorateError('outcome-unknown', text));
     }
-    pending.sawResponse();
-    this.#load = Math.max(Math.min(pending.count, 4 * busyCallsMin), 0.75 * this.#load);
+    pending.lastFailure = undefined;
     if (results.length < calls.length && this.#window.length > 1) this.#takeBack(1);
     this.#window.shift();
     for (const call of calls) call.maybeApplied = false;

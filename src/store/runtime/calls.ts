@@ -117,8 +117,6 @@ export class StoreCall {
   }
 }
 
-const closedLoopResponses = 16;
-
 export class PendingCalls {
   /** Why the latest attempt failed, for the message of a timeout. */
   lastFailure: unknown;
@@ -126,9 +124,6 @@ export class PendingCalls {
   readonly #client: RetryingClient;
   readonly #bytes: PendingBytes;
   readonly #head: { next: StoreCall | undefined } = { next: undefined };
-  #isResponding = false;
-  /** Responses received since the last call that was not made in reaction to a response. */
-  #responses = 0;
   #timerAtMs = Number.POSITIVE_INFINITY;
   #cancelTimer: Cancel = () => {};
 
@@ -162,7 +157,6 @@ export class PendingCalls {
     call.bytes = bytes;
     call.tracker = this;
     this.count++;
-    if (!this.#isResponding) this.#responses = 0;
     call.timeoutMs = timeoutMs;
     call.deadlineMs = clock.monotonicMs() + timeoutMs;
     call.previous = this.#head;
@@ -172,21 +166,6 @@ export class PendingCalls {
     if (signal) call.unlisten = whenFired([signal], (reason) => call.reject(aborted(reason)));
     if (call.deadlineMs < this.#timerAtMs) this.#arm(call.deadlineMs);
     return true;
-  }
-
-  /** Whether callers only make calls in reaction to responses, as in a closed-loop workload. */
-  get isClosedLoop(): boolean {
-    return this.#responses >= closedLoopResponses;
-  }
-
-  sawResponse(): void {
-    this.lastFailure = undefined;
-    this.#responses++;
-    if (this.#isResponding) return;
-    this.#isResponding = true;
-    this.#client.clock.endOfTurn(() => {
-      this.#isResponding = false;
-    });
   }
 
   untrack(call: StoreCall): void {

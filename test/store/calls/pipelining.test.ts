@@ -10,7 +10,6 @@ import {
   messageKinds,
   partsInFlightMax,
 } from '../../../src/primitives/native/protocol.ts';
-import { batchEveryMs, periodMs } from '../../../src/store/runtime/batch-allowance.ts';
 import { featuresBefore } from '../../compat/features.ts';
 import { expectInOrder } from '../support/call-order.ts';
 import { items, numbers, rig } from '../support/rig.ts';
@@ -89,27 +88,6 @@ it('sends a call without waiting for the previous one, up to a limit', async () 
   expect(await t.finish()).toEqual(numbers(10).map((at) => at + 1));
 });
 
-it.each([
-  ['pipelines frequent batches in an idle process', 0.9, 1, true],
-  ['pipelines rare batches in a busy process', 0.1, 2 * batchEveryMs, true],
-  ['combines frequent calls in a busy process', 0.1, 1, false],
-])('%s', async (_, idleShare, everyMs, pipelines) => {
-  const t = await controlled();
-  const { clock } = t.cluster;
-  Object.assign(clock, { idleMs: () => idleShare * clock.monotonicMs() });
-  let calls = 0;
-  for (; calls * everyMs < 3 * periodMs; calls++) {
-    await t.add(1);
-    await t.sent.shift()!.deliver();
-    await clock.advance(everyMs);
-  }
-  await t.add(3);
-  expect(t.sent).toHaveLength(pipelines ? 3 : 1);
-  t.release();
-  for (const batch of t.sent) await batch.deliver();
-  expect(await t.finish()).toEqual(numbers(calls + 3).map((at) => at + 1));
-});
-
 it('waits for one backoff delay, not one per batch, when an outage fails all in-flight batches', async () => {
   const t = await controlled();
   await t.add(batchesInFlightMax);
@@ -156,29 +134,6 @@ it('sends 1,000 rapid puts in fewer than 60 batches instead of pipelining many s
     await t.pass(1);
   }
   expect(t.sent('put')).toBeLessThan(60);
-});
-
-it('does not pipeline small write batches when a few callers in loops saturate the store', async () => {
-  const t = rig();
-  await t.store.get('connect');
-  let inFlight = 0;
-  const overlaps: boolean[] = [];
-  t.inject('get', (send) => t.sleep(3).then(send), 999);
-  t.inject(
-    'put',
-    (send) => {
-      overlaps.push(inFlight++ > 0);
-      return t.sleep(10).then(() => send().finally(() => inFlight--));
-    },
-    999,
-  );
-  const loops = numbers(6).map(async (loop) => {
-    for (const at of numbers(100))
-      await ((at + loop) % (2 + loop) === 0 ? t.store.get('key') : t.store.put('key', ''));
-  });
-  await t.within(5_000, Promise.all(loops));
-  expect(overlaps.length).toBeGreaterThan(50);
-  expect(overlaps.slice(20)).not.toContain(true);
 });
 
 it('applies batches in send order even if they arrive out of order', async () => {
