@@ -187,7 +187,7 @@ export interface Stream {
   readonly protocol: string | null;
   /** Bytes that were written and have not yet been handed to the system. */
   readonly bufferedBytes: number;
-  /** False if all buffers that were written may be overwritten. Absent if the stream cannot tell. */
+  /** @deprecated Never set. */
   readonly holdsBuffers?: boolean;
   /** Sets the event handlers. Call it once, in the callback that provided the stream. */
   subscribe(events: StreamEvents): void;

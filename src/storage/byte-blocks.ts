@@ -1,8 +1,6 @@
 /**
  * Keeps small byte strings in shared blocks, and refers to them by number. A `Uint8Array` for each
  * would take about 100 bytes of the host's heap, which only a full collection frees.
- *
- * Blocks are reused after a flush, because V8 also counts new buffers towards its next full collection.
  */
 import { ByteSlab } from '../base/byte-slab.ts';
 import type { TreeKind } from '../base/page-tree.ts';
@@ -26,8 +24,6 @@ const blocksMax = 64;
  */
 const slabBytesMax = 16 * 2 ** 20;
 
-/** Full-size blocks that no table uses, for all stores of the process. */
-const spareBlocks: Uint8Array[] = [];
 const slab = new ByteSlab();
 
 export class ByteBlocks implements TreeKind<Bytes, undefined> {
@@ -47,10 +43,9 @@ export class ByteBlocks implements TreeKind<Bytes, undefined> {
     if (this.#used + lengthBytes + length >= this.#blockBytes) {
       if (this.isFull) return this.#overflow(bytes);
       const wanted = Math.max(4 * this.#blockBytes, 2 * length, firstBlockBytes);
-      const spare = wanted >= blockBytesMax ? spareBlocks.pop() : undefined;
       this.#blockBytes = Math.min(wanted, blockBytesMax);
       this.#used = 0;
-      blocks.push(spare ?? new Uint8Array(this.#blockBytes));
+      blocks.push(new Uint8Array(this.#blockBytes));
     }
     const block = blocks[blocks.length - 1]!;
     const from = this.#used + lengthBytes;
@@ -66,12 +61,6 @@ export class ByteBlocks implements TreeKind<Bytes, undefined> {
     return this.#blocks.length === blocksMax;
   }
 
-  /** Lets other tables overwrite the blocks. No place or view may be used afterwards. */
-  release(): void {
-    for (const block of this.#blocks.splice(0))
-      if (block.length === blockBytesMax && spareBlocks.length < blocksMax) spareBlocks.push(block);
-  }
-
   /** Returns the bytes at a place as a copy, and anything else as it is. */
   read<Other>(bytes: number | Other): Uint8Array | Other {
     if (typeof bytes !== 'number') return bytes;
@@ -80,7 +69,7 @@ export class ByteBlocks implements TreeKind<Bytes, undefined> {
     return slab.copyRange(block, from, from + lengthAt(block, from));
   }
 
-  /** Like `read` without copying, so the result is valid only until `release`. */
+  /** Like `read` without copying. The result keeps its whole block in memory. */
   view<Other>(bytes: number | Other): Uint8Array | Other {
     if (typeof bytes !== 'number') return bytes;
     const block = this.#blocks[bytes >> offsetBits]!;

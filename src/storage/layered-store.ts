@@ -76,9 +76,6 @@ export class LayeredStore implements StoreView {
   #belowBytes = 0;
   #frozen: readonly LayerView[] = [];
   #frozenBytes = 0;
-  /** The table that was frozen last. Its memory is reused, unless a snapshot may refer to it. */
-  #flushedTable: WriteTable | undefined;
-  #snapshottedTable: WriteTable | undefined;
   /**
    * Bloom filters: one for the active table and the layers below it, one for the layers being
    * flushed.
@@ -262,8 +259,6 @@ export class LayeredStore implements StoreView {
   snapshot(): LayeredSnapshot {
     assert(!this.uncommitted, 'cannot take a snapshot during a command');
     this.#hasSharedLayers = true;
-    this.#flushedTable = undefined;
-    this.#snapshottedTable = this.#active;
     const layers = [this.#active.snapshot(), ...this.#below, ...this.#frozen];
     return new LayeredSnapshot(layers, this.#masked ? undefined : this.#store.snapshot());
   }
@@ -333,11 +328,8 @@ export class LayeredStore implements StoreView {
 
   /** Whether a restore may overwrite the buffers of everything that it has put so far. */
   get hasReleasedBuffers(): boolean {
-    return this.#hasCopiedWrites() && this.layerBytes === 0 && !this.#hasSharedLayers;
-  }
-
-  #hasCopiedWrites(): boolean {
-    return has(this.#store, 'hasCopiedWrites') && this.#store.hasCopiedWrites === true;
+    const isCopied = has(this.#store, 'hasCopiedWrites') && this.#store.hasCopiedWrites === true;
+    return isCopied && this.layerBytes === 0 && !this.#hasSharedLayers;
   }
 
   /** Waits for in-flight writes, then closes the store. Unflushed changes are discarded. */
@@ -401,8 +393,6 @@ export class LayeredStore implements StoreView {
       this.#didLastWriteFail = error !== null;
       this.#changes++;
       if (error === null) {
-        if (this.#hasCopiedWrites()) this.#flushedTable?.release();
-        this.#flushedTable = undefined;
         this.#frozen = [];
         this.#frozenBytes = 0;
         if (mark !== undefined) this.#mark = mark;
@@ -434,8 +424,6 @@ export class LayeredStore implements StoreView {
   #freeze(): void {
     this.#changes++;
     const layers = [...this.#settled(), ...this.#frozen];
-    this.#flushedTable = this.#active === this.#snapshottedTable ? undefined : this.#active;
-    this.#snapshottedTable = undefined;
     [this.#frozenKeys, this.#gatheredKeys] = [this.#gatheredKeys, this.#frozenKeys];
     this.#gatheredKeys.clear();
     if (this.#frozen.length > 0) this.#frozenKeys.addAll();

@@ -7,7 +7,7 @@ import type { TableCursor, TableRange } from './sorted-table.ts';
 /** Copying a longer value would cost more than its object does. */
 export const copiedBytesMax = 1_024;
 
-/** Methods that change an entry return its previous value, which is valid until `release`. */
+/** Methods that change an entry return its previous value. */
 export class WriteTable implements LayerView {
   readonly #blocks = new ByteBlocks();
   readonly #tree = new PageTree<Bytes, Bytes | null, undefined>(this.#blocks);
@@ -55,11 +55,6 @@ export class WriteTable implements LayerView {
   snapshot(): LayerView {
     return new TableSnapshot(this.#blocks, this.#tree.snapshot());
   }
-
-  /** Lets other tables reuse its memory. Neither it nor its snapshots may be read afterwards. */
-  release(): void {
-    this.#blocks.release();
-  }
 }
 
 export class TableSnapshot implements LayerView {
@@ -81,7 +76,7 @@ export class TableSnapshot implements LayerView {
     return new Cursor(this.#blocks, this.#tree.cursor(range));
   }
 
-  /** A cursor whose keys and values are valid only until the table is released. */
+  /** A cursor whose keys and values are views of the table's blocks. */
   borrowingCursor(): TableCursor<Layered> {
     return new Cursor(this.#blocks, this.#tree.cursor(), true);
   }

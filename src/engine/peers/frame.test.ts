@@ -73,7 +73,7 @@ test('large frame payloads are not copied, and small ones share a buffer', () =>
   expect(frames[50]!.bulk).toEqual(joined([Uint8Array.of(1), large, Uint8Array.of(2)]));
 });
 
-test('an outbox that is not recycled keeps a small slab', () => {
+test('an outbox keeps a small slab', () => {
   const outbox = new Outbox();
   for (let turn = 0; turn < 100; turn++) outbox.frame('answer', new Uint8Array(1_000));
   expect(outbox.take().at(-1)!.buffer.byteLength).toBe(8 * 1024);

@@ -165,9 +165,7 @@ export class Links {
       if (link.outbox.bytes > 0 && !waits) {
         link.bytesOut += link.outbox.bytes;
         const buffers = link.outbox.take();
-        // A member can have thousands of clients, so their links keep no spare memory.
-        const recycle = link.callsOnly ? undefined : link.outbox.takeRecycler();
-        this.#effects.push({ type: 'write', link: link.stream, buffers, recycle });
+        this.#effects.push({ type: 'write', link: link.stream, buffers });
       }
       if (!isClosed) continue;
       this.#effects.push({ type: 'close', link: link.stream });

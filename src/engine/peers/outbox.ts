@@ -9,8 +9,6 @@ export const COPIED_BYTES_MAX = 16 * 1024;
 /** Slabs start small, for links that close after the handshake, and double up to the maximum. */
 const SLAB_BYTES_MIN = 1024;
 const SLAB_BYTES_MAX = 8 * 1024;
-/** The maximum for an outbox that recycles its slabs. Any copied part fits into it. */
-const RECYCLED_BYTES = 2 * COPIED_BYTES_MAX;
 
 export class Outbox {
   /** The number of queued bytes. */
@@ -21,10 +19,6 @@ export class Outbox {
   /** The slab's bytes from `#from` to `#to` are queued but not in `#buffers` yet. */
   #from = 0;
   #to = 0;
-  #slabBytesMax = SLAB_BYTES_MAX;
-  /** The last slab that filled up, until {@link takeRecycler} hands it on. */
-  #filled: Uint8Array | undefined;
-  #spare: Uint8Array | undefined;
 
   /** Adds a frame. The header does not checksum the bulk parts; see frame.ts. */
   frame(type: FrameType, meta: Uint8Array, bulk: readonly Uint8Array[] = []): void {
@@ -67,21 +61,6 @@ export class Outbox {
     return buffers;
   }
 
-  /**
-   * Call it right after {@link take}, and call the result once nothing refers to the buffers taken so
-   * far. Even short-lived buffers count towards the host's next full garbage collection. From the
-   * first call on, the outbox keeps larger slabs.
-   */
-  takeRecycler(): (() => void) | undefined {
-    this.#slabBytesMax = RECYCLED_BYTES;
-    const filled = this.#filled;
-    if (filled === undefined) return undefined;
-    this.#filled = undefined;
-    return () => {
-      this.#spare = filled;
-    };
-  }
-
   #copy(bytes: Uint8Array): void {
     this.#slab.set(bytes, this.#to);
     this.#to += bytes.length;
@@ -97,10 +76,8 @@ export class Outbox {
   #reserve(bytes: number): void {
     if (this.#to + bytes <= this.#slab.length) return;
     this.#cut();
-    const doubled = Math.min(2 * this.#slab.length, this.#slabBytesMax);
-    if (this.#slab.length === RECYCLED_BYTES) this.#filled = this.#slab;
-    this.#slab = this.#spare ?? new Uint8Array(Math.max(SLAB_BYTES_MIN, doubled, bytes));
-    this.#spare = undefined;
+    const doubled = Math.min(2 * this.#slab.length, SLAB_BYTES_MAX);
+    this.#slab = new Uint8Array(Math.max(SLAB_BYTES_MIN, doubled, bytes));
     this.#view = viewOf(this.#slab);
     this.#from = 0;
     this.#to = 0;

@@ -61,13 +61,7 @@ export type PeerEffect =
       readonly peer: MemberId;
       readonly name: string | undefined;
     }
-  | {
-      readonly type: 'write';
-      readonly link: LinkId;
-      readonly buffers: readonly Uint8Array[];
-      /** May be called once, when the stream holds no buffers of this write or of earlier ones. */
-      readonly recycle?: (() => void) | undefined;
-    }
+  | { readonly type: 'write'; readonly link: LinkId; readonly buffers: readonly Uint8Array[] }
   /** Send what was written, then close. */
   | { readonly type: 'close'; readonly link: LinkId }
   /** The link uses another protocol: pass it to the application, with the bytes read so far. */

@@ -8,7 +8,6 @@
  */
 
 import { QuorateError } from '../../base/errors.ts';
-import { has } from '../../base/prototypes.ts';
 import { parseAddress } from '../../engine/peers/address.ts';
 import type { LinkId } from '../../engine/peers/link.ts';
 import { LogThrottle } from '../../engine/peers/log-throttle.ts';
@@ -99,8 +98,6 @@ interface Driven {
   stream: Stream | undefined;
   cancel: Cancel;
   blocked: boolean;
-  /** Lets the engine reuse the memory of an earlier write. */
-  recycle: (() => void) | undefined;
   /** Receives the stream's events after it is handed to a service. */
   handedOver: HandedOverStream | undefined;
   /** The engine has closed the link, or was notified that it closed. */
@@ -266,7 +263,6 @@ export class LinkDriver {
       stream: undefined,
       cancel,
       blocked: false,
-      recycle: undefined,
       handedOver: undefined,
       finished: false,
       gone: false,
@@ -310,19 +306,9 @@ export class LinkDriver {
     });
   }
 
-  #write(driven: Driven, { buffers, recycle }: PeerEffect & { type: 'write' }): void {
+  #write(driven: Driven, { buffers }: PeerEffect & { type: 'write' }): void {
     const { stream } = driven;
     if (stream === undefined || driven.finished) return;
-    // Check before the next write, because a TLS write completes in a later turn.
-    if (
-      driven.recycle !== undefined &&
-      has(stream, 'holdsBuffers') &&
-      stream.holdsBuffers === false
-    ) {
-      driven.recycle();
-      driven.recycle = undefined;
-    }
-    driven.recycle ??= recycle;
     if (!stream.write(buffers)) this.#setBlocked(driven, true);
   }
 

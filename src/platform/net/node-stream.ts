@@ -64,10 +64,6 @@ export class NodeStream implements Stream {
     return this.#socket.writableLength;
   }
 
-  get holdsBuffers(): boolean {
-    return this.#socket.writableLength > 0;
-  }
-
   subscribe(events: StreamEvents): void {
     assert(this.#events === undefined, 'the stream already has a subscriber');
     this.#events = events;

@@ -1,25 +1,9 @@
-/** A flush reuses the memory of its writes, but only if nothing refers to it any more. */
+/** Writes that are copied into shared blocks stay intact. */
 import { expect, test } from 'vitest';
-import type { Done } from '../ports/callbacks.ts';
-import type { StorePair, StoreWrite } from '../ports/store.ts';
+import type { StorePair } from '../ports/store.ts';
 import { packedBytesMax } from './byte-blocks.ts';
 import { LayeredStore } from './layered-store.ts';
 import { MemoryOrderedStore } from './memory-ordered-store.ts';
-
-/** Copies what it is given, as LMDB does, and records the buffers that the values came from. */
-class CopyingStore extends MemoryOrderedStore {
-  readonly hasCopiedWrites = true;
-  readonly buffers = new Set<unknown>();
-
-  override write(batch: readonly StoreWrite[], done: Done): void {
-    for (const { value } of batch)
-      if (value?.buffer.byteLength === 2 ** 16) this.buffers.add(value.buffer);
-    super.write(
-      batch.map(({ key, value }) => ({ key: key.slice(), value: value?.slice() })),
-      done,
-    );
-  }
-}
 
 const count = 200;
 const keyOf = (round: number, at = count - 1): Uint8Array => Uint8Array.of(round, at);
@@ -40,20 +24,8 @@ const intact = (pairs: Iterable<StorePair>, round = 1): number =>
     [key[0], value[0], value.at(-1)].every((byte) => byte === round),
   ).length;
 
-test('later flushes allocate no blocks', async () => {
-  const disk = new CopyingStore(setImmediate);
-  const store = new LayeredStore(disk);
-  const counts = [];
-  for (const round of [1, 2, 3]) {
-    await flush(fill(store, round));
-    counts.push(disk.buffers.size);
-  }
-  expect(counts[0]).toBeGreaterThan(0);
-  expect(counts[2]).toBe(counts[0]);
-});
-
 test('values that were read stay intact, also after a rollback', async () => {
-  const store = fill(new LayeredStore(new CopyingStore(setImmediate)), 1);
+  const store = fill(new LayeredStore(new MemoryOrderedStore(setImmediate)), 1);
   store.remove(keyOf(1, 150));
   store.rollback();
   const read = [...store.range({}), { key: keyOf(1), value: store.get(keyOf(1, 150))! }];
@@ -73,7 +45,7 @@ test('a rollback copies no value', () => {
 });
 
 test.each(['before', 'during'])('a snapshot taken %s a flush stays intact', async (when) => {
-  const store = fill(new LayeredStore(new CopyingStore(setImmediate)), 1);
+  const store = fill(new LayeredStore(new MemoryOrderedStore(setImmediate)), 1);
   const early = when === 'during' ? flush(store) : undefined;
   const snapshot = store.snapshot();
   await (early ?? flush(store));
