@@ -41,7 +41,7 @@ export const callKinds = {
   replace: 17,
   /** Requests a member's faults, as a JSON list of texts. Needs release 0.4. */
   faults: 18,
-  /** A follower has a long log to apply. Needs release 0.4. */
+  /** A follower of release 0.4 has a long log to apply. Accepted and ignored. */
   replaying: 19,
   /** The leader asks a voter to retain its log. Needs release 0.4. */
   retainLog: 20,

@@ -47,7 +47,6 @@ import type { CallResult } from './peers/calls.ts';
 import type { Self } from './peers/handshake.ts';
 import { Peers } from './peers/peers.ts';
 import { PendingCalls } from './pending-calls.ts';
-import { ReplayReports } from './replay-reports.ts';
 import { GroupRequests } from './requests.ts';
 import type { SnapshotMetadata } from './snapshots/snapshot-format.ts';
 import type { SnapshotWork } from './snapshots/snapshot-work.ts';
@@ -78,7 +77,6 @@ export class Engine {
   /** A replica whose callers need low latency more than large batches; see `Turn.respondEarly`. */
   urgent: Replica | undefined;
   readonly #context: Context;
-  readonly #replays: ReplayReports;
   readonly #snapshots: SnapshotWork;
   readonly #quarantine: Quarantine;
   readonly #lost: LostLogs;
@@ -108,7 +106,6 @@ export class Engine {
     this.#context = context;
     context.log.awaitsFlush = true;
     this.system = system;
-    this.#replays = new ReplayReports(context);
     this.#snapshots = snapshots;
     this.#quarantine = quarantine;
     const lost = new LostLogs(context, quarantine);
@@ -310,11 +307,7 @@ export class Engine {
     context.wallMs = wallMs;
     this.#lost.tick();
     this.#quarantine.tick();
-    for (const replica of context.replicas.values()) {
-      if (replica.isHeld) continue;
-      replica.tick(nowMs);
-      this.#replays.tick(replica);
-    }
+    for (const replica of context.replicas.values()) if (!replica.isHeld) replica.tick(nowMs);
     this.cluster.tick();
     this.#features.tick();
     this.#opening.tick();

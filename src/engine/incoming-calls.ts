@@ -98,9 +98,7 @@ export class IncomingCalls {
       case callKinds.term:
         return answer({ ok: true, value: encodeTerm(this.#termOf(decodeGroupCall(payload))) });
       case callKinds.announce:
-        return answer({ ok: true, value: emptyBytes });
       case callKinds.replaying:
-        messages.replaying(decodeGroupCall(payload), from);
         return answer({ ok: true, value: emptyBytes });
       case callKinds.join:
         return this.#join(payload, answer);
@@ -119,7 +117,6 @@ export class IncomingCalls {
     const { group, requiredTerm, entries } = decodeForward(payload);
     const replica = this.#context.replicas.get(group);
     if (replica === undefined) throw noLeaderError(group, NO_MEMBER);
-    replica.deferred?.hurry(from);
     this.#parts.features.precede(replica);
     const placed = replica.appendFor(entries, requiredTerm);
     if (placed instanceof QuorateError) throw placed;

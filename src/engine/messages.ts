@@ -14,7 +14,6 @@ import type { Append, Message } from '../raft/message.ts';
 import type { Failover } from './cluster/failover.ts';
 import { StandIn } from './cluster/stand-in.ts';
 import type { Context } from './context.ts';
-import { DeferredAppends } from './deferred-appends.ts';
 import { isBeginning } from './group/origin.ts';
 import type { Replica } from './group/replica.ts';
 import type { LostLogs } from './guards/lost-logs.ts';
@@ -63,7 +62,6 @@ export class Messages {
     const { to: member } = message;
     this.#context.observer?.sent(group, message);
     if (this.standIn.replaces(member)) return this.standIn.take(replica, message);
-    if (replica.deferred?.take(message)) return;
     if (message.type === 'append') {
       if (message.entries.length === 0) return this.notes.add(group, message);
       this.notes.superseded(group, message);
@@ -75,39 +73,6 @@ export class Messages {
     // delivery. So tell Raft that it was sent, which makes it probe the member next; its response
     // shows whether the snapshot arrived.
     replica.inform({ type: 'report-snapshot', member, failed: false });
-  }
-
-  /** Records whether a follower accepts replication in batches; see deferred-appends.ts. */
-  allowLag(replica: Replica, member: MemberId, mayLag: boolean): void {
-    replica.deferred ??= this.#newDeferred(replica);
-    if (mayLag) replica.deferred.consent(member);
-    else replica.deferred.hurry(member);
-  }
-
-  /** Records that a follower has a long log to apply; see replay-reports.ts. */
-  replaying(group: GroupId, member: MemberId): void {
-    const replica = this.#context.replicas.get(group);
-    if (replica?.role !== 'leader') return;
-    replica.deferred ??= this.#newDeferred(replica);
-    replica.deferred.replaying(member);
-  }
-
-  #newDeferred({ id, raft }: Replica): DeferredAppends {
-    const context = this.#context;
-    let hasSent = false;
-    return new DeferredAppends(raft.core, {
-      nowMs: () => context.nowMs,
-      after: (delayMs, callback) =>
-        context.after(delayMs, () => {
-          hasSent = false;
-          callback();
-          if (hasSent) context.emit({ type: 'turn' });
-        }),
-      send: (message) => {
-        hasSent = true;
-        if (!this.standIn.replaces(message.to)) context.peers.send(message.to, id, message);
-      },
-    });
   }
 
   /** Handles a message from another member. */
@@ -133,7 +98,6 @@ export class Messages {
     observer?.received(group, message);
     if (message.type === 'pre-vote' && this.#failover.takes(replica, message)) return;
     const refused = replica.step(message);
-    replica.deferred?.received(message);
     if (message.type === 'append') replica.installPace?.sawCommit(message.commit);
     if (!(refused instanceof QuorateError)) return;
     if (refused.code === 'log-damaged') return this.#lost.found(replica, refused);

@@ -7,17 +7,16 @@ import { knownFeatures } from '../base/features.ts';
 import { callKinds } from './call-kinds.ts';
 import type { Replica } from './group/replica.ts';
 import { SYSTEM_GROUP } from './ids.ts';
-import { ReplayReports } from './replay-reports.ts';
 import { CatchingUp } from './snapshots/catching-up.ts';
 import { SharedRetention } from './snapshots/shared-retention.ts';
 
 /** The kinds of the calls that a store's member makes while a catch-up is in progress. */
-function callsOf(role: string, features: readonly string[]): number[] {
+function callsOf(features: readonly string[]): number[] {
   const context = contextOf(new DiskModel());
   const other = context.self + 1;
   const replica = {
     id: SYSTEM_GROUP,
-    role,
+    role: 'leader',
     leader: other,
     appliedIndex: 10,
     machine: { kept: {} },
@@ -28,19 +27,12 @@ function callsOf(role: string, features: readonly string[]): number[] {
   context.replicas.set(SYSTEM_GROUP, replica);
   vi.spyOn(context.peers, 'isUp').mockReturnValue(true);
   const call = vi.spyOn(context, 'call').mockImplementation(() => {});
-  const reports = new ReplayReports(context);
   const retention = new SharedRetention(context, new CatchingUp(context), () => 5);
-  for (let tick = 0; tick < 5; tick++) {
-    reports.tick(replica);
-    retention.tick();
-  }
+  for (let tick = 0; tick < 5; tick++) retention.tick();
   return call.mock.calls.map(([, kind]) => kind);
 }
 
-it.each([
-  ['follower', 'replaying'],
-  ['leader', 'retainLog'],
-] as const)('a %s calls %s only once every member supports it', (role, kind) => {
-  expect(callsOf(role, [])).toEqual([]);
-  expect(callsOf(role, knownFeatures)).toEqual([callKinds[kind]]);
+it('a leader asks the others to retain their log only once every member supports it', () => {
+  expect(callsOf([])).toEqual([]);
+  expect(callsOf(knownFeatures)).toEqual([callKinds.retainLog]);
 });

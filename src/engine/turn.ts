@@ -24,8 +24,6 @@ import { afterPause } from './snapshots/snapshot-pace.ts';
 /** The work that a group applies in one turn, in the units of `Machine.work`: about 5 ms. */
 const workPerTurnMax = 1_000;
 const workPerEntry = 0.5;
-/** A follower that may lag leaves fewer committed entries than this unapplied while it writes. */
-export const postponedEntriesMax = 16;
 
 /** The components that a turn drives. */
 export interface TurnParts {
@@ -70,20 +68,10 @@ export class Turn {
     this.#offerProposals(replica);
     requestReads(replica);
     const hasAppended = this.#drain(replica);
-    // The leader waits for a follower's acknowledgement. If nothing waits for the follower's state,
-    // it sends that first.
-    const mayWait = mayPostpone(replica);
-    replica.isApplyPostponed = mayWait && !replica.raft.core.log.unstable.empty;
-    if (replica.isApplyPostponed) {
-      replica.wasApplyDeferred = false;
-      return false;
-    }
-    // Otherwise a follower that has just appended starts its write first, and applies meanwhile.
+    // The leader waits for a follower's acknowledgement, so a follower that has just appended starts
+    // its write first, and applies meanwhile.
     replica.wasApplyDeferred =
-      (hasAppended || mayWait) &&
-      replica.role !== 'leader' &&
-      replica.hasUnapplied &&
-      !replica.wasApplyDeferred;
+      hasAppended && replica.role !== 'leader' && replica.hasUnapplied && !replica.wasApplyDeferred;
     if (replica.wasApplyDeferred) return true;
     const pace = replica.role === 'follower' ? replica.installPace : undefined;
     if (pace?.isPaused) return false;
@@ -190,15 +178,6 @@ export class Turn {
       replica.proposals.applied(envelope.sequence, outcome);
     }
   }
-}
-
-function mayPostpone(replica: Replica): boolean {
-  const { mayLag, hasUnapplied, role, reads, proposals, raft, appliedIndex } = replica;
-  if (!mayLag || !hasUnapplied || role !== 'follower' || reads.size + proposals.size > 0)
-    return false;
-  if (raft.core.log.committed - appliedIndex >= postponedEntriesMax) return false;
-  // A member with an unapplied change of membership cannot campaign, even if the leader hands over.
-  return !replica.hasUnappliedChange;
 }
 
 /** Whether the machine needs more time to prepare a command. If so, other work runs first. */

@@ -154,7 +154,6 @@ export async function openKv(options: KvOptions): Promise<Kv> {
         owner: `${cluster.clusterId}/${cluster.memberId}`,
       }),
       housekeeping,
-      watches: hub,
       requestBytesMax: options.storeRequestBytesMax ?? options.requestBytesMax ?? REQUEST_BYTES_MAX,
     }),
     elections: new Elections(keys, leases, callers),

@@ -33,8 +33,8 @@ export const leaderRequestKinds = {
   moveLeader: 3,
   store: 4,
   clock: 5,
+  // Only a follower of release 0.4 sends these three.
   storeWithSender: 6,
-  // Only a follower of release 0.4 with `followerCommit` sends these two.
   storeAnnounced: 7,
   probe: 8,
 } as const;

@@ -11,15 +11,13 @@
  * 4. With `readerConfirms`, a follower that forms a quorum with the leader needs no heartbeats. It
  *    accepts the reply only in the leader's term, so neither had voted in a later term when the
  *    read began, and no later leader can have committed anything by then.
- * 5. For the same reason, the leader may run such a follower's read itself, if the follower was in
- *    the leader's term at some time after the read began; see `indexConfirmedBy`.
- * 6. A leader of release 0.4 may reply with an *announced* index, which only another follower knows to
+ * 5. A leader of release 0.4 may reply with an *announced* index, which only another follower knows to
  *    be committed. The host gets it once it is committed here, because the next leader's log may never
  *    reach it.
  */
 import { QuorateError } from '../base/errors.ts';
 import type { Core } from './core.ts';
-import { type MemberId, NO_MEMBER } from './entry.ts';
+import { NO_MEMBER } from './entry.ts';
 import type { HeartbeatReply, ReadIndex, ReadIndexReply } from './message.ts';
 import type { Progress } from './progress.ts';
 import { jointCommitted } from './quorum.ts';
@@ -89,29 +87,7 @@ function confirm(core: Core, request: ReadRequest, nowMs: number | undefined): v
   broadcastHeartbeats(core, nowMs);
 }
 
-/** A follower that passes a read to the leader. */
-export interface Reader {
-  readonly member: MemberId;
-  /** Its {@link confirmableTerm}, taken after the read began. */
-  readonly term: number;
-}
-
-/** A term after which this member has not voted, or 0 if it may have forgotten a vote. */
-export function confirmableTerm(core: Core): number {
-  return core.suspicion === undefined ? core.term : 0;
-}
-
-/** The read index for a follower's read, or undefined if it needs a round of heartbeats. */
-export function indexConfirmedBy(core: Core, { member, term }: Reader): number | undefined {
-  if (core.role !== 'leader' || term !== core.term || !core.committedInTerm) return undefined;
-  const isConfirmed = readerCompletesQuorum(core, { from: member, suspect: undefined });
-  return isConfirmed ? core.log.committed : undefined;
-}
-
-function readerCompletesQuorum(
-  core: Core,
-  { from, suspect }: Pick<ReadRequest, 'from' | 'suspect'>,
-): boolean {
+function readerCompletesQuorum(core: Core, { from, suspect }: ReadRequest): boolean {
   // A follower that lost its log (`suspect`) may have forgotten a vote, so it confirms nothing.
   if (!core.settings.readerConfirms || from === core.id || suspect) return false;
   return core.isQuorumWith(from);

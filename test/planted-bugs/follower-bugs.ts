@@ -4,17 +4,23 @@ import type { PlantedBug } from './planted-bug.ts';
 export const followerBugs: readonly PlantedBug[] = [
   {
     name: 'read for a follower that does not complete a quorum',
-    plants: [{ module: 'raft/reads', find: 'return isConfirmed ?', replace: 'return true ?' }],
+    plants: [
+      { module: 'raft/reads', find: 'return core.isQuorumWith(from)', replace: 'return true' },
+    ],
     seedsMax: 2,
     subject: 'deposed pair',
   },
   {
-    name: 'read for a follower before applying the committed entries',
+    name: 'read on a follower without a read index',
     plants: [
-      { module: 'kv/store/store-router', find: 'index > replica.appliedIndex', replace: 'false' },
+      {
+        module: 'kv/store/store-service',
+        find: 'await this.#host.readIndex(options);',
+        replace: '',
+      },
     ],
     seedsMax: 2,
-    subject: 'slow leader',
+    subject: 'deposed pair',
   },
   {
     name: 'drop a repeated probe because it is empty',

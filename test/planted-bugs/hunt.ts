@@ -36,7 +36,7 @@ const runWith = (plan: Plan): Promise<RunResult> => {
 };
 let found: Hunt = { seed: undefined, rule: undefined, message: undefined };
 const followers =
-  subject === 'deposed pair' || subject === 'slow leader'
+  subject === 'deposed pair'
     ? await import('../store/support/simulation/follower-world.ts')
     : undefined;
 /** Hand-written scenarios from the member tests. Each throws on a violation. */
@@ -49,7 +49,6 @@ const worlds: Partial<Record<SubjectName, (seed: number) => Promise<unknown>>> =
     recoveries: (await import('../cluster/random-recoveries.ts')).runRecoveriesForViolations,
   }),
   'deposed pair': async (seed) => followers!.runDeposedPair(seed),
-  'slow leader': async (seed) => followers!.runSlowLeader(seed),
   'lost copy': runLostCopy,
   'turned bit': runTurnedBit,
   'broken links': runBrokenLinks,

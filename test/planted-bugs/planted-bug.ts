@@ -17,7 +17,6 @@ export type SubjectName =
   | 'cache miss'
   /** Reads on the followers of a store (`store/support/simulation/follower-world.ts`). */
   | 'deposed pair'
-  | 'slow leader'
   /** Self-managing clusters (`cluster/random-deploys.ts`). */
   | 'deploys'
   /** The same with `recover: 'auto'` (`cluster/random-recoveries.ts`). */

@@ -12,7 +12,6 @@ import type { AppendTask, ApplyTask, Input } from '../../raft/input.ts';
 import type { Proposed } from '../../raft/proposals.ts';
 import type { Raft } from '../../raft/raft.ts';
 import type { Role } from '../../raft/ready.ts';
-import type { DeferredAppends } from '../deferred-appends.ts';
 import type { GroupId, Ticket } from '../ids.ts';
 import type { ReplicaLimits } from '../settings.ts';
 import type { InstallPace } from '../snapshots/install-pace.ts';
@@ -49,15 +48,9 @@ export class Replica {
   isRemoved = false;
   /** The previous turn deferred applying its committed entries to this one. */
   wasApplyDeferred = false;
-  /** Nothing on this follower depends on its state being current. It lasts until the next tick. */
-  mayLag = false;
-  /** Applying waits for the end of a write, or for the next tick. */
-  isApplyPostponed = false;
   /** What this turn has applied so far, in bytes and in the units of `Machine.work`. */
   turnBytes = 0;
   turnWork = 0;
-  /** Set once a follower has said whether it accepts replication in batches. */
-  deferred: DeferredAppends | undefined;
   readonly #obstacle: () => string;
   /** Whether it is among the busy replicas. */
   awaitsTurn = false;
@@ -187,8 +180,7 @@ export class Replica {
     if (this.installPace?.tick(this) === false) this.installPace = undefined;
     this.proposals.expire(nowMs, this.#obstacle);
     this.reads.expire(nowMs, this.#obstacle);
-    if (this.raft.hasReady() || this.hasQueued || this.isApplyPostponed) this.#busy.add(this);
-    this.mayLag = false;
+    if (this.raft.hasReady() || this.hasQueued) this.#busy.add(this);
   }
 
   /**
@@ -240,7 +232,7 @@ export class Replica {
     for (const reply of replies) if (reply.to === self) this.raft.step(reply);
     if (done !== undefined) this.raft.step(done);
     // A task that only records the commit index completes immediately and produces no output.
-    if (this.raft.hasReady() || this.isApplyPostponed) this.#busy.add(this);
+    if (this.raft.hasReady()) this.#busy.add(this);
   }
 
   /** The machine was restored from a snapshot, as part of an append task. */
@@ -270,12 +262,6 @@ export class Replica {
   /** Whether committed entries are waiting to be applied. */
   get hasUnapplied(): boolean {
     return this.#applying.length > 0;
-  }
-
-  get hasUnappliedChange(): boolean {
-    return this.#applying.some(({ entries }) =>
-      entries.some(({ type }) => type === 'configuration'),
-    );
   }
 
   /** Queues committed entries from the Raft core for applying. */

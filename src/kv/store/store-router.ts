@@ -1,32 +1,23 @@
-/** Runs the store service on a member, and forwards to the leader what is better served there. */
+/** Runs the store service on a member, and forwards everything but reads to the leader. */
 
 import { CancelController, whenFired } from '../../base/cancel-signal.ts';
 import { QuorateError } from '../../base/errors.ts';
 import { isolateShallow } from '../../base/prototypes.ts';
-import type { Replica } from '../../engine/group/replica.ts';
 import type { Member } from '../../member/member.ts';
 import type { Clock } from '../../ports/clock.ts';
 import type { Logger } from '../../ports/logger.ts';
 import type { AppliedBatch } from '../../primitives/native/batch-runner.ts';
 import { spaceLevels } from '../../primitives/native/machine-view.ts';
-import {
-  decodeMessage,
-  encodeResponse,
-  isLongPoll,
-  messageKinds,
-  queriesShape,
-} from '../../primitives/native/protocol.ts';
+import { encodeResponse, isLongPoll, messageKinds } from '../../primitives/native/protocol.ts';
 import type { StoreCommand } from '../../primitives/native/store-machine.ts';
 import { emptyBytes } from '../../raft/entry.ts';
-import { confirmableTerm, indexConfirmedBy } from '../../raft/reads.ts';
 import type { CallOptions } from '../api.ts';
 import type { Housekeeping } from '../housekeeping.ts';
 import type { KvMachine } from '../machine.ts';
 import { leaderRequestKinds, type Proposer } from '../proposer.ts';
 import type { ClockAnchor } from './clock-anchor.ts';
 import { Downtime } from './downtime.ts';
-import { FollowerPolicy, type LocalWatches, leaderReadLimits } from './follower-policy.ts';
-import { decodeForwarded, encodeForwarded, type Sender } from './forwarded-request.ts';
+import { decodeForwarded, encodeForwarded } from './forwarded-request.ts';
 import { GroupCommit } from './group-commit.ts';
 import { StoreService } from './store-service.ts';
 
@@ -39,19 +30,15 @@ export interface StoreRouterInit {
   readonly logger: Logger;
   readonly requestBytesMax: number;
   readonly anchor: ClockAnchor;
-  readonly watches: LocalWatches;
 }
 
 /** Work that is finishing may write this far beyond the quota. */
 const overdraft = { share: 0.25, bytesMin: 16 * 2 ** 20 };
-/** The leader's response to a read whose result is too large to send. */
-const declined = new Uint8Array(0);
 
 export class StoreRouter {
   readonly #init: StoreRouterInit;
   readonly #service: StoreService;
   readonly #groupCommit: GroupCommit;
-  readonly #policy: FollowerPolicy;
   readonly #downtime: Downtime;
   readonly #stopListening: () => void;
   /**
@@ -66,7 +53,6 @@ export class StoreRouter {
     const { member, machine, proposer, clock, logger, requestBytesMax } = init;
     this.#init = init;
     this.#groupCommit = new GroupCommit(clock);
-    this.#policy = new FollowerPolicy(clock, init.watches);
     this.#downtime = this.#newDowntime();
     this.#service = new StoreService({
       machine,
@@ -103,12 +89,10 @@ export class StoreRouter {
   }
 
   storeRequest(request: Uint8Array, options: CallOptions = {}): Promise<Uint8Array> {
-    const { isLeader } = this.#init.proposer.leadership;
-    if (request[0] !== messageKinds.queries)
-      return isLeader ? this.#lead(request, options) : this.#forward(request, options);
-    return isLeader
-      ? this.#service.handle(request, options)
-      : this.#readAsFollower(request, options);
+    if (request[0] === messageKinds.queries) return this.#service.handle(request, options);
+    return this.#init.proposer.leadership.isLeader
+      ? this.#lead(request, options)
+      : this.#forward(request, options);
   }
 
   close(): void {
@@ -117,70 +101,11 @@ export class StoreRouter {
     void this.#downtime.close();
   }
 
-  /** Undefined if the member has closed, or some member lacks release 0.4. */
-  #forwardingReplica(): Replica | undefined {
-    const { member, proposer } = this.#init;
-    if (member.isClosing || proposer.closed || !member.engine.knows('release-0.4'))
-      return undefined;
-    return member.engine.replica(proposer.group.id);
-  }
-
-  #sender(): Sender | undefined {
-    const replica = this.#forwardingReplica();
-    if (replica === undefined) return undefined;
-    const { core } = replica.raft;
-    // A member that is recording the loss of its log has not told Raft yet.
-    const term = replica.isHeld ? 0 : confirmableTerm(core);
-    replica.mayLag = this.#policy.countRequest();
-    return { member: core.id, term, mayLag: replica.mayLag };
-  }
-
-  async #readAsFollower(request: Uint8Array, options: CallOptions): Promise<Uint8Array> {
-    const replica = this.#forwardingReplica();
-    if (replica?.leader && this.#policy.readsOnLeader(request)) {
-      const { clock, logger } = this.#init;
-      const endsMs = clock.monotonicMs() + (options.timeoutMs ?? Number.POSITIVE_INFINITY);
-      try {
-        const response = await this.#forward(request, options);
-        if (response.length > 0) return response;
-      } catch (err) {
-        const timeoutMs = endsMs - clock.monotonicMs();
-        if (!(err instanceof QuorateError) || options.signal?.aborted || timeoutMs <= 0) throw err;
-        options = isolateShallow({ ...options, timeoutMs });
-        // A local read waits for the next leader, or fails with the reason why there is none.
-        logger.debug({ err }, 'the leader did not serve a read; reading locally');
-      }
-      this.#policy.preferLocalReads();
-    }
-    const response = await this.#service.handle(request, options);
-    this.#policy.hasCaughtUp = true;
-    return response;
-  }
-
   #serveFollower(payload: Uint8Array): Promise<Uint8Array> {
-    const { member, proposer } = this.#init;
-    const { sender, caller, request } = decodeForwarded(payload);
-    const options = isolateShallow({ caller });
-    const replica = sender && member.engine.replica(proposer.group.id);
-    if (sender === undefined || replica === undefined) return this.#lead(request, options);
-    member.engine.messages.allowLag(replica, sender.member, sender.mayLag);
-    if (request[0] !== messageKinds.queries) return this.#lead(request, options);
-    return this.#readFor(sender, replica, request, options);
-  }
-
-  async #readFor(
-    sender: Sender,
-    replica: Replica,
-    request: Uint8Array,
-    options: CallOptions,
-  ): Promise<Uint8Array> {
-    const { proposer } = this.#init;
-    const { calls } = decodeMessage(request, queriesShape).header;
-    const limits = isolateShallow({ timeoutMs: leaderReadLimits.waitMs });
-    const index = indexConfirmedBy(replica.raft.core, sender);
-    if (index === undefined) await proposer.readIndex(limits);
-    else if (index > replica.appliedIndex) await proposer.group.applied(index, limits);
-    return this.#service.read(calls, options.caller, leaderReadLimits.responseBytes) ?? declined;
+    const { caller, request } = decodeForwarded(payload);
+    // A follower of release 0.4 forwards small reads too. An empty response makes it read locally.
+    if (request[0] === messageKinds.queries) return Promise.resolve(emptyBytes);
+    return this.#lead(request, isolateShallow({ caller }));
   }
 
   async #lead(request: Uint8Array, options: CallOptions): Promise<Uint8Array> {
@@ -271,7 +196,7 @@ export class StoreRouter {
     // Wait for a leader with a read, because `callLeader` would fail at once during an election.
     if (proposer.leadership.leader === 0) await proposer.readIndex(options);
     const { caller, timeoutMs } = options;
-    const payload = encodeForwarded({ sender: this.#sender(), caller, request });
+    const payload = encodeForwarded({ caller, request });
     const signal = new CancelController();
     const leaderChanged = this.#leaderChanged;
     const unlisten = whenFired([options.signal, leaderChanged], (reason) => signal.fire(reason));

@@ -160,29 +160,21 @@ export class StoreService {
   async #query(request: Uint8Array, options: CallOptions): Promise<Uint8Array> {
     const { calls } = decodeMessage(request, queriesShape).header;
     await this.#host.readIndex(options);
-    if (!calls.some(isListing)) return this.read(calls, options.caller)!;
+    if (!calls.some(isListing)) return this.read(calls, options.caller);
     return await this.#listings.run(() => {
       if (options.signal?.aborted === true)
         throw new QuorateError('request-canceled', 'the request was aborted by the caller');
-      return this.read(calls, options.caller)!;
+      return this.read(calls, options.caller);
     });
   }
 
-  /**
-   * Runs queries on the current state. The caller must have confirmed that it is recent enough.
-   * @returns undefined if the values exceed `bytesMax`
-   */
-  read(
-    calls: readonly WireCall[],
-    caller: CallOptions['caller'],
-    bytesMax = Number.POSITIVE_INFINITY,
-  ): Uint8Array | undefined {
+  /** Runs queries on the current state. The caller must have confirmed that it is recent enough. */
+  read(calls: readonly WireCall[], caller: CallOptions['caller']): Uint8Array {
     const { store } = this.#host.machine;
     this.#checkReadable();
     if (store.format === undefined) return encodeResponse({ nowMs: 0, finalized: false });
     const { nowMs } = this.#time;
     const { results, blobs } = store.query(calls, caller, nowMs);
-    if (blobs.reduce((sum, { length }) => sum + length, 0) > bytesMax) return undefined;
     return encodeResponse({ nowMs, results }, blobs);
   }
 

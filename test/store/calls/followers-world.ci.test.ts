@@ -1,7 +1,8 @@
-/** Followers pass small reads to the leader, which replicates to a spare follower in batches. */
-import { describe, expect, it, vi } from 'vitest';
-import { deferMs } from '../../../src/engine/deferred-appends.ts';
-import { leaderReadLimits } from '../../../src/kv/store/follower-policy.ts';
+/** Reads on a follower are linearizable, and replication to a slow one is bounded. */
+import { describe, expect, it, onTestFinished, vi } from 'vitest';
+import { ByteWriter } from '../../../src/base/binary.ts';
+import { leaderRequestKinds, Proposer } from '../../../src/kv/proposer.ts';
+import { encodeMessage, messageKinds } from '../../../src/primitives/native/protocol.ts';
 import { numbers } from '../support/rig.ts';
 import {
   followerWorld,
@@ -13,17 +14,6 @@ import {
 import { peersOf } from '../support/simulation/membership-world.ts';
 
 describe('a read on a follower', () => {
-  it("returns the latest value without waiting for the follower's disk", async () => {
-    const { w, leader, followers, setSyncMs } = await followerWorld();
-    const slow = followers[0]!;
-    setSyncMs(slow, 500);
-    await w.run(leader.store.put('key', 'new'));
-    await w.run(leader.store.counter('n').add(7));
-    expect(await w.run(slow.store.get('key'))).toBe('new');
-    expect(await w.run(slow.store.counter('n').get())).toBe(7);
-    expect(replicaOf(slow).appliedIndex).toBeLessThan(replicaOf(leader).appliedIndex);
-  });
-
   it('succeeds after a restart only once the member has caught up', async () => {
     const { w, leader, followers, nodeOf, setSyncMs } = await followerWorld();
     const node = nodeOf(followers[0]!);
@@ -60,27 +50,17 @@ describe('a read on a follower', () => {
     expect((await w.run(changes.next())).value).toMatchObject({ value: 'later' });
   });
 
-  it('runs locally for many keys at once, and for a large value', async () => {
-    const { w, leader, followers } = await followerWorld();
-    const { store } = followers[0]!;
-    const large = 'x'.repeat(leaderReadLimits.responseBytes + 1);
-    await w.run(leader.store.put('large', large));
-    const localReads = receivedBy(leader, 'read-index');
-    await w.run(store.get('key'));
-    expect(localReads).toHaveLength(0);
-    await w.run(Promise.all(numbers(leaderReadLimits.calls + 1).map((at) => store.get(`${at}`))));
-    expect(localReads).toHaveLength(1);
-    expect(await w.run(store.get('large'))).toBe(large);
-    expect(localReads).toHaveLength(2);
-  });
-
-  it('runs locally until every member supports forwarding', async () => {
-    const { w, leader, followers } = await followerWorld();
-    const { store, member } = followers[0]!;
-    vi.spyOn(member.engine, 'knows').mockImplementation((name) => name < 'release-0.4');
-    const localReads = receivedBy(leader, 'read-index');
-    expect(await w.run(store.get('key'))).toBe('old');
-    expect(localReads).toHaveLength(1);
+  it('is declined by the leader if a released follower forwards it', async () => {
+    const { w, followers } = await followerWorld();
+    const { member, store } = followers[0]!;
+    const callLeader = vi.spyOn(Proposer.prototype, 'callLeader');
+    onTestFinished(() => callLeader.mockRestore());
+    await w.run(store.put('key', 'new'));
+    const payload = new ByteWriter().byte(leaderRequestKinds.storeWithSender);
+    payload.number(member.id).number(1).flag(true).flag(false);
+    payload.raw(encodeMessage(messageKinds.queries, '{"calls":[["get","key",0]]}'));
+    const proposer = callLeader.mock.contexts.at(-1) as Proposer;
+    expect(await w.run(proposer.callLeader(payload.finish()))).toHaveLength(0);
   });
 
   it.each(['pause', 'crash'] as const)('succeeds after a %s of the leader', async (fault) => {
@@ -89,7 +69,7 @@ describe('a read on a follower', () => {
     expect(await w.run(followers[0]!.store.get('key'))).toBe('old');
   });
 
-  it('runs locally if the leader is slow to apply', async () => {
+  it('does not wait for a leader that is slow to apply', async () => {
     const { w, leader, followers, setSyncMs } = await followerWorld();
     const { store } = followers[0]!;
     const changes = followers[1]!.store.watch({ prefix: 'key' });
@@ -109,85 +89,12 @@ describe('a read on a follower', () => {
   });
 });
 
-describe('replication to followers that read through the leader', () => {
-  const calls = 60;
-
-  async function started(names?: string) {
-    const world = await followerWorld(names);
-    const { w, leader, followers } = world;
-    // Followers accept batches only under steady traffic.
-    for (const _ of numbers(130))
-      await w.run(Promise.all([w.sleep(15), ...followers.map(({ store }) => store.get('key'))]));
-    const appends = followers.map((follower) => receivedBy(follower, 'append'));
-    /** Returns the duration of each call. */
-    const repeat = async (call: () => Promise<unknown> = () => leader.store.put('key', 'new')) => {
-      const durationsMs: number[] = [];
-      for (const _ of numbers(calls)) {
-        const beganMs = w.world.nowMs;
-        await w.run(call());
-        durationsMs.push(w.world.nowMs - beganMs);
-      }
-      return durationsMs;
-    };
-    return { ...world, appends, repeat };
-  }
-
-  it.each(['abc', 'abcde'])('sends each write only to a majority of %s at once', async (names) => {
-    const { w, leader, followers, appends, repeat } = await started(names);
-    expect(Math.max(...(await repeat()))).toBeLessThan(deferMs / 2);
-    expect(appends.flat().length).toBeLessThan(0.7 * calls * followers.length);
-    const { appliedIndex } = replicaOf(leader);
-    await w.pass(deferMs + 2);
-    for (const each of followers)
-      expect(replicaOf(each).appliedIndex).toBeGreaterThanOrEqual(appliedIndex);
-  });
-
-  it('delays no write with two voters', async () => {
-    const { repeat } = await started('ab');
-    expect(Math.max(...(await repeat()))).toBeLessThan(deferMs / 2);
-  });
-
-  it.each([
-    ['write', 0],
-    ['write', 1],
-    ['read', 0],
-    ['read', 1],
-  ])('delays at most one %s when follower %i stalls', async (kind, at) => {
-    const { leader, followers, nodeOf, repeat } = await started();
-    await repeat();
-    nodeOf(followers[at]!).pause();
-    const durationsMs = await repeat(kind === 'read' ? () => leader.store.get('key') : undefined);
-    expect(durationsMs.filter((ms) => ms > 2).length).toBeLessThanOrEqual(1);
-    expect(Math.max(...durationsMs)).toBeLessThan(deferMs + 2);
-  });
-
-  it.each([0, 1])('stops waiting for follower %i when its disk becomes slow', async (at) => {
-    const { followers, setSyncMs, repeat } = await started();
-    await repeat();
-    setSyncMs(followers[at]!, 4);
-    expect((await repeat()).filter((ms) => ms > 2).length).toBeLessThan(calls / 6);
-  });
-
-  it('does not delay the reads that a follower runs locally', async () => {
-    const { followers, repeat } = await started();
-    const durationsMs = await repeat(async () => {
-      await followers[0]!.store.put('key', 'new');
-      await Promise.all(
-        followers.map(({ store }) =>
-          store.entries({ prefix: 'key' })[Symbol.asyncIterator]().next(),
-        ),
-      );
-    });
-    expect(Math.max(...durationsMs)).toBeLessThan(deferMs / 2);
-  });
-
-  it('does not delay the events of an active watch', async () => {
-    const { followers, repeat } = await started();
-    const { store } = followers[0]!;
-    const changes = store.watch({ prefix: 'key' });
-    const round = () => Promise.all([store.put('key', 'new'), changes.next()]);
-    expect(Math.max(...(await repeat(round)))).toBeLessThan(deferMs / 2);
-  });
+it.each([0, 1])('no write waits for follower %i when it stalls', async (at) => {
+  const { w, leader, followers, nodeOf } = await followerWorld();
+  nodeOf(followers[at]!).pause();
+  const beganMs = w.world.nowMs;
+  for (const _ of numbers(20)) await w.run(leader.store.put('key', 'new'));
+  expect(w.world.nowMs - beganMs).toBeLessThan(20 * 2);
 });
 
 it('a follower that has not acknowledged 4 MiB is sent no more entries', async () => {

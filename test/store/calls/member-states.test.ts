@@ -73,19 +73,3 @@ it('accepts a batch of exactly the maximum size', async () => {
   expect(decodeMessage<object>(await send(1_000)).header).toMatchObject({ finalized: false });
   await rejects(send(1_001), 'request-too-large');
 });
-
-it("declines a follower's reads if their values together exceed the limit", async () => {
-  const t = member();
-  await t.store.put('k', '12345');
-  const read = (bytesMax: number) =>
-    t.service.read(
-      [
-        ['get', 'k', 0],
-        ['get', 'k', 0],
-      ],
-      undefined,
-      bytesMax,
-    );
-  expect(read(10)).toBeDefined();
-  expect(read(9)).toBeUndefined();
-});

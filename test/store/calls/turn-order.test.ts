@@ -1,7 +1,6 @@
 /** What members do first within a turn. */
 import { describe, expect, it, vi } from 'vitest';
 import type { Effect } from '../../../src/engine/effect.ts';
-import { postponedEntriesMax } from '../../../src/engine/turn.ts';
 import { numbers } from '../support/rig.ts';
 import { followerWorld, replicaOf } from '../support/simulation/follower-world.ts';
 import type { Instance } from '../support/simulation/membership-world.ts';
@@ -122,69 +121,14 @@ describe('the leader', () => {
   });
 });
 
-describe('a follower under steady traffic', () => {
-  async function started(hasWatch: boolean) {
-    const world = await followerWorld('ab');
-    const { w, followers } = world;
-    const follower = followers[0]!;
-    if (hasWatch) void follower.store.watch({ prefix: 'other' }).next();
-    for (const _ of numbers(130))
-      await w.run(Promise.all([w.sleep(15), follower.store.get('key')]));
-    const steps = stepsOf(follower);
-    // Two writers keep an entry in flight whenever another commits.
-    const write = async ({ store }: Instance) => {
-      for (const _ of numbers(40)) await store.put('key', 'new');
-    };
-    await w.run(Promise.all([write(follower), write(world.leader)]));
-    const turns = steps.filter(({ applied, isWriting }) => applied > 0 && isWriting).length;
-    return { ...world, follower, steps, turns };
-  }
-
-  it('rarely applies during a write, unless it has a watch', async () => {
-    expect((await started(false)).turns).toBeLessThan((await started(true)).turns / 3);
-  });
-
-  it('stays within a few entries, and catches up when the traffic ends', async () => {
-    const { w, leader, follower, steps } = await started(false);
-    expect(Math.max(...steps.map(({ unapplied }) => unapplied))).toBeLessThan(
-      postponedEntriesMax + 4,
-    );
-    await w.pass(15);
-    expect(replicaOf(follower).appliedIndex).toBe(replicaOf(leader).appliedIndex);
-  });
-
-  it('applies a change of membership at once, because it cannot campaign before', async () => {
-    const { w, leader, followers, setSyncMs } = await followerWorld('abc');
-    const [follower, removed] = followers;
-    const replica = replicaOf(follower!);
-    Object.defineProperty(replica, 'mayLag', { get: () => true, set() {} });
-    setSyncMs(follower!, 3);
-    const { engine } = follower!.member;
-    const handle = engine.handle.bind(engine);
-    let waitingTurns = 0;
-    engine.handle = (event) => {
-      const effects = handle(event);
-      const { log } = replica.raft.core;
-      const last = Math.min(log.committed, log.unstable.offset - 1);
-      const due = log.slice(log.applied + 1, last + 1, Number.POSITIVE_INFINITY)!;
-      if (event.type === 'end-of-turn' && due.some(({ type }) => type === 'configuration'))
-        waitingTurns++;
-      return effects;
-    };
-    const writes = numbers(60).map((at) => w.sleep(2 * at).then(() => leader.store.put('key', '')));
-    await w.run(Promise.all([...writes, leader.member.removeMember(removed!.member.name)]));
-    expect(replica.configuration.voters).toHaveLength(2);
-    expect(waitingTurns).toBeLessThanOrEqual(1);
-  });
-
-  it('applies committed entries while its disk is stalled', async () => {
-    const { w, leader, follower, setSyncMs } = await started(false);
-    await w.run(follower.store.put('key', 'committed'));
-    const { appliedIndex } = replicaOf(leader);
-    setSyncMs(follower, 700);
-    const stalled = leader.store.put('key', 'stalled');
-    await w.pass(250);
-    expect(replicaOf(follower).appliedIndex).toBe(appliedIndex);
-    await w.run(stalled);
-  });
+it('a follower applies committed entries while its disk is stalled', async () => {
+  const { w, leader, followers, setSyncMs } = await followerWorld('ab');
+  const follower = followers[0]!;
+  await w.run(follower.store.put('key', 'committed'));
+  const { appliedIndex } = replicaOf(leader);
+  setSyncMs(follower, 700);
+  const stalled = leader.store.put('key', 'stalled');
+  await w.pass(250);
+  expect(replicaOf(follower).appliedIndex).toBe(appliedIndex);
+  await w.run(stalled);
 });
