@@ -6,6 +6,7 @@ import { currentKeyId } from '../member/archive/object-format.ts';
 import { Objects } from '../member/archive/objects.ts';
 import { type ArchivedState, readArchive } from '../member/archive/read-archive.ts';
 import { readSegment } from '../member/archive/segment.ts';
+import { renewalsPerLease } from './lease.ts';
 import { sleep } from './pacer.ts';
 import {
   type ClusterRecord,
@@ -107,26 +108,31 @@ export async function findBackup(
 }
 
 /**
- * Starts to watch the archive's log, and resolves to a check that may be repeated. A backup that
- * grows proves that the cluster is running, even if none of its members can be reached from here.
+ * Starts to watch the cluster's backup and lease, and resolves to a check that may be repeated. Progress
+ * of either proves that the cluster is running, even if none of its members can be reached from here.
  * The check throws `unsafe-change`.
  * @param started the check ignores uploads until this has settled
  */
 export async function watchBackup(
-  archive: Archive,
+  records: RecordRepository,
+  { archive: id, lease }: ClusterRecord,
   started: Promise<unknown>,
 ): Promise<() => Promise<void>> {
+  const archive = records.access.archive(id, []);
+  const isLeased = lease !== undefined && lease.isRevoked !== true;
+  const renewals = async () => (isLeased && (await records.read())?.lease?.renewals) || 0;
   const { clock } = archive.ports;
   const objects = new Objects(archive);
   const end = async () => (await findLogEnd(objects, (await listSnapshots(objects)).at(-1))).last;
   await Promise.all([started, sleep(clock, settleMs, [])]);
-  const before = await end();
-  const untilMs = clock.monotonicMs() + watchMs;
+  const [endBefore, renewalsBefore] = await Promise.all([end(), renewals()]);
+  const twoRenewalsMs = isLeased ? (2 * lease.durationMs) / renewalsPerLease : 0;
+  const untilMs = clock.monotonicMs() + Math.max(watchMs, twoRenewalsMs);
   return async () => {
     await sleep(clock, untilMs - clock.monotonicMs(), []);
-    if ((await end()) <= before) return;
-    const text =
-      'the backup is still growing, so the cluster is running although it does not respond here, and a restore would discard its newest writes: stop it first, or force the restore';
+    const isGrowing = (await end()) > endBefore;
+    if (!isGrowing && (await renewals()) <= renewalsBefore) return;
+    const text = `the ${isGrowing ? 'backup is still growing' : 'lease is still being renewed'}, so the cluster is running although it does not respond here, and a restore would discard its newest writes: stop it first, or force the restore`;
     throw new QuorateError('unsafe-change', text);
   };
 }

@@ -10,7 +10,7 @@ import {
 import type { MemberControl } from './member-control.ts';
 import { messageOf, Notices } from './notices.ts';
 import type { ClusterRecord, LeaseTerms, RecordChange } from './record.ts';
-import { holdEnded, renewed } from './record-changes.ts';
+import { holdShortened, renewed } from './record-changes.ts';
 import type { RecordKeeper } from './record-keeper.ts';
 import { mayCreateLease, type RoleView } from './role-plan.ts';
 
@@ -27,6 +27,7 @@ export interface HolderInit {
 }
 
 const retryMsMax = 250;
+const attemptMsMin = 250;
 const slowRenewalsMax = 5;
 
 export class LeaseHolder {
@@ -36,6 +37,8 @@ export class LeaseHolder {
   /** `leaseMs`, unless the bucket is too slow for that. */
   #durationMs: number;
   #slowRenewals = 0;
+  /** The renewals that have failed in a row. */
+  #failures = 0;
   /** When the next renewal is due; never while one is in progress. */
   #renewsAtMs = 0;
   /** The longest session TTL that a member has asked for, until nobody repeats that. */
@@ -85,7 +88,11 @@ export class LeaseHolder {
    * Applies `change` to the record and, in the same write, renews the lease if the roles demand one.
    * @throws QuorateError without a quorum, or if the bucket fails
    */
-  async renewWith(view: RoleView, change: RecordChange): Promise<ClusterRecord | undefined> {
+  async renewWith(
+    view: RoleView,
+    change: RecordChange,
+    timeoutMs?: number,
+  ): Promise<ClusterRecord | undefined> {
     const { member, keeper } = this.#init;
     if (view.roles.isLeased !== true) return keeper.update(change);
     await member.confirmQuorum();
@@ -111,15 +118,23 @@ export class LeaseHolder {
       });
       isRenewed = next !== undefined;
       return next ?? changed;
-    });
+    }, timeoutMs);
     if (!isRenewed || record === undefined) return record;
     this.#checkPace(member.nowMs() - sentMs);
     const untilMs = sentMs + terms.durationMs * (1 - margin);
     this.#renewal = { record, terms, untilMs, steadySinceMs: steadySinceMs ?? member.nowMs() };
-    const { sessionHoldMs = Number.POSITIVE_INFINITY } = record;
-    if (record.sessionHoldMs === undefined || this.#holdEndsMs === Number.POSITIVE_INFINITY)
-      this.#holdEndsMs = member.nowMs() + sessionHoldMs;
+    this.#noteHold(record.sessionHoldMs);
     return record;
+  }
+
+  #noteHold(holdMs: number | undefined): void {
+    const { member } = this.#init;
+    if (holdMs === undefined) this.#holdEndsMs = Number.POSITIVE_INFINITY;
+    else if (this.#holdEndsMs === Number.POSITIVE_INFINITY) {
+      this.#holdEndsMs = member.nowMs() + holdMs;
+      const text = `locks and jobs resume in ${holdMs} ms, when the sessions of the replaced cluster have expired`;
+      member.logger.warn({}, text);
+    }
   }
 
   /** A lease that ends before the next renewal arrives would pause the store, and block its rollback. */
@@ -154,14 +169,21 @@ export class LeaseHolder {
   async #renewInBackground(view: RoleView): Promise<void> {
     const { member, leaseMs, wake } = this.#init;
     const before = this.#renewal;
-    const endsHold = member.nowMs() >= this.#holdEndsMs;
+    const holdMs = Math.ceil(this.#holdEndsMs - member.nowMs());
+    // One lost response must not use up the lease, and a slow bucket must get through in the end.
+    const timeoutMs =
+      Math.max(attemptMsMin, this.#durationMs / renewalsPerLease) * 2 ** this.#failures;
     this.#renewsAtMs = Number.POSITIVE_INFINITY;
     try {
-      await this.renewWith(view, (found) =>
-        endsHold ? holdEnded(found, member.clusterId) : undefined,
+      await this.renewWith(
+        view,
+        (found) => holdShortened(found, member.clusterId, holdMs),
+        timeoutMs,
       );
+      this.#failures = 0;
       this.#notices.reset();
     } catch (error) {
+      this.#failures++;
       const text = `cannot renew the cluster's lease, without which the store pauses: ${messageOf(error)}`;
       if (!member.stopped.aborted) this.#notices.waiting(text);
     }

@@ -90,7 +90,7 @@ export async function planRestore(init: RestoreInit): Promise<RestorePlan> {
   const checkIdle =
     force || record.state === 'sealed'
       ? async () => {}
-      : await watchBackup(records.access.archive(record.archive, []), surveying);
+      : await watchBackup(records, record, surveying);
   const { survivors, unreachable } = await surveying;
   const { prepare, ...outcome } = await choose(init, record, { survivors, lack });
   await checkIdle();

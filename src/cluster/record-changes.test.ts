@@ -144,13 +144,16 @@ test('a takeover names its winner only if every member knows that, and happens o
   expect(changes.takeoverFinished(taken, at, 2)).toEqual({ ...taken, takeover: undefined });
 });
 
-test('a release keeps the lease unless it ends it, and the hold on sessions ends once', () => {
+test('a release keeps the lease unless it ends it, and the hold on sessions only shrinks', () => {
   const released = changes.released(running, at, release);
   expect(released!.lease).toEqual(lease);
   expect(changes.isReleased(released, at, { ...release, endsLease: true })).toBe(false);
-  expect(changes.holdEnded({ ...running, sessionHoldMs: 1 }, 7)).toEqual(running);
-  expect(changes.holdEnded({ ...running, sessionHoldMs: 1 }, 8)).toBeUndefined();
-  expect(changes.holdEnded(running, 7)).toBeUndefined();
+  const held = { ...running, sessionHoldMs: 9 };
+  expect(changes.holdShortened(held, 7, 8)).toEqual({ ...running, sessionHoldMs: 8 });
+  expect(changes.holdShortened(held, 7, 0)).toEqual(running);
+  expect(changes.holdShortened(held, 7, 9)).toBeUndefined();
+  expect(changes.holdShortened(held, 8, 0)).toBeUndefined();
+  expect(changes.holdShortened(running, 7, 0)).toBeUndefined();
 });
 
 test('a restore applies only to the record that it was planned from', () => {

@@ -237,9 +237,10 @@ export function renewed(
   return { ...found, lease: { ...terms(found), renewals: (found.lease?.renewals ?? 0) + 1 } };
 }
 
-export function holdEnded(found: Found, clusterId: number): Found {
-  if (!isOwn(found, clusterId) || found.sessionHoldMs === undefined) return undefined;
-  return { ...found, sessionHoldMs: undefined };
+/** Records what is left of the hold on sessions, so that the next coordinator doesn't start it again. */
+export function holdShortened(found: Found, clusterId: number, leftMs: number): Found {
+  if (!isOwn(found, clusterId) || (found.sessionHoldMs ?? leftMs) <= leftMs) return undefined;
+  return { ...found, sessionHoldMs: leftMs > 0 ? leftMs : undefined };
 }
 
 /** Whether no renewal, and no change of the epoch or of the lease's mode, lies between two records. */

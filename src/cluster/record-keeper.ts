@@ -10,7 +10,7 @@ import type { ReplicaDirectory } from './directory.ts';
 import type { MemberControl } from './member-control.ts';
 import { downAdvice, messageOf, Notices } from './notices.ts';
 import type { ClusterSettings } from './options.ts';
-import { Pacer } from './pacer.ts';
+import { Pacer, withTimeout } from './pacer.ts';
 import {
   type ClusterRecord,
   firstRecord,
@@ -97,8 +97,14 @@ export class RecordKeeper {
     this.#pacer.wake();
   }
 
-  /** Like {@link RecordRepository.update}, through another member if the own bucket fails. */
-  async update(change: RecordChange): Promise<ClusterRecord | undefined> {
+  /**
+   * Like {@link RecordRepository.update}, through another member if the own bucket fails.
+   * @param timeoutMs for each way to the record
+   */
+  async update(
+    change: RecordChange,
+    timeoutMs = Number.POSITIVE_INFINITY,
+  ): Promise<ClusterRecord | undefined> {
     const { records } = this;
     const { ownRoute } = records;
     const { stopped } = this.#member;
@@ -106,7 +112,10 @@ export class RecordKeeper {
     let failure: unknown;
     for (const route of this.#isRelayed ? [...relays, ownRoute] : [ownRoute, ...relays]) {
       try {
-        const record = await records.update(change, stopped, route);
+        const limits = { timeoutMs, parent: stopped };
+        const record = await withTimeout(records.access.ports.clock, limits, (signal) =>
+          records.update(change, signal, route),
+        );
         this.#isRelayed = route !== ownRoute;
         return record;
       } catch (error) {

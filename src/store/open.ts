@@ -18,7 +18,7 @@ import type { Ports } from '../ports/ports.ts';
 import { embeddedRequestBytesMax } from '../primitives/native/protocol.ts';
 import type { Backend } from './backends/backend.ts';
 import { KvBackend } from './backends/kv-backend.ts';
-import { gateCalls } from './backends/lease-gate.ts';
+import { gateCalls, untilLeaseEnds } from './backends/lease-gate.ts';
 import { serveStoreCalls } from './backends/store-calls.ts';
 import { connectSuccessors } from './backends/successors.ts';
 import { checkNumber } from './check-number.ts';
@@ -252,6 +252,7 @@ async function serveStore(
   });
   await caughtUp(member);
   if (member.manager !== undefined) gateCalls(kv, member.manager);
+  else if (options.join !== undefined) await untilLeaseEnds(member, signal);
   const { clock, random } = ports;
   member.onStoreCall(serveStoreCalls(kv, clock, member.closed));
   return new KvBackend({ clock, random, logger, kv, member, connectSuccessors });

@@ -214,6 +214,68 @@ describe('the lease', () => {
     expect((await cluster.run(old.store!.health())).status).toBe('no-quorum');
   });
 
+  test('shows an unforced restore that an idle cluster is running', async () => {
+    const cluster = new ClusterWorld();
+    const old = await one(cluster, withAuto({ leaseMs: 30_000 }));
+    cluster.world.node('operator2');
+    cluster.world.network.partition([old.name], ['operator2']);
+    await expect(cluster.run(cluster.restore())).rejects.toMatchObject({
+      code: 'unsafe-change',
+      message: expect.stringContaining('the lease is still being renewed'),
+    });
+    cluster.kill(old);
+    expect((await cluster.run(cluster.restore())).source).toBe('backup');
+  });
+
+  test('outlasts a renewal that gets no response, and a slow bucket', async () => {
+    const cluster = new ClusterWorld();
+    const { name, member } = await one(cluster, auto);
+    const { heldUntilMs } = cluster.bucket;
+    const servesFor = async (durationMs: number, onStep = () => {}) => {
+      for (let passedMs = 0; passedMs < durationMs; passedMs += 20) {
+        onStep();
+        await cluster.pass(20);
+        expect(member!.manager!.obstacle()).toBeUndefined();
+      }
+    };
+    heldUntilMs.set(name, Number.MAX_SAFE_INTEGER);
+    await servesFor(leaseMs / 4);
+    heldUntilMs.clear();
+    await servesFor(leaseMs);
+    await servesFor(2 * leaseMs, () => heldUntilMs.set(name, cluster.world.nowMs + leaseMs / 10));
+  });
+
+  test('ends before a member without `cluster` serves', async () => {
+    const cluster = new ClusterWorld();
+    const { member } = await one(cluster, auto);
+    cluster.bucket.cutOff.add('*');
+    const plain = cluster.start({
+      cluster: undefined,
+      name: 'plain',
+      join: [member!.advertise],
+      listen: '0.0.0.0:0',
+    });
+    await cluster.until(() => cluster.lines.some((line) => line.includes('lacks `cluster`')));
+    expect(plain.store).toBeUndefined();
+    cluster.bucket.cutOff.clear();
+    await cluster.run(plain.opened);
+    expect([cluster.record!.lease, await add(cluster, plain)]).toEqual([undefined, 1]);
+  });
+
+  test('ends its hold on sessions although the new cluster keeps crashing', async () => {
+    const cluster = new ClusterWorld();
+    cluster.kill(await one(cluster, { ...auto, sessionTtlMs: 6_000 }));
+    let replica = await one(cluster, auto);
+    expect(cluster.lines).toContainEqual(expect.stringMatching(/^warn .* resume in 6000 ms/));
+    for (let crashes = 0; crashes < 4; crashes++) {
+      await cluster.pass(2_200);
+      cluster.kill(replica);
+      replica = cluster.start({}, replica);
+      await cluster.run(replica.opened);
+    }
+    expect(cluster.record!.sessionHoldMs).toBeUndefined();
+  });
+
   test('is switched on and off by rolling deploys', async () => {
     const cluster = new ClusterWorld();
     let old = await cluster.scaleUp(2);

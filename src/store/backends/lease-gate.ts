@@ -1,11 +1,16 @@
 /** Keeps a member of a self-managing cluster from serving while it may have been replaced. */
+import type { CancelSignal } from '../../base/cancel-signal.ts';
 import { QuorateError } from '../../base/errors.ts';
 import type { Kv, LeaseGranted, LeaseStatus } from '../../kv/api.ts';
 import type { MemberManager } from '../../member/cluster/manager.ts';
+import { untilMembership } from '../../member/cluster/until-membership.ts';
+import type { Member } from '../../member/member.ts';
 import { ownPrefix } from '../key-layout.ts';
+import { aborted } from '../runtime/deadline.ts';
 
 const calls = ['storeRequest', 'range', 'txn', 'put', 'deleteRange'] as const;
 const sessionCalls = ['leaseGrant', 'leaseKeepAlive'] as const;
+const warnEveryMs = 10_000;
 
 /** Checks each call of `kv` before it starts, and again before it responds. See cluster/lease.ts. */
 export function gateCalls(kv: Kv, manager: MemberManager): void {
@@ -30,6 +35,22 @@ export function gateCalls(kv: Kv, manager: MemberManager): void {
   // A renewal's request is only the id, so its TTL is known from the response.
   for (const name of sessionCalls)
     gate<LeaseGranted>(name, ({ ttlSeconds = 0 }) => Math.max(0, ttlSeconds) * 1000);
+}
+
+/**
+ * A member that joins without `cluster` cannot honour the lease. It waits until the coordinator has
+ * ended that, which it does as soon as it sees the member and can use the bucket.
+ */
+export async function untilLeaseEnds(member: Member, signal?: CancelSignal): Promise<void> {
+  const hasEnded = () => member.engine.system.roles?.isLeased !== true;
+  for (;;) {
+    const outcome = await untilMembership(member, hasEnded, { limitMs: warnEveryMs, signal });
+    if (outcome === 'holds') return;
+    if (outcome === 'aborted') throw aborted(signal!.reason);
+    const text =
+      'this member lacks `cluster`, so it waits until the others have switched automatic recovery off: check that they can use their bucket';
+    member.logger.warn({}, text);
+  }
 }
 
 /** Ends the sessions that a recovery has restored, whose holders may belong to the replaced cluster. */
