@@ -70,6 +70,24 @@ test.each<[string, number, Partial<Rules>, RegExp]>([
     },
     unsafe,
   ],
+  [
+    'a cluster that changes the record after its lease was revoked',
+    2,
+    {
+      takenOver: (found, ...rest) =>
+        changes.takenOver(found && { ...found, lease: undefined }, ...rest),
+    },
+    /after the revocation/,
+  ],
+  [
+    'a recovery that cannot replace a takeover',
+    2,
+    {
+      restored: (found, ...rest) =>
+        found?.takeover ? undefined : changes.restored(found, ...rest),
+    },
+    /does not recover/,
+  ],
 ])('the search finds %s', (_, running, bug, violation) => {
   expect(() => search({ ...rules, ...bug }, initialState(running, 1, 1))).toThrow(violation);
 });

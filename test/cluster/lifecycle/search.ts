@@ -1,14 +1,17 @@
 /** Visits every state of the abstract world, and checks safety and that the store comes back. */
 import type { ClusterRecord } from '../../../src/cluster/record.ts';
+import { checkRecovery } from './recovery.ts';
 import { noteReadiness, startAction, stepsOf } from './steps.ts';
-import { hasQuorum, type Replica, type Request, type Rules, type State } from './world.ts';
+import { hasQuorum, lives, type Replica, type Request, type Rules, type State } from './world.ts';
 
 interface Visit {
   readonly parent: Visit | undefined;
   readonly step: string;
   /** The states that lead here without a fault. */
   readonly sources: Visit[];
-  readonly state: State;
+  /** Dropped once the visit is expanded, because collecting the garbage would take most of the time. */
+  state: State | undefined;
+  readonly mayWait: boolean;
   comesBack: boolean;
 }
 
@@ -23,14 +26,17 @@ export function search(rules: Rules, initial: State): number {
     const known = visits.get(key);
     if (known !== undefined) return known;
     checkSafety(state);
-    const visit = { state, parent, step, sources: [], comesBack: isBack(state) };
+    checkRecovery(rules, state);
+    const { mayWait } = state;
+    const visit = { state, mayWait, parent, step, sources: [], comesBack: isBack(state) };
     visits.set(key, visit);
     if (visits.size > statesMax) throw new Error('there are too many states');
     return visit;
   };
   reach(initial, undefined, 'at first');
   for (const visit of visits.values()) {
-    const { state } = visit;
+    const state = visit.state!;
+    visit.state = undefined;
     let name = '';
     try {
       for (const replica of state.replicas) {
@@ -54,7 +60,7 @@ export function search(rules: Rules, initial: State): number {
       if (!source.comesBack) back.push(Object.assign(source, { comesBack: true }));
   }
   for (const visit of visits.values()) {
-    if (!visit.comesBack && !visit.state.mayWait)
+    if (!visit.comesBack && !visit.mayWait)
       throw new Error(`the store waits for an operator: ${pathTo(visit)}`);
   }
   return visits.size;
@@ -112,41 +118,71 @@ function copyOfReplica(r: Replica): Required<Replica> {
   };
 }
 
+/** Numbers objects by their text. Most are shared by many states, so each is described only once. */
+function numbering<Item extends object>(textOf: (item: Item) => string): (item: Item) => number {
+  const byText = new Map<string, number>();
+  const byItem = new WeakMap<Item, number>();
+  return (item) => {
+    const known = byItem.get(item);
+    if (known !== undefined) return known;
+    const text = textOf(item);
+    const number = byText.get(text) ?? byText.size;
+    byText.set(text, number);
+    byItem.set(item, number);
+    return number;
+  };
+}
+
+const recordId = numbering<ClusterRecord>(
+  (r) =>
+    `${r.state}${r.epoch} ${r.clusterId} ${r.pair} ${r.sole} ${r.takeover?.evicted} ${r.claim?.clusterId}`,
+);
+const requestId = numbering<Request>((each) =>
+  JSON.stringify(
+    each.type === 'roles' ? each.action : each.type === 'seal' ? each.own.epoch : each,
+  ),
+);
+
 /**
  * Equal for states that behave alike. Revisions matter only relative to the current one, and a replica
  * plans from its own copy of the record only while it leads or has a request in flight.
  */
 function keyOf(state: State): string {
   const { cluster: c, replicas, delayed } = state;
-  const relative = (revision: number) => Math.max(-2, revision - (c?.roles.revision ?? 0));
+  // Short flat strings are several times faster to hash than concatenated text.
+  const codes = [bits(state.isBackupComplete, state.mayClose, state.mayWait), state.faultsLeft];
+  const relative = (revision: number) => 2 + Math.max(-2, revision - (c?.roles.revision ?? 0));
   const record = (r: ClusterRecord | undefined) =>
-    r &&
-    `${r.state}${r.epoch} ${r.clusterId} ${relative(r.revision)} ${r.pair} ${r.sole} ${r.takeover?.evicted} ${r.claim?.clusterId}`;
+    r === undefined ? codes.push(0) : codes.push(1 + recordId(r), relative(r.revision));
   const request = (each: Request | undefined) =>
-    each?.type === 'roles'
-      ? JSON.stringify(each.action) + relative(each.revision)
-      : each?.type === 'seal'
-        ? each.own.epoch
-        : JSON.stringify(each);
-  const bits = (...flags: unknown[]) =>
-    flags.reduce<number>((sum, flag) => 2 * sum + (flag ? 1 : 0), 0);
-  const set = (ids: readonly number[] = []) => ids.reduce((sum, id) => sum + 2 ** id, 0);
-  let key = `${record(state.record)};${bits(state.isBackupComplete, state.mayClose, state.mayWait)}`;
-  key += `;${state.faultsLeft};${state.faultsLeft && state.lostDirectories}`;
-  for (const each of delayed) key += request(each);
+    each === undefined
+      ? codes.push(0)
+      : codes.push(1 + requestId(each), each.type === 'roles' ? relative(each.revision) : 0);
+  record(state.record);
+  codes.push(state.faultsLeft && state.lostDirectories, delayed.length, c?.id ?? 0);
+  for (const each of delayed) request(each);
   if (c !== undefined) {
-    key += `;${c.id};${set(c.members)};${set(c.roles.voters)};${set(c.voters)};${set(c.outgoing)}`;
-    key += `;${c.leader};${set(c.complete)};${bits(c.isSettled, c.isFrozen, c.hadThree)}`;
+    codes.push(set(c.members), set(c.roles.voters), set(c.voters), set(c.outgoing));
+    codes.push(c.leader, set(c.complete), bits(c.isSettled, c.isFrozen, c.hadThree));
   }
   for (const r of replicas) {
-    const knows = r.id === c?.leader || r.pending?.isDone === true;
     // These only decide whether a later loss is excused.
-    const stays = state.faultsLeft > 0 && bits(r.hasCrashed, r.isReady && !r.hasCrashed);
-    key += `;${r.life}${r.closing ?? ''}${r.clusterId};${r.claim?.claimsAfter ?? ''};${stays}`;
-    key += `;${bits(r.hasSentConfirm, r.isSilent, r.pending?.isDone)};${r.standsInFor ?? ''}`;
-    key += `${knows ? record(r.known) : ''}${request(r.pending?.request) ?? ''}`;
+    const stays = state.faultsLeft > 0 ? bits(r.hasCrashed, r.isReady && !r.hasCrashed, false) : 0;
+    codes.push(lives.indexOf(r.life), bits(r.closing, r.closing === 'leaving', false), stays);
+    codes.push(r.clusterId ?? 0, 1 + (r.claim?.claimsAfter ?? -1), r.standsInFor ?? 0);
+    codes.push(bits(r.hasSentConfirm, r.isSilent, r.pending?.isDone));
+    record(r.id === c?.leader || r.pending?.isDone === true ? r.known : undefined);
+    request(r.pending?.request);
   }
-  return key;
+  return String.fromCharCode(...codes);
+}
+
+function bits(a: unknown, b: unknown, c: unknown): number {
+  return (a ? 4 : 0) + (b ? 2 : 0) + (c ? 1 : 0);
+}
+
+function set(ids: readonly number[] = []): number {
+  return ids.reduce((sum, id) => sum + (1 << id), 0);
 }
 
 function pathTo({ parent, step }: Visit): string {

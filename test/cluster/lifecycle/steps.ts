@@ -190,7 +190,7 @@ function write(rules: Rules, state: State, request: Request): void {
   state.isBackupComplete = false;
 }
 
-function changed(rules: Rules, found: ClusterRecord | undefined, request: Request) {
+export function changed(rules: Rules, found: ClusterRecord | undefined, request: Request) {
   const holder = { id: 'by' in request ? request.by : 0, name: '', address: '' };
   switch (request.type) {
     case 'claim':
@@ -266,7 +266,7 @@ function* memberSteps(rules: Rules, state: State, replica: Replica): Generator<S
   if (!hasLeader || cluster.isFrozen) return;
   yield* raftSteps(state);
   if (pending !== undefined) return;
-  if (JSON.stringify(known) !== JSON.stringify(state.record))
+  if (known !== state.record && JSON.stringify(known) !== JSON.stringify(state.record))
     yield set('reads the record', { known: state.record });
   const view = viewOf(state, replica);
   const action = rules.nextRoleAction(view);

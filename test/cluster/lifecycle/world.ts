@@ -20,10 +20,20 @@ export type Request =
   | { type: 'takeover'; takeover: Takeover; clusterId: number }
   | { type: 'seal'; own: ClusterRecord };
 
+export const lives = [
+  'absent',
+  'starting',
+  'claiming',
+  'member',
+  'sealing',
+  'down',
+  'gone',
+] as const;
+
 export interface Replica {
   /** Its member id too. */
   readonly id: number;
-  life: 'absent' | 'starting' | 'claiming' | 'member' | 'sealing' | 'down' | 'gone';
+  life: (typeof lives)[number];
   closing?: 'retiring' | 'leaving' | undefined;
   /** The cluster of the member in its directory. */
   clusterId?: number | undefined;
