@@ -26,3 +26,8 @@ process.once('SIGINT', () => {
     process.exit(0);
   });
 });
+// If the store closes by itself, exit, so that PM2 restarts the worker.
+void opening.then(async (store) => {
+  await store.closed;
+  if (server.listening) process.exit(1);
+});

@@ -58,7 +58,7 @@ await store.close({ drainMs: 10_000 });
 process.exit(exitCode);`;
   const lines = code.split('\n').map((line) => `#   ${line}`.trimEnd());
   return `# With recover: 'auto', the store returns by itself after losing most replicas' data. That may lose the last second of
-# writes unless you await store.flush(), and a bucket outage of over 30 s pauses the store.
+# writes unless you await store.flush(), and a bucket outage of over about 20 s pauses the store.
 # ${script}, an ES module, needs these lines:\n#\n${lines.join('\n')}`;
 }
 
