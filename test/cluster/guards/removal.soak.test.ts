@@ -1,21 +1,42 @@
 /** Removes each guard of the safety arguments in turn, and checks that its test fails. */
 import { spawnSync } from 'node:child_process';
+import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
+import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
-import { expect, test } from 'vitest';
-import { guards } from './guards.ts';
+import { build } from 'rolldown';
+import { expect, onTestFinished, test } from 'vitest';
+import { type Guard, guards } from './guards.ts';
 
-const pathOf = (relative: string) => fileURLToPath(new URL(relative, import.meta.url));
-const vitest = pathOf('../../../node_modules/vitest/vitest.mjs');
-const options = ['--config', pathOf('vitest.config.ts'), '--reporter', 'json'];
+const root = fileURLToPath(new URL('../../../', import.meta.url));
+const config = '{ test: { server: { deps: { external: [/bundle/] } }, testTimeout: 600_000 } }';
 
-test.each(guards.map((guard, at) => [guard.says, at, guard.test] as const))(
+/** Bundles the test, because vitest would take ten times as long to load its modules. */
+async function writeWithout({ removal: [file, find, replace], test }: Guard, folder: string) {
+  const transform = (code: string, id: string) =>
+    id === join(root, 'src', file) ? code.replace(find, () => replace) : undefined;
+  await build({
+    input: join(root, test[0]),
+    platform: 'node',
+    tsconfig: false,
+    treeshake: false,
+    external: (id, importer) => importer !== undefined && /^[@a-z][\w-]/.test(id),
+    plugins: [{ name: 'remove-guard', transform }],
+    output: { file: join(folder, 'bundle.mjs'), codeSplitting: false },
+  });
+  writeFileSync(join(folder, 'guard.test.mjs'), "import './bundle.mjs';");
+  writeFileSync(join(folder, 'vitest.config.mjs'), `export default ${config};`);
+}
+
+test.each(guards.map((guard) => [guard.says, guard] as const))(
   'a test fails without the guard of "%s"',
-  (_, at, [file, name]) => {
-    const { stdout } = spawnSync(process.execPath, [vitest, 'run', ...options, file, '-t', name], {
-      cwd: pathOf('../../..'),
-      env: { ...process.env, QUORATE_REMOVED_GUARD: String(at) },
-      encoding: 'utf8',
-    });
+  async (_, guard) => {
+    mkdirSync(join(root, '.cache'), { recursive: true });
+    const folder = mkdtempSync(join(root, '.cache', 'guard-'));
+    onTestFinished(() => rmSync(folder, { recursive: true }));
+    await writeWithout(guard, folder);
+    const vitest = join(root, 'node_modules/vitest/vitest.mjs');
+    const args = [vitest, 'run', '--reporter', 'json', '-t', guard.test[1]];
+    const { stdout } = spawnSync(process.execPath, args, { cwd: folder, encoding: 'utf8' });
     // A file that no longer loads has no failed test, so it doesn't count.
     expect(JSON.parse(stdout).numFailedTests).toBeGreaterThan(0);
   },
