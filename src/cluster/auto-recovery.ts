@@ -26,7 +26,11 @@ export interface RecoveryInit extends Pick<RestoreInit, 'ports' | 'records' | 'k
   hasQuorum(): boolean;
 }
 
-const readEveryMsMax = 500;
+/** A failed read restarts the watch, so an unreliable bucket must get only a few per lease. */
+const readsPerLease = 20;
+const readEveryMs = { min: 500, max: 1_500 };
+/** A member that has a quorum says so at once. */
+const quorumMsMax = 500;
 
 export class AutoRecovery {
   readonly #init: RecoveryInit;
@@ -52,7 +56,9 @@ export class AutoRecovery {
           this.#notices.waiting(`cannot recover the store yet: ${messageOf(error)}. ${advice}`);
       }
       const leaseMs = records.latest?.lease?.durationMs ?? Number.POSITIVE_INFINITY;
-      await sleep(ports.clock, Math.min(readEveryMsMax, leaseMs / renewalsPerLease), [stop]);
+      const { min, max } = readEveryMs;
+      const pauseMs = this.#watch ? Math.min(max, Math.max(min, leaseMs / readsPerLease)) : min;
+      await sleep(ports.clock, Math.min(pauseMs, leaseMs / renewalsPerLease), [stop]);
     }
   }
 
@@ -66,7 +72,8 @@ export class AutoRecovery {
     const { ports, records, logger, stop } = this.#init;
     const record = this.#isStranded
       ? await records.read(stop).catch((err: unknown) => {
-          logger.debug({ err }, "could not read the cluster's lease; watching it from the start");
+          const level = this.#watch === undefined || stop.aborted ? 'debug' : 'warn';
+          logger[level]({ err }, "could not read the cluster's lease; watching it from the start");
           return undefined;
         })
       : undefined;
@@ -86,7 +93,10 @@ export class AutoRecovery {
   /** Resolves to whether this replica has revoked the lease. */
   async #revoke(record: ClusterRecord): Promise<boolean> {
     const { records, stop } = this.#init;
-    // A revocation cannot be undone, so first make sure that there is something to go on with.
+    // A revocation cannot be undone, so first make sure that it is needed, and that it can succeed.
+    const { survivors } = await findSurvivors(this.#init, record, { timeoutMs: quorumMsMax });
+    const isRevoked = recordState(record) === 'recovering';
+    if (!isRevoked && survivors.some(({ position }) => position.hasQuorum)) return false;
     const source =
       (await findBackup(this.#init, record)) ??
       bestSurvivor((await findSurvivors(this.#init, record)).survivors, undefined);

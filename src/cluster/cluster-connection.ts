@@ -63,8 +63,8 @@ export class ClusterConnection {
   }
 
   /** The connected member's own log position. This request is not forwarded to the coordinator. */
-  position(): Promise<Position> {
-    return this.#send({ type: 'position' }, {});
+  position(limits: RequestOptions): Promise<Position> {
+    return this.#send({ type: 'position' }, limits);
   }
 
   sighting(question: BucketQuestion, signal: CancelSignal): Promise<BucketSighting> {

@@ -18,7 +18,7 @@ export interface HolderInit {
   readonly member: MemberControl;
   readonly keeper: RecordKeeper;
   readonly leaseMs: number;
-  /** The TTL of this replica's own sessions. */
+  /** The session TTL that the lease covers in advance. */
   readonly sessionTtlMs: number;
   /** The longest TTL of the store's current sessions. */
   longestSessionMs(): Promise<number>;

@@ -7,7 +7,7 @@ import { Pacer, sleep } from './pacer.ts';
 export interface ShareInit {
   readonly member: MemberControl;
   readonly clock: Clock;
-  /** The TTL of this replica's own sessions. */
+  /** The session TTL that the lease covers in advance. */
   readonly sessionTtlMs: number;
   request(sessionTtlMs: number): Promise<Grant | undefined>;
 }

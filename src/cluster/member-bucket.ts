@@ -12,7 +12,7 @@ import { LeaseHolder } from './lease-holder.ts';
 import { LeaseShare } from './lease-share.ts';
 import type { MemberControl } from './member-control.ts';
 import type { CoordinatorRequest } from './messages.ts';
-import { messageOf, notLeftWarning } from './notices.ts';
+import { messageOf, Notices, notLeftWarning } from './notices.ts';
 import type { ClusterSettings } from './options.ts';
 import { sleep } from './pacer.ts';
 import { PendingClaim } from './pending-claim.ts';
@@ -58,6 +58,12 @@ interface Backup {
 }
 
 const retryMs = 100;
+/** The lease covers a longer TTL only once a session uses it, so that a typo cannot delay a recovery. */
+const advanceTtlMsMax = 60_000;
+/** Longer than a usual rolling deploy's step. */
+const noLeaseMsMax = 30_000;
+const notRecovering =
+  "`cluster.recover: 'auto'` is not in effect yet: every member must run 0.5 with that option. A dead member counts until `cluster.forgetAfterMs` has passed";
 const unconfirmed = 'the store has not been started in the bucket yet';
 
 export class MemberBucket {
@@ -67,6 +73,7 @@ export class MemberBucket {
   readonly share: LeaseShare;
   readonly flusher: Flusher;
   readonly #init: MemberBucketInit;
+  readonly #noLease: Notices;
   readonly #claim: PendingClaim | undefined;
   /** Undefined until they are derived. */
   keyIds: readonly string[] | undefined;
@@ -74,7 +81,8 @@ export class MemberBucket {
 
   constructor(init: MemberBucketInit) {
     const { ports, member, settings, claimed, lacksBackup = false, mustStay } = init;
-    const { leaseMs, sessionTtlMs } = settings;
+    const { leaseMs } = settings;
+    const sessionTtlMs = Math.min(settings.sessionTtlMs, advanceTtlMsMax);
     this.#init = init;
     this.firstBackup = new FirstBackup({
       ...init,
@@ -91,6 +99,7 @@ export class MemberBucket {
     this.keeper = keeper;
     this.lease = new LeaseHolder({ ...init, keeper, leaseMs, sessionTtlMs });
     const { clock } = ports;
+    this.#noLease = new Notices(clock, member.logger, noLeaseMsMax);
     this.share = new LeaseShare({ member, clock, sessionTtlMs, request: init.requestGrant });
     this.flusher = new Flusher(ports, member, () => this.#backup?.archiver);
     const onWon = (record: ClusterRecord) => this.#won(record);
@@ -136,7 +145,7 @@ export class MemberBucket {
 
   /** @param view undefined unless this member is the coordinator */
   step(view: RoleView | undefined): void {
-    if (view !== undefined) this.lease.step(view);
+    if (view !== undefined) this.#coordinate(view);
     const { settings, records, member } = this.#init;
     const id =
       this.keeper.record?.archive ?? (this.#backsUpEarly ? this.#claim!.archive : undefined);
@@ -158,6 +167,18 @@ export class MemberBucket {
     backup.isRunning = runs;
     if (runs) backup.archiver.start();
     else backup.archiver.stop();
+  }
+
+  #coordinate(view: RoleView): void {
+    const { member, settings } = this.#init;
+    const { record, members } = view;
+    this.lease.step(view);
+    // The record can be relayed, but the backup cannot.
+    const heir = members.find(({ id }) => id === this.keeper.betterPlaced);
+    if (heir?.isVoter && heir.state === 'ready') member.handLeadershipTo(heir.id);
+    if (settings.recovers && record !== undefined && record.lease === undefined)
+      this.#noLease.waiting(notRecovering);
+    else this.#noLease.reset();
   }
 
   /** Only the coordinator knows the members' keys. Another member continues with the key that it found. */

@@ -161,6 +161,12 @@ export class MemberControl {
     return true;
   }
 
+  /** Asks this voter to become the coordinator. If that fails, nothing changes. */
+  handLeadershipTo(target: MemberId): void {
+    this.#systemReplica.step({ type: 'transfer-leadership', target });
+    this.#member.wake();
+  }
+
   /** Stops changes of roles and groups, permanently. */
   freezeRoles(): void {
     this.#systemReplica.isFrozen = true;

@@ -44,6 +44,7 @@ export interface KeeperInit {
  */
 export const readEveryMs = 5_000;
 const retryMs = 500;
+const relayedMsMax = 2_000;
 
 export class RecordKeeper {
   readonly records: RecordRepository;
@@ -55,7 +56,8 @@ export class RecordKeeper {
   readonly #outage: Notices;
   readonly #noQuorum: Notices;
   #isStarted = false;
-  #isRelayed = false;
+  /** The member through which the record is used, and since when the own bucket has failed. */
+  #relay: { readonly via: MemberId; readonly sinceMs: number } | undefined;
   #partner: MemberId | undefined;
   #hadLeader = false;
   #isDeleting = false;
@@ -84,7 +86,13 @@ export class RecordKeeper {
 
   /** Whether the latest attempt to use the record succeeded, directly or through another member. */
   get isWorking(): boolean {
-    return this.records.access.isHealthy || this.#isRelayed;
+    return this.records.access.isHealthy || this.#relay !== undefined;
+  }
+
+  /** A member that can use the bucket, if this one has been unable to for a while. */
+  get betterPlaced(): MemberId | undefined {
+    const relay = this.#relay;
+    return relay && this.#member.nowMs() - relay.sinceMs >= relayedMsMax ? relay.via : undefined;
   }
 
   /** Runs until the member stops. */
@@ -110,20 +118,22 @@ export class RecordKeeper {
     const { stopped } = this.#member;
     const relays = relayRoutes(this.#member);
     let failure: unknown;
-    for (const route of this.#isRelayed ? [...relays, ownRoute] : [ownRoute, ...relays]) {
+    for (const route of this.#relay ? [...relays, ownRoute] : [ownRoute, ...relays]) {
       try {
         const limits = { timeoutMs, parent: stopped };
         const record = await withTimeout(records.access.ports.clock, limits, (signal) =>
           records.update(change, signal, route),
         );
-        this.#isRelayed = route !== ownRoute;
+        const { via } = route;
+        const sinceMs = this.#relay?.sinceMs ?? this.#member.nowMs();
+        this.#relay = via === undefined ? undefined : { via, sinceMs };
         return record;
       } catch (error) {
         if (stopped.aborted) throw error;
         if (route === ownRoute) failure = error;
       }
     }
-    this.#isRelayed = false;
+    this.#relay = undefined;
     throw failure;
   }
 
@@ -160,7 +170,7 @@ export class RecordKeeper {
       let waitMs = retryMs;
       try {
         await this.#synchronize();
-        if (this.#isRelayed) await this.#retryOwnBucket();
+        if (this.#relay !== undefined) await this.#retryOwnBucket();
         this.#outage.reset();
         if (!stopped.aborted && member.hasQuorum && this.record !== undefined) waitMs = readEveryMs;
       } catch (error) {
@@ -173,7 +183,7 @@ export class RecordKeeper {
 
   async #retryOwnBucket(): Promise<void> {
     await this.records.read(this.#member.stopped);
-    this.#isRelayed = false;
+    this.#relay = undefined;
   }
 
   async #synchronize(): Promise<void> {

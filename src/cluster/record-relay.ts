@@ -26,6 +26,7 @@ export function relayRoutes(member: MemberControl): RecordRoute[] {
 function routeThrough(member: MemberControl, id: MemberId): RecordRoute {
   const send = (request: RecordRequest) => member.call<Relayed>(id, request, relayMsMax);
   return {
+    via: id,
     get: async () => {
       const { text, version } = await send({ type: 'get-record' });
       return { bytes: new TextEncoder().encode(text), version: version! };

@@ -136,6 +136,8 @@ export type RecordChange = (record: ClusterRecord | undefined) => ClusterRecord 
 
 /** A way to the record's object: the replica's own bucket, or another member's. */
 export interface RecordRoute {
+  /** The other member, if any. */
+  readonly via?: MemberId;
   get(signal: CancelSignal | undefined): Promise<BucketObject | undefined>;
   /** Resolves to whether the object had the expected version. */
   swap(

@@ -36,7 +36,7 @@ import { type Claim, claimed, claimState } from './record-changes.ts';
 import { type FollowerInit, RecordFollower } from './record-follower.ts';
 import { foreignRecordError } from './record-keeper.ts';
 import { SealedWatch } from './sealed-watch.ts';
-import { divergedError, isTransient, noVerdict, waitReasons } from './start-errors.ts';
+import { divergedError, isTransient, noVerdict, waitReason } from './start-errors.ts';
 import { directoryState, nextStart } from './start-plan.ts';
 
 export interface ReplicaInit extends FollowerInit {
@@ -249,7 +249,7 @@ export class ClusterReplica {
         return this.#bootstrap(records, local);
       case 'wait':
         this.#isHurried = action.on === 'claim';
-        return this.#wait(waitReasons[action.on]);
+        return this.#wait(waitReason(action.on, record?.startHoldMs));
       case 'fail':
         throw action.because === 'foreign'
           ? foreignRecordError(location)

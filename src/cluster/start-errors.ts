@@ -2,11 +2,11 @@
 import { QuorateError } from '../base/errors.ts';
 import { shellWord } from './notices.ts';
 
-export const waitReasons = {
-  claim: 'another replica is starting the store',
-  lease: 'the store was restored; waiting until the lease of the replaced cluster has expired',
-  replica: 'the cluster has stopped; waiting for a replica to start it',
-};
+export function waitReason(on: 'claim' | 'lease' | 'replica', leaseMs: number | undefined): string {
+  if (on === 'claim') return 'another replica is starting the store';
+  if (on === 'replica') return 'the cluster has stopped; waiting for a replica to start it';
+  return `the store was restored; waiting ${leaseMs} ms until the lease of the replaced cluster has expired`;
+}
 
 export function noVerdict(reason: string): string {
   return `a cluster exists, but has no quorum (${reason}). Start its other members, on their volumes`;

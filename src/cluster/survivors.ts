@@ -32,6 +32,7 @@ export interface Survey {
 export async function findSurvivors(
   { ports, access }: SurvivorHost,
   { members, clusterId }: Pick<ClusterRecord, 'members' | 'clusterId'>,
+  limits: { readonly timeoutMs?: number } = {},
 ): Promise<Survey> {
   const survivors: Survivor[] = [];
   const unreachable: string[] = [];
@@ -39,7 +40,7 @@ export async function findSurvivors(
   const probe = async ({ name, address }: Endpoint): Promise<void> => {
     const connection = new ClusterConnection(ports, access, clusterId, [{ name, address }]);
     try {
-      survivors.push({ name, address, clusterId, position: await connection.position() });
+      survivors.push({ name, address, clusterId, position: await connection.position(limits) });
     } catch (error) {
       const { cause = error } = Object(error);
       unreachable.push(`${name} at ${address} (${messageOf(cause)})`);

@@ -1,6 +1,7 @@
 /** `recover: 'auto'`, its lease, and `flush()`. */
 import { describe, expect, test, vi } from 'vitest';
 import { recordKey } from '../../src/cluster/record.ts';
+import { SYSTEM_GROUP } from '../../src/engine/ids.ts';
 import { text } from '../../src/store/keys/formats.ts';
 import { ClusterWorld, type Replica, type ReplicaOptions } from './cluster-world.ts';
 import { add, one } from './steps.ts';
@@ -205,12 +206,23 @@ describe('the lease', () => {
     expect(cluster.record!.sessionHoldMs).toBeUndefined();
   });
 
+  test('covers an unusual session TTL only once a session has it', async () => {
+    const cluster = new ClusterWorld();
+    const replica = await one(cluster, { ...auto, sessionTtlMs: 3_600_000 });
+    expect(cluster.record!.lease!.sessionTtlMs).toBe(60_000);
+    await token(cluster, replica);
+    expect(cluster.record!.lease!.sessionTtlMs).toBe(3_600_000);
+  });
+
   test('is waited out by a manual restore', async () => {
     const cluster = new ClusterWorld();
     const old = await one(cluster, auto);
     isolate(cluster, old);
     await cluster.run(cluster.restore({ force: true }));
     await one(cluster);
+    expect(cluster.lines).toContainEqual(
+      expect.stringContaining('waiting 3000 ms until the lease'),
+    );
     expect((await cluster.run(old.store!.health())).status).toBe('no-quorum');
   });
 
@@ -274,6 +286,44 @@ describe('the lease', () => {
       await cluster.run(replica.opened);
     }
     expect(cluster.record!.sessionHoldMs).toBeUndefined();
+  });
+
+  test('is not revoked by a replica that could reach a quorum', async () => {
+    const cluster = new ClusterWorld();
+    const old = await one(cluster, auto);
+    cluster.bucket.cutOff.add(old.name);
+    // It reads the record, but gets no further than the test of its writes.
+    cluster.bucket.onRequest = (_, __, key) => (key.startsWith('probe/') ? 'lost' : undefined);
+    const fresh = cluster.start(auto);
+    await cluster.pass(3 * leaseMs);
+    cluster.bucket.onRequest = undefined;
+    await cluster.run(fresh.opened);
+    expect(cluster.record!.restores).toBe(0);
+  });
+
+  test('is watched to its end although a tenth of the requests fail', async () => {
+    const cluster = new ClusterWorld();
+    const long = withAuto({ leaseMs: 30_000 });
+    cluster.kill(await one(cluster, long));
+    cluster.start(long);
+    await cluster.pass(3_000);
+    cluster.bucket.cutOff.add('*');
+    await cluster.pass(2_000);
+    cluster.bucket.cutOff.clear();
+    cluster.bucket.failureRate = 0.1;
+    await cluster.until(() => cluster.record!.restores === 1, 900_000);
+    expect(cluster.lines).toContainEqual(
+      expect.stringMatching(/^warn .* watching it from the start/),
+    );
+  });
+
+  test('is missing with a warning while a member lacks the option', async () => {
+    const cluster = new ClusterWorld();
+    await one(cluster, auto);
+    await one(cluster);
+    await cluster.until(() =>
+      cluster.lines.some((line) => /^warn .* not in effect yet/.test(line)),
+    );
   });
 
   test('is switched on and off by rolling deploys', async () => {
@@ -342,6 +392,18 @@ describe('flush()', () => {
     for (const replica of all) cluster.kill(replica);
     await cluster.run(cluster.restore());
     expect(await count(cluster, await one(cluster))).toBe(1);
+  });
+
+  test('works again soon after only the coordinator has lost the bucket', async () => {
+    const cluster = new ClusterWorld();
+    const all = await cluster.scaleUp(3, auto);
+    const coordinator = all.find(
+      ({ member }) => member!.engine.replica(SYSTEM_GROUP)!.role === 'leader',
+    )!;
+    cluster.bucket.cutOff.add(coordinator.name);
+    await add(cluster, coordinator);
+    await flush(cluster, coordinator);
+    expect((await cluster.status()).backupAgeMs).toBe(0);
   });
 
   test('rejects with the cause in an outage, and honours its signal', async () => {
