@@ -10,6 +10,7 @@ import {
   editJournal,
   editStep,
   endStep,
+  eventOf,
   failureSizeMax,
   failureText,
   findStep,
@@ -135,8 +136,7 @@ function stopLosers(
   }
   // The wait keeps its copy, which the loser gets again on a replay.
   const left: StoredEvent[] = [];
-  for (const { name, result, eventKey } of taken.sort((a, b) => a.order! - b.order!)) {
-    const event = { name, value: result!, key: eventKey };
+  for (const event of taken.sort((a, b) => a.order! - b.order!).map(eventOf)) {
     editJournal(layout, item, event.value.length);
     if (!offerEvent(layout, item, journal, event)) left.push(event);
   }

@@ -6,7 +6,7 @@ import type { View } from '../view.ts';
 import {
   checkRoom,
   editJournal,
-  endStep,
+  endWait,
   eventsMax,
   eventsSizeMax,
   firstWait,
@@ -81,8 +81,9 @@ export function deliverEvent(view: View, event: ItemEvent, target = targetOf(vie
     if (view.has('release-0.5'))
       item.pagedBytes = (item.pagedBytes ?? 0) + name.length + key.length;
   }
-  if (!offerEvent(layout, item, journal, { name, value, key }))
-    journal.events.push({ name, value, key });
+  const arrival = view.has('release-0.5') && layout.view.records.increment('#tokens');
+  const stored = { name, value, key, ...(arrival !== false && { arrival }) };
+  if (!offerEvent(layout, item, journal, stored)) journal.events.push(stored);
 }
 
 /** Ends the first pending wait for this event, if there is one. The journal's size must include the event. */
@@ -90,13 +91,13 @@ export function offerEvent(
   items: Items,
   item: RecordItem,
   journal: Journal,
-  { name, value, key }: StoredEvent,
+  event: StoredEvent,
 ): boolean {
+  const { name, value } = event;
   const wait = firstWait(items, item, journal, name);
   if (wait === undefined) return false;
   touchStep(items, item, wait, name.length + value.length);
-  if (key !== undefined) wait.eventKey = key;
-  endStep(journal, wait, items.view.nowMs, value);
+  endWait(journal, wait, items.view.nowMs, event);
   wakeHandler(items, item, journal);
   return true;
 }

@@ -45,6 +45,8 @@ export interface StoredEvent {
   readonly name: string;
   readonly value: string;
   readonly key?: string | undefined;
+  /** Grows with each event. The list keeps the order only within a name, once a wait has given one back. */
+  readonly arrival?: number | undefined;
 }
 
 interface PageSummary {
@@ -223,6 +225,18 @@ export function checkRoom(
   if ((journal?.events ?? []).reduce(addEventSize, size) <= eventsSizeMax) return;
   const text = `the unconsumed events of item "${toText(item.id)}" would exceed ${eventsSizeMax} characters of JSON: send smaller ones, or wait until it has consumed some`;
   throw new QuorateError('step-limit', text);
+}
+
+/** The event that a wait holds. */
+export function eventOf({ name, result, eventKey, arrival }: Step): StoredEvent {
+  return { name, value: result!, key: eventKey, ...(arrival !== undefined && { arrival }) };
+}
+
+/** Ends a wait with an event. Call {@link editStep} first. */
+export function endWait(journal: Journal, wait: Step, atMs: number, event: StoredEvent): void {
+  if (event.key !== undefined) wait.eventKey = event.key;
+  if (event.arrival !== undefined) wait.arrival = event.arrival;
+  endStep(journal, wait, atMs, event.value);
 }
 
 export const addEventSize = (sum: number, { name, value }: StoredEvent): number =>

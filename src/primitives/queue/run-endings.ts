@@ -7,6 +7,7 @@ import { checkLength, resultLengthMax } from './item-texts.ts';
 import {
   addEventSize,
   editJournal,
+  eventOf,
   findStep,
   type Journal,
   journalOf,
@@ -141,6 +142,6 @@ function unconsumed(
   return [...waits]
     .filter(holdsEvent)
     .sort((a, b) => a.order! - b.order!)
-    .map(({ name, result, eventKey }): StoredEvent => ({ name, value: result!, key: eventKey }))
+    .map(eventOf)
     .concat(events);
 }

@@ -54,8 +54,9 @@ export interface Step extends StepRef {
   child?: ChildLink | undefined;
   /** For a sleep or wait: the `order` of the step that it raced. See `deadlines.ts`. */
   lostTo?: number | undefined;
-  /** The idempotency key of the event that ended this wait. */
+  /** The idempotency key and the `arrival` of the event that ended this wait. */
   eventKey?: string | undefined;
+  arrival?: number | undefined;
   /** A later `waitFor` replaced this one, which therefore never returns to the handler. */
   superseded?: boolean | undefined;
   /**

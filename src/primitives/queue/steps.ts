@@ -14,6 +14,8 @@ import {
   editJournal,
   editStep,
   endStep,
+  endWait,
+  eventOf,
   findStep,
   type Journal,
   journalLimits,
@@ -120,7 +122,8 @@ function takeStoredEvents(
 ): void {
   const layout = openNativeQueue(view, 'write', queue, feature);
   const left = [...rivals];
-  for (const event of journalOf(layout, requireClaim(layout, claim))?.events.slice() ?? []) {
+  const { events = [] } = journalOf(layout, requireClaim(layout, claim)) ?? {};
+  for (const event of events.toSorted((a, b) => (a.arrival ?? 0) - (b.arrival ?? 0))) {
     const at = left.findIndex(({ kind, name }) => kind === 'wait' && name === event.name);
     if (at >= 0)
       record(view, { queue, claim, step: { ...left.splice(at, 1)[0]!, kind: 'wait' } }, []);
@@ -355,16 +358,12 @@ function startWait(
     if (occurrence >= wait.occurrence) continue;
     const earlier = findStep(layout, item, { kind, name, occurrence, branch }, true);
     if (earlier === undefined || earlier.superseded) continue;
-    if (earlier.result !== undefined)
-      journal.events.unshift({ name, value: earlier.result, key: earlier.eventKey });
+    if (earlier.result !== undefined) journal.events.unshift(eventOf(earlier));
     earlier.superseded = true;
     closeStep(journal, earlier, earlier.endedMs ?? nowMs);
     earlier.order = undefined;
     earlier.result = undefined;
   }
   const early = journal.events.findIndex((event) => event.name === name);
-  if (early < 0) return;
-  const { value, key } = journal.events.splice(early, 1)[0]!;
-  if (key !== undefined) wait.eventKey = key;
-  endStep(journal, wait, nowMs, value);
+  if (early >= 0) endWait(journal, wait, nowMs, journal.events.splice(early, 1)[0]!);
 }

@@ -1,7 +1,7 @@
 /**
  * Finds the `lock()` calls that enclose a durable step. A suspended queue handler never returns, so
  * it cannot release those locks itself. Tracking async context slows every promise down before Node
- * 24, so it is enabled only while a lock that was taken during a queue handler is held.
+ * 24, so it is enabled only while a lock is held that a queue handler may have taken.
  */
 
 export interface LockScope {
@@ -26,6 +26,8 @@ class LockScopes {
   storage: ScopeStorage | undefined;
   /** Queue handlers that are running in this process. */
   handlers = 0;
+  /** A handler has been suspended. It may go on all the same, as when it was waiting for a lock. */
+  hasSuspended = false;
   /** The sequence number of the most recently opened lock scope. */
   latest = 0;
   #open = 0;
@@ -33,7 +35,7 @@ class LockScopes {
   /** Runs the callback of a lock. Rejects with {@link abandoned} if a run suspends inside it. */
   run<Result>(work: () => Result | Promise<Result>): Result | Promise<Result> {
     const { storage } = this;
-    if (storage === undefined || this.handlers === 0) return work();
+    if (storage === undefined || (this.handlers === 0 && !this.hasSuspended)) return work();
     this.#open++;
     let afterAbandon: (() => void) | undefined;
     return new Promise<Result>((resolve, reject) => {

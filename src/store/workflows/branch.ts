@@ -93,6 +93,7 @@ export class Branch {
   caught = 0;
   /** A patch was true, and no step has followed it yet. */
   isNewlyPatched = false;
+  usesContext = false;
   /** The latest outcome that it or a descendant has had. */
   last: Step | undefined;
   /** Set when it has lost in this execution: the last lock scope that was opened before the race. */

@@ -17,30 +17,37 @@ interface ContextStorage {
   disable(): void;
 }
 
+/** A global set of these would keep each run alive until a full garbage collection. */
+export interface ContextUser {
+  usesContext: boolean;
+}
+
 class CallContexts {
   /** Set by the entry point, because this layer cannot import Node's modules. */
   storage: ContextStorage | undefined;
-  readonly #users = new Set<object>();
+  #users = 0;
 
   get current(): CallContext | undefined {
     return this.storage?.getStore() ?? undefined;
   }
 
   /** The context stays known until {@link CallContexts.release} is called for `user`. */
-  run<Result>(user: object, context: CallContext, callback: () => Result): Result {
+  run<Result>(user: ContextUser, context: CallContext, callback: () => Result): Result {
     this.retain(user);
     return this.storage === undefined ? callback() : this.storage.run(context, callback);
   }
 
-  retain(user: object): void {
-    this.#users.add(user);
+  retain(user: ContextUser): void {
+    if (!user.usesContext) this.#users++;
+    user.usesContext = true;
   }
 
-  release(user: object): void {
+  release(user: ContextUser): void {
+    if (!user.usesContext) return;
     const { storage } = this;
+    user.usesContext = false;
     // Node 24 erases the context in which `disable()` is called, so give it one of its own.
-    if (this.#users.delete(user) && this.#users.size === 0)
-      storage?.run(null, () => storage.disable());
+    if (--this.#users === 0) storage?.run(null, () => storage.disable());
   }
 }
 

@@ -8,6 +8,7 @@ import { decideRace, type Loser, losersPerCall } from '../../primitives/queue/br
 import { groupPath, keyOf, labelOf, refOf, type Step } from '../../primitives/queue/step-record.ts';
 import { whenStopped } from '../../primitives/queue/wind-down.ts';
 import { escaped } from '../key-layout.ts';
+import { isPermanent, PermanentError } from '../queues/item-run.ts';
 import { describeError, hasCode } from '../runtime/failures.ts';
 import { lockScopes } from '../runtime/lock-scopes.ts';
 import { Branch, type Call, type Outcome } from './branch.ts';
@@ -233,7 +234,8 @@ class Race {
         .flatMap(({ calls }) => calls.filter(({ returnedAt }) => !returnedAt));
       for (const { promise } of cut) markLost(promise);
       if (cut.length === 0) continue;
-      markLost(this.#returned.get(loser));
+      // The branch may have returned the promise of a call outside the race, which still settles.
+      if (call.branch.open.size === 1) markLost(this.#returned.get(loser));
       this.#runner.hasCutLoser = true;
     }
     const steps = this.#steps()
@@ -302,7 +304,9 @@ function withLosses(thrown: unknown, own: Losses, winner: Branch): object {
   const isObject = Object(thrown) === thrown && Object.isExtensible(thrown);
   const error = isObject
     ? (thrown as object)
-    : new Error(describeError(thrown).error, { cause: thrown });
+    : new (isPermanent(thrown) ? PermanentError : Error)(describeError(thrown).error, {
+        cause: thrown,
+      });
   const inner = reported.get(error);
   const { succeeded = [], unknown = [] } = inner?.branch.isWithin(winner) ? inner : {};
   const losses = {

@@ -5,6 +5,7 @@ import { releasedLimits } from '../../primitives/queue/journal.ts';
 import { wireDuration } from '../check-number.ts';
 import { isPermanent } from '../queues/item-run.ts';
 import { after } from '../runtime/deadline.ts';
+import { lockScopes } from '../runtime/lock-scopes.ts';
 import type { Branch, Call } from './branch.ts';
 import { callContexts } from './call-context.ts';
 import { warnAbout } from './misuse.ts';
@@ -279,6 +280,7 @@ export class RunState {
     const isKept = isCostly && records.isCurrent && open.enclosed.size === 0;
     if (isKept && !host.aborted) this.keptEpoch = records.header.epoch ?? host.claim.token;
     this.#phase = { name: 'suspended', host, idleMs, isDisturbed: false };
+    lockScopes.hasSuspended = true;
     host.suspend(suspension);
     this.#finish();
   }

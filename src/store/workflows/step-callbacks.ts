@@ -7,7 +7,7 @@ import type { StepRun } from '../queues/item-run.ts';
 import { after } from '../runtime/deadline.ts';
 import { LazySignal, withSignal } from '../runtime/lazy-signal.ts';
 import type { Call } from './branch.ts';
-import { callContexts } from './call-context.ts';
+import { type ContextUser, callContexts } from './call-context.ts';
 import { warnAbout } from './misuse.ts';
 import type { HostLink } from './step-host.ts';
 import type { StepPolicy } from './step-policy.ts';
@@ -15,7 +15,7 @@ import type { StepPolicy } from './step-policy.ts';
 export type StepWork = (step: StepRun) => unknown;
 
 /** One attempt of a step. */
-export interface Attempt {
+export interface Attempt extends ContextUser {
   readonly call: Call;
   readonly number: number;
   readonly buffer: WriteBuffer;

@@ -154,7 +154,8 @@ export class StepCalls {
   }
 
   #newAttempt(call: Call, number: number, policy: StepPolicy | undefined): Attempt {
-    return { call, number, policy, buffer: new WriteBuffer(this.#link.host.context.core) };
+    const buffer = new WriteBuffer(this.#link.host.context.core);
+    return { call, number, policy, buffer, usesContext: false };
   }
 
   async #fail(

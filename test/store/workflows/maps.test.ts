@@ -116,3 +116,14 @@ it('a wide map sends its commands in short batches', async () => {
   await t.within(10, t.flow.result('a'));
   expect(Math.max(...t.requests.map(({ length }) => length))).toBeLessThanOrEqual(129);
 });
+
+it('a branch that gets its lock after the run was suspended releases it', async () => {
+  const t = await running((run, t) =>
+    run.map('m', numbers(3), async (at) => {
+      await t.store.lock('l', () => run.step('s', () => t.sleep(10).then(() => t.seen.push(at))));
+      await run.sleep('rest', 1_000);
+    }),
+  );
+  await t.within(5_000, t.flow.result('a'));
+  expect(t.seen.toSorted()).toEqual([0, 1, 2]);
+});

@@ -1,7 +1,7 @@
 /** `run.race()`: what happens to its losers, and what it reports about them. */
 import { describe, expect, expectTypeOf, it } from 'vitest';
 import { forgetWarnings } from '../../../src/base/warnings.ts';
-import type { WorkflowRun } from '../../../src/store.ts';
+import { PermanentError, type WorkflowRun } from '../../../src/store.ts';
 import { fail, forever, rejects, whenAborted } from '../support/rig.ts';
 import { running, type workflowRig } from '../support/workflow-rig.ts';
 
@@ -337,4 +337,36 @@ it('a race that is given a promise names the branch and the fix', async () => {
     attempts: 1,
   });
   expect((await t.item()).error).toMatch(/branch "late" .* write late: \(\) =>/);
+});
+
+it('a loop of races handles stored events of several names in the order in which they were sent', async () => {
+  const names = [...'baabaabaa'];
+  const t = await running(async (run, t) => {
+    await run.sleep('busy', 10);
+    for (const _ of names)
+      t.seen.push(
+        (await run.race('r', { a: () => run.waitFor('a'), b: () => run.waitFor('b') })).value,
+      );
+  });
+  for (const [at, name] of names.entries()) await t.flow.send('a', name, at);
+  await t.within(10, t.flow.result('a'));
+  expect(t.seen).toEqual([...names.keys()]);
+});
+
+it('a promise from before the race still settles after a loser has returned it', async () => {
+  const t = await running(async (run) => {
+    const shared = run.sleep('long', 1_000).then(() => 'done');
+    await run.race('r', {
+      shared: () => [run.waitFor('never'), shared][1],
+      soon: () => run.sleep('s', 10),
+    });
+    return await shared;
+  });
+  expect(await t.within(1_000, t.flow.result('a'))).toBe('done');
+});
+
+it('a frozen PermanentError from a branch stays permanent', async () => {
+  const error = Object.freeze(new PermanentError('no'));
+  const t = await running((run) => run.race('r', { a: () => Promise.reject(error) }));
+  expect(await t.item()).toMatchObject({ state: 'failed', attempts: 1 });
 });

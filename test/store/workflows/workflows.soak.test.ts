@@ -12,8 +12,10 @@ it(
   '20,000 random workflow programs pass',
   async () => {
     const first = Date.now() % 1e9;
-    for (let seed = first; seed < first + 20_000; seed++)
-      expect(await runTrial(seed), `seed ${seed}`).toEqual([]);
+    for (let count = 1; count <= 20_000; count++) {
+      expect(await runTrial(first + count), `seed ${first + count}`).toEqual([]);
+      if (count % 1_000 === 0) process.stdout.write(`${count} programs after seed ${first} pass\n`);
+    }
   },
   2 * hourMs,
 );
