@@ -99,7 +99,7 @@ export class LongWrite {
     const { storage, metadata, index } = this.#present;
     const { counts } = this.#parts;
     this.#writer.finish();
-    storage.adopt(this.#staged.written);
+    storage.adopt(this.#staged);
     metadata.revision = this.#parts.metadata.revision;
     metadata.hash = this.#parts.metadata.hash;
     index.layers = this.#parts.index.layers;

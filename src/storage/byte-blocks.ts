@@ -17,7 +17,9 @@ const blockBytesMax = 2 ** offsetBits;
 /** A longer string would waste too much of a block. */
 export const packedBytesMax = 8 * 2 ** 10;
 /** Overwritten strings are not reclaimed, so this bounds the waste at 4 MiB. */
-const blocksMax = 64;
+const usualBlocksMax = 64;
+/** A place in the last of this many blocks is still a small integer. */
+export const blocksLimit = 2 ** 14;
 /**
  * Beyond the blocks, this much goes into slabs. A table that is never flushed then uses a buffer per
  * string, because each surviving one would pin its slab.
@@ -34,6 +36,11 @@ export class ByteBlocks implements TreeKind<Bytes, undefined> {
   #used = 0;
   #blockBytes = 0;
   #overflowBytes = 0;
+  readonly #blocksMax: number;
+
+  constructor(blocksMax = usualBlocksMax) {
+    this.#blocksMax = blocksMax;
+  }
 
   /** Copies `bytes`, unless it is longer than `packedBytesMax`. */
   pack(bytes: Uint8Array): Bytes {
@@ -58,7 +65,7 @@ export class ByteBlocks implements TreeKind<Bytes, undefined> {
 
   /** Whether it adds no more blocks. */
   get isFull(): boolean {
-    return this.#blocks.length === blocksMax;
+    return this.#blocks.length === this.#blocksMax;
   }
 
   /** Returns the bytes at a place as a copy, and anything else as it is. */

@@ -48,7 +48,7 @@ test.each<[string, (store: LayeredStore) => void, Uint8Array | undefined]>([
     (store) => {
       const staged = new StagedLayer(store);
       staged.put(key, two);
-      store.adopt(staged.written);
+      store.adopt(staged);
     },
     two,
   ],

@@ -322,7 +322,7 @@ test('behaves like a map, and recovers the state of its last flush after a crash
             );
             expect(seen.join(' ')).toBe(show(present));
             expect(place.all()).toBe(show(committed));
-            place.layer.adopt(staged.written);
+            place.layer.adopt(staged);
             settle(true);
           } else place.world.runFor(does.run / 20);
         }

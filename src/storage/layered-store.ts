@@ -29,7 +29,6 @@ import { KeyFilter } from './key-filter.ts';
 import { joined, writesOf } from './layer-writes.ts';
 import { LayeredSnapshot, withoutMark } from './layered-snapshot.ts';
 import { type Layered, type LayerView, MergedIterator } from './merged-iterator.ts';
-import type { PackedTable } from './packed-table.ts';
 import { decodeMark, encodeMark, type StoreMark } from './store-mark.ts';
 import { UndoList } from './undo-list.ts';
 import { WriteTable } from './write-table.ts';
@@ -175,7 +174,7 @@ export class LayeredStore implements StoreView {
   }
 
   /** Publishes a command's staged writes. The store must not have changed since staging began. */
-  adopt(written: PackedTable): void {
+  adopt({ written, bytes }: { readonly written: WriteTable; readonly bytes: number }): void {
     assert(
       !this.uncommitted,
       "cannot adopt a command's writes while another command is uncommitted",
@@ -183,7 +182,7 @@ export class LayeredStore implements StoreView {
     this.#changes++;
     this.#gatheredKeys.addAll();
     this.#below = [written, ...this.#settled()];
-    this.#belowBytes += this.#activeBytes + written.bytes;
+    this.#belowBytes += this.#activeBytes + bytes;
     this.#active = new WriteTable();
     this.#activeBytes = 0;
   }

@@ -3,8 +3,12 @@
  * {@link LayeredStore.adopt} then publishes them atomically.
  */
 import type { StorePair, StoreRange, StoreView } from '../ports/store.ts';
+import { blocksLimit } from './byte-blocks.ts';
 import type { LayeredStore } from './layered-store.ts';
-import { PackedTable } from './packed-table.ts';
+import { WriteTable } from './write-table.ts';
+
+/** The two lengths and two places that an entry needs beyond its bytes. */
+const entryOverheadBytes = 20;
 
 /** Read and write access to a state. */
 export interface StoreEditor extends StoreView {
@@ -14,7 +18,10 @@ export interface StoreEditor extends StoreView {
 }
 
 export class StagedLayer implements StoreEditor {
-  readonly written = new PackedTable();
+  /** Packs all its entries: 100,000 objects would cost more to collect than the command itself. */
+  readonly written = new WriteTable(blocksLimit);
+  /** The approximate memory usage. */
+  bytes = 0;
   readonly #below: LayeredStore;
 
   /** @param below must not change while this layer is in use, although it may be flushed */
@@ -33,10 +40,12 @@ export class StagedLayer implements StoreEditor {
   }
 
   put(key: Uint8Array, value: Uint8Array): void {
-    this.written.set(key, value);
+    this.written.copy(key, value);
+    this.bytes += entryOverheadBytes + key.length + value.length;
   }
 
   remove(key: Uint8Array): void {
-    this.written.set(key, null);
+    this.written.copy(key, null);
+    this.bytes += entryOverheadBytes + key.length;
   }
 }

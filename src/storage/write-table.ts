@@ -9,8 +9,13 @@ export const copiedBytesMax = 1_024;
 
 /** Methods that change an entry return its previous value. */
 export class WriteTable implements LayerView {
-  readonly #blocks = new ByteBlocks();
-  readonly #tree = new PageTree<Bytes, Bytes | null, undefined>(this.#blocks);
+  readonly #blocks: ByteBlocks;
+  readonly #tree: PageTree<Bytes, Bytes | null, undefined>;
+
+  constructor(blocksMax?: number) {
+    this.#blocks = new ByteBlocks(blocksMax);
+    this.#tree = new PageTree(this.#blocks);
+  }
 
   get size(): number {
     return this.#tree.size;
