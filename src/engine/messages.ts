@@ -98,7 +98,6 @@ export class Messages {
     observer?.received(group, message);
     if (message.type === 'pre-vote' && this.#failover.takes(replica, message)) return;
     const refused = replica.step(message);
-    if (message.type === 'append') replica.installPace?.sawCommit(message.commit);
     if (!(refused instanceof QuorateError)) return;
     if (refused.code === 'log-damaged') return this.#lost.found(replica, refused);
     const { from, type } = message;

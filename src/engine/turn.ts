@@ -19,7 +19,6 @@ import type { Transfers } from './group/transfers.ts';
 import type { HashChecks } from './guards/hash-checks.ts';
 import { SYSTEM_GROUP } from './ids.ts';
 import type { Messages } from './messages.ts';
-import { afterPause } from './snapshots/snapshot-pace.ts';
 
 /** The work that a group applies in one turn, in the units of `Machine.work`: about 5 ms. */
 const workPerTurnMax = 1_000;
@@ -53,7 +52,7 @@ export class Turn {
     if (role !== 'leader' || !replica.awaitsTurn || replica.isRemoved) return;
     if (log.committed === replica.appliedIndex && reads.states.length === 0) return;
     this.#drain(replica);
-    this.#apply(replica, workPerTurnMax);
+    this.#apply(replica);
   }
 
   /** Flushes the replica's buffered work. Returns whether work remains for the next turn. */
@@ -73,19 +72,10 @@ export class Turn {
     replica.wasApplyDeferred =
       hasAppended && replica.role !== 'leader' && replica.hasUnapplied && !replica.wasApplyDeferred;
     if (replica.wasApplyDeferred) return true;
-    const pace = replica.role === 'follower' ? replica.installPace : undefined;
-    if (pace?.isPaused) return false;
-    this.#apply(replica, pace?.isSlow ? pace.sliceWork : workPerTurnMax);
+    this.#apply(replica);
     // Applying may unblock the core. Any further committed entries are applied in the next turn.
     this.#drain(replica);
-    const isWorkLeft = replica.hasUnapplied && !replica.storeIsFull;
-    if (!isWorkLeft || !pace?.isSlow) return isWorkLeft;
-    pace.isPaused = true;
-    afterPause(this.#context, () => {
-      pace.isPaused = false;
-      replica.resume();
-    });
-    return false;
+    return replica.hasUnapplied && !replica.storeIsFull;
   }
 
   #offerProposals(replica: Replica): void {
@@ -144,18 +134,18 @@ export class Turn {
   }
 
   /** Applies committed entries, up to a turn's limits of bytes and work. */
-  #apply(replica: Replica, workMax: number): void {
+  #apply(replica: Replica): void {
     if (replica.storeIsFull) return;
     const bytesMax = this.#context.settings.replica.applyBytesPerTurnMax;
     const { machine } = replica;
-    while (replica.turnBytes < bytesMax && replica.turnWork < workMax) {
+    while (replica.turnBytes < bytesMax && replica.turnWork < workPerTurnMax) {
       const workBefore = machine.work ?? 0;
       const entry = replica.upcoming;
       if (entry === undefined) break;
       const isCommand = entry.type !== 'configuration' && entry.data.length > 0;
       const envelope = isCommand ? unwrap(entry.data) : undefined;
       if (envelope !== undefined && takesLonger(replica, envelope, entry)) {
-        replica.turnWork = workMax;
+        replica.turnWork = workPerTurnMax;
         break;
       }
       replica.next(entry);

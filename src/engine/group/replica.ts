@@ -14,12 +14,13 @@ import type { Raft } from '../../raft/raft.ts';
 import type { Role } from '../../raft/ready.ts';
 import type { GroupId, Ticket } from '../ids.ts';
 import type { ReplicaLimits } from '../settings.ts';
-import type { InstallPace } from '../snapshots/install-pace.ts';
 import type { Machine, Position } from './machine.ts';
 import { type Answer, Proposals } from './proposals.ts';
 import { Reads } from './reads.ts';
 import type { AwaitApplied, Propose, Read } from './request.ts';
 import type { GroupState } from './state.ts';
+
+const busyEntriesPerTick = 3;
 
 export class Replica {
   readonly id: GroupId;
@@ -42,8 +43,9 @@ export class Replica {
   isFrozen = false;
   /** The machine is installing a snapshot, so its state is incomplete. */
   isInstalling = false;
-  /** Set from the arrival of a store's snapshot until the replica has caught up. */
-  installPace: InstallPace | undefined;
+  /** Whether it applied several entries in the last tick. Work that nobody waits for then pauses. */
+  isBusy = false;
+  #appliedAtTick = 0;
   /** The group was deleted, so work that was waiting must not resume. */
   isRemoved = false;
   /** The previous turn deferred applying its committed entries to this one. */
@@ -177,7 +179,10 @@ export class Replica {
   tick(nowMs: number): void {
     this.inform({ type: 'tick', nowMs });
     this.standAlone();
-    if (this.installPace?.tick(this) === false) this.installPace = undefined;
+    const wasBusy = this.isBusy;
+    this.isBusy = this.#appliedIndex - this.#appliedAtTick >= busyEntriesPerTick;
+    this.#appliedAtTick = this.#appliedIndex;
+    if (wasBusy && !this.isBusy) this.resume();
     this.proposals.expire(nowMs, this.#obstacle);
     this.reads.expire(nowMs, this.#obstacle);
     if (this.raft.hasReady() || this.hasQueued) this.#busy.add(this);

@@ -59,8 +59,6 @@ export class GroupLog implements LogStorage, CachedEntries {
   hardState: HardState = { term: 0, vote: NO_MEMBER, commit: 0 };
   /** Counts truncations, so that disk reads started before one can be discarded. */
   cuts = 0;
-  /** May delay a disk read of the entries from an index, as a slow disk would. */
-  delayRead: ((from: number, proceed: () => void) => void) | undefined;
   /** The number of this group's writes that are not encoded into a batch yet. */
   queued = 0;
   /** The group's state as of the batches encoded so far. */

@@ -38,19 +38,24 @@ function scattered(count: number, gapBytes: number) {
     settle();
     return idle.entries(index, index + 1, 100);
   };
-  /** Holds back the next read from an index. */
-  const hold = (index: number): (() => void)[] => {
-    const held: (() => void)[] = [];
-    idle.delayRead = (from, proceed) =>
-      from === index && held.length === 0 ? held.push(proceed) : proceed();
+  const reads = { count: 0, heldAt: 0 };
+  const held: (() => void)[] = [];
+  const bytes = disk.bytes.bind(disk);
+  disk.bytes = (task, then) =>
+    bytes(task, (result) =>
+      ++reads.count === reads.heldAt ? void held.push(() => then(result)) : then(result),
+    );
+  /** Holds back the result of the nth read. */
+  const hold = (nth: number): (() => void)[] => {
+    reads.heldAt = nth;
     return held;
   };
-  return { idle, add, isMoved, fillUntil, read, hold };
+  return { idle, add, isMoved, fillUntil, read, reads, hold };
 }
 
 it('survives a read that completes after its entries were relocated', () => {
   const t = scattered(3, 10);
-  const held = t.hold(2);
+  const held = t.hold(1);
   expect(t.read(2)).toBeUndefined();
   t.fillUntil(t.isMoved);
   held[0]!();
@@ -59,13 +64,8 @@ it('survives a read that completes after its entries were relocated', () => {
 
 it('reads each scattered entry once', () => {
   const t = scattered(12, 70_000);
-  let reads = 0;
-  t.idle.delayRead = (_, proceed) => {
-    reads++;
-    proceed();
-  };
   t.fillUntil(t.isMoved);
-  expect(reads).toBe(12);
+  expect(t.reads.count).toBe(12);
 });
 
 it.each(['truncated', 'compacted'])('starts over if the log is %s between two reads', (change) => {

@@ -104,15 +104,11 @@ export class ReadBack {
     const { segment, position, lengthBytes } = stretch;
     const path = segmentPath(segment);
     this.#disk.bytes({ type: 'read', path, position, lengthBytes }, (result) => {
-      const complete = (): void => {
-        this.#reading.delete(key);
-        this.#arrived(stretch, result);
-        this.fetched.add(group);
-        for (const refused of this.#rejected) this.fetched.add(refused);
-        this.#rejected.clear();
-      };
-      if (group.delayRead === undefined) complete();
-      else group.delayRead(from, complete);
+      this.#reading.delete(key);
+      this.#arrived(stretch, result);
+      this.fetched.add(group);
+      for (const refused of this.#rejected) this.fetched.add(refused);
+      this.#rejected.clear();
     });
   }
 

@@ -27,7 +27,6 @@ export function restoreFile(
   { group, index }: Pick<SnapshotMetadata, 'group' | 'index'>,
   target: RestoreTarget,
   then: (error: QuorateError | undefined) => void,
-  betweenChunks = (proceed: () => void): void => proceed(),
 ): void {
   const restore = new Restoring(target);
   const reader = new SnapshotReader(disk, snapshotPath(group, index));
@@ -45,7 +44,7 @@ export function restoreFile(
   // Also wake the engine: the store calls back outside an engine event, so the next read would
   // otherwise wait for a tick.
   const resume = (): void => {
-    betweenChunks(next);
+    next();
     wake();
   };
   next();

@@ -41,8 +41,6 @@ it('a received snapshot file stays intact when the leader starts resending it wh
     const { term, index } = metadata;
     const snapshot = { term, index, configuration, data: emptyBytes };
     const transfer = new SnapshotSend({
-      spareEntries: () => 0,
-      betweenChunks: (proceed) => proceed(),
       disk: sending,
       group: metadata.group,
       message: { type: 'snapshot', from: 1, to: 2, term, snapshot },
@@ -79,8 +77,6 @@ it('a transfer reads one frame ahead, and ends once if it fails during that read
   const responders: ((result: CallResult) => void)[] = [];
   const ends: unknown[] = [];
   const transfer = new SnapshotSend({
-    spareEntries: () => 0,
-    betweenChunks: (proceed) => proceed(),
     disk,
     group: metadata.group,
     message: { type: 'snapshot', from: 1, to: 2, term, snapshot },
@@ -100,7 +96,7 @@ it('a transfer reads one frame ahead, and ends once if it fails during that read
   expect([responders.length, ends]).toEqual([3, [error]]);
 });
 
-it('writes and sends a snapshot of any length through a few buffers, pausing every 64 KiB', () => {
+it('writes and sends a snapshot of any length through a few buffers', () => {
   const [theirs, sending] = [new DiskModel(), new DiskRequests()];
   const run = vi.spyOn(sending, 'run');
   const writer = new SnapshotWriter(sending, metadata);
@@ -117,10 +113,7 @@ it('writes and sends a snapshot of any length through a few buffers, pausing eve
   const { group, term, index } = metadata;
   const snapshot = { term, index, configuration, data: emptyBytes };
   const ended = vi.fn();
-  const betweenChunks = vi.fn((proceed: () => void) => proceed());
   const transfer = new SnapshotSend({
-    spareEntries: () => 0,
-    betweenChunks,
     disk: sending,
     group,
     message: { type: 'snapshot', from: 1, to: 2, term, snapshot },
@@ -142,5 +135,4 @@ it('writes and sends a snapshot of any length through a few buffers, pausing eve
   expect(ended.mock.calls).toEqual([[null]]);
   expect(Buffer.compare(model.content(path), theirs.content(path))).toBe(0);
   expect(new Set(parts.map(({ buffer }) => buffer)).size).toBeLessThan(12);
-  expect(betweenChunks).toHaveBeenCalledTimes(15);
 });

@@ -5,7 +5,7 @@
  *
  *     begin (which) → bytes already received · piece (offset, bytes) → ok · end → ok
  *
- * `end` may close with the number of entries for which the follower may pause; see install-pace.ts.
+ * Release 0.4 may append a number to `end`, which is ignored.
  */
 import { ByteReader, ByteWriter } from '../../base/binary.ts';
 import { QuorateError } from '../../base/errors.ts';
@@ -29,9 +29,6 @@ interface TransferKey {
 type CallSender = (kind: number, payload: Uint8Array, done: (result: CallResult) => void) => void;
 type RespondToCall = (result: CallResult) => void;
 
-/** Sending costs time by the byte, so small frames share a pause. */
-const bytesPerPauseMin = 64 * 2 ** 10;
-
 /** The leader's side of a snapshot transfer. */
 export class SnapshotSend {
   readonly message: InstallSnapshot;
@@ -39,8 +36,6 @@ export class SnapshotSend {
   readonly #disk: DiskRequests;
   readonly #call: CallSender;
   readonly #ended: (error: QuorateError | null) => void;
-  readonly #betweenChunks: (proceed: () => void) => void;
-  readonly #spareEntries: () => number;
   readonly #key: TransferKey;
   #reader: SnapshotReader | undefined;
   /** Reused for every frame, because V8 runs a full collection per few megabytes of new buffers. */
@@ -51,9 +46,8 @@ export class SnapshotSend {
   #ahead: ReadFrame | QuorateError | undefined;
   /** The bytes that the rate limit allows now. It may go negative by up to one frame. */
   #allowance = frameBytesMax;
-  /** A request is in flight, or the transfer has paused or ended. */
+  /** A request is in flight, or the transfer has ended. */
   #waiting = true;
-  #bytesSincePause = 0;
 
   constructor(init: {
     readonly disk: DiskRequests;
@@ -61,16 +55,12 @@ export class SnapshotSend {
     readonly message: InstallSnapshot;
     readonly call: CallSender;
     readonly ended: (error: QuorateError | null) => void;
-    readonly betweenChunks: (proceed: () => void) => void;
-    readonly spareEntries: () => number;
   }) {
     this.#disk = init.disk;
     this.group = init.group;
     this.message = init.message;
     this.#call = init.call;
     this.#ended = init.ended;
-    this.#spareEntries = init.spareEntries;
-    this.#betweenChunks = init.betweenChunks;
     const { term, index } = init.message.snapshot;
     this.#key = { group: init.group, term, index };
   }
@@ -117,21 +107,13 @@ export class SnapshotSend {
       if (!result.ok) return this.#end(result.error);
       this.#allowance -= bytes.length;
       if (kind === 'end') return this.#finish();
-      const proceed = (): void => {
-        this.#waiting = false;
-        this.#next();
-      };
-      this.#bytesSincePause += bytes.length;
-      if (this.#bytesSincePause < bytesPerPauseMin) return proceed();
-      this.#bytesSincePause = 0;
-      this.#betweenChunks(proceed);
+      this.#waiting = false;
+      this.#next();
     });
   }
 
   #finish(): void {
     const payload = encodeKey(this.#key).number(this.message.term);
-    const spareEntries = this.#spareEntries();
-    if (spareEntries > 0) payload.number(spareEntries);
     this.#call(callKinds.snapshotEnd, payload.finish(), (result) =>
       this.#end(result.ok ? null : result.error),
     );
@@ -224,16 +206,11 @@ export class SnapshotReceive {
   end(
     payload: Uint8Array,
     answer: RespondToCall,
-    received: (
-      group: GroupId,
-      message: Omit<InstallSnapshot, 'from' | 'to'>,
-      spareEntries: number,
-    ) => void,
+    received: (group: GroupId, message: Omit<InstallSnapshot, 'from' | 'to'>) => void,
   ): void {
     const reader = new ByteReader(payload);
     const key = decodeKey(reader);
     const messageTerm = reader.number();
-    const spareEntries = reader.remaining > 0 ? reader.number() : 0;
     const receiver = this.#receiver(key);
     if (!receiver.complete) throw unknownTransfer();
     const ended = this.#endOf(key.group);
@@ -243,7 +220,7 @@ export class SnapshotReceive {
       const { group, term, index } = key;
       const { configuration } = receiver.metadata!;
       const snapshot = { term, index, configuration, data: emptyBytes };
-      received(group, { type: 'snapshot', term: messageTerm, snapshot }, spareEntries);
+      received(group, { type: 'snapshot', term: messageTerm, snapshot });
       answer({ ok: true, value: emptyBytes });
     });
   }

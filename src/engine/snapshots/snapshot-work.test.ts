@@ -1,18 +1,13 @@
 /** Sending snapshots, and when a machine's state must not be saved. */
 
-import { describe, expect, it, vi } from 'vitest';
+import { describe, expect, it } from 'vitest';
 import { contextOf } from '../../../test/engine/context.ts';
 import { DiskModel } from '../../../test/engine/disk-model.ts';
-import { ByteReader } from '../../base/binary.ts';
-import { knownFeatures } from '../../base/features.ts';
 import { emptyConfiguration } from '../../raft/configuration.ts';
 import { emptyBytes } from '../../raft/entry.ts';
-import { callKinds } from '../call-kinds.ts';
 import type { Replica } from '../group/replica.ts';
-import { SYSTEM_GROUP } from '../ids.ts';
 import { snapshotDirectory } from '../log/format.ts';
 import { SnapshotWork } from './snapshot-work.ts';
-import { SnapshotWriter } from './snapshot-writer.ts';
 
 /** A replica that is due for a snapshot of these chunks. */
 function replicaWith(chunks: readonly Uint8Array[]): Replica {
@@ -44,34 +39,6 @@ describe('a snapshot for a disconnected member', () => {
   });
 });
 
-describe("the last request of a busy store's transfer", () => {
-  it.each([
-    ['has only the fields that released members know', [], [4, 2, 9, 3]],
-    ['allows pauses once every member supports that', knownFeatures, [4, 2, 9, 3, 200_000]],
-  ])('%s', (_, features, expected) => {
-    const model = new DiskModel();
-    const context = contextOf(model);
-    const { disk, clusterId, replicas } = context;
-    const snapshot = { index: 9, term: 2, configuration: emptyConfiguration, data: emptyBytes };
-    new SnapshotWriter(disk, { ...snapshot, clusterId, group: 4 }).finish(() => {});
-    model.settle(disk);
-    const replica = Object.assign(replicaWith([]), { step: () => {} });
-    Object.assign(replica.machine, { kept: {} });
-    Object.assign(replica.state, { features: new Set(features) });
-    replicas.set(4, replica).set(SYSTEM_GROUP, replica);
-    const fields: number[] = [];
-    vi.spyOn(context, 'call').mockImplementation((_to, kind, payload, done) => {
-      if (kind !== callKinds.snapshotEnd) return done({ ok: true, value: Uint8Array.of(0) });
-      for (const reader = new ByteReader(payload); reader.remaining > 0; )
-        fields.push(reader.number());
-    });
-    new SnapshotWork(context).send(4, { type: 'snapshot', from: 1, to: 2, term: 3, snapshot });
-    Object.assign(replica, { appliedIndex: 100 });
-    model.settle(disk);
-    expect(fields).toEqual(expected);
-  });
-});
-
 describe('a machine that is installing a snapshot', () => {
   it('is not checkpointed, because its applied index still refers to the previous state', () => {
     const saved: string[] = [];
@@ -94,18 +61,22 @@ describe('a machine that is installing a snapshot', () => {
 });
 
 describe('a snapshot that is being created', () => {
-  it('waits for a timer after each chunk of a store, while the log is busy', () => {
+  it('waits for a timer after each chunk of a store, while the group is busy and its log is short', () => {
     const context = contextOf(new DiskModel());
     const work = new SnapshotWork(context);
-    const replica = replicaWith([1, 2, 3].map((byte) => Uint8Array.of(byte)));
+    const replica = replicaWith([1, 2, 3, 4].map((byte) => Uint8Array.of(byte)));
     Object.assign(replica, { bytesSinceSnapshot: 0, appliedIndex: 0 });
     Object.assign(replica.machine, { kept: { mark: () => undefined } });
     context.log.openGroup(replica.id).snapshotWanted = true;
     work.endOfTurn([replica]);
-    expect(work.canWrite).toBe(true);
-    Object.assign(replica, { appliedIndex: 100 });
-    work.tick();
-    work.endOfTurn([]);
+    for (const busy of [
+      { appliedIndex: 10 * context.settings.keptEntries },
+      { appliedIndex: 100 },
+    ]) {
+      expect(work.canWrite).toBe(true);
+      Object.assign(replica, { ...busy, isBusy: true });
+      work.endOfTurn([]);
+    }
     expect(work.canWrite).toBe(false);
     for (const effect of context.takeEffects())
       if (effect.type === 'remind') context.timerElapsed(effect.timer);

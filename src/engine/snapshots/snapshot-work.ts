@@ -7,7 +7,6 @@
  */
 
 import { QuorateError } from '../../base/errors.ts';
-import { hasRelease } from '../../base/features.ts';
 import { emptyBytes, NO_MEMBER, type Position, type Snapshot } from '../../raft/entry.ts';
 import type { InstallSnapshot, Message } from '../../raft/message.ts';
 import { callKinds } from '../call-kinds.ts';
@@ -17,17 +16,19 @@ import type { Replica } from '../group/replica.ts';
 import type { GroupId } from '../ids.ts';
 import type { GroupLog } from '../log/group-log.ts';
 import type { CallResult, IncomingRequest } from '../peers/calls.ts';
-import { BacklogPace } from './backlog-pace.ts';
 import { CatchingUp } from './catching-up.ts';
-import { InstallPace } from './install-pace.ts';
 import { SharedRetention } from './shared-retention.ts';
 import { findSnapshots, removeSnapshots } from './snapshot-files.ts';
 import type { SnapshotMetadata } from './snapshot-format.ts';
-import { afterPause, SnapshotPace } from './snapshot-pace.ts';
 import { type RestoreTarget, restoreBeginning, restoreFile } from './snapshot-restore.ts';
 import { SnapshotReceive, SnapshotSend } from './snapshot-transfer.ts';
 import { SnapshotWriter } from './snapshot-writer.ts';
 import { StoreCheckpoints, savedIndex } from './store-checkpoints.ts';
+
+/** About twice the time that a chunk takes. */
+const chunkPauseMs = 4;
+/** The growth of the log at which pauses end, as multiples of `keptEntries` and `keptBytes`. */
+const growthMax = { entries: 10, bytes: 1 / 8 };
 
 export class SnapshotWork {
   readonly #context: Context;
@@ -40,16 +41,13 @@ export class SnapshotWork {
   /** Groups whose snapshot just failed. They are not retried before the next tick. */
   readonly #failing = new Set<GroupId>();
   readonly #sends = new Map<string, SnapshotSend>();
-  readonly #sendPaces = new Set<SnapshotPace>();
   readonly #catchingUp: CatchingUp;
-  readonly #backlog: BacklogPace;
   readonly #retention: SharedRetention;
 
   constructor(context: Context) {
     this.#context = context;
     this.receive = new SnapshotReceive(context.disk, context.clusterId);
     this.#catchingUp = new CatchingUp(context);
-    this.#backlog = new BacklogPace(context, this.#catchingUp, (each) => this.#newPace(each));
     this.#retention = new SharedRetention(context, this.#catchingUp, (id) => this.#neededFrom(id));
     this.#kept = new StoreCheckpoints(context, {
       catchingUpFrom: (group, upTo) =>
@@ -123,48 +121,24 @@ export class SnapshotWork {
     const { to: member, snapshot } = message;
     const context = this.#context;
     context.logLine('info', { group, member, index: snapshot.index }, 'sending a snapshot');
-    const pace = this.#newPace(context.replicas.get(group));
-    if (pace !== undefined) this.#sendPaces.add(pace);
     const send = new SnapshotSend({
       disk: this.#context.disk,
       group,
       message,
       call: (kind, payload, done) => context.call(member, kind, payload, done),
-      betweenChunks: this.#pausing(() => pace),
-      // Released members do not know this field, and none of them has the feature.
-      spareEntries: () =>
-        hasRelease(context.system.state.features, 'release-0.4') ? (pace?.spareEntries ?? 0) : 0,
       ended: (error) => {
         this.#sends.delete(name);
-        if (pace !== undefined) this.#sendPaces.delete(pace);
         const failed = error !== null;
         if (failed)
           context.logLine('warn', { group, member, err: error }, 'sending a snapshot failed');
         else this.#catchingUp.sent(group, member, snapshot.index);
-        const replica = context.replicas.get(group);
-        if (!failed && replica !== undefined) this.#backlog.begin(replica);
-        replica?.step({ type: 'report-snapshot', member, failed });
+        context.replicas.get(group)?.step({ type: 'report-snapshot', member, failed });
       },
     });
     // Register the transfer first, because `begin` ends it synchronously if the member is not
     // connected.
     this.#sends.set(name, send);
     send.begin();
-  }
-
-  /** Only a store is paced, because only its log is retained for a member that is catching up. */
-  #newPace(replica: Replica | undefined): SnapshotPace | undefined {
-    const { log, settings, mayPause } = this.#context;
-    if (replica?.machine.kept === undefined || !mayPause() || this.#catchingUp.hasMissed(replica))
-      return undefined;
-    return new SnapshotPace(
-      () => ({ entries: replica.appliedIndex, bytes: log.status().bytes }),
-      settings,
-    );
-  }
-
-  #pausing(pace: () => { readonly isSlow: boolean } | undefined): (proceed: () => void) => void {
-    return (proceed) => (pace()?.isSlow ? afterPause(this.#context, proceed) : proceed());
   }
 
   /** Handles a transfer request, or returns false. `received` gets each completed snapshot. */
@@ -179,12 +153,9 @@ export class SnapshotWork {
       reader?.reuse(payload);
     } else if (kind === callKinds.snapshotEnd) {
       const { self: to } = this.#context;
-      this.receive.end(payload, answer, (group, message, spareEntries) => {
-        const replica = this.#context.replicas.get(group);
-        if (replica !== undefined)
-          replica.installPace = spareEntries > 0 ? new InstallPace(spareEntries) : undefined;
-        received(group, { ...message, from, to });
-      });
+      this.receive.end(payload, answer, (group, message) =>
+        received(group, { ...message, from, to }),
+      );
     } else if (kind === callKinds.retainLog) {
       this.#retention.received(payload);
       answer({ ok: true, value: emptyBytes });
@@ -219,13 +190,7 @@ export class SnapshotWork {
     };
     const file = { group: id, index: snapshot.index };
     this.#kept.afterFlush(replica.machine, () =>
-      restoreFile(
-        this.#context,
-        file,
-        replica,
-        restored,
-        this.#pausing(() => replica.installPace),
-      ),
+      restoreFile(this.#context, file, replica, restored),
     );
   }
 
@@ -234,9 +199,6 @@ export class SnapshotWork {
     if (this.#failing.size > 0) this.#failing.clear();
     this.#kept.tick();
     this.#retention.tick();
-    this.#backlog.tick();
-    for (const { pace } of this.making.values()) pace?.tick();
-    for (const pace of this.#sendPaces) pace.tick();
     const { snapshotBytesPerSecondMax, tickMs } = this.#context.settings;
     for (const send of this.#sends.values())
       send.refill((snapshotBytesPerSecondMax * tickMs) / 1000);
@@ -306,7 +268,7 @@ export class SnapshotWork {
       writer,
       engine,
       chunks,
-      pace: this.#newPace(replica),
+      logBytes: this.#context.log.status().bytes,
       isPaused: false,
       finishing: false,
     });
@@ -325,7 +287,7 @@ export class SnapshotWork {
     if (writer.failed === undefined) {
       const part = engine.next();
       if (part.done !== true) return writer.writeEngine(part.value);
-      if (making.pace?.isSlow) this.#pause(making);
+      if (this.#mayPause(making)) this.#pause(making);
       const chunk = chunks.next();
       if (chunk.done !== true) return writer.write(chunk.value);
     } else {
@@ -335,10 +297,25 @@ export class SnapshotWork {
     writer.finish((error) => this.#finished(making, error));
   }
 
+  /**
+   * With a chunk in every turn, each request would wait for several chunks. Only a store pauses, because
+   * only its log is retained for the member that gets the snapshot, and only until that log is long.
+   */
+  #mayPause({ replica, writer, logBytes }: Making): boolean {
+    const { log, settings, mayPause } = this.#context;
+    if (!replica.isBusy || replica.machine.kept === undefined || !mayPause()) return false;
+    return (
+      replica.appliedIndex - writer.metadata.index < growthMax.entries * settings.keptEntries &&
+      log.status().bytes - logBytes < growthMax.bytes * settings.keptBytes &&
+      !this.#catchingUp.hasMissed(replica)
+    );
+  }
+
   #pause(making: Making): void {
     making.isPaused = true;
-    afterPause(this.#context, () => {
+    this.#context.after(chunkPauseMs, () => {
       making.isPaused = false;
+      this.#context.emit({ type: 'turn' });
     });
   }
 
@@ -442,7 +419,8 @@ export interface Making {
   readonly writer: SnapshotWriter;
   readonly engine: Iterator<Uint8Array, void>;
   readonly chunks: Iterator<Uint8Array, void>;
-  readonly pace: SnapshotPace | undefined;
+  /** The size of the member's log when it began. */
+  readonly logBytes: number;
   isPaused: boolean;
   finishing: boolean;
 }

@@ -34,10 +34,6 @@ export function savedIndex(kept: Kept): number {
   return kept.mark()?.position.index ?? 0;
 }
 
-/**
- * A group with fewer turns per tick is not busy, so its machine prepares a flush without pausing.
- */
-const busyTurnsPerTick = 8;
 /** A member that is catching up can make the log retain at most this multiple of `keptEntries`. */
 const catchUpFactorMax = 100;
 const flushAfterEntriesMin = 1_000;
@@ -51,8 +47,6 @@ export class StoreCheckpoints {
   readonly #flushing = new Map<Machine, (() => void)[]>();
   /** Machines whose store ran out of space. They are not flushed again before the next tick. */
   readonly #full = new Set<Machine>();
-  /** The machines that are preparing for a flush or snapshot, with their turns since the last tick. */
-  readonly #preparing = new WeakMap<Replica, { turns: number; isHurried: boolean }>();
 
   constructor(context: Context, files: SnapshotFiles) {
     this.#context = context;
@@ -134,29 +128,17 @@ export class StoreCheckpoints {
    * group adds no turns for this, so that requests do not compete with it for the processor.
    */
   prepare(replica: Replica): boolean {
-    const pace = this.#preparing.get(replica) ?? { turns: 0, isHurried: false };
-    const isHurried = pace.isHurried || replica.storeIsFull;
-    for (let left = replica.storeIsFull ? slicesWhileFull : 1; left > 0; left--) {
-      if (replica.machine.kept?.prepare?.(isHurried) === true) continue;
-      this.#preparing.delete(replica);
-      return true;
-    }
-    this.#preparing.set(replica, pace);
-    pace.turns++;
-    if (pace.isHurried || replica.storeIsFull) replica.resume();
+    const isHurried = !replica.isBusy || replica.storeIsFull;
+    for (let left = replica.storeIsFull ? slicesWhileFull : 1; left > 0; left--)
+      if (replica.machine.kept?.prepare?.(isHurried) !== true) return true;
+    if (isHurried) replica.resume();
     return false;
   }
 
-  /** Retries flushes that found the disk full, and speeds up slow preparations. */
+  /** Retries flushes that found the disk full. */
   tick(): void {
-    for (const replica of this.#context.replicas.values()) {
+    for (const replica of this.#context.replicas.values())
       if (this.#full.has(replica.machine) && replica.hasUnapplied) replica.resume();
-      const pace = this.#preparing.get(replica);
-      if (pace === undefined || pace.isHurried) continue;
-      pace.isHurried = pace.turns < busyTurnsPerTick;
-      pace.turns = 0;
-      if (pace.isHurried) replica.resume();
-    }
     if (this.#full.size > 0) this.#full.clear();
   }
 

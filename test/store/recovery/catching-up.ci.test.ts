@@ -1,10 +1,10 @@
-/** A follower that needs a snapshot works in slices while the group is busy, and still catches up. */
+/** A follower that needs a snapshot catches up while the group is busy. */
 import { expect, it, vi } from 'vitest';
 import { MemberLog } from '../../../src/engine/log/member-log.ts';
 import { replicaOf } from '../support/simulation/follower-world.ts';
 import { logOf, medianGapMs, returning } from '../support/simulation/returning-follower.ts';
 
-it('pauses between the slices of every phase in a busy group', async () => {
+it('spaces the chunks that a busy leader reads, caches little, and needs one snapshot', async () => {
   const t = await returning();
   const served = t.serve();
   const status = vi.spyOn(MemberLog.prototype, 'status');
@@ -14,20 +14,10 @@ it('pauses between the slices of every phase in a busy group', async () => {
   await t.until(() => t.restored.length > 0);
   await t.until(() => !replicaOf(t.late).isInstalling);
   expect(logOf(t.other).firstIndex()).toBeLessThanOrEqual(logOf(t.late).lastIndex() + 1);
-  expect(medianGapMs(t.received)).toBeGreaterThan(4);
-  expect(medianGapMs(t.restored.slice(-50))).toBeGreaterThan(4);
-  const appliedAt = new Map<number, number>();
-  const apply = vi.spyOn(replicaOf(t.late).machine, 'apply');
-  await t.until(() => {
-    const atMs = Math.floor(t.w.world.nowMs);
-    if (replicaOf(t.late).installPace?.isSlow)
-      appliedAt.set(atMs, (appliedAt.get(atMs) ?? 0) + apply.mock.calls.length);
-    apply.mockClear();
-    return t.isCaughtUp();
-  });
-  expect([...appliedAt.values()].filter((count) => count > 0).length).toBeGreaterThan(10);
-  expect(Math.max(...appliedAt.values())).toBeLessThan(50);
-  await t.until(() => replicaOf(t.late).installPace === undefined);
+  expect(medianGapMs(t.written)).toBeGreaterThanOrEqual(4);
+  const frames = t.received.length;
+  await t.until(t.isCaughtUp);
+  expect(t.received).toHaveLength(frames);
   t.traffic.isOn = false;
   await t.w.run(served);
   expect(await t.w.run(t.late.store.health())).toMatchObject({ ok: true });

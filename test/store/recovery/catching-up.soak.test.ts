@@ -4,40 +4,21 @@ import { numbers } from '../support/rig.ts';
 import { replicaOf } from '../support/simulation/follower-world.ts';
 import { logOf, medianGapMs, returning } from '../support/simulation/returning-follower.ts';
 
-it('transfers and installs a snapshot without pauses in a quiet group', async () => {
+it('makes, transfers and installs a snapshot without pauses in a quiet group', async () => {
   const t = await returning();
   await t.until(t.isCaughtUp);
+  expect(medianGapMs(t.written)).toBeLessThan(3);
   expect(medianGapMs(t.received)).toBeLessThan(3);
   expect(medianGapMs(t.restored)).toBeLessThan(3);
 });
 
-it.each(['received', 'restored'] as const)(
-  'stops pausing between %s chunks once the quorum needs this follower',
-  async (phase) => {
-    const t = await returning();
-    void t.serve();
-    await t.until(() => t[phase].length > 10 && medianGapMs(t[phase].slice(-10)) > 4);
-    t.nodeOf(t.other).pause();
-    await t.w.run(t.leader.store.put('key', 'new'));
-    expect(medianGapMs(t[phase].slice(-20))).toBeLessThan(3);
-  },
-);
-
-it('sends the log after the snapshot in spaced reads, and still catches up', async () => {
+it('stops pausing once the quorum needs this follower', async () => {
   const t = await returning();
-  const served = t.serve();
-  await t.until(() => t.restored.length > 0);
-  for (const _ of numbers(100)) await t.w.run(t.leader.store.put('large', 'x'.repeat(32_000)));
-  await t.until(() => !replicaOf(t.late).isInstalling);
-  const arrivedAt = new Map<number, number>();
-  await t.until(() => {
-    const index = logOf(t.late).lastIndex();
-    if (!arrivedAt.has(index)) arrivedAt.set(index, t.w.world.nowMs);
-    return t.isCaughtUp();
-  });
-  expect(medianGapMs([...arrivedAt.values()].slice(0, 10))).toBeGreaterThan(90);
-  t.traffic.isOn = false;
-  await t.w.run(served);
+  void t.serve();
+  await t.until(() => t.written.length > 10 && medianGapMs(t.written.slice(-10)) >= 4);
+  t.nodeOf(t.other).pause();
+  await t.w.run(t.leader.store.put('key', 'new'));
+  expect(medianGapMs(t.written.slice(-20))).toBeLessThan(3);
 });
 
 it('needs no second snapshot if the leader fails during the install', async () => {
@@ -82,8 +63,7 @@ it('does not pause for a second snapshot after the first one came too late', asy
   void t.serve();
   await t.until(t.isCaughtUp);
   expect(t.received.length).toBeGreaterThan(2 * chunks);
-  expect(medianGapMs(t.received.slice(chunks))).toBeLessThan(3);
-  expect(medianGapMs(t.restored.slice(-100))).toBeLessThan(3);
+  expect(medianGapMs(t.written.slice(-100))).toBeLessThan(3);
 });
 
 it('catches up after it hangs during the transfer and loses its leader during the replay', async () => {
@@ -93,7 +73,7 @@ it('catches up after it hangs during the transfer and loses its leader during th
   t.nodeOf(t.late).pause();
   await t.w.pass(6_000);
   t.nodeOf(t.late).resume();
-  await t.until(() => replicaOf(t.late).installPace?.isPaused === true);
+  await t.until(() => t.restored.length > 0 && !replicaOf(t.late).isInstalling);
   t.traffic.isOn = false;
   await t.w.run(served);
   t.nodeOf(t.leader).pause();

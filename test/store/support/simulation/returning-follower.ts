@@ -1,6 +1,7 @@
 /** A simulated follower that needs a snapshot, with the times of its chunks. */
 import { onTestFinished, vi } from 'vitest';
 import { SnapshotReceiver } from '../../../../src/engine/snapshots/snapshot-receiver.ts';
+import { SnapshotWriter } from '../../../../src/engine/snapshots/snapshot-writer.ts';
 import { StateRestore } from '../../../../src/storage/state-stream.ts';
 import { numbers } from '../rig.ts';
 import { followerWorld, replicaOf } from './follower-world.ts';
@@ -25,7 +26,7 @@ export async function returning(settings = {}) {
       for (const at of numbers(2_400)) await leader.store.put(`k${at}`, value);
     })(),
   );
-  // The install then lasts long enough for the follower to notice that the group is busy.
+  // The install then lasts long enough for faults to happen during it.
   setSyncMs(late, 2);
   onTestFinished(() => void vi.restoreAllMocks());
   const timesOf = <Name extends string>(
@@ -43,6 +44,7 @@ export async function returning(settings = {}) {
     });
     return times;
   };
+  const written = timesOf(SnapshotWriter.prototype, 'write');
   const received = timesOf(SnapshotReceiver.prototype, 'take');
   const restored = timesOf(StateRestore.prototype, 'borrowedChunk');
   const until = (isDone: () => boolean) => w.world.settleUntil(isDone, { limitMs: 30_000 });
@@ -57,7 +59,7 @@ export async function returning(settings = {}) {
   };
   const isCaughtUp = () => replicaOf(leader).appliedIndex - replicaOf(late).appliedIndex < 50;
   nodeOf(late).resume();
-  return { ...world, late, other, received, restored, until, traffic, serve, isCaughtUp };
+  return { ...world, late, other, written, received, restored, until, traffic, serve, isCaughtUp };
 }
 
 export function medianGapMs(times: readonly number[]): number {
