@@ -17,6 +17,7 @@ import type {
   TxnResponse,
 } from '../mvcc/request.ts';
 import type { Clock } from '../ports/clock.ts';
+import { Lane } from '../ports/scheduler.ts';
 import { ownPrefix } from '../primitives/native/store-machine.ts';
 import type {
   CallOptions,
@@ -32,7 +33,6 @@ import { LongReads } from './long-reads.ts';
 import type { KvMachine } from './machine.ts';
 import type { Proposer } from './proposer.ts';
 import { RemainingCounts } from './remaining-counts.ts';
-import { ScanPacer } from './scan-pacer.ts';
 import { coversRecords, withRecords } from './store/record-range.ts';
 import type { WatchHub } from './watch/watch-hub.ts';
 
@@ -48,9 +48,10 @@ export class Keys implements KvKeys {
   readonly #housekeeping: Housekeeping;
   readonly #operationsMax: number;
   readonly #clock: Clock;
-  readonly #scans: ScanPacer;
+  /** One read index releases many reads at once, so bounding each does not bound the turn. */
+  readonly #scans: Lane;
   /** Separate, so that locks, elections and schedules wait for no listing of more than one key. */
-  readonly #coordinationScans: ScanPacer;
+  readonly #coordinationScans: Lane;
   readonly #longReads: LongReads;
   readonly #remaining = new RemainingCounts();
 
@@ -70,8 +71,8 @@ export class Keys implements KvKeys {
     this.#housekeeping = init.housekeeping;
     this.#operationsMax = init.operationsMax;
     this.#clock = init.clock;
-    this.#scans = new ScanPacer(init.clock);
-    this.#coordinationScans = new ScanPacer(init.clock);
+    this.#scans = new Lane(init.clock);
+    this.#coordinationScans = new Lane(init.clock);
     this.#longReads = new LongReads(init.clock, this.#scans);
     init.machine.onReplaced(() => this.#remaining.clear());
   }
@@ -80,20 +81,20 @@ export class Keys implements KvKeys {
     checkRequest(request);
     await this.#readable(options);
     if (!isScan(request)) return await this.#readRange(request, options);
-    const pacer = coordinates(request) ? this.#coordinationScans : this.#scans;
-    return await this.#paced(pacer, options, () => this.#readRange(request, options));
+    const lane = coordinates(request) ? this.#coordinationScans : this.#scans;
+    return await this.#paced(lane, options, () => this.#readRange(request, options));
   }
 
   /** Runs a scan in its turn. Meanwhile the caller may leave, or a snapshot may replace the state. */
   #paced<Response>(
-    pacer: ScanPacer,
+    lane: Lane,
     options: ReadOptions,
     scan: () => Promise<Response>,
   ): Promise<Response> {
-    return pacer.run(() => {
+    return lane.run(() => {
       this.#rejectIfEnded(options);
       if (this.#machine.isComplete) return scan();
-      return this.#complete(options).then(() => this.#paced(pacer, options, scan));
+      return this.#complete(options).then(() => this.#paced(lane, options, scan));
     });
   }
 

@@ -1,12 +1,12 @@
 import { expect, test } from 'vitest';
+import { Lane, sliceUs } from '../ports/scheduler.ts';
 import { LongReads } from './long-reads.ts';
-import { ScanPacer, scanMsPerTurnMax } from './scan-pacer.ts';
 
 /** Creates reads that take three steps each, and tracks how many run concurrently. */
 function reading() {
   // Each step takes a millisecond.
   const time = { nowMs: 0 };
-  const scans = new ScanPacer({ monotonicMs: () => time.nowMs, nextSlice: setImmediate });
+  const scans = new Lane({ monotonicMs: () => time.nowMs, nextSlice: setImmediate });
   const reads = new LongReads(
     {
       after(_ms, callback) {
@@ -49,7 +49,7 @@ test('concurrent reads share one limit per turn after their first step', async (
   while (open.now > 0) {
     const beforeMs = time.nowMs;
     await new Promise(setImmediate);
-    expect(time.nowMs - beforeMs).toBeLessThanOrEqual(scanMsPerTurnMax);
+    expect(time.nowMs - beforeMs).toBeLessThanOrEqual(sliceUs / 1000);
   }
   expect([(await answers).length, time.nowMs]).toEqual([60, 180]);
 });

@@ -5,8 +5,8 @@
 
 import { QuorateError } from '../base/errors.ts';
 import type { Clock } from '../ports/clock.ts';
+import type { Lane } from '../ports/scheduler.ts';
 import { sleep } from '../ports/sleep.ts';
-import type { ScanPacer } from './scan-pacer.ts';
 
 /** The number of keys read per step, which takes a few milliseconds. */
 const stepKeys = 1000;
@@ -24,11 +24,11 @@ export interface LongRead<Response> {
 
 export class LongReads {
   readonly #clock: Pick<Clock, 'after'>;
-  readonly #scans: ScanPacer;
+  readonly #scans: Lane;
   readonly #waiting: (() => void)[] = [];
   #count = 0;
 
-  constructor(clock: Pick<Clock, 'after'>, scans: ScanPacer) {
+  constructor(clock: Pick<Clock, 'after'>, scans: Lane) {
     this.#clock = clock;
     this.#scans = scans;
   }

@@ -4,8 +4,8 @@ import { afterEach, beforeEach, expect, it, vi } from 'vitest';
 import type { Kv } from '../../src/kv/api.ts';
 import { KvMachine } from '../../src/kv/machine.ts';
 import { Proposer } from '../../src/kv/proposer.ts';
-import { scanMsPerTurnMax } from '../../src/kv/scan-pacer.ts';
 import { NodeClock } from '../../src/platform/node-clock.ts';
+import { sliceUs } from '../../src/ports/scheduler.ts';
 import { assumeIdleHost } from '../runner/idle-host.ts';
 import { bytes, type KvCluster, kvCluster, put, range, txn } from './kv-cluster.ts';
 
@@ -46,7 +46,7 @@ it.each<[string, () => Promise<unknown>]>([
   while (started < 100) {
     const before = started;
     await nextTurn();
-    expect(started - before).toBeLessThanOrEqual(2 * scanMsPerTurnMax);
+    expect(started - before).toBeLessThanOrEqual((2 * sliceUs) / 1000);
   }
   expect(await order).toEqual([...Array(100).keys()]);
 });

@@ -9,6 +9,7 @@ import { has, isolateShallow, withAdditions, withoutAdditions } from '../../base
 import type { Cancel } from '../../ports/callbacks.ts';
 import { type Clock, timerDelayMsMax } from '../../ports/clock.ts';
 import type { Logger } from '../../ports/logger.ts';
+import { Lane } from '../../ports/scheduler.ts';
 import { sleep } from '../../ports/sleep.ts';
 import type { AppliedBatch } from '../../primitives/native/batch-runner.ts';
 import { spaceLevels } from '../../primitives/native/machine-view.ts';
@@ -27,7 +28,6 @@ import type { StoreCommand } from '../../primitives/native/store-machine.ts';
 import { listItems } from '../../primitives/queue/inspect.ts';
 import type { CallOptions } from '../api.ts';
 import type { KvMachine } from '../machine.ts';
-import { ScanPacer } from '../scan-pacer.ts';
 import { ClusterClock } from './cluster-clock.ts';
 import { LongPolls, type Poll } from './long-polls.ts';
 import { addAgain, WaitSessions } from './wait-sessions.ts';
@@ -74,7 +74,7 @@ export class StoreService {
   readonly #time: ClusterClock;
   readonly #polls: LongPolls;
   readonly #sessions: WaitSessions;
-  readonly #listings: ScanPacer;
+  readonly #listings: Lane;
   readonly #waitMsMax: number;
   readonly #startedMs: number;
   readonly #stopListening: () => void;
@@ -87,7 +87,7 @@ export class StoreService {
     this.#host = host;
     this.#startedMs = clock.monotonicMs();
     this.#time = new ClusterClock(clock);
-    this.#listings = new ScanPacer(clock);
+    this.#listings = new Lane(clock);
     this.#polls = new LongPolls(clock);
     this.#waitMsMax = Math.min(host.tickMs.max, timerDelayMsMax);
     this.#sessions = new WaitSessions(clock, this.#waitMsMax);

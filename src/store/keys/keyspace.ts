@@ -15,6 +15,7 @@ import { checkNumber } from '../check-number.ts';
 import { type Key, keyText } from '../key-layout.ts';
 import { covering } from '../runtime/batch-work.ts';
 import type { Core } from '../runtime/core.ts';
+import { deliveryUs } from '../runtime/delivery-budget.ts';
 import { withOutcome } from '../runtime/failures.ts';
 import {
   type CallOptions,
@@ -25,7 +26,6 @@ import {
 } from '../runtime/options.ts';
 import { changesOf, checkRevision } from './changes.ts';
 import { type CompareAndSet, compareAndSet } from './compare-and-set.ts';
-import { DecodePacer } from './decode-pacer.ts';
 import {
   decoded,
   decodeKeyValue,
@@ -284,7 +284,7 @@ export class Keyspace<Value, Given = Value> {
     const range = this.#ranges.range(options);
     let { key, rangeEnd } = range;
     const pager = new Pager(listedAtOnce);
-    const pacer = new DecodePacer(this.#core.clock);
+    const { keyDeliveries, clock } = this.#core;
     const order = reverse ? ({ sortOrder: 'descend' } as const) : {};
     for (let left = limit; left > 0; ) {
       const page = await pager.read(left, (count) =>
@@ -297,9 +297,13 @@ export class Keyspace<Value, Given = Value> {
       for (const found of page.kvs) {
         if (!this.#ranges.isShown(found.key, range)) continue;
         left--;
-        const turn = this.#core.keyDeliveries.take(found.key.length + found.value.length);
+        const turn = keyDeliveries.take(deliveryUs(found.key.length + found.value.length));
         if (turn !== undefined) await turn;
-        yield await pacer.run(() => this.#entry(found));
+        // Only a snapshot is timed, because writers would outrun a watch that is slow to decode.
+        const startMs = clock.monotonicMs();
+        const entry = await this.#entry(found);
+        keyDeliveries.spendSince(startMs);
+        yield entry;
       }
       const last = page.kvs.at(-1);
       if (!page.more || last === undefined) return;
@@ -343,7 +347,7 @@ export class Keyspace<Value, Given = Value> {
         const result = await changes.next();
         if (result.done === true) return { done: true, value: undefined };
         const { type, kv } = result.value;
-        const turn = this.#core.keyDeliveries.take(kv.key.length + kv.value.length);
+        const turn = this.#core.keyDeliveries.take(deliveryUs(kv.key.length + kv.value.length));
         if (turn !== undefined) {
           held.add(call);
           await turn;

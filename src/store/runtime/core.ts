@@ -1,6 +1,7 @@
 /** The services that all primitives of one store share. */
 import type { Clock } from '../../ports/clock.ts';
 import type { Logger } from '../../ports/logger.ts';
+import { Lane } from '../../ports/scheduler.ts';
 import { openSession } from '../../primitives/lock.ts';
 import type { Backend } from '../backends/backend.ts';
 import { RetryTurns } from '../keys/retry-turns.ts';
@@ -8,7 +9,6 @@ import { LockWatches } from '../locks/lock-watch.ts';
 import { ClaimSlots } from '../queues/claim-slots.ts';
 import { ItemIds } from '../queues/item-ids.ts';
 import { TopicPacing } from '../topics/pacing.ts';
-import { DeliveryBudget } from './delivery-budget.ts';
 import { Executor } from './executor.ts';
 import { PendingBytes, pendingBytesDefault } from './pending-bytes.ts';
 import { RetryingClient } from './retrying-client.ts';
@@ -38,7 +38,7 @@ export class Core {
   readonly pendingBytes: PendingBytes;
   readonly topicPacing: TopicPacing;
   /** For watches and listings. Separate, so that their large values hold up no subscriber. */
-  readonly keyDeliveries: DeliveryBudget;
+  readonly keyDeliveries: Lane;
   readonly executor: Executor;
   readonly tasks: TaskTracker;
   readonly lockWatches: LockWatches;
@@ -78,7 +78,7 @@ export class Core {
     });
     this.pendingBytes = new PendingBytes(backend.clock, pendingBytesMax);
     this.topicPacing = new TopicPacing(backend.clock);
-    this.keyDeliveries = new DeliveryBudget(backend.clock);
+    this.keyDeliveries = new Lane(backend.clock);
     this.executor = new Executor(this.client, this.sessions, this.pendingBytes);
     this.tasks = new TaskTracker(this.client);
     this.tasks.ending.subscribe(() => this.topicPacing.flush());

@@ -1,6 +1,7 @@
 /** Decides when a subscriber may decode its next message, so that no turn decodes much. */
 import type { Clock } from '../../ports/clock.ts';
-import { DeliveryBudget, deliveriesPerTurnMax } from '../runtime/delivery-budget.ts';
+import { Lane } from '../../ports/scheduler.ts';
+import { deliveriesPerTurnMax, deliveryUs } from '../runtime/delivery-budget.ts';
 import { HeldPages, type ReadAhead } from './read-ahead.ts';
 
 /** A few milliseconds of parsing dense JSON. The last message of a turn may exceed this. */
@@ -12,12 +13,12 @@ const smallBytesMax = messageBytesPerTurnMax / deliveriesPerTurnMax;
 export class TopicPacing {
   readonly held = new HeldPages();
   /** Separate, so that small messages do not queue after large ones. */
-  readonly #messages: DeliveryBudget;
-  readonly #bytes: DeliveryBudget;
+  readonly #messages: Lane;
+  readonly #bytes: Lane;
 
   constructor(clock: Clock) {
-    this.#messages = new DeliveryBudget(clock);
-    this.#bytes = new DeliveryBudget(clock, messageBytesPerTurnMax);
+    this.#messages = new Lane(clock);
+    this.#bytes = new Lane(clock);
   }
 
   /** True for the rest of the turn in which `flush` released waiting subscribers. */
@@ -35,11 +36,11 @@ export class TopicPacing {
     const isLarge = countsBytes && bytes > smallBytesMax && mayWait && !isCatchingUp;
     const share = isLarge ? pages.shareFor(bytes) : 0;
     pages.delivered(bytes);
-    if (share > 0) return this.#bytes.take(share, pages);
+    if (share > 0) return this.#bytes.take(deliveryUs(share, messageBytesPerTurnMax), pages);
     // A stored backlog can be too long for one turn, so it waits even if it cannot read ahead.
-    if (isCatchingUp) return this.#messages.take(0, mayWait ? pages : undefined);
+    if (isCatchingUp) return this.#messages.take(deliveryUs(), mayWait ? pages : undefined);
     // A long turn is better than a subscriber that misses messages because it had to wait.
-    return mayWait ? this.#messages.take(0, pages) : undefined;
+    return mayWait ? this.#messages.take(deliveryUs(), pages) : undefined;
   }
 
   /** Lifts the limits for this turn, so that closing the store delivers what they held back. */

@@ -1,9 +1,9 @@
 /** Reading values that are slow to decode. */
 import { expect, it, onTestFinished } from 'vitest';
+import { sliceUs } from '../../../src/ports/scheduler.ts';
 import { ManualClock } from '../../../src/store/backends/manual-clock.ts';
 import { MemoryBackend } from '../../../src/store/backends/memory-backend.ts';
 import { MemoryCluster } from '../../../src/store/backends/memory-cluster.ts';
-import { decodingMsPerTurnMax } from '../../../src/store/keys/decode-pacer.ts';
 import { Store } from '../../../src/store/store.ts';
 import { numbers } from '../support/rig.ts';
 
@@ -40,7 +40,7 @@ it('entries() decodes for a bounded time per turn', async () => {
   const { keys, seen } = await slow();
   const listed: unknown[] = [];
   for await (const { value } of keys.entries()) listed.push(value);
-  expect([listed, seen.most]).toEqual([values, decodingMsPerTurnMax]);
+  expect([listed, seen.most]).toEqual([values, sliceUs / 1000]);
 });
 
 it('the branches of a transaction do not interleave while they reread a slow value', async () => {

@@ -5,7 +5,6 @@ import { ManualClock } from '../../../src/store/backends/manual-clock.ts';
 import { MemoryBackend } from '../../../src/store/backends/memory-backend.ts';
 import { MemoryCluster } from '../../../src/store/backends/memory-cluster.ts';
 import {
-  DeliveryBudget,
   deliveredBytesPerTurnMax,
   deliveriesPerTurnMax,
 } from '../../../src/store/runtime/delivery-budget.ts';
@@ -102,15 +101,6 @@ it('large messages and watched values do not let a publisher outrun subscribers'
   await store.put('k', large);
   for (const _ of numbers(20)) await topic.publish(large.length);
   expect((await ends).filter(({ status }) => status === 'rejected').length).toBe(0);
-});
-
-it('serves more waiting iterators than fit in a turn, oldest first', async () => {
-  const budget = new DeliveryBudget(new ManualClock(0));
-  const served: number[] = [];
-  const all = numbers(3.5 * deliveriesPerTurnMax);
-  await Promise.all(all.map((at) => Promise.resolve(budget.take(1)).then(() => served.push(at))));
-  expect(served).toEqual(all);
-  expect(budget.take(1)).toBeUndefined();
 });
 
 it('renders a large metric in slices, with the text that prom-client gives', async () => {

@@ -1,14 +1,12 @@
 /** Subscribers decode a bounded amount per turn, and no publisher outruns them while they wait. */
 import { expect, it, onTestFinished, vi } from 'vitest';
 import { QuorateError } from '../../../src/base/errors.ts';
+import { Lane } from '../../../src/ports/scheduler.ts';
 import { ManualClock } from '../../../src/store/backends/manual-clock.ts';
 import { MemoryBackend } from '../../../src/store/backends/memory-backend.ts';
 import { MemoryCluster } from '../../../src/store/backends/memory-cluster.ts';
 import type { Retention } from '../../../src/store/retention.ts';
-import {
-  DeliveryBudget,
-  deliveriesPerTurnMax,
-} from '../../../src/store/runtime/delivery-budget.ts';
+import { deliveriesPerTurnMax } from '../../../src/store/runtime/delivery-budget.ts';
 import { Store } from '../../../src/store/store.ts';
 import { messageBytesPerTurnMax } from '../../../src/store/topics/pacing.ts';
 import {
@@ -312,7 +310,7 @@ it('a subscriber that starts one message behind keeps up with a publisher that s
 
 it('a lone subscriber of a steady stream never waits for the limit on messages', async () => {
   const t = setUp();
-  const take = vi.spyOn(DeliveryBudget.prototype, 'take');
+  const take = vi.spyOn(Lane.prototype, 'take');
   onTestFinished(() => take.mockRestore());
   const reader = offsets(t.topic.subscribe({ after: 0, paced }), 2 * deliveriesPerTurnMax);
   for (const _ of numbers(20))
