@@ -1,10 +1,11 @@
 /**
- * A map for short-lived entries with arbitrary keys. It moves them to a new Map now and then, so
- * that V8 frees its hash tables in minor collections; `recent-table.ts` explains what a long-lived
- * Map would retain.
+ * A map for short-lived entries, such as requests in flight. It moves them to a new Map now and then.
+ *
+ * Each rehash of a Map leaves a link from the old table to the new one. So once a table reaches V8's old
+ * generation, all its successors and their contents survive until a full collection.
  */
 
-const deletionsMin = 256;
+const deletionsMin = 32;
 
 export class ChurnMap<Key, Value> {
   #entries = new Map<Key, Value>();
@@ -22,19 +23,28 @@ export class ChurnMap<Key, Value> {
     this.#entries.set(key, value);
   }
 
-  /** Returns whether the key was present. */
-  delete(key: Key): boolean {
-    if (!this.#entries.delete(key)) return false;
-    if (++this.#deletions >= deletionsMin + 8 * this.#entries.size) {
+  /** Removes and returns the value. */
+  take(key: Key): Value | undefined {
+    const value = this.#entries.get(key);
+    if (this.#entries.delete(key) && ++this.#deletions >= deletionsMin + 8 * this.size) {
       this.#entries = new Map(this.#entries);
       this.#deletions = 0;
     }
-    return true;
+    return value;
   }
 
-  /** In insertion order. Do not change the map during the iteration. */
-  values(): MapIterator<Value> {
-    return this.#entries.values();
+  /** A copy in insertion order, so the map may change during the iteration. */
+  values(): Value[] {
+    return [...this.#entries.values()];
+  }
+
+  find(holds: (value: Value) => boolean): Value | undefined {
+    for (const value of this.#entries.values()) if (holds(value)) return value;
+    return undefined;
+  }
+
+  clear(): void {
+    this.#entries = new Map();
   }
 }
 

@@ -2,8 +2,9 @@
  * State shared by the engine's components while handling an event: identity, time, log, links,
  * replicas and the list of pending effects.
  */
+
+import { ChurnMap } from '../base/churn-map.ts';
 import { QuorateError } from '../base/errors.ts';
-import { RecentTable } from '../base/recent-table.ts';
 import { TurnQueue } from '../base/turn-queue.ts';
 import type { LogFacts } from '../ports/logger.ts';
 import type { Random } from '../ports/random.ts';
@@ -69,7 +70,7 @@ export class Context implements ContextInit {
   #nextOwnTicket: Ticket = -1;
   /** The callbacks of the engine's own requests, by request id. */
   readonly #own = new Map<Ticket, Done>();
-  readonly #timers = new RecentTable<() => void>();
+  readonly #timers = new ChurnMap<number, () => void>();
   #nextTimer = 1;
 
   constructor(init: ContextInit) {
@@ -102,7 +103,7 @@ export class Context implements ContextInit {
   /** A timer for delays shorter than a tick. The callback must request a turn if it needs one. */
   after(afterMs: number, callback: () => void): void {
     const timer = this.#nextTimer++;
-    this.#timers.add(timer, callback);
+    this.#timers.set(timer, callback);
     this.emit({ type: 'remind', timer, afterMs });
   }
 

@@ -2,7 +2,7 @@
  * Tracks incoming calls that the application handles: leader, backup and operator calls. The engine
  * emits them as effects and matches the responses by id.
  */
-import { RecentTable } from '../base/recent-table.ts';
+import { ChurnMap } from '../base/churn-map.ts';
 import { NO_MEMBER } from '../raft/entry.ts';
 import type { Context } from './context.ts';
 import { noLeaderError } from './errors.ts';
@@ -14,7 +14,7 @@ type RespondToCall = (result: CallResult) => void;
 export class PendingCalls {
   readonly #context: Context;
   #next = 1;
-  readonly #open = new RecentTable<RespondToCall>();
+  readonly #open = new ChurnMap<number, RespondToCall>();
 
   constructor(context: Context) {
     this.#context = context;
@@ -53,7 +53,7 @@ export class PendingCalls {
 
   #begin(answer: RespondToCall): number {
     const call = this.#next++;
-    this.#open.add(call, answer);
+    this.#open.set(call, answer);
     return call;
   }
 }

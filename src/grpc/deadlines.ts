@@ -2,7 +2,7 @@
  * Call deadlines. Most calls finish early, so a call gets a timer only if it is still pending at
  * the next sweep, which runs a few times per second. That timer is set to the exact deadline.
  */
-import { RecentTable } from '../base/recent-table.ts';
+import { ChurnMap } from '../base/churn-map.ts';
 import type { Cancel } from '../ports/callbacks.ts';
 import { type Clock, timerDelayMsMax } from '../ports/clock.ts';
 
@@ -16,7 +16,7 @@ interface Deadline {
 
 export class Deadlines {
   readonly #clock: Clock;
-  readonly #withoutTimer = new RecentTable<Deadline>();
+  readonly #withoutTimer = new ChurnMap<number, Deadline>();
   #next = 0;
   #cancelPoll: Cancel | undefined;
 
@@ -30,7 +30,7 @@ export class Deadlines {
     const dueMs = this.#clock.monotonicMs() + delayMs;
     const deadline: Deadline = { dueMs, passed, cancelTimer: undefined };
     const number = this.#next++;
-    this.#withoutTimer.add(number, deadline);
+    this.#withoutTimer.set(number, deadline);
     this.#cancelPoll ??= this.#clock.after(pollAfterMs, () => this.setTimers());
     return () => {
       this.#withoutTimer.take(number);

@@ -5,8 +5,8 @@
  * Source: grpc/grpc, doc/PROTOCOL-HTTP2.md. Error messages match grpc-go, which etcd uses.
  */
 import { assert } from '../base/assert.ts';
+import { ChurnMap } from '../base/churn-map.ts';
 import { MemoryBudget } from '../base/memory-budget.ts';
-import { RecentTable } from '../base/recent-table.ts';
 import type { Clock } from '../ports/clock.ts';
 import type { Compression } from '../ports/compression.ts';
 import type { HttpExchange, HttpHeaders } from '../ports/http.ts';
@@ -80,7 +80,7 @@ function isGrpcType(type: HttpHeaders[string]): boolean {
 export class GrpcServer {
   readonly #routes = new Map<string, Route>();
   readonly #services = new Set<string>();
-  readonly #calls = new RecentTable<OpenCall>();
+  readonly #calls = new ChurnMap<number, OpenCall>();
   #nextCall = 0;
   readonly #deadlines: Deadlines;
   readonly #host: CallHost;
@@ -202,7 +202,7 @@ export class GrpcServer {
         encoding,
         number: this.#nextCall++,
       });
-      this.#calls.add(call.number, call);
+      this.#calls.set(call.number, call);
       call.start(start(call), deadlineMs);
     };
     this.#routes.set(method.path, { method, begin });

@@ -12,8 +12,9 @@
  *
  * Length: one dispatch with a method for each frame type, meant to be read alongside section 6.
  */
+
+import { ChurnMap } from '../base/churn-map.ts';
 import { joinBytes } from '../base/join-bytes.ts';
-import { RecentTable } from '../base/recent-table.ts';
 import type { HttpHeaders, HttpLimits } from '../ports/http.ts';
 import { Abuse } from './abuse.ts';
 import { type FieldBlock, FieldDecoder } from './field-decoder.ts';
@@ -73,8 +74,7 @@ export class ServerConnection implements StreamOwner {
   readonly #out = new Outgoing();
   readonly #sender: ResponseSender;
   readonly #heads = new HeaderCache();
-  /** Keyed by {@link streamNumber}. */
-  readonly #streams = new RecentTable<ServerStream>();
+  readonly #streams = new ChurnMap<number, ServerStream>();
   readonly #brokenOff = new Set<number>();
   #state: 'preface' | 'settings' | 'open' | 'over' = 'preface';
   /** The buffered bytes of an incomplete frame. */
@@ -231,7 +231,7 @@ export class ServerConnection implements StreamOwner {
 
   /** Looks up an open stream. */
   #stream(id: number): ServerStream | undefined {
-    return id % 2 === 0 ? undefined : this.#streams.get(streamNumber(id));
+    return this.#streams.get(id);
   }
 
   #frame(type: number, flags: number, id: number, payload: Uint8Array): void {
@@ -370,7 +370,7 @@ export class ServerConnection implements StreamOwner {
       sendWindowBytes: this.#initialWindowBytes,
       receiveWindowBytes: streamWindowBytes,
     });
-    this.#streams.add(streamNumber(id), stream);
+    this.#streams.set(id, stream);
     // Set first, so that an immediate response does not reset an already complete request.
     stream.ended = endStream;
     if (fields.tooMany) stream.respondOnly(431, tooLongAnswer);
@@ -503,7 +503,7 @@ export class ServerConnection implements StreamOwner {
   };
 
   #close(stream: ServerStream, whole: boolean): void {
-    this.#streams.take(streamNumber(stream.id));
+    this.#streams.take(stream.id);
     this.#sender.forget(stream);
     stream.close(whole);
     this.#endIfDone();
@@ -564,11 +564,6 @@ export class ServerConnection implements StreamOwner {
 
 const tooLong = { version: 2, method: '', path: '', authority: '', headers: {} } as const;
 const tooLongAnswer = {};
-
-/** Maps client stream ids, which are odd and ascending, to consecutive numbers. */
-function streamNumber(id: number): number {
-  return (id - 1) / 2;
-}
 
 /** Strips padding and priority from a payload. Returns undefined if they exceed its length. */
 function unpadded(flags: number, payload: Uint8Array, skip: number): Uint8Array | undefined {

@@ -1,8 +1,8 @@
 /** Promises for requests that are waiting for the engine's response. */
 import type { CancelSignal } from '../base/cancel-signal.ts';
+import { ChurnMap } from '../base/churn-map.ts';
 import { QuorateError } from '../base/errors.ts';
 import type { NamesOf } from '../base/known-options.ts';
-import { RecentTable } from '../base/recent-table.ts';
 import type { Outcome } from '../engine/group/machine.ts';
 import type { Clock } from '../ports/clock.ts';
 import type { RequestInfo, RequestWatch } from './request-watch.ts';
@@ -38,7 +38,7 @@ export class Requests {
   #next = 1;
   /** The id (ticket) of the request that is being submitted to the engine right now, or 0. */
   #beginning = 0;
-  readonly #waiting = new RecentTable<Waiting>();
+  readonly #waiting = new ChurnMap<number, Waiting>();
   readonly #endOfTurn: Clock['endOfTurn'];
 
   constructor(watch: RequestWatch, { endOfTurn }: Pick<Clock, 'endOfTurn'>) {
@@ -77,7 +77,7 @@ export class Requests {
         };
         signal.addEventListener('abort', onAbort, { once: true });
       }
-      this.#waiting.add(ticket, {
+      this.#waiting.set(ticket, {
         resolve: resolve as Waiting['resolve'],
         reject,
         signal,

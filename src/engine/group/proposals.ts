@@ -11,8 +11,8 @@
  */
 import { assert } from '../../base/assert.ts';
 import { ByteSlab } from '../../base/byte-slab.ts';
+import { ChurnMap } from '../../base/churn-map.ts';
 import { type ErrorCode, QuorateError } from '../../base/errors.ts';
-import { RecentTable } from '../../base/recent-table.ts';
 import type { Random } from '../../ports/random.ts';
 import type { MemberId, Proposal } from '../../raft/entry.ts';
 import type { Ticket } from '../ids.ts';
@@ -50,7 +50,7 @@ export class Proposals {
   /** Proposals waiting for a leader, in sending order. */
   #queue: Pending[] = [];
   /** All in-flight proposals, by sequence. */
-  readonly #pending = new RecentTable<Pending>();
+  readonly #pending = new ChurnMap<number, Pending>();
   /** A lower bound on all deadlines. `expire` skips its scan until then. */
   #earliestMs = Number.POSITIVE_INFINITY;
 
@@ -110,7 +110,7 @@ export class Proposals {
       mayBeBehind: false,
       term: 0,
     };
-    this.#pending.add(sequence, pending);
+    this.#pending.set(sequence, pending);
     if (deadlineMs < this.#earliestMs) this.#earliestMs = deadlineMs;
     this.#queue.push(pending);
   }

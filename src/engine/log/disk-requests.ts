@@ -4,9 +4,9 @@
  */
 
 import { assert } from '../../base/assert.ts';
+import { ChurnMap } from '../../base/churn-map.ts';
 import { QuorateError } from '../../base/errors.ts';
 import { has } from '../../base/prototypes.ts';
-import { RecentTable } from '../../base/recent-table.ts';
 import type { FileInfo, Space } from '../../ports/disk.ts';
 import type { DiskOperation, DiskResult, DiskTask } from './disk-operation.ts';
 
@@ -15,7 +15,7 @@ type Continuation = (result: DiskResult) => void;
 export class DiskRequests {
   #lastId = 0;
   #outgoing: DiskOperation[] = [];
-  readonly #waiting = new RecentTable<Continuation>();
+  readonly #waiting = new ChurnMap<number, Continuation>();
 
   /** The number of unfinished operations, including those that the driver has not taken yet. */
   get pending(): number {
@@ -25,7 +25,7 @@ export class DiskRequests {
   /** Queues a task. `then` is called with its result from within {@link complete}. */
   enqueue(task: DiskTask, then: Continuation): void {
     const id = ++this.#lastId;
-    this.#waiting.add(id, then);
+    this.#waiting.set(id, then);
     this.#outgoing.push({ id, task });
   }
 

@@ -7,8 +7,8 @@
  *     answer: id · 0 error, 1 in place, 2 in bulk (1) · [error, payload, or checksum (4)]
  */
 import { ByteReader, ByteWriter } from '../../base/binary.ts';
+import { ChurnMap } from '../../base/churn-map.ts';
 import { QuorateError } from '../../base/errors.ts';
-import { RecentTable } from '../../base/recent-table.ts';
 import { xxhash32Of } from '../../base/xxhash32.ts';
 import type { MemberId } from '../../raft/entry.ts';
 import { decodeError, encodeError } from './coded-error.ts';
@@ -69,7 +69,7 @@ const IN_BULK = 2;
 
 export class Calls {
   #nextId = 1;
-  readonly #open = new RecentTable<OpenCall>();
+  readonly #open = new ChurnMap<number, OpenCall>();
   /** No pending call has an earlier deadline than this. */
   #nextDeadlineMs = Number.POSITIVE_INFINITY;
 
@@ -155,7 +155,7 @@ export class Calls {
     unsent: OutgoingCall | undefined,
   ): number {
     const id = this.#nextId++;
-    this.#open.add(id, { id, link, deadlineMs, done, unsent });
+    this.#open.set(id, { id, link, deadlineMs, done, unsent });
     this.#nextDeadlineMs = Math.min(this.#nextDeadlineMs, deadlineMs);
     return id;
   }

@@ -196,7 +196,7 @@ class WaitSession {
   #remove(id: number): void {
     const cancel = this.#running.get(id);
     this.#backlog.delete(id);
-    this.#running.delete(id);
+    this.#running.take(id);
     cancel?.();
   }
 

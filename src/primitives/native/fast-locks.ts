@@ -34,7 +34,7 @@ const recordKey = '#locks';
 /** The fast-path holder of each lock, oldest first. */
 class Holders extends ChurnMap<ByteString, Holder> {
   toJSON(): Holder[] {
-    return [...this.values()];
+    return this.values();
   }
 }
 
@@ -51,7 +51,7 @@ export class FastLocks {
 
   /** When the oldest holder is to be promoted. */
   get nextPromotionMs(): number | undefined {
-    const oldest = this.#holders()?.values().next().value;
+    const oldest = this.#holders()?.find(() => true);
     return oldest && oldest.sinceMs + promoteAfterMs;
   }
 
@@ -72,7 +72,7 @@ export class FastLocks {
     const lock = lockOf(key);
     const holder = lock === undefined ? undefined : this.#holders()?.get(lock);
     if (holder?.token !== token || holder.key !== key) return false;
-    this.#records.edit<Holders>(recordKey).delete(lock!);
+    this.#records.edit<Holders>(recordKey).take(lock!);
     return true;
   }
 

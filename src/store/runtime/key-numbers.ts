@@ -17,6 +17,6 @@ export class KeyNumbers {
   /** Call it only once the key is known to be gone. */
   release(prefix: string, number: number): void {
     const numbers = this.#prefixes.get(prefix)!;
-    if (numbers.free.push(number) === numbers.issued) this.#prefixes.delete(prefix);
+    if (numbers.free.push(number) === numbers.issued) this.#prefixes.take(prefix);
   }
 }

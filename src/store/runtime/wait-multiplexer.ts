@@ -122,7 +122,7 @@ export class WaitMultiplexer<Position> {
       this.#unsent.set(id, { subject, sequence: 0, end, onProgress });
       const unlisten = whenFired([this.#init.closed, signal], (reason) => {
         this.#unsent.delete(id);
-        if (this.#session?.waits.delete(id)) this.#session.removed.push(id);
+        if (this.#session?.waits.take(id)) this.#session.removed.push(id);
         this.#schedule();
         const error = this.#init.closed.aborted ? storeClosed() : aborted(reason);
         // Reject in a later turn, so that a caller that retries at once cannot starve the event
@@ -189,7 +189,7 @@ export class WaitMultiplexer<Position> {
     const end = (id: number, result?: Uint8Array, error?: unknown): void => {
       const wait = session.waits.get(id);
       if (wait === undefined) return;
-      session.waits.delete(id);
+      session.waits.take(id);
       if (result?.length) wait.end({ session: session.id, result });
       else wait.end({ session: session.id, position: session.positionOf(wait), error });
     };
