@@ -1,7 +1,6 @@
 import fc from 'fast-check';
-import { describe, expect, onTestFinished, test, vi } from 'vitest';
+import { describe, expect, test } from 'vitest';
 import { AssertionError } from '../base/assert.ts';
-import { PageTree } from '../base/page-tree.ts';
 import type { OrderedStore } from '../ports/store.ts';
 import { World } from '../sim/world.ts';
 import { LayeredStore } from './layered-store.ts';
@@ -88,21 +87,6 @@ test('reads combine buffered writes with the flushed data', () => {
   place.crash();
   expect(place.all()).toBe('a=1 b=1');
   expect(place.layer.mark()).toEqual(markAt(1));
-});
-
-test('a lookup of an absent key rarely searches the in-memory write buffers', () => {
-  const place = new Place(1);
-  const keys = Array.from({ length: 2_000 }, (_, at) => `key ${at}`);
-  for (const key of keys.slice(0, 1_000)) place.put(key, key);
-  place.layer.commit();
-  place.layer.flush(markAt(1), () => {});
-  for (const key of keys.slice(1_000)) place.put(key, key);
-  expect(keys.map((key) => text(place.layer.get(bytes(key))))).toEqual(keys);
-  const searches = vi.spyOn(PageTree.prototype, 'get');
-  onTestFinished(() => searches.mockRestore());
-  for (const key of keys) expect(place.layer.get(bytes(`no ${key}`))).toBeUndefined();
-  const ofLayers = searches.mock.contexts.filter((table) => Object(table).size === 1_000);
-  expect(ofLayers.length).toBeLessThan(50);
 });
 
 test('changes made while a flush is in progress are not part of that flush', () => {

@@ -24,8 +24,6 @@ import {
   type StoreView,
   storeKeyBytesMax,
 } from '../ports/store.ts';
-import { HotReads } from './hot-reads.ts';
-import { KeyFilter } from './key-filter.ts';
 import { joined, writesOf } from './layer-writes.ts';
 import { LayeredSnapshot, withoutMark } from './layered-snapshot.ts';
 import { type Layered, type LayerView, MergedIterator } from './merged-iterator.ts';
@@ -75,17 +73,10 @@ export class LayeredStore implements StoreView {
   #belowBytes = 0;
   #frozen: readonly LayerView[] = [];
   #frozenBytes = 0;
-  /**
-   * Bloom filters: one for the active table and the layers below it, one for the layers being
-   * flushed.
-   */
-  #gatheredKeys = new KeyFilter();
-  #frozenKeys = new KeyFilter();
-  readonly #hot = new HotReads();
   /** The undo log of changes since the last commit. */
   readonly #undo = new UndoList();
   #mark: StoreMark | undefined;
-  /** Incremented by anything that invalidates an open iterator or a cached read. */
+  /** Incremented by anything that invalidates an open iterator. */
   #changes = 0;
   /** Hides the store's contents from reads while an old state is being cleared. */
   #masked = false;
@@ -115,16 +106,9 @@ export class LayeredStore implements StoreView {
   }
 
   get(key: Uint8Array): Uint8Array | undefined {
-    const bit = KeyFilter.bitOf(key);
-    let found: Layered | undefined;
-    if (this.#gatheredKeys.mayHave(bit)) {
-      const hot = this.#hot.get(key, bit, this.#changes);
-      if (hot !== undefined) return hot;
-      found = this.#active.get(key);
-      if (found === undefined) found = firstIn(this.#below, key);
-      else if (found !== null) this.#hot.note(key, bit, this.#changes, found);
-    }
-    if (found === undefined && this.#frozenKeys.mayHave(bit)) found = firstIn(this.#frozen, key);
+    let found = this.#active.get(key);
+    if (found === undefined) found = firstIn(this.#below, key);
+    if (found === undefined) found = firstIn(this.#frozen, key);
     if (found !== undefined) return found ?? undefined;
     return this.#masked ? undefined : this.#store.get(key);
   }
@@ -180,7 +164,6 @@ export class LayeredStore implements StoreView {
       "cannot adopt a command's writes while another command is uncommitted",
     );
     this.#changes++;
-    this.#gatheredKeys.addAll();
     this.#below = [written, ...this.#settled()];
     this.#belowBytes += this.#activeBytes + bytes;
     this.#active = new WriteTable();
@@ -342,7 +325,6 @@ export class LayeredStore implements StoreView {
       'a key is too long, empty, or begins with a zero byte',
     );
     this.#changes++;
-    this.#gatheredKeys.add(KeyFilter.bitOf(key));
     let before: Layered | undefined;
     if (isBorrowed) before = this.#active.copy(key, value);
     else before = this.#restoring ? this.#active.link(key, value) : this.#active.set(key, value);
@@ -423,9 +405,6 @@ export class LayeredStore implements StoreView {
   #freeze(): void {
     this.#changes++;
     const layers = [...this.#settled(), ...this.#frozen];
-    [this.#frozenKeys, this.#gatheredKeys] = [this.#gatheredKeys, this.#frozenKeys];
-    this.#gatheredKeys.clear();
-    if (this.#frozen.length > 0) this.#frozenKeys.addAll();
     this.#frozen = this.#frozen.length === 0 ? layers : joined(layers);
     this.#frozenBytes += this.#activeBytes + this.#belowBytes;
     this.#below = [];
