@@ -2,7 +2,6 @@
 
 import { CancelController, whenFired } from '../../base/cancel-signal.ts';
 import { QuorateError } from '../../base/errors.ts';
-import { isolateShallow } from '../../base/prototypes.ts';
 import type { Member } from '../../member/member.ts';
 import type { Clock } from '../../ports/clock.ts';
 import type { Logger } from '../../ports/logger.ts';
@@ -105,7 +104,7 @@ export class StoreRouter {
     const { caller, request } = decodeForwarded(payload);
     // A follower of release 0.4 forwards small reads too. An empty response makes it read locally.
     if (request[0] === messageKinds.queries) return Promise.resolve(emptyBytes);
-    return this.#lead(request, isolateShallow({ caller }));
+    return this.#lead(request, { caller, signal: undefined, timeoutMs: undefined });
   }
 
   async #lead(request: Uint8Array, options: CallOptions): Promise<Uint8Array> {
@@ -144,13 +143,12 @@ export class StoreRouter {
         machine.isComplete &&
         machine.store.format !== undefined,
       nowMs: () => this.#service.nowMs,
-      catchUp: async () => this.#catchUp(isolateShallow({})),
+      catchUp: async () => this.#catchUp({}),
       resume: (nowMs) => this.#service.resume(nowMs),
       callLeader: (report) =>
-        proposer.callLeader(
-          Uint8Array.of(leaderRequestKinds.clock, ...report),
-          isolateShallow({ signal: this.#leaderChanged }),
-        ),
+        proposer.callLeader(Uint8Array.of(leaderRequestKinds.clock, ...report), {
+          signal: this.#leaderChanged,
+        }),
     });
   }
 

@@ -5,7 +5,7 @@
 
 import { QuorateError } from '../../base/errors.ts';
 import { featuresOf, type Release } from '../../base/features.ts';
-import { has, isolateShallow, withAdditions, withoutAdditions } from '../../base/prototypes.ts';
+import { has, withAdditions, withoutAdditions } from '../../base/prototypes.ts';
 import type { Cancel } from '../../ports/callbacks.ts';
 import { type Clock, timerDelayMsMax } from '../../ports/clock.ts';
 import type { Logger } from '../../ports/logger.ts';
@@ -129,7 +129,7 @@ export class StoreService {
   async resume(nowMs: number): Promise<void> {
     const space = this.#host.space();
     const command = { type: 'store', action: 'resume', nowMs, space, batch: noBatch } as const;
-    await this.#host.propose(command, isolateShallow({}));
+    await this.#host.propose(command, {});
   }
 
   leadershipChanged(): void {
@@ -325,7 +325,7 @@ export class StoreService {
   async #logTick(): Promise<void> {
     this.#tick = 'running';
     try {
-      await this.#propose('tick', isolateShallow({}));
+      await this.#propose('tick', {});
     } catch (err) {
       this.#host.logger.debug({ err }, 'could not log cluster time; retrying');
       await sleep(this.#host.clock, retryMs);
