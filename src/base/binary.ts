@@ -57,7 +57,7 @@ export class ByteWriter {
 
   /** An integer in 0 … 2^53 − 1. */
   number(value: number): this {
-    this.#reserve(8);
+    this.#reserve(value < 128 ? 1 : 8);
     let rest = value;
     while (rest >= 128) {
       // `rest` may exceed 32 bits, so bitwise operators cannot be used.

@@ -3,7 +3,7 @@
  * JSON header and binary values. The log stores a command batch as it was received.
  */
 
-import { ByteReader, ByteWriter } from '../../base/binary.ts';
+import { ByteReader, ByteWriter, numberBytes } from '../../base/binary.ts';
 import { ByteSlab } from '../../base/byte-slab.ts';
 import { type ErrorCode, QuorateError } from '../../base/errors.ts';
 import { parseJson, stringifyJson } from '../../base/json.ts';
@@ -150,8 +150,9 @@ export function encodeMessage(
     3 * json.length <= scratch.length
       ? scratch.subarray(0, encoder.encodeInto(json, scratch).written)
       : encoder.encode(json);
-  let size = header.length + 16;
-  for (const blob of blobs) size += blob.length + 4;
+  // A message that fills its buffer exactly needs no extra copy on its way to another thread.
+  let size = 1 + numberBytes(header.length) + header.length;
+  for (const blob of blobs) size += numberBytes(blob.length) + blob.length;
   // Values get their own buffer, because the application may keep views of them.
   const writer = new ByteWriter(blobs.length === 0 ? slab.take(size) : size)
     .byte(kind)
