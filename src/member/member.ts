@@ -298,10 +298,8 @@ export class Member implements TypedGroupHost {
     this.#driver.wake();
   }
 
-  /** @internal */
-  postponeTurn(): void {
-    this.#driver.postponeTurn();
-  }
+  /** Has no effect. @internal */
+  postponeTurn(): void {}
 
   /** @internal */
   expectAppend(): void {

@@ -23,8 +23,6 @@ test.each([1, 4])('%i slices in one turn of the event loop count as one block', 
   driver.dispatch({ type: 'end-of-turn' });
   for (let turn = 0; turn < 3; turn++) {
     nowMs += 50;
-    // Requests must not take the place of a slice.
-    driver.postponeTurn();
     for (const callback of turnEnds.splice(0)) callback();
     for (let left = perTurn; left > 0; left--) slices.shift()!();
   }

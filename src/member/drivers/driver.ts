@@ -48,23 +48,11 @@ export interface DriverInit {
   readonly handle: (effect: MemberEffect) => void;
 }
 
-/**
- * How often the engine's next turn may be postponed to batch more requests: once for a store's
- * commands and once for its queries. More could starve the engine.
- */
-const postponementsMax = 2;
-
 export class Driver {
   readonly #init: DriverInit;
   /** The event handler: `Startup` at first, then the engine. */
   #taker: Pick<Startup, 'handle'>;
   #turnDue = false;
-  /**
-   * How often the engine's next turn was postponed, and how many obsolete callbacks for it are
-   * queued.
-   */
-  #postponed = 0;
-  #superseded = 0;
   /** The time of the slices in this turn of the event loop, which the metric reports as one block. */
   #slicesMs = 0;
   #stopped = false;
@@ -103,17 +91,6 @@ export class Driver {
     if (!this.#stopped) this.#scheduleTurn();
   }
 
-  /**
-   * Moves the engine's next turn after the callbacks queued so far, so that their requests share
-   * its disk writes.
-   */
-  postponeTurn(): void {
-    if (!this.#turnDue || this.#postponed === postponementsMax) return;
-    this.#postponed++;
-    this.#superseded++;
-    this.#init.clock.endOfTurn(this.#endTurn);
-  }
-
   /** Stops delivering events and executing effects. */
   stop(): void {
     this.#stopped = true;
@@ -141,11 +118,9 @@ export class Driver {
     this.#init.clock.endOfTurn(this.#endTurn);
   }
 
-  /** It is never postponed, or a steady stream of requests would leave one slice per turn. */
   #scheduleSlice(): void {
     if (this.#turnDue) return;
     this.#turnDue = true;
-    this.#postponed = postponementsMax;
     this.#init.clock.nextSlice(this.#runSlice);
   }
 
@@ -160,12 +135,7 @@ export class Driver {
   };
 
   readonly #endTurn = (): void => {
-    if (this.#superseded > 0) {
-      this.#superseded--;
-      return;
-    }
     this.#turnDue = false;
-    this.#postponed = 0;
     this.dispatch({ type: 'end-of-turn' });
   };
 

@@ -221,9 +221,6 @@ export abstract class Backend {
     return undefined;
   }
 
-  /** A hint that a native request follows at the end of this event-loop turn. */
-  expectRequest(): void {}
-
   /** Tells a virtual clock that work starts which may do real I/O. Call the result when it ends. */
   expectIo(_work: object | undefined, _timeoutMs: number): (() => void) | undefined {
     return undefined;

@@ -79,10 +79,6 @@ export class KvBackend extends Backend {
     return this.#remote()?.native(request, limits) ?? this.#kv.storeRequest(request, limits);
   }
 
-  override expectRequest(): void {
-    this.#member.postponeTurn();
-  }
-
   readonly call: BackendCall = (name, input, { signal, timeoutMs }) =>
     (this.#remote()?.call ?? this.#localCall)(name, input, { signal, timeoutMs });
 

@@ -128,10 +128,6 @@ export class SwitchingBackend extends Backend {
     return this.#forward(limits, writes, (backend, left) => backend.native(request, left));
   }
 
-  override expectRequest(): void {
-    this.#current?.expectRequest();
-  }
-
   readonly call: BackendCall = (name, input, limits) => {
     const writes = name === 'transact' ? !onlyReads(input as TxnRequest) : name !== 'range';
     return this.#forward(limits, writes, (backend, left) => backend.call(name, input, left));

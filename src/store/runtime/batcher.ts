@@ -130,7 +130,7 @@ export class Batcher {
     let wasAnswered = false;
     for (let failures = 0; window.length > 0 || this.#queue.first !== undefined; ) {
       if (window[0]?.attempt === undefined) {
-        await new Promise<void>((resolve) => this.#atEndOfTurn(resolve));
+        await new Promise<void>((resolve) => client.clock.endOfTurn(resolve));
         while (this.#writes && client.held !== undefined) await client.held;
         // Drop batches whose callers have all stopped waiting. They cannot apply late once a batch
         // with a higher sequence number has applied.
@@ -166,17 +166,12 @@ export class Batcher {
     this.#running = false;
   }
 
-  #atEndOfTurn(callback: () => void): void {
-    const { clock, backend } = this.#init.client;
-    clock.endOfTurn(callback);
-    backend.expectRequest();
-  }
-
   #pipelineSoon(): void {
     if (this.#isPipeliningDue || !this.#mayPipeline()) return;
     this.#isPipeliningDue = true;
-    if (this.#window.at(-1)!.isPart) this.#init.client.clock.nextSlice(this.#pipeline);
-    else this.#atEndOfTurn(this.#pipeline);
+    const { clock } = this.#init.client;
+    if (this.#window.at(-1)!.isPart) clock.nextSlice(this.#pipeline);
+    else clock.endOfTurn(this.#pipeline);
   }
 
   readonly #pipeline = (): void => {
