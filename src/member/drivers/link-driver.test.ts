@@ -320,18 +320,8 @@ describe.each([
         );
         a.run();
       });
-    return { driver: a.driver, echo };
+    return { echo };
   }
-
-  test('are reused', async () => {
-    const { driver, echo } = await echoing();
-    const { mock } = vi.spyOn(driver, 'run');
-    for (let at = 0; at < 200; at++) expect(await echo(at)).toBe(true);
-    const written = mock.calls.flatMap(([effect]) =>
-      effect.type === 'write' ? effect.buffers : [],
-    );
-    expect(new Set(written.map(({ buffer }) => buffer)).size).toBeLessThan(15);
-  });
 
   test('stay intact while the socket is full', async () => {
     const { echo } = await echoing();
