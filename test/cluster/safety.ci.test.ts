@@ -78,10 +78,12 @@ describe('the lease', () => {
     const replica = await one(cluster, auto);
     cluster.bucket.cutOff.add('*');
     await cluster.until(() => obstacleOf(replica) !== undefined);
-    const put = replica.store!.put('k', 'v', { timeoutMs: 200 });
+    const { kv } = replica.backend!.served!;
+    const put = kv.put(putRequest(key, key));
     await expect(cluster.run(put)).rejects.toMatchObject({ maybeApplied: false });
     cluster.bucket.cutOff.clear();
-    expect(await cluster.run(replica.store!.get('k'))).toBeUndefined();
+    await cluster.until(() => obstacleOf(replica) === undefined);
+    expect((await cluster.run(kv.range(rangeRequest(key)))).kvs).toEqual([]);
   });
 
   test('is checked again before a call responds', async () => {
