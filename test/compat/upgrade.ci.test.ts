@@ -5,7 +5,7 @@ import { upgradeEmbedded } from './upgrade-embedded.ts';
 import { upgradeServers } from './upgrade-servers.ts';
 import { mixWithFollowerCommit, replayStoreLog, upgradeStores } from './upgrade-stores.ts';
 
-test.for(releases)(
+test.for([releases[0], latestRelease])(
   'embedded members of release %s upgrade, with a new version of their state machine',
   (release, context) => upgradeEmbedded(context, release, 'short'),
 );

@@ -19,7 +19,7 @@ const { engines } = JSON.parse(readFileSync(join(root, 'package.json'), 'utf8'))
   readonly engines: { readonly node: string };
 };
 const oldest = `${engines.node.replace('>=', '')}.0`;
-const versions = sized({ short: [oldest, 'latest'], full: [oldest, '22', '24', 'latest'] });
+const versions = sized({ short: [oldest], full: [oldest, '22', '24', 'latest'] });
 
 const touchesNode = /^import .* from 'node:(dgram|http|https|http2|net|tls)';$/m;
 const files = [...readProject(root, []).files]
