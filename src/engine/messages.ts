@@ -8,6 +8,7 @@
  * waiting for an entry that it forwarded, the note is sent in the next turn: responses usually
  * trigger new proposals, so one write carries both.
  */
+import { renewed } from '../base/churn-map.ts';
 import { QuorateError } from '../base/errors.ts';
 import type { MemberId } from '../raft/entry.ts';
 import type { Append, Message } from '../raft/message.ts';
@@ -150,7 +151,7 @@ export class CommitNotes {
    */
   expectsAppend = false;
   /** Commit-index updates (notes) waiting to be piggybacked on another message. */
-  readonly #held = new Map<MemberId, Map<GroupId, HeldNote>>();
+  #held = new Map<MemberId, Map<GroupId, HeldNote>>();
   /** Commit-index updates to send in the next turn. */
   #due: Note[] = [];
   /** For each member and group, the index of the last forwarded entry that it is waiting for. */
@@ -177,6 +178,7 @@ export class CommitNotes {
     const awaited = this.#awaited.get(to);
     const index = awaited?.get(group);
     if (index === undefined) {
+      this.#held = renewed(this.#held);
       const notes = of(this.#held, to);
       notes.set(group, { message, hasWaited: notes.get(group)?.hasWaited ?? false });
       return;

@@ -15,6 +15,7 @@
  *    be committed. The host gets it once it is committed here, because the next leader's log may never
  *    reach it.
  */
+import { renewed } from '../base/churn-map.ts';
 import { QuorateError } from '../base/errors.ts';
 import type { Core } from './core.ts';
 import { NO_MEMBER } from './entry.ts';
@@ -134,6 +135,7 @@ export function handleReadIndexReply(core: Core, reply: ReadIndexReply): void {
   const forwarded = core.reads.forwarded.get(reply.readId);
   if (reply.incarnation !== core.incarnation || forwarded === undefined) return;
   core.reads.forwarded.delete(reply.readId);
+  core.reads.forwarded = renewed(core.reads.forwarded);
   const read = { context: forwarded.context, index: reply.index };
   if (reply.announced && read.index > core.log.committed) core.reads.uncommitted.push(read);
   else core.reads.states.push(read);

@@ -43,8 +43,9 @@ test('replicated calls on a fixed set of keys leave little in the old generation
   const folder = mkdtempSync(join(tmpdir(), 'quorate-memory-'));
   onTestFinished(() => rmSync(folder, { recursive: true, force: true }));
   const ports = (await freePorts(3)).map(String);
-  // Three members allocate in one heap here, so its young generation is that much larger.
-  const flags = ['--max-semi-space-size=64', '--input-type=module'];
+  // Three members allocate in one heap here, so its young generation is that much larger. V8 would not
+  // grow it that far by itself.
+  const flags = ['--min-semi-space-size=64', '--max-semi-space-size=64', '--input-type=module'];
   const args = [...flags, '--eval', program, built, folder, ...ports];
   const { stdout } = await promisify(execFile)(process.execPath, args);
   // Compiling adds to some periods, and a full collection makes one negative.

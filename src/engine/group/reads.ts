@@ -2,6 +2,7 @@
  * Linearizable reads of one group. Reads in the same turn share one read index, and run against
  * local state once it is applied.
  */
+import { renewed } from '../../base/churn-map.ts';
 import { type ErrorCode, QuorateError } from '../../base/errors.ts';
 import type { Ticket } from '../ids.ts';
 import { type Answer, unknownObstacle } from './proposals.ts';
@@ -89,8 +90,7 @@ export class Reads {
       this.size -= waiting.length;
       for (const { ticket } of waiting) this.#answer(ticket, { ok: true, value: applied });
     }
-    // A long-lived map would allocate in V8's old generation for every few reads.
-    if (this.#batches.size === 0) this.#batches = new Map();
+    this.#batches = renewed(this.#batches);
   }
 
   /**

@@ -1,5 +1,6 @@
 /** Typed calls and notifications between two threads or processes, in both directions. */
 import { CancelController, whenFired } from '../../base/cancel-signal.ts';
+import { ChurnMap } from '../../base/churn-map.ts';
 import { QuorateError } from '../../base/errors.ts';
 import type { ThreadPort } from '../../ports/thread.ts';
 import type { AttemptLimits } from '../backends/backend.ts';
@@ -28,8 +29,11 @@ export class Channel<Local, Remote> {
   /** Fires with the error given to {@link Channel.end}. */
   readonly ended = new CancelController();
   readonly #handlers: Record<string, (input: unknown, limits?: AttemptLimits) => unknown> = {};
-  readonly #pending = new Map<number, Record<'resolve' | 'reject', (value: unknown) => void>>();
-  readonly #running = new Map<number, CancelController>();
+  readonly #pending = new ChurnMap<
+    number,
+    Record<'resolve' | 'reject', (value: unknown) => void>
+  >();
+  readonly #running = new ChurnMap<number, CancelController>();
   #lastId = 0;
 
   constructor(port: Port) {
@@ -89,8 +93,7 @@ export class Channel<Local, Remote> {
     else if (message[0] === 'abort') this.#running.get(message[1])?.fire(aborted(undefined));
     else {
       const [outcome, id, value] = message;
-      this.#pending.get(id)?.[outcome](unpack(value));
-      this.#pending.delete(id);
+      this.#pending.take(id)?.[outcome](unpack(value));
     }
   }
 
@@ -103,7 +106,7 @@ export class Channel<Local, Remote> {
     } catch (error) {
       this.#post(['reject', id, pack(error)]);
     } finally {
-      this.#running.delete(id);
+      this.#running.take(id);
     }
   }
 }
