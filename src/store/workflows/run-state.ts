@@ -277,7 +277,8 @@ export class RunState {
     // Release 0.4 always replayed a run, which handlers within its limits may rely on.
     const isLarge = records.count > releasedLimits.steps || records.size > releasedLimits.size;
     const isCostly = isLarge || (isInMap && records.count >= keptRecordsMin);
-    const isKept = isCostly && records.isCurrent && open.enclosed.size === 0;
+    const mayKeep = host.context.workflow !== undefined && records.isCurrent;
+    const isKept = mayKeep && isCostly && open.enclosed.size === 0;
     if (isKept && !host.aborted) this.keptEpoch = records.header.epoch ?? host.claim.token;
     this.#phase = { name: 'suspended', host, idleMs, isDisturbed: false };
     lockScopes.hasSuspended = true;

@@ -300,7 +300,7 @@ describe('an event sent to an item', () => {
     expect(t.wait('w', 2, { supersedes: [0, 1, 1, 2, 5] }).result).toBe('1');
     expect([t.wait('w', 3, { supersedes: [0] }).result, t.wait('w', 4).result]).toEqual(['2', '3']);
     const first = { ...ref('w', 'wait'), startedMs: endedMs, endedMs, position: 0, page: 0 };
-    expect(t.a().steps![0]).toEqual({ ...first, superseded: true });
+    expect(t.a().steps![0]).toEqual({ ...first, superseded: true, arrival: expect.any(Number) });
   });
 
   it('that reached one waitFor() call moves to a later, pending call when a replay of the handler finds that the first lost a race', () => {

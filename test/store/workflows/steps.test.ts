@@ -413,3 +413,16 @@ it('an item fails without rerunning the step when a step returns a value that is
   await expect(cluster.within(60_000, result)).rejects.toThrow('step "charge" is not JSON');
   expect(charges).toBe(1n);
 });
+
+it('a large run of a plain queue is replayed after each sleep', async () => {
+  const t = await running(async (run, { seen }) => {
+    seen.push('run');
+    for (const _ of numbers(10)) await run.step('s', () => 'x'.repeat(250_000));
+    await run.sleep('rest', 10);
+  });
+  await t.pass(10);
+  expect([await t.item(), t.seen]).toMatchObject([
+    { state: 'completed', attempts: 1 },
+    ['run', 'run'],
+  ]);
+});

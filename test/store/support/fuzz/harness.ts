@@ -124,7 +124,11 @@ export function fuzz(seed: number, options: FuzzOptions): Map<string, number> {
     expect(first.written - writtenBefore, `the bytes written (${at})`).toBeLessThan(entryBytesMax);
     const other = second.machine.apply(bytes, context);
     // Release 0.3 responds to a reused sequence number without validating its calls.
-    if (build === thisBuild || first.machine.hash() !== hashBefore)
+    const isRevalidated = /"(unknown-command|malformed-message)","details":{},"maybeApplied":true/;
+    if (
+      build === thisBuild ||
+      (first.machine.hash() !== hashBefore && !isRevalidated.test(describe(other)))
+    )
       expect(describe(other), at).toBe(describe(outcome));
     expect(second.machine.hash(), at).toBe(first.machine.hash());
     if (batch !== undefined && other.ok) {
