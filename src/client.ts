@@ -16,6 +16,7 @@ import { jsonLogger } from './platform/logging/json-logger.ts';
 import { NodeStreams } from './platform/net/node-streams.ts';
 import { NodeClock } from './platform/node-clock.ts';
 import { checkEnforceable } from './platform/tls/tls-options.ts';
+import { settled } from './ports/settled.ts';
 
 export { type ErrorCode, QuorateError } from './base/errors.ts';
 export type {
@@ -53,6 +54,11 @@ const accessFileNames: NamesOf<AccessFiles> = {
   certFile: 'text',
   keyFile: 'text',
 };
+
+/** The exact bytes, which the CLI needs for a secret that its service did not trim. @internal */
+export function readSecretFile(path: string): Promise<Uint8Array> {
+  return settled((done) => new NodeTextFiles().readBytes(path, done));
+}
 
 /**
  * Reads credentials for {@link connect} from files, which keeps secrets off the command line.

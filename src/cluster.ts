@@ -23,7 +23,7 @@ import { directoryBackup } from './member/backup/directory-backup.ts';
 import type { LinkTls } from './member/drivers/link-driver.ts';
 import { withApplicationSdk } from './platform/bucket/application-sdk.ts';
 import { nodePorts } from './platform/node-ports.ts';
-import type { Bucket, BucketOptions } from './ports/bucket.ts';
+import type { Bucket, BucketOptions, BucketUse } from './ports/bucket.ts';
 import { silentLogger } from './ports/logger.ts';
 
 export type { ClusterRestore } from './cluster/operator-restore.ts';
@@ -183,7 +183,7 @@ export async function bootstrapCluster(options: { readonly dataDir: string }): P
 
 async function locate(options: ClusterLocation) {
   const ports = nodePorts({ dataDir: '', logger: silentLogger });
-  const bucket = await openBucket(ports, options.bucket);
+  const bucket = await openBucket(ports, options.bucket, { mustExist: true });
   const secret =
     isAuthenticated(options) || !bucket.opened.isDirectory
       ? options.secret
@@ -195,9 +195,13 @@ async function locate(options: ClusterLocation) {
   return { ports, access, records: new RecordRepository(bucket) };
 }
 
-async function openBucket(ports: ReturnType<typeof nodePorts>, bucket: ClusterLocation['bucket']) {
-  const spec = withApplicationSdk(bucket, process.env);
-  return new BucketAccess(await ports.openBucket(spec, { isShared: true }), ports);
+async function openBucket(
+  ports: ReturnType<typeof nodePorts>,
+  bucket: ClusterLocation['bucket'],
+  use: BucketUse = {},
+) {
+  const spec = await withApplicationSdk(bucket, process.env);
+  return new BucketAccess(await ports.openBucket(spec, { ...use, isShared: true }), ports);
 }
 
 async function stoppedReplica(dataDir: string): Promise<RestoreInit['directory']> {

@@ -118,7 +118,7 @@ export async function openServer(
     throw new QuorateError(
       'invalid-config',
       `${settings.dataDir} contains etcd data, which Quorate cannot open directly: import ` +
-        'its snapshot or database into a new directory with "quorate snapshot restore"',
+        'its snapshot or database into a new directory with "quorate snapshot restore FILE --data-dir NEW"',
     );
   }
   const logger = options.logger ?? zapLogger({ level: settings.logLevel });

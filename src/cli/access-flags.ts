@@ -1,6 +1,7 @@
 /** The flags with which commands connect to a running member. */
 
-import { type Client, connect, readAccess } from '../client.ts';
+import { decodeText } from '../base/decode-text.ts';
+import { type Client, connect, readAccess, readSecretFile } from '../client.ts';
 import { QuorateError } from '../index.ts';
 import type { ParsedFlags } from './flags.ts';
 
@@ -57,8 +58,8 @@ export async function keysOf(
 }
 
 /**
- * The values of the files and variables, each with and without a final line break: the service may
- * have trimmed its value or not.
+ * The values of the files and variables, first trimmed, then as they are, and with and without a
+ * final line break: the service may have trimmed its value or not.
  * @param defaults if no file or variable is named, the first of these variables that is set counts
  */
 async function spellings(
@@ -68,11 +69,18 @@ async function spellings(
 ): Promise<string[]> {
   const isNamed = paths.length + names.length > 0;
   const variables = isNamed ? names : defaults.filter((name) => process.env[name]).slice(0, 1);
-  const files = await Promise.all(paths.map((secretFile) => readAccess({ secretFile })));
-  const values = [...files.map(({ secret }) => secret!), ...variables.map(variableValue)];
-  const trimmed = values.map((value) => value.trim()).filter((value) => value !== '');
-  const endings = ['', '\n', '\r\n'].flatMap((end) => trimmed.map((value) => value + end));
-  return [...new Set([...values, ...endings])];
+  const files = await Promise.all(paths.map(readSecretFile));
+  const given = variables.map(variableValue);
+  const trimmed = [...files.map(decodeText), ...given].map((value) => value.trim());
+  // What `readFileSync(path, 'utf8')` gives the service, with any byte-order mark.
+  const exact = [
+    ...files.map((bytes) => new TextDecoder('utf-8', { ignoreBOM: true }).decode(bytes)),
+    ...given,
+  ];
+  const lines = exact.map((value) => value.replace(/\r?\n$/, ''));
+  const endings = ['\n', '\r\n'].flatMap((end) => trimmed.map((value) => value + end));
+  const others = [...exact, ...lines, ...endings].filter((value) => value.trim() !== '');
+  return [...new Set([...trimmed, ...others])];
 }
 
 function variableValue(name: string): string {

@@ -1,12 +1,14 @@
 /** `quorate restore --bucket`: recovers a self-managing cluster that has lost a majority of its disks. */
+import { wrongValue } from '../base/known-options.ts';
 import { type ClusterRestore, restoreCluster } from '../cluster.ts';
 import { QuorateError } from '../index.ts';
 import { accessKinds, accessOf, accessUsage, keyKinds, keysOf, keyUsage } from './access-flags.ts';
-import { parseFlags } from './flags.ts';
+import { type ParsedFlags, parseFlags } from './flags.ts';
 
 export const restoreBucketUsage = `quorate restore --bucket URL [--yes]   recover a cluster that has a bucket
 
   --bucket URL           the replicas' cluster.bucket; S3 settings come from the AWS_* variables or the application's AWS SDK
+  --s3-endpoint URL, --s3-region NAME, --s3-style path|host   override those settings for --bucket
   --yes                  restore; without it, the command only says what would be lost
   --at TIME              restore the backup as of an ISO 8601 time with a zone, such as 2026-12-24T18:00:00Z
   --data DIR             restore from a stopped replica's directory
@@ -27,6 +29,9 @@ const kinds = {
   ...access,
   ...keyKinds,
   bucket: 'text',
+  's3-endpoint': 'text',
+  's3-region': 'text',
+  's3-style': 'text',
   yes: 'switch',
   at: 'text',
   data: 'text',
@@ -49,7 +54,7 @@ export async function restoreBucketCommand(args: readonly string[]): Promise<num
   if (at !== undefined && at.getTime() > Date.now())
     console.error(`Warning: --at ${at.toISOString()} is in the future, so it undoes no write.`);
   const outcome = await restoreCluster({
-    bucket: flags.bucket,
+    bucket: bucketOf(flags.bucket, flags),
     ...(await accessOf(flags)),
     ...(await keysOf(flags)),
     ...(at === undefined ? {} : { at }),
@@ -64,6 +69,16 @@ export async function restoreBucketCommand(args: readonly string[]): Promise<num
     into === undefined ? describe(outcome, restored) : `Restored into ${into}. ${outcome.loss}`;
   console.log(flags.json ? JSON.stringify({ ...outcome, restored }) : text);
   return isNeeded && !restored ? 2 : 0;
+}
+
+function bucketOf(url: string, flags: ParsedFlags<typeof kinds>['flags']) {
+  const { 's3-endpoint': endpoint, 's3-region': region, 's3-style': style } = flags;
+  if (style !== undefined && style !== 'path' && style !== 'host')
+    throw wrongValue('--s3-style', style, 'path or host');
+  const forcePathStyle = style && style === 'path';
+  return (endpoint ?? region ?? style) === undefined
+    ? url
+    : { url, endpoint, region, forcePathStyle };
 }
 
 /** Parses `--at`. A zone is required, or the result would depend on the machine's time zone. */

@@ -3,8 +3,9 @@
  * store never becomes ready, so the platform stops its deploy while the old replicas still serve.
  */
 import { checkKeys } from './backup-keys.ts';
-import { checkSameBucket } from './bucket-check.ts';
+import { checkNoBucket, checkSameBucket } from './bucket-check.ts';
 import type { Finder, FinderInit } from './finder.ts';
+import type { Verdict } from './messages.ts';
 import type { ClusterRecord, Endpoint } from './record.ts';
 import { isTransient } from './start-errors.ts';
 
@@ -16,6 +17,7 @@ export class Admission {
   readonly #init: FinderInit;
   readonly #finder: Finder;
   #areKeysChecked = false;
+  #isOverdue = false;
 
   constructor(init: FinderInit, finder: Finder) {
     this.#init = init;
@@ -27,8 +29,24 @@ export class Admission {
   async checkKeys(record: ClusterRecord | undefined): Promise<void> {
     const { records, settings, stop } = this.#init;
     if (this.#areKeysChecked || record === undefined || settings.isClient) return;
-    this.backupKey = await checkKeys(records!.access, record, { keys: settings.keys, stop });
+    const found = await checkKeys(records!.access, record, { keys: settings.keys, stop });
+    this.backupKey = found?.key;
+    this.#isOverdue = found?.isOverdue === true;
     this.#areKeysChecked = true;
+  }
+
+  /** Whether the backup's snapshot was overdue when the keys were checked. True at most once. */
+  takeOverdue(): boolean {
+    const isOverdue = this.#isOverdue;
+    this.#isOverdue = false;
+    return isOverdue;
+  }
+
+  /** Checks a replica that may join without a bucket. @throws QuorateError `invalid-config` */
+  async checkNoBucket(verdict: Verdict): Promise<void> {
+    const { ports, logger, access, records, settings, stop } = this.#init;
+    if (records !== undefined || settings.isClient) return;
+    await checkNoBucket({ ports: { ...ports, logger }, access, stop }, verdict);
   }
 
   /** Like {@link check}, for a directory's member. Raft alone keeps that safe, so it needs no bucket. */
@@ -54,7 +72,7 @@ export class Admission {
     own?: string,
     peers: readonly Endpoint[] = [],
   ): Promise<void> {
-    const { ports, logger, access, records, stop } = this.#init;
+    const { ports, logger, access, records, settings, stop } = this.#init;
     const finder = this.#finder;
     if (finder.isProven && !this.hasMoved) return;
     await finder.resolve();
@@ -66,6 +84,8 @@ export class Admission {
       records: records!,
       record,
       endpoints,
+      isRunning: finder.isConnected || peers.length > 0,
+      mayOnlyRead: settings.isClient,
       stop,
     };
     const [isSame] = await Promise.all([checkSameBucket(check), this.checkKeys(record)]);

@@ -78,6 +78,13 @@ export class Applicants {
     return this.#count(({ application }) => !!application && application.joins !== 'never') > 0;
   }
 
+  /** The key ids of each applicant that may become a member. */
+  get keyIds(): Application['keyIds'][] {
+    return [...this.#all.values()].flatMap(({ application }) =>
+      application === undefined || application.joins === 'never' ? [] : [application.keyIds],
+    );
+  }
+
   #count(matches: (applicant: Applicant) => boolean): number {
     let count = 0;
     for (const applicant of this.#all.values()) if (matches(applicant)) count++;

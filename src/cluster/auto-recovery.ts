@@ -51,7 +51,7 @@ export class AutoRecovery {
       try {
         await this.#step();
       } catch (error) {
-        const advice = restoreAdvice(records.access.opened.location);
+        const advice = restoreAdvice(records.access.opened);
         if (!stop.aborted)
           this.#notices.waiting(`cannot recover the store yet: ${messageOf(error)}. ${advice}`);
       }

@@ -1,38 +1,47 @@
 /** Keeps the backup readable for every member while a deploy changes the encryption keys. */
 import type { CancelSignal } from '../base/cancel-signal.ts';
 import { QuorateError } from '../base/errors.ts';
-import { segmentKey } from '../member/archive/archive.ts';
 import { findLogEnd, listSnapshots } from '../member/archive/listing.ts';
+import { readManifest } from '../member/archive/manifest.ts';
 import { currentKeyId } from '../member/archive/object-format.ts';
 import { Objects } from '../member/archive/objects.ts';
+import { readSegment } from '../member/archive/segment.ts';
+import { isSnapshotOverdue } from '../member/archive/snapshot-schedule.ts';
 import type { BucketAccess } from './bucket-access.ts';
-import type { Watched } from './member-watch.ts';
 import type { ClusterRecord } from './record.ts';
+import type { RoleView } from './role-plan.ts';
+
+export interface CheckedBackup {
+  /** The key that it was last written with, or empty if it is not encrypted. */
+  readonly key: string;
+  readonly isOverdue: boolean;
+}
 
 /**
- * Checks that these keys decrypt the backup. Resolves to the key that it was last written with: empty
- * if it is not encrypted, and undefined if there is no intact backup.
+ * Checks that these keys decrypt the backup. Resolves to undefined if there is no intact backup.
  * @throws QuorateError `wrong-secret`, or the bucket's error
  */
 export async function checkKeys(
   access: BucketAccess,
   record: ClusterRecord,
   { keys, stop }: { readonly keys: readonly string[]; readonly stop: CancelSignal | undefined },
-): Promise<string | undefined> {
+): Promise<CheckedBackup | undefined> {
   for (const id of [record.archive, record.recovery?.archive ?? []].flat()) {
     const archive = access.archive(id, keys);
     const objects = new Objects(archive, stop);
     const snapshot = (await listSnapshots(objects)).at(-1);
     if (snapshot === undefined) continue;
     const { last } = await findLogEnd(objects, snapshot);
-    const keyIdOf = (key: string) =>
-      objects
-        .read(key, ({ keyId }) => keyId)
-        .catch((cause: unknown) => rethrowWrongKey(cause, access));
-    const [keyId] = await Promise.all([segmentKey(last), snapshot.key].map(keyIdOf));
-    if (!keyId) return keyId;
+    const failed = (cause: unknown) => rethrowWrongKey(cause, access);
+    const [head, manifest] = await Promise.all([
+      readSegment(objects, last).catch(failed),
+      readManifest(objects, snapshot).catch(failed),
+    ]);
+    if (head === undefined) return undefined;
+    const isOverdue = id === record.archive && isSnapshotOverdue(manifest, head);
+    if (head.keyId === '') return { key: '', isOverdue };
     for (const key of keys)
-      if ((await currentKeyId(access.archive(id, [key]))) === keyId) return key;
+      if ((await currentKeyId(access.archive(id, [key]))) === head.keyId) return { key, isOverdue };
   }
   return undefined;
 }
@@ -63,25 +72,28 @@ export function keyIdsOf(
 export interface OwnKeys {
   readonly keys: readonly string[];
   readonly ids: readonly string[];
-  /** The result of {@link checkKeys}, if it ran. */
+  /** The key that {@link checkKeys} found, if it ran. */
   readonly found: string | undefined;
 }
 
 /**
- * The keys to upload with, starting with the first that every member has. Undefined until the members
- * have reported. An uploader without keys cannot continue an encrypted backup, so it exposes none.
+ * The keys to upload with, starting with the first that every member has, and every client that may be
+ * promoted. Undefined until they have reported. An uploader without keys cannot continue an encrypted backup, so it exposes none.
  */
 export function sharedKeys(
   { keys, ids, found }: OwnKeys,
-  members: readonly Pick<Watched, 'state' | 'report' | 'isUnmanaged'>[],
+  { members, candidateKeyIds }: Pick<RoleView, 'members' | 'candidateKeyIds'>,
 ): readonly string[] | undefined {
   if (keys.length === 0) return keys;
   const others = members.filter(({ state, isUnmanaged }) => state !== 'silent' && !isUnmanaged);
   if (others.some(({ report }) => report === undefined || report.keyIds === null)) return undefined;
-  // A member of release 0.4 doesn't report its keys, but has the one that it uploads with.
+  // Don't delay the backup for the clients if there is nothing to choose from.
+  if (candidateKeyIds === undefined && (keys.length > 1 || found === '')) return undefined;
+  // A replica of release 0.4 doesn't report its keys, but has the one that it uploads with.
   const assumed = found === undefined ? ids : ids.filter((_, at) => keys[at] === found);
-  const lists = others.map(({ report }) => report!.keyIds ?? assumed);
+  const reported = [...others.map(({ report }) => report!.keyIds), ...(candidateKeyIds ?? [])];
+  const lists = reported.map((list) => list ?? assumed);
   const first = keys.find((_, at) => lists.every((list) => list.includes(ids[at]!)));
   if (first !== undefined) return [first, ...keys.filter((key) => key !== first)];
-  return found === '' && lists.some(({ length }) => length === 0) ? [] : keys;
+  return found === '' ? [] : keys;
 }

@@ -13,6 +13,10 @@ const probeKeysMax = 16;
 const cleanupMsMax = 1_000;
 const secretKey = 'secret';
 
+export function probeKey(id: string): string {
+  return `probe/${id}`;
+}
+
 export class BucketAccess {
   /** Whether the latest request succeeded. */
   isHealthy = false;
@@ -60,8 +64,31 @@ export class BucketAccess {
    */
   async probe(signal?: CancelSignal): Promise<void> {
     if (this.#isProbed) return;
-    const key = `probe/${this.randomId()}`;
-    const isEnforced = await this.#enforcesConditions(key, signal).catch(async (error: unknown) => {
+    if (!(await this.#withProbe(signal, (id) => this.#enforcesConditions(probeKey(id), signal)))) {
+      const text = `the bucket ${this.opened.location} does not enforce conditional writes (If-Match and If-None-Match), so two clusters could claim it: use a store that supports them`;
+      throw new QuorateError('bucket-rejected', text);
+    }
+    this.#isProbed = true;
+  }
+
+  /** Writes an object for another process to look for while `look` runs. */
+  whileMarked<Value>(signal: CancelSignal, look: (id: string) => Promise<Value>): Promise<Value> {
+    return this.#withProbe(signal, async (id) => {
+      await this.#retried(signal, (bucket, options) =>
+        bucket.put(probeKey(id), Uint8Array.of(1), options),
+      );
+      return look(id);
+    });
+  }
+
+  /** Deletes the object that `use` writes, and those that earlier probes have left. */
+  async #withProbe<Value>(
+    signal: CancelSignal | undefined,
+    use: (id: string) => Promise<Value>,
+  ): Promise<Value> {
+    const id = this.randomId();
+    const key = probeKey(id);
+    const result = await use(id).catch(async (error: unknown) => {
       // If the bucket fails here too, the next probe deletes the object.
       const limits = { timeoutMs: cleanupMsMax };
       const cleanup = withTimeout(this.ports.clock, limits, (own) =>
@@ -73,18 +100,16 @@ export class BucketAccess {
     });
     const used = [...this.#failedProbeKeys.splice(0), key];
     for (const [at, each] of used.entries()) {
-      await this.#retried(signal, (bucket, options) => bucket.delete(each, options)).catch(
+      // A signal that has fired must not leave the object behind.
+      const until = signal?.aborted ? undefined : signal;
+      await this.#retried(until, (bucket, options) => bucket.delete(each, options)).catch(
         (error: unknown) => {
           this.#failedProbeKeys = used.slice(at).slice(-probeKeysMax);
           throw error;
         },
       );
     }
-    if (!isEnforced) {
-      const text = `the bucket ${this.opened.location} does not enforce conditional writes (If-Match and If-None-Match), so two clusters could claim it: use a store that supports them`;
-      throw new QuorateError('bucket-rejected', text);
-    }
-    this.#isProbed = true;
+    return result;
   }
 
   async #enforcesConditions(key: string, signal: CancelSignal | undefined): Promise<boolean> {

@@ -38,10 +38,37 @@ const watchMs = 2_500;
  * The store's id is lost with the record, so the store gets a new one.
  * @throws QuorateError `file-not-found` if the bucket has no backup either
  */
-export async function rebuiltRecord({
-  records: { access },
-  keys,
-}: BackupHost): Promise<ClusterRecord> {
+export async function rebuiltRecord(host: BackupHost): Promise<ClusterRecord> {
+  const { access } = host.records;
+  const archives = await listArchives(host);
+  const current = archives.at(-1)?.[0];
+  if (current === undefined) throw noRecordError(access.opened.location);
+  // Count each archive as a restore, so that fencing tokens pass those of all of them.
+  const formerArchives = archives.slice(0, -1).map(([id], restores) => {
+    return { id, restores, replacedMs: archives[restores + 1]![1].firstMs };
+  });
+  const first = firstRecord(access.randomId(), 0, current);
+  return { ...first, restores: formerArchives.length, formerArchives };
+}
+
+/**
+ * A flipped bit in an archive's id leaves a valid record that names no backup. The result then names
+ * the one that was written last, so that a restore starts neither empty nor from an earlier one.
+ */
+export async function withListedBackup(host: BackupHost, record: ClusterRecord) {
+  const exists = async (id: string | undefined) =>
+    id !== undefined &&
+    (await listSnapshots(new Objects(host.records.access.archive(id, [])))).length > 0;
+  if (await exists(record.archive)) return record;
+  const archive = (await listArchives(host)).at(-1)?.[0];
+  if (archive === undefined) return record;
+  const isReplaced = record.formerArchives.some(({ id }) => id === archive);
+  if (isReplaced && (await exists(record.recovery?.archive))) return record;
+  return { ...record, archive, sealed: undefined };
+}
+
+/** The archives that have a snapshot, in the order of their last uploads. */
+async function listArchives({ records: { access }, keys }: BackupHost) {
   const objects = await access.archive('any', []).bucket.list('archive/');
   const spans = new Map<string, { readonly firstMs: number; lastMs: number }>();
   for (const key of objects) {
@@ -54,15 +81,7 @@ export async function rebuiltRecord({
   // A replica that lost the race to start the store may have left a later, empty snapshot.
   for (const [id, span] of spans.size > 1 ? spans : [])
     span.lastMs = Math.max(span.lastMs, await lastUploadMs(access.archive(id, keys)));
-  const archives = [...spans].sort(([, a], [, b]) => a.lastMs - b.lastMs);
-  const current = archives.at(-1)?.[0];
-  if (current === undefined) throw noRecordError(access.opened.location);
-  // Count each archive as a restore, so that fencing tokens pass those of all of them.
-  const formerArchives = archives.slice(0, -1).map(([id], restores) => {
-    return { id, restores, replacedMs: archives[restores + 1]![1].firstMs };
-  });
-  const first = firstRecord(access.randomId(), 0, current);
-  return { ...first, restores: formerArchives.length, formerArchives };
+  return [...spans].sort(([, a], [, b]) => a.lastMs - b.lastMs);
 }
 
 /** 0 if the archive is damaged or has another key, as one that a restore has replaced may. */

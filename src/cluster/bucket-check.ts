@@ -4,10 +4,12 @@
  */
 import type { CancelSignal } from '../base/cancel-signal.ts';
 import { QuorateError } from '../base/errors.ts';
+import { hasCode } from '../base/has-code.ts';
 import type { ClientPorts } from '../client/connection.ts';
+import { probeKey } from './bucket-access.ts';
 import { type Access, ClusterConnection } from './cluster-connection.ts';
 import type { MemberControl } from './member-control.ts';
-import type { BucketQuestion, BucketSighting } from './messages.ts';
+import type { BucketQuestion, BucketSighting, Verdict } from './messages.ts';
 import { withTimeout } from './pacer.ts';
 import type { ClusterRecord, Endpoint, RecordRepository } from './record.ts';
 
@@ -18,10 +20,16 @@ export interface BucketCheck {
   /** Undefined if the replica's bucket has none. */
   readonly record: ClusterRecord | undefined;
   readonly endpoints: readonly Endpoint[];
+  /** Whether some member is known to respond. */
+  readonly isRunning: boolean;
+  /** A client needs no permission to write. */
+  readonly mayOnlyRead: boolean;
   readonly stop: CancelSignal;
 }
 
 const findMsMax = 250;
+/** On a busy machine or a slow network, a handshake takes longer than a search may. */
+const connectMsMax = 2_500;
 /** Leaves time to ask the other members within the caller's timeout. */
 const lookMsMax = 900;
 
@@ -45,38 +53,62 @@ export async function checkSameBucket(check: BucketCheck): Promise<boolean> {
     ports.logger.warn({}, text);
     return true;
   }
-  const text = `\`cluster.bucket\` is ${location}, but the running members use another bucket, of which this may be a copy: correct it. For a separate store, use quorate restore --into. To move the store, stop every replica before you copy the bucket`;
+  const text = `\`cluster.bucket\` is ${location}, but the running members use another bucket, of which this may be a copy: correct it. A separate store needs a restore with --into, and a move needs every replica to stop first`;
   throw new QuorateError('wrong-cluster', text, { details: { setting: 'cluster.bucket' } });
 }
 
+/**
+ * Checks a replica without a bucket. As the coordinator, it would end the backup. While some member
+ * lacks a bucket too, a deploy is adding one or is being rolled back.
+ * @throws QuorateError `invalid-config` if every member has one
+ */
+export async function checkNoBucket(
+  { ports, access, stop }: Pick<BucketCheck, 'ports' | 'access' | 'stop'>,
+  { clusterId, endpoints, status }: Verdict,
+): Promise<void> {
+  if (status?.backupAgeMs === undefined) return;
+  const sightings = await Promise.all(
+    endpoints.map((endpoint) => {
+      const connection = new ClusterConnection(ports, access, clusterId, [endpoint]);
+      return look({ ports, stop }, connection).finally(() => connection.client.close());
+    }),
+  );
+  if (!sightings.some((each) => each?.lacksBucket)) throw missingBucketError();
+}
+
+export function missingBucketError(): QuorateError {
+  const text =
+    '`cluster.bucket` is not set, but the store has a bucket, and this replica would end its backup: set it. To do without one, restore a backup file into a new cluster';
+  return new QuorateError('invalid-config', text, { details: { setting: 'cluster.bucket' } });
+}
+
 async function ask(
-  { ports, records: { access }, stop }: BucketCheck,
+  check: BucketCheck,
   connection: ClusterConnection,
 ): Promise<BucketSighting | undefined> {
-  if (!(await connection.client.findLive(findMsMax))) return undefined;
-  const id = access.randomId();
-  const key = probeKey(id);
-  const isWritten = await access
-    .request(stop, (bucket, options) => bucket.put(key, Uint8Array.of(1), options))
-    .then(
-      () => true,
-      (error: unknown) => {
-        // A client may have only the permission to read.
-        if (!hasCode(error, 'bucket-rejected')) throw error;
-        return false;
-      },
-    );
+  if (!(await connection.client.findLive(check.isRunning ? connectMsMax : findMsMax)))
+    return undefined;
   try {
-    return await connection.sighting({ type: 'look', id: isWritten ? id : undefined }, stop);
+    return await check.records.access.whileMarked(check.stop, (id) => look(check, connection, id));
+  } catch (error) {
+    if (!check.mayOnlyRead || !hasCode(error, 'bucket-rejected')) throw error;
+    return look(check, connection);
+  }
+}
+
+async function look(
+  { ports, stop }: Pick<BucketCheck, 'ports' | 'stop'>,
+  connection: ClusterConnection,
+  id?: string,
+): Promise<BucketSighting | undefined> {
+  try {
+    return await connection.sighting({ type: 'look', id }, stop);
   } catch (err) {
     if (hasCode(err, 'unknown-command')) return { lacksBucket: true };
     // A member of release 0.4 doesn't know the request.
     if (hasCode(err, 'malformed-message')) return {};
     ports.logger.debug({ err }, 'no member has checked the bucket');
     return undefined;
-  } finally {
-    if (isWritten)
-      await access.request(undefined, (bucket, options) => bucket.delete(key, options));
   }
 }
 
@@ -105,12 +137,4 @@ export async function lookForProbe(
     others.map((each) => member.call<BucketSighting>(each.id, question, lookMsMax).catch(failed)),
   );
   return sightings.find((each) => each?.isSeen !== undefined) ?? { last };
-}
-
-function probeKey(id: string): string {
-  return `probe/${id}`;
-}
-
-function hasCode(error: unknown, code: QuorateError['code']): boolean {
-  return error instanceof QuorateError && error.code === code;
 }

@@ -17,7 +17,7 @@ import { foundRestoredMember } from '../member/backup/restored-member.ts';
 import type { Ports } from '../ports/ports.ts';
 import { wrongKeyError } from './backup-keys.ts';
 import type { LocalState, ReplicaDirectory } from './directory.ts';
-import { restoreCommand } from './notices.ts';
+import { runRestore } from './notices.ts';
 import type { ClusterRecord, RecordRepository } from './record.ts';
 
 export interface ClaimHost {
@@ -46,7 +46,7 @@ export async function prepareBootstrap(host: ClaimHost, name: string): Promise<v
   if (objects.length > 0) {
     // Another replica may have bootstrapped since the record was read.
     if ((await records.read(stop)) !== undefined) return;
-    const text = `the bucket ${access.opened.location} has a backup but no cluster.json: put that object back, or run: ${restoreCommand(access.opened.location)}`;
+    const text = `the bucket ${access.opened.location} has a backup but no cluster.json: put that object back, or ${runRestore(access.opened)}`;
     throw new QuorateError('backup-damaged', text);
   }
   await directory.discard(undefined);
@@ -107,13 +107,11 @@ async function restoreSealed(
   }
   if (sealed?.clockOffsetMs !== undefined) await placeAnchor(ports.disk, sealed.clockOffsetMs);
   const lacksBackup = backup === undefined;
-  const owesSnapshot = sealed !== undefined && backup?.isOverdue;
   await directory.mark({
     storeId,
     claimsAfter: epoch,
     archive: record.archive,
     lacksBackup,
-    owesSnapshot,
   });
 }
 
@@ -130,8 +128,8 @@ async function sealedBackup(host: ClaimHost, record: ClusterRecord) {
   const reaches = ({ name, index }: { readonly name: string; readonly index: number }) =>
     backup?.groups.some((group) => group.name === name && group.index >= index);
   if (backup !== undefined && (sealed?.groups ?? []).every(reaches)) return backup;
-  const { location } = records.access.opened;
-  const text = `the backup in ${location} lacks objects that it had when it was sealed: put them back, or accept the loss, and run: ${restoreCommand(location)}`;
+  const { opened } = records.access;
+  const text = `the backup in ${opened.location} lacks objects that it had when it was sealed: put them back, or accept the loss, and ${runRestore(opened)}`;
   throw new QuorateError('backup-damaged', text);
 }
 
@@ -144,8 +142,8 @@ async function checkNoNewerBackup({ records, stop }: ClaimHost, record: ClusterR
   for (const id of [record.archive, ...former.map((each) => each.id)]) {
     if ((await listSnapshots(new Objects(records.access.archive(id, []), stop))).length === 0)
       continue;
-    const { location } = records.access.opened;
-    const text = `cluster.json in ${location} is damaged, because it ignores the backup in archive/${id}: put its previous version back, or run: ${restoreCommand(location)} --force`;
+    const { opened } = records.access;
+    const text = `cluster.json in ${opened.location} is damaged, because it ignores the backup in archive/${id}: put its previous version back, or ${runRestore(opened, { force: true })}`;
     throw new QuorateError('backup-damaged', text);
   }
 }

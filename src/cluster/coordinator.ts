@@ -125,6 +125,7 @@ export class Coordinator {
       isUpgraded: member.knows('release-0.5'),
       isFirstRound: leadsMs < firstRoundMs,
       candidates: this.#applicants.hasCandidate ? 'some' : knowsClients ? 'none' : 'unknown',
+      candidateKeyIds: knowsClients ? this.#applicants.keyIds : undefined,
       limits: settings,
     };
   }

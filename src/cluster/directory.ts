@@ -38,8 +38,6 @@ export interface Marker {
   readonly archive?: string | undefined;
   /** The member started an empty store, and must not serve until the bucket has a backup of it. */
   readonly lacksBackup?: boolean | undefined;
-  /** The backup that it restored needs a snapshot, which it uploads before it is ready. */
-  readonly owesSnapshot?: boolean | undefined;
   /** The files are incomplete, or belong to a member that has left. They are never opened again. */
   readonly isObsolete?: boolean | undefined;
   /** The member's term when it sealed the backup. Any later start raises it. */

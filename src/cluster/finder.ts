@@ -4,11 +4,13 @@
  */
 import type { CancelController, CancelSignal } from '../base/cancel-signal.ts';
 import { QuorateError } from '../base/errors.ts';
+import { hasCode } from '../base/has-code.ts';
 import { hexOf } from '../base/hex.ts';
 import type { Logger } from '../ports/logger.ts';
 import type { Ports } from '../ports/ports.ts';
 import { configuredEndpoints, mergeEndpoints, resolveDns } from './addresses.ts';
 import { applyEveryMs } from './applicants.ts';
+import { keyIdsOf } from './backup-keys.ts';
 import { type Access, ClusterConnection } from './cluster-connection.ts';
 import type { Application, Verdict } from './messages.ts';
 import type { ClusterMemberOptions, ClusterSettings } from './options.ts';
@@ -40,6 +42,14 @@ const withdrawMsMax = 250;
 /** How long a client waits after it has failed to become a member. */
 const restMs = 10_000;
 
+/** A member that rejects a certificate, or differs in whether it uses TLS, just closes the connection. */
+function tlsHint(error: unknown): string {
+  const { cause } = Object(error);
+  if (hasCode(error, 'tls-failed')) return ". `tls` must match the members'";
+  const wasDropped = hasCode(cause, 'connection-lost') || hasCode(cause, 'connection-reset');
+  return wasDropped ? '. If the members are running, check that `tls` matches theirs' : '';
+}
+
 export class Finder {
   connection: ClusterConnection | undefined;
   /** Whether the coordinator answered the latest request. */
@@ -52,6 +62,7 @@ export class Finder {
   #resolved: readonly Endpoint[] = [];
   #applicationId: string;
   #restsUntilMs = 0;
+  #keys: { readonly clusterId: number; readonly ids: readonly string[] } | undefined;
   /** Settles when `holdReservation` has ended for the previous attempt to join. Never rejects. */
   #holding: Promise<void> = Promise.resolve();
 
@@ -84,7 +95,9 @@ export class Finder {
     if (this.connection !== undefined && this.connection.clusterId !== clusterId)
       await this.dropConnection();
     if (!this.isConnected) await this.resolve();
-    const { ports, logger, access } = this.#init;
+    const { ports, logger, access, records, settings } = this.#init;
+    if (records && !settings.isClient && this.#keys?.clusterId !== clusterId)
+      this.#keys = { clusterId, ids: await keyIdsOf(records.access, clusterId, settings.keys) };
     const { endpoints } = this;
     if (endpoints.length === 0)
       return new QuorateError('unreachable', 'there is no address to try');
@@ -189,6 +202,7 @@ export class Finder {
             ? 'if-needed'
             : 'never',
       joinsAs,
+      keyIds: this.#keys?.clusterId === 0 ? undefined : this.#keys?.ids,
     };
     try {
       const verdict = await connection.request(application, { signal: stop });
@@ -205,7 +219,7 @@ export class Finder {
         this.isConnected = this.reported.length > 0;
       const tried = this.endpoints.map(({ address }) => address).join(', ');
       const { code = 'unreachable', message } = cause as QuorateError;
-      return new QuorateError(code, `tried ${tried}: ${message}`, { cause });
+      return new QuorateError(code, `tried ${tried}: ${message}${tlsHint(cause)}`, { cause });
     }
   }
 

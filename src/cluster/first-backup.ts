@@ -28,7 +28,7 @@ export class FirstBackup {
   readonly #init: FirstBackupInit;
   /**
    * `missing` while the store has no backup at all. `due` while it has none since the cluster last
-   * claimed the bucket, which begins an epoch.
+   * claimed the bucket, which begins an epoch, or while its snapshot is overdue.
    */
   #state: 'missing' | 'due' | 'complete';
   #isUploadingForOthers = false;

@@ -49,6 +49,7 @@ export interface ManagerInit extends MemberOrigin {
    */
   readonly mustStay: boolean;
   readonly backupKey: string | undefined;
+  readonly owesSnapshot: boolean;
   mayTakeOver(): boolean;
   /** When this replica stops being new, on the monotonic clock. */
   readonly probationEndsMs: number;
@@ -346,7 +347,7 @@ export class Manager implements MemberManager {
       keeper: bucket?.keeper,
       // No uploader runs until the record has been read, so count from this coordinator's start.
       backupAgeMs: () => bucket?.archiver?.lagMs ?? member.nowMs() - sinceMs,
-      backupFailure: () => bucket?.archiver?.failure,
+      backupFailure: () => (bucket?.archiver ?? bucket?.keeper)?.failure,
       report: (confirm) => this.#report(confirm),
       wake: () => this.#pacer.wake(),
     });

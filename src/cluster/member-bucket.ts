@@ -27,7 +27,6 @@ export interface MemberOrigin {
   readonly storeId: string | undefined;
   /** The bucket has no backup of this store at all. */
   readonly lacksBackup?: boolean | undefined;
-  readonly owesSnapshot?: boolean | undefined;
   /** Set if it must confirm a claim before it serves, with the record that the claim was made on. */
   readonly claimed?: { readonly claim: Claim; readonly before: ClusterRecord } | undefined;
 }
@@ -41,6 +40,8 @@ export interface MemberBucketInit extends MemberOrigin {
   readonly mustStay: boolean;
   /** The key of the backup when this replica started: empty for none, undefined if unknown. */
   readonly backupKey: string | undefined;
+  /** Earlier runs have ended before a snapshot was uploaded, so this one does that before it is ready. */
+  readonly owesSnapshot: boolean;
   isLeaving(): boolean;
   mayTakeOver(): boolean;
   /** Asks for the next {@link MemberBucket.step} soon. */
@@ -87,7 +88,7 @@ export class MemberBucket {
     this.firstBackup = new FirstBackup({
       ...init,
       // A store usually serves as soon as it has confirmed, because a crash before that would strand it.
-      hasClaimed: claimed !== undefined && (mustStay || init.owesSnapshot === true),
+      hasClaimed: (claimed !== undefined && mustStay) || init.owesSnapshot,
       archiver: () => this.archiver,
       markBackedUp: () => this.#markBackedUp(),
     });
@@ -187,8 +188,8 @@ export class MemberBucket {
     const { keys } = settings;
     if (this.keyIds === undefined) return undefined;
     const polls = view !== undefined && member.knows('release-0.4');
-    if (polls) return sharedKeys({ keys, ids: this.keyIds, found }, view.members);
-    if (found === '' && !member.knows('release-0.5')) return [];
+    if (polls) return sharedKeys({ keys, ids: this.keyIds, found }, view);
+    if (found === '') return [];
     return found ? [found, ...keys] : keys;
   }
 

@@ -28,6 +28,8 @@ export interface Application extends Place {
   readonly joins: 'never' | 'if-needed' | 'always';
   /** Set while it is joining, to keep this name reserved for it. */
   readonly joinsAs?: string | undefined;
+  /** As in {@link Report}, because it may be promoted. Absent in release 0.4. */
+  readonly keyIds?: readonly string[] | undefined;
 }
 
 export type CoordinatorRequest =

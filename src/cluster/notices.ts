@@ -1,5 +1,6 @@
 /** Says why a replica is waiting, at increasing intervals, and what an operator can do. */
 import { WaitingNotice } from '../engine/cluster/waiting-notice.ts';
+import type { OpenedBucket } from '../ports/bucket.ts';
 import type { Clock } from '../ports/clock.ts';
 import type { Logger } from '../ports/logger.ts';
 
@@ -28,17 +29,20 @@ export class Notices {
   }
 }
 
-export function restoreAdvice(location: string): string {
-  return `If a majority of the voters is permanently gone, run: ${restoreCommand(location)}`;
+export function restoreAdvice(bucket: OpenedBucket): string {
+  return `If a majority of the voters is permanently gone, ${runRestore(bucket)}`;
 }
 
-export function restoreCommand(location: string): string {
-  return `quorate restore --bucket ${shellWord(location)}`;
+/** The end of a sentence that tells an operator how to restore the store. */
+export function runRestore({ flags }: OpenedBucket, { force = false } = {}): string {
+  if (flags === undefined)
+    return `call restoreCluster({ bucket${force ? ', force: true' : ''} }) of quorate/cluster`;
+  return `run: quorate restore ${flags.map(shellWord).join(' ')}${force ? ' --force' : ''}`;
 }
 
 /** What happens next to a cluster that is down. @param leaseMs set if this replica would recover it */
-export function downAdvice(location: string, leaseMs: number | undefined): string {
-  if (leaseMs === undefined) return restoreAdvice(location);
+export function downAdvice(bucket: OpenedBucket, leaseMs: number | undefined): string {
+  if (leaseMs === undefined) return restoreAdvice(bucket);
   return `Unless it returns, it is recovered automatically once its lease has not been renewed for ${leaseMs} ms`;
 }
 

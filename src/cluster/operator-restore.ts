@@ -4,6 +4,7 @@
  * to be restored) with it. The next replica then starts from there.
  */
 import { QuorateError } from '../base/errors.ts';
+import { hasCode } from '../base/has-code.ts';
 import type { Archive, ArchivedGroup } from '../member/archive/archive.ts';
 import {
   type ArchivedState,
@@ -19,6 +20,7 @@ import {
   rebuiltRecord,
   uploadKeys,
   watchBackup,
+  withListedBackup,
 } from './bucket-backup.ts';
 import {
   type ClusterRecord,
@@ -126,10 +128,14 @@ export async function planCopy(init: RestoreInit, into: RecordRepository): Promi
     await access.probe();
     const archive = access.archive(access.randomId(), keys);
     await uploaded(archive, () => writeSnapshot(archive, state.source.read()));
-    const first = firstRecord(access.randomId(), 0, archive.id);
+    const isUpgraded = init.atMs === undefined ? record.isUpgraded : undefined;
+    const first = { ...firstRecord(access.randomId(), 0, archive.id), isUpgraded };
     await reseal(into, first, { recovery: { archive: archive.id, restores: 0 } }, 'missing');
   };
-  const loss = `The copy has the writes up to ${new Date(state.timeMs).toISOString()}. Replicas that start on it run its pending jobs and schedules.`;
+  const kept = isSealedWith(record, state)
+    ? 'every write, because the store has shut down'
+    : `the writes up to ${new Date(state.timeMs).toISOString()}`;
+  const loss = `The copy has ${kept}. Replicas that start on it run its pending jobs and schedules.`;
   return { source: 'backup', backupTimeMs: state.timeMs, unreachable: [], loss, apply };
 }
 
@@ -142,7 +148,8 @@ export async function readRecord(
     if (!mayBeDamaged || !hasCode(error, 'backup-damaged')) throw error;
     return 'damaged' as const;
   });
-  if (typeof found === 'object') return { record: found, lack: undefined };
+  if (typeof found === 'object')
+    return { record: await withListedBackup(host, found), lack: undefined };
   return { record: await rebuiltRecord(host), lack: found ?? 'missing' };
 }
 
@@ -244,10 +251,6 @@ async function uploaded(archive: Archive, write: () => Promise<unknown>): Promis
     await Promise.allSettled([deleteArchive(archive)]);
     throw error;
   }
-}
-
-function hasCode(error: unknown, code: QuorateError['code']): boolean {
-  return error instanceof QuorateError && error.code === code;
 }
 
 /** Whether the cluster has shut down cleanly, and the backup has all that it had then. */

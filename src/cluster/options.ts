@@ -184,8 +184,9 @@ function label(text: string): string {
 export function encryptionKeys(given: ClusterOptions['encryptionKey']): readonly string[] {
   if (given === undefined || given === null) return [];
   const keys: readonly unknown[] = Array.isArray(given) ? given : [given];
-  if (keys.length > 0 && keys.every((key) => typeof key === 'string' && key !== ''))
-    return keys as readonly string[];
+  if (keys.length > 0 && keys.every((key): key is string => typeof key === 'string' && key !== ''))
+    // A command cannot know whether the service trims its key file, and encrypts with the trimmed key.
+    return [...new Set([...keys, ...keys.map((key) => key.trim() || key)])];
   // The value is left out, because it may contain a key.
   const text = '`cluster.encryptionKey` must be non-empty text, or a list of such texts';
   throw new QuorateError('invalid-config', text, { details: { setting: 'cluster.encryptionKey' } });

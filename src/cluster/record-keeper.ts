@@ -50,6 +50,8 @@ export class RecordKeeper {
   readonly records: RecordRepository;
   /** Undefined until a member that is switching to `cluster` has found or created the record. */
   storeId: string | undefined;
+  /** Why the latest attempt to use the record failed, if it did. */
+  failure: unknown;
   readonly #init: KeeperInit;
   readonly #member: MemberControl;
   readonly #pacer: Pacer;
@@ -157,7 +159,7 @@ export class RecordKeeper {
     this.#standIn();
     if (member.hasQuorum) return this.#noQuorum.reset();
     const advice = downAdvice(
-      this.records.access.opened.location,
+      this.records.access.opened,
       settings.recovers ? record?.lease?.durationMs : undefined,
     );
     this.#noQuorum.waiting(`the cluster has no quorum${member.obstacle}. ${advice}`);
@@ -172,8 +174,10 @@ export class RecordKeeper {
         await this.#synchronize();
         if (this.#relay !== undefined) await this.#retryOwnBucket();
         this.#outage.reset();
+        this.failure = undefined;
         if (!stopped.aborted && member.hasQuorum && this.record !== undefined) waitMs = readEveryMs;
       } catch (error) {
+        this.failure = error;
         if (!stopped.aborted)
           this.#outage.waiting(`cannot use the cluster's record: ${messageOf(error)}`);
       }
@@ -263,14 +267,18 @@ export class RecordKeeper {
   }
 
   /** Deletes one backup that a restore has replaced, once its retention period is over. */
-  async #deleteExpired({ formerArchives }: ClusterRecord): Promise<void> {
+  async #deleteExpired({ formerArchives, recovery }: ClusterRecord): Promise<void> {
     const { settings } = this.#init;
     const { access } = this.records;
     const { stopped, clusterId, logger } = this.#member;
+    // Until this epoch has a backup, only the source of its restore is needed.
+    const isSpare = (id: string) => this.#member.leads && (recovery?.archive ?? id) !== id;
     const expired = formerArchives.find(
-      ({ replacedMs }) => access.ports.clock.wallMs() - replacedMs > settings.retentionMs,
+      ({ id, replacedMs }) =>
+        access.ports.clock.wallMs() - replacedMs > settings.retentionMs &&
+        (isSpare(id) || this.#init.isBackedUp()),
     );
-    if (expired === undefined || this.#isDeleting || !this.#init.isBackedUp()) return;
+    if (expired === undefined || this.#isDeleting) return;
     this.#isDeleting = true;
     try {
       await deleteArchive(access.archive(expired.id, settings.keys), { signal: stopped });
@@ -279,6 +287,7 @@ export class RecordKeeper {
         const kept = record.formerArchives.filter(({ id }) => id !== expired.id);
         return { ...record, formerArchives: kept };
       });
+      this.wake();
     } catch (err) {
       if (!stopped.aborted) logger.warn({ err }, 'could not delete an expired backup; retrying');
     } finally {

@@ -7,10 +7,10 @@ import { QuorateError } from '../base/errors.ts';
 import { parseJson } from '../base/json.ts';
 import { encodeJson } from '../base/json-bytes.ts';
 import type { ArchivedGroup } from '../member/archive/archive.ts';
-import type { BucketObject } from '../ports/bucket.ts';
+import type { BucketObject, OpenedBucket } from '../ports/bucket.ts';
 import type { MemberId } from '../raft/entry.ts';
 import type { BucketAccess } from './bucket-access.ts';
-import { restoreCommand } from './notices.ts';
+import { runRestore } from './notices.ts';
 
 /** A member's name and peer address. */
 export interface Endpoint {
@@ -227,7 +227,7 @@ export class RecordRepository {
   async #fetch(route: RecordRoute, signal: CancelSignal | undefined) {
     const object = await route.get(signal);
     if (object === undefined) return undefined;
-    const record = decodeRecord(object.bytes, this.access.opened.location);
+    const record = decodeRecord(object.bytes, this.access.opened);
     this.#note(record);
     return { record, version: object.version };
   }
@@ -243,9 +243,10 @@ export class RecordRepository {
   }
 }
 
-function decodeRecord(bytes: Uint8Array, location: string): Stored {
+function decodeRecord(bytes: Uint8Array, opened: OpenedBucket): Stored {
+  const { location } = opened;
   const damaged = (cause?: unknown) => {
-    const text = `${recordKey} in ${location} is not a cluster record: check the bucket's prefix, put back the previous version of that object, or run: ${restoreCommand(location)} --force`;
+    const text = `${recordKey} in ${location} is not a cluster record: check the bucket's prefix, put back the previous version of that object, or ${runRestore(opened, { force: true })}`;
     return new QuorateError('backup-damaged', text, { cause });
   };
   let record: Stored;

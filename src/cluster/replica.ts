@@ -15,6 +15,7 @@ import { configuredEndpoints } from './addresses.ts';
 import { Admission } from './admission.ts';
 import { applyEveryMs } from './applicants.ts';
 import { AutoRecovery } from './auto-recovery.ts';
+import { missingBucketError } from './bucket-check.ts';
 import { type ClaimHost, foundEmptyCluster, prepareBootstrap, prepareRestore } from './claim.ts';
 import type { LocalState, Marker } from './directory.ts';
 import { Finder } from './finder.ts';
@@ -185,6 +186,7 @@ export class ClusterReplica {
     this.#unopened = local;
     if (stop.aborted) throw stop.reason;
     if (records !== undefined) return this.#attemptWithBucket(records, local);
+    if (local.identity && local.marker.claimsAfter !== undefined) throw missingBucketError();
     if (local.identity !== undefined) return this.#resume(local.identity, {});
     // Act on `quorate bootstrap` only in the second attempt that sees its request file. Each
     // attempt searches DNS, so an existing cluster that was slow to respond gets a second chance.
@@ -208,7 +210,8 @@ export class ClusterReplica {
     local: LocalState,
   ): Promise<ManagedMember | undefined> {
     const { logger, stop, settings, options } = this.#init;
-    const { location } = records.access.opened;
+    const { opened } = records.access;
+    const { location } = opened;
     const directory = directoryState(this.#init.directory && local);
     let record: ClusterRecord | undefined;
     try {
@@ -259,7 +262,7 @@ export class ClusterReplica {
         await this.#admission.check(record);
         const verdict = await this.#apply(clusterId);
         if (typeof verdict !== 'string') return this.#follow(verdict, action.record);
-        const advice = downAdvice(location, settings.recovers ? lease?.durationMs : undefined);
+        const advice = downAdvice(opened, settings.recovers ? lease?.durationMs : undefined);
         return this.#wait(
           `the cluster of epoch ${epoch} was not sealed, and does not respond (${verdict}). ${advice}`,
         );
@@ -317,7 +320,9 @@ export class ClusterReplica {
     const verdict = await this.#finder.apply(recorded ?? known);
     if (this.#init.stop.aborted) throw this.#init.stop.reason;
     if (!(verdict instanceof QuorateError)) return verdict;
-    const isMisconfigured = ['wrong-secret', 'version-mismatch'].includes(verdict.code);
+    const isMisconfigured = ['wrong-secret', 'tls-failed', 'version-mismatch'].includes(
+      verdict.code,
+    );
     if (isMisconfigured && !this.#follower.hasServed) throw verdict;
     return verdict.message;
   }
@@ -328,6 +333,7 @@ export class ClusterReplica {
     record: ClusterRecord | undefined,
   ): Promise<ManagedMember | undefined> {
     if (!this.#finder.isProven) return this.#wait('no member has checked the bucket yet');
+    if (!this.#follower.hasServed) await this.#admission.checkNoBucket(verdict);
     const storeId = record?.storeId;
     const { directory, settings, onConnection } = this.#init;
     const { admittedAs: name, pending, clusterId } = verdict;
@@ -397,11 +403,10 @@ export class ClusterReplica {
       });
       const isHeld = before?.state === 'running' || before?.claim?.clusterId === claim.clusterId;
       if (isHeld && claimState(before, claim) === 'open') {
-        const { lacksBackup, owesSnapshot } = marker;
+        const { lacksBackup } = marker;
         return this.#manage(member, {
           storeId: claim.storeId,
           lacksBackup,
-          owesSnapshot,
           claimed: { claim, before },
         });
       }
@@ -428,6 +433,7 @@ export class ClusterReplica {
       records,
       mustStay: onConnection === undefined,
       backupKey: this.#admission.backupKey,
+      owesSnapshot: this.#admission.takeOverdue(),
       mayTakeOver: () => !this.#admission.hasMoved,
       probationEndsMs: this.#startedMs + settings.probationMs,
       onRecord: (record) => this.#follower.continuesWith(record),

@@ -30,6 +30,8 @@ export interface RoleView {
   readonly isFirstRound: boolean;
   /** Whether a client replica that could be asked to join is known, or may still announce itself. */
   readonly candidates: 'some' | 'none' | 'unknown';
+  /** The key ids of each such client, if it reports them. Undefined until all have announced themselves. */
+  readonly candidateKeyIds?: readonly (readonly string[] | undefined)[] | undefined;
   readonly limits: {
     readonly voters: number;
     readonly standbys: number;

@@ -78,6 +78,8 @@ export interface BucketOptions {
 export interface BucketUse {
   /** Whether the replicas may run on several machines, where a relative path names several buckets. */
   readonly isShared?: boolean;
+  /** Whether a missing directory is a mistake, and must not be created. */
+  readonly mustExist?: boolean;
   warn?(message: string): void;
 }
 
@@ -86,5 +88,7 @@ export interface OpenedBucket {
   readonly bucket: Bucket;
   /** Its URL or path, without credentials. */
   readonly location: string;
+  /** The arguments with which a command finds it. Absent for the application's own `Bucket`. */
+  readonly flags?: readonly string[];
   readonly isDirectory?: boolean;
 }

@@ -1,4 +1,5 @@
 /** `quorate backup` and `quorate restore` with `--bucket`, against an S3 mock. */
+import { existsSync } from 'node:fs';
 import { expect, onTestFinished, test } from 'vitest';
 import { silentLogger as logger } from '../../src/ports/logger.ts';
 import { openStore } from '../../src/store.ts';
@@ -14,12 +15,12 @@ async function setUp() {
   onTestFinished(() => mock.close());
   const { endpoint } = mock;
   let replicas = 0;
-  const open = async (prefix: string) => {
+  const open = async (prefix: string, encryptionKey = 'key\n') => {
     const bucket = { url: `s3://test/${prefix}`, endpoint, credentials };
     const store = await openStore({
       ...{ dataDir: shell.path(`data-${++replicas}`), listen: '127.0.0.1:0', secret: 'secret\n' },
       ...{ logger, thread: false, timeoutMs: patienceMs },
-      cluster: { bucket, encryptionKey: 'key\n' },
+      cluster: { bucket, encryptionKey },
     });
     onTestFinished(() => store.close());
     return store;
@@ -70,6 +71,44 @@ test('`--into` makes an independent, encrypted store, and only reads the origina
   expect(await shop.get('card')).toBe('confidential');
 });
 
+test.each([
+  ['a byte-order mark and CRLF', '\ufeffkey\r\n', (text: string) => text],
+  ['a final space', 'key \n', (text: string) => text.replace('\n', '')],
+  ['blank lines', 'key\n\n', (text: string) => text.trim()],
+])('a secret and key file with %s works as the service has read it', async (_, text, read) => {
+  const shell = new Shell();
+  shell.write('file', text);
+  const store = await openStore({
+    ...{
+      dataDir: shell.path('data'),
+      listen: '127.0.0.1:0',
+      secret: read(text),
+      logger,
+      thread: false,
+    },
+    cluster: { bucket: shell.path('bucket'), encryptionKey: read(text) },
+  });
+  onTestFinished(() => store.close());
+  const restore =
+    'quorate restore --bucket ./bucket/ --secret-file file --encryption-key-file file';
+  expect(await shell.run(`${restore} --force`)).toEqual(says(2, 'restore from the replica'));
+});
+
+test('a service that does not trim its key file reads the backup that replaces one with a lost key', async () => {
+  const { shell, open, store, env } = await setUp();
+  shell.write('new', 'new key\n');
+  const restore = 'quorate restore --bucket s3://test/shop --encryption-key-file new --force --yes';
+  expect(await shell.run(restore, { ...env, STORE_SECRET: 'secret' })).toEqual(says(0, 'Restored'));
+  await store.closed;
+  expect(await (await open('shop', 'new key\n')).get('card')).toBe('confidential');
+});
+
+test('a command creates no mistyped bucket directory', async () => {
+  const shell = new Shell();
+  expect(await shell.run('quorate status --bucket ./typo')).toEqual(says(1, 'does not exist'));
+  expect(existsSync(shell.path('typo'))).toBe(false);
+});
+
 test("role credentials come from the application's SDK, and `--at` is checked", async () => {
   const { shell, mock, store } = await setUp();
   await store.close();
@@ -80,7 +119,11 @@ test("role credentials come from the application's SDK, and `--at` is checked", 
   const role = JSON.stringify({ ...credentials, accessKeyId: 'role-id' });
   shell.write(
     'node_modules/@aws-sdk/client-s3/index.js',
-    `exports.S3Client = class { config = { region: async () => 'eu-west-1', credentials: async () => (${role}) } };`,
+    `exports.S3Client = class {
+      constructor({ region }) {
+        this.config = { region: async () => region ?? Promise.reject(new Error('Region is missing')), credentials: async () => (${role}) };
+      }
+    };`,
   );
   expect(await restore('--at 2999-01-01T00:00Z')).toEqual(says(2, 'is in the future'));
   expect(mock.requests.at(-1)!.headers.authorization).toContain('Credential=role-id/');

@@ -1,32 +1,50 @@
 /** Runs the sample of `quorate init`, and the commands in the log and the runbook, as they are printed. */
-import { readFileSync } from 'node:fs';
+import { rmSync } from 'node:fs';
 import { expect, onTestFinished, test } from 'vitest';
 import { type Logger, silentLogger } from '../../src/ports/logger.ts';
-import { openStore } from '../../src/store.ts';
-import { startServer } from '../etcd/in-process-server.ts';
+import { openServer, readServerSettings } from '../../src/server.ts';
+import {
+  type ClusterStoreOptions,
+  type OpenStoreOptions,
+  openStore,
+  type Store,
+} from '../../src/store.ts';
+import { startMockS3 } from '../cluster/mock-s3.ts';
+import { hasEtcd } from '../etcd/etcd-process.ts';
 import { freePort, freePorts } from '../processes/ports.ts';
 import { Program } from '../processes/program.ts';
 import { patienceMs, until } from '../processes/waiting.ts';
+import { PrintedCommands } from './printed-commands.ts';
 import { Shell } from './shell.ts';
 
-const runbook = readFileSync(new URL('../../docs/runbook.md', import.meta.url), 'utf8');
-const printed = Array.from(runbook.matchAll(/^ {4,}(quorate .*)/gm), ([, command]) => command!);
-const starts = {
-  bucketStatus: 'quorate status --bucket',
-  restore: 'quorate restore --bucket',
-  serverStatus: 'quorate status --endpoints',
-  lock: 'quorate lock',
-  remove: 'quorate members remove',
-  backup: 'quorate backup --data',
-  recover: 'quorate recover',
-};
-const commands = (start: string) => printed.filter((command) => command.startsWith(start));
-const succeeds = { code: 0, text: expect.any(String) };
+type Fields = Readonly<Record<string, unknown>>;
 
-test('every complete command of the runbook is run below', () => {
-  const left = printed.filter((each) => !Object.values(starts).some((one) => each.startsWith(one)));
-  expect(left).toEqual([expect.stringMatching(/^quorate serve .*\\$/)]);
-});
+const printed = new PrintedCommands();
+const needsEtcd = 'needs the Debian packages etcd-server and etcd-client';
+const succeeds = { code: 0, text: expect.any(String) };
+const local = { listen: '127.0.0.1:0', secret: 'shared', thread: false, timeoutMs: patienceMs };
+
+async function open(options: OpenStoreOptions | ClusterStoreOptions) {
+  const store = await openStore({ ...local, logger: silentLogger, ...options } as OpenStoreOptions);
+  onTestFinished(() => store.close());
+  return store;
+}
+
+/** Adds one to a counter in a run of its own. */
+async function count(options: OpenStoreOptions | ClusterStoreOptions): Promise<number> {
+  const store = await open(options);
+  return store
+    .counter('n')
+    .add()
+    .finally(() => store.close());
+}
+
+function rejection(opening: Promise<unknown>): Promise<string> {
+  return opening.then(
+    () => expect.unreachable('the store has opened'),
+    ({ message }: Error) => message,
+  );
+}
 
 test("the printed Deployment's pods survive a deploy, and the logged restore command works in one", async () => {
   const shell = new Shell();
@@ -34,11 +52,11 @@ test("the printed Deployment's pods survive a deploy, and the logged restore com
   const sample = /needs these lines:\n((?:#.*\n)+)/.exec(text)![1]!.replace(/^#/gm, '');
   // A pod has a network of its own, but here both listeners stay on loopback. Without automatic
   // recovery, the pods wait for the operator.
-  const local = sample
+  const onLoopback = sample
     .replace('listen(env.PORT)', "listen(env.PORT, '127.0.0.1')")
     .replace('advertise:', "listen: '127.0.0.1:0', advertise:")
     .replace("recover: 'auto',", '');
-  shell.write('server.mjs', local);
+  shell.write('server.mjs', onLoopback);
   const env = { STORE_BUCKET: shell.path("the shop's bucket"), STORE_SECRET: 'a secret\n' };
   const start = async () => {
     const PORT = String(await freePort());
@@ -57,15 +75,18 @@ test("the printed Deployment's pods survive a deploy, and the logged restore com
   expect(await first.pod.end('SIGTERM'), first.pod.log).toBe(0);
   const second = await start();
   await second.ready();
-  expect(await shell.run(commands(starts.bucketStatus)[0]!, env)).toEqual(succeeds);
+  expect(await shell.run(printed.runbook('status --bucket'), env)).toEqual(succeeds);
   await second.pod.end('SIGKILL');
 
   const [stopped, waiting] = [await start(), await start()];
-  const advice = ({ log }: Program) => /run: (quorate restore (?:[^"\\]|\\.)*)"/.exec(log)?.[1];
+  const advice = ({ log }: Program) =>
+    /"(the cluster(?:[^"\\]|\\.)*run: (?:[^"\\]|\\.)*)"/.exec(log)?.[1];
   await until('the advice', () => [stopped, waiting].every(({ pod }) => advice(pod)));
   expect(await stopped.pod.end('SIGTERM'), 'a signal inside openStore').toBe(0);
-  const [dryRun, confirmed] = commands(starts.restore) as [string, string];
-  const logged: string = JSON.parse(`"${advice(waiting.pod)}"`);
+  const [dryRun, confirmed] = [/restore --bucket \S+$/, '" --yes'].map((each) =>
+    printed.runbook(each),
+  ) as [string, string];
+  const logged = printed.logged(JSON.parse(`"${advice(waiting.pod)}"`));
   for (const outcome of await Promise.all([logged, dryRun].map((each) => shell.run(each, env))))
     expect(outcome).toEqual({ code: 2, text: expect.stringContaining('Would restore') });
   expect(await shell.run(confirmed, env)).toEqual(succeeds);
@@ -82,7 +103,7 @@ test('the logged bootstrap command starts a cluster that has only DNS', async ()
   const shell = new Shell();
   let command: string | undefined;
   const warn = (_: unknown, text: string) => {
-    command ??= /quorate bootstrap .*/.exec(text)?.[0];
+    if (text.includes('quorate bootstrap')) command ??= printed.logged(text);
   };
   const logger: Logger = { ...silentLogger, warn, child: () => logger };
   const listen = `127.0.0.1:${await freePort()}`;
@@ -94,31 +115,157 @@ test('the logged bootstrap command starts a cluster that has only DNS', async ()
   await (await opening).close();
 });
 
-test("the runbook's commands for fixed members and servers work", async () => {
+test.each([
+  ['is corrupt', () => '{'],
+  ['is missing', () => undefined],
+  ['names no backup', (record: Fields) => ({ ...record, archive: 'other' })],
+  [
+    'skips the backup',
+    (record: Fields) => ({ ...record, sealed: undefined, recovery: { restores: 0 } }),
+  ],
+])('the command that a replica gives if cluster.json %s restores the store', async (_, change) => {
+  const [shell, mock] = [new Shell(), await startMockS3()];
+  onTestFinished(() => mock.close());
+  const { endpoint, objects } = mock;
+  const credentials = { accessKeyId: 'dummy-id', secretAccessKey: 'dummy-secret' };
+  const cluster = { bucket: { url: 's3://test/my shop', endpoint, credentials } };
+  await count({ dataDir: shell.path('1'), cluster });
+  const key = 'my shop/cluster.json';
+  const changed = change(JSON.parse(String(objects.get(key))));
+  if (changed === undefined) objects.delete(key);
+  else objects.set(key, Buffer.from(JSON.stringify(changed)));
+  const command = printed.logged(await rejection(open({ dataDir: shell.path('2'), cluster })));
+  // Only the application's code has the right endpoint.
+  const env = {
+    AWS_ACCESS_KEY_ID: 'a',
+    AWS_SECRET_ACCESS_KEY: 'b',
+    AWS_ENDPOINT_URL: `${endpoint}/x`,
+  };
+  expect(await shell.run(command, env)).toEqual({
+    code: 2,
+    text: expect.stringContaining('with --yes'),
+  });
+  expect(await shell.run(`${command} --yes`, env)).toEqual(succeeds);
+  expect(await count({ dataDir: shell.path('3'), cluster })).toBe(2);
+});
+
+test('the command that a diverged directory gives saves it', async () => {
   const shell = new Shell();
-  const server = await startServer();
-  onTestFinished(() => server.stop());
+  const [own, cluster] = [
+    { name: 'a', dataDir: shell.path('my data') },
+    { bucket: shell.path('b') },
+  ];
+  await count({ ...own, cluster });
+  await count(own);
+  await count({ dataDir: shell.path('other'), cluster });
+  expect(await shell.run(printed.logged(await rejection(open({ ...own, cluster }))))).toEqual(
+    succeeds,
+  );
+});
+
+test("the runbook's move to another bucket keeps every write, and retires the old one", async () => {
+  const shell = new Shell();
+  const env = { STORE_BUCKET: shell.path('old one'), NEW_BUCKET: shell.path('new one') };
+  const on = (bucket: string, name: string) => ({ dataDir: shell.path(name), cluster: { bucket } });
+  const token = (store: Store) => store.lock('l', ({ fencingToken }) => fencingToken);
+  const old = await open(on(env.STORE_BUCKET, '1'));
+  const before = await token(old);
+  await old.counter('n').add();
+  await old.close();
+  expect(await shell.run(printed.runbook('--into'), env)).toEqual({
+    code: 0,
+    text: expect.stringContaining('has every write'),
+  });
+  rmSync(`${env.STORE_BUCKET}/cluster.json@versions`, { recursive: true });
+  const moved = await open(on(env.NEW_BUCKET, '2'));
+  expect(await moved.counter('n').get()).toBe(1);
+  expect(await token(moved)).toBeGreaterThan(before);
+  expect(await rejection(open(on(env.STORE_BUCKET, '3')))).toContain('no cluster.json');
+});
+
+test('the commands for fixed members work', async () => {
+  const shell = new Shell();
   const ports = await freePorts(3);
   const peers = ['a', 'b', 'c'].map((name, at) => ({ name, address: `127.0.0.1:${ports[at]}` }));
-  const open = async (name: string) => {
-    const own = { name, dataDir: shell.path(name), secret: 'shared', logger: silentLogger };
-    const store = await openStore({ ...own, peers, timeoutMs: patienceMs });
-    onTestFinished(() => store.close());
-    return store;
-  };
-  const stores = await Promise.all(peers.map(({ name }) => open(name)));
+  const member = ({ name, address }: (typeof peers)[number]) =>
+    open({ name, dataDir: shell.path(name), listen: address, peers });
+  const stores = await Promise.all(peers.map(member));
   await stores[0]!.put('key', 'value');
   shell.write('secret', 'shared\n');
   shell.write('report.sh', '#!/bin/sh\ntest -n "$QUORATE_FENCING_TOKEN"\n');
-  const run = async (start: string): Promise<void> => {
-    const command = commands(start)[0]!
-      .replace('http://10.0.0.1:2379', server.endpoint)
+  const env = { QUORATE_MEMBER: peers[0]!.address, QUORATE_SECRET: 'shared' };
+  const run = async (text: string): Promise<void> => {
+    const command = text
       .replace('10.0.0.1:7400', peers[0]!.address)
-      .replace('DIRECTORY', 'a');
-    expect(await shell.run(command), command).toEqual(succeeds);
+      .replace(/DIRECTORY|DIR/, 'a')
+      .replace('CODE', 'no-leader');
+    expect(await shell.run(command, env), command).toEqual(succeeds);
   };
-  for (const start of [starts.serverStatus, starts.lock, starts.remove]) await run(start);
+  await run(printed.constant('quorate finalize'));
+  for (const part of ['explain', 'help', 'lock', 'members remove'])
+    await run(printed.runbook(`quorate ${part}`));
   await Promise.all(stores.map((store) => store.close()));
-  for (const start of [starts.backup, starts.recover]) await run(start);
-  expect(await (await open('a')).get('key')).toBe('value');
+  await run(printed.runbook('survivor.backup'));
+  await run(printed.runbook('quorate recover --data'));
+  await run(printed.constant('quorate recover'));
+  expect(await (await member(peers[0]!)).get('key')).toBe('value');
+});
+
+test('the commands for servers work', async (context) => {
+  context.skip(!hasEtcd(), needsEtcd);
+  const shell = new Shell();
+  const ports = await freePorts(7);
+  const url = (host: number, port: number) => `http://127.0.0.1:${ports[2 * host + port - 2381]}`;
+  const env = { ETCDCTL_API: '3', ETCDCTL_ENDPOINTS: url(1, 2379) };
+  const initial = ['a', 'b', 'c'].map((name, at) => `${name}=${url(at + 1, 2380)}`).join();
+  const start = async (name: string, at: number) => {
+    const [client, peer] = [url(at + 1, 2379), url(at + 1, 2380)];
+    const settings = await readServerSettings([
+      ...['--name', name, '--data-dir', shell.path(name), '--initial-cluster', initial],
+      ...['--listen-client-urls', client, '--advertise-client-urls', client],
+      ...['--listen-peer-urls', peer, '--initial-advertise-peer-urls', peer],
+    ]);
+    const server = await openServer(settings, { logger: silentLogger });
+    onTestFinished(() => server.close());
+    return server;
+  };
+  const servers = await Promise.all(['a', 'b', 'c'].map(start));
+  const here = (text: string) =>
+    text.replace(/http:\/\/10\.0\.0\.(\d):(\d+)/g, (_, host, port) => url(+host, +port));
+  // A cluster rejects changes until its members have been connected for a while.
+  const run = async (command: string) => {
+    const runOnce = () => shell.run(here(command), env);
+    await expect.poll(runOnce, { interval: 1_000, timeout: patienceMs }).toEqual(succeeds);
+  };
+  await run(printed.runbook('status --endpoints'));
+  await run('etcdctl put key value');
+  await run(printed.runbook('etcdctl compact').replace('REVISION', '2'));
+  await run(printed.runbook('etcdctl defrag'));
+  await run('etcdctl snapshot save saved.db');
+  await run(printed.constant('quorate snapshot').replace('FILE', 'saved.db'));
+
+  const [, id = ''] = /^(\w+), started, c,/m.exec(
+    (await shell.run('etcdctl member list', env)).text,
+  )!;
+  await servers[2]!.close();
+  await run(printed.runbook('member remove').replace('8e9e05c52164694d', id));
+  await run(printed.runbook('member add'));
+  const serve = here(printed.runbook('--initial-cluster-state')).split(' ').slice(2);
+  const repair = printed.runbook('--repair').split(' ').slice(1);
+  const fresh = new Program('c', 'dist/cli/main.js', [...repair, ...serve], '', {
+    cwd: shell.folder,
+  });
+  onTestFinished(async () => void (await fresh.end('SIGKILL')));
+  const isHealthy = () =>
+    fetch(`${url(3, 2379)}/health`).then(
+      ({ ok }) => ok,
+      () => false,
+    );
+  await until('the new server', isHealthy);
+  await run(printed.runbook('members add').replace('URL', `http://127.0.0.1:${ports[6]}`));
+});
+
+test('the tests above have run every command of the runbook and of a message', (context) => {
+  context.skip(!hasEtcd(), needsEtcd);
+  expect(printed.unused).toEqual([]);
 });

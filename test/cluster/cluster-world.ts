@@ -230,7 +230,9 @@ export class ClusterWorld {
   async #open(replica: Replica, simulated: Ports): Promise<Store> {
     const { name, abort } = replica;
     const setAside = async () => `${name}/${this.setAside.push(name)}`;
-    const ports = { ...this.portsOf(simulated), setAside };
+    const flags = ['--bucket', 'BUCKET'];
+    const openBucket = async (bucket: unknown) => ({ bucket, location: 'BUCKET', flags });
+    const ports = { ...this.portsOf(simulated), setAside, openBucket };
     replica.ports = ports;
     const { cluster, ...given } = replica.options;
     const isManaged = cluster !== undefined || !('cluster' in replica.options);

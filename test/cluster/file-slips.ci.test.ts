@@ -1,5 +1,5 @@
 /** Mistakes in `dataDir`, `secret` and the bucket's name, on real files. */
-import { existsSync, mkdirSync, readFileSync, writeFileSync } from 'node:fs';
+import { cpSync, existsSync, mkdirSync, readFileSync, symlinkSync, writeFileSync } from 'node:fs';
 import { dirname } from 'node:path';
 import { Registry } from 'prom-client';
 import { afterEach, beforeEach, expect, onTestFinished, test, vi } from 'vitest';
@@ -57,6 +57,7 @@ test.each([{}, { cluster }])(
       ...['store/index.js', 'store/data.mdb', 'store/kv/notes.txt', 'stores/modules/user.js'],
       ...['log/production.log', 'log/config.new', 'log/old/1.log'],
       ...['snapshots/home.png', 'snapshots/upload.tmp', 'snapshots/video.part'],
+      'quarantine/list.txt',
     ];
     write(files);
     const count = async (dataDir: string) => {
@@ -74,7 +75,7 @@ test.each([{}, { cluster }])(
   },
 );
 
-test.each(['vote', 'reserve', 'quarantine/list.txt'])(
+test.each(['vote', 'reserve', 'quarantine'])(
   "rejects a `dataDir` whose %s is the application's",
   async (file) => {
     write([file]);
@@ -142,4 +143,47 @@ test.each([
     code: 'invalid-config',
     message: expect.stringContaining(name),
   });
+});
+
+test('slips that need files or certificates stop a deploy, or leave it working', async () => {
+  const pem = (name: string) =>
+    readFileSync(new URL(`../ports/certificates/${name}.pem`, import.meta.url), 'utf8');
+  const own = {
+    certificate: pem('server'),
+    key: pem('server-key'),
+    authorities: [pem('authority')],
+  };
+  const tls = (change = {}) => ({ credentials: { ...own, ...change }, dialedName: 'host' });
+  let starts = 0;
+  const start = (slip = {}) =>
+    open({ name: undefined, dataDir: `data-${++starts}`, cluster, tls: tls(), ...slip });
+  let good = await start();
+  await good.counter('n').add();
+  cpSync('bucket', 'copy', { recursive: true });
+  const rejected: readonly (readonly [string, object])[] = [
+    ...[undefined, null, 5].map((dataDir) => ['dataDir', { dataDir }] as const),
+    ...[5, 's3:/shop', '$(BUCKET)', './copy'].map(
+      (bucket) => ['bucket', { cluster: { bucket } }] as const,
+    ),
+    ['`tls`', { tls: tls({ authorities: [pem('stranger')] }) }],
+    ['secret', { secret: undefined }],
+  ];
+  for (const [name, slip] of rejected)
+    await expect(start(slip), JSON.stringify(slip)).rejects.toThrow(name);
+  // Nothing tells this from a proxy in front of a dead member, so the replica only waits.
+  const opening = new AbortController();
+  const plain = start({ tls: undefined, signal: opening.signal });
+  await until('the hint', () => warnings.some((text) => text.includes('check that `tls`')));
+  opening.abort();
+  await expect(plain).rejects.toMatchObject({ code: 'aborted' });
+  symlinkSync('bucket', 'mount');
+  for (const slip of [{ dataDir: '' }, { cluster: { bucket: ' ./mount/\r\n' } }, {}]) {
+    const next = await start(slip);
+    await good.close();
+    await next.counter('n').add();
+    good = next;
+  }
+  await good.close();
+  expect(await (await start()).counter('n').get()).toBe(4);
+  expect(warnings.filter((text) => text.startsWith('founded'))).toHaveLength(1);
 });

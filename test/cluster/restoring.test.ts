@@ -1,5 +1,6 @@
 /** What an operator's restore starts from, and when it refuses. */
 import { expect, test } from 'vitest';
+import { encodeJson } from '../../src/base/json-bytes.ts';
 import type { Position } from '../../src/cluster/messages.ts';
 import { recordKey } from '../../src/cluster/record.ts';
 import { bestSurvivor, type Survivor } from '../../src/cluster/survivors.ts';
@@ -120,6 +121,36 @@ test('a damaged record is replaced only by force', async () => {
   await cluster.run(cluster.restore({ force: true }));
   await cluster.scaleUp(1);
   expect(await add(cluster)).toBe(2);
+});
+
+test.each([
+  ['the backup', 0, 'archive'],
+  ['the backup after a restore', 1, 'archive'],
+  ["a restore's source", 2, 'recovery'],
+] as const)('a flipped bit in the id of %s loses nothing', async (_, restores, field) => {
+  const cluster = await started(1);
+  const flip = (id: string) => String.fromCharCode(id.charCodeAt(0) ^ 1) + id.slice(1);
+  let writes = 1;
+  for (let at = 0; at < restores; at++) {
+    cluster.kill(cluster.running[0]!);
+    await cluster.run(cluster.restore());
+    if (at > 0) break;
+    await cluster.scaleUp(1);
+    writes = await add(cluster);
+    await cluster.pass(2_000);
+  }
+  if (field === 'archive') await cluster.run(cluster.stop(cluster.running[0]!));
+  const { archive, recovery } = cluster.record!;
+  const changed =
+    field === 'archive' ? flip(archive) : { ...recovery, archive: flip(recovery!.archive!) };
+  const bytes = encodeJson({ ...cluster.record, [field]: changed });
+  cluster.bucket.memory.objects.set(recordKey, { bytes, version: 'flipped' });
+  const rejected = cluster.start();
+  await expect(cluster.run(rejected.opened)).rejects.toThrow('quorate restore --bucket');
+  cluster.kill(rejected);
+  expect(await cluster.run(cluster.restore())).toMatchObject({ source: 'backup' });
+  await cluster.scaleUp(1);
+  expect(await add(cluster)).toBe(writes + 1);
 });
 
 test('a restore of an empty bucket creates nothing', async () => {

@@ -1,5 +1,7 @@
 /** A slip in the configuration either works, or fails before readiness and names the option. */
 import { describe, expect, test } from 'vitest';
+import { QuorateError } from '../../src/base/errors.ts';
+import { requestBootstrap } from '../../src/cluster/directory.ts';
 import type { ClusterOptions } from '../../src/cluster/options.ts';
 import { ClusterWorld, type Replica, type ReplicaOptions } from './cluster-world.ts';
 import { SimulatedBucket } from './simulated-bucket.ts';
@@ -34,6 +36,7 @@ const rows: (readonly [string, unknown, ReplicaOptions])[] = [
   ...[undefined, '', null].map(
     (bucket) => ['bucket', bucket, { cluster: { ...usual, bucket } }] as const,
   ),
+  // A mistyped or changed bucket, `dataDir` and `tls` need real files: see file-slips.ci.test.ts.
   ...slips('other', true).map((secret) => ['secret', secret, { cluster: usual, secret }] as const),
   ...['', null, 'yes', {}].map((tls) => ['tls', tls, { cluster: usual, tls }] as const),
 ] as never;
@@ -122,6 +125,39 @@ describe('encryption keys', () => {
     await one(cluster, withKeys(['new']));
   });
 
+  test.each([1, 2])('wait for a client that may be promoted (seed %i)', async (seed) => {
+    const cluster = new ClusterWorld(seed);
+    const single = (encryptionKey: string[]) => ({
+      cluster: { voters: 1, standbys: 0, probationMs: 0, encryptionKey },
+    });
+    const old = await one(cluster, single(['old']));
+    await add(cluster, old);
+    const fresh = await one(cluster, single(['new', 'old']));
+    await cluster.pass(130 * seed);
+    const client = await one(cluster, single(['old']));
+    await cluster.run(cluster.stop(old));
+    expect(fresh.member).toBeDefined();
+    await add(cluster, fresh);
+    await cluster.pass(3_000);
+    await cluster.run(cluster.stop(fresh));
+    await add(cluster, client);
+    await expectWhole(cluster, client, 3);
+  });
+
+  test('that two deploys add wait until only one of them is left', async () => {
+    const cluster = new ClusterWorld();
+    const plain = await one(cluster);
+    const first = await one(cluster, withKeys(['first']));
+    const second = await one(cluster, withKeys(['second']));
+    for (const leaving of [plain, first]) {
+      await cluster.run(cluster.stop(leaving));
+      await add(cluster, second);
+      await cluster.pass(3_000);
+    }
+    await expectWhole(cluster, second, 2);
+    expect(await attempt(cluster, 'encryptionKey', withKeys(['first']))).toBeUndefined();
+  });
+
   test('are checked before a member resumes on its volume', async () => {
     const cluster = new ClusterWorld();
     const first = await one(cluster, withKeys(['old']));
@@ -133,6 +169,82 @@ describe('encryption keys', () => {
       },
     );
   });
+});
+
+describe('with DNS, a replica without the bucket', () => {
+  const [both, dnsOnly] = [{ cluster: { dns: 'web' } }, { cluster: { dns: 'web', bucket: '' } }];
+
+  test('is rejected, also on the volume of the last one', async () => {
+    const cluster = new ClusterWorld();
+    const first = await one(cluster, both);
+    expect(await attempt(cluster, 'cluster.bucket', dnsOnly)).toBeUndefined();
+    await cluster.run(cluster.stop(first));
+    await expect(cluster.run(cluster.start(dnsOnly, first).opened)).rejects.toThrow(
+      'cluster.bucket',
+    );
+  });
+
+  test('is admitted while a deploy that adds the bucket is rolled back', async () => {
+    const cluster = new ClusterWorld();
+    const old = cluster.start(dnsOnly);
+    await cluster.until(() => old.ports !== undefined);
+    await cluster.run(requestBootstrap(old.ports!));
+    await cluster.run(old.opened);
+    await one(cluster, both);
+    await one(cluster, dnsOnly);
+    await cluster.run(cluster.stop(old));
+    expect(await add(cluster, await one(cluster, dnsOnly))).toBe(1);
+  });
+});
+
+test('a replica joins through a bucket that takes one change a second to a key', async () => {
+  const cluster = new ClusterWorld();
+  const of = cluster.bucket.of.bind(cluster.bucket);
+  const changedMs = new Map<string, number>();
+  const throttled = async <Value>(key: string, change: () => Promise<Value>) => {
+    if (cluster.world.nowMs - (changedMs.get(key) ?? -1_000) < 1_000) throw new Error('429');
+    changedMs.set(key, cluster.world.nowMs);
+    return change();
+  };
+  cluster.bucket.of = (host, clock) => {
+    const bucket = of(host, clock);
+    return {
+      ...bucket,
+      put: (key, bytes) => throttled(key, () => bucket.put(key, bytes)),
+      delete: (key) => throttled(key, () => bucket.delete(key)),
+    };
+  };
+  await one(cluster);
+  await one(cluster);
+  expect([...cluster.bucket.memory.objects.keys()].join()).not.toContain('probe/');
+});
+
+test('a replica proves its bucket although a connection takes half a second', async () => {
+  const cluster = new ClusterWorld();
+  await one(cluster);
+  const portsOf = cluster.portsOf.bind(cluster);
+  cluster.portsOf = (simulated) => {
+    const { streams, ...ports } = portsOf(simulated);
+    const connect: typeof streams.connect = (target, answer) => {
+      let cancel = ports.clock.after(500, () => {
+        cancel = streams.connect(target, answer);
+      });
+      return () => cancel();
+    };
+    return { ...ports, streams: { ...streams, connect } };
+  };
+  await one(cluster, { cluster: { role: 'client' } });
+});
+
+test('only a client starts if its bucket rejects uploads', async () => {
+  const cluster = new ClusterWorld();
+  const { ports } = await one(cluster);
+  const bucket = {
+    ...cluster.bucket.of('other', ports!.clock),
+    put: () => Promise.reject(new QuorateError('bucket-rejected', 'AccessDenied')),
+  };
+  expect(await attempt(cluster, 'AccessDenied', { cluster: { bucket } })).toBeUndefined();
+  await one(cluster, { cluster: { bucket, role: 'client' } });
 });
 
 describe('a copy of the bucket', () => {

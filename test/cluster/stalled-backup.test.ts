@@ -1,5 +1,7 @@
 /** A backup that has stalled is reported everywhere, and takes no replica out of service. */
 import { expect, test } from 'vitest';
+import { encodeJson } from '../../src/base/json-bytes.ts';
+import { recordKey } from '../../src/cluster/record.ts';
 import { ClusterWorld } from './cluster-world.ts';
 
 test('the status and the health of every role name the cause, until the backup catches up', async () => {
@@ -18,4 +20,13 @@ test('the status and the health of every role name the cause, until the backup c
   cluster.bucket.cutOff.clear();
   await cluster.pass(5_000);
   expect(await health()).toEqual([ok, ok, ok]);
+});
+
+test("the cause is given if another store's record keeps the backup from running", async () => {
+  const cluster = new ClusterWorld();
+  const [replica] = await cluster.scaleUp(1);
+  const bytes = encodeJson({ ...cluster.record, storeId: 'other', clusterId: 1 });
+  cluster.bucket.memory.objects.set(recordKey, { bytes, version: 'other' });
+  await cluster.pass(20_000);
+  expect((await cluster.run(replica!.store!.health())).warning).toContain('different cluster');
 });

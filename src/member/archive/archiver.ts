@@ -282,8 +282,8 @@ class ArchiverRun {
     const everyMs = Math.min(max, Math.max(min, retentionMs / 4));
     let swept: string | undefined;
     let warnedMs = -Infinity;
-    // Run the first cleanup early, because a cluster may never stay up for a whole interval.
-    for (let delayMs = min; !this.#stopped.aborted; delayMs = everyMs) {
+    // Run the first cleanup at once, because every run may be short and end in a crash.
+    for (let delayMs = 0; !this.#stopped.aborted; delayMs = everyMs) {
       try {
         await objects.sleep(delayMs);
         swept = await deleteExpired(objects, retentionMs, swept);

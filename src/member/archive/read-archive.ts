@@ -19,8 +19,6 @@ export interface ArchivedState {
   readonly ends: readonly (ArchivedGroup & { readonly term: number })[];
   /** When the last included change was made. */
   readonly timeMs: number;
-  /** Whether earlier runs were too short to upload the snapshot that was due. */
-  readonly isOverdue: boolean;
 }
 
 /** The latest time that a `Date` can represent. */
@@ -48,7 +46,6 @@ export async function readArchive(
     source: archiveSource(objects, plan),
     groups: snapshot.groups.map(({ head }, at) => ({ name: head.name, index: ends[at]!.index })),
     ends: snapshot.groups.map(({ head }, at) => ({ name: head.name, ...ends[at]! })),
-    isOverdue: plan.isOverdue === true,
     timeMs: changedMs > 0 ? changedMs : snapshot.timeMs,
   };
 }

@@ -7,7 +7,6 @@ import { findLogEnd, listSnapshots } from './listing.ts';
 import { readManifest, type Snapshot, type SnapshotGroup, tracksOf } from './manifest.ts';
 import { type Objects, prefetched } from './objects.ts';
 import { commandTimeMs, readEntry, readSegment, type Segment } from './segment.ts';
-import { isSnapshotOverdue } from './snapshot-schedule.ts';
 
 /** Where a restored group's log ends. */
 export interface GroupEnd {
@@ -23,8 +22,6 @@ export interface RestorePlan {
   readonly ends: readonly GroupEnd[];
   /** The last segment that the plan is based on. */
   readonly sequence: number;
-  /** Whether the log has long outgrown its snapshot. */
-  readonly isOverdue?: boolean;
 }
 
 /** A segment without its tracks, which take much memory if there are many groups. */
@@ -125,7 +122,7 @@ export async function planRestore(
     const { index, term, changedMs } = tracks[at]!;
     return index > end.index ? { index, term, changedMs: Math.max(changedMs, end.changedMs) } : end;
   });
-  return { snapshot, log, ends, sequence: last, isOverdue: isSnapshotOverdue(snapshot, head) };
+  return { snapshot, log, ends, sequence: last };
 }
 
 async function planAt(

@@ -4,25 +4,32 @@ import path from 'node:path';
 import type { Bucket, BucketOptions } from '../../ports/bucket.ts';
 import { packageRequire } from '../package-require.ts';
 import { systemCode } from '../system-errors.ts';
+import { ambientRegion } from './s3-settings.ts';
 
 type Spec = string | BucketOptions | Bucket;
 
-/** Adds the SDK to an `s3://` URL, unless the environment has an access key or there is no SDK. */
-export function withApplicationSdk(
+/** Adds the SDK to an S3 bucket, unless that or the environment has credentials, or there is no SDK. */
+export async function withApplicationSdk(
   spec: Spec,
   env: Readonly<Record<string, string | undefined>>,
   directory = process.cwd(),
-): Spec {
-  if (typeof spec !== 'string' || !/^\s*s3:/i.test(spec)) return spec;
+): Promise<Spec> {
+  const given: BucketOptions = typeof spec === 'string' ? { url: spec } : Object(spec);
+  if (!/^\s*s3:/i.test(given.url) || given.credentials || given.client) return spec;
   if (env.AWS_ACCESS_KEY_ID?.trim() || env.AWS_SECRET_ACCESS_KEY?.trim()) return spec;
   const requires = [createRequire(path.join(directory, 'package.json')), packageRequire()];
   const load = (name: string) => requires.find((each) => canResolve(each, name))?.(name);
   const s3 = load('@aws-sdk/client-s3');
-  if (s3 !== undefined) return { url: spec, client: new s3.S3Client({}) };
+  if (s3 !== undefined) {
+    // The SDK has no default region, and the application may set its own in code.
+    const region =
+      given.region ?? (await new s3.S3Client({}).config.region().catch(() => ambientRegion(env)));
+    return { ...given, client: new s3.S3Client({ region }) };
+  }
   const provider =
     load('@aws-sdk/credential-providers')?.fromNodeProviderChain ??
     load('@aws-sdk/credential-provider-node')?.defaultProvider;
-  return provider === undefined ? spec : { url: spec, credentials: provider() };
+  return provider === undefined ? spec : { ...given, credentials: provider() };
 }
 
 function canResolve({ resolve }: NodeJS.Require, name: string): boolean {

@@ -1,7 +1,8 @@
 /** Opens the bucket that `cluster.bucket` describes. */
-import { statSync } from 'node:fs';
+import { existsSync, statSync } from 'node:fs';
 import path from 'node:path';
 import { fileURLToPath } from 'node:url';
+import { QuorateError } from '../../base/errors.ts';
 import { wrongValue } from '../../base/known-options.ts';
 import {
   type Bucket,
@@ -19,7 +20,7 @@ const memberFolders = ['log', 'snapshots', 'store', 'stores'];
 /**
  * Creates a directory if it is missing. Sends no request to an S3-compatible store.
  * @param dataDir the member's directory, whose own folders cannot hold a bucket
- * @throws QuorateError `invalid-config`, `bucket-failed`, `bucket-rejected`
+ * @throws QuorateError `invalid-config`, `file-not-found`, `bucket-failed`, `bucket-rejected`
  */
 export async function openBucket(
   spec: string | BucketOptions | Bucket,
@@ -31,6 +32,11 @@ export async function openBucket(
     if (/^s3:/i.test(text)) return openS3({ url: text });
     const location = pathOf(text);
     checkBareName(text, location, use);
+    if (use.mustExist && !existsSync(location))
+      throw new QuorateError(
+        'file-not-found',
+        `the bucket ${location} does not exist: check its path`,
+      );
     return openDirectory(location, dataDir);
   }
   if (typeof spec !== 'object' || spec === null)
@@ -44,7 +50,8 @@ export async function openBucket(
 async function openS3(options: BucketOptions): Promise<OpenedBucket> {
   const settings = await s3Settings(options, process.env);
   const { S3Bucket } = await import('./s3-bucket.ts');
-  return { bucket: new S3Bucket(settings), location: settings.location };
+  const { location, flags } = settings;
+  return { bucket: new S3Bucket(settings), location, flags: ['--bucket', location, ...flags] };
 }
 
 /** A mistyped URL must not become a local directory, where each replica would start its own cluster. */
@@ -92,5 +99,6 @@ async function openDirectory(location: string, dataDir?: string): Promise<Opened
       `the bucket ${location} is in the member's own "${folder}" folder, which may be emptied: use a directory outside \`dataDir\``,
     );
   }
-  return { bucket: await DirectoryBucket.open(location), location, isDirectory: true };
+  const bucket = await DirectoryBucket.open(location);
+  return { bucket, location, flags: ['--bucket', location], isDirectory: true };
 }

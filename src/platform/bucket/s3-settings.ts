@@ -14,6 +14,8 @@ export interface S3Settings {
   readonly base: string;
   /** Whether the bucket is in a custom endpoint's path only because no setting said otherwise. */
   readonly isPathStyleAssumed: boolean;
+  /** The flags of `quorate restore` for the settings that its environment may lack. */
+  readonly flags: readonly string[];
   /** Empty, or ends in a slash. */
   readonly prefix: string;
   readonly region: string;
@@ -95,15 +97,18 @@ async function setting(config: ClientConfig | undefined, name: string): Promise<
   }
 }
 
+export function ambientRegion(env: Environment): string {
+  return firstText(env.AWS_REGION, env.AWS_DEFAULT_REGION) ?? 'us-east-1';
+}
+
 async function regionOf(
   options: BucketOptions,
   config: ClientConfig | undefined,
   env: Environment,
 ): Promise<string> {
   const region =
-    firstText(options.region) ??
-    firstText(await setting(config, 'region'), env.AWS_REGION, env.AWS_DEFAULT_REGION, 'us-east-1');
-  if (/^[\w-]+$/.test(region!)) return region!;
+    firstText(options.region) ?? firstText(await setting(config, 'region')) ?? ambientRegion(env);
+  if (/^[\w-]+$/.test(region)) return region;
   throw invalidBucket(`the bucket's region is ${JSON.stringify(region)}: use one like "eu-west-1"`);
 }
 
@@ -111,7 +116,7 @@ async function baseOf(
   options: BucketOptions,
   { name, region, config }: { name: string; region: string; config: ClientConfig | undefined },
   env: Environment,
-): Promise<Pick<S3Settings, 'base' | 'isPathStyleAssumed'>> {
+): Promise<Pick<S3Settings, 'base' | 'isPathStyleAssumed' | 'flags'>> {
   const endpoint = firstText(options.endpoint);
   const ofClient = endpoint === undefined ? await clientEndpoint(config) : undefined;
   const custom = endpoint ?? ofClient ?? firstText(env.AWS_ENDPOINT_URL_S3, env.AWS_ENDPOINT_URL);
@@ -130,7 +135,13 @@ async function baseOf(
   const base = isPathStyle
     ? `${url.origin}${path}/${name}`
     : `${url.protocol}//${name}.${url.host}${path}`;
-  return { base, isPathStyleAssumed };
+  const isCoded = (options.forcePathStyle ?? config) !== undefined;
+  const flags = [
+    ...((endpoint ?? ofClient) === undefined ? [] : ['--s3-endpoint', url.origin + path]),
+    ...(region === ambientRegion(env) ? [] : ['--s3-region', region]),
+    ...(isCoded && fitsHost && custom ? ['--s3-style', isPathStyle ? 'path' : 'host'] : []),
+  ];
+  return { base, isPathStyleAssumed, flags };
 }
 
 function pathStyleOption({ forcePathStyle }: BucketOptions): boolean | undefined {

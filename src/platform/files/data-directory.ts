@@ -25,7 +25,8 @@ const voteUnitBytes = 4096;
 export function foreignFile(directory: string): string | undefined {
   const exists = (name: string) => fs.existsSync(join(directory, name));
   if (exists('identity') || exists('cluster/state.json')) return undefined;
-  const vote = exists('vote') ? fs.statSync(join(directory, 'vote')) : undefined;
+  const stat = (name: string) => (exists(name) ? fs.statSync(join(directory, name)) : undefined);
+  const vote = stat('vote');
   if (vote?.isFile() && vote.size % voteUnitBytes === 0) return undefined;
-  return ['vote', 'reserve', 'quarantine'].find(exists);
+  return stat('quarantine')?.isFile() ? 'quarantine' : ['vote', 'reserve'].find(exists);
 }

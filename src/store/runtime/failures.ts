@@ -1,5 +1,8 @@
 /** Classifies errors by what a retry can achieve. */
 import { type ErrorCode, QuorateError } from '../../base/errors.ts';
+import { isQuorateError } from '../../base/has-code.ts';
+
+export { hasCode, isQuorateError } from '../../base/has-code.ts';
 
 const transient: ReadonlySet<ErrorCode> = new Set<ErrorCode>([
   'no-leader',
@@ -46,15 +49,6 @@ const rejections: ReadonlySet<ErrorCode> = new Set<ErrorCode>([
   'subscriber-behind',
 ]);
 
-/** A handler can throw anything, and `instanceof` itself throws for a revoked Proxy. */
-export function isQuorateError(error: unknown): error is QuorateError {
-  try {
-    return error instanceof QuorateError;
-  } catch {
-    return false;
-  }
-}
-
 /** The `cause` of an error. Calls no getter, and never throws. */
 export function ownCauseOf(error: unknown): unknown {
   try {
@@ -79,10 +73,6 @@ export function isTransient(error: unknown): boolean {
  */
 export function isRejection(error: unknown): boolean {
   return !isQuorateError(error) || rejections.has(error.code);
-}
-
-export function hasCode(error: unknown, code: ErrorCode): error is QuorateError {
-  return isQuorateError(error) && error.code === code;
 }
 
 export function mayBeApplied(error: unknown): boolean {
