@@ -28,6 +28,8 @@ export const operatorUsage = `  --endpoints URL,…      Quorate or etcd servers
   --timeout 5s           request timeout
   --json                 print JSON`;
 
+const downAdvice =
+  "The store was not shut down. If its replicas are gone, new ones with recover: 'auto' bring it back within two leases. Otherwise, quorate restore with the same --bucket shows what a restore would lose";
 const timeoutDefault = '5s';
 const endpointsDefault = '127.0.0.1:2379';
 /** Short, so that a dead process's lock is released soon. */
@@ -53,7 +55,7 @@ export async function asOperator<Own extends FlagKinds>(
   try {
     return await work(operator, { flags, positionals: given.positionals });
   } catch (error) {
-    throw withHint(withCause(error), flags);
+    throw withHint(withCause(error, flags), flags);
   } finally {
     await operator.close();
   }
@@ -159,9 +161,11 @@ function withHint(error: unknown, flags: Flags<Record<never, never>>): unknown {
 }
 
 /** Adds the underlying cause to a timeout error, which says little by itself. */
-function withCause(error: unknown): unknown {
+function withCause(error: unknown, { bucket }: Flags<Record<never, never>>): unknown {
   if (!(error instanceof QuorateError) || error.code !== 'timeout') return error;
   const { cause, message, maybeApplied } = error;
   if (!(cause instanceof Error)) return error;
-  return new QuorateError('timeout', `${message}: ${cause.message}`, { cause, maybeApplied });
+  const isDown = bucket !== undefined && /^(connection|host)-/.test(Object(cause).code);
+  const text = `${message}: ${cause.message}${isDown ? `. ${downAdvice}` : ''}`;
+  return new QuorateError('timeout', text, { cause, maybeApplied });
 }

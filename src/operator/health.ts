@@ -66,10 +66,17 @@ export async function checkHealth(
   } catch (error) {
     if (!(error instanceof QuorateError)) throw error;
     if (!inconclusive.has(error.code))
-      problems.push(`a test write failed: ${error.message} (${error.code})`);
+      problems.push(`a test write failed: ${reasonOf(error)} (${error.code})`);
     else if (!hasQuorum(members)) problems.push('a majority of the voters is unreachable');
   }
   return { healthy: problems.length === 0, problems, members };
+}
+
+/** A timeout says little without the reason of its last attempt. */
+function reasonOf({ code, message, cause }: QuorateError): string {
+  if (code !== 'timeout' || !(cause instanceof QuorateError)) return message;
+  const reason = reasonOf(cause);
+  return message.includes(reason) ? message : `${message}: ${reason}`;
 }
 
 function hasQuorum(members: readonly OperatedMember[]): boolean {

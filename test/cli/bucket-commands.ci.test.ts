@@ -1,6 +1,7 @@
 /** `quorate backup` and `quorate restore` with `--bucket`, against an S3 mock. */
 import { existsSync } from 'node:fs';
 import { expect, onTestFinished, test } from 'vitest';
+import type { ClusterOptions } from '../../src/cluster/options.ts';
 import { silentLogger as logger } from '../../src/ports/logger.ts';
 import { openStore } from '../../src/store.ts';
 import { type Fault, s3Error, startMockS3 } from '../cluster/mock-s3.ts';
@@ -15,12 +16,12 @@ async function setUp() {
   onTestFinished(() => mock.close());
   const { endpoint } = mock;
   let replicas = 0;
-  const open = async (prefix: string, encryptionKey = 'key\n') => {
+  const open = async (prefix: string, encryptionKey = 'key\n', more: ClusterOptions = {}) => {
     const bucket = { url: `s3://test/${prefix}`, endpoint, credentials };
     const store = await openStore({
       ...{ dataDir: shell.path(`data-${++replicas}`), listen: '127.0.0.1:0', secret: 'secret\n' },
       ...{ logger, thread: false, timeoutMs: patienceMs },
-      cluster: { bucket, encryptionKey },
+      cluster: { bucket, encryptionKey, ...more },
     });
     onTestFinished(() => store.close());
     return store;
@@ -146,4 +147,22 @@ test('`quorate status` fails with the cause while the backup is stalled', async 
   });
   isDenied = false;
   expect(status).toEqual({ code: 1, text: expect.stringMatching(/is unhealthy: .*AccessDenied/) });
+});
+
+test('`quorate status` names the lease while that pauses the store', async () => {
+  const { shell, mock, open, env } = await setUp();
+  const store = await open('leased', 'key', { recover: 'auto', leaseMs: 2_000 });
+  let isDown = true;
+  const failWrites: Fault = (response, serve, { method }) => {
+    mock.faults.push(failWrites);
+    return isDown && method === 'PUT' ? s3Error(503, 'SlowDown')(response) : serve();
+  };
+  mock.faults.push(...Array(50).fill(failWrites));
+  await until('the pause', async () => !(await store.health()).ok);
+  const status = await shell.run('quorate status --bucket s3://test/leased --timeout 1s', {
+    ...env,
+    STORE_SECRET: 'secret',
+  });
+  isDown = false;
+  expect(status).toEqual({ code: 1, text: expect.stringMatching(/a test write failed: .* lease/) });
 });

@@ -77,11 +77,13 @@ test("the printed Deployment's pods survive a deploy, and the logged restore com
   await second.ready();
   expect(await shell.run(printed.runbook('status --bucket'), env)).toEqual(succeeds);
   await second.pod.end('SIGKILL');
+  const down = shell.run(printed.runbook('status --bucket'), env);
 
   const [stopped, waiting] = [await start(), await start()];
   const advice = ({ log }: Program) =>
     /"(the cluster(?:[^"\\]|\\.)*run: (?:[^"\\]|\\.)*)"/.exec(log)?.[1];
   await until('the advice', () => [stopped, waiting].every(({ pod }) => advice(pod)));
+  expect(await down).toEqual({ code: 1, text: expect.stringContaining('restore would lose') });
   expect(await stopped.pod.end('SIGTERM'), 'a signal inside openStore').toBe(0);
   const [dryRun, confirmed] = [/restore --bucket \S+$/, '" --yes'].map((each) =>
     printed.runbook(each),
