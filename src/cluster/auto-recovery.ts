@@ -8,11 +8,11 @@
 import type { CancelSignal } from '../base/cancel-signal.ts';
 import { fenceArchive } from '../member/archive/read-archive.ts';
 import type { Logger } from '../ports/logger.ts';
+import { sleep } from '../ports/sleep.ts';
 import { findBackup } from './bucket-backup.ts';
 import { hasExpired, type LeaseWatch, renewalsPerLease, watched } from './lease.ts';
 import { messageOf, Notices, restoreAdvice } from './notices.ts';
 import { planRestore, type RestoreInit } from './operator-restore.ts';
-import { sleep } from './pacer.ts';
 import type { ClusterRecord } from './record.ts';
 import { hasSameLease, recordState, revoked } from './record-changes.ts';
 import { bestSurvivor, findSurvivors } from './survivors.ts';

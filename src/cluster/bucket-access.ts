@@ -4,7 +4,8 @@ import { QuorateError } from '../base/errors.ts';
 import { hexOf } from '../base/hex.ts';
 import type { Archive } from '../member/archive/archive.ts';
 import type { Bucket, BucketRequestOptions, OpenedBucket } from '../ports/bucket.ts';
-import { sleep, withTimeout } from './pacer.ts';
+import { sleep } from '../ports/sleep.ts';
+import { withTimeout } from './pacer.ts';
 
 const requestMsMax = 10_000;
 /** The pauses between the attempts of a probe's step. Some stores take one write a second to a key. */

@@ -6,8 +6,8 @@ import { currentKeyId } from '../member/archive/object-format.ts';
 import { Objects } from '../member/archive/objects.ts';
 import { type ArchivedState, readArchive } from '../member/archive/read-archive.ts';
 import { readSegment } from '../member/archive/segment.ts';
+import { sleep } from '../ports/sleep.ts';
 import { renewalsPerLease } from './lease.ts';
-import { sleep } from './pacer.ts';
 import {
   type ClusterRecord,
   firstRecord,

@@ -1,10 +1,10 @@
 /** How a closing member gets out of the cluster: it is removed, keeps its vote on its volume, or seals. */
 import { QuorateError } from '../base/errors.ts';
 import type { Clock } from '../ports/clock.ts';
+import { sleep } from '../ports/sleep.ts';
 import type { MemberControl } from './member-control.ts';
 import type { Verdict } from './messages.ts';
 import { messageOf } from './notices.ts';
-import { sleep } from './pacer.ts';
 
 export interface DepartureInit {
   readonly member: MemberControl;

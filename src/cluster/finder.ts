@@ -8,13 +8,13 @@ import { hasCode } from '../base/has-code.ts';
 import { hexOf } from '../base/hex.ts';
 import type { Logger } from '../ports/logger.ts';
 import type { Ports } from '../ports/ports.ts';
+import { sleep } from '../ports/sleep.ts';
 import { configuredEndpoints, mergeEndpoints, resolveDns } from './addresses.ts';
 import { applyEveryMs } from './applicants.ts';
 import { keyIdsOf } from './backup-keys.ts';
 import { type Access, ClusterConnection } from './cluster-connection.ts';
 import type { Application, Verdict } from './messages.ts';
 import type { ClusterMemberOptions, ClusterSettings } from './options.ts';
-import { sleep } from './pacer.ts';
 import type { Endpoint, RecordRepository } from './record.ts';
 
 export interface FinderInit {

@@ -5,10 +5,11 @@
 import { CancelController } from '../base/cancel-signal.ts';
 import type { Archiver } from '../member/archive/archiver.ts';
 import type { Ports } from '../ports/ports.ts';
+import { sleep } from '../ports/sleep.ts';
 import type { MemberControl } from './member-control.ts';
 import type { FlushProgress } from './messages.ts';
 import { messageOf } from './notices.ts';
-import { sleep, withTimeout } from './pacer.ts';
+import { withTimeout } from './pacer.ts';
 
 /** Shorter than the timeout of a forwarded request. */
 const responseMsMax = 700;

@@ -1,8 +1,9 @@
 /** A member's side of the lease: keeps its share current, and says whether it may serve. See lease.ts. */
 import type { Clock } from '../ports/clock.ts';
+import { sleep } from '../ports/sleep.ts';
 import { type Grant, renewalsPerLease } from './lease.ts';
 import type { MemberControl } from './member-control.ts';
-import { Pacer, sleep } from './pacer.ts';
+import { Pacer } from './pacer.ts';
 
 export interface ShareInit {
   readonly member: MemberControl;

@@ -13,6 +13,7 @@ import type { ManagedStatus, MemberManager } from '../member/cluster/manager.ts'
 import type { Member } from '../member/member.ts';
 import type { RequestOptions } from '../member/requests.ts';
 import type { Ports } from '../ports/ports.ts';
+import { sleep } from '../ports/sleep.ts';
 import { NO_MEMBER } from '../raft/entry.ts';
 import { lookForProbe } from './bucket-check.ts';
 import { Coordinator } from './coordinator.ts';
@@ -31,7 +32,7 @@ import {
 import { registerMetrics } from './metrics.ts';
 import { messageOf, Notices, notLeftWarning } from './notices.ts';
 import type { ClusterSettings } from './options.ts';
-import { Pacer, sleep } from './pacer.ts';
+import { Pacer } from './pacer.ts';
 import type { ClusterRecord, RecordRepository } from './record.ts';
 import { answerRelay } from './record-relay.ts';
 import { prepareSeal, reportUnsealed } from './sealing.ts';

@@ -1,6 +1,7 @@
 /** The waits of a polling loop, which can be cut short. */
 import { CancelController, type CancelSignal, whenFired } from '../base/cancel-signal.ts';
 import { type Clock, timerDelayMsMax } from '../ports/clock.ts';
+import { sleep } from '../ports/sleep.ts';
 
 export class Pacer {
   readonly #clock: Clock;
@@ -22,24 +23,6 @@ export class Pacer {
   wake(): void {
     this.#woken.fire(undefined);
   }
-}
-
-/** Resolves after the delay, or when one of the signals fires. */
-export function sleep(
-  clock: Clock,
-  delayMs: number,
-  signals: readonly (CancelSignal | undefined)[],
-): Promise<void> {
-  return new Promise((resolve) => {
-    const cancel = clock.after(Math.min(Math.max(0, delayMs), timerDelayMsMax), () => {
-      unlisten();
-      resolve();
-    });
-    const unlisten = whenFired(signals, () => {
-      cancel();
-      resolve();
-    });
-  });
 }
 
 /** Runs `work` with a signal that fires after the timeout, or with `parent`. */

@@ -11,6 +11,7 @@ import { QuorateError } from '../base/errors.ts';
 import type { Identity } from '../engine/log/identity.ts';
 import type { Member } from '../member/member.ts';
 import type { Tuning } from '../member/startup-options.ts';
+import { sleep } from '../ports/sleep.ts';
 import { configuredEndpoints } from './addresses.ts';
 import { Admission } from './admission.ts';
 import { applyEveryMs } from './applicants.ts';
@@ -26,7 +27,6 @@ import type { MemberControl } from './member-control.ts';
 import type { Verdict } from './messages.ts';
 import { downAdvice, messageOf, Notices, notLeftWarning, shellWord } from './notices.ts';
 import { openOwnMember } from './open-own-member.ts';
-import { sleep } from './pacer.ts';
 import {
   type ClusterRecord,
   isRunning,

@@ -7,11 +7,12 @@
  */
 import type { CancelSignal } from '../base/cancel-signal.ts';
 import type { Ports } from '../ports/ports.ts';
+import { sleep } from '../ports/sleep.ts';
 import type { ReplicaDirectory } from './directory.ts';
 import { type ExpiryInit, expireBackups } from './expiry.ts';
 import type { MemberControl } from './member-control.ts';
 import { messageOf } from './notices.ts';
-import { sleep, withTimeout } from './pacer.ts';
+import { withTimeout } from './pacer.ts';
 import type { ClusterRecord, RecordChange, RecordRepository, Seal } from './record.ts';
 import { sealed } from './record-changes.ts';
 

@@ -15,6 +15,7 @@ import { openMemberOn } from '../member/open-member.ts';
 import { type MemberOptions, memberOptionNames } from '../member/options.ts';
 import type { Tuning } from '../member/startup-options.ts';
 import type { Ports } from '../ports/ports.ts';
+import { sleep } from '../ports/sleep.ts';
 import { embeddedRequestBytesMax } from '../primitives/native/protocol.ts';
 import type { Backend } from './backends/backend.ts';
 import { KvBackend } from './backends/kv-backend.ts';
@@ -177,7 +178,7 @@ async function whenUnlocked<Opened>(
     }
     if (attempt === 1)
       logger.info({ dataDir }, 'waiting for another process to release the data directory');
-    await new Promise<void>((resolve) => void ports.clock.after(directoryPollMs, resolve));
+    await sleep(ports.clock, directoryPollMs);
   }
 }
 

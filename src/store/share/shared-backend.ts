@@ -5,6 +5,7 @@
  * The last store must shut the backend down permanently. So a closing store is finished only when
  * an owner that is not closing has let it leave, or when it has been the owner itself.
  */
+
 import { CancelController, type CancelSignal, whenFired } from '../../base/cancel-signal.ts';
 import { QuorateError } from '../../base/errors.ts';
 import {
@@ -14,6 +15,7 @@ import {
   restoredError,
 } from '../../cluster/history.ts';
 import type { LocalLink, Ownership, SharedDirectory } from '../../ports/shared-directory.ts';
+import { sleep } from '../../ports/sleep.ts';
 import type { Backend, BackendPorts } from '../backends/backend.ts';
 import { SwitchingBackend, switchingFarewellMs } from '../backends/switching-backend.ts';
 import { aborted, after } from '../runtime/deadline.ts';
@@ -132,7 +134,7 @@ class Participant {
           if (!mayPass && !hasCode(error, 'unreachable')) throw error;
         });
         if (link !== undefined && (await this.#visit(link)) === 'left') return;
-        await new Promise<void>((resolve) => void ports.clock.after(pollMs, resolve));
+        await sleep(ports.clock, pollMs);
       }
     } catch (error) {
       if (this.#left.aborted) ports.logger.warn({ err: error }, mayStay);
