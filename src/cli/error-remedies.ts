@@ -183,7 +183,8 @@ export const errorRemedies: Readonly<
   'subscriber-behind':
     'Subscribe again from `details.oldestOffset - 1`, or raise the retention of the topic.',
   'store-overloaded': 'Await earlier calls before making more, or raise `pendingBytesMax`.',
-  'workflow-mismatch': 'Roll the change back or guard it with `run.patched()`, then `retry(id)`.',
+  'workflow-mismatch':
+    'Restore the code, or guard the change with `run.patched()`, then `retry(id)`.',
   'step-limit': 'Store large data under a key, and continue long loops with `run.continueAsNew()`.',
   'item-not-found': 'Check the id, or raise `keepCompleted`.',
   'job-not-scheduled': 'Check the name, and start an instance that calls `schedule()` for it.',

@@ -62,7 +62,7 @@ test.each(['embedded', 'server'] as const)(
     await fails('queue show orders id/1', 'item-not-found');
     // The retried items fail again, and `retry --all` must not pick them up a second time.
     void queue.work(() => Promise.reject(new Error('again')), { concurrency: 50 });
-    expect(await json('queue retry orders --all failed')).toEqual({ changed: 118 });
+    expect(await json('queue retry orders --all failed')).toEqual({ changed: 118, runNoStep: 118 });
 
     const schedule = await idleJob(store);
     await text('schedule run report');

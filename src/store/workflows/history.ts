@@ -131,7 +131,7 @@ export class History {
   report(call: string, recorded: string): QuorateError {
     const { context, id } = this.#link.host;
     const { core, name } = context;
-    const text = `run "${id}" of workflow "${name}" starts the new call "${call}" without having reached the recorded "${recorded}": its code has changed, so guard the change with run.patched(), or roll it back`;
+    const text = `run "${id}" of workflow "${name}" starts the new call "${call}" without having reached the recorded "${recorded}": its code has changed, so guard the change with run.patched(), or deploy the code that made the recorded call`;
     if (!this.#hasReported) {
       core.logger.warn({ queue: name, id, call, recorded }, text);
       core.mismatches.set(name, (core.mismatches.get(name) ?? 0) + 1);
