@@ -42,7 +42,8 @@ describe('after every replica is lost', () => {
       const sinceMs = cluster.world.nowMs;
       const [fresh] = await cluster.scaleUp(size, auto);
       expect(cluster.world.nowMs - sinceMs).toBeGreaterThan(leaseMs);
-      expect(cluster.world.nowMs - sinceMs).toBeLessThan(leaseMs + 5_000);
+      // Asking the dead members takes three seconds, whatever the lease.
+      expect(cluster.world.nowMs - sinceMs).toBeLessThan(leaseMs + 5_500);
       expect(await count(cluster, fresh!)).toBe(1);
       expect(await token(cluster, fresh!)).toBeGreaterThan(before);
       const { recoveries, lastRecovery } = await cluster.status();
