@@ -57,9 +57,11 @@ export class OpenCalls {
     return undefined;
   }
 
-  /** The caller must move the call on. */
-  takeDue(nowMs: number): Call | undefined {
-    return (this.nextDueMs ?? Number.POSITIVE_INFINITY) <= nowMs ? this.#timers.take() : undefined;
+  /** The caller must move the calls on. */
+  takeDue(nowMs: number): Call[] {
+    const due = new Set<Call>();
+    while ((this.nextDueMs ?? Number.POSITIVE_INFINITY) <= nowMs) due.add(this.#timers.take()!);
+    return [...due];
   }
 
   #count(call: Call, change: 1 | -1): void {

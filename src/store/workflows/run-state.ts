@@ -338,11 +338,8 @@ export class RunState {
     const cancel = after(this.#host.context.core.clock, Math.max(1, dueMs - commands.nowMs), () => {
       this.#wake = undefined;
       if (!this.mayStart) return;
-      const nowMs = Math.max(dueMs, commands.nowMs);
-      const due = new Set<Call>();
-      for (let call = open.takeDue(nowMs); call !== undefined; call = open.takeDue(nowMs))
-        due.add(call);
-      for (const call of due) if (call.state === 'parked') this.#driver.advance(call);
+      for (const call of open.takeDue(Math.max(dueMs, commands.nowMs)))
+        if (call.state === 'parked') this.#driver.advance(call);
     });
     this.#wake = { dueMs, cancel };
   }

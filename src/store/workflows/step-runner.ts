@@ -130,15 +130,14 @@ export class StepRunner {
   /** Continues a suspended run with what {@link StepRunner.load} has read since. */
   reopen(read: readonly Step[]): void {
     this.state.reopen();
-    const due: Call[] = [];
-    for (
-      let call = this.open.takeDue(this.commands.nowMs);
-      call;
-      call = this.open.takeDue(this.commands.nowMs)
-    )
-      due.push(call);
+    const due = this.open.takeDue(this.commands.nowMs);
     for (const { ref } of due) if (ref.kind !== 'step') this.#gate!.hold(ref);
-    const changed = read.flatMap((step) => this.open.get(keyOf(step)) ?? []);
+    // A changed page brings all its pending steps, and advancing thousands would block the event loop.
+    const changed = read.flatMap((step) => {
+      const call = this.open.get(keyOf(step));
+      const isSame = step.endedMs === undefined && step.retryAtMs === call?.pending?.retryAtMs;
+      return call === undefined || (isSame && call.pending !== undefined) ? [] : call;
+    });
     const waiting = [...due, ...changed].filter(({ state }) => state === 'parked');
     for (const { ref } of waiting) this.#gate!.begin(ref);
     for (const call of new Set(waiting)) this.advance(call);

@@ -21,10 +21,12 @@ it(
 );
 
 /** CPU time, so that other load on the machine does not count. */
-function cpuMs(): number {
-  const { user, system } = process.cpuUsage();
+function cpuMs({ user, system } = process.cpuUsage()): number {
   return (user + system) / 1_000;
 }
+
+/** Only the event loop's own thread, where Node can tell. Others collect garbage and write to disk. */
+const loopMs = (): number => cpuMs(Reflect.get(process, 'threadCpuUsage')?.());
 
 async function costOf(children: number): Promise<{ perChildMs: number; blockMs: number }> {
   const directory = await temporaryDirectory();
@@ -36,10 +38,10 @@ async function costOf(children: number): Promise<{ perChildMs: number; blockMs: 
       (await run.map('m', numbers(children), (at) => run.invoke('mail', mails, at))).length,
   );
   const startedMs = cpuMs();
-  let last = [startedMs, performance.now()] as const;
+  let last = [loopMs(), performance.now()] as const;
   let blockMs = 0;
   const watch = setInterval(() => {
-    const now = [cpuMs(), performance.now()] as const;
+    const now = [loopMs(), performance.now()] as const;
     blockMs = Math.max(blockMs, Math.min(now[0] - last[0], now[1] - last[1]));
     last = now;
   }, 1);
