@@ -64,7 +64,7 @@ export interface LocalState {
 const folder = 'cluster';
 const markerPath = `${folder}/state.json`;
 const bootstrapPath = `${folder}/bootstrap`;
-const bucketPath = `${folder}/bucket`;
+const bucketPath = `${folder}/quorate-bucket`;
 const markerBytesMax = 4096;
 /** Only these are ever deleted, because the directory may hold the application's files too. */
 const memberFiles = [
@@ -241,6 +241,7 @@ export async function requestBootstrap({ disk }: Pick<Ports, 'disk'>): Promise<v
     throw new QuorateError('file-exists', text);
   }
   await settled<null>((done) => disk.makeDirectory(folder, done));
+  if (await unlessMissing(settled<FileInfo>((done) => disk.stat(bootstrapPath, done)))) return;
   await settled<null>((done) => disk.writeAtomically(bootstrapPath, Uint8Array.of(10), done));
 }
 

@@ -163,8 +163,14 @@ async function clearAway(base: string, mine: number): Promise<void> {
   for (const name of await fs.promises.readdir(base)) {
     const number = /^lock\.(\d+)$/.exec(name)?.[1];
     const old = number === undefined ? /^lock\..*\.tmp$/.test(name) : Number(number) < mine;
-    if (old) await fs.promises.unlink(join(base, name)).catch(() => {});
+    // A name that cannot be removed holds no lock.
+    if (old) await Promise.allSettled([removeIfEmpty(join(base, name))]);
   }
+}
+
+/** A socket, and the file that replaces it, are empty. Anything else is the application's. */
+async function removeIfEmpty(at: string): Promise<void> {
+  if ((await fs.promises.lstat(at)).size === 0) await fs.promises.unlink(at);
 }
 
 function listen(at: string): Promise<net.Server> {

@@ -151,7 +151,7 @@ export class NodeDisk implements Disk {
     settle(
       answer,
       this.#run(path, 'locking', (at) => {
-        const foreign = foreignFile(this.#root);
+        const foreign = foreignFile(this.#root, path);
         if (foreign === undefined) return lockDirectory(at, path, this.#profile);
         const text = `${join(this.#root, foreign)} is not Quorate's, and a member needs that name: set \`dataDir\` to a directory of its own`;
         throw new QuorateError('wrong-directory', text);
