@@ -246,3 +246,14 @@ it.each([
   const given = { url: 's3://shop', endpoint: 'https://store.example', credentials, ...options };
   expect(await s3Settings(given, env)).toMatchObject({ base });
 });
+
+it('lists past an empty page, and follows the next token instead of the echoed one', async () => {
+  const { mock, bucket } = await open();
+  mock.objects.set('p/k', Buffer.of());
+  const tokens =
+    '<ContinuationToken>echo</ContinuationToken><NextContinuationToken>next</NextContinuationToken>';
+  const page = `<ListBucketResult><IsTruncated>true</IsTruncated>${tokens}</ListBucketResult>`;
+  mock.faults.push((response) => response.end(page));
+  expect(await bucket.list('')).toEqual(['k']);
+  expect(mock.requests[1]!.url).toMatch(/continuation-token=next$/);
+});
