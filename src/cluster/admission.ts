@@ -2,12 +2,14 @@
  * What a replica proves before it first uses the cluster. One that would stall the backup or split the
  * store never becomes ready, so the platform stops its deploy while the old replicas still serve.
  */
+import type { QuorateError } from '../base/errors.ts';
 import { checkKeys } from './backup-keys.ts';
-import { checkNoBucket, checkSameBucket } from './bucket-check.ts';
+import { checkRollback, checkSameBucket, missingBucketError } from './bucket-check.ts';
 import type { Finder, FinderInit } from './finder.ts';
 import type { Verdict } from './messages.ts';
 import type { ClusterRecord, Endpoint } from './record.ts';
 import { isTransient } from './start-errors.ts';
+import { checkTls, wasDropped } from './tls-check.ts';
 
 export class Admission {
   /** The key that the backup was written with: empty for none, and undefined if that is unknown. */
@@ -42,11 +44,32 @@ export class Admission {
     return isOverdue;
   }
 
-  /** Checks a replica that may join without a bucket. @throws QuorateError `invalid-config` */
-  async checkNoBucket(verdict: Verdict): Promise<void> {
-    const { ports, logger, access, records, settings, stop } = this.#init;
-    if (records !== undefined || settings.isClient) return;
-    await checkNoBucket({ ports: { ...ports, logger }, access, stop }, verdict);
+  /**
+   * Checks a replica that may join without a bucket. As the coordinator, it would end the backup.
+   * @throws QuorateError `invalid-config` unless a deploy is still adding the bucket
+   */
+  checkNoBucket({ status }: Verdict): void {
+    const { records, settings } = this.#init;
+    if (records === undefined && !settings.isClient && status?.backupAgeMs !== undefined)
+      throw missingBucketError();
+  }
+
+  /** Like {@link checkNoBucket}, for a directory's member that has used one. */
+  async checkRollback(clusterId: number): Promise<void> {
+    const { ports, logger, access, stop } = this.#init;
+    await this.#finder.resolve();
+    const { endpoints } = this.#finder;
+    await checkRollback({ ports: { ...ports, logger }, access, stop, endpoints }, clusterId);
+  }
+
+  /** @throws QuorateError `wrong-secret`, `version-mismatch` or `tls-failed` if that is why `failure` occurred */
+  async checkAccess(failure: QuorateError): Promise<void> {
+    const { ports, logger, access } = this.#init;
+    const { connection, endpoints } = this.#finder;
+    if (failure.code === 'wrong-secret' || failure.code === 'version-mismatch') throw failure;
+    if (failure.code !== 'tls-failed' && !(access.tls && wasDropped(failure.cause))) return;
+    if (await this.#finder.reachesMember()) return;
+    await checkTls({ ports: { ...ports, logger }, access }, connection!.clusterId, endpoints);
   }
 
   /** Like {@link check}, for a directory's member. Raft alone keeps that safe, so it needs no bucket. */

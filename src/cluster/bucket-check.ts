@@ -9,7 +9,7 @@ import type { ClientPorts } from '../client/connection.ts';
 import { probeKey } from './bucket-access.ts';
 import { type Access, ClusterConnection } from './cluster-connection.ts';
 import type { MemberControl } from './member-control.ts';
-import type { BucketQuestion, BucketSighting, Verdict } from './messages.ts';
+import type { BucketQuestion, BucketSighting } from './messages.ts';
 import { withTimeout } from './pacer.ts';
 import type { ClusterRecord, Endpoint, RecordRepository } from './record.ts';
 
@@ -58,21 +58,21 @@ export async function checkSameBucket(check: BucketCheck): Promise<boolean> {
 }
 
 /**
- * Checks a replica without a bucket. As the coordinator, it would end the backup. While some member
- * lacks a bucket too, a deploy is adding one or is being rolled back.
- * @throws QuorateError `invalid-config` if every member has one
+ * Checks a member that had a bucket, and restarts without it. That is a rollback only while some other
+ * member lacks the bucket too. The question needs no quorum, which may depend on this member.
+ * @throws QuorateError `invalid-config`
  */
-export async function checkNoBucket(
-  { ports, access, stop }: Pick<BucketCheck, 'ports' | 'access' | 'stop'>,
-  { clusterId, endpoints, status }: Verdict,
+export async function checkRollback(
+  { ports, access, stop, endpoints }: Pick<BucketCheck, 'ports' | 'access' | 'stop' | 'endpoints'>,
+  clusterId: number,
 ): Promise<void> {
-  if (status?.backupAgeMs === undefined) return;
   const sightings = await Promise.all(
     endpoints.map((endpoint) => {
       const connection = new ClusterConnection(ports, access, clusterId, [endpoint]);
       return look({ ports, stop }, connection).finally(() => connection.client.close());
     }),
   );
+  if (stop.aborted) throw stop.reason;
   if (!sightings.some((each) => each?.lacksBucket)) throw missingBucketError();
 }
 

@@ -5,6 +5,7 @@
  */
 
 import { QuorateError } from '../base/errors.ts';
+import { hasCode } from '../base/has-code.ts';
 import { type GroupId, SYSTEM_GROUP } from '../engine/ids.ts';
 import { stalledAfterMs } from '../member/archive/archiver.ts';
 import type { ManagedStatus } from '../member/cluster/manager.ts';
@@ -107,8 +108,10 @@ export class Coordinator {
   }
 
   get view(): RoleView {
-    const { member, settings, keeper } = this.#host;
+    const { member, settings } = this.#host;
     const { roles = { revision: 0 }, nextMemberId } = member.system;
+    const members = this.#watch.members(roles.voters ?? member.voters);
+    const keeper = this.#awaitsBuckets(roles, members) ? undefined : this.#host.keeper;
     const leadsMs = member.nowMs() - this.#sinceMs;
     // A new coordinator knows the client replicas only once they have had time to announce
     // themselves again. It skips that wait if the cluster has only ever had one member.
@@ -117,7 +120,7 @@ export class Coordinator {
       self: member.id,
       roles,
       isSettled: this.#settled === roles.revision,
-      members: this.#watch.members(roles.voters ?? member.voters),
+      members,
       bucket: keeper === undefined ? 'none' : keeper.isWorking ? 'working' : 'failing',
       record: keeper?.record,
       storeId: keeper?.record?.storeId ?? keeper?.claimedStoreId,
@@ -128,6 +131,18 @@ export class Coordinator {
       candidateKeyIds: knowsClients ? this.#applicants.keyIds : undefined,
       limits: settings,
     };
+  }
+
+  /**
+   * Whether a deploy is still adding the bucket. Once the roles name its record, they change only
+   * through it, so that waits until every replica has the bucket. Only those that do report key ids.
+   */
+  #awaitsBuckets({ voters, store }: RoleView['roles'], members: readonly Watched[]): boolean {
+    if (voters === undefined || store !== undefined) return false;
+    return (
+      members.some(({ state, report }) => state !== 'silent' && report?.keyIds === undefined) ||
+      this.#applicants.keyIds.includes(undefined)
+    );
   }
 
   /** Whether this member is the only voter, and nobody is left to hand over to. */
@@ -277,7 +292,8 @@ export class Coordinator {
       found?.storeId === roles.store ? released(found, assigned, release) : undefined,
     );
     if (record?.storeId !== roles.store) {
-      const text = 'the voters can be changed only through the bucket that they were recorded in';
+      const text =
+        'the voters can be changed only through the bucket that they were recorded in: set `cluster.bucket` to it on every replica';
       throw new QuorateError('unsafe-change', text);
     }
     if (!isReleased(record, assigned, release))
@@ -325,6 +341,8 @@ export class Coordinator {
 
   get backupProblem(): string | undefined {
     const host = this.#host;
+    // Uploads go on, but no replica can start, and the backup cannot be sealed.
+    if (hasCode(host.keeper?.failure, 'backup-damaged')) return host.keeper.failure.message;
     const ageMs = host.keeper === undefined ? 0 : host.backupAgeMs();
     if (ageMs < stalledAfterMs(host.settings.backupEveryMs)) return undefined;
     const failure = host.backupFailure();

@@ -16,6 +16,7 @@ import { type Access, ClusterConnection } from './cluster-connection.ts';
 import type { Application, Verdict } from './messages.ts';
 import type { ClusterMemberOptions, ClusterSettings } from './options.ts';
 import type { Endpoint, RecordRepository } from './record.ts';
+import { wasDropped } from './tls-check.ts';
 
 export interface FinderInit {
   readonly ports: Ports;
@@ -42,12 +43,10 @@ const withdrawMsMax = 250;
 /** How long a client waits after it has failed to become a member. */
 const restMs = 10_000;
 
-/** A member that rejects a certificate, or differs in whether it uses TLS, just closes the connection. */
+/** For when no member can confirm that `tls` is the cause, as one of release 0.4 cannot. */
 function tlsHint(error: unknown): string {
-  const { cause } = Object(error);
-  if (hasCode(error, 'tls-failed')) return ". `tls` must match the members'";
-  const wasDropped = hasCode(cause, 'connection-lost') || hasCode(cause, 'connection-reset');
-  return wasDropped ? '. If the members are running, check that `tls` matches theirs' : '';
+  const isLikely = hasCode(error, 'tls-failed') || wasDropped(error);
+  return isLikely ? '. If the members are running, check that `tls` matches theirs' : '';
 }
 
 export class Finder {

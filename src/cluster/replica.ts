@@ -187,6 +187,10 @@ export class ClusterReplica {
     if (stop.aborted) throw stop.reason;
     if (records !== undefined) return this.#attemptWithBucket(records, local);
     if (local.identity && local.marker.claimsAfter !== undefined) throw missingBucketError();
+    if (local.identity && local.marker.storeId !== undefined) {
+      await this.#admission.checkRollback(local.identity.clusterId);
+      await directory!.mark({});
+    }
     if (local.identity !== undefined) return this.#resume(local.identity, {});
     // Act on `quorate bootstrap` only in the second attempt that sees its request file. Each
     // attempt searches DNS, so an existing cluster that was slow to respond gets a second chance.
@@ -320,10 +324,7 @@ export class ClusterReplica {
     const verdict = await this.#finder.apply(recorded ?? known);
     if (this.#init.stop.aborted) throw this.#init.stop.reason;
     if (!(verdict instanceof QuorateError)) return verdict;
-    const isMisconfigured = ['wrong-secret', 'tls-failed', 'version-mismatch'].includes(
-      verdict.code,
-    );
-    if (isMisconfigured && !this.#follower.hasServed) throw verdict;
+    if (!this.#follower.hasServed) await this.#admission.checkAccess(verdict);
     return verdict.message;
   }
 
@@ -333,7 +334,7 @@ export class ClusterReplica {
     record: ClusterRecord | undefined,
   ): Promise<ManagedMember | undefined> {
     if (!this.#finder.isProven) return this.#wait('no member has checked the bucket yet');
-    if (!this.#follower.hasServed) await this.#admission.checkNoBucket(verdict);
+    if (!this.#follower.hasServed) this.#admission.checkNoBucket(verdict);
     const storeId = record?.storeId;
     const { directory, settings, onConnection } = this.#init;
     const { admittedAs: name, pending, clusterId } = verdict;

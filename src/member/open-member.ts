@@ -69,7 +69,8 @@ async function openLocked(
   let member: Member | undefined;
   const deliver = (event: Event): void => member?.deliver(event);
   const { streams, clock } = ports;
-  const links = new LinkDriver({ streams, clock, logger, deliver, tls, service });
+  const clusterId = tls && tuning.isManaged ? () => member?.engine.clusterId ?? 0 : undefined;
+  const links = new LinkDriver({ streams, clock, logger, deliver, tls, service, clusterId });
   try {
     const address = await listen(links, options.listen ?? own?.address ?? '127.0.0.1:0');
     for (const further of options.listenAlso ?? []) await listen(links, further);

@@ -57,7 +57,7 @@ test.each([{}, { cluster }])(
       ...['store/index.js', 'store/data.mdb', 'store/kv/notes.txt', 'stores/modules/user.js'],
       ...['log/production.log', 'log/config.new', 'log/old/1.log'],
       ...['snapshots/home.png', 'snapshots/upload.tmp', 'snapshots/video.part'],
-      'quarantine/list.txt',
+      ...['quarantine/list.txt', 'lock.1', 'lock.old.tmp', 'cluster/bucket', 'cluster/lock.2'],
     ];
     write(files);
     const count = async (dataDir: string) => {
@@ -75,13 +75,24 @@ test.each([{}, { cluster }])(
   },
 );
 
-test.each(['vote', 'reserve', 'quarantine'])(
+test.each(['vote', 'reserve', 'quarantine', 'joining', 'first-view', 'kv-clock'])(
   "rejects a `dataDir` whose %s is the application's",
   async (file) => {
     write([file]);
     for (const more of [{}, { cluster }])
       await expect(open({ dataDir: '.', ...more })).rejects.toThrow(/is not Quorate's.*`dataDir`/);
     expect(readFileSync(file, 'utf8')).toBe(file);
+  },
+);
+
+test.each(['cluster/state.json', 'cluster/bootstrap'])(
+  "rejects adopting `cluster` where %s is the application's",
+  async (file) => {
+    mkdirSync('cluster');
+    writeFileSync(file, '{"nodes":3}');
+    await (await open({ dataDir: '.' })).close();
+    await expect(open({ dataDir: '.', cluster })).rejects.toThrow(/is not Quorate's.*`dataDir`/);
+    expect(readFileSync(file, 'utf8')).toBe('{"nodes":3}');
   },
 );
 
@@ -166,16 +177,12 @@ test('slips that need files or certificates stop a deploy, or leave it working',
       (bucket) => ['bucket', { cluster: { bucket } }] as const,
     ),
     ['`tls`', { tls: tls({ authorities: [pem('stranger')] }) }],
+    ['requires TLS', { tls: undefined }],
+    ['rejects this', { tls: tls({ certificate: pem('foreign'), key: pem('foreign-key') }) }],
     ['secret', { secret: undefined }],
   ];
   for (const [name, slip] of rejected)
     await expect(start(slip), JSON.stringify(slip)).rejects.toThrow(name);
-  // Nothing tells this from a proxy in front of a dead member, so the replica only waits.
-  const opening = new AbortController();
-  const plain = start({ tls: undefined, signal: opening.signal });
-  await until('the hint', () => warnings.some((text) => text.includes('check that `tls`')));
-  opening.abort();
-  await expect(plain).rejects.toMatchObject({ code: 'aborted' });
   symlinkSync('bucket', 'mount');
   for (const slip of [{ dataDir: '' }, { cluster: { bucket: ' ./mount/\r\n' } }, {}]) {
     const next = await start(slip);

@@ -184,16 +184,68 @@ describe('with DNS, a replica without the bucket', () => {
     );
   });
 
-  test('is admitted while a deploy that adds the bucket is rolled back', async () => {
+  test.each([1, 3])('is rejected on the volume of one of %i that has crashed', async (count) => {
     const cluster = new ClusterWorld();
+    const [crashed] = await cluster.scaleUp(count, both);
+    cluster.kill(crashed!);
+    const slipped = cluster.start(dnsOnly, crashed);
+    await expect(cluster.run(slipped.opened)).rejects.toThrow('cluster.bucket');
+    cluster.kill(slipped);
+    await cluster.run(cluster.start(both, crashed).opened);
+  });
+
+  async function bootstrapped(cluster: ClusterWorld): Promise<Replica> {
     const old = cluster.start(dnsOnly);
     await cluster.until(() => old.ports !== undefined);
     await cluster.run(requestBootstrap(old.ports!));
     await cluster.run(old.opened);
+    return old;
+  }
+
+  test('is admitted while a deploy that adds the bucket is rolled back', async () => {
+    const cluster = new ClusterWorld();
+    const old = await bootstrapped(cluster);
     await one(cluster, both);
     await one(cluster, dnsOnly);
     await cluster.run(cluster.stop(old));
     expect(await add(cluster, await one(cluster, dnsOnly))).toBe(1);
+  });
+
+  test.each([1, 2, 3])('can change the voters after that rollback (seed %i)', async (seed) => {
+    const cluster = new ClusterWorld(seed);
+    const first = await bootstrapped(cluster);
+    const fresh = await cluster.scaleUp(2, both);
+    const old = await one(cluster, dnsOnly);
+    await cluster.run(cluster.stop(first));
+    await cluster.pass(3_000);
+    await add(cluster, old);
+    const last = await one(cluster, dnsOnly);
+    for (const replica of [...fresh, old]) await cluster.run(cluster.stop(replica));
+    expect(await cluster.roles()).toBe('1+0+0');
+    expect(await add(cluster, last)).toBe(2);
+  });
+
+  test('resumes after a crash during that rollback, although the quorum needs it', async () => {
+    const cluster = new ClusterWorld();
+    const old = await bootstrapped(cluster);
+    const fresh = await one(cluster, both);
+    cluster.kill(fresh);
+    const back = cluster.start(dnsOnly, fresh);
+    await cluster.run(back.opened);
+    await cluster.run(cluster.stop(old));
+    cluster.kill(back);
+    await cluster.run(cluster.start(dnsOnly, back).opened);
+  });
+
+  test('is rejected once that deploy is complete, and two voters then survive a crash', async () => {
+    const cluster = new ClusterWorld();
+    const old = await bootstrapped(cluster);
+    const [crashed, survivor] = await cluster.scaleUp(2, both);
+    await cluster.run(cluster.stop(old));
+    await cluster.until(() => cluster.record?.pair !== undefined);
+    expect(await attempt(cluster, 'cluster.bucket', dnsOnly)).toBeUndefined();
+    cluster.kill(crashed!);
+    expect(await add(cluster, survivor!)).toBe(1);
   });
 });
 

@@ -30,3 +30,19 @@ test("the cause is given if another store's record keeps the backup from running
   await cluster.pass(20_000);
   expect((await cluster.run(replica!.store!.health())).warning).toContain('different cluster');
 });
+
+test('a damaged record is reported although uploads go on, until it is put back', async () => {
+  const cluster = new ClusterWorld();
+  const replicas = await cluster.scaleUp(2);
+  const health = () => cluster.run(Promise.all(replicas.map(({ store }) => store!.health())));
+  const { objects } = cluster.bucket.memory;
+  const intact = objects.get(recordKey)!;
+  objects.set(recordKey, { bytes: intact.bytes.subarray(1), version: 'damaged' });
+  await cluster.pass(6_000);
+  const warning = expect.stringMatching(/^cluster.json in BUCKET is not a cluster record/);
+  expect(await health()).toEqual(Array(2).fill({ ok: true, status: 'ok', warning }));
+  expect(await cluster.status()).toMatchObject({ backupProblem: warning });
+  objects.set(recordKey, intact);
+  await cluster.pass(2_000);
+  expect(await health()).toEqual(Array(2).fill({ ok: true, status: 'ok' }));
+});

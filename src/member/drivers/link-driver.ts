@@ -12,6 +12,7 @@ import { parseAddress } from '../../engine/peers/address.ts';
 import type { LinkId } from '../../engine/peers/link.ts';
 import { LogThrottle } from '../../engine/peers/log-throttle.ts';
 import type { PeerEffect, PeerEvent } from '../../engine/peers/peer-event.ts';
+import { plainRefusal } from '../../engine/peers/plain-refusal.ts';
 import type { Answer, Cancel, Done } from '../../ports/callbacks.ts';
 import type { Clock } from '../../ports/clock.ts';
 import type { Logger } from '../../ports/logger.ts';
@@ -89,6 +90,8 @@ export interface LinkDriverInit {
    * subscribe to the stream before returning. Without a service, they are closed.
    */
   readonly service?: ((stream: Stream) => void) | undefined;
+  /** If set, a connection that lacks TLS is told this cluster id. Its bytes are never interpreted. */
+  readonly clusterId?: (() => number) | undefined;
   readonly settings?: Partial<LinkDriverSettings>;
 }
 
@@ -135,7 +138,7 @@ export class LinkDriver {
 
   /** Listens, and calls back with the bound address or an error of `Streams.listen`. */
   listen(address: Address, answer: Answer<Address>): void {
-    const { streams, clock, logger } = this.#init;
+    const { streams, logger } = this.#init;
     const { connectionsMax, bufferedBytesMax, connectMsMax } = this.#settings;
     const credentials = this.#credentials;
     streams.listen(
@@ -145,16 +148,11 @@ export class LinkDriver {
         bufferedBytesMax,
         handshakeTimeoutMs: connectMsMax,
         ...(credentials && { tls: { credentials, clientCertificate: 'required' } }),
+        alsoPlain: this.#init.clusterId !== undefined,
       },
       {
         accepted: (stream) => this.#accepted(stream),
-        refused: (error, remote) => {
-          const isNew = this.#rejections.isNew(remote.host, error.code, clock.monotonicMs());
-          logger[isNew ? 'warn' : 'debug'](
-            { code: error.code, err: error, remote },
-            'rejected connection on peer endpoint',
-          );
-        },
+        refused: (error, remote) => this.#refused(error, remote),
         failed: (error) => logger.error({ code: error.code, err: error }, 'a peer listener failed'),
       },
       (listener) => {
@@ -243,13 +241,31 @@ export class LinkDriver {
     const driven = this.#begin(this.#nextLink);
     this.#nextLink += 2;
     this.#attach(driven, stream);
-    if (this.#whenClosed !== undefined) {
+    const { clusterId } = this.#init;
+    const lacksTls = clusterId && this.#credentials && stream.certificate === null;
+    if (lacksTls) {
+      stream.write(plainRefusal(clusterId()));
+      this.#refused(
+        new QuorateError('tls-failed', 'accepting: the peer does not use TLS'),
+        stream.remote,
+      );
+    }
+    if (lacksTls || this.#whenClosed !== undefined) {
       this.#finish(driven);
       return;
     }
     const certifiedNames = this.#namesOf(stream);
     const { host } = stream.remote;
     this.#init.deliver({ type: 'link-accepted', link: driven.id, host, certifiedNames });
+  }
+
+  #refused(error: QuorateError, remote: Address): void {
+    const { clock, logger } = this.#init;
+    const isNew = this.#rejections.isNew(remote.host, error.code, clock.monotonicMs());
+    logger[isNew ? 'warn' : 'debug'](
+      { code: error.code, err: error, remote },
+      'rejected connection on peer endpoint',
+    );
   }
 
   #namesOf({ certificate }: Stream): readonly string[] | undefined {
