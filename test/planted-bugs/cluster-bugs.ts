@@ -36,17 +36,17 @@ export const clusterBugs: readonly PlantedBug[] = [
       "await records.update((found) => ({ ...found, state: 'sealed', sealed: { groups: [] } }));\n" +
       'return this.#wait(`the cluster of epoch',
   }),
-  bug('seal without uploading the tail', 24, {
+  bug('seal without uploading the tail', 34, {
     module: 'cluster/manager',
     find: 'groups: await archiver.flush(signal),',
     replace: 'groups: [],',
   }),
-  bug('take over without winning the record', 17, {
+  bug('take over without winning the record', 46, {
     module: 'cluster/record-keeper',
     find: 'const mayNameSole =',
     replace: 'member.standInFor(evicted);\nconst mayNameSole =',
   }),
-  recoveryBug('serve without the lease', 1, {
+  recoveryBug('serve without the lease', 11, {
     module: 'cluster/lease-share',
     find: 'if (nowMs >= this.#share.untilMs)',
     replace: 'if (this.#share.untilMs === 0)',
@@ -61,7 +61,7 @@ export const clusterBugs: readonly PlantedBug[] = [
     find: 'const isHeld = renewal.record.sessionHoldMs !== undefined;',
     replace: 'const isHeld = false;',
   }),
-  recoveryBug('flush without waiting for the upload', 2, {
+  recoveryBug('flush without waiting for the upload', 11, {
     module: 'cluster/flusher',
     find: 'await withTimeout(clock, limits, (signal) => archiver.flush(signal, false));',
     replace: 'archiver.flush(stopped, false).catch(() => {});',
