@@ -311,8 +311,9 @@ function supersedes(wait: Contender, earlier: Contender, repeatsEvents: boolean)
   if (winner === undefined || isAlike(winner.ref, earlier.ref, false)) return false;
   const isRace = isRacing(earlier);
   // Dropping a wait that is still needed would stall the run forever. So without an observed race,
-  // keep it if the winner was a step, or if the handler simply awaited the winner and then went on.
-  if (!isRace && (winner.ref.kind === 'step' || followsDirectly(wait, winner))) return false;
+  // keep it if the winner was work, or if the handler simply awaited the winner and then went on.
+  const isWork = winner.ref.kind === 'step' || winner.ref.kind === 'race';
+  if (!isRace && (isWork || followsDirectly(wait, winner))) return false;
   const isNextRound = wait.round.calls.some(
     (call) => call !== wait && isAlike(call.ref, winner.ref, true),
   );

@@ -127,3 +127,18 @@ it('a branch that gets its lock after the run was suspended releases it', async 
   await t.within(5_000, t.flow.result('a'));
   expect(t.seen.toSorted()).toEqual([0, 1, 2]);
 });
+
+it('a map that returns in one lane does not make the wait of another lane look replaced', async () => {
+  const t = await running((run) => {
+    const first = async () => await run.waitFor('e', { timeoutMs: 100 });
+    const second = async () => {
+      await run.map('m', [], () => {});
+      await Promise.all([
+        run.waitFor('e', { timeoutMs: 200 }),
+        run.map('m', [0], () => run.sleep('s', 10)),
+      ]);
+    };
+    return Promise.all([first(), second()]);
+  });
+  expect(await t.within(1_000, t.flow.result('a'))).toEqual([null, null]);
+});
