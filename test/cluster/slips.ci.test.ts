@@ -158,6 +158,26 @@ describe('encryption keys', () => {
     expect(await attempt(cluster, 'encryptionKey', withKeys(['first']))).toBeUndefined();
   });
 
+  test('are not derived again for each check of a starting replica', async () => {
+    const cluster = new ClusterWorld();
+    await one(cluster, withKeys(['old']));
+    let derived = 0;
+    const portsOf = cluster.portsOf.bind(cluster);
+    cluster.portsOf = (simulated) => {
+      const { crypto } = simulated;
+      const scrypt = crypto.scrypt.bind(crypto);
+      crypto.scrypt = (input, answer) => {
+        if (new TextDecoder().decode(input.password) === 'spare') derived++;
+        return scrypt(input, answer);
+      };
+      return portsOf(simulated);
+    };
+    await one(cluster, withKeys(['new', 'spare', 'old']));
+    // Twice for the backup, whose head and manifest are read together, and once for the key ids.
+    expect(derived).toBeGreaterThan(0);
+    expect(derived).toBeLessThanOrEqual(3);
+  });
+
   test('are checked before a member resumes on its volume', async () => {
     const cluster = new ClusterWorld();
     const first = await one(cluster, withKeys(['old']));

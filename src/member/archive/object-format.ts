@@ -42,12 +42,14 @@ export function corruptArchiveError(key: string, what: string): QuorateError {
 }
 
 const utf8 = (text: string): Uint8Array => new TextEncoder().encode(text);
-const derivedKeys = new WeakMap<Archive, Map<string, MasterKey>>();
+/** By archive id and key. A replica opens the same archive many times, and scrypt is slow by design. */
+const derivedKeys = new WeakMap<Archive['ports'], Map<string, MasterKey>>();
 
 async function masterKey(archive: Archive, text: string): Promise<MasterKey> {
-  const known = derivedKeys.get(archive) ?? new Map<string, MasterKey>();
-  derivedKeys.set(archive, known);
-  const cached = known.get(text);
+  const known = derivedKeys.get(archive.ports) ?? new Map<string, MasterKey>();
+  derivedKeys.set(archive.ports, known);
+  const name = `${archive.id}/${text}`;
+  const cached = known.get(name);
   if (cached !== undefined) return cached;
   const { crypto } = archive.ports;
   const salt = utf8(`quorate archive ${archive.id}`);
@@ -55,7 +57,7 @@ async function masterKey(archive: Archive, text: string): Promise<MasterKey> {
     crypto.scrypt({ ...scryptSettings, password: utf8(text), salt }, answer),
   );
   const key = { id: hexOf(crypto.hmacSha256(bytes, utf8('key id')).subarray(0, 8)), bytes };
-  known.set(text, key);
+  known.set(name, key);
   return key;
 }
 
