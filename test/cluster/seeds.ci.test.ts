@@ -25,7 +25,7 @@ test.each([
 
 test("the cluster keeps the guarantees of `recover: 'auto'` under random losses", async () => {
   let recoveries = 0;
-  for (let seed = 1; seed <= 10; seed++) recoveries += await runRandomRecoveries(seed);
+  for (let seed = 1; seed <= 13; seed++) recoveries += await runRandomRecoveries(seed);
   expect(recoveries).toBeGreaterThan(5);
 });
 
