@@ -8,10 +8,12 @@
  * on which no ratio depends. It needs Linux and `redis-server`.
  *
  * Quorate runs as the guides recommend, with `cluster` and one schedule. `--fixed` measures fixed members
- * without a thread or a schedule instead.
+ * without a thread or a schedule instead. `--against DIR` measures another built checkout instead of this one.
  */
 import { readFileSync } from 'node:fs';
+import { resolve } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
+import { pathToFileURL } from 'node:url';
 import type { WorkerCommand } from './service/worker.ts';
 import { flags, only } from './store/flags.ts';
 import { installLibraries } from './store/libraries.ts';
@@ -28,6 +30,7 @@ import type { Reply } from './store/protocol.ts';
 const durationMs = Number(flags.ms ?? 15_000);
 const stored = Number(flags.stored);
 const ourSetup = flags.fixed ? 'fixed' : 'quorate';
+const build = flags.against && pathToFileURL(resolve(flags.against, 'dist/src/store.js')).href;
 const peerNames = flags['synced-only'] ? (['synced'] as const) : (['synced', 'single'] as const);
 const stealRow = 'steal time, % of a core';
 const catchUpMsMax = 900_000;
@@ -86,30 +89,34 @@ function measure(subject: Subject, perSecond: number): Promise<Figures> {
  * end of the load, the load continues until it is.
  */
 function measureCatchUp(perSecond: number): Promise<{ figures: Figures; tookMs: number }> {
-  return withProcesses(worker, { contender: ourSetup }, async (run: Run<WorkerCommand>, all) => {
-    const leads = await run(() => ({ kind: 'leads' }));
-    const follower = all.detach(leads.findIndex(({ count }) => !count));
-    follower.kill('SIGSTOP');
-    await run((at) => ({ kind: 'fill', count: Math.floor((stored + at) / 2) }));
-    await run(traffic(1_800, 6_000, 2));
-    follower.kill('SIGCONT');
-    const endsMs = performance.now() + catchUpMsMax;
-    let tookMs = 0;
-    follower.once('message', ({ elapsedMs }: Reply) => {
-      tookMs = elapsedMs;
-    });
-    follower.send({ order: { kind: 'caught-up' } });
-    const figures = await figuresOf(all, async () => {
-      const replies = await run(traffic(perSecond, durationMs, 2), 'catching up');
-      while (tookMs === 0) {
-        if (!follower.connected || performance.now() > endsMs)
-          throw new Error(`the follower exited, or did not catch up within ${catchUpMsMax} ms`);
-        replies.push(...(await run(traffic(perSecond, 5_000, 2))));
-      }
-      return replies;
-    });
-    return { figures, tookMs };
-  });
+  return withProcesses(
+    worker,
+    { contender: ourSetup, build },
+    async (run: Run<WorkerCommand>, all) => {
+      const leads = await run(() => ({ kind: 'leads' }));
+      const follower = all.detach(leads.findIndex(({ count }) => !count));
+      follower.kill('SIGSTOP');
+      await run((at) => ({ kind: 'fill', count: Math.floor((stored + at) / 2) }));
+      await run(traffic(1_800, 6_000, 2));
+      follower.kill('SIGCONT');
+      const endsMs = performance.now() + catchUpMsMax;
+      let tookMs = 0;
+      follower.once('message', ({ elapsedMs }: Reply) => {
+        tookMs = elapsedMs;
+      });
+      follower.send({ order: { kind: 'caught-up' } });
+      const figures = await figuresOf(all, async () => {
+        const replies = await run(traffic(perSecond, durationMs, 2), 'catching up');
+        while (tookMs === 0) {
+          if (!follower.connected || performance.now() > endsMs)
+            throw new Error(`the follower exited, or did not catch up within ${catchUpMsMax} ms`);
+          replies.push(...(await run(traffic(perSecond, 5_000, 2))));
+        }
+        return replies;
+      });
+      return { figures, tookMs };
+    },
+  );
 }
 
 function printRows(load: string, ours: Figures, peers: readonly Figures[]): void {
@@ -122,7 +129,7 @@ function printRows(load: string, ours: Figures, peers: readonly Figures[]): void
 
 /** Kills or pauses the leader, and returns the highest request latency on the other instances. */
 function failoverMs(signal: 'SIGKILL' | 'SIGSTOP'): Promise<number> {
-  return warmedUp({ contender: ourSetup }, async (run, { detach }) => {
+  return warmedUp({ contender: ourSetup, build }, async (run, { detach }) => {
     const leader = detach((await run(() => ({ kind: 'leads' }))).findIndex(({ count }) => count));
     const [replies] = await Promise.all([
       run(traffic(300, 5_000)),
@@ -142,7 +149,7 @@ const loads = [
 for (const { part, perSecond, hasZones } of loads.filter(({ part }) => only.test(part))) {
   const figures: Figures[] = [];
   for (const contender of [ourSetup, ...peerNames] as const)
-    figures.push(await measure({ contender, hasZones }, perSecond));
+    figures.push(await measure({ contender, build, hasZones }, perSecond));
   const [ours, ...peers] = figures;
   printRows(`${perSecond} requests/s${hasZones ? ', 1 ms added each way' : ''}`, ours!, peers);
   if (part === '900' && only.test('catch-up')) {
