@@ -90,7 +90,7 @@ it.each<[string, Release, unknown]>([
   ['purge', 'release-0.4', { queue: 'q', state: 'failed' }],
   ['queue-hook', 'release-0.4', { queue: 'q', state: 'failed' }],
   ['queue-regular-ready', 'release-0.4', 'q'],
-  ['queue-hook-trim', 'release-0.5', { queue: 'q', state: 'failed' }],
+  ['queue-hook-trim', 'release-0.5', { queue: 'q', state: 'failed', calls: 'waiting' }],
   ['extend', 'release-0.5', { ...held, durationMs: 1 }],
   ['workflows', 'release-0.4', 'q'],
   ['step-start', 'release-0.4', { ...step, attempts: 1 }],

@@ -112,7 +112,7 @@ const access: Record<'commands' | 'queries', [string, unknown, string[]][]> = {
     ['release', { ...held, delayMs: 0 }, writeQueue],
     ['progress', held, writeQueue],
     ['extend', { ...held, durationMs: 1 }, writeQueue],
-    ['queue-hook-trim', { queue: 'q', state: 'failed' }, writeQueue],
+    ['queue-hook-trim', { queue: 'q', state: 'failed', calls: 'waiting' }, writeQueue],
     ['step', { ...held, step: { kind: 'step', name: '', occurrence: 0 } }, writeQueue],
     ['suspend', { ...held, pending: [] }, writeQueue],
     ['resume', { ...item, lingerMs: 1 }, writeQueue],
