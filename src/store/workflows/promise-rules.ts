@@ -110,8 +110,13 @@ export class PromiseRules {
   /** The `occurrence` numbers of the earlier waits that this one replaces. They never return. */
   supersede({ contender }: Call): number[] {
     if (!this.#records.hasWorkflows) return [];
-    const repeatsEvents = this.#link.host.context.workflow !== undefined;
-    return contender.tracker.supersededBy(contender, repeatsEvents).flatMap(({ ref }) => {
+    const { name, workflow, core } = this.#link.host.context;
+    const superseded = contender.tracker.supersededBy(contender, workflow !== undefined);
+    if (superseded.some(({ race }) => (race?.size ?? 0) < 2)) {
+      const text = `a handler of "${name}" waits for "${contender.ref.name}" again, so its earlier wait counts as the loser of a race, and never returns: use run.race(), or run.map() if both waits are needed`;
+      warnOnce(text, core.logger);
+    }
+    return superseded.flatMap(({ ref }) => {
       const call = this.#open.get(keyOf(ref));
       if (call !== undefined) call.isSuperseded = true;
       return this.#records.get(ref)?.superseded ? [] : ref.occurrence;

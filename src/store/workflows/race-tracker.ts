@@ -314,6 +314,9 @@ function supersedes(wait: Contender, earlier: Contender, repeatsEvents: boolean)
   // keep it if the winner was work, or if the handler simply awaited the winner and then went on.
   const isWork = winner.ref.kind === 'step' || winner.ref.kind === 'race';
   if (!isRace && (isWork || followsDirectly(wait, winner))) return false;
+  // A loop's next round has as many waits of this name. With fewer, another lane is still waiting.
+  const waitsIn = ({ calls }: Round) => calls.filter(({ ref }) => isAlike(ref, wait.ref, false));
+  if (!isRace && waitsIn(wait.round).length < waitsIn(earlier.round).length) return false;
   const isNextRound = wait.round.calls.some(
     (call) => call !== wait && isAlike(call.ref, winner.ref, true),
   );

@@ -142,3 +142,27 @@ it('a map that returns in one lane does not make the wait of another lane look r
   });
   expect(await t.within(1_000, t.flow.result('a'))).toEqual([null, null]);
 });
+
+it("a loop's next round in one lane does not make the wait of another lane look replaced", async () => {
+  const t = await running((run) => {
+    const wait = async (timeoutMs: number) => await run.waitFor('e', { timeoutMs });
+    const nap = async () => await run.sleep('s', 1);
+    const loop = async () => {
+      for (const _ of [0, 1]) await Promise.all([nap(), wait(10)]);
+    };
+    return Promise.all([loop(), wait(500)]);
+  });
+  expect(await t.within(1_000, t.flow.result('a'))).toEqual([null, null]);
+});
+
+it('warns when it takes a wait for the loser of a race that it has not seen', async () => {
+  const t = await running(async (run) => {
+    const wait = async () => await run.waitFor('hidden');
+    const nap = async () => await run.sleep('s', 10);
+    for (const _ of [0, 1]) await Promise.race([wait(), nap()]);
+  });
+  await t.within(1_000, t.flow.result('a'));
+  expect(t.cluster.lines.map(({ text }) => text)).toContainEqual(
+    expect.stringContaining('waits for "hidden" again'),
+  );
+});
