@@ -36,7 +36,7 @@ function recover(rules: Rules, state: State): ClusterRecord[] {
     throw new Error('the store does not recover');
   const claim = { storeId, clusterId: 99, claimsAfter: restored.epoch, archive: 'b' };
   const claimed = rules.claimed(restored, claim, holder, undefined);
-  const started = rules.confirmed(claimed, claim, { holder, archive: 'b' });
+  const started = rules.confirmed(claimed, claim, { holder, archive: 'b' }) ?? claimed;
   if (claimed === undefined || rules.claimState(started, claim) !== 'won')
     throw new Error('the store does not recover');
   return [revoked!, restored, claimed, started!];
