@@ -15,7 +15,6 @@ export const programs = {
   plantedBugsCost: 'test/planted-bugs/cost.ts',
   plantedBugsHunt: 'test/planted-bugs/hunt.ts',
   plantedBugsHook: 'test/planted-bugs/hook.ts',
-  clusterSeeds: 'test/cluster/run-seeds.ts',
   journalMember: 'test/real-disk/journal-member.ts',
   compatWriter: 'test/compat/write.mjs',
 };

@@ -24,6 +24,8 @@ const [first, count, jobs] = [positive('first'), positive('count'), positive('jo
 const reportEvery = 100;
 
 function serveSeeds(): void {
+  // Only messages are printed, and failed calls are frequent.
+  Error.stackTraceLimit = 0;
   process.on('message', (seed: number) => {
     runClusterSeed(seed).then(
       () => process.send!(''),

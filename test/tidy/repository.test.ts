@@ -22,6 +22,7 @@ import { hostIndependence } from './rules/replicated.ts';
 const root = fileURLToPath(new URL('../..', import.meta.url));
 const startedByPath = [
   'src/worker/main.ts',
+  'test/cluster/run-seeds.ts',
   'test/soak/property-seed.ts',
   'test/runner/byte-equality.ts',
 ];
