@@ -56,7 +56,7 @@ export interface ClusterOptions {
    * `bucket` and `openStore()`. Default `manual`.
    */
   readonly recover?: 'manual' | 'auto' | undefined;
-  /** With `recover: 'auto'`: how long the lease in the bucket lasts. At least 100. Default 30,000. */
+  /** With `recover: 'auto'`: how long the lease in the bucket lasts. 100 to 3,600,000. Default 30,000. */
   readonly leaseMs?: number | undefined;
   /** How often changes are uploaded to the bucket, unless `flush()` asks for it. Default 1,000. */
   readonly backupEveryMs?: number | undefined;
@@ -113,6 +113,8 @@ export interface ClusterSettings {
 }
 
 const dnsPortDefault = 7400;
+/** A recorded lease must run out even after a rollback, and every restore waits for it. */
+const leaseMsMax = 3_600_000;
 const labelCharactersMax = 253;
 
 /** @throws QuorateError `invalid-config` */
@@ -150,7 +152,7 @@ export function clusterSettings(
     leaveTimeoutMs: duration('leaveTimeoutMs', cluster.leaveTimeoutMs ?? 20_000, 0),
     probationMs: duration('probationMs', cluster.probationMs ?? 30_000, 0),
     recovers: cluster.recover === 'auto',
-    leaseMs: delay('leaseMs', cluster.leaseMs ?? 30_000, 100),
+    leaseMs: delay('leaseMs', cluster.leaseMs ?? 30_000, 100, leaseMsMax),
     backupEveryMs: delay('backupEveryMs', cluster.backupEveryMs ?? 1_000, 1),
     sessionTtlMs: Math.max(2, Math.ceil((options.sessionTtlMs ?? 10_000) / 1000) || 0) * 1000,
   };
@@ -171,9 +173,9 @@ function duration(name: string, value: number, min: number): number {
   throw wrongValue(`cluster.${name}`, value, `${min} or more`);
 }
 
-function delay(name: string, value: number, min: number): number {
-  if (value >= min && value <= timerDelayMsMax) return value;
-  throw wrongValue(`cluster.${name}`, value, `from ${min} to ${timerDelayMsMax}`);
+function delay(name: string, value: number, min: number, max = timerDelayMsMax): number {
+  if (value >= min && value <= max) return value;
+  throw wrongValue(`cluster.${name}`, value, `from ${min} to ${max}`);
 }
 
 function label(text: string): string {
