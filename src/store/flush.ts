@@ -2,7 +2,7 @@
 import { QuorateError } from '../base/errors.ts';
 import { rangeRequest } from '../mvcc/make-request.ts';
 import { ownPrefix } from './key-layout.ts';
-import type { Limits } from './runtime/deadline.ts';
+import { aborted, type Limits } from './runtime/deadline.ts';
 import type { RetryingClient } from './runtime/retrying-client.ts';
 
 /** Bounds how long later calls wait behind an attempt whose callers may have given up. */
@@ -19,8 +19,16 @@ export class Flushes {
     this.#client = client;
   }
 
-  async flush(limits: Limits): Promise<void> {
-    const mayBeLost = this.#client.unflushed.begin();
+  async flushAfter<Result>(write: () => Result | Promise<Result>, limits: Limits): Promise<Result> {
+    if (limits.signal?.aborted) throw aborted(limits.signal.reason);
+    const since = this.#client.unflushed.count;
+    const result = await write();
+    await this.flush(limits, since);
+    return result;
+  }
+
+  async flush(limits: Limits, since?: number): Promise<void> {
+    const mayBeLost = this.#client.unflushed.begin(since);
     const revision = await this.#client.retry(limits, () => this.#join());
     if (revision === undefined || !mayBeLost(revision)) return;
     const text =

@@ -461,12 +461,25 @@ export class Store extends Keyspace<string> {
    * resolves at once and promises nothing.
    *
    * @throws QuorateError `writes-lost` if a recovery may have dropped writes of this store that were not
-   *   flushed. Repeat the writes after any error, not only the flush. `timeout`, `aborted`, `closing`
+   *   flushed. Once reported, that ends with any caller's next write, so pass a callback unless the flush
+   *   directly follows a single write. `timeout`, `aborted`, `closing`
    */
-  async flush(options: CallOptions = {}): Promise<void> {
+  flush(options?: CallOptions): Promise<void>;
+  /**
+   * Calls `write` once, flushes, and resolves to its result. The options limit only the flush.
+   *
+   * @throws QuorateError `writes-lost` if a recovery may have dropped a write that was acknowledged since
+   *   `write` was called, whatever other callers were told. `timeout`, `aborted`, `closing`
+   */
+  flush<Result>(write: () => Result | Promise<Result>, options?: CallOptions): Promise<Result>;
+  async flush(
+    first: CallOptions | (() => unknown) = {},
+    second: CallOptions = {},
+  ): Promise<unknown> {
+    const [write, options] = typeof first === 'function' ? [first, second] : [undefined, first];
     checkOptions(options, callOptionNames, this.#core.isStrict);
     this.#flushes ??= new Flushes(this.#core.client);
-    await this.#flushes.flush(options);
+    return write ? this.#flushes.flushAfter(write, options) : this.#flushes.flush(options);
   }
 
   /** @internal For the adapters. */

@@ -142,9 +142,38 @@ describe('a survivor', () => {
     await flush(cluster, careless!);
     expect(cluster.lines).toContainEqual(expect.stringMatching(/^error r2: .* may be lost$/));
   });
+
+  test("is told that a callback's write may be lost, after another caller has moved on", async () => {
+    const cluster = new ClusterWorld();
+    const member = await one(cluster, lazy);
+    const client = await one(cluster, withAuto({ role: 'client' }));
+    const store = client.store!;
+    await flush(cluster, client);
+    let finish!: () => void;
+    const slow = store.flush(
+      () =>
+        new Promise<void>((resolve) => {
+          finish = resolve;
+        }),
+    );
+    await add(cluster, client);
+    cluster.kill(member);
+    await one(cluster, auto);
+    await expect(flush(cluster, client)).rejects.toMatchObject({ code: 'writes-lost' });
+    expect(await cluster.run(store.flush(() => store.counter('n').add()))).toBe(1);
+    await flush(cluster, client);
+    finish();
+    await expect(cluster.run(slow)).rejects.toMatchObject({ code: 'writes-lost' });
+  });
 });
 
 describe('the lease', () => {
+  test('is rejected if a typo would block every restore for hours', async () => {
+    await expect(one(new ClusterWorld(), withAuto({ leaseMs: 3_600_001 }))).rejects.toThrow(
+      /cluster\.leaseMs.* 100 to 3600000/,
+    );
+  });
+
   test('pauses the store in a long bucket outage, which then resumes and has lost nothing', async () => {
     const cluster = new ClusterWorld();
     const all = await cluster.scaleUp(3, auto);

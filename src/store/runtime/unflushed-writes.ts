@@ -5,15 +5,21 @@
 import { revisionsPerRestore } from '../../kv/restore-gap.ts';
 
 export class UnflushedWrites {
-  /** The number of acknowledged batches. */
   #count = 0;
   #revision = 0;
-  /** The batches up to this number were acknowledged by a cluster that has been replaced. */
-  #replaced = 0;
-  /** The batches up to this number are flushed, or their loss has been dealt with. */
+  /** The batches up to this number are in the bucket, unless they were lost before the upload. */
+  #flushed = 0;
+  /** The latest batch that was not flushed when its cluster was replaced. */
+  #lost = 0;
+  /** For a flush of all writes: the batches up to this number are flushed, or their loss is dealt with. */
   #settled = 0;
   /** Set from the report of a loss until the store writes again. */
   #reported: number | undefined;
+
+  /** The number of acknowledged batches. */
+  get count(): number {
+    return this.#count;
+  }
 
   acknowledged(revision: number): void {
     this.#observe(revision);
@@ -24,22 +30,30 @@ export class UnflushedWrites {
 
   /**
    * Call it before a flush starts. Call the result after it, with a revision that was read then. That
-   * returns whether writes may be lost. A loss counts as dealt with at the first write after its report.
+   * returns whether writes may be lost.
+   *
+   * @param since the {@link count} before the caller's writes. Without it, callers cannot be told apart,
+   *   so a loss counts as dealt with at the first write after its report.
    */
-  begin(): (revision: number) => boolean {
-    const after = this.#settled;
+  begin(since?: number): (revision: number) => boolean {
+    const after = since ?? this.#settled;
     const upTo = this.#count;
     return (revision) => {
       this.#observe(revision);
-      const lost = Math.min(this.#replaced, upTo);
-      if (lost > after) this.#reported = Math.max(lost, this.#reported ?? 0);
-      else this.#settled = Math.max(this.#settled, upTo);
+      this.#flushed = Math.max(this.#flushed, upTo);
+      const lost = Math.min(this.#lost, upTo);
+      if (since === undefined) {
+        if (lost > after) this.#reported = Math.max(lost, this.#reported ?? 0);
+        else this.#settled = Math.max(this.#settled, upTo);
+      }
       return lost > after;
     };
   }
 
+  /** A response of the replaced cluster may arrive after one of the new cluster. */
   #observe(revision: number): void {
-    if (revision - this.#revision >= revisionsPerRestore / 2) this.#replaced = this.#count;
-    this.#revision = Math.max(this.#revision, revision);
+    const isOtherCluster = Math.abs(revision - this.#revision) >= revisionsPerRestore / 2;
+    if (isOtherCluster && this.#count > this.#flushed) this.#lost = this.#count;
+    this.#revision = revision;
   }
 }

@@ -1,0 +1,23 @@
+/** The callback of `flush()`. test/cluster has the uploads and the losses. */
+import { expect, onTestFinished, test, vi } from 'vitest';
+import { memoryStore } from '../../../src/store.ts';
+
+function open() {
+  const store = memoryStore();
+  onTestFinished(() => store.close());
+  return store;
+}
+
+test("settles with the callback's result or error", async () => {
+  const store = open();
+  expect(await store.flush(() => store.counter('n').add(2))).toBe(2);
+  const error = new Error('out of stock');
+  await expect(store.flush(() => Promise.reject(error))).rejects.toBe(error);
+});
+
+test('writes nothing if its signal has fired', async () => {
+  const write = vi.fn();
+  const flushed = open().flush(write, { signal: AbortSignal.abort() });
+  await expect(flushed).rejects.toMatchObject({ code: 'aborted' });
+  expect(write).not.toHaveBeenCalled();
+});
