@@ -35,7 +35,14 @@ import {
 } from './store/connect.ts';
 import type { Held } from './store/locks/lock.ts';
 import { MemoryStore, type MemoryStoreOptions } from './store/memory.ts';
-import type { ClusterStoreOptions, OpenStoreOptions, SharedStoreOptions } from './store/open.ts';
+import {
+  type ClusterStoreOptions,
+  type OpenStoreOptions,
+  openStoreOptionNames,
+  type SharedStoreOptions,
+  storeOn,
+  withClusterDefaults,
+} from './store/open-options.ts';
 import { lockScopes } from './store/runtime/lock-scopes.ts';
 import { pendingBytesDefault } from './store/runtime/pending-bytes.ts';
 import { type Store, type StoreOptions, storeOptionNames } from './store/store.ts';
@@ -87,7 +94,11 @@ export type { EventOptions, LifetimeOptions, Writes } from './store/keys/write-b
 export type { Held, LockOptions, SemaphoreOptions } from './store/locks/lock.ts';
 export type { OnceOptions, Run } from './store/locks/once.ts';
 export type { MemoryStore, MemoryStoreOptions } from './store/memory.ts';
-export type { ClusterStoreOptions, OpenStoreOptions, SharedStoreOptions } from './store/open.ts';
+export type {
+  ClusterStoreOptions,
+  OpenStoreOptions,
+  SharedStoreOptions,
+} from './store/open-options.ts';
 export type { ErrorDetails } from './store/queues/error-details.ts';
 export type { FailedItem, ItemInfo, QueueInfo, StepInfo } from './store/queues/item-info.ts';
 export {
@@ -169,7 +180,6 @@ export async function openStore(
 ): Promise<Store> {
   // Loaded on demand: programs that only connect do not need the member's code.
   const { checkMemberOptions } = await import('./member/check-options.ts');
-  const { openStoreOptionNames, storeOn, withClusterDefaults } = await import('./store/open.ts');
   const given = withClusterDefaults(stated);
   checkMemberOptions(given, openStoreOptionNames, given?.strict === true);
   // Under PM2, wait for the directory lock: `pm2 reload` starts the new process before stopping the
@@ -228,7 +238,6 @@ async function openShared(options: OpenStoreOptions, needsLastClose: boolean): P
   const { serveConsoles } = await import('./console/console-host.ts');
   const { NodeSharedDirectory } = await import('./platform/files/node-shared-directory.ts');
   const { readConsolePage: readPage } = await import('./platform/http/console-page.ts');
-  const { storeOn } = await import('./store/open.ts');
   const { openSharedBackend } = await import('./store/share/shared-backend.ts');
   const ports = portsWith(logger);
   const directory = new NodeSharedDirectory(dataDir);

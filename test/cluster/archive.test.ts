@@ -9,7 +9,8 @@ import {
   writeSnapshot,
 } from '../../src/member/archive/read-archive.ts';
 import { directoryBackup } from '../../src/member/backup/directory-backup.ts';
-import { openBackend, storeOn } from '../../src/store/open.ts';
+import { openBackend } from '../../src/store/open.ts';
+import { storeOn } from '../../src/store/open-options.ts';
 import { Ledger } from '../member-world/ledger.ts';
 import { type ArchiveWorld, type Host, never, test, utf8 } from './archive-world.ts';
 

@@ -17,7 +17,7 @@ import type {
   WatchedRange,
 } from '../backends/backend.ts';
 import type { MetricSnapshot } from '../backends/live-registry.ts';
-import type { OpenStoreOptions } from '../open.ts';
+import type { OpenStoreOptions } from '../open-options.ts';
 import type { Channel } from './channel.ts';
 
 export type LogLevel = 'debug' | 'info' | 'warn' | 'error';

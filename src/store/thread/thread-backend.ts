@@ -5,7 +5,7 @@ import { version } from '../../base/version.ts';
 import type { BucketOptions } from '../../ports/bucket.ts';
 import type { Thread } from '../../ports/thread.ts';
 import type { Backend, BackendCloseOptions, BackendPorts } from '../backends/backend.ts';
-import type { OpenStoreOptions } from '../open.ts';
+import type { OpenStoreOptions } from '../open-options.ts';
 import { aborted, storeClosed } from '../runtime/deadline.ts';
 import { hasCode } from '../runtime/failures.ts';
 import { ProxyBackend } from './backend-calls.ts';

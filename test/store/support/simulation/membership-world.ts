@@ -6,7 +6,8 @@ import { type Logger, silentLogger } from '../../../../src/ports/logger.ts';
 import { World } from '../../../../src/sim/world.ts';
 import type { Served } from '../../../../src/store/backends/backend.ts';
 import { connectMembersOn } from '../../../../src/store/connect.ts';
-import { type OpenStoreOptions, openBackend, storeOn } from '../../../../src/store/open.ts';
+import { openBackend } from '../../../../src/store/open.ts';
+import { type OpenStoreOptions, storeOn } from '../../../../src/store/open-options.ts';
 import type { Store, StoreOptions } from '../../../../src/store/store.ts';
 
 export interface Instance extends Served {
