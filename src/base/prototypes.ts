@@ -148,7 +148,7 @@ function reveal(): void {
   }
 }
 
-/** Like `object[name] = value` for a new property, but bypasses inherited setters and read-only names. */
+/** Like `object[name] = value`, but bypasses inherited setters, such as `__proto__`, and read-only names. */
 export function addProperty(object: Record<string, unknown>, name: string, value: unknown): void {
   if (name in object) {
     const descriptor = { value, writable: true, enumerable: true, configurable: true };

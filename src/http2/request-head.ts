@@ -2,6 +2,8 @@
  * Reads a request from its header fields. If they break the rules of RFC 9113, section 8, the request
  * is malformed and its stream is reset.
  */
+
+import { addProperty } from '../base/prototypes.ts';
 import type { HttpRequest } from '../ports/http.ts';
 import { connectionFields } from './field-encoder.ts';
 import type { Field } from './static-table.ts';
@@ -28,7 +30,7 @@ export function requestHead(fields: readonly Field[]): RequestHead | undefined {
       if (!pseudo || !pseudoFields.has(name) || headers[name] !== undefined) return undefined;
     } else pseudo = false;
     if (Object.hasOwn(headers, name)) headers[name] += (name === 'cookie' ? '; ' : ', ') + value;
-    else define(headers, name, value);
+    else addProperty(headers, name, value);
   }
   const {
     ':method': method,
@@ -54,16 +56,4 @@ export function areTrailers(fields: readonly Field[]): boolean {
 export function isSound(name: string, value: string): boolean {
   if (!nameRule.test(name) || valueRule.test(value) || connectionFields.has(name)) return false;
   return name !== 'te' || value === 'trailers';
-}
-
-/** Defines an own property, even for a name such as `__proto__`. */
-function define(headers: Record<string, string>, name: string, value: string): void {
-  if (name !== '__proto__') headers[name] = value;
-  else
-    Object.defineProperty(headers, name, {
-      value,
-      enumerable: true,
-      configurable: true,
-      writable: true,
-    });
 }

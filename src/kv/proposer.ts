@@ -188,7 +188,7 @@ export class Proposer {
   async untilComplete(options: CallOptions = {}): Promise<void> {
     const sinceMs = this.#clock.monotonicMs();
     try {
-      await this.group.whole(this.#waiting(options));
+      await this.group.whole(this.#waiting(ownFields(options)));
     } catch (error) {
       throw this.#toEtcdError(error, sinceMs);
     }
@@ -200,7 +200,7 @@ export class Proposer {
     try {
       // Like `group.read`, with one promise less for each read.
       const { group } = this;
-      const limits = this.#waiting(options);
+      const limits = this.#waiting(ownFields(options));
       await group.readIndex(limits);
       for (let whole = group.whole(limits); whole !== undefined; whole = group.whole(limits))
         await whole;
@@ -228,16 +228,16 @@ export class Proposer {
   ): Promise<Uint8Array> {
     const sinceMs = this.#clock.monotonicMs();
     try {
-      if (ownFields(options).isLongPoll)
-        return await this.group.pollLeader(payload, this.#waiting(options));
-      return await this.group.callLeader(payload, this.#waiting(options));
+      const own = ownFields(options);
+      if (own.isLongPoll) return await this.group.pollLeader(payload, this.#waiting(own));
+      return await this.group.callLeader(payload, this.#waiting(own));
     } catch (error) {
       throw this.#toEtcdError(error, sinceMs);
     }
   }
 
-  #waiting(options: CallOptions): { timeoutMs: number; signal?: CancelSignal } {
-    const { signal, timeoutMs } = ownFields(options);
+  /** Takes the result of `ownFields`, so that a call checks `Object.prototype` only once. */
+  #waiting({ signal, timeoutMs }: CallOptions): { timeoutMs: number; signal?: CancelSignal } {
     const limit = Math.min(timeoutMs ?? this.requestTimeoutMs, this.requestTimeoutMs);
     return isolateShallow(
       signal === undefined ? { timeoutMs: limit } : { timeoutMs: limit, signal },

@@ -6,6 +6,7 @@
  */
 import { ByteReader, ByteWriter } from '../../base/binary.ts';
 import { type ErrorCode, errorCodes, QuorateError } from '../../base/errors.ts';
+import { addProperty } from '../../base/prototypes.ts';
 import { isPlainObject } from '../../base/type-checks.ts';
 import type { Machine, Outcome } from './machine.ts';
 
@@ -154,15 +155,7 @@ function readValue(reader: ByteReader, depth: number): unknown {
 function readObject(reader: ByteReader, depth: number): Record<string, unknown> {
   const value: Record<string, unknown> = {};
   for (let left = reader.count(2); left > 0; left--) {
-    const name = text(reader);
-    const field = readValue(reader, depth + 1);
-    // Treat a field named `__proto__` as an ordinary field.
-    Object.defineProperty(value, name, {
-      value: field,
-      writable: true,
-      enumerable: true,
-      configurable: true,
-    });
+    addProperty(value, text(reader), readValue(reader, depth + 1));
   }
   return value;
 }

@@ -11,6 +11,7 @@
 
 import { ByteReader, ByteWriter } from '../../base/binary.ts';
 import { QuorateError } from '../../base/errors.ts';
+import { addProperty } from '../../base/prototypes.ts';
 import { isDate, isMap, isPlainObject, isSet } from '../../base/type-checks.ts';
 
 /** The maximum nesting depth of a value. */
@@ -207,14 +208,7 @@ function readMap(reader: ByteReader, depth: number): Map<unknown, unknown> {
 function readObject(reader: ByteReader, depth: number): object {
   const object = {};
   for (let left = readCount(reader, 2); left > 0; left--) {
-    const key = reader.text();
-    // Defined rather than assigned, so that a key named __proto__ stays a key.
-    Object.defineProperty(object, key, {
-      value: read(reader, depth + 1),
-      configurable: true,
-      enumerable: true,
-      writable: true,
-    });
+    addProperty(object, reader.text(), read(reader, depth + 1));
   }
   return object;
 }
