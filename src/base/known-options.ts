@@ -72,7 +72,17 @@ type Given = Readonly<Record<string, unknown>>;
  * @throws QuorateError `invalid-config`
  */
 export function checkOptions(given: unknown, known: OptionTable, isStrict = false): void {
-  check(given, known, isStrict ? rejectGiven : rejectMisspelling);
+  if (!isObject(given)) throw notOptions(given, known);
+  const options = given as Given;
+  for (const name of Object.keys(options)) {
+    const value = options[name];
+    if (value === undefined) continue;
+    if (Object.hasOwn(known, name)) {
+      const wanted = mismatch(value, known[name]);
+      if (wanted !== undefined) throw wrongValue(name, value, wanted);
+    } else if (isStrict) throw noSuchOption(name, Object.keys(known));
+    else rejectMisspelling(name, options, known);
+  }
 }
 
 /**
@@ -89,18 +99,9 @@ export function checkOptionsStrictly(given: unknown, known: OptionTable): void {
   ) {
     throw notOptions(given, known);
   }
-  check(given, known, rejectUnknown);
-}
-
-function check(given: unknown, known: OptionTable, onUnknown: typeof warnUnknown): void {
-  if (!isObject(given)) throw notOptions(given, known);
-  const options = given as Given;
-  for (const name of Object.keys(options)) {
-    if (Object.hasOwn(known, name)) {
-      const wanted = mismatch(options[name], known[name]);
-      if (wanted !== undefined) throw wrongValue(name, options[name], wanted);
-    } else onUnknown(name, options, known);
-  }
+  checkOptions(given, known, true);
+  const unknown = Object.keys(given as Given).find((name) => !Object.hasOwn(known, name));
+  if (unknown !== undefined) throw noSuchOption(unknown, Object.keys(known));
 }
 
 /** The error for an argument that is not an options object. */
@@ -191,20 +192,11 @@ export function loggerOf({ logger }: Given, known: OptionTable): WarningLogger |
 }
 
 function rejectMisspelling(name: string, options: Given, known: OptionTable): void {
-  if (options[name] === undefined) return;
   const absent = describeUnknown(name, known).resembles.filter(
     (each) => options[each] === undefined,
   );
   if (absent.length > 0) throw noSuchOption(name, absent);
   warnUnknown(name, options, known);
-}
-
-function rejectGiven(name: string, options: Given, known: OptionTable): void {
-  if (options[name] !== undefined) rejectUnknown(name, options, known);
-}
-
-function rejectUnknown(name: string, _: Given, known: OptionTable): never {
-  throw noSuchOption(name, Object.keys(known));
 }
 
 function noSuchOption(name: string, names: readonly string[]): QuorateError {

@@ -2,7 +2,8 @@
  * Parses Go-style flags, as Serf and etcd do: one or two dashes, a value after `=` or as the next
  * argument, and repeatable flags.
  */
-import { QuorateError } from '../base/errors.ts';
+import type { QuorateError } from '../base/errors.ts';
+import { invalid } from '../base/invalid.ts';
 import { nearest } from '../base/nearest.ts';
 
 /** The flag types. `switch` takes no value, and `list` may be repeated. */
@@ -87,8 +88,4 @@ function readValue(name: string, kind: FlagKind, given: readonly string[]): Kind
 function unknown(name: string, known: readonly string[]): QuorateError {
   const word = nearest(name, known);
   return invalid(`unknown flag -${name}${word === undefined ? '' : `: did you mean -${word}?`}`);
-}
-
-function invalid(message: string): QuorateError {
-  return new QuorateError('invalid-config', message);
 }

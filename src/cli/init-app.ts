@@ -1,6 +1,7 @@
 /** `quorate init --app`: checks the flags that describe an application, and picks its file. */
+
+import { invalid } from '../base/invalid.ts';
 import { printable } from '../base/printable.ts';
-import { QuorateError } from '../index.ts';
 import { appComposeFile, appDockerfile, appKubernetesFile } from './init-app-files.ts';
 
 /** The flags that only `--app` takes. */
@@ -53,8 +54,4 @@ export function appFile(kind: string, flags: AppFlags): string {
 function checkRange(flag: string, value: number, max: number): void {
   if (!Number.isInteger(value) || value < 1 || value > max)
     throw invalid(`--${flag} must be an integer from 1 to ${max}, not ${value}`);
-}
-
-function invalid(message: string): QuorateError {
-  return new QuorateError('invalid-config', message);
 }

@@ -1,8 +1,9 @@
 /**
  * Parses the URLs in etcd's settings: only scheme, host and port, or a socket path for client URLs.
  */
+
+import { invalid } from '../base/invalid.ts';
 import type { Address } from '../ports/streams.ts';
-import { invalid } from './invalid.ts';
 
 export { addressText, isLoopback } from '../engine/peers/address.ts';
 

@@ -1,5 +1,6 @@
 /** Validates an agent's configuration and applies defaults. */
 import { QuorateError } from '../base/errors.ts';
+import { invalid } from '../base/invalid.ts';
 import type { Address } from '../ports/streams.ts';
 import { lanSettings, localSettings, wanSettings } from '../swim/presets.ts';
 import { type GossipSettings, validateSettings } from '../swim/settings.ts';
@@ -162,8 +163,4 @@ function inRange(what: string, value: number, min: number, max: number): void {
   if (!(value >= min && value <= max)) {
     throw invalid(`${what} is ${value}, but must be in ${min} … ${max}`);
   }
-}
-
-function invalid(message: string): QuorateError {
-  return new QuorateError('invalid-config', message);
 }

@@ -1,8 +1,8 @@
 /** Runtime validation of application-supplied settings, for callers without a type checker. */
 
+import { invalid } from '../../base/invalid.ts';
 import { type NamesOf, wrongValue } from '../../base/known-options.ts';
 import { readOptions } from '../../base/lenient-options.ts';
-import { invalid } from '../../etcd/invalid.ts';
 import type { ServerSettings } from './settings.ts';
 
 const settingNames: NamesOf<ServerSettings> = {

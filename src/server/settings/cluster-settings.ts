@@ -3,7 +3,7 @@
  * After that the stored membership is used, since both it and the flags may have changed.
  */
 
-import { invalid } from '../../etcd/invalid.ts';
+import { invalid } from '../../base/invalid.ts';
 import { parseUrls, sameEndpoint } from '../../etcd/urls.ts';
 import type { Flags } from './flag-texts.ts';
 

@@ -4,7 +4,7 @@
  * but a member named `no` must stay a string.
  */
 import type { Document, Scalar } from 'yaml';
-import { invalid } from '../../etcd/invalid.ts';
+import { invalid } from '../../base/invalid.ts';
 import { type FlagName, fileSections, flagNamed, flagTable } from './flag-table.ts';
 
 const switchWords = new Map([

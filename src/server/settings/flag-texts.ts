@@ -1,6 +1,6 @@
 /** Parses flag values as lists, booleans, numbers and durations. */
 import { durationMs } from '../../base/duration.ts';
-import { invalid } from '../../etcd/invalid.ts';
+import { invalid } from '../../base/invalid.ts';
 import { type FlagName, flagTable } from './flag-table.ts';
 
 /**

@@ -3,7 +3,7 @@
  * both as a flag and in the environment is an error, and a configuration file disables both.
  */
 
-import { invalid } from '../../etcd/invalid.ts';
+import { invalid } from '../../base/invalid.ts';
 import { fileTexts } from './file-texts.ts';
 import { type FlagName, flagNamed, flagTable } from './flag-table.ts';
 

@@ -4,7 +4,7 @@
  */
 
 import { durationMs } from '../../base/duration.ts';
-import { invalid } from '../../etcd/invalid.ts';
+import { invalid } from '../../base/invalid.ts';
 import { type Endpoint, parseClientUrls, parseUrls } from '../../etcd/urls.ts';
 import type { TlsProtocol } from '../../ports/streams.ts';
 import { type ClusterSettings, clusterSettings } from './cluster-settings.ts';

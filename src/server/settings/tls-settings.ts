@@ -1,6 +1,6 @@
 /** TLS settings for client and peer connections. */
 
-import { invalid } from '../../etcd/invalid.ts';
+import { invalid } from '../../base/invalid.ts';
 import { parseClientUrls } from '../../etcd/urls.ts';
 import type { AllowedNames, TlsProtocol, TlsVersion } from '../../ports/streams.ts';
 import type { FlagName } from './flag-table.ts';

@@ -1,5 +1,5 @@
 /** Creates the error for invalid settings. */
-import { QuorateError } from '../base/errors.ts';
+import { QuorateError } from './errors.ts';
 
 export function invalid(message: string): QuorateError {
   return new QuorateError('invalid-config', message);
