@@ -1,6 +1,5 @@
 /** `quorate/client`: access to a cluster's groups from a process that is not a member. */
 
-import { QuorateError } from './base/errors.ts';
 import type { NamesOf } from './base/known-options.ts';
 import { readOptions } from './base/lenient-options.ts';
 import {
@@ -67,13 +66,10 @@ export function readSecretFile(path: string): Promise<Uint8Array> {
 export async function readAccess(
   files: AccessFiles,
 ): Promise<Pick<ConnectOptions, 'tls'> & { readonly secret?: string }> {
-  const text = (path: string | undefined): Promise<string | undefined> =>
-    new Promise((resolve, reject) => {
-      if (path === undefined) return resolve(undefined);
-      new NodeTextFiles().read(path, (content) =>
-        content instanceof QuorateError ? reject(content) : resolve(content),
-      );
-    });
+  const text = async (path: string | undefined): Promise<string | undefined> =>
+    path === undefined
+      ? undefined
+      : settled<string>((then) => new NodeTextFiles().read(path, then));
   files = readOptions(files, accessFileNames);
   const { secretFile, caFile, certFile, keyFile } = files;
   const [secret, authority, certificate, key] = await Promise.all(

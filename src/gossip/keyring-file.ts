@@ -4,6 +4,7 @@
  */
 import { QuorateError } from '../base/errors.ts';
 import type { Disk } from '../ports/disk.ts';
+import { unlessMissing } from '../ports/settled.ts';
 import { decodeBase64 } from './rpc/operation.ts';
 
 const fileBytesMax = 64 * 1024;
@@ -12,19 +13,11 @@ const fileBytesMax = 64 * 1024;
  * Reads the keys, or undefined if there is no file. Rejects with `invalid-config` if it is
  * malformed.
  */
-export function readKeyring(disk: Disk, path: string): Promise<Uint8Array[] | undefined> {
-  return new Promise((resolve, reject) => {
-    disk.readWhole(path, fileBytesMax, (answer) => {
-      if (answer instanceof Uint8Array) {
-        try {
-          resolve(decodeKeyring(answer));
-        } catch (error) {
-          reject(error);
-        }
-      } else if (answer.code === 'file-not-found') resolve(undefined);
-      else reject(answer);
-    });
-  });
+export async function readKeyring(disk: Disk, path: string): Promise<Uint8Array[] | undefined> {
+  const content = await unlessMissing<Uint8Array>((then) =>
+    disk.readWhole(path, fileBytesMax, then),
+  );
+  return content && decodeKeyring(content);
 }
 
 /** Serializes writes to the keyring file. Of several pending writes, only the last is performed. */

@@ -4,7 +4,7 @@
  */
 import { QuorateError } from '../base/errors.ts';
 import type { Cancel } from '../ports/callbacks.ts';
-import type { Disk } from '../ports/disk.ts';
+import { settled } from '../ports/settled.ts';
 import type { Address } from '../ports/streams.ts';
 import type { Address as CoreAddress } from '../swim/api.ts';
 import { GossipCore } from '../swim/gossip-core.ts';
@@ -102,7 +102,7 @@ class Opening {
     const { snapshotPath } = this.#config;
     if (snapshotPath === undefined) return undefined;
     const { disk, name } = this.#host.place(snapshotPath);
-    await makeDirectory(disk);
+    await settled((done) => disk.makeDirectory('', done));
     const snapshot = await readSnapshot(disk, name);
     if (snapshot === undefined || snapshot.name === this.#resolved.name) return snapshot;
     this.#log.write('warn', 'ignoring a gossip snapshot that belongs to another member', {
@@ -116,7 +116,7 @@ class Opening {
     const { key } = this.#resolved;
     if (keyringPath !== undefined) {
       const { disk, name } = this.#host.place(keyringPath);
-      await makeDirectory(disk);
+      await settled((done) => disk.makeDirectory('', done));
       this.#keyring = new KeyringWriter(disk, name, (error) => {
         this.#log.write('error', 'the keyring file could not be written', { err: error });
       });
@@ -204,13 +204,11 @@ class Opening {
     return agent;
   }
 
-  #resolve(host: string): Promise<string> {
-    return new Promise((resolve, reject) => {
-      this.#host.streams.resolve(host, (answer) => {
-        if (answer instanceof Error) reject(answer);
-        else resolve(answer[0]!);
-      });
-    });
+  async #resolve(host: string): Promise<string> {
+    const found = await settled<readonly string[]>((then) =>
+      this.#host.streams.resolve(host, then),
+    );
+    return found[0]!;
   }
 
   #keepSnapshot(core: GossipCore, before: Snapshot | undefined): void {
@@ -320,14 +318,4 @@ class Opening {
     });
     this.#cancels.push(cancel);
   }
-}
-
-/** Creates the disk's root directory. */
-function makeDirectory(disk: Disk): Promise<void> {
-  return new Promise((resolve, reject) => {
-    disk.makeDirectory('', (error) => {
-      if (error === null) resolve();
-      else reject(error);
-    });
-  });
 }

@@ -14,6 +14,7 @@ import { QuorateError } from '../base/errors.ts';
 import type { Cancel } from '../ports/callbacks.ts';
 import type { Clock } from '../ports/clock.ts';
 import type { Disk } from '../ports/disk.ts';
+import { unlessMissing } from '../ports/settled.ts';
 import type { Address, LamportTimes } from '../swim/api.ts';
 
 const formLine = 'quorate gossip snapshot 1';
@@ -64,19 +65,11 @@ export function decodeSnapshot(content: Uint8Array): Snapshot {
 }
 
 /** Reads the snapshot, or undefined if there is no file. */
-export function readSnapshot(disk: Disk, path: string): Promise<Snapshot | undefined> {
-  return new Promise((resolve, reject) => {
-    disk.readWhole(path, fileBytesMax, (answer) => {
-      if (answer instanceof Uint8Array) {
-        try {
-          resolve(decodeSnapshot(answer));
-        } catch (error) {
-          reject(error);
-        }
-      } else if (answer.code === 'file-not-found') resolve(undefined);
-      else reject(answer);
-    });
-  });
+export async function readSnapshot(disk: Disk, path: string): Promise<Snapshot | undefined> {
+  const content = await unlessMissing<Uint8Array>((then) =>
+    disk.readWhole(path, fileBytesMax, then),
+  );
+  return content && decodeSnapshot(content);
 }
 
 /** The dependencies of a {@link SnapshotWriter}. */

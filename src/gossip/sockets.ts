@@ -4,6 +4,7 @@
  */
 import type { QuorateError } from '../base/errors.ts';
 import type { PacketEvents, PacketSocket, Packets } from '../ports/packets.ts';
+import { settled } from '../ports/settled.ts';
 import type { Address, Listener, ListenerEvents, Streams } from '../ports/streams.ts';
 
 /** The maximum number of attempts to find a free port. */
@@ -31,23 +32,15 @@ export interface BindOptions {
  * {@link Streams.listen}.
  */
 export async function bindSockets(options: BindOptions): Promise<GossipSockets> {
+  const { packets, address, packetEvents } = options;
   for (let attempt = 1; ; attempt++) {
-    const socket = await bindPackets(options);
+    const socket = await settled<PacketSocket>((then) => packets.bind(address, packetEvents, then));
     const listener = await listen(options, socket.address.port);
     if (!(listener instanceof Error)) return { socket, listener };
     await new Promise<void>((resolve) => socket.close(() => resolve()));
-    const another = options.address.port === 0 && listener.code === 'address-in-use';
+    const another = address.port === 0 && listener.code === 'address-in-use';
     if (!another || attempt === attemptsMax) throw listener;
   }
-}
-
-function bindPackets({ packets, address, packetEvents }: BindOptions): Promise<PacketSocket> {
-  return new Promise((resolve, reject) => {
-    packets.bind(address, packetEvents, (answer) => {
-      if (answer instanceof Error) reject(answer);
-      else resolve(answer);
-    });
-  });
 }
 
 function listen(options: BindOptions, port: number): Promise<Listener | QuorateError> {

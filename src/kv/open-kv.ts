@@ -8,6 +8,7 @@ import type { Bcrypt } from '../ports/bcrypt.ts';
 import type { Clock } from '../ports/clock.ts';
 import type { Logger } from '../ports/logger.ts';
 import type { Ports } from '../ports/ports.ts';
+import { settled } from '../ports/settled.ts';
 import { sleep } from '../ports/sleep.ts';
 import type { OrderedStore } from '../ports/store.ts';
 import { LayeredStore } from '../storage/layered-store.ts';
@@ -235,10 +236,8 @@ function checkRunning(member: Member): void {
   if (member.isClosing) throw new QuorateError('closing', 'this member has closed');
 }
 
-function closeStore(store: OrderedStore): Promise<void> {
-  return new Promise((resolve, reject) => {
-    store.close((error) => (error === null ? resolve() : reject(error)));
-  });
+async function closeStore(store: OrderedStore): Promise<void> {
+  await settled((done) => store.close(done));
 }
 
 async function openStore({

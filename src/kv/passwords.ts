@@ -11,6 +11,7 @@ import { type Bcrypt, bcryptCost, bcryptCostMax } from '../ports/bcrypt.ts';
 import type { Answer } from '../ports/callbacks.ts';
 import type { Clock } from '../ports/clock.ts';
 import type { Crypto } from '../ports/crypto.ts';
+import { settled } from '../ports/settled.ts';
 
 /** The usual scrypt cost for interactive logins: 16 MiB and tens of milliseconds. */
 const scryptCost = { cost: 2 ** 14, blockSize: 8, parallelization: 1, hashBytes: 32 };
@@ -149,9 +150,7 @@ export class Passwords {
     }
     this.#running++;
     try {
-      return await new Promise<Value>((resolve, reject) => {
-        start((answer) => (answer instanceof QuorateError ? reject(answer) : resolve(answer)));
-      });
+      return await settled(start);
     } finally {
       this.#running--;
       this.#waiting.shift()?.();

@@ -13,6 +13,7 @@ import { restoredCluster } from '../engine/cluster/restored-cluster.ts';
 import { foundRestoredMember } from '../member/backup/restored-member.ts';
 import { type Crypto, sha256Bytes } from '../ports/crypto.ts';
 import type { Ports } from '../ports/ports.ts';
+import { settled } from '../ports/settled.ts';
 import type { OrderedStore } from '../ports/store.ts';
 import { LayeredStore } from '../storage/layered-store.ts';
 import { BboltReader, type ByteSource } from './bbolt/bbolt-reader.ts';
@@ -71,7 +72,9 @@ export async function restoreSnapshotOn(
     groupName: GROUP_NAME,
     restored: stringifyJson([hex(hash), bumpRevision, markCompacted, withoutAuth]),
   });
-  const store = await openStore(ports);
+  const store = await settled<OrderedStore>((then) =>
+    ports.stores.open(`store/${GROUP_NAME}`, then),
+  );
   let report: ImportReport;
   try {
     const layered = new LayeredStore(store);
@@ -79,15 +82,15 @@ export async function restoreSnapshotOn(
     const importing = importDatabase(new BboltReader(database), layered, options);
     for (;;) {
       const step = importing.next();
-      await done((then) => layered.drain(then));
+      await settled((then) => layered.drain(then));
       if (step.done !== true) continue;
       report = step.value;
       break;
     }
     layered.endRestore();
-    await done((then) => layered.flush(cluster.mark, then));
+    await settled((then) => layered.flush(cluster.mark, then));
   } finally {
-    await done((then) => store.close(then));
+    await settled((then) => store.close(then));
   }
   await foundRestoredMember(ports, name, cluster);
   const { clusterId, members } = cluster.state;
@@ -149,21 +152,6 @@ function checked(
     throw new QuorateError('snapshot-damaged', 'the snapshot is corrupt: checksum mismatch');
   }
   return { database: { sizeBytes, read: (at, bytes) => source.read(at, bytes) }, hash };
-}
-
-function openStore({ stores }: Pick<Ports, 'stores'>): Promise<OrderedStore> {
-  return new Promise((resolve, reject) => {
-    stores.open(`store/${GROUP_NAME}`, (answer) => {
-      if (answer instanceof QuorateError) reject(answer);
-      else resolve(answer);
-    });
-  });
-}
-
-function done(start: (then: (error: QuorateError | null) => void) => void): Promise<void> {
-  return new Promise((resolve, reject) => {
-    start((error) => (error === null ? resolve() : reject(error)));
-  });
 }
 
 function hex(bytes: Uint8Array): string {

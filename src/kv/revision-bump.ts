@@ -13,7 +13,7 @@ import { GroupState } from '../engine/group/state.ts';
 import type { BackupChunk } from '../member/backup/backup-iterator.ts';
 import type { RevisionBump } from '../member/backup/restore-bumps.ts';
 import { Metadata } from '../mvcc/metadata.ts';
-import type { Done } from '../ports/callbacks.ts';
+import { settled } from '../ports/settled.ts';
 import { StateRestore, streamState } from '../storage/state-stream.ts';
 import { KvMachine } from './machine.ts';
 
@@ -42,7 +42,7 @@ async function loadState({ scratch, read }: RevisionBump): Promise<GroupState> {
     if (kind === 'chunk') restore.chunk(new Uint8Array(bytes));
     if (kind === 'pairs') for (const { key, value } of pairs.push(bytes)) scratch.put(key, value);
     hasChunks ||= kind === 'chunk';
-    await completed((done) => scratch.drain(done));
+    await settled((done) => scratch.drain(done));
   }
   pairs.finish();
   if (hasChunks) restore.finish();
@@ -78,10 +78,4 @@ async function replayLog({ scratch, read, group }: RevisionBump, state: GroupSta
   }
   machine.store.records.save();
   machine.model.save();
-}
-
-function completed(start: (done: Done) => void): Promise<void> {
-  return new Promise((resolve, reject) =>
-    start((error) => (error === null ? resolve() : reject(error))),
-  );
 }

@@ -7,6 +7,7 @@ import type { Event } from '../engine/event.ts';
 import { isLoopback, parseAddress } from '../engine/peers/address.ts';
 import type { DirectoryLock } from '../ports/disk.ts';
 import type { Ports } from '../ports/ports.ts';
+import { settled } from '../ports/settled.ts';
 import type { Address } from '../ports/streams.ts';
 import { advertisedAddress } from './cluster/advertised.ts';
 import { LinkDriver, linkSecurityProblems } from './drivers/link-driver.ts';
@@ -43,15 +44,8 @@ export async function openMemberOn(
       `${problem}: fix it and restart all members together`,
     );
   }
-  const lock = await new Promise<DirectoryLock>((resolve, reject) => {
-    ports.disk.makeDirectory('', (error) => {
-      if (error !== null) return reject(error);
-      ports.disk.lock('', (answer) => {
-        if (answer instanceof QuorateError) reject(answer);
-        else resolve(answer);
-      });
-    });
-  });
+  await settled((done) => ports.disk.makeDirectory('', done));
+  const lock = await settled<DirectoryLock>((then) => ports.disk.lock('', then));
   return openLocked(ports, { options, lock, tuning });
 }
 
@@ -109,10 +103,5 @@ function checkReplacing({ replaceLostDisk, secret, tls }: MemberOptions, adverti
 }
 
 function listen(links: LinkDriver, address: string): Promise<Address> {
-  return new Promise((resolve, reject) => {
-    links.listen(parseAddress(address), (answer) => {
-      if (answer instanceof QuorateError) reject(answer);
-      else resolve(answer);
-    });
-  });
+  return settled((then) => links.listen(parseAddress(address), then));
 }

@@ -5,6 +5,7 @@
  */
 import { QuorateError } from '../base/errors.ts';
 import type { Logger } from '../ports/logger.ts';
+import { settled } from '../ports/settled.ts';
 import type { OrderedStore, Stores } from '../ports/store.ts';
 import { holdsState } from './layered-store.ts';
 
@@ -54,10 +55,4 @@ export async function openOrRenew(
 /** The path of the corrupt copy, outside the directories that are scanned for stores. */
 function asidePath(path: string): string {
   return `damaged/${path}`;
-}
-
-function settled(begin: (done: (error: QuorateError | null) => void) => void): Promise<void> {
-  return new Promise((resolve, reject) => {
-    begin((error) => (error === null ? resolve() : reject(error)));
-  });
 }

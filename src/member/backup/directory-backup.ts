@@ -29,6 +29,7 @@ import { type ReadFrame, SnapshotReader } from '../../engine/snapshots/snapshot-
 import { restoreFile } from '../../engine/snapshots/snapshot-restore.ts';
 import type { DirectoryLock } from '../../ports/disk.ts';
 import type { Ports } from '../../ports/ports.ts';
+import { settled } from '../../ports/settled.ts';
 import type { OrderedStore } from '../../ports/store.ts';
 import type { Entry, Position } from '../../raft/entry.ts';
 import { LayeredStore } from '../../storage/layered-store.ts';
@@ -66,11 +67,7 @@ export async function* directoryBackup(
   ports: DirectoryPorts,
   options: DirectoryBackupOptions = {},
 ): AsyncGenerator<Uint8Array, void> {
-  const lock = await new Promise<DirectoryLock>((resolve, reject) => {
-    ports.disk.lock('', (answer) =>
-      answer instanceof QuorateError ? reject(answer) : resolve(answer),
-    );
-  });
+  const lock = await settled<DirectoryLock>((then) => ports.disk.lock('', then));
   const session = new DiskSession(ports.disk);
   try {
     const opened = await session.run<OpenedLog | 'new'>((then) =>
@@ -286,11 +283,7 @@ async function keptStore(
       });
     });
     if (!isThere) continue;
-    const open = await new Promise<OrderedStore>((resolve, reject) => {
-      stores.open(path, (answer) =>
-        answer instanceof QuorateError ? reject(answer) : resolve(answer),
-      );
-    });
+    const open = await settled<OrderedStore>((then) => stores.open(path, then));
     const kept = stateIn(open, { id, log });
     if (kept !== undefined) return { kind, open, ...kept };
     await new Promise<void>((resolve) => open.close(() => resolve()));

@@ -20,6 +20,7 @@ import { isBeginning } from '../../engine/group/origin.ts';
 import { encodeKeptState, GroupState } from '../../engine/group/state.ts';
 import type { MemberLog } from '../../engine/log/member-log.ts';
 import type { Ports } from '../../ports/ports.ts';
+import { settled } from '../../ports/settled.ts';
 import type { OrderedStore } from '../../ports/store.ts';
 import { type ConfigurationState, emptyConfiguration } from '../../raft/configuration.ts';
 import { type Entry, NO_MEMBER, type Position } from '../../raft/entry.ts';
@@ -360,13 +361,9 @@ class Filling {
     }
   }
 
-  #openStore(kind: 'machine' | 'kv', name: string) {
+  async #openStore(kind: 'machine' | 'kv', name: string) {
     const path = kind === 'kv' ? kvStorePath(name) : storePath(name);
-    return new Promise<{ open: OrderedStore; layered: LayeredStore }>((resolve, reject) => {
-      this.#init.ports.stores.open(path, (open) => {
-        if (open instanceof QuorateError) reject(open);
-        else resolve({ open, layered: new LayeredStore(open) });
-      });
-    });
+    const open = await settled<OrderedStore>((then) => this.#init.ports.stores.open(path, then));
+    return { open, layered: new LayeredStore(open) };
   }
 }

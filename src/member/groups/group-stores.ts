@@ -6,6 +6,7 @@ import { QuorateError } from '../../base/errors.ts';
 import { keptGroup } from '../../engine/group/state.ts';
 import type { GroupId } from '../../engine/ids.ts';
 import type { Disk } from '../../ports/disk.ts';
+import { settled, unlessMissing } from '../../ports/settled.ts';
 import type { OrderedStore, Stores } from '../../ports/store.ts';
 import { LayeredStore } from '../../storage/layered-store.ts';
 import { openOrRenew, type Renewal } from '../../storage/open-or-renew.ts';
@@ -62,14 +63,11 @@ export class GroupStores {
   }
 
   /** Names of groups that have a store here. */
-  #names(): Promise<readonly string[]> {
-    return new Promise((resolve, reject) => {
-      this.#disk.list(storesDirectory, (names) => {
-        if (!(names instanceof QuorateError)) resolve(names.map(groupOf));
-        else if (names.code === 'file-not-found') resolve([]);
-        else reject(names);
-      });
-    });
+  async #names(): Promise<readonly string[]> {
+    const names = await unlessMissing<readonly string[]>((then) =>
+      this.#disk.list(storesDirectory, then),
+    );
+    return names?.map(groupOf) ?? [];
   }
 
   /** @throws QuorateError `group-open`, `store-damaged`, `disk-failed`, `disk-full`, `closing` */
@@ -132,11 +130,7 @@ export class GroupStores {
   async #remove(group: string): Promise<void> {
     if (!this.#open.has(group)) return;
     await this.close(group);
-    await new Promise<void>((resolve, reject) => {
-      this.#stores.remove(storePath(group), (error) =>
-        error === null ? resolve() : reject(error),
-      );
-    });
+    await settled((done) => this.#stores.remove(storePath(group), done));
   }
 
   async closeAll(): Promise<void> {

@@ -1,36 +1,19 @@
 /** Writes a backup to a temporary file and renames it when complete. Reads it in large chunks. */
-import path from 'node:path';
 import { QuorateError } from '../../base/errors.ts';
 import type { DiskFile } from '../../ports/disk.ts';
-import { NodeDisk } from './node-disk.ts';
+import { settled, unlessMissing } from '../../ports/settled.ts';
+import { filePlace } from './file-place.ts';
 
 const readBytes = 256 * 2 ** 10;
 const syncEveryBytes = 16 * 2 ** 20;
 
-/** Resolves a file path to a Disk for its directory and a name on it. */
-function placeOf(file: string): { readonly disk: NodeDisk; readonly name: string } {
-  const whole = path.resolve(file);
-  return { disk: new NodeDisk(path.dirname(whole)), name: path.basename(whole) };
-}
-
-function settled<T>(begin: (answer: (result: T | QuorateError) => void) => void): Promise<T> {
-  return new Promise((resolve, reject) => {
-    begin((result) => (result instanceof QuorateError ? reject(result) : resolve(result)));
-  });
-}
-
 /** Durably writes a new file that only its owner can read. */
 export async function writeWhole(file: string, bytes: AsyncIterable<Uint8Array>): Promise<number> {
-  const { disk, name } = placeOf(file);
+  const { disk, name } = filePlace(file);
   const partial = `${name}.part`;
-  const exists = await settled((then) => disk.stat(name, (stats) => then(stats))).then(
-    () => true,
-    (error: QuorateError) => {
-      if (error.code === 'file-not-found') return false;
-      throw error;
-    },
-  );
-  if (exists) throw new QuorateError('file-exists', `the file ${file} already exists`);
+  const existing = await unlessMissing((then) => disk.stat(name, then));
+  if (existing !== undefined)
+    throw new QuorateError('file-exists', `the file ${file} already exists`);
   const open = await settled<DiskFile>((then) => disk.open(partial, 'create', then));
   let position = 0;
   let isOpen = true;
@@ -58,7 +41,7 @@ export async function writeWhole(file: string, bytes: AsyncIterable<Uint8Array>)
 
 /** Reads a file in large chunks. */
 export async function* readWhole(file: string): AsyncGenerator<Uint8Array, void> {
-  const { disk, name } = placeOf(file);
+  const { disk, name } = filePlace(file);
   const open = await settled<DiskFile>((then) => disk.open(name, 'read', then));
   try {
     for (let position = 0; ; ) {
