@@ -4,6 +4,7 @@
  */
 import type { Member } from '../member/member.ts';
 import type { Clock } from '../ports/clock.ts';
+import { waitAtMost } from '../ports/sleep.ts';
 import type { LinkState, MemberReport } from './protocol.ts';
 
 /** A peer that does not respond within this time is omitted from the update. */
@@ -75,15 +76,10 @@ export class PeerReports {
   }
 
   /** Undefined if the peer times out, or runs a release that does not support the request. */
-  #fetchReport(peer: number): Promise<MemberReport | undefined> {
+  async #fetchReport(peer: number): Promise<MemberReport | undefined> {
     const { member, clock } = this.#init;
-    return new Promise((resolve) => {
-      const cancel = clock.after(peerTimeoutMs, () => resolve(undefined));
-      const done = (response: Uint8Array | undefined): void => {
-        cancel();
-        resolve(response && (JSON.parse(decoder.decode(response)) as MemberReport));
-      };
-      member.ask(peer, reportRequest).then(done, () => done(undefined));
-    });
+    const request = member.ask(peer, reportRequest).catch(() => undefined);
+    const response = await waitAtMost(clock, peerTimeoutMs, request);
+    return response && (JSON.parse(decoder.decode(response)) as MemberReport);
   }
 }

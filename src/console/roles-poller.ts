@@ -4,6 +4,7 @@
  */
 import type { ManagedStatus } from '../member/cluster/manager.ts';
 import type { Clock } from '../ports/clock.ts';
+import { waitAtMost } from '../ports/sleep.ts';
 import { type Update, updateEveryMs } from './protocol.ts';
 
 /** How long an update waits for the roles. */
@@ -33,10 +34,7 @@ export class RolesPoller {
   async current(): Promise<Pick<Update, 'managed'>> {
     const clock = this.#clock;
     if (!this.#isInFlight && clock.monotonicMs() - this.#polledMs >= updateEveryMs / 2) {
-      this.#refreshOrTimeout = new Promise((resolve) => {
-        const cancel = clock.after(waitMs, resolve);
-        void this.#refresh().then(cancel).then(resolve);
-      });
+      this.#refreshOrTimeout = waitAtMost(clock, waitMs, this.#refresh());
     }
     await this.#refreshOrTimeout;
     const latest = this.#latest;

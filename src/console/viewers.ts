@@ -4,6 +4,7 @@
 import { QuorateError } from '../base/errors.ts';
 import type { CallOptions } from '../kv/api.ts';
 import type { Clock } from '../ports/clock.ts';
+import { sleep } from '../ports/sleep.ts';
 import type { ChangeBuffer, WatchedRange } from './change-buffer.ts';
 import type { PageRequest } from './exchange.ts';
 import type { Fields } from './fields.ts';
@@ -61,7 +62,7 @@ export class Viewers {
       request.beginStream('text/event-stream');
       send(request, first);
       while (!request.signal.aborted) {
-        await pause(this.#clock, request);
+        await sleep(this.#clock, updateEveryMs, [request.signal]);
         if (request.signal.aborted) return;
         if (request.exchange.bufferedBytes > unsentBytesMax) continue;
         // Collect the changes first and authorize afterwards, so that nothing written after access
@@ -109,17 +110,4 @@ function sendOnce(request: PageRequest, update: Update): void {
 
 function send({ exchange }: PageRequest, update: Update): void {
   exchange.write(encoder.encode(`data: ${JSON.stringify(update)}\n\n`));
-}
-
-/** Resolves after one update interval, or when the viewer disconnects. */
-function pause(clock: Clock, { signal }: PageRequest): Promise<void> {
-  return new Promise((resolve) => {
-    const done = (): void => {
-      cancel();
-      signal.removeEventListener('abort', done);
-      resolve();
-    };
-    const cancel = clock.after(updateEveryMs, done);
-    signal.addEventListener('abort', done);
-  });
 }

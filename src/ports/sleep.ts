@@ -19,3 +19,15 @@ export function sleep(
     });
   });
 }
+
+/** Settles like `work`, or resolves with undefined after the limit. The work is not cancelled. */
+export function waitAtMost<Value>(
+  clock: Pick<Clock, 'after'>,
+  limitMs: number,
+  work: Promise<Value>,
+): Promise<Value | undefined> {
+  return new Promise((resolve, reject) => {
+    const cancel = clock.after(limitMs, () => resolve(undefined));
+    work.finally(cancel).then(resolve, reject);
+  });
+}

@@ -6,6 +6,7 @@
 import type { Kv } from '../kv/api.ts';
 import type { Member } from '../member/member.ts';
 import type { Clock } from '../ports/clock.ts';
+import { waitAtMost } from '../ports/sleep.ts';
 
 /**
  * Resolves when a newly added member is a voter, or a learner awaiting manual promotion. If it
@@ -43,17 +44,12 @@ export async function untilReady(
 ): Promise<boolean> {
   const known = kv.setClientUrls(clientUrls);
   let stopListening = (): void => {};
-  let stopWaiting = (): void => {};
   const led = new Promise<void>((resolve) => {
     stopListening = kv.onLeadership(({ leaderId }) => {
       if (leaderId !== 0n) resolve();
     });
   });
-  const late = new Promise<boolean>((resolve) => {
-    stopWaiting = clock.after(limitMs, () => resolve(false));
-  });
-  const ready = await Promise.race([Promise.all([known, led]).then(() => true), late]);
+  const ready = await waitAtMost(clock, limitMs, Promise.all([known, led]));
   stopListening();
-  stopWaiting();
-  return ready;
+  return ready !== undefined;
 }

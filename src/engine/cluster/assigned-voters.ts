@@ -6,6 +6,7 @@
 import { isJoint } from '../../raft/change.ts';
 import type { ChangeStep, ConfigurationState } from '../../raft/configuration.ts';
 import { emptyBytes, type MemberId } from '../../raft/entry.ts';
+import { isMajority } from '../../raft/quorum.ts';
 import type { Status } from '../../raft/status.ts';
 import { bestSuccessor, type Links } from '../group/transfers.ts';
 import { caughtUp, type Step } from './reconcile.ts';
@@ -72,8 +73,7 @@ function voterStep(
   const dropped = configuration.voters.filter((id) => !next.includes(id));
   if (added.length + dropped.length === 0) return undefined;
   if (!added.every((id) => links.isUp(id) && caughtUp(status, id, bytesAt))) return undefined;
-  if (2 * next.filter((id) => id === self || links.isUp(id)).length <= next.length)
-    return undefined;
+  if (!isMajority(next, (id) => id === self || links.isUp(id))) return undefined;
   return change([
     ...added.map((member): ChangeStep => ({ type: 'add-voter', member })),
     ...dropped.map(

@@ -5,6 +5,7 @@
  */
 import { QuorateError } from '../../base/errors.ts';
 import { emptyBytes, type MemberId, NO_MEMBER } from '../../raft/entry.ts';
+import { isMajority } from '../../raft/quorum.ts';
 import { callKinds } from '../call-kinds.ts';
 import type { Context } from '../context.ts';
 import { asCoded, noLeaderError } from '../errors.ts';
@@ -224,7 +225,7 @@ export class LostDisks {
   #lostMajority(): string | undefined {
     const { voters } = this.#context.system.configuration;
     const lost = voters.filter((id) => this.#isLost(id));
-    if (2 * (voters.length - lost.length) > voters.length) return undefined;
+    if (isMajority(voters, (id) => !lost.includes(id))) return undefined;
     const names = lost.map((id) => this.#init.system.member(id)?.name ?? id).join(' and ');
     const self = this.#init.system.member(this.#context.self)?.name;
     return (

@@ -1,5 +1,5 @@
 /** Waits for a condition on members, groups or configurations. */
-import type { CancelSignal } from '../../base/cancel-signal.ts';
+import { type CancelSignal, whenFired } from '../../base/cancel-signal.ts';
 import { QuorateError } from '../../base/errors.ts';
 import type { Cancel } from '../../ports/callbacks.ts';
 
@@ -31,14 +31,11 @@ export async function untilMembership(
         reject(error as Error);
       }
     };
-    const abort = (): void => resolve('aborted');
     stops.push(
       host.after(limitMs, () => resolve('late')),
       host.onMembership(check),
+      whenFired([signal], () => resolve('aborted')),
     );
-    signal?.addEventListener('abort', abort, { once: true });
-    stops.push(() => signal?.removeEventListener('abort', abort));
-    if (signal?.aborted === true) abort();
     const closing = new QuorateError('closing', 'this member has closed', { maybeApplied: true });
     void host.closed.then(() => reject(closing));
     check();

@@ -2,6 +2,7 @@
 import { CancelController } from '../../base/cancel-signal.ts';
 import { QuorateError } from '../../base/errors.ts';
 import type { Cancel } from '../../ports/callbacks.ts';
+import { waitAtMost } from '../../ports/sleep.ts';
 
 export class Jobs {
   /** Fires when the member starts closing. No job starts afterwards. */
@@ -19,15 +20,9 @@ export class Jobs {
   end(
     graceMs: number,
     after: (delayMs: number, callback: () => void) => Cancel,
-  ): Promise<void> | undefined {
+  ): Promise<unknown> | undefined {
     this.ending.fire(new QuorateError('closing', 'the member is closing'));
     if (this.#running.size === 0) return undefined;
-    return new Promise((resolve) => {
-      const cancel = after(graceMs, resolve);
-      void Promise.all(this.#running).then(() => {
-        cancel();
-        resolve();
-      });
-    });
+    return waitAtMost({ after }, graceMs, Promise.all(this.#running));
   }
 }
