@@ -22,6 +22,13 @@ export function numberBytes(value: number): number {
   return bytes;
 }
 
+/** The bytes that {@link ByteWriter.int64} takes. A negative value takes ten. */
+export function int64Bytes(value: bigint): number {
+  let bytes = 1;
+  for (let rest = BigInt.asUintN(64, value); rest >= 128n; rest >>= 7n) bytes++;
+  return bytes;
+}
+
 /** Writes into one buffer that grows by doubling. */
 export class ByteWriter {
   #buffer: Uint8Array;
@@ -37,6 +44,11 @@ export class ByteWriter {
    */
   static pooled(capacity: number): ByteWriter {
     return new ByteWriter(capacity <= inHeapBytesMax ? capacity : slab.take(capacity));
+  }
+
+  /** The size of the buffer. */
+  get capacity(): number {
+    return this.#buffer.length;
   }
 
   /** How many bytes were written. */
@@ -66,6 +78,13 @@ export class ByteWriter {
     }
     this.#buffer[this.#length++] = rest;
     return this;
+  }
+
+  /** A signed 64-bit integer, as in protobuf. */
+  int64(value: bigint): this {
+    let rest = BigInt.asUintN(64, value);
+    for (; rest >= 128n; rest >>= 7n) this.byte(Number(rest & 127n) | 128);
+    return this.byte(Number(rest));
   }
 
   /** A length-prefixed byte string. */

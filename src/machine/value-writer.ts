@@ -7,6 +7,7 @@
  * decodes them. Tags are part of the wire format and may only be added.
  */
 
+import { numberBytes } from '../base/binary.ts';
 import { QuorateError } from '../base/errors.ts';
 import { isDate, isMap, isPlainObject, isSet } from '../base/type-checks.ts';
 import { notingExhaustion } from './local-failure.ts';
@@ -201,9 +202,7 @@ export class ValueWriter {
 
   /** Whether the text that begins at `from` took one byte for each of its `length` code units. */
   #isAscii(from: number, length: number): boolean {
-    let headBytes = 2;
-    for (let rest = length; rest >= 128; rest = Math.floor(rest / 128)) headBytes++;
-    return this.#at - from === headBytes + length;
+    return this.#at - from === 1 + numberBytes(length) + length;
   }
 
   #object(value: object, depth: number): this {

@@ -7,10 +7,13 @@
  *
  * It scans a snapshot incrementally, so it blocks no requests.
  */
+
+import { ByteWriter } from '../base/binary.ts';
 import { crc32c } from '../base/crc32c.ts';
 import type { StorePair, StoreSnapshot, StoreView } from '../ports/store.ts';
 import { readEntry } from './key-index.ts';
 import { type Revision, revisionKey, revisionOf } from './layout.ts';
+import { writePair } from './pair-bytes.ts';
 import { metered, sizeCost } from './read-cost.ts';
 import { decodeRecord, type KeyRecord } from './record.ts';
 import { stateAt } from './states.ts';
@@ -95,33 +98,9 @@ export function etcdRevisionKey({ main, sub }: Revision, deleted: boolean): Uint
 
 /** A record as a value of etcd's database: mvccpb.KeyValue, of which a deletion has only the key. */
 export function etcdKeyValue({ main }: Revision, record: KeyRecord): Uint8Array {
-  const { key, value } = record;
-  const bytes = new Uint8Array(key.length + value.length + 80);
-  let at = 0;
-  const varint = (of: bigint): void => {
-    let rest = BigInt.asUintN(64, of);
-    for (; rest >= 128n; rest >>= 7n) bytes[at++] = Number(rest & 127n) | 128;
-    bytes[at++] = Number(rest);
-  };
-  const text = (field: number, of: Uint8Array): void => {
-    if (of.length === 0) return;
-    bytes[at++] = (field << 3) | 2;
-    varint(BigInt(of.length));
-    bytes.set(of, at);
-    at += of.length;
-  };
-  const number = (field: number, of: bigint): void => {
-    if (of === 0n) return;
-    bytes[at++] = field << 3;
-    varint(of);
-  };
-  text(1, key);
-  if (!record.deleted) {
-    number(2, BigInt(record.createRevision));
-    number(3, BigInt(main));
-    number(4, BigInt(record.version));
-    text(5, value);
-    number(6, record.lease);
-  }
-  return bytes.subarray(0, at);
+  const { key, value, createRevision, version, lease } = record;
+  const pair = record.deleted
+    ? { key, value: new Uint8Array(0), createRevision: 0, modRevision: 0, version: 0, lease: 0n }
+    : { key, value, createRevision, modRevision: main, version, lease };
+  return writePair(new ByteWriter(key.length + value.length + 80), pair).finish();
 }

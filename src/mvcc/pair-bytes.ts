@@ -6,7 +6,7 @@
  * values are omitted. A pair starts with its key, which is never empty.
  */
 import { assert } from '../base/assert.ts';
-import { numberBytes } from '../base/binary.ts';
+import { ByteReader, ByteWriter, int64Bytes, numberBytes } from '../base/binary.ts';
 import type { KeyValue } from './request.ts';
 
 /** The protobuf tag of field 2, length-delimited: one element of `kvs`. */
@@ -22,84 +22,44 @@ export interface Pairs {
 
 /** Collects pairs in one buffer that grows by doubling. */
 export class PairWriter {
-  #bytes = new Uint8Array(0);
-  #at = 0;
+  readonly #writer = new ByteWriter(0);
   #starts: number[] = [0];
 
   get length(): number {
-    return this.#at;
+    return this.#writer.length;
   }
 
   add(pair: KeyValue): void {
-    const size = pairBytes(pair);
-    this.#reserve(1 + numberBytes(size) + size);
-    this.#bytes[this.#at++] = pairTag;
-    this.#varint(size);
-    this.#field(tags.key, pair.key);
-    this.#number(tags.create, pair.createRevision);
-    this.#number(tags.mod, pair.modRevision);
-    this.#number(tags.version, pair.version);
-    if (pair.value.length > 0) this.#field(tags.value, pair.value);
-    if (pair.lease !== 0n) this.#lease(pair.lease);
-    this.#starts.push(this.#at);
+    writePair(this.#writer.byte(pairTag).number(pairBytes(pair)), pair);
+    this.#starts.push(this.length);
   }
 
   /** Copies the already encoded pairs with indexes in [low, high). */
   copy({ bytes, starts }: Pairs, low: number, high: number): void {
     if (low === high) return;
-    const from = starts[low]!;
-    const end = starts[high]!;
-    this.#reserve(end - from);
-    this.#bytes.set(bytes.subarray(from, end), this.#at);
-    const shift = this.#at - from;
+    const shift = this.length - starts[low]!;
+    this.#writer.raw(bytes.subarray(starts[low], starts[high]));
     for (let at = low + 1; at <= high; at++) this.#starts.push(starts[at]! + shift);
-    this.#at += end - from;
   }
 
   /** Returns the pairs in a new buffer, and resets the writer. */
   finish(): Pairs {
-    const pairs = { bytes: this.#bytes.slice(0, this.#at), starts: this.#starts };
-    this.#at = 0;
+    const pairs = { bytes: this.#writer.finish().slice(), starts: this.#starts };
+    this.#writer.clear();
     this.#starts = [0];
     return pairs;
   }
+}
 
-  #number(tag: number, value: number): void {
-    if (value === 0) return;
-    this.#bytes[this.#at++] = tag;
-    this.#varint(value);
-  }
-
-  #field(tag: number, value: Uint8Array): void {
-    this.#bytes[this.#at++] = tag;
-    this.#varint(value.length);
-    this.#bytes.set(value, this.#at);
-    this.#at += value.length;
-  }
-
-  #lease(lease: bigint): void {
-    this.#bytes[this.#at++] = tags.lease;
-    let rest = BigInt.asUintN(64, lease);
-    for (; rest >= 128n; rest >>= 7n) this.#bytes[this.#at++] = Number(rest & 127n) | 128;
-    this.#bytes[this.#at++] = Number(rest);
-  }
-
-  #varint(value: number): void {
-    let rest = value;
-    while (rest >= 128) {
-      this.#bytes[this.#at++] = (rest % 128) | 128;
-      rest = rest < 2 ** 31 ? rest >>> 7 : Math.floor(rest / 128);
-    }
-    this.#bytes[this.#at++] = rest;
-  }
-
-  #reserve(bytes: number): void {
-    const needed = this.#at + bytes;
-    if (needed <= this.#bytes.length) return;
-    const larger = new Uint8Array(Math.max(needed, 2 * this.#bytes.length, 16 * 2 ** 10));
-    larger.set(this.#bytes.subarray(0, this.#at));
-    this.#bytes = larger;
-  }
+/** Writes the fields of an `mvccpb.KeyValue`. */
+export function writePair(writer: ByteWriter, pair: KeyValue): ByteWriter {
+  writer.byte(tags.key).bytes(pair.key);
+  if (pair.createRevision !== 0) writer.byte(tags.create).number(pair.createRevision);
+  if (pair.modRevision !== 0) writer.byte(tags.mod).number(pair.modRevision);
+  if (pair.version !== 0) writer.byte(tags.version).number(pair.version);
+  if (pair.value.length > 0) writer.byte(tags.value).bytes(pair.value);
+  if (pair.lease !== 0n) writer.byte(tags.lease).int64(pair.lease);
+  return writer;
 }
 
 /** Compares the key of the pair at offset `from` with `key`, like `compareBytes`. */
@@ -131,65 +91,40 @@ export function readPairs(bytes: Uint8Array, from: number, end: number): KeyValu
 
 /** Like {@link readPairs}, but lazy. */
 export function* eachPair(bytes: Uint8Array, from: number, end: number): Generator<KeyValue, void> {
-  const reader = new PairReader(bytes, from);
-  while (reader.at < end) yield reader.pair();
+  const reader = new ByteReader(bytes.subarray(from, end));
+  while (reader.remaining > 0) yield readPair(reader);
 }
 
 const nothing = new Uint8Array(0);
 
-class PairReader {
-  readonly #bytes: Uint8Array;
-  at: number;
-
-  constructor(bytes: Uint8Array, from: number) {
-    this.#bytes = bytes;
-    this.at = from;
+function readPair(reader: ByteReader): KeyValue {
+  assert(reader.byte() === pairTag, 'an encoded key-value pair has an invalid header');
+  const size = reader.number();
+  const end = reader.offset + size;
+  let key: Uint8Array = nothing;
+  let value: Uint8Array = nothing;
+  let createRevision = 0;
+  let modRevision = 0;
+  let version = 0;
+  let lease = 0n;
+  while (reader.offset < end) {
+    const tag = reader.byte();
+    if (tag === tags.key) key = reader.bytes();
+    else if (tag === tags.value) value = reader.bytes();
+    else if (tag === tags.create) createRevision = reader.number();
+    else if (tag === tags.mod) modRevision = reader.number();
+    else if (tag === tags.version) version = reader.number();
+    else lease = readLease(reader);
   }
+  return { key, value, createRevision, modRevision, version, lease };
+}
 
-  pair(): KeyValue {
-    assert(this.#bytes[this.at++] === pairTag, 'an encoded key-value pair has an invalid header');
-    const size = this.#varint();
-    const end = this.at + size;
-    let key: Uint8Array = nothing;
-    let value: Uint8Array = nothing;
-    let createRevision = 0;
-    let modRevision = 0;
-    let version = 0;
-    let lease = 0n;
-    while (this.at < end) {
-      const tag = this.#bytes[this.at++]!;
-      if (tag === tags.key) key = this.#field();
-      else if (tag === tags.value) value = this.#field();
-      else if (tag === tags.create) createRevision = this.#varint();
-      else if (tag === tags.mod) modRevision = this.#varint();
-      else if (tag === tags.version) version = this.#varint();
-      else lease = this.#lease();
-    }
-    return { key, value, createRevision, modRevision, version, lease };
-  }
-
-  #field(): Uint8Array {
-    const length = this.#varint();
-    this.at += length;
-    return this.#bytes.subarray(this.at - length, this.at);
-  }
-
-  #varint(): number {
-    let value = 0;
-    for (let scale = 1; ; scale *= 128) {
-      const byte = this.#bytes[this.at++]!;
-      value += (byte & 127) * scale;
-      if (byte < 128) return value;
-    }
-  }
-
-  #lease(): bigint {
-    let value = 0n;
-    for (let shift = 0n; ; shift += 7n) {
-      const byte = this.#bytes[this.at++]!;
-      value |= BigInt(byte & 127) << shift;
-      if (byte < 128) return BigInt.asIntN(64, value);
-    }
+function readLease(reader: ByteReader): bigint {
+  let value = 0n;
+  for (let shift = 0n; ; shift += 7n) {
+    const byte = reader.byte();
+    value |= BigInt(byte & 127) << shift;
+    if (byte < 128) return BigInt.asIntN(64, value);
   }
 }
 
@@ -202,16 +137,10 @@ function pairBytes({ key, value, createRevision, modRevision, version, lease }: 
     numberField(modRevision) +
     numberField(version) +
     (value.length === 0 ? 0 : 1 + numberBytes(value.length) + value.length) +
-    (lease === 0n ? 0 : 1 + leaseBytes(lease))
+    (lease === 0n ? 0 : 1 + int64Bytes(lease))
   );
 }
 
 function numberField(value: number): number {
   return value === 0 ? 0 : 1 + numberBytes(value);
-}
-
-function leaseBytes(lease: bigint): number {
-  let bytes = 1;
-  for (let rest = BigInt.asUintN(64, lease); rest >= 128n; rest >>= 7n) bytes++;
-  return bytes;
 }

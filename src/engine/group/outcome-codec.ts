@@ -38,9 +38,9 @@ export function encodeOutcome(outcome: Outcome): Uint8Array {
   const coded = error instanceof QuorateError ? error : undefined;
   writer
     .byte(0)
-    .bytes(utf8(coded?.code ?? ''))
-    .bytes(utf8(error.name))
-    .bytes(utf8(error.message));
+    .text(coded?.code ?? '')
+    .text(error.name)
+    .text(error.message);
   writer.flag(coded?.maybeApplied ?? false);
   writeValue(writer, coded?.details, 0);
   return writer.finish();
@@ -89,7 +89,7 @@ function writeValue(writer: ByteWriter, value: unknown, depth: number): void {
     case 'bigint':
       return writeBigint(writer, value);
     case 'string':
-      writer.byte(tags.string).bytes(utf8(value));
+      writer.byte(tags.string).text(value);
       return;
     case 'object':
       return writeObject(writer, value, depth);
@@ -110,7 +110,7 @@ function writeObject(writer: ByteWriter, value: object | null, depth: number): v
     if (!isPlainObject(value)) throw noForm('a class instance');
     const fields = Object.entries(value);
     writer.byte(tags.object).number(fields.length);
-    for (const [name, field] of fields) writeValue(writer.bytes(utf8(name)), field, depth + 1);
+    for (const [name, field] of fields) writeValue(writer.text(name), field, depth + 1);
   }
 }
 
@@ -119,7 +119,7 @@ function writeBigint(writer: ByteWriter, value: bigint): void {
   writer
     .byte(tags.bigint)
     .byte(value < 0n ? negative : 0)
-    .bytes(utf8(digits));
+    .text(digits);
 }
 
 function readValue(reader: ByteReader, depth: number): unknown {
@@ -167,10 +167,6 @@ function readBigint(reader: ByteReader): bigint {
     throw new QuorateError('malformed-message', 'invalid bigint in an encoded result');
   const magnitude = BigInt(`0x${digits}`);
   return sign === negative ? -magnitude : magnitude;
-}
-
-function utf8(value: string): Uint8Array {
-  return new TextEncoder().encode(value);
 }
 
 function text(reader: ByteReader): string {

@@ -17,9 +17,10 @@ import { assert } from '../../base/assert.ts';
 import { ByteReader, ByteWriter, numberBytes } from '../../base/binary.ts';
 import { QuorateError } from '../../base/errors.ts';
 import { xxhash32Of } from '../../base/xxhash32.ts';
-import type { ConfigurationState, MemberId } from '../../raft/configuration.ts';
+import type { MemberId } from '../../raft/configuration.ts';
 import { type Entry, emptyBytes, newEntry, type Proposal } from '../../raft/entry.ts';
 import type { InstallSnapshot, Message, MessageType, ReadIndexReply } from '../../raft/message.ts';
+import { readConfiguration, writeConfiguration } from '../../raft/wire/snapshot.ts';
 import { COPIED_BYTES_MAX } from './outbox.ts';
 
 // The array indexes are the wire type numbers. The numbers up to `announcedReadType` are taken too, so
@@ -179,7 +180,7 @@ function readFields(reader: ByteReader, around: Around, type: MessageType | unde
     }
     case 'append-reply': {
       const index = reader.number();
-      const rejected = truth(reader);
+      const rejected = reader.flag();
       const hintIndex = rejected ? reader.number() : 0;
       const hintTerm = rejected ? reader.number() : 0;
       return { type, from, to, term, index, rejected, hintIndex, hintTerm };
@@ -188,14 +189,14 @@ function readFields(reader: ByteReader, around: Around, type: MessageType | unde
     case 'pre-vote': {
       const lastIndex = reader.number();
       const lastTerm = reader.number();
-      const transfer = truth(reader);
+      const transfer = reader.flag();
       const priority = reader.number();
       const incarnation = reader.number();
       return { type, from, to, term, lastIndex, lastTerm, transfer, priority, incarnation };
     }
     case 'vote-reply':
     case 'pre-vote-reply': {
-      const granted = truth(reader);
+      const granted = reader.flag();
       const incarnation = reader.number();
       const commit = { term: reader.number(), index: reader.number() };
       return { type, from, to, term, granted, incarnation, commit };
@@ -224,7 +225,7 @@ function readFields(reader: ByteReader, around: Around, type: MessageType | unde
     case 'quiesce':
       return { type, from, to, term, commit: reader.number() };
     case 'quiesce-reply':
-      return { type, from, to, term, agreed: truth(reader) };
+      return { type, from, to, term, agreed: reader.flag() };
     default:
       throw unknownType(around);
   }
@@ -234,36 +235,10 @@ function unknownType({ type }: Around): QuorateError {
   return new QuorateError('malformed-message', `unknown message type ${type}`);
 }
 
-function truth(reader: ByteReader): boolean {
-  const value = reader.byte();
-  if (value > 1) throw new QuorateError('malformed-message', `invalid boolean value ${value}`);
-  return value === 1;
-}
-
 function readSnapshot(reader: ByteReader, data: Uint8Array): InstallSnapshot['snapshot'] {
   const index = reader.number();
   const term = reader.number();
   return { index, term, configuration: readConfiguration(reader), data };
-}
-
-function writeConfiguration(writer: ByteWriter, configuration: ConfigurationState): void {
-  const { voters, votersOutgoing, learners, learnersNext, autoLeave } = configuration;
-  for (const members of [voters, votersOutgoing, learners, learnersNext]) {
-    writer.number(members.length);
-    for (const member of members) writer.number(member);
-  }
-  writer.byte(autoLeave ? 1 : 0);
-}
-
-function readConfiguration(reader: ByteReader): ConfigurationState {
-  const members = (): number[] => reader.list(1, () => reader.number());
-  return {
-    voters: members(),
-    votersOutgoing: members(),
-    learners: members(),
-    learnersNext: members(),
-    autoLeave: truth(reader),
-  };
 }
 
 const CONFIGURATION = 2;

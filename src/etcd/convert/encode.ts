@@ -5,6 +5,9 @@
  * A protobuf field is a varint tag followed by a varint or length-prefixed bytes. Nested messages
  * need their length first, so sizes are computed before writing. Zero values are omitted.
  */
+
+import { int64Bytes, numberBytes } from '../../base/binary.ts';
+import { ByteSlab } from '../../base/byte-slab.ts';
 import { has } from '../../base/prototypes.ts';
 import { prefixBytes } from '../../grpc/frame.ts';
 import { paddingBytes } from '../../mvcc/key-pages.ts';
@@ -17,16 +20,8 @@ import type * as mvccpb from '../proto/gen/mvccpb/kv_pb.ts';
 function varintBytes(value: bigint): number {
   const exact = Number(value);
   // Fast path: almost all values fit in 31 bits, where bitwise operators are cheap.
-  if (exact >= 0 && exact < 2 ** 31) {
-    return exact < 2 ** 7 ? 1 : exact < 2 ** 14 ? 2 : exact < 2 ** 21 ? 3 : exact < 2 ** 28 ? 4 : 5;
-  }
-  let bytes = 1;
-  if (exact >= 0 && exact < 2 ** 53) {
-    for (let rest = exact; rest >= 128; rest = Math.floor(rest / 128)) bytes++;
-    return bytes;
-  }
-  for (let rest = BigInt.asUintN(64, value); rest >= 128n; rest >>= 7n) bytes++;
-  return bytes;
+  if (exact >= 0 && exact < 2 ** 31) return lengthBytes(exact);
+  return exact >= 0 && exact < 2 ** 53 ? numberBytes(exact) : int64Bytes(value);
 }
 
 function lengthBytes(length: number): number {
@@ -45,19 +40,11 @@ const messageField = (size: number): number => 1 + lengthBytes(size) + size;
  * Small messages share a buffer, because allocating one each costs more than encoding. Shared
  * buffers are small, because a single unsent message retains the whole buffer.
  */
-const sharedBytes = 16_384;
 const sharedMessageBytesMax = 1_024;
-let shared = new Uint8Array(0);
-let sharedAt = 0;
+const slab = new ByteSlab();
 
 function capacityFor(size: number): Uint8Array {
-  if (size > sharedMessageBytesMax) return new Uint8Array(size);
-  if (sharedAt + size > shared.length) {
-    shared = new Uint8Array(sharedBytes);
-    sharedAt = 0;
-  }
-  sharedAt += size;
-  return shared.subarray(sharedAt - size, sharedAt);
+  return size > sharedMessageBytesMax ? new Uint8Array(size) : slab.take(size);
 }
 
 /** Writes into a buffer of exactly the right size. */

@@ -11,6 +11,7 @@
 
 import { ByteReader, ByteWriter } from '../../base/binary.ts';
 import { QuorateError } from '../../base/errors.ts';
+import { hexOf } from '../../base/hex.ts';
 import { addProperty } from '../../base/prototypes.ts';
 import { isDate, isMap, isPlainObject, isSet } from '../../base/type-checks.ts';
 
@@ -167,11 +168,11 @@ function read(reader: ByteReader, depth: number): unknown {
     case kinds.date:
       return new Date(reader.float());
     case kinds.array:
-      return readItems(reader, depth, 1);
+      return reader.list(1, () => read(reader, depth + 1));
     case kinds.map:
       return readMap(reader, depth);
     case kinds.set:
-      return new Set(readItems(reader, depth, 1));
+      return new Set(reader.list(1, () => read(reader, depth + 1)));
     case kinds.object:
       return readObject(reader, depth);
     default:
@@ -179,26 +180,9 @@ function read(reader: ByteReader, depth: number): unknown {
   }
 }
 
-/** Reads an item count, and rejects it if the input is too short at `itemBytesMin` per item. */
-function readCount(reader: ByteReader, itemBytesMin: number): number {
-  const count = reader.number();
-  if (count * itemBytesMin > reader.remaining) {
-    throw new QuorateError('malformed-message', 'an element count exceeds the remaining data');
-  }
-  return count;
-}
-
-function readItems(reader: ByteReader, depth: number, itemBytesMin: number): unknown[] {
-  const items: unknown[] = [];
-  for (let left = readCount(reader, itemBytesMin); left > 0; left--) {
-    items.push(read(reader, depth + 1));
-  }
-  return items;
-}
-
 function readMap(reader: ByteReader, depth: number): Map<unknown, unknown> {
   const map = new Map<unknown, unknown>();
-  for (let left = readCount(reader, 2); left > 0; left--) {
+  for (let left = reader.count(2); left > 0; left--) {
     const key = read(reader, depth + 1);
     map.set(key, read(reader, depth + 1));
   }
@@ -207,7 +191,7 @@ function readMap(reader: ByteReader, depth: number): Map<unknown, unknown> {
 
 function readObject(reader: ByteReader, depth: number): object {
   const object = {};
-  for (let left = readCount(reader, 2); left > 0; left--) {
+  for (let left = reader.count(2); left > 0; left--) {
     addProperty(object, reader.text(), read(reader, depth + 1));
   }
   return object;
@@ -227,7 +211,6 @@ function bigintBytes(value: bigint): Uint8Array {
 }
 
 function bigintOf(bytes: Uint8Array): bigint {
-  let digits = '';
-  for (const byte of bytes) digits += byte.toString(16).padStart(2, '0');
+  const digits = hexOf(bytes);
   return digits === '' ? 0n : BigInt(`0x${digits}`);
 }

@@ -47,7 +47,7 @@ export function decodeSnapshotHead(bytes: Uint8Array): SnapshotHead {
   return head;
 }
 
-function writeConfiguration(writer: ByteWriter, configuration: ConfigurationState): void {
+export function writeConfiguration(writer: ByteWriter, configuration: ConfigurationState): void {
   const { voters, votersOutgoing, learners, learnersNext, autoLeave } = configuration;
   for (const members of [voters, votersOutgoing, learners, learnersNext]) {
     writer.number(members.length);
@@ -56,7 +56,7 @@ function writeConfiguration(writer: ByteWriter, configuration: ConfigurationStat
   writer.flag(autoLeave);
 }
 
-function readConfiguration(reader: ByteReader): ConfigurationState {
+export function readConfiguration(reader: ByteReader): ConfigurationState {
   return {
     voters: readMembers(reader),
     votersOutgoing: readMembers(reader),
@@ -67,7 +67,5 @@ function readConfiguration(reader: ByteReader): ConfigurationState {
 }
 
 function readMembers(reader: ByteReader): MemberId[] {
-  const members: MemberId[] = [];
-  for (let left = reader.count(1); left > 0; left--) members.push(reader.number());
-  return members;
+  return reader.list(1, () => reader.number());
 }

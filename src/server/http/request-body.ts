@@ -2,18 +2,17 @@
  * Buffers an incoming request body. Memory use follows the bytes received regardless of chunking,
  * and incomplete bodies share one budget across connections.
  */
+
+import { ByteWriter } from '../../base/binary.ts';
 import { QuorateError } from '../../base/errors.ts';
 import type { BudgetHolder, MemoryBudget } from '../../base/memory-budget.ts';
-
-const nothing = new Uint8Array(0);
 
 export class RequestBody {
   readonly #bytesMax: number;
   readonly #budget: MemoryBudget;
   readonly #holder: BudgetHolder;
   readonly #refuse: (why: string) => void;
-  #bytes: Uint8Array = nothing;
-  #length = 0;
+  #bytes = new ByteWriter(0);
 
   constructor(init: {
     readonly bytesMax: number;
@@ -36,16 +35,10 @@ export class RequestBody {
   }
 
   add(bytes: Uint8Array): void {
-    const length = this.#length + bytes.length;
+    const length = this.#bytes.length + bytes.length;
     if (length > this.#bytesMax) return this.#refuse('the request body is too large');
-    if (length > this.#bytes.length) {
-      const larger = new Uint8Array(Math.max(length, 2 * this.#bytes.length));
-      larger.set(this.#bytes.subarray(0, this.#length));
-      this.#bytes = larger;
-    }
-    this.#bytes.set(bytes, this.#length);
-    this.#length = length;
-    this.#budget.hold(this.#holder, this.#bytes.length);
+    this.#bytes.raw(bytes);
+    this.#budget.hold(this.#holder, this.#bytes.capacity);
   }
 
   /**
@@ -53,7 +46,7 @@ export class RequestBody {
    * @throws QuorateError `malformed-message`
    */
   text(): string {
-    const whole = this.#bytes.subarray(0, this.#length);
+    const whole = this.#bytes.finish();
     this.drop();
     try {
       return new TextDecoder('utf8', { fatal: true }).decode(whole);
@@ -63,8 +56,7 @@ export class RequestBody {
   }
 
   drop(): void {
-    this.#bytes = nothing;
-    this.#length = 0;
+    this.#bytes = new ByteWriter(0);
     this.#budget.release(this.#holder);
   }
 }

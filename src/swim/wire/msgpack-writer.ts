@@ -5,8 +5,10 @@
  * floats are always eight bytes. It is hand-written because general libraries write the newer
  * forms, which old peers reject.
  */
+import { ByteWriter } from '../../base/binary.ts';
 
 const encoder = new TextEncoder();
+const nonAscii = /[\u0080-\uffff]/;
 
 /** Encodes a struct field name for the wire. */
 export function fieldName(name: string): Uint8Array {
@@ -17,37 +19,27 @@ export function fieldName(name: string): Uint8Array {
 
 /** Builds a message in a reusable buffer. `finish` copies it out and resets the writer. */
 export class MsgpackWriter {
-  #bytes: Uint8Array;
-  #view: DataView;
-  #length = 0;
+  readonly #writer: ByteWriter;
 
   constructor(capacityBytes = 512) {
-    this.#bytes = new Uint8Array(capacityBytes);
-    this.#view = new DataView(this.#bytes.buffer);
-  }
-
-  get length(): number {
-    return this.#length;
+    this.#writer = new ByteWriter(capacityBytes);
   }
 
   /** Returns a copy of the written bytes and resets the writer. */
   finish(): Uint8Array {
-    const copy = this.#bytes.slice(0, this.#length);
-    this.#length = 0;
+    const copy = this.#writer.finish().slice();
+    this.#writer.clear();
     return copy;
   }
 
   byte(value: number): this {
-    this.#reserve(1);
-    this.#bytes[this.#length++] = value;
+    this.#writer.byte(value);
     return this;
   }
 
   /** Writes bytes without a header, such as encoded field names or nested messages. */
   plain(bytes: Uint8Array): this {
-    this.#reserve(bytes.length);
-    this.#bytes.set(bytes, this.#length);
-    this.#length += bytes.length;
+    this.#writer.raw(bytes);
     return this;
   }
 
@@ -70,96 +62,41 @@ export class MsgpackWriter {
   /** Writes an integer in 0 … 2^53 − 1, in the shortest encoding. */
   uint(value: number): this {
     if (value < 0x80) return this.byte(value);
-    this.#reserve(9);
-    const at = this.#length;
-    if (value < 0x100) {
-      this.#bytes[at] = 0xcc;
-      this.#bytes[at + 1] = value;
-      this.#length += 2;
-    } else if (value < 0x1_0000) {
-      this.#bytes[at] = 0xcd;
-      this.#view.setUint16(at + 1, value);
-      this.#length += 3;
-    } else if (value < 0x1_0000_0000) {
-      this.#bytes[at] = 0xce;
-      this.#view.setUint32(at + 1, value);
-      this.#length += 5;
-    } else {
-      this.#bytes[at] = 0xcf;
-      this.#view.setUint32(at + 1, Math.floor(value / 2 ** 32));
-      this.#view.setUint32(at + 5, value >>> 0);
-      this.#length += 9;
-    }
-    return this;
+    if (value < 0x100) return this.byte(0xcc).byte(value);
+    if (value < 0x1_0000) return this.byte(0xcd).#uint16(value);
+    if (value < 0x1_0000_0000) return this.byte(0xce).#uint32(value);
+    const high = Math.floor(value / 2 ** 32);
+    return this.byte(0xcf).#uint32(high).#uint32(value);
   }
 
   float(value: number): this {
-    this.#reserve(9);
-    this.#bytes[this.#length] = 0xcb;
-    this.#view.setFloat64(this.#length + 1, value);
-    this.#length += 9;
+    this.#writer.byte(0xcb).float(value);
     return this;
   }
 
   raw(bytes: Uint8Array): this {
-    this.#rawHeader(bytes.length);
-    return this.plain(bytes);
+    return this.#sized(bytes.length, 0xa0, 0xda, 32).plain(bytes);
   }
 
   string(text: string): this {
-    // UTF-8 takes at most three bytes for a UTF-16 unit. Nearly all names are short.
-    if (text.length <= 31) {
-      this.#reserve(1 + text.length * 3);
-      const start = this.#length + 1;
-      let at = start;
-      for (let index = 0; index < text.length; index++) {
-        const unit = text.charCodeAt(index);
-        if (unit >= 0x80) return this.raw(encoder.encode(text));
-        this.#bytes[at++] = unit;
-      }
-      this.#bytes[start - 1] = 0xa0 | text.length;
-      this.#length = at;
-      return this;
-    }
-    return this.raw(encoder.encode(text));
-  }
-
-  #rawHeader(length: number): void {
-    this.#reserve(5);
-    if (length < 32) {
-      this.#bytes[this.#length++] = 0xa0 | length;
-    } else if (length < 0x1_0000) {
-      this.#bytes[this.#length] = 0xda;
-      this.#view.setUint16(this.#length + 1, length);
-      this.#length += 3;
-    } else {
-      this.#bytes[this.#length] = 0xdb;
-      this.#view.setUint32(this.#length + 1, length);
-      this.#length += 5;
-    }
-  }
-
-  #sized(size: number, fixed: number, wide: number): this {
-    this.#reserve(5);
-    if (size < 16) return this.byte(fixed | size);
-    if (size < 0x1_0000) {
-      this.#bytes[this.#length] = wide;
-      this.#view.setUint16(this.#length + 1, size);
-      this.#length += 3;
-    } else {
-      this.#bytes[this.#length] = wide + 1;
-      this.#view.setUint32(this.#length + 1, size);
-      this.#length += 5;
-    }
+    // Nearly all names are short and ASCII, and a loop copies those faster than the encoder.
+    if (text.length > 31 || nonAscii.test(text)) return this.raw(encoder.encode(text));
+    this.byte(0xa0 | text.length);
+    for (let at = 0; at < text.length; at++) this.byte(text.charCodeAt(at));
     return this;
   }
 
-  #reserve(more: number): void {
-    const needed = this.#length + more;
-    if (needed <= this.#bytes.length) return;
-    const larger = new Uint8Array(Math.max(needed, this.#bytes.length * 2));
-    larger.set(this.#bytes.subarray(0, this.#length));
-    this.#bytes = larger;
-    this.#view = new DataView(larger.buffer);
+  /** A size below `fixedLimit` is part of the type byte. The 32-bit type follows the 16-bit one. */
+  #sized(size: number, fixed: number, wide: number, fixedLimit = 16): this {
+    if (size < fixedLimit) return this.byte(fixed | size);
+    return size < 0x1_0000 ? this.byte(wide).#uint16(size) : this.byte(wide + 1).#uint32(size);
+  }
+
+  #uint16(value: number): this {
+    return this.byte(value >>> 8).byte(value & 0xff);
+  }
+
+  #uint32(value: number): this {
+    return this.#uint16(value >>> 16).#uint16(value & 0xffff);
   }
 }
