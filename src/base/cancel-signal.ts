@@ -2,6 +2,7 @@
  * A lightweight cancellation signal. It implements the subset of AbortSignal used here, so either
  * can be passed. Creating an AbortSignal costs several µs per request; this costs almost nothing.
  */
+import { QuorateError } from './errors.ts';
 
 /** The listening side of a cancellation. An AbortSignal satisfies it. */
 export interface CancelSignal {
@@ -44,6 +45,14 @@ export function whenFired(
     first = subscription;
   }
   return stop;
+}
+
+/** The error of a request whose signal has fired. */
+export function aborted(signal: CancelSignal, maybeApplied: boolean): QuorateError {
+  return new QuorateError('aborted', 'the request was aborted by the caller', {
+    maybeApplied,
+    cause: signal.reason,
+  });
 }
 
 export interface Subscription {

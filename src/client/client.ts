@@ -1,6 +1,7 @@
 /** Uses a cluster from a process that is not one of its members. */
 
 import { QuorateError } from '../base/errors.ts';
+import { hexOf } from '../base/hex.ts';
 import type { NamesOf } from '../base/known-options.ts';
 import { readOptions } from '../base/lenient-options.ts';
 import type { Machine } from '../engine/group/machine.ts';
@@ -135,8 +136,7 @@ export class Client implements ClientGroupHost {
 
   /** Used internally. Returns a random name for a new session. */
   newClientName(): string {
-    const bytes = this.#ports.crypto.randomBytes(NAME_BYTES);
-    return Array.from(bytes, (byte) => byte.toString(16).padStart(2, '0')).join('');
+    return hexOf(this.#ports.crypto.randomBytes(NAME_BYTES));
   }
 }
 

@@ -4,7 +4,7 @@
  * read-only.
  */
 import { backoffAfter } from '../base/backoff.ts';
-import type { CancelSignal } from '../base/cancel-signal.ts';
+import { aborted } from '../base/cancel-signal.ts';
 import { QuorateError } from '../base/errors.ts';
 import type { ClientCall, ClientCallType } from '../engine/client-calls.ts';
 import type { RequestOptions } from '../member/requests.ts';
@@ -207,11 +207,4 @@ const finalOfBackup: ReadonlySet<string> = new Set(['unknown-group', 'unknown-tr
 
 function closed(maybeApplied: boolean): QuorateError {
   return new QuorateError('closing', 'the client has closed', { maybeApplied });
-}
-
-function aborted(signal: CancelSignal, maybeApplied: boolean): QuorateError {
-  return new QuorateError('aborted', 'the request was aborted by the caller', {
-    maybeApplied,
-    cause: signal.reason,
-  });
 }

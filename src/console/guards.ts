@@ -44,7 +44,7 @@ function isKnown(host: string, hostNames: HostNames): boolean {
 }
 
 /** The host of `host:port`, in lower case, without brackets. */
-function hostOf(authority: string): string | undefined {
+export function hostOf(authority: string): string | undefined {
   const match = /^(?:\[([^\]]+)\]|([^:[\]]+))(?::\d{1,5})?$/.exec(authority);
   return (match?.[1] ?? match?.[2])?.toLowerCase().replace(/\.$/, '');
 }

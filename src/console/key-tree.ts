@@ -3,7 +3,7 @@
  * the rows shown and not on the number of keys.
  */
 import { base64Of } from '../base/base64.ts';
-import { compareBytes, prefixEnd } from '../base/compare-bytes.ts';
+import { compareBytes, prefixEnd, successorOf } from '../base/compare-bytes.ts';
 import type { Kv, ReadOptions } from '../kv/api.ts';
 import { rangeRequest } from '../mvcc/make-request.ts';
 import type { KeyValue } from '../mvcc/request.ts';
@@ -92,11 +92,4 @@ function folderOf(
 
 function keyNode({ key, modRevision, lease }: KeyValue): TreeNode {
   return { kind: 'key', key: base64Of(key), modRevision, lease: lease !== 0n };
-}
-
-/** The smallest key greater than `key`. */
-function successorOf(key: Uint8Array): Uint8Array {
-  const next = new Uint8Array(key.length + 1);
-  next.set(key);
-  return next;
 }

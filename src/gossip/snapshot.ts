@@ -11,6 +11,7 @@
  */
 import { crc32c } from '../base/crc32c.ts';
 import { QuorateError } from '../base/errors.ts';
+import { joinBytes } from '../base/join-bytes.ts';
 import type { Cancel } from '../ports/callbacks.ts';
 import type { Clock } from '../ports/clock.ts';
 import type { Disk } from '../ports/disk.ts';
@@ -41,10 +42,7 @@ export function encodeSnapshot(snapshot: Snapshot): Uint8Array {
   const body = new TextEncoder().encode(JSON.stringify(snapshot));
   const checksum = crc32c(body).toString(16).padStart(8, '0');
   const head = new TextEncoder().encode(`${formLine}\n${checksum}\n`);
-  const content = new Uint8Array(head.length + body.length);
-  content.set(head);
-  content.set(body, head.length);
-  return content;
+  return joinBytes([head, body]);
 }
 
 /** Decodes a snapshot file. Throws `gossip-snapshot-damaged`. */

@@ -118,12 +118,7 @@ export class ServerConnection implements StreamOwner {
 
   /** Processes received bytes and takes ownership of them. */
   receive(bytes: Uint8Array): void {
-    let all = bytes;
-    if (this.#rest.length > 0) {
-      all = new Uint8Array(this.#rest.length + bytes.length);
-      all.set(this.#rest);
-      all.set(bytes, this.#rest.length);
-    }
+    const all = this.#rest.length > 0 ? joinBytes([this.#rest, bytes]) : bytes;
     let at = this.#state === 'preface' ? this.#preface(all) : 0;
     while (
       this.#state !== 'over' &&

@@ -7,7 +7,7 @@
  * fencing token, because a paused holder cannot know that its lease has expired.
  */
 
-import { prefixEnd } from '../base/compare-bytes.ts';
+import { equalBytes, prefixEnd } from '../base/compare-bytes.ts';
 import { QuorateError } from '../base/errors.ts';
 import { joinBytes } from '../base/join-bytes.ts';
 import {
@@ -125,7 +125,7 @@ export class Elections implements KvElections {
     for await (const response of this.#watch(below(name), revision + 1, options)) {
       for (const { type, kv } of response.events) {
         ({ revision } = response);
-        const same = leader !== undefined && equal(kv.key, leader.key);
+        const same = leader !== undefined && equalBytes(kv.key, leader.key);
         if (type === 'delete' && same) {
           leader = await this.#firstAt(name, kv.modRevision, options);
         } else if (type === 'put' && (same || leader === undefined)) leader = kv;
@@ -175,7 +175,7 @@ export class Elections implements KvElections {
     );
     const kv = kvOf(answer);
     const createRevision = answer.succeeded ? answer.revision : kv!.createRevision;
-    if (!answer.succeeded && !equal(kv!.value, request.value)) {
+    if (!answer.succeeded && !equalBytes(kv!.value, request.value)) {
       const leader = { name: request.name, key, revision: createRevision, lease };
       await this.proclaim({ leader, value: request.value }, options);
     }
@@ -281,10 +281,6 @@ function below(name: Uint8Array): Uint8Array {
 
 function text(value: string): Uint8Array {
   return new TextEncoder().encode(value);
-}
-
-function equal(a: Uint8Array, b: Uint8Array): boolean {
-  return a.length === b.length && a.every((byte, i) => byte === b[i]);
 }
 
 function createdAt(key: Uint8Array, createRevision: number) {

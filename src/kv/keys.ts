@@ -1,4 +1,6 @@
 /** Reads and writes of keys. Only writes need an entry in the log. */
+
+import { successorOf } from '../base/compare-bytes.ts';
 import { QuorateError } from '../base/errors.ts';
 import { checkRequest, consumesSpace, onlyReads } from '../mvcc/check-request.ts';
 import type { KeyHistoryPart, KeyHistoryRequest } from '../mvcc/key-history.ts';
@@ -7,7 +9,6 @@ import type {
   CompactRequest,
   DeleteRangeRequest,
   DeleteRangeResponse,
-  KeyValue,
   PutRequest,
   PutResponse,
   RangeRequest,
@@ -201,7 +202,7 @@ export class Keys implements KvKeys {
         more: done && part.more,
       };
       if (done) return;
-      key = after(last);
+      key = successorOf(last.key);
     }
   }
 
@@ -299,11 +300,4 @@ function rejectIfGone({ signal }: ReadOptions): void {
   if (signal?.aborted === true) {
     throw new QuorateError('request-canceled', 'the request was aborted by the caller');
   }
-}
-
-/** The smallest key greater than this one. */
-function after({ key }: KeyValue): Uint8Array {
-  const next = new Uint8Array(key.length + 1);
-  next.set(key);
-  return next;
 }

@@ -3,6 +3,7 @@
  * it, and the members' URLs, all in one store. The service listens to what is applied.
  */
 
+import { equalBytes } from '../base/compare-bytes.ts';
 import { QuorateError } from '../base/errors.ts';
 import { allFeatures, type Features, hasRelease, noFeatures } from '../base/features.ts';
 import { withAdditions, withoutAdditions } from '../base/prototypes.ts';
@@ -460,7 +461,7 @@ export class KvMachine implements Machine {
       throw new QuorateError('auth-not-enabled', 'authentication is not enabled');
     const known = this.rules.user(user);
     // The password may have been changed since it was checked.
-    if (known === undefined || !same(known.passwordHash, passwordHash)) {
+    if (known === undefined || !equalBytes(known.passwordHash, passwordHash)) {
       throw new QuorateError(
         'authentication-failed',
         'the password was changed during authentication',
@@ -483,8 +484,4 @@ function lockRangesIn(command: KvCommand): readonly LockRange[] {
 
 function quiet(value: unknown): { value: unknown; events: KeyEvents } {
   return { value, events: [] };
-}
-
-function same(a: Uint8Array, b: Uint8Array): boolean {
-  return a.length === b.length && a.every((byte, i) => byte === b[i]);
 }

@@ -7,6 +7,7 @@
 import { equalBytes } from '../base/compare-bytes.ts';
 import { crc32c } from '../base/crc32c.ts';
 import { QuorateError } from '../base/errors.ts';
+import { hexOf } from '../base/hex.ts';
 import { stringifyJson } from '../base/json.ts';
 import type { Founder } from '../engine/cluster/initial-state.ts';
 import { restoredCluster } from '../engine/cluster/restored-cluster.ts';
@@ -70,7 +71,7 @@ export async function restoreSnapshotOn(
     founders,
     token: clusterToken,
     groupName: GROUP_NAME,
-    restored: stringifyJson([hex(hash), bumpRevision, markCompacted, withoutAuth]),
+    restored: stringifyJson([hexOf(hash), bumpRevision, markCompacted, withoutAuth]),
   });
   const store = await settled<OrderedStore>((then) =>
     ports.stores.open(`store/${GROUP_NAME}`, then),
@@ -152,8 +153,4 @@ function checked(
     throw new QuorateError('snapshot-damaged', 'the snapshot is corrupt: checksum mismatch');
   }
   return { database: { sizeBytes, read: (at, bytes) => source.read(at, bytes) }, hash };
-}
-
-function hex(bytes: Uint8Array): string {
-  return Array.from(bytes, (byte) => byte.toString(16).padStart(2, '0')).join('');
 }

@@ -5,8 +5,10 @@
  * carries all of that itself.
  */
 
+import { base64Of } from '../base/base64.ts';
 import { QuorateError } from '../base/errors.ts';
-import { parseJson, stringifyJson } from '../base/json.ts';
+import { parseJson } from '../base/json.ts';
+import { encodeJson } from '../base/json-bytes.ts';
 import type { Clock } from '../ports/clock.ts';
 import type { Caller } from './api.ts';
 
@@ -142,13 +144,8 @@ function json(part: string): JwtPart | undefined {
   }
 }
 
-function encodeJson(value: unknown): Uint8Array {
-  return new TextEncoder().encode(stringifyJson(value));
-}
-
 function toBase64Url(bytes: Uint8Array): string {
-  const text = btoa(Array.from(bytes, (byte) => String.fromCharCode(byte)).join(''));
-  return text.replaceAll('+', '-').replaceAll('/', '_').replace(/=+$/, '');
+  return base64Of(bytes).replaceAll('+', '-').replaceAll('/', '_').replace(/=+$/, '');
 }
 
 function fromBase64Url(text: string): Uint8Array | undefined {

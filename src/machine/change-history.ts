@@ -7,6 +7,7 @@
  * slot without allocating an object.
  */
 import { QuorateError } from '../base/errors.ts';
+import { partitionPoint } from '../base/partition-point.ts';
 import type { CommandContext } from '../engine/group/machine.ts';
 import {
   type Change,
@@ -101,13 +102,7 @@ export class ChangeHistory {
         { details: { completeAfter: this.#completeAfter } },
       );
     }
-    let low = 0;
-    let high = this.#slots.length;
-    while (low < high) {
-      const middle = (low + high) >>> 1;
-      if (this.#at(middle)!.index <= index) low = middle + 1;
-      else high = middle;
-    }
+    const low = partitionPoint(0, this.#slots.length, (at) => this.#at(at)!.index <= index);
     const slot = this.#at(low);
     return slot === undefined ? undefined : changesOf(slot);
   }

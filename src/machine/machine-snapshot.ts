@@ -4,6 +4,7 @@
  * the state hash.
  */
 import { QuorateError } from '../base/errors.ts';
+import { joinBytes } from '../base/join-bytes.ts';
 import type { MachineRestore, PartFacts } from '../engine/group/machine.ts';
 import type { Key } from './key.ts';
 import type { FrozenState } from './table.ts';
@@ -126,12 +127,7 @@ export class FrameReader {
 
   /** @throws QuorateError `snapshot-damaged`, `malformed-message`, `format-too-new` */
   *chunk(chunk: Uint8Array): Generator<SnapshotFrame, void> {
-    let bytes = chunk;
-    if (this.#rest.length > 0) {
-      bytes = new Uint8Array(this.#rest.length + chunk.length);
-      bytes.set(this.#rest);
-      bytes.set(chunk, this.#rest.length);
-    }
+    const bytes = this.#rest.length > 0 ? joinBytes([this.#rest, chunk]) : chunk;
     let at = 0;
     while (bytes.length - at >= 4) {
       const length = new DataView(bytes.buffer, bytes.byteOffset + at, 4).getUint32(0, true);

@@ -3,6 +3,7 @@
  * Plain values are re-encoded and compared after every command, so they must stay small.
  */
 
+import { equalBytes } from '../base/compare-bytes.ts';
 import { QuorateError } from '../base/errors.ts';
 import { addProperty } from '../base/prototypes.ts';
 import type { StoreRange } from '../ports/store.ts';
@@ -116,7 +117,7 @@ export class MachineState {
     return this.#plainNames.filter((name, i) => {
       if (!before.#plainNames.includes(name)) return false;
       try {
-        return !sameBytes(this.#plain[i]!, encodeValue(this.forCommands[name]));
+        return !equalBytes(this.#plain[i]!, encodeValue(this.forCommands[name]));
       } catch {
         // The value cannot be encoded. A later migration step may still drop it. If not,
         // `keepPlain` reports the error.
@@ -134,7 +135,7 @@ export class MachineState {
       const before = this.#plain[i]!;
       const encoded = encodeValue(this.forCommands[part]);
       bytes += encoded.length;
-      if (sameBytes(before, encoded)) return before;
+      if (equalBytes(before, encoded)) return before;
       changes.push({ part, key: undefined, value: decodeValue(encoded), removed: false });
       return encoded;
     });
@@ -227,10 +228,4 @@ export class MachineState {
       this.forCommands[name] = decodeValue(this.#plain[i]!);
     }
   }
-}
-
-function sameBytes(a: Uint8Array, b: Uint8Array): boolean {
-  if (a.length !== b.length) return false;
-  for (let i = 0; i < a.length; i++) if (a[i] !== b[i]) return false;
-  return true;
 }

@@ -5,6 +5,7 @@
  */
 
 import { assert } from '../base/assert.ts';
+import { prefixEnd, successorOf } from '../base/compare-bytes.ts';
 import { QuorateError } from '../base/errors.ts';
 import {
   type StorePair,
@@ -139,7 +140,8 @@ export class StoredTable implements Table, Recorder {
       for (const { key, value } of pairs) yield [this.#key(key), decodeValue(value)];
       const last = pairs.at(-1)?.key;
       if (last === undefined || pairs.length < ahead) return;
-      bounds = range.reverse === true ? { ...bounds, to: last } : { ...bounds, from: next(last) };
+      bounds =
+        range.reverse === true ? { ...bounds, to: last } : { ...bounds, from: successorOf(last) };
     }
   }
 
@@ -225,7 +227,8 @@ export class StoredTable implements Table, Recorder {
   #bounds({ from, to, reverse = false }: ScanRange): StoreRange {
     return {
       from: from === undefined ? this.#prefix : this.#keyBytes(from),
-      to: to === undefined ? after(this.#prefix) : this.#keyBytes(to),
+      // A prefix ends in 00, the list terminator, so its range is bounded.
+      to: to === undefined ? prefixEnd(this.#prefix)! : this.#keyBytes(to),
       reverse,
     };
   }
@@ -250,18 +253,4 @@ function readOne(view: StoreView, key: Uint8Array): Uint8Array | undefined {
   } catch (error) {
     throw localFailure(error);
   }
-}
-
-/** Returns the smallest key greater than `key`. */
-function next(key: Uint8Array): Uint8Array {
-  const bytes = new Uint8Array(key.length + 1);
-  bytes.set(key);
-  return bytes;
-}
-
-/** The exclusive upper bound of a prefix. Prefixes end in 00, the list terminator. */
-function after(prefix: Uint8Array): Uint8Array {
-  const bytes = prefix.slice();
-  bytes[bytes.length - 1]! += 1;
-  return bytes;
 }

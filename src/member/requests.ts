@@ -1,7 +1,8 @@
 /** Promises for requests that are waiting for the engine's response. */
 import type { CancelSignal } from '../base/cancel-signal.ts';
+import { aborted } from '../base/cancel-signal.ts';
 import { ChurnMap } from '../base/churn-map.ts';
-import { QuorateError } from '../base/errors.ts';
+import type { QuorateError } from '../base/errors.ts';
 import type { NamesOf } from '../base/known-options.ts';
 import type { Outcome } from '../engine/group/machine.ts';
 import type { Clock } from '../ports/clock.ts';
@@ -128,11 +129,4 @@ function end(waiting: Waiting, outcome: Outcome): void {
 /** Stops listening to the caller's abort signal. */
 function forget({ signal, onAbort }: Waiting): void {
   if (onAbort !== undefined) signal?.removeEventListener('abort', onAbort);
-}
-
-function aborted(signal: CancelSignal, maybeApplied: boolean): QuorateError {
-  return new QuorateError('aborted', 'the request was aborted by the caller', {
-    maybeApplied,
-    cause: signal.reason,
-  });
 }

@@ -6,11 +6,11 @@
  * Kinds from {@link foreignKinds} upwards belong to other components that share the log.
  */
 import { ByteReader } from '../base/binary.ts';
-import { QuorateError } from '../base/errors.ts';
 import { PackedWriter } from '../base/packed-writer.ts';
 import { leaseBytes, leaseId } from './layout.ts';
 import type { Alarm, AlarmType } from './metadata.ts';
 import {
+  malformed,
   readOperation,
   readTransaction,
   writeOperation,
@@ -200,8 +200,4 @@ function decodeBody(kind: number, reader: ByteReader): KvCommand {
     default:
       throw malformed(`has the unknown kind ${kind}`);
   }
-}
-
-function malformed(what: string): QuorateError {
-  return new QuorateError('malformed-message', `a command ${what}`);
 }

@@ -2,7 +2,8 @@
  * Sets of keys as unions of half-open intervals, for access rules. Checks whether a requested range
  * is granted, even if only several grants together cover it.
  */
-import { compareBytes } from '../base/compare-bytes.ts';
+import { compareBytes, successorOf } from '../base/compare-bytes.ts';
+import { partitionPoint } from '../base/partition-point.ts';
 
 /** The interval [from, to). An undefined `to` means no upper bound. */
 export interface KeyInterval {
@@ -15,11 +16,7 @@ export interface KeyInterval {
  * upper bound. Undefined for an empty range, whose end is not after its key.
  */
 export function keyInterval(key: Uint8Array, rangeEnd: Uint8Array): KeyInterval | undefined {
-  if (rangeEnd.length === 0) {
-    const to = new Uint8Array(key.length + 1);
-    to.set(key);
-    return { from: key, to };
-  }
+  if (rangeEnd.length === 0) return { from: key, to: successorOf(key) };
   if (rangeEnd.length === 1 && rangeEnd[0] === 0) return { from: key, to: undefined };
   return compareBytes(key, rangeEnd) < 0 ? { from: key, to: rangeEnd } : undefined;
 }
@@ -42,13 +39,11 @@ export class KeyIntervals {
 
   /** Whether every key of the interval is in the set. */
   covers({ from, to }: KeyInterval): boolean {
-    let low = 0;
-    let high = this.#intervals.length;
-    while (low < high) {
-      const middle = (low + high) >>> 1;
-      if (compareBytes(this.#intervals[middle]!.from, from) <= 0) low = middle + 1;
-      else high = middle;
-    }
+    const low = partitionPoint(
+      0,
+      this.#intervals.length,
+      (at) => compareBytes(this.#intervals[at]!.from, from) <= 0,
+    );
     const found = this.#intervals[low - 1];
     if (found === undefined) return false;
     if (found.to === undefined) return true;

@@ -7,6 +7,7 @@
  * So the cache never affects results and is not replicated state.
  */
 import { compareBytes } from '../base/compare-bytes.ts';
+import { partitionPoint } from '../base/partition-point.ts';
 import type { StoreView } from '../ports/store.ts';
 import type { Bucket } from './key-bucket.ts';
 import type { KeyCounts } from './key-counts.ts';
@@ -214,12 +215,5 @@ const noPairs: Pairs = { bytes: new Uint8Array(0), starts: [0] };
 
 /** The index of the first pair whose key is at least `key`. */
 function lowerBound({ bytes, starts }: Pairs, key: Uint8Array): number {
-  let low = 0;
-  let high = starts.length - 1;
-  while (low < high) {
-    const middle = (low + high) >>> 1;
-    if (comparePairKey(bytes, starts[middle]!, key) < 0) low = middle + 1;
-    else high = middle;
-  }
-  return low;
+  return partitionPoint(0, starts.length - 1, (at) => comparePairKey(bytes, starts[at]!, key) < 0);
 }

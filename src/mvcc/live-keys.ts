@@ -7,6 +7,7 @@
  */
 import { assert } from '../base/assert.ts';
 import { compareBytes, equalBytes, prefixEnd } from '../base/compare-bytes.ts';
+import { partitionPoint } from '../base/partition-point.ts';
 import type { StoreView } from '../ports/store.ts';
 import { findPlace, type IndexPair, type KeyBounds, narrowed, scanIndex } from './key-index.ts';
 
@@ -99,13 +100,11 @@ export class LiveKeys {
 
   /** The number of listed keys below `key`. */
   #rankOf(key: Uint8Array, offsets: readonly number[]): number {
-    let [low, high] = [0, offsets.length - 1];
-    while (low < high) {
-      const middle = (low + high) >>> 1;
-      if (compareBytes(this.#headAt(offsets[middle]!), key) < 0) low = middle + 1;
-      else high = middle;
-    }
-    return low;
+    return partitionPoint(
+      0,
+      offsets.length - 1,
+      (at) => compareBytes(this.#headAt(offsets[at]!), key) < 0,
+    );
   }
 }
 

@@ -191,6 +191,6 @@ function oneOf<T>(values: readonly T[], at: number): T {
   return value;
 }
 
-function malformed(what: string): QuorateError {
+export function malformed(what: string): QuorateError {
   return new QuorateError('malformed-message', `a command ${what}`);
 }

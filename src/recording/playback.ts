@@ -2,6 +2,8 @@
  * Seeks in a recording by event count or time. Periodic checkpoints keep each seek to a few steps.
  * The recording may still be growing.
  */
+
+import { partitionPoint } from '../base/partition-point.ts';
 import { GrowingMoment, type InFlightMessage, type Moment } from './moment.ts';
 import type { Recorded, SaidFact } from './recording.ts';
 
@@ -69,14 +71,7 @@ export class Playback {
 
   /** How many events have happened by a time. */
   countAt(timeMs: number): number {
-    let low = 0;
-    let high = this.length;
-    while (low < high) {
-      const middle = (low + high) >>> 1;
-      if (this.#events[middle]!.atMs <= timeMs) low = middle + 1;
-      else high = middle;
-    }
-    return low;
+    return partitionPoint(0, this.length, (at) => this.#events[at]!.atMs <= timeMs);
   }
 
   /** The messages in flight at `timeMs`, given a state at or shortly before that time. */

@@ -6,6 +6,7 @@
 import { create } from '@bufbuild/protobuf';
 import { equalBytes } from '../base/compare-bytes.ts';
 import { QuorateError } from '../base/errors.ts';
+import { joinBytes } from '../base/join-bytes.ts';
 import { methodOf } from '../etcd/methods.ts';
 import * as pb from '../etcd/proto/gen/etcdserverpb/rpc_pb.ts';
 import { downloadSnapshot } from '../etcd/snapshot-download.ts';
@@ -129,9 +130,7 @@ class Checksum {
 
   add(bytes: Uint8Array): void {
     this.sizeBytes += bytes.length;
-    const all = new Uint8Array(this.#tail.length + bytes.length);
-    all.set(this.#tail);
-    all.set(bytes, this.#tail.length);
+    const all = joinBytes([this.#tail, bytes]);
     const end = Math.max(0, all.length - sha256Bytes);
     this.#sum.update(all.subarray(0, end));
     this.#tail = all.slice(end);

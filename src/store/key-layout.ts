@@ -25,6 +25,7 @@
  */
 
 import { QuorateError } from '../base/errors.ts';
+import { hexOf } from '../base/hex.ts';
 import type { Crypto } from '../ports/crypto.ts';
 import { type ByteString, fromText, toText } from '../primitives/byte-string.ts';
 
@@ -84,10 +85,7 @@ export function escaped(name: string): string {
 export function fittedName(name: string, crypto: Pick<Crypto, 'sha256'>): string {
   const isShort = name.length * 3 <= nameBytesMax || encoder.encode(name).length <= nameBytesMax;
   if (isShort && isWellFormed(name)) return name;
-  const digest = Array.from(crypto.sha256(encoder.encode(name)), (byte) =>
-    byte.toString(16).padStart(2, '0'),
-  );
-  return `sha256:${digest.join('')}`;
+  return `sha256:${hexOf(crypto.sha256(encoder.encode(name)))}`;
 }
 
 /** A name as commands carry it. @throws QuorateError `invalid-name` */

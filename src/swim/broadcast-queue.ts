@@ -6,6 +6,7 @@
  * Invariants: at most `piecesMax` messages are queued, each of at most `pieceBytesMax`, since a
  * larger one could never be sent; only the newest per subject; at most `perGroupMax` per group.
  */
+import { partitionPoint } from '../base/partition-point.ts';
 
 /** A message to broadcast. */
 export interface Broadcast {
@@ -142,17 +143,12 @@ export class BroadcastQueue {
     while (this.#tiers.length <= piece.sends) this.#tiers.push([]);
     const tier = this.#tiers[piece.sends]!;
     const length = piece.broadcast.bytes.length;
-    let low = 0;
-    let high = tier.length;
-    while (low < high) {
-      const middle = (low + high) >> 1;
-      const other = tier[middle]!;
+    const place = partitionPoint(0, tier.length, (at) => {
+      const other = tier[at]!;
       const otherLength = other.broadcast.bytes.length;
-      const isAfter = otherLength > length || (otherLength === length && other.order > piece.order);
-      if (isAfter) low = middle + 1;
-      else high = middle;
-    }
-    tier.splice(low, 0, piece);
+      return otherLength > length || (otherLength === length && other.order > piece.order);
+    });
+    tier.splice(place, 0, piece);
   }
 
   /** Returns the oldest of the most transmitted messages. */

@@ -2,6 +2,8 @@
  * Serf's internal queries, which the application never sees: liveness (`_serf_ping`), name
  * conflicts (`_serf_conflict`) and keyring changes (`_serf_install-key` and related).
  */
+
+import { base64Of } from '../base/base64.ts';
 import type { Address, KeyOperation, Outcome, QueryKey } from './api.ts';
 import type { Context } from './context.ts';
 import { type MemberTable, sameAddress } from './member-table.ts';
@@ -187,7 +189,7 @@ export class InternalQueries {
 
   /** Lists as many keys as fit in a response. The message reports any truncation. */
   #listKeys(): Uint8Array {
-    const keys = this.#keyring.keys.map(base64);
+    const keys = this.#keyring.keys.map(base64Of);
     const primaryKey = keys[0]!;
     const bytesMax = this.#context.settings.queryResponseBytesMax - answerFrameBytes;
     for (let shown = keys.length; ; shown--) {
@@ -209,8 +211,4 @@ function readKeyResponse(payload: Uint8Array): KeyResponse {
     if (!(error instanceof WireError)) throw error;
     return { result: false, message: 'malformed response', keys: [], primaryKey: '' };
   }
-}
-
-function base64(bytes: Uint8Array): string {
-  return btoa(String.fromCharCode(...bytes));
 }

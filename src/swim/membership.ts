@@ -9,6 +9,8 @@
  *
  * Invariant: the local incarnation never decreases, and exceeds that of every accusation.
  */
+
+import { equalBytes } from '../base/compare-bytes.ts';
 import type { Address } from './api.ts';
 import type { Awareness } from './awareness.ts';
 import type { BroadcastQueue } from './broadcast-queue.ts';
@@ -296,8 +298,8 @@ export class Membership {
     if (message.incarnation < self.incarnation) return;
     const isOurs =
       message.incarnation === self.incarnation &&
-      sameBytes(message.meta, self.meta) &&
-      sameBytes(message.versions, self.versions);
+      equalBytes(message.meta, self.meta) &&
+      equalBytes(message.versions, self.versions);
     if (isOurs) return;
     // This alive message is from a previous process with our name, so override it.
     this.#refute(message.incarnation);
@@ -313,7 +315,7 @@ export class Membership {
 
   #accept(record: MemberRecord, message: Omit<AliveMessage, 'type'>): void {
     const wasGone = isGone(record);
-    const changed = !sameBytes(record.meta, message.meta);
+    const changed = !equalBytes(record.meta, message.meta);
     this.#suspicions.drop(record);
     this.#queue.add({ bytes: encodeAlive(message), subject: record.name });
     record.incarnation = message.incarnation;
@@ -377,8 +379,4 @@ export class Membership {
     this.#suspicions.schedule(record);
     return true;
   }
-}
-
-function sameBytes(a: Uint8Array, b: Uint8Array): boolean {
-  return a.length === b.length && a.every((byte, at) => byte === b[at]);
 }

@@ -2,6 +2,8 @@
  * User events, delivered once to each member and ordered only by Lamport time. With `coalesce`, a
  * burst of events with one name delivers only the newest.
  */
+
+import { equalBytes } from '../base/compare-bytes.ts';
 import { QuorateError } from '../base/errors.ts';
 import type { BroadcastQueue } from './broadcast-queue.ts';
 import type { Context } from './context.ts';
@@ -18,11 +20,7 @@ const encoder = new TextEncoder();
 type Event = Omit<UserEventMessage, 'type'>;
 
 function sameEvent(a: Event, b: Event): boolean {
-  return (
-    a.name === b.name &&
-    a.payload.length === b.payload.length &&
-    a.payload.every((byte, at) => byte === b.payload[at])
-  );
+  return a.name === b.name && equalBytes(a.payload, b.payload);
 }
 
 export class UserEvents {

@@ -6,6 +6,7 @@
 import { QuorateError } from '../../base/errors.ts';
 import { readUint32 } from '../../base/fixed-numbers.ts';
 import { hexOf } from '../../base/hex.ts';
+import { joinBytes } from '../../base/join-bytes.ts';
 import { parseJson } from '../../base/json.ts';
 import type { Sha256 } from '../../ports/crypto.ts';
 import {
@@ -54,12 +55,7 @@ export class BackupReader {
    * @throws QuorateError `backup-damaged`, `format-too-new`
    */
   *push(bytes: Uint8Array): Generator<BackupFrame, void> {
-    let all = bytes;
-    if (this.#rest.length > 0) {
-      all = new Uint8Array(this.#rest.length + bytes.length);
-      all.set(this.#rest);
-      all.set(bytes, this.#rest.length);
-    }
+    const all = this.#rest.length > 0 ? joinBytes([this.#rest, bytes]) : bytes;
     let at = 0;
     while (all.length - at >= backupFrameHeaderBytes) {
       const length = readUint32(all, at + 1);

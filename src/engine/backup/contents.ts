@@ -4,6 +4,7 @@
  */
 import { ByteReader, type ByteWriter } from '../../base/binary.ts';
 import { QuorateError } from '../../base/errors.ts';
+import { joinBytes } from '../../base/join-bytes.ts';
 import type { StorePair } from '../../ports/store.ts';
 import { type Entry, emptyBytes } from '../../raft/entry.ts';
 import { unwrap } from '../group/envelope.ts';
@@ -34,9 +35,7 @@ class Fields<Item> {
 
   /** Yields the records that these bytes complete. */
   *push(bytes: Uint8Array): Generator<Item, void> {
-    const all = new Uint8Array(this.#rest.length + bytes.length);
-    all.set(this.#rest);
-    all.set(bytes, this.#rest.length);
+    const all = joinBytes([this.#rest, bytes]);
     let at = 0;
     while (at < all.length) {
       const reader = new ByteReader(all.subarray(at));

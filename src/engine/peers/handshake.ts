@@ -22,6 +22,7 @@
 import { ByteReader, ByteWriter } from '../../base/binary.ts';
 import { type ErrorCode, QuorateError } from '../../base/errors.ts';
 import { type Features, hasRelease, noFeatures, type Release } from '../../base/features.ts';
+import { joinBytes } from '../../base/join-bytes.ts';
 import type { Random } from '../../ports/random.ts';
 import { type MemberId, NO_MEMBER } from '../../raft/entry.ts';
 import { featureMissing } from '../group/feature-names.ts';
@@ -108,9 +109,7 @@ export class Handshake {
 
   /** Strips the magic from an accepted link's first bytes; `foreign` means another protocol. */
   strip(link: Link, bytes: Uint8Array): Uint8Array | 'foreign' {
-    const joined = new Uint8Array(link.preamble.length + bytes.length);
-    joined.set(link.preamble);
-    joined.set(bytes, link.preamble.length);
+    const joined = joinBytes([link.preamble, bytes]);
     link.preamble = joined;
     const known = Math.min(joined.length, magic.length);
     for (let at = 0; at < known; at++) if (joined[at] !== magic[at]) return 'foreign';

@@ -7,6 +7,7 @@
  */
 
 import { QuorateError } from '../../base/errors.ts';
+import { joinBytes } from '../../base/join-bytes.ts';
 import { has } from '../../base/prototypes.ts';
 import type { Cancel } from '../../ports/callbacks.ts';
 import type { Patterns } from '../../ports/patterns.ts';
@@ -64,9 +65,7 @@ export class RpcSession {
   /** Processes bytes received from the client. */
   receive(bytes: Uint8Array): void {
     if (this.#closed) return;
-    const buffer = new Uint8Array(this.#buffer.length + bytes.length);
-    buffer.set(this.#buffer);
-    buffer.set(bytes, this.#buffer.length);
+    const buffer = joinBytes([this.#buffer, bytes]);
     let offset = 0;
     try {
       while (!this.#closed && buffer.length - offset >= this.#bytesNeeded) {

@@ -10,6 +10,7 @@
  */
 import { compareBytes } from '../../base/compare-bytes.ts';
 import { QuorateError } from '../../base/errors.ts';
+import { viewOf } from '../../base/xxhash32.ts';
 import {
   bucketHeaderBytes,
   bucketLeafFlag,
@@ -192,10 +193,6 @@ function findMeta(source: ByteSource): Meta {
 function isPossible({ pageBytes, pages }: Meta): boolean {
   const isPower = (pageBytes & (pageBytes - 1)) === 0;
   return isPower && pageBytes >= pageBytesMin && pageBytes <= pageBytesMax && pages <= 2 ** 31;
-}
-
-function viewOf(bytes: Uint8Array): DataView {
-  return new DataView(bytes.buffer, bytes.byteOffset, bytes.length);
 }
 
 function damaged(what: string): QuorateError {

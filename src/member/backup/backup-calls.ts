@@ -9,6 +9,7 @@
 
 import { QuorateError } from '../../base/errors.ts';
 import { hexOf } from '../../base/hex.ts';
+import { joinBytes } from '../../base/join-bytes.ts';
 import { parseJson } from '../../base/json.ts';
 import { encodeJson } from '../../base/json-bytes.ts';
 import type { Cancel } from '../../ports/callbacks.ts';
@@ -129,15 +130,8 @@ export class BackupCalls {
         length += step.value.length;
       }
     }
-    const answer = new Uint8Array(length);
     session.ended = !more;
-    answer[0] = more ? backupMore : 0;
-    let at = 1;
-    for (const part of parts) {
-      answer.set(part, at);
-      at += part.length;
-    }
-    return answer;
+    return joinBytes([Uint8Array.of(more ? backupMore : 0), ...parts]);
   }
 
   #watch(): void {

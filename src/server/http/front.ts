@@ -8,6 +8,7 @@
  * there are no cookies.
  */
 
+import { hostOf } from '../../console/guards.ts';
 import { isLoopback } from '../../etcd/urls.ts';
 import type { HttpExchange, HttpHeaders } from '../../ports/http.ts';
 
@@ -58,12 +59,6 @@ function isKnownAuthority(authority: string, { hostNames }: FrontRules): boolean
 
 function isAddress(host: string): boolean {
   return /^\d{1,3}(\.\d{1,3}){3}$/.test(host) || /^[0-9a-f:.]*:[0-9a-f:.]*(%\w+)?$/i.test(host);
-}
-
-/** The host of `host:port`, in lower case, without brackets. */
-function hostOf(authority: string): string | undefined {
-  const match = /^(?:\[([^\]]+)\]|([^:[\]]+))(?::\d{1,5})?$/.exec(authority);
-  return (match?.[1] ?? match?.[2])?.toLowerCase().replace(/\.$/, '');
 }
 
 function single(value: HttpHeaders[string]): string | undefined {

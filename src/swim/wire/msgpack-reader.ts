@@ -3,6 +3,8 @@
  * newer one. A declared length is checked against the remaining input before anything is allocated,
  * so memory use is bounded by the bytes received.
  */
+
+import { viewOf } from '../../base/xxhash32.ts';
 import { NeedMoreBytes, WireError } from './wire-error.ts';
 
 const decoder = new TextDecoder('utf-8', { fatal: true, ignoreBOM: true });
@@ -232,9 +234,6 @@ export class MsgpackReader {
 }
 
 // Created on demand: floats are rare, and a view costs more than decoding a typical message.
-function viewOf(bytes: Uint8Array): DataView {
-  return new DataView(bytes.buffer, bytes.byteOffset, bytes.byteLength);
-}
 
 /** Decodes strict UTF-8. @throws WireError `invalid-utf8` */
 export function textOf(raw: Uint8Array): string {

@@ -8,6 +8,8 @@
  * before the next is parsed. Nesting depth and total decompressed size are bounded. An invalid
  * packet is reported with a reason and has no other effect.
  */
+
+import { joinBytes } from '../../base/join-bytes.ts';
 import { crc32 } from './crc32.ts';
 import { decodeCompressed, decodePacketMessage } from './decode-messages.ts';
 import { type Keyring, nonceBytes, tagBytes } from './keyring.ts';
@@ -226,13 +228,5 @@ export function openSealed(keyring: Keyring, body: Uint8Array, aad: Uint8Array):
 
 /** Concatenates byte arrays. */
 export function join(...pieces: readonly Uint8Array[]): Uint8Array {
-  let length = 0;
-  for (const piece of pieces) length += piece.length;
-  const bytes = new Uint8Array(length);
-  let at = 0;
-  for (const piece of pieces) {
-    bytes.set(piece, at);
-    at += piece.length;
-  }
-  return bytes;
+  return joinBytes(pieces);
 }

@@ -8,6 +8,8 @@
  * have arrived, so a slow sender costs no extra CPU. Only the dialer writes the label; encryption
  * binds the response to it.
  */
+
+import { equalBytes } from '../../base/compare-bytes.ts';
 import {
   decodeAck,
   decodeCompressed,
@@ -180,7 +182,7 @@ export class StreamReader {
     if (reader.byte() === messageTypes.label) {
       const label = reader.plain(reader.byte());
       const expected = labelBytes(this.#format.label);
-      if (label.length !== expected.length || !label.every((byte, at) => byte === expected[at])) {
+      if (!equalBytes(label, expected)) {
         throw new WireError('label-mismatch');
       }
       this.#offset = reader.offset;
