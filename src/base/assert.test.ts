@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest';
-import { AssertionError, assert, unreachable } from './assert.ts';
+import { AssertionError, assert } from './assert.ts';
 
 describe('assert', () => {
   it('does nothing if the condition holds', () => {
@@ -10,9 +10,5 @@ describe('assert', () => {
     expect(() => assert(false, 'the log only grows')).toThrow(
       new AssertionError('the log only grows'),
     );
-  });
-
-  it('unreachable() throws an error that names the unexpected value', () => {
-    expect(() => unreachable('observer' as never, 'role')).toThrow('unexpected role: "observer"');
   });
 });

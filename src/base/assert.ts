@@ -17,8 +17,3 @@ export class AssertionError extends Error {
 export function assert(condition: boolean, message: string | (() => string)): asserts condition {
   if (!condition) throw new AssertionError(typeof message === 'string' ? message : message());
 }
-
-/** Marks code that the type checker proves unreachable, and throws if it runs anyway. */
-export function unreachable(value: never, what: string): never {
-  throw new AssertionError(`unexpected ${what}: ${JSON.stringify(value)}`);
-}

@@ -70,9 +70,4 @@ export class NeighbourHasher {
     const start = bytes.byteOffset;
     return xxhash32(this.#view, start, start + bytes.length);
   }
-
-  /** Releases the buffer. */
-  forget(): void {
-    this.#view = new DataView(new ArrayBuffer(0));
-  }
 }

@@ -133,11 +133,6 @@ export class GrpcServer {
     return calls;
   }
 
-  /** Names of the services, for reflection. */
-  get services(): readonly string[] {
-    return [...this.#services].sort();
-  }
-
   /** Registers a unary method. */
   unary<Request, Response>(
     method: Method<Request, Response>,

@@ -107,11 +107,6 @@ export class ServerConnection implements StreamOwner {
     this.#notify();
   }
 
-  /** The number of requests in flight. */
-  get streams(): number {
-    return this.#streams.size;
-  }
-
   get bufferedBytesMax(): number {
     return this.#limits.bufferedBytesMax;
   }

@@ -58,11 +58,6 @@ export class ChangeHistory {
     this.#max = max;
   }
 
-  /** The lowest index that `after` accepts. */
-  get completeAfter(): number {
-    return this.#completeAfter;
-  }
-
   /**
    * Records a command's changes. `plain` are those to non-collection fields, which the journal
    * omits.

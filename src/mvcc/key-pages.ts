@@ -72,11 +72,6 @@ export class KeyPages {
     this.#limits = limits;
   }
 
-  /** The total size of the cached pages. */
-  get bytes(): number {
-    return this.#bytes;
-  }
-
   /** Marks a key as stale. May be called before or after it changes. */
   touched(key: Uint8Array): void {
     if (this.#pages.size === 0) return;

@@ -21,10 +21,9 @@ export function toText(key: ByteString): string {
   return nonAscii.test(key) ? decoder.decode(toBytes(key)) : key;
 }
 
-/** @param offset bytes to leave free at the start */
-export function toBytes(key: ByteString, offset = 0): Uint8Array {
-  const bytes = new Uint8Array(offset + key.length);
-  for (let at = 0; at < key.length; at++) bytes[offset + at] = key.charCodeAt(at);
+export function toBytes(key: ByteString): Uint8Array {
+  const bytes = new Uint8Array(key.length);
+  for (let at = 0; at < key.length; at++) bytes[at] = key.charCodeAt(at);
   return bytes;
 }
 

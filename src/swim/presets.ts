@@ -109,6 +109,3 @@ export const localSettings: GossipSettings = {
 
 /** The presets by name. */
 export const gossipPresets = { lan: lanSettings, wan: wanSettings, local: localSettings } as const;
-
-/** The name of a preset. */
-export type GossipPreset = keyof typeof gossipPresets;

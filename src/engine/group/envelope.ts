@@ -29,7 +29,7 @@ const numbers = { command: COMMAND, 'hash-check': HASH_CHECK, features: FEATURES
 
 /** Identifies a command within a client session, for deduplication. */
 export interface SessionMark {
-  /** 1 … {@link clientBytesMax} bytes of UTF-8. */
+  /** 1 … 256 bytes of UTF-8. */
   readonly client: string;
   /** 1 … 2^53 − 1. */
   readonly sequence: number;
@@ -57,9 +57,6 @@ export interface Envelope {
 
 /** Sequences are integers below this. They start below half of it, so that they can grow. */
 export const SEQUENCE_LIMIT = 2 ** 48;
-
-/** The maximum length of a session's client id. */
-export const clientBytesMax = 256;
 
 const FIXED_BYTES = 6;
 const FENCE = 1;

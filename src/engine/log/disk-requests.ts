@@ -17,11 +17,6 @@ export class DiskRequests {
   #outgoing: DiskOperation[] = [];
   readonly #waiting = new ChurnMap<number, Continuation>();
 
-  /** The number of unfinished operations, including those that the driver has not taken yet. */
-  get pending(): number {
-    return this.#waiting.size;
-  }
-
   /** Queues a task. `then` is called with its result from within {@link complete}. */
   enqueue(task: DiskTask, then: Continuation): void {
     const id = ++this.#lastId;

@@ -98,10 +98,6 @@ export class EntryPlaces {
   #lengths = new Uint32Array(capacityMin);
   #checksums = new Uint32Array(capacityMin);
 
-  get firstIndex(): number {
-    return this.#firstIndex;
-  }
-
   get lastIndex(): number {
     return this.#firstIndex + this.#count - 1;
   }

@@ -10,7 +10,6 @@ import {
   type FrameKind,
   frameBytesMax,
   frameHeaderBytes,
-  type SnapshotMetadata,
 } from './snapshot-format.ts';
 
 export interface ReadFrame {
@@ -44,11 +43,6 @@ export class SnapshotReader {
     this.#path = path;
     this.#offset = offset;
     this.#chain = offset === 0 ? new SnapshotChain(path) : undefined;
-  }
-
-  /** Available after the first frame, if reading started at offset 0. */
-  get metadata(): SnapshotMetadata | undefined {
-    return this.#chain?.metadata;
   }
 
   /**
