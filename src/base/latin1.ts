@@ -22,3 +22,10 @@ export function latin1(bytes: Uint8Array, from = 0, to = bytes.length): string {
   for (; at < to; at++) text += String.fromCharCode(bytes[at]!);
   return text;
 }
+
+/** The inverse of {@link latin1}. */
+export function latin1Bytes(text: string): Uint8Array {
+  const bytes = new Uint8Array(text.length);
+  for (let at = 0; at < text.length; at++) bytes[at] = text.charCodeAt(at);
+  return bytes;
+}

@@ -1,5 +1,6 @@
 /** Validates the fields of a console request. */
 import { QuorateError } from '../base/errors.ts';
+import { latin1Bytes } from '../base/latin1.ts';
 
 type FieldValues = Readonly<Record<string, unknown>>;
 
@@ -93,10 +94,7 @@ function invalid(name: string, expected: string): QuorateError {
 function bytesOfBase64(text: string): Uint8Array | undefined {
   if (!/^[A-Za-z0-9+/]*={0,2}$/.test(text)) return undefined;
   try {
-    const decoded = atob(text);
-    const bytes = new Uint8Array(decoded.length);
-    for (let at = 0; at < bytes.length; at++) bytes[at] = decoded.charCodeAt(at);
-    return bytes;
+    return latin1Bytes(atob(text));
   } catch {
     return undefined;
   }

@@ -2,6 +2,8 @@
  * The keyring file, in Serf's format: a JSON array of base64 keys with the active key first. Every
  * change replaces the entire file.
  */
+
+import { base64Of } from '../base/base64.ts';
 import { QuorateError } from '../base/errors.ts';
 import type { Disk } from '../ports/disk.ts';
 import { unlessMissing } from '../ports/settled.ts';
@@ -62,13 +64,8 @@ export class KeyringWriter {
 
 /** Encodes the keyring file, primary key first. */
 export function encodeKeyring(keys: readonly Uint8Array[]): Uint8Array {
-  const texts = keys.map((key) => encodeBase64(key));
+  const texts = keys.map((key) => base64Of(key));
   return new TextEncoder().encode(`${JSON.stringify(texts, undefined, 2)}\n`);
-}
-
-/** A key in base64. */
-export function encodeBase64(key: Uint8Array): string {
-  return btoa(String.fromCharCode(...key));
 }
 
 function decodeKeyring(content: Uint8Array): Uint8Array[] {

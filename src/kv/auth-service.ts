@@ -2,6 +2,7 @@
  * The calls for users, roles and tokens. The access checks themselves are in `mvcc/auth-rules.ts`.
  */
 import { QuorateError } from '../base/errors.ts';
+import { latin1Bytes } from '../base/latin1.ts';
 import type { AuthCommand } from '../mvcc/auth-rules.ts';
 import type { Bcrypt } from '../ports/bcrypt.ts';
 import type { Clock } from '../ports/clock.ts';
@@ -251,7 +252,7 @@ export class AuthService implements KvAuth {
     if (request.hashedPassword === '') return this.#passwords.hash(request.password);
     // A supplied hash is stored unchanged. Logins work only if this member supports its algorithm.
     try {
-      return Uint8Array.from(atob(request.hashedPassword), (character) => character.charCodeAt(0));
+      return latin1Bytes(atob(request.hashedPassword));
     } catch {
       throw new QuorateError('authentication-failed', 'the hashed password is not valid base64');
     }

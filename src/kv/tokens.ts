@@ -9,6 +9,7 @@ import { base64Of } from '../base/base64.ts';
 import { QuorateError } from '../base/errors.ts';
 import { parseJson } from '../base/json.ts';
 import { encodeJson } from '../base/json-bytes.ts';
+import { latin1Bytes } from '../base/latin1.ts';
 import type { Clock } from '../ports/clock.ts';
 import type { Caller } from './api.ts';
 
@@ -152,7 +153,7 @@ function fromBase64Url(text: string): Uint8Array | undefined {
   if (!/^[A-Za-z0-9_-]*$/.test(text)) return undefined;
   try {
     const decoded = atob(text.replaceAll('-', '+').replaceAll('_', '/'));
-    return Uint8Array.from(decoded, (character) => character.charCodeAt(0));
+    return latin1Bytes(decoded);
   } catch {
     return undefined;
   }

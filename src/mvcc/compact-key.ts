@@ -3,6 +3,7 @@
  * heap, so short keys are kept as Latin-1 strings. The bytes of longer arrays are outside the heap.
  */
 import { compareBytes } from '../base/compare-bytes.ts';
+import { latin1Bytes } from '../base/latin1.ts';
 
 export type CompactKey = string | Uint8Array;
 
@@ -15,10 +16,7 @@ export function compactKey(key: Uint8Array): CompactKey {
 
 /** Do not modify the result. */
 export function bytesOf(key: CompactKey): Uint8Array {
-  if (typeof key !== 'string') return key;
-  const bytes = new Uint8Array(key.length);
-  for (let at = 0; at < key.length; at++) bytes[at] = key.charCodeAt(at);
-  return bytes;
+  return typeof key === 'string' ? latin1Bytes(key) : key;
 }
 
 /** Like `compareBytes`. */

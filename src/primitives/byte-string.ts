@@ -2,7 +2,7 @@
  * Keys inside commands are byte strings: one character per byte. They sort like the bytes, work as
  * Map keys and fit in JSON, and an ASCII key needs no conversion.
  */
-import { latin1 } from '../base/latin1.ts';
+import { latin1, latin1Bytes } from '../base/latin1.ts';
 
 /** A string whose characters are all below U+0100, each standing for one byte. */
 export type ByteString = string;
@@ -21,11 +21,7 @@ export function toText(key: ByteString): string {
   return nonAscii.test(key) ? decoder.decode(toBytes(key)) : key;
 }
 
-export function toBytes(key: ByteString): Uint8Array {
-  const bytes = new Uint8Array(key.length);
-  for (let at = 0; at < key.length; at++) bytes[at] = key.charCodeAt(at);
-  return bytes;
-}
+export const toBytes: (key: ByteString) => Uint8Array = latin1Bytes;
 
 /** The first key after all keys that start with `prefix`, which must end in `/`. */
 export function endOf(prefix: ByteString): ByteString {

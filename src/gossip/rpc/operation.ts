@@ -1,5 +1,6 @@
 /** Long-running requests of Serf's agent RPC: join, leave and key operations. */
 import { QuorateError } from '../../base/errors.ts';
+import { latin1Bytes } from '../../base/latin1.ts';
 import { isError } from '../../base/type-checks.ts';
 import type { KeyOperation } from '../../swim/api.ts';
 import type { RpcAgent } from './agent.ts';
@@ -89,7 +90,7 @@ export function decodeBase64(text: string): Uint8Array {
   if (![16, 24, 32].includes(binary.length)) {
     throw new QuorateError('invalid-config', 'an encryption key must be 16, 24 or 32 bytes');
   }
-  return Uint8Array.from(binary, (character) => character.charCodeAt(0));
+  return latin1Bytes(binary);
 }
 
 function failureOf(outcome: KeysOutcome): string {

@@ -1,8 +1,8 @@
 /** Writes JSON into a growable buffer. Most of it is base64, which needs no intermediate string. */
+import { writeBase64 } from '../../base/base64.ts';
 
 const encoder = new TextEncoder();
-const digits = encoder.encode('ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789+/');
-const [quote, padding] = [0x22, 0x3d];
+const quote = 0x22;
 
 export class JsonBytes {
   #bytes = new Uint8Array(0);
@@ -37,21 +37,10 @@ export class JsonBytes {
 
   /** Writes bytes as a quoted base64 string (RFC 4648, section 4). */
   base64(value: Uint8Array): void {
-    const { length } = value;
-    this.#reserve(2 + 4 * Math.ceil(length / 3));
-    const bytes = this.#bytes;
-    let to = this.#at;
-    bytes[to++] = quote;
-    for (let at = 0; at < length; at += 3) {
-      const left = length - at;
-      const three = (value[at]! << 16) | ((value[at + 1] ?? 0) << 8) | (value[at + 2] ?? 0);
-      bytes[to++] = digits[three >> 18]!;
-      bytes[to++] = digits[(three >> 12) & 63]!;
-      bytes[to++] = left > 1 ? digits[(three >> 6) & 63]! : padding;
-      bytes[to++] = left > 2 ? digits[three & 63]! : padding;
-    }
-    bytes[to++] = quote;
-    this.#at = to;
+    this.#reserve(2 + 4 * Math.ceil(value.length / 3));
+    this.#bytes[this.#at] = quote;
+    this.#at = writeBase64(value, this.#bytes, this.#at + 1);
+    this.#bytes[this.#at++] = quote;
   }
 
   #reserve(bytes: number): void {

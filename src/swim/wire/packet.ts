@@ -125,9 +125,10 @@ export class PacketCodec {
       checked.set(body, 5);
       body = checked;
     }
-    if (!this.#keyring.encrypts) return this.#header.length === 0 ? body : join(this.#header, body);
+    if (!this.#keyring.encrypts)
+      return this.#header.length === 0 ? body : joinBytes([this.#header, body]);
     const { nonce, sealed } = this.#keyring.seal(body, this.#label);
-    return join(this.#header, Uint8Array.of(1), nonce, sealed);
+    return joinBytes([this.#header, Uint8Array.of(1), nonce, sealed]);
   }
 
   /** Decodes a packet. Never throws. */
@@ -224,9 +225,4 @@ export function openSealed(keyring: Keyring, body: Uint8Array, aad: Uint8Array):
   const padding = plaintext[plaintext.length - 1] ?? 0;
   if (padding === 0 || padding > 16 || padding > plaintext.length) throw new WireError('padding');
   return plaintext.subarray(0, plaintext.length - padding);
-}
-
-/** Concatenates byte arrays. */
-export function join(...pieces: readonly Uint8Array[]): Uint8Array {
-  return joinBytes(pieces);
 }

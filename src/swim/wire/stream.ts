@@ -10,6 +10,7 @@
  */
 
 import { equalBytes } from '../../base/compare-bytes.ts';
+import { joinBytes } from '../../base/join-bytes.ts';
 import {
   decodeAck,
   decodeCompressed,
@@ -31,7 +32,7 @@ import {
   type UserMessage,
 } from './messages.ts';
 import { MsgpackReader } from './msgpack-reader.ts';
-import { compressMessage, join, labelHeader, openSealed } from './packet.ts';
+import { compressMessage, labelHeader, openSealed } from './packet.ts';
 import { NeedMoreBytes, WireError } from './wire-error.ts';
 
 /** A message that a TCP connection can carry. */
@@ -65,11 +66,11 @@ export function sealStream(
 ): Uint8Array {
   const body = format.compression ? compressMessage(message, false) : message;
   const header = opening ? labelHeader(format.label) : new Uint8Array(0);
-  if (!keyring.encrypts) return header.length === 0 ? body : join(header, body);
+  if (!keyring.encrypts) return header.length === 0 ? body : joinBytes([header, body]);
   // Version, nonce and tag take 29 bytes. The length is authenticated too.
   const outer = sealedHeader(body.length + 29);
-  const { nonce, sealed } = keyring.seal(body, join(outer, labelBytes(format.label)));
-  return join(header, outer, Uint8Array.of(1), nonce, sealed);
+  const { nonce, sealed } = keyring.seal(body, joinBytes([outer, labelBytes(format.label)]));
+  return joinBytes([header, outer, Uint8Array.of(1), nonce, sealed]);
 }
 
 const labelBytes = (label: string): Uint8Array => labelHeader(label).subarray(2);
@@ -203,7 +204,7 @@ export class StreamReader {
       const [high, low] = [reader.plain(2), reader.plain(2)];
       const length = (high[0]! * 256 + high[1]!) * 0x1_0000 + low[0]! * 256 + low[1]!;
       const sealed = reader.plain(length);
-      const aad = join(header, labelBytes(this.#format.label));
+      const aad = joinBytes([header, labelBytes(this.#format.label)]);
       this.#replace(openSealed(this.#keyring, sealed, aad));
     }
     this.#decryptDone = true;
