@@ -1,10 +1,11 @@
 /** Bucket requests with timeouts and coded errors, and the checks made on a bucket at startup. */
-import { type CancelSignal, whenFired } from '../base/cancel-signal.ts';
+import type { CancelSignal } from '../base/cancel-signal.ts';
 import { QuorateError } from '../base/errors.ts';
 import { hexOf } from '../base/hex.ts';
 import type { Archive } from '../member/archive/archive.ts';
 import type { Bucket, BucketRequestOptions, OpenedBucket } from '../ports/bucket.ts';
 import { sleep } from '../ports/sleep.ts';
+import { untilAborted } from '../ports/until-aborted.ts';
 import { withTimeout } from './pacer.ts';
 
 const requestMsMax = 10_000;
@@ -41,7 +42,8 @@ export class BucketAccess {
       const value = await withTimeout(
         this.ports.clock,
         { timeoutMs: requestMsMax, parent },
-        (signal) => untilFired(signal, () => send(this.opened.bucket, { signal })),
+        // A bucket that the application supplies may ignore its signal.
+        (signal) => untilAborted(signal, () => send(this.opened.bucket, { signal })),
       );
       this.isHealthy = true;
       return value;
@@ -93,7 +95,7 @@ export class BucketAccess {
       // If the bucket fails here too, the next probe deletes the object.
       const limits = { timeoutMs: cleanupMsMax };
       const cleanup = withTimeout(this.ports.clock, limits, (own) =>
-        untilFired(own, () => this.opened.bucket.delete(key, { signal: own })),
+        untilAborted(own, () => this.opened.bucket.delete(key, { signal: own })),
       );
       await Promise.allSettled([cleanup]);
       this.#failedProbeKeys = [...this.#failedProbeKeys, key].slice(-probeKeysMax);
@@ -193,12 +195,4 @@ export class BucketAccess {
   randomId(): string {
     return hexOf(this.ports.crypto.randomBytes(8));
   }
-}
-
-/** A bucket that the application supplies may ignore its signal. */
-function untilFired<Value>(signal: CancelSignal, send: () => Promise<Value>): Promise<Value> {
-  return new Promise((resolve, reject) => {
-    const unlisten = whenFired([signal], reject);
-    if (!signal.aborted) Promise.resolve(send()).then(resolve, reject).finally(unlisten);
-  });
 }

@@ -10,6 +10,7 @@ import { type GroupId, SYSTEM_GROUP } from '../engine/ids.ts';
 import { stalledAfterMs } from '../member/archive/archiver.ts';
 import type { ManagedStatus } from '../member/cluster/manager.ts';
 import type { MemberId } from '../raft/entry.ts';
+import { majority } from '../raft/quorum.ts';
 import { type Applicant, Applicants, applyEveryMs } from './applicants.ts';
 import type { MemberControl } from './member-control.ts';
 import { MemberWatch, type Watched } from './member-watch.ts';
@@ -358,7 +359,7 @@ export class Coordinator {
     const working = members.filter(
       ({ isVoter, state }) => isVoter && state !== 'silent' && state !== 'faulty',
     );
-    const needed = isNamed(view) ? 1 : Math.floor(voters.length / 2) + 1;
+    const needed = isNamed(view) ? 1 : majority(voters.length);
     return {
       roles: members.map((each) => ({
         name: each.name,

@@ -21,9 +21,9 @@ import { isSegmentFile, logDirectory } from '../engine/log/segment-format.ts';
 import { decodeVotes, slotBytes, votePath } from '../engine/log/vote-format.ts';
 import { isSnapshotFile } from '../engine/snapshots/snapshot-format.ts';
 import { storeAnchorPath } from '../kv/store/clock-anchor.ts';
-import type { Answer } from '../ports/callbacks.ts';
 import type { DirectoryLock, FileInfo } from '../ports/disk.ts';
 import type { Ports } from '../ports/ports.ts';
+import { settled } from '../ports/settled.ts';
 import type { ClusterRecord } from './record.ts';
 
 /** The state of the directory's member. Empty if it has only just switched to `cluster`. */
@@ -261,12 +261,6 @@ function decodeMarker(bytes: Uint8Array): Marker {
     const text = `the file ${markerPath} is corrupt: if the other replicas are running, start this one with an empty directory`;
     throw new QuorateError('identity-damaged', text, { cause, details: { path: markerPath } });
   }
-}
-
-function settled<Value>(start: (answer: Answer<Value>) => void): Promise<Value> {
-  return new Promise((resolve, reject) =>
-    start((result) => (result instanceof QuorateError ? reject(result) : resolve(result))),
-  );
 }
 
 function unlessMissing<Value>(reading: Promise<Value>): Promise<Value | undefined> {

@@ -3,6 +3,7 @@ import { type GroupId, SYSTEM_GROUP } from '../engine/ids.ts';
 import { termEnds } from '../member/backup/log-tail.ts';
 import type { Member } from '../member/member.ts';
 import { NO_MEMBER } from '../raft/entry.ts';
+import { isMajority } from '../raft/quorum.ts';
 import type { Position } from './messages.ts';
 
 const barrierMsMax = 2_000;
@@ -29,7 +30,7 @@ export function readBarrier(
  */
 export function areGroupsDown({ engine }: Member): boolean {
   const reaches = (voters: readonly number[]): boolean =>
-    2 * voters.filter((id) => id === engine.self || engine.peers.isUp(id)).length > voters.length;
+    isMajority(voters, (id) => id === engine.self || engine.peers.isUp(id));
   const isDown = ({ id }: { readonly id: GroupId }): boolean => {
     const replica = engine.replica(id);
     if (replica?.leader !== NO_MEMBER) return false;

@@ -6,6 +6,7 @@ import type { GroupLog } from '../../engine/log/group-log.ts';
 import type { Cancel } from '../../ports/callbacks.ts';
 import { timerDelayMsMax } from '../../ports/clock.ts';
 import type { Logger } from '../../ports/logger.ts';
+import { sleep } from '../../ports/sleep.ts';
 import type { Member } from '../member.ts';
 import type { Archive, ArchivedGroup } from './archive.ts';
 import { Backlog } from './backlog.ts';
@@ -105,8 +106,7 @@ export class Archiver {
   /** Waits for the upload of an overdue snapshot, which a short run would otherwise cut off again. */
   async catchUp(): Promise<void> {
     const { clock } = this.#init.archive.ports;
-    while (this.#run?.isCatchingUp)
-      await new Promise<void>((resolve) => clock.after(flushRetryMs, resolve));
+    while (this.#run?.isCatchingUp) await sleep(clock, flushRetryMs);
   }
 
   #running(): ArchiverRun {

@@ -10,6 +10,7 @@ import fs from 'node:fs/promises';
 import path from 'node:path';
 import { QuorateError } from '../../base/errors.ts';
 import type { Bucket, BucketObject, BucketRequestOptions } from '../../ports/bucket.ts';
+import { untilAborted } from '../../ports/until-aborted.ts';
 import { rename } from '../files/durable-files.ts';
 import { plainBytes } from '../plain-bytes.ts';
 import { systemCode } from '../system-errors.ts';
@@ -26,7 +27,6 @@ import {
   unless,
   writePrivateFile,
 } from './shared-files.ts';
-import { untilAborted } from './until-aborted.ts';
 import {
   currentVersion,
   deleteVersioned,

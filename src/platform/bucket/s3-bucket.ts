@@ -2,12 +2,12 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import { QuorateError } from '../../base/errors.ts';
 import type { Bucket, BucketObject, BucketRequestOptions } from '../../ports/bucket.ts';
+import { untilAborted } from '../../ports/until-aborted.ts';
 import { systemCode } from '../system-errors.ts';
 import { checkKey, isKeySegment } from './keys.ts';
 import { S3Http, type S3Request, type S3Response } from './s3-http.ts';
 import { adviceFor, isTransient, parseError, parseList } from './s3-responses.ts';
 import type { S3Settings } from './s3-settings.ts';
-import { untilAborted } from './until-aborted.ts';
 
 const conflictsMax = 4;
 const conflictDelayMsMax = 50;

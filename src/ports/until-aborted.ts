@@ -1,5 +1,5 @@
 /** Stops waiting for work that cannot be cancelled. */
-import { type CancelSignal, whenFired } from '../../base/cancel-signal.ts';
+import { type CancelSignal, whenFired } from '../base/cancel-signal.ts';
 
 /** Rejects with the signal's reason when it fires. Work that has started runs to its end. */
 export function untilAborted<Value>(
@@ -8,6 +8,6 @@ export function untilAborted<Value>(
 ): Promise<Value> {
   return new Promise((resolve, reject) => {
     const unlisten = whenFired([signal], reject);
-    if (signal?.aborted !== true) work().then(resolve, reject).finally(unlisten);
+    if (signal?.aborted !== true) Promise.resolve(work()).then(resolve, reject).finally(unlisten);
   });
 }
