@@ -5,6 +5,7 @@
  * Invariants: lengths are checked against the limit, and memory grows with the bytes received, not
  * those announced. A message within one chunk is not copied.
  */
+import { ByteWriter } from '../base/binary.ts';
 
 export const prefixBytes = 5;
 
@@ -53,9 +54,8 @@ export interface FrameSink {
 export class FrameReader {
   readonly #bytesMax: number;
   readonly #sink: FrameSink;
-  /** The partial message, including its prefix. Bytes after `#held` are spare capacity. */
-  #buffer = new Uint8Array(0);
-  #held = 0;
+  /** The partial message, including its prefix. */
+  #partial = new ByteWriter(0);
   #over = false;
 
   constructor(bytesMax: number, sink: FrameSink) {
@@ -65,21 +65,20 @@ export class FrameReader {
 
   /** The buffered bytes of an incomplete message. */
   get heldBytes(): number {
-    return this.#held;
+    return this.#partial.length;
   }
 
   push(chunk: Uint8Array): void {
     let rest = chunk;
     while (rest.length > 0 && !this.#over) {
-      rest = this.#held === 0 ? this.#fromChunk(rest) : this.#fromBuffer(rest);
+      rest = this.#partial.length === 0 ? this.#fromChunk(rest) : this.#fromBuffer(rest);
     }
   }
 
   /** Ignores further input and releases the buffer. */
   stop(): void {
     this.#over = true;
-    this.#held = 0;
-    this.#buffer = new Uint8Array(0);
+    this.#partial = new ByteWriter(0);
   }
 
   /** A message contained in one chunk is delivered as a view, without copying. */
@@ -95,22 +94,22 @@ export class FrameReader {
 
   #fromBuffer(chunk: Uint8Array): Uint8Array {
     let rest = chunk;
-    if (this.#held < prefixBytes) {
-      const missing = Math.min(prefixBytes - this.#held, rest.length);
+    if (this.#partial.length < prefixBytes) {
+      const missing = Math.min(prefixBytes - this.#partial.length, rest.length);
       this.#hold(rest.subarray(0, missing));
       rest = rest.subarray(missing);
-      if (this.#held < prefixBytes) return rest;
+      if (this.#partial.length < prefixBytes) return rest;
     }
-    const length = this.#lengthOf(this.#buffer);
+    const length = this.#lengthOf(this.#partial.finish());
     if (length === undefined) return rest.subarray(rest.length);
-    const missing = Math.min(prefixBytes + length - this.#held, rest.length);
+    const missing = Math.min(prefixBytes + length - this.#partial.length, rest.length);
     this.#hold(rest.subarray(0, missing));
-    if (this.#held === prefixBytes + length) {
-      const message = this.#buffer.subarray(prefixBytes, this.#held);
-      const compressed = this.#buffer[0] === 1;
+    if (this.#partial.length === prefixBytes + length) {
+      const framed = this.#partial.finish();
+      const message = framed.subarray(prefixBytes);
+      const compressed = framed[0] === 1;
       // The delivered message is a view of the buffer, so the buffer must not be reused.
-      this.#buffer = new Uint8Array(0);
-      this.#held = 0;
+      this.#partial = new ByteWriter(0);
       this.#sink.message(message, compressed);
     }
     return rest.subarray(missing);
@@ -129,14 +128,7 @@ export class FrameReader {
 
   /** Buffers the bytes, and returns the rest of the chunk, which is empty. */
   #hold(bytes: Uint8Array): Uint8Array {
-    const needed = this.#held + bytes.length;
-    if (needed > this.#buffer.length) {
-      const larger = new Uint8Array(Math.max(needed, 2 * this.#buffer.length, 64));
-      larger.set(this.#buffer.subarray(0, this.#held));
-      this.#buffer = larger;
-    }
-    this.#buffer.set(bytes, this.#held);
-    this.#held = needed;
+    this.#partial.raw(bytes);
     return bytes.subarray(bytes.length);
   }
 }

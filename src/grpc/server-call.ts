@@ -34,8 +34,6 @@ export interface ServerCall<Response = unknown> {
   readonly over: boolean;
   /** Response bytes that are queued because the client is reading slowly. */
   readonly bufferedBytes: number;
-  /** Sends initial metadata, before the first response. */
-  sendMetadata(metadata: Metadata): void;
   /** Sends a stream response. Returns false if the caller should wait for `drained`. */
   send(response: Response): boolean;
   /** Ends the call. Repeats are ignored, because several events can race to end it. */
@@ -115,7 +113,6 @@ export class RpcCall<Request, Response>
   #handler: StreamHandler<Request> | undefined;
   #signal: CancelController | undefined;
   #cancelTimer: Cancel | undefined;
-  #initial: Metadata | undefined;
   #responded = false;
   /** Whether this call has a response in the budget for large responses. */
   #isLarge = false;
@@ -214,10 +211,6 @@ export class RpcCall<Request, Response>
       );
   }
 
-  sendMetadata(metadata: Metadata): void {
-    this.#initial = metadata;
-  }
-
   send(response: Response): boolean {
     if (this.over) return false;
     const codec = this.#method.response;
@@ -268,7 +261,7 @@ export class RpcCall<Request, Response>
       this.#respond();
       this.#exchange.end(trailers);
     } else {
-      this.#exchange.respondOnly(200, { ...this.#headers(), ...trailers });
+      this.#exchange.respondOnly(200, { ...answerHeaders, ...trailers });
     }
     this.#close();
   }
@@ -289,13 +282,7 @@ export class RpcCall<Request, Response>
   #respond(): void {
     if (this.#responded) return;
     this.#responded = true;
-    this.#exchange.respond(200, this.#headers());
-  }
-
-  /** Almost all responses have the same headers, so they share one object. */
-  #headers(): Record<string, string> {
-    if (this.#initial === undefined) return answerHeaders;
-    return { ...metadataToHeaders(this.#initial), ...answerHeaders };
+    this.#exchange.respond(200, answerHeaders);
   }
 
   #assembly(): IncomingMessages {

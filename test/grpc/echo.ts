@@ -65,7 +65,6 @@ export async function startEcho(limits: HttpLimits = {}): Promise<EchoServer> {
     statusOfError: (error) => statusOf('unknown', String(error)),
   });
   grpc.unary(echo.once, async (request, call) => {
-    call.sendMetadata({ initial: 'yes', 'bytes-bin': Uint8Array.of(0, 255) });
     return `${request}|${call.metadata['x-name'] ?? ''}`;
   });
   grpc.unary(echo.fail, async (request) => {
@@ -90,7 +89,11 @@ export async function startEcho(limits: HttpLimits = {}): Promise<EchoServer> {
     received: (request) => {
       for (let i = 0; i < Number(request); i++) call.send(`${i}`);
     },
-    ended: () => call.finish({ ...statusOf('ok', ''), metadata: { last: 'yes' } }),
+    ended: () =>
+      call.finish({
+        ...statusOf('ok', ''),
+        metadata: { last: 'yes', 'bytes-bin': Uint8Array.of(0, 255) },
+      }),
   }));
   grpc.stream(echo.talk, (call) => ({
     received: (request) => {

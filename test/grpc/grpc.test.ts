@@ -63,11 +63,9 @@ function unary(
 }
 
 describe('with @grpc/grpc-js', () => {
-  test('a unary call carries metadata in both directions', async () => {
-    const { value, metadata } = await unary(echo.once, 'hello', { metadata: { 'x-name': 'Ann' } });
+  test('a unary call carries request metadata', async () => {
+    const { value } = await unary(echo.once, 'hello', { metadata: { 'x-name': 'Ann' } });
     expect(value).toBe('hello|Ann');
-    expect(metadata.get('initial')).toEqual(['yes']);
-    expect(metadata.get('bytes-bin')).toEqual([Buffer.of(0, 255)]);
   });
 
   test('echoes an empty request, and one that fills many frames', async () => {
@@ -152,6 +150,7 @@ describe('with @grpc/grpc-js', () => {
     expect(all).toEqual([...Array(100).keys()].map(String));
     expect(status.code).toBe(0);
     expect(status.metadata.get('last')).toEqual(['yes']);
+    expect(status.metadata.get('bytes-bin')).toEqual([Buffer.of(0, 255)]);
   });
 
   test("bidirectional streaming, where a handler's exception ends only its own call", async () => {

@@ -172,8 +172,6 @@ class GatewayCall implements ServerCall<AnyMessage>, BudgetHolder {
     this.#exchange.reset('calm');
   }
 
-  sendMetadata(): void {}
-
   send(response: AnyMessage): boolean {
     if (this.over) return false;
     const { kind, description } = this.#served;
