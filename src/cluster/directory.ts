@@ -23,7 +23,7 @@ import { isSnapshotFile } from '../engine/snapshots/snapshot-format.ts';
 import { storeAnchorPath } from '../kv/store/clock-anchor.ts';
 import type { DirectoryLock, FileInfo } from '../ports/disk.ts';
 import type { Ports } from '../ports/ports.ts';
-import { settled } from '../ports/settled.ts';
+import { settled, unlessMissing } from '../ports/settled.ts';
 import type { ClusterRecord } from './record.ts';
 
 /** The state of the directory's member. Empty if it has only just switched to `cluster`. */
@@ -160,9 +160,7 @@ export class ReplicaDirectory {
       if (await this.#wasReplaced(record)) await this.#setAside();
       for (const path of memberFiles) await this.#removeFile(path);
       for (const [path, isOwn] of memberFolders) {
-        const names = await unlessMissing(
-          settled<readonly string[]>((done) => disk.list(path, done)),
-        );
+        const names = await unlessMissing<readonly string[]>((done) => disk.list(path, done));
         if (names === undefined) continue;
         for (const name of names.filter(isOwn)) await this.#removeFile(`${path}/${name}`);
         await settled<null>((done) => disk.syncDirectory(path, done));
@@ -184,9 +182,7 @@ export class ReplicaDirectory {
     const { disk, setAside } = this.#ports;
     const files = memberFiles.filter((path) => path !== identityPath && path !== reservePath);
     for (const [path, isOwn] of memberFolders) {
-      const names = await unlessMissing(
-        settled<readonly string[]>((done) => disk.list(path, done)),
-      );
+      const names = await unlessMissing<readonly string[]>((done) => disk.list(path, done));
       files.push(path, ...(names ?? []).filter(isOwn).map((name) => `${path}/${name}`));
     }
     if (setAside !== undefined) this.onSetAside(await setAside([...files, identityPath]));
@@ -219,12 +215,12 @@ export class ReplicaDirectory {
   }
 
   #readFile(path: string, bytesMax: number): Promise<Uint8Array | undefined> {
-    return unlessMissing(settled((done) => this.#ports.disk.readWhole(path, bytesMax, done)));
+    return unlessMissing((done) => this.#ports.disk.readWhole(path, bytesMax, done));
   }
 
   async #removeFile(path: string): Promise<void> {
     const { disk } = this.#ports;
-    const stats = await unlessMissing(settled<FileInfo>((done) => disk.stat(path, done)));
+    const stats = await unlessMissing<FileInfo>((done) => disk.stat(path, done));
     if (stats === undefined || stats.kind === 'directory') return;
     await settled<null>((done) => disk.remove(path, done));
   }
@@ -235,20 +231,20 @@ export class ReplicaDirectory {
  * @throws QuorateError `file-exists` if the directory has held a member
  */
 export async function requestBootstrap({ disk }: Pick<Ports, 'disk'>): Promise<void> {
-  if (await unlessMissing(settled<FileInfo>((done) => disk.stat(identityPath, done)))) {
+  if (await unlessMissing<FileInfo>((done) => disk.stat(identityPath, done))) {
     const text =
       'the directory holds the data of a cluster, which a new one would replace: start its other members, or use an empty directory';
     throw new QuorateError('file-exists', text);
   }
   await settled<null>((done) => disk.makeDirectory(folder, done));
-  if (await unlessMissing(settled<FileInfo>((done) => disk.stat(bootstrapPath, done)))) return;
+  if (await unlessMissing<FileInfo>((done) => disk.stat(bootstrapPath, done))) return;
   await settled<null>((done) => disk.writeAtomically(bootstrapPath, Uint8Array.of(10), done));
 }
 
 /** @throws QuorateError `not-a-member`, `identity-damaged` */
 export async function readIdentity({ disk }: Pick<Ports, 'disk'>, path: string): Promise<Identity> {
-  const bytes = await unlessMissing(
-    settled<Uint8Array>((done) => disk.readWhole(identityPath, identityBytesMax, done)),
+  const bytes = await unlessMissing<Uint8Array>((done) =>
+    disk.readWhole(identityPath, identityBytesMax, done),
   );
   if (bytes !== undefined) return decodeIdentity(bytes);
   throw new QuorateError('not-a-member', `${path} holds no member's data`);
@@ -261,11 +257,4 @@ function decodeMarker(bytes: Uint8Array): Marker {
     const text = `the file ${markerPath} is corrupt: if the other replicas are running, start this one with an empty directory`;
     throw new QuorateError('identity-damaged', text, { cause, details: { path: markerPath } });
   }
-}
-
-function unlessMissing<Value>(reading: Promise<Value>): Promise<Value | undefined> {
-  return reading.catch((error: unknown) => {
-    if (error instanceof QuorateError && error.code === 'file-not-found') return undefined;
-    throw error;
-  });
 }
