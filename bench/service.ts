@@ -9,6 +9,9 @@
  *
  * Quorate runs as the guides recommend, with `cluster` and one schedule. `--fixed` measures fixed members
  * without a thread or a schedule instead. `--against DIR` measures another built checkout instead of this one.
+ *
+ * With `--runs N`, this checkout, the other one if given, and synced Redis take N turns at 900 requests/s.
+ * Only their medians and ranges are printed.
  */
 import { readFileSync } from 'node:fs';
 import { resolve } from 'node:path';
@@ -60,7 +63,7 @@ function stolenMs(): number {
   return 10 * Number(readFileSync('/proc/stat', 'utf8').split(/ +/)[8]);
 }
 
-async function figuresOf({ serverCpuMs }: Processes, load: () => Promise<Reply[]>) {
+async function figuresOf({ serverCpuMs, residentMib }: Processes, load: () => Promise<Reply[]>) {
   const [startMs, beforeMs, stolenBeforeMs] = [performance.now(), serverCpuMs(), stolenMs()];
   const replies = await load();
   const elapsedMs = performance.now() - startMs;
@@ -71,6 +74,7 @@ async function figuresOf({ serverCpuMs }: Processes, load: () => Promise<Reply[]
     'p99, ms': sorted[Math.floor(sorted.length * 0.99)]!,
     'median, ms': sorted[sorted.length >> 1]!,
     'CPU, % of a core': (100 * cpuMs) / elapsedMs,
+    'memory of all, MiB': residentMib(),
     [stealRow]: (100 * (stolenMs() - stolenBeforeMs)) / elapsedMs,
   };
 }
@@ -139,31 +143,67 @@ function failoverMs(signal: 'SIGKILL' | 'SIGSTOP'): Promise<number> {
   });
 }
 
-installLibraries();
-console.log('| | Quorate | Synced Redis | Default Redis | × synced |\n|---|--:|--:|--:|--:|');
-const loads = [
-  { part: '900', perSecond: 900, hasZones: false },
-  { part: '90', perSecond: 90, hasZones: false },
-  { part: 'zones', perSecond: 300, hasZones: true },
-];
-for (const { part, perSecond, hasZones } of loads.filter(({ part }) => only.test(part))) {
-  const figures: Figures[] = [];
-  for (const contender of [ourSetup, ...peerNames] as const)
-    figures.push(await measure({ contender, build, hasZones }, perSecond));
-  const [ours, ...peers] = figures;
-  printRows(`${perSecond} requests/s${hasZones ? ', 1 ms added each way' : ''}`, ours!, peers);
-  if (part === '900' && only.test('catch-up')) {
-    const { figures, tookMs } = await measureCatchUp(perSecond);
-    printRows(
-      `900 requests/s, a follower catching up for ${(tookMs / 1000).toFixed(0)} s`,
-      figures,
-      peers,
-    );
+async function printParts(): Promise<void> {
+  console.log('| | Quorate | Synced Redis | Default Redis | × synced |\n|---|--:|--:|--:|--:|');
+  const loads = [
+    { part: '900', perSecond: 900, hasZones: false },
+    { part: '90', perSecond: 90, hasZones: false },
+    { part: 'zones', perSecond: 300, hasZones: true },
+  ];
+  for (const { part, perSecond, hasZones } of loads.filter(({ part }) => only.test(part))) {
+    const figures: Figures[] = [];
+    for (const contender of [ourSetup, ...peerNames] as const)
+      figures.push(await measure({ contender, build, hasZones }, perSecond));
+    const [ours, ...peers] = figures;
+    printRows(`${perSecond} requests/s${hasZones ? ', 1 ms added each way' : ''}`, ours!, peers);
+    if (part === '900' && only.test('catch-up')) {
+      const { figures, tookMs } = await measureCatchUp(perSecond);
+      printRows(
+        `900 requests/s, a follower catching up for ${(tookMs / 1000).toFixed(0)} s`,
+        figures,
+        peers,
+      );
+    }
+  }
+  if (only.test('failover')) {
+    const [killed, paused] = [await failoverMs('SIGKILL'), await failoverMs('SIGSTOP')];
+    const text = `${killed.toFixed(0)} ms after kill -9 of the leader, ${paused.toFixed(0)} ms after a pause`;
+    console.log(`\nLongest request: ${text} (${(killed / paused).toFixed(2)} ×)`);
   }
 }
-if (only.test('failover')) {
-  const [killed, paused] = [await failoverMs('SIGKILL'), await failoverMs('SIGSTOP')];
-  const text = `${killed.toFixed(0)} ms after kill -9 of the leader, ${paused.toFixed(0)} ms after a pause`;
-  console.log(`\nLongest request: ${text} (${(killed / paused).toFixed(2)} ×)`);
+
+async function printRuns(count: number): Promise<void> {
+  if (!Number.isInteger(count) || count < 1)
+    throw new Error(`--runs must be a positive integer, not "${flags.runs}"`);
+  const column = (name: string, subject: Subject) => ({ name, subject, runs: [] as Figures[] });
+  const columns = [
+    column('Quorate', { contender: ourSetup }),
+    ...(flags.against ? [column(flags.against, { contender: ourSetup, build })] : []),
+    column('Synced Redis', { contender: 'synced' }),
+  ];
+  for (let round = 0; round < count; round++) {
+    // Reverse every other round, so that a drift of the machine favours none.
+    for (const { subject, runs } of round % 2 === 0 ? columns : columns.toReversed())
+      runs.push(await measure(subject, 900));
+  }
+  const names = columns.map(({ name }) => name);
+  const heads = [...names, ...names.slice(1).map((name) => `× ${name}`)];
+  console.log(`| | ${heads.join(' | ')} |\n|---|${'--:|'.repeat(heads.length)}`);
+  for (const row of Object.keys(columns[0]!.runs[0]!) as (keyof Figures)[]) {
+    const sorted = columns.map(({ runs }) => runs.map((run) => run[row]).sort((a, b) => a - b));
+    const medians = sorted.map((values) => values[count >> 1]!);
+    const cells = sorted.map(
+      (values, at) =>
+        `${medians[at]!.toFixed(1)} (${values[0]!.toFixed(1)}–${values.at(-1)!.toFixed(1)})`,
+    );
+    const ratios = medians
+      .slice(1)
+      .map((theirs) => (row === stealRow ? '' : (medians[0]! / theirs).toFixed(2)));
+    console.log(`| ${[row, ...cells, ...ratios].join(' | ')} |`);
+  }
 }
+
+installLibraries();
+if (flags.runs === undefined) await printParts();
+else await printRuns(Number(flags.runs));
 for (const profile of profiles) console.log(`\n${profile}`);

@@ -8,6 +8,7 @@ const { values } = parseArgs({
     stored: { type: 'string', default: '0' },
     scale: { type: 'string', default: '1' },
     rounds: { type: 'string', default: '5' },
+    runs: { type: 'string' },
     'host-ms': { type: 'string', default: '0' },
     against: { type: 'string' },
     'synced-only': { type: 'boolean', default: false },

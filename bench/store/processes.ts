@@ -21,6 +21,8 @@ export type Subject = Pick<Setup, 'contender' | 'build'> & { readonly hasZones?:
 export interface Processes {
   /** The CPU time that the measured system's servers have used so far. */
   serverCpuMs(): number;
+  /** The resident memory of the applications and servers together. */
+  residentMib(): number;
   /** Excludes an application from later commands, so that the caller can kill or pause it. */
   detach(at: number): ChildProcess;
 }
@@ -61,6 +63,7 @@ export async function withProcesses<WorkerCommand, Result>(
   const detached: ChildProcess[] = [];
   const processes: Processes = {
     serverCpuMs: () => servers.reduce((sum, { pid }) => sum + cpuMsOf(pid!), 0),
+    residentMib: () => [...apps, ...servers].reduce((sum, { pid }) => sum + residentMibOf(pid!), 0),
     detach(at) {
       // Stop treating an exit of this process as a failure of the benchmark.
       void exits.splice(servers.length + at, 1);
@@ -102,4 +105,8 @@ export async function withProcesses<WorkerCommand, Result>(
 function cpuMsOf(pid: number): number {
   const fields = readFileSync(`/proc/${pid}/stat`, 'utf8').split(') ')[1]!.split(' ');
   return 10 * (Number(fields[11]) + Number(fields[12]));
+}
+
+function residentMibOf(pid: number): number {
+  return Number(/VmRSS:\s+(\d+)/.exec(readFileSync(`/proc/${pid}/status`, 'utf8'))![1]) / 1024;
 }
