@@ -4,7 +4,6 @@
  */
 
 import { ByteReader, ByteWriter, numberBytes } from '../../base/binary.ts';
-import { ByteSlab } from '../../base/byte-slab.ts';
 import { type ErrorCode, QuorateError } from '../../base/errors.ts';
 import { parseJson, stringifyJson } from '../../base/json.ts';
 import { ordinary } from '../../base/prototypes.ts';
@@ -136,7 +135,6 @@ export interface Status {
   readonly alarm?: 'no-space' | 'corrupt' | undefined;
 }
 
-const slab = new ByteSlab();
 const encoder = new TextEncoder();
 /** Saves allocating a second buffer for each message of ordinary size. */
 const scratch = new Uint8Array(64 * 1024);
@@ -150,13 +148,11 @@ export function encodeMessage(
     3 * json.length <= scratch.length
       ? scratch.subarray(0, encoder.encodeInto(json, scratch).written)
       : encoder.encode(json);
-  // A message that fills its buffer exactly needs no extra copy on its way to another thread.
+  // A buffer of its own needs no extra copy on its way to another thread, and the application may
+  // keep views of the values in it.
   let size = 1 + numberBytes(header.length) + header.length;
   for (const blob of blobs) size += numberBytes(blob.length) + blob.length;
-  // Values get their own buffer, because the application may keep views of them.
-  const writer = new ByteWriter(blobs.length === 0 ? slab.take(size) : size)
-    .byte(kind)
-    .bytes(header);
+  const writer = new ByteWriter(size).byte(kind).bytes(header);
   for (const blob of blobs) writer.bytes(blob);
   return writer.finish();
 }

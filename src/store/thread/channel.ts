@@ -7,7 +7,9 @@ import type { AttemptLimits } from '../backends/backend.ts';
 import { aborted } from '../runtime/deadline.ts';
 import { movedWith, pack, unpack } from './cloning.ts';
 
-type Port = Pick<ThreadPort, 'post' | 'onMessage'>;
+type Port = Pick<ThreadPort, 'onMessage'> & {
+  post(message: Message, moved?: readonly ArrayBuffer[]): void;
+};
 type Input<Method> = Method extends (input: infer Value) => unknown ? Value : never;
 type Output<Method> = Method extends (input: never) => infer Value ? Awaited<Value> : never;
 type Handlers<Api> = {
@@ -31,7 +33,7 @@ export class Channel<Local, Remote> {
   readonly #handlers: Record<string, (input: unknown, limits?: AttemptLimits) => unknown> = {};
   readonly #pending = new ChurnMap<
     number,
-    Record<'resolve' | 'reject', (value: unknown) => void>
+    Record<'resolve' | 'reject', (value: unknown) => void> & { unlisten(): void }
   >();
   readonly #running = new ChurnMap<number, CancelController>();
   #lastId = 0;
@@ -53,7 +55,7 @@ export class Channel<Local, Remote> {
   }
 
   notify<Name extends keyof Remote & string>(name: Name, input: Input<Remote[Name]>): void {
-    this.#post(['notify', name, pack(input)]);
+    this.#port.post(['notify', name, pack(input)]);
   }
 
   /** An aborted call still waits for the other thread, which knows whether it may have been applied. */
@@ -65,26 +67,23 @@ export class Channel<Local, Remote> {
     if (this.ended.aborted) return Promise.reject(this.ended.reason);
     if (signal?.aborted) return Promise.reject(aborted(signal.reason));
     const id = this.nextId();
-    const unlisten = whenFired([signal], () => this.#post(['abort', id]));
-    return new Promise((resolve, reject) => {
-      this.#post(['call', id, name, pack(input), timeoutMs], movedWith(input));
-      this.#pending.set(id, { resolve, reject });
-    }).finally(unlisten) as Promise<Output<Remote[Name]>>;
+    return new Promise<unknown>((resolve, reject) => {
+      this.#port.post(['call', id, name, pack(input), timeoutMs], movedWith(input));
+      const unlisten = whenFired([signal], () => this.#port.post(['abort', id]));
+      this.#pending.set(id, { resolve, reject, unlisten });
+    }) as Promise<Output<Remote[Name]>>;
   }
 
   /** Fails pending and future calls, and cancels running ones, because the other end is gone. */
   end(error: QuorateError): void {
     const { code, message, cause } = error;
-    for (const { reject } of this.#pending.values()) {
+    for (const { reject, unlisten } of this.#pending.values()) {
+      unlisten();
       reject(new QuorateError(code, message, { cause, maybeApplied: true }));
     }
     this.#pending.clear();
     this.ended.fire(error);
     for (const running of this.#running.values()) running.fire(error);
-  }
-
-  #post(message: Message, moved?: readonly ArrayBuffer[]): void {
-    this.#port.post(message, moved);
   }
 
   #receive(message: Message): void {
@@ -93,7 +92,9 @@ export class Channel<Local, Remote> {
     else if (message[0] === 'abort') this.#running.get(message[1])?.fire(aborted(undefined));
     else {
       const [outcome, id, value] = message;
-      this.#pending.take(id)?.[outcome](unpack(value));
+      const pending = this.#pending.take(id);
+      pending?.unlisten();
+      pending?.[outcome](unpack(value));
     }
   }
 
@@ -102,9 +103,9 @@ export class Channel<Local, Remote> {
     this.#running.set(id, signal);
     try {
       const output = await this.#handlers[name]!(unpack(input), { signal, timeoutMs });
-      this.#post(['resolve', id, pack(output)], movedWith(output));
+      this.#port.post(['resolve', id, pack(output)], movedWith(output));
     } catch (error) {
-      this.#post(['reject', id, pack(error)]);
+      this.#port.post(['reject', id, pack(error)]);
     } finally {
       this.#running.take(id);
     }
