@@ -48,13 +48,6 @@ describe('messages that carry only a commit index', () => {
     expect(notes.isHolding).toBe(false);
   });
 
-  test('are held for one event loop turn if an append is expected', () => {
-    const notes = new CommitNotes();
-    notes.add(7, note(2, 5));
-    notes.expectsAppend = true;
-    expect([turn(notes, 2), turn(notes, 2)]).toEqual([[], ['2/7: 5']]);
-  });
-
   test('are sent on their own once they have been held through two release() calls', () => {
     const notes = new CommitNotes();
     notes.add(7, note(2, 5));

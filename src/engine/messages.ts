@@ -144,12 +144,6 @@ interface HeldNote {
 type Links = Pick<Peers, 'send' | 'isSpokenTo'>;
 
 export class CommitNotes {
-  /**
-   * Holds commit-index updates (notes) back for one turn, because an append will soon carry the
-   * index. Followers then apply while they write that append, instead of delaying their own next
-   * request.
-   */
-  expectsAppend = false;
   /** Commit-index updates (notes) waiting to be piggybacked on another message. */
   #held = new Map<MemberId, Map<GroupId, HeldNote>>();
   /** Commit-index updates to send in the next turn. */
@@ -205,9 +199,7 @@ export class CommitNotes {
 
   /** Piggybacks held commit-index updates on the messages that their members get in this turn. */
   join(links: Links): void {
-    const { expectsAppend } = this;
-    this.expectsAppend = false;
-    if (this.#held.size === 0 || expectsAppend) return;
+    if (this.#held.size === 0) return;
     for (const [member, notes] of this.#held) {
       if (!links.isSpokenTo(member)) continue;
       this.#held.delete(member);

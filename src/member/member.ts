@@ -301,10 +301,8 @@ export class Member implements TypedGroupHost {
   /** Has no effect. @internal */
   postponeTurn(): void {}
 
-  /** @internal */
-  expectAppend(): void {
-    if (!this.isClosing) this.engine.messages.notes.expectsAppend = true;
-  }
+  /** Has no effect. @internal */
+  expectAppend(): void {}
 
   /** @hidden */
   dispatch(event: Event): void {

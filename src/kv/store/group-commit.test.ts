@@ -28,7 +28,7 @@ it('briefly delays the write batches of several busy clients so that they share 
   const t = leader();
   for (const at of [0, 1, 2]) void t.client(busyCallsMin, at * 0.375, 0.25 + at * 0.125);
   await t.clock.advance(1_000);
-  expect([t.holds.length, t.group.expectsBatch]).toEqual([150, true]);
+  expect(t.holds).toHaveLength(150);
   expect(t.rounds()).toBeLessThan(56);
 });
 
@@ -52,7 +52,7 @@ it('delays a batch briefly to wait for a recently active client, but not for an 
     await t.clock.advance(1 + pauseMs);
     void t.send(1);
     await t.clock.advance(100);
-    expect([t.holds, t.group.expectsBatch]).toEqual([[0, 0, holdMs], false]);
+    expect(t.holds).toEqual([0, 0, holdMs]);
   }
 });
 

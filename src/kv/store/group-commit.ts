@@ -40,11 +40,6 @@ export class GroupCommit {
     this.#clock = clock;
   }
 
-  /** Whether the client of the batch that finished last is about to send another. */
-  get expectsBatch(): boolean {
-    return this.#isBusy;
-  }
-
   get isHolding(): boolean {
     return this.#held.length > 0;
   }

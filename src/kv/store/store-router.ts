@@ -167,16 +167,9 @@ export class StoreRouter {
       return applied;
     } finally {
       this.#groupCommit.finished(applied?.calls.length ?? 0);
-      this.#adaptToLoad();
+      const { member, proposer } = this.#init;
+      if (!member.isClosing) member.engine.urgent = member.engine.replica(proposer.group.id);
     }
-  }
-
-  #adaptToLoad(): void {
-    const { member, proposer } = this.#init;
-    const isBusy = this.#groupCommit.expectsBatch;
-    if (isBusy) member.expectAppend();
-    if (!member.isClosing)
-      member.engine.urgent = isBusy ? undefined : member.engine.replica(proposer.group.id);
   }
 
   #propose(
