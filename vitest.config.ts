@@ -30,7 +30,7 @@ const computing = [
   'test/{engine,member-world,mvcc,raft,raft-properties,raft-suite,sim,transcripts}/**/*.test.ts',
   'test/{store,gossip,kv}/**/{*-world,healing}{,.ci}.test.ts',
   'test/machine/world-upgrade.test.ts',
-  'src/cluster/*.test.ts',
+  'src/{cluster,member/archive}/*.test.ts',
   'test/cluster/lifecycle/*.test.ts',
   'test/cluster/{archive*,directory-takeover,probe,record,restoring,stalled-backup,starting,interrupted-starts}.test.ts',
   'test/cluster/{auto-recovery,closing,coming-back,deploys,edges,failures,overlaps,safety,scale,seeds,short-runs,slips}.ci.test.ts',

@@ -45,28 +45,8 @@ const storeTests = () => [
   ...slowest,
 ];
 
-/** The simulated tests of `cluster`, from the fastest to the slowest. */
-const clusterTests = [
-  ...[
-    'record',
-    'probe',
-    'archive-scale.ci',
-    'stalled-backup',
-    'archive-reading',
-    'directory-takeover',
-  ],
-  ...[
-    'safety.ci',
-    'archive',
-    'interrupted-starts',
-    'closing.ci',
-    'restoring',
-    'edges.ci',
-    'scale.ci',
-  ],
-  ...['overlaps.ci', 'starting', 'auto-recovery.ci', 'archive.ci', 'failures.ci', 'coming-back.ci'],
-  ...['slips.ci', 'deploys.ci'],
-].map((name) => `test/cluster/${name}.test.ts`);
+/** Simulated clusters are left out, because each surviving mutant would run minutes of them. */
+const clusterTests = ['test/cluster/record.test.ts', 'test/cluster/probe.test.ts'];
 
 /** The slowest test files come last, because a mutant's run stops at the first failure. */
 const scopes = {

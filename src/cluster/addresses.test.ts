@@ -33,3 +33,31 @@ test('`advertise` may be an IPv6 address without a port, and then selects IPv6',
     advertise: '[fdaa:0:1::2]:0',
   });
 });
+
+test.each<[Partial<ClusterMemberOptions>, object]>([
+  [{ listen: 'a:1' }, {}],
+  [{ listen: 'a:1', advertise: 'host:80' }, { advertise: 'host:80' }],
+  [{ listen: 'a:1', advertise: '[fdaa::2]' }, { advertise: '[fdaa::2]:0' }],
+  [{ name: 'a', peers: [{ name: 'a', address: 'a:1' }] }, {}],
+  [{ name: 'b', peers: [{ name: 'a', address: 'a:1' }] }, { listen: '0.0.0.0:0' }],
+  [{ advertise: '[fdaa::2]:80' }, { listen: '[::]:80', advertise: '[fdaa::2]:80' }],
+  [
+    { advertise: 'host', cluster: { dns: 'web' } },
+    { listen: '0.0.0.0:7400', advertise: 'host:7400' },
+  ],
+])('the options %j add %j', (options, added) => {
+  expect(chosen(['10.0.0.2'], [], options)).toStrictEqual(added);
+});
+
+test('loopback addresses are ignored, and the longest shared prefix wins', () => {
+  expect(chosen(['127.0.0.1', '::1'], ['127.0.0.1:1'])).toEqual({ listen: '0.0.0.0:0' });
+  expect(chosen(['127.0.0.1', 'fdaa::2'], ['10.0.0.1:1'])).toEqual({ listen: '[::]:0' });
+  expect(chosen(['10.0.0.1', '10.0.0.2', '10.1.0.2'], ['10.0.0.2:1']).advertise).toBe('10.0.0.2:0');
+});
+
+test('without a secret or TLS, a replica listens only on loopback', () => {
+  const options = { dataDir: 'data', cluster: { bucket: 'bucket' } };
+  expect(listening(options, clusterSettings(options, ''), {} as Streams, [])).toEqual({
+    listen: '127.0.0.1:0',
+  });
+});

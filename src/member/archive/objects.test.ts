@@ -1,0 +1,102 @@
+import { expect, vi } from 'vitest';
+import { fails, textOf } from '../../../test/cluster/unit/patterns.ts';
+import { cases, hang, test } from '../../../test/cluster/unit/rig.ts';
+import { uploadParts } from './manifest.ts';
+import { Objects, prefetched } from './objects.ts';
+
+const byte = Uint8Array.of(1);
+const timeoutOf = (error: unknown) =>
+  Number(/^timeout: .* within (\d+) ms to a request for archive\/x\/k/.exec(textOf(error))?.[1]);
+const aborted = 'aborted: the backup request was aborted by its signal cause=stopped';
+
+test('an archive id is one plain path segment', async (rig) => {
+  for (const id of ['', '..', 'a/b'])
+    await fails(() => new Objects(rig.archive(id)), 'invalid-config: the archive id…ASCII letters');
+  await new Objects(rig.archive('a-1.b')).put('k', byte);
+  expect([rig.keys(''), rig.timers.size]).toEqual([['archive/a-1.b/k'], 0]);
+});
+
+cases<[(objects: Objects) => Promise<unknown>, number]>(
+  'the five attempts of %s',
+  {
+    'a listing': [(objects) => objects.list('k'), 5_000],
+    'a read': [(objects) => objects.read('k', () => 0), 5_000],
+    'a bulk read': [
+      (objects) =>
+        prefetched(objects, ['k'], (own, key) => own.read(key, () => ({ sizeBytes: 1 }))).next(),
+      30_000,
+    ],
+    'a deletion': [(objects) => objects.delete(['k']), 30_000],
+    'a small upload': [(objects) => objects.put('k', new Uint8Array(1_280)), 5_010],
+    'a large upload': [(objects) => objects.create('k', new Uint8Array(2 ** 20)), 10_000],
+  },
+  async (rig, request, firstMs) => {
+    const timeouts: number[] = [];
+    const failed = (error: unknown) => void timeouts.push(timeoutOf(error));
+    rig.on('', hang);
+    await request(new Objects(rig.archive(), undefined, failed)).catch(failed);
+    expect(timeouts).toEqual([firstMs, 30_000, 30_000, 30_000, 30_000]);
+    expect(rig.elapsedMs).toBe(firstMs + 121_750);
+  },
+);
+
+test('a slow large upload gives the next one more time', async (rig) => {
+  const objects = new Objects(rig.archive(), undefined, () => rig.heal());
+  const large = new Uint8Array(2 ** 20);
+  rig.on('', () => rig.pass(6_000));
+  await objects.scope().objects.put('k', large);
+  rig.heal();
+  await objects.put('k', byte);
+  rig.on('', hang);
+  expect(await rig.timed(objects.put('k', large))).toBe(12_050);
+});
+
+test('the signal ends requests and waits, also in a scope', async (rig) => {
+  const [archive, failed] = [rig.archive(), vi.fn()];
+  const list = vi.spyOn(archive.bucket, 'list').mockImplementation(hang);
+  const { objects } = new Objects(archive, rig.stop, failed).scope();
+  const pending = [objects.list(''), objects.sleep(1_000), objects.nextTurn()];
+  rig.stop.fire('stopped');
+  await Promise.all([...pending, objects.list('')].map((each) => fails(each, aborted)));
+  expect(list.mock.calls).toMatchObject([['archive/x/', { signal: { aborted: true } }]]);
+  expect([failed.mock.calls, rig.timers.size]).toEqual([[], 0]);
+});
+
+test('eight objects are deleted at a time', async (rig) => {
+  rig.on('', () => rig.pass(10));
+  await new Objects(rig.archive()).delete(Array(17).fill('k'));
+  expect([rig.requests.length, rig.elapsedMs]).toEqual([17, 30]);
+});
+
+cases<[number, number[]]>(
+  'how many %s objects are loaded ahead',
+  { small: [1, [4, 8, 16, 24, 24]], large: [2 ** 24, [4, 4, 4, 4, 4]] },
+  async (rig, sizeBytes, expected) => {
+    const load = vi.fn(async (_: Objects, at: number) => ({ at, sizeBytes }));
+    const ahead: number[] = [];
+    for await (const { at } of prefetched(new Objects(rig.archive()), Array(99).keys(), load))
+      if (ahead.push(load.mock.calls.length - at) === 5) break;
+    expect([ahead, load.mock.lastCall![0].signal!.aborted]).toEqual([expected, true]);
+  },
+);
+
+test('a stream is cut into parts of 4 MiB, of which three are in flight', async (rig) => {
+  const parts: [key: string, mebibytes: number, atMs: number][] = [];
+  vi.spyOn(Objects.prototype, 'put').mockImplementation((key, { length }) => {
+    parts.push([key, length / 2 ** 20, rig.elapsedMs]);
+    return rig.pass(10);
+  });
+  async function* stream() {
+    yield* Array(2).fill(new Uint8Array(7 * 2 ** 20));
+  }
+  expect(await uploadParts(new Objects(rig.archive()), 'u', stream())).toEqual({
+    parts: 4,
+    sizeBytes: 14 * 2 ** 20,
+  });
+  expect(parts).toEqual([
+    ['parts/u/000000', 4, 0],
+    ['parts/u/000001', 4, 0],
+    ['parts/u/000002', 4, 0],
+    ['parts/u/000003', 2, 10],
+  ]);
+});
