@@ -29,6 +29,7 @@ async function coordinating(
     keeper,
     backupAgeMs: vi.fn(() => 0),
     backupFailure: vi.fn(),
+    uploadKeyId: vi.fn(),
     report: vi.fn(() => fake.reportOf(1)),
     wake: vi.fn(),
   };

@@ -40,6 +40,7 @@ export interface CoordinatorHost {
   backupAgeMs(): number;
   /** The last failure of an upload, if any. */
   backupFailure(): unknown;
+  uploadKeyId(): string | undefined;
   report(confirm: number | undefined): Report;
   /** Asks for the next {@link Coordinator.step} soon. */
   wake(): void;
@@ -70,7 +71,7 @@ export class Coordinator {
     this.#host = host;
     this.#sinceMs = host.member.nowMs();
     this.#watch = new MemberWatch({
-      backupProblem: () => this.backupProblem,
+      backupNews: () => ({ backupProblem: this.backupProblem, uploadKeyId: host.uploadKeyId() }),
       member: host.member,
       failAfterMs: host.settings.failAfterMs,
       ownReport: (confirm) => host.report(confirm),

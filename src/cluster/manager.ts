@@ -159,6 +159,7 @@ export class Manager implements MemberManager {
     switch (request.type) {
       case 'report':
         this.#backupProblem = request.backupProblem;
+        this.bucket?.followKey(request.uploadKeyId);
         return encodeJson(this.#report(request.confirm));
       case 'position':
         return encodeJson(await this.member.own.position());
@@ -349,6 +350,7 @@ export class Manager implements MemberManager {
       // No uploader runs until the record has been read, so count from this coordinator's start.
       backupAgeMs: () => bucket?.archiver?.lagMs ?? member.nowMs() - sinceMs,
       backupFailure: () => (bucket?.archiver ?? bucket?.keeper)?.failure,
+      uploadKeyId: () => bucket?.uploadKeyId,
       report: (confirm) => this.#report(confirm),
       wake: () => this.#pacer.wake(),
     });

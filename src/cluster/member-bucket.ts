@@ -79,12 +79,15 @@ export class MemberBucket {
   /** Undefined until they are derived. */
   keyIds: readonly string[] | undefined;
   #backup: Backup | undefined;
+  /** The key that a coordinator last uploaded with: empty for none, undefined if unknown. */
+  #latestKey: string | undefined;
 
   constructor(init: MemberBucketInit) {
     const { ports, member, settings, claimed, lacksBackup = false, mustStay } = init;
     const { leaseMs } = settings;
     const sessionTtlMs = Math.min(settings.sessionTtlMs, advanceTtlMsMax);
     this.#init = init;
+    this.#latestKey = init.backupKey;
     this.firstBackup = new FirstBackup({
       ...init,
       // A store usually serves as soon as it has confirmed, because a crash before that would strand it.
@@ -129,6 +132,22 @@ export class MemberBucket {
     return this.#backup?.isRunning ? this.#backup.archiver : undefined;
   }
 
+  /** Empty without encryption. Undefined unless this member uploads the backup. */
+  get uploadKeyId(): string | undefined {
+    if (!this.#backup?.isRunning) return undefined;
+    const [key] = this.#backup.keys;
+    return key === undefined ? '' : this.keyIds?.[this.#init.settings.keys.indexOf(key)];
+  }
+
+  /** Adopts the coordinator's {@link uploadKeyId}. */
+  followKey(id: string | undefined): void {
+    if (id === undefined || this.keyIds === undefined) return;
+    const key = id === '' ? '' : this.#init.settings.keys[this.keyIds.indexOf(id)];
+    if (key === this.#latestKey) return;
+    this.#latestKey = key;
+    this.#init.wake();
+  }
+
   /** The longest pause between steps that renews the lease in time. */
   get stepMsMax(): number {
     const { member, settings } = this.#init;
@@ -151,6 +170,7 @@ export class MemberBucket {
     const id =
       this.keeper.record?.archive ?? (this.#backsUpEarly ? this.#claim!.archive : undefined);
     const shared = this.#sharedKeys(view);
+    if (view !== undefined && shared !== undefined) this.#latestKey = shared[0] ?? '';
     // A member that has just joined changes nothing until it has reported its keys.
     const keys = shared ?? this.#backup?.keys;
     if (id !== this.#backup?.id || keys?.[0] !== this.#backup?.keys[0]) {
@@ -182,15 +202,16 @@ export class MemberBucket {
     else this.#noLease.reset();
   }
 
-  /** Only the coordinator knows the members' keys. Another member continues with the key that it found. */
+  /** Only the coordinator knows the members' keys. Another member continues with the key that it chose. */
   #sharedKeys(view: RoleView | undefined): readonly string[] | undefined {
     const { settings, backupKey: found, member } = this.#init;
     const { keys } = settings;
     if (this.keyIds === undefined) return undefined;
     const polls = view !== undefined && member.knows('release-0.4');
     if (polls) return sharedKeys({ keys, ids: this.keyIds, found }, view);
-    if (found === '') return [];
-    return found ? [found, ...keys] : keys;
+    const latest = this.#latestKey;
+    if (latest === '') return [];
+    return latest ? [latest, ...keys] : keys;
   }
 
   /** Uploads the first backup if that need not wait for the claim. Returns why it is not done yet. */

@@ -35,7 +35,7 @@ function watching(response: object | Error = ready) {
   const watch = new MemberWatch({
     member: member as object as MemberControl,
     failAfterMs: 3_000,
-    backupProblem: () => 'stalled',
+    backupNews: () => ({ backupProblem: 'stalled' }),
     ownReport: () => ready as object as Report,
     confirmed,
   });

@@ -3,7 +3,7 @@ import { QuorateError } from '../base/errors.ts';
 import type { GroupId } from '../engine/ids.ts';
 import type { MemberId } from '../raft/entry.ts';
 import type { MemberControl } from './member-control.ts';
-import type { Report } from './messages.ts';
+import type { BackupNews, Report } from './messages.ts';
 import type { MemberView } from './plan.ts';
 
 /** A member with its latest report. */
@@ -33,8 +33,7 @@ interface Entry {
 export interface WatchInit {
   readonly member: MemberControl;
   readonly failAfterMs: number;
-  /** Sent with each poll, so that every member's health check can report it. */
-  backupProblem(): string | undefined;
+  backupNews(): BackupNews;
   ownReport(confirm: number | undefined): Report;
   /** Called with the groups in which a report confirms an assignment of voters. */
   confirmed(revision: number, groups: readonly GroupId[]): void;
@@ -65,8 +64,8 @@ export class MemberWatch {
   /** Rejects unless the member responds now. Its latest report may predate a failure. */
   async reach(id: MemberId): Promise<void> {
     const { member, failAfterMs } = this.#init;
-    const backupProblem = this.#init.backupProblem();
-    if (id !== member.id) await member.call(id, { type: 'report', backupProblem }, failAfterMs);
+    const request = { type: 'report', ...this.#init.backupNews() } as const;
+    if (id !== member.id) await member.call(id, request, failAfterMs);
   }
 
   /** Discounts a time in which this process was blocked, so that the others do not seem silent. */
@@ -132,11 +131,7 @@ export class MemberWatch {
     const requestedMs = member.nowMs();
     entry.isPolling = true;
     try {
-      const request = {
-        type: 'report',
-        confirm,
-        backupProblem: this.#init.backupProblem(),
-      } as const;
+      const request = { type: 'report', confirm, ...this.#init.backupNews() } as const;
       this.#note(entry, requestedMs, await member.call<Report>(id, request, failAfterMs));
     } catch (err) {
       if (err instanceof QuorateError && err.code === 'unknown-command') {

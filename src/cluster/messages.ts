@@ -76,6 +76,14 @@ export interface BucketSighting {
   readonly lacksBucket?: boolean;
 }
 
+/** What the coordinator tells the members with each poll. Release 0.4 sends and reads none of it. */
+export interface BackupNews {
+  /** For every member's health check. */
+  readonly backupProblem?: string | undefined;
+  /** The key that it uploads with, for a member that steps in. Empty for none, absent if undecided. */
+  readonly uploadKeyId?: string | undefined;
+}
+
 export type RolesRequest =
   | BucketQuestion
   | ((CoordinatorRequest | FlushRequest) & { readonly isForwarded?: boolean })
@@ -85,11 +93,7 @@ export type RolesRequest =
    * `confirm` is the revision of an assignment of voters. The member reports which of the groups
    * that it leads have adopted it.
    */
-  | {
-      readonly type: 'report';
-      readonly confirm?: number | undefined;
-      readonly backupProblem?: string | undefined;
-    };
+  | ({ readonly type: 'report'; readonly confirm?: number | undefined } & BackupNews);
 
 /** A member's own state. */
 export interface Report extends Place {
