@@ -1,7 +1,8 @@
 /** The calls of a run that have not returned, by state. Nothing here costs more as they get more. */
+
+import { MinHeap } from '../../base/min-heap.ts';
 import type { Step } from '../../primitives/queue/journal.ts';
 import type { Call, CallState } from './branch.ts';
-import { MinHeap } from './min-heap.ts';
 
 const isActive = (state: CallState): boolean => state === 'working' || state === 'queued';
 const dueMsOf = (step: Step | undefined): number | undefined => step?.wakeMs ?? step?.retryAtMs;

@@ -2,8 +2,9 @@
  * The only way in which a recorded outcome reaches the handler: in recorded order, one per event-loop
  * turn, and only once all earlier ones are known. A first run therefore sees what its replays will see.
  */
+
+import { MinHeap } from '../../base/min-heap.ts';
 import type { Clock } from '../../ports/clock.ts';
-import { MinHeap } from './min-heap.ts';
 
 interface Source<Value> {
   /** All outcomes up to this `order` have been added, if a call waits for them. */

@@ -2,6 +2,7 @@
 
 interface Entry<Value> {
   readonly rank: number;
+  /** How many values were added before this one. */
   readonly number: number;
   readonly value: Value;
 }
@@ -10,8 +11,17 @@ const isBefore = <Value>(a: Entry<Value>, b: Entry<Value>): boolean =>
   a.rank < b.rank || (a.rank === b.rank && a.number < b.number);
 
 export class MinHeap<Value> {
-  readonly #entries: Entry<Value>[] = [];
+  #entries: Entry<Value>[] = [];
   #added = 0;
+
+  get size(): number {
+    return this.#entries.length;
+  }
+
+  /** How many values were ever added. */
+  get added(): number {
+    return this.#added;
+  }
 
   get first(): Entry<Value> | undefined {
     return this.#entries[0];
@@ -40,5 +50,12 @@ export class MinHeap<Value> {
     }
     entries[at] = last!;
     return first!.value;
+  }
+
+  retain(isKept: (value: Value) => boolean): void {
+    // A sorted array is a valid heap.
+    this.#entries = this.#entries
+      .filter(({ value }) => isKept(value))
+      .sort((a, b) => (isBefore(a, b) ? -1 : 1));
   }
 }
