@@ -20,31 +20,14 @@ import { xxhash32Of } from '../../base/xxhash32.ts';
 import type { MemberId } from '../../raft/configuration.ts';
 import { type Entry, emptyBytes, newEntry, type Proposal } from '../../raft/entry.ts';
 import type { InstallSnapshot, Message, MessageType, ReadIndexReply } from '../../raft/message.ts';
+import {
+  messageTypes,
+  readSharedFields,
+  typePositions,
+  writeSharedFields,
+} from '../../raft/wire/shared-fields.ts';
 import { readConfiguration, writeConfiguration } from '../../raft/wire/snapshot.ts';
 import { COPIED_BYTES_MAX } from './outbox.ts';
-
-// The array indexes are the wire type numbers. The numbers up to `announcedReadType` are taken too, so
-// a new type needs a number of its own after that.
-const types: readonly MessageType[] = [
-  'append',
-  'append-reply',
-  'vote',
-  'vote-reply',
-  'pre-vote',
-  'pre-vote-reply',
-  'heartbeat',
-  'heartbeat-reply',
-  'snapshot',
-  'timeout-now',
-  'forward',
-  'read-index',
-  'read-index-reply',
-  'transfer',
-  'quiesce',
-  'quiesce-reply',
-];
-
-const numbers = new Map<MessageType, number>(types.map((type, number) => [type, number]));
 
 /**
  * Types with a second wire number, which tells that the sender lost log entries and must not count
@@ -64,9 +47,9 @@ const announcedReadType = 20;
 export function typeNumber(message: Message): number {
   if (message.suspect) {
     const at = suspectTypes.indexOf(message.type);
-    if (at !== -1) return types.length + at;
+    if (at !== -1) return messageTypes.length + at;
   }
-  return numbers.get(message.type)!;
+  return typePositions.get(message.type)!;
 }
 
 /**
@@ -95,48 +78,15 @@ export function writeMessage(writer: ByteWriter, message: Message): void {
       writer.number(message.index).byte(message.rejected ? 1 : 0);
       if (message.rejected) writer.number(message.hintIndex).number(message.hintTerm);
       return;
-    case 'vote':
-    case 'pre-vote':
-      writer.number(message.lastIndex).number(message.lastTerm);
-      writer
-        .byte(message.transfer ? 1 : 0)
-        .number(message.priority)
-        .number(message.incarnation);
-      return;
-    case 'vote-reply':
-    case 'pre-vote-reply':
-      writer.byte(message.granted ? 1 : 0).number(message.incarnation);
-      writer.number(message.commit.term).number(message.commit.index);
-      return;
-    case 'heartbeat':
-      writer.number(message.commit).number(message.round);
-      return;
-    case 'heartbeat-reply':
-      writer.number(message.round);
-      return;
     case 'snapshot':
       writer.number(message.snapshot.index).number(message.snapshot.term);
       writeConfiguration(writer, message.snapshot.configuration);
       return;
-    case 'timeout-now':
-      return;
     case 'forward':
       writer.number(message.requiredTerm);
       return;
-    case 'read-index':
-      writer.number(message.incarnation).number(message.readId);
-      return;
-    case 'read-index-reply':
-      writer.number(message.incarnation).number(message.readId).number(message.index);
-      return;
-    case 'transfer':
-      writer.number(message.target);
-      return;
-    case 'quiesce':
-      writer.number(message.commit);
-      return;
-    case 'quiesce-reply':
-      writer.byte(message.agreed ? 1 : 0);
+    default:
+      writeSharedFields(writer, message);
   }
 }
 
@@ -156,13 +106,14 @@ export interface Around {
  */
 export function readMessage(reader: ByteReader, around: Around): Message {
   // Handle the common case first, because a negative array index is slow.
-  if (around.type < types.length) return readFields(reader, around, types[around.type]);
+  if (around.type < messageTypes.length)
+    return readFields(reader, around, messageTypes[around.type]);
   if (around.type === announcedReadType)
     return {
       ...(readFields(reader, around, 'read-index-reply') as ReadIndexReply),
       announced: true,
     };
-  const suspect = suspectTypes[around.type - types.length];
+  const suspect = suspectTypes[around.type - messageTypes.length];
   if (suspect === undefined) throw unknownType(around);
   return { ...readFields(reader, around, suspect), suspect: true };
 }
@@ -185,49 +136,16 @@ function readFields(reader: ByteReader, around: Around, type: MessageType | unde
       const hintTerm = rejected ? reader.number() : 0;
       return { type, from, to, term, index, rejected, hintIndex, hintTerm };
     }
-    case 'vote':
-    case 'pre-vote': {
-      const lastIndex = reader.number();
-      const lastTerm = reader.number();
-      const transfer = reader.flag();
-      const priority = reader.number();
-      const incarnation = reader.number();
-      return { type, from, to, term, lastIndex, lastTerm, transfer, priority, incarnation };
-    }
-    case 'vote-reply':
-    case 'pre-vote-reply': {
-      const granted = reader.flag();
-      const incarnation = reader.number();
-      const commit = { term: reader.number(), index: reader.number() };
-      return { type, from, to, term, granted, incarnation, commit };
-    }
-    case 'heartbeat':
-      return { type, from, to, term, commit: reader.number(), round: reader.number() };
-    case 'heartbeat-reply':
-      return { type, from, to, term, round: reader.number() };
     case 'snapshot':
       return { type, from, to, term, snapshot: readSnapshot(reader, block) };
-    case 'timeout-now':
-      return { type, from, to, term };
     case 'forward': {
       const requiredTerm = reader.number();
       return { type, from, to, term, requiredTerm, entries: decodeProposals(block) };
     }
-    case 'read-index':
-      return { type, from, to, term, incarnation: reader.number(), readId: reader.number() };
-    case 'read-index-reply': {
-      const incarnation = reader.number();
-      const readId = reader.number();
-      return { type, from, to, term, incarnation, readId, index: reader.number() };
-    }
-    case 'transfer':
-      return { type, from, to, term, target: reader.number() };
-    case 'quiesce':
-      return { type, from, to, term, commit: reader.number() };
-    case 'quiesce-reply':
-      return { type, from, to, term, agreed: reader.flag() };
-    default:
+    case undefined:
       throw unknownType(around);
+    default:
+      return readSharedFields(reader, type, { from, to, term });
   }
 }
 

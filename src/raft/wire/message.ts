@@ -10,189 +10,78 @@
  * throws `malformed-message`, without allocating more than its size. `check-input.ts` validates the
  * values.
  */
+
 import { ByteReader, ByteWriter } from '../../base/binary.ts';
 import { QuorateError } from '../../base/errors.ts';
 import { type Entry, entriesBytes } from '../entry.ts';
-import type { Envelope, Message, MessageType, Vote, VoteReply } from '../message.ts';
+import type { Envelope, Message, MessageType } from '../message.ts';
 import { decodeEntries, encodeEntries, readProposals, writeProposals } from './entry.ts';
+import {
+  messageTypes,
+  readSharedFields,
+  typePositions,
+  writeSharedFields,
+} from './shared-fields.ts';
 import { readSnapshotHead, writeSnapshotHead } from './snapshot.ts';
 
-type MessageOf<Type extends MessageType> = Message & { readonly type: Type };
-
-interface Codec<Type extends MessageType> {
-  /** The type's number on the wire. */
-  readonly number: number;
-  write(writer: ByteWriter, message: MessageOf<Type>, sections: Sections): void;
-  read(reader: ByteReader, envelope: Envelope): MessageOf<Type>;
+function writeFields(writer: ByteWriter, message: Message, sections: Sections): void {
+  switch (message.type) {
+    case 'append':
+      writer.number(message.previousIndex).number(message.previousTerm).number(message.commit);
+      writer.bytes(sections.of(message.entries));
+      return;
+    case 'append-reply':
+      writer.number(message.index).flag(message.rejected);
+      writer.number(message.hintIndex).number(message.hintTerm);
+      return;
+    case 'snapshot':
+      writeSnapshotHead(writer, message.snapshot);
+      writer.bytes(message.snapshot.data);
+      return;
+    case 'forward':
+      writer.number(message.requiredTerm);
+      writeProposals(writer, message.entries);
+      return;
+    default:
+      writeSharedFields(writer, message);
+  }
 }
 
-/** A codec for messages that have no fields besides the envelope. */
-function bare<Type extends 'timeout-now'>(number: number, type: Type): Codec<Type> {
-  return { number, write() {}, read: (_, envelope) => ({ type, ...envelope }) as MessageOf<Type> };
+function readFields(reader: ByteReader, type: MessageType, envelope: Envelope): Message {
+  const { from, to, term } = envelope;
+  switch (type) {
+    case 'append': {
+      const previousIndex = reader.number();
+      const previousTerm = reader.number();
+      const commit = reader.number();
+      const entries = decodeEntries(reader.bytes());
+      return { type, from, to, term, previousIndex, previousTerm, commit, entries };
+    }
+    case 'append-reply': {
+      const index = reader.number();
+      const rejected = reader.flag();
+      const hintIndex = reader.number();
+      const hintTerm = reader.number();
+      return { type, from, to, term, index, rejected, hintIndex, hintTerm };
+    }
+    case 'snapshot': {
+      const snapshot = { ...readSnapshotHead(reader), data: reader.bytes() };
+      return { type, from, to, term, snapshot };
+    }
+    case 'forward': {
+      const requiredTerm = reader.number();
+      return { type, from, to, term, requiredTerm, entries: readProposals(reader) };
+    }
+    default:
+      return readSharedFields(reader, type, envelope);
+  }
 }
 
-function vote<Type extends Vote['type']>(number: number, type: Type): Codec<Type> {
-  return {
-    number,
-    write(writer, { lastIndex, lastTerm, transfer, priority, incarnation }) {
-      writer.number(lastIndex).number(lastTerm).flag(transfer);
-      writer.number(priority).number(incarnation);
-    },
-    read: (reader, envelope) => {
-      const lastIndex = reader.number();
-      const lastTerm = reader.number();
-      const transfer = reader.flag();
-      const priority = reader.number();
-      const incarnation = reader.number();
-      const fields = { lastIndex, lastTerm, transfer, priority, incarnation };
-      return { type, ...envelope, ...fields } as MessageOf<Type>;
-    },
-  };
-}
-
-function voteReply<Type extends VoteReply['type']>(number: number, type: Type): Codec<Type> {
-  return {
-    number,
-    write(writer, { granted, incarnation, commit }) {
-      writer.flag(granted).number(incarnation).number(commit.term).number(commit.index);
-    },
-    read: (reader, envelope) => {
-      const granted = reader.flag();
-      const incarnation = reader.number();
-      const commit = { term: reader.number(), index: reader.number() };
-      return { type, ...envelope, granted, incarnation, commit } as MessageOf<Type>;
-    },
-  };
-}
-
-const codecs: { readonly [Type in MessageType]: Codec<Type> } = {
-  append: {
-    number: 1,
-    write(writer, { previousIndex, previousTerm, commit, entries }, sections) {
-      writer.number(previousIndex).number(previousTerm).number(commit);
-      writer.bytes(sections.of(entries));
-    },
-    read: (reader, { from, to, term }) => ({
-      type: 'append',
-      from,
-      to,
-      term,
-      previousIndex: reader.number(),
-      previousTerm: reader.number(),
-      commit: reader.number(),
-      entries: decodeEntries(reader.bytes()),
-    }),
-  },
-  'append-reply': {
-    number: 2,
-    write(writer, { index, rejected, hintIndex, hintTerm }) {
-      writer.number(index).flag(rejected).number(hintIndex).number(hintTerm);
-    },
-    read: (reader, envelope) => ({
-      type: 'append-reply',
-      ...envelope,
-      index: reader.number(),
-      rejected: reader.flag(),
-      hintIndex: reader.number(),
-      hintTerm: reader.number(),
-    }),
-  },
-  vote: vote(3, 'vote'),
-  'vote-reply': voteReply(4, 'vote-reply'),
-  'pre-vote': vote(5, 'pre-vote'),
-  'pre-vote-reply': voteReply(6, 'pre-vote-reply'),
-  heartbeat: {
-    number: 7,
-    write: (writer, { commit, round }) => void writer.number(commit).number(round),
-    read: (reader, envelope) => ({
-      type: 'heartbeat',
-      ...envelope,
-      commit: reader.number(),
-      round: reader.number(),
-    }),
-  },
-  'heartbeat-reply': {
-    number: 8,
-    write: (writer, { round }) => void writer.number(round),
-    read: (reader, envelope) => ({
-      type: 'heartbeat-reply',
-      ...envelope,
-      round: reader.number(),
-    }),
-  },
-  snapshot: {
-    number: 9,
-    write(writer, { snapshot }) {
-      writeSnapshotHead(writer, snapshot);
-      writer.bytes(snapshot.data);
-    },
-    read: (reader, envelope) => ({
-      type: 'snapshot',
-      ...envelope,
-      snapshot: { ...readSnapshotHead(reader), data: reader.bytes() },
-    }),
-  },
-  'timeout-now': bare(10, 'timeout-now'),
-  forward: {
-    number: 11,
-    write(writer, { entries, requiredTerm }) {
-      writer.number(requiredTerm);
-      writeProposals(writer, entries);
-    },
-    read: (reader, envelope) => ({
-      type: 'forward',
-      ...envelope,
-      requiredTerm: reader.number(),
-      entries: readProposals(reader),
-    }),
-  },
-  'read-index': {
-    number: 12,
-    write: (writer, { incarnation, readId }) => void writer.number(incarnation).number(readId),
-    read: (reader, envelope) => ({
-      type: 'read-index',
-      ...envelope,
-      incarnation: reader.number(),
-      readId: reader.number(),
-    }),
-  },
-  'read-index-reply': {
-    number: 13,
-    write(writer, { incarnation, readId, index }) {
-      writer.number(incarnation).number(readId).number(index);
-    },
-    read: (reader, envelope) => ({
-      type: 'read-index-reply',
-      ...envelope,
-      incarnation: reader.number(),
-      readId: reader.number(),
-      index: reader.number(),
-    }),
-  },
-  transfer: {
-    number: 14,
-    write: (writer, { target }) => void writer.number(target),
-    read: (reader, envelope) => ({ type: 'transfer', ...envelope, target: reader.number() }),
-  },
-  quiesce: {
-    number: 15,
-    write: (writer, { commit }) => void writer.number(commit),
-    read: (reader, envelope) => ({ type: 'quiesce', ...envelope, commit: reader.number() }),
-  },
-  'quiesce-reply': {
-    number: 16,
-    write: (writer, { agreed }) => void writer.flag(agreed),
-    read: (reader, envelope) => ({ type: 'quiesce-reply', ...envelope, agreed: reader.flag() }),
-  },
-};
+/** The type byte of the first of {@link messageTypes}. */
+const FIRST_TYPE = 1;
 
 /** Precedes the type byte if the sender has lost log entries; see recovering.ts. */
 const SUSPECT = 17;
-
-/** Erases the message type, which the compiler cannot track through a table lookup. */
-type AnyCodec = Codec<MessageType>;
-const byNumber: (AnyCodec | undefined)[] = [];
-for (const codec of Object.values(codecs)) byNumber[codec.number] = codec as unknown as AnyCodec;
 
 /** The cache size. It is small because a group's followers mostly receive the same entries. */
 const SECTIONS_MAX = 4;
@@ -225,10 +114,15 @@ export class MessageWriter {
 
   /** Appends a message to `writer`. */
   write(writer: ByteWriter, message: Message): void {
-    const codec = codecs[message.type] as unknown as AnyCodec;
+    const position = typePositions.get(message.type);
+    if (position === undefined) throw new TypeError(`unknown message type ${message.type}`);
     if (message.suspect) writer.byte(SUSPECT);
-    writer.byte(codec.number).number(message.from).number(message.to).number(message.term);
-    codec.write(writer, message, this.#sections);
+    writer
+      .byte(FIRST_TYPE + position)
+      .number(message.from)
+      .number(message.to)
+      .number(message.term);
+    writeFields(writer, message, this.#sections);
   }
 
   /** Encodes entries for the log, in the format of an append message. */
@@ -241,11 +135,11 @@ export class MessageWriter {
 export function readMessage(reader: ByteReader): Message {
   const first = reader.byte();
   const number = first === SUSPECT ? reader.byte() : first;
-  const codec = byNumber[number];
-  if (codec === undefined) {
+  const type = messageTypes[number - FIRST_TYPE];
+  if (type === undefined) {
     throw new QuorateError('malformed-message', `unknown message type ${number}`);
   }
-  const message = codec.read(reader, {
+  const message = readFields(reader, type, {
     from: reader.number(),
     to: reader.number(),
     term: reader.number(),
