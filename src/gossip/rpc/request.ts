@@ -5,6 +5,7 @@
  * Unknown fields are skipped and missing ones get Go's zero values, for compatibility with older
  * and newer clients.
  */
+import { type FieldReaders, flag, readFields, uint } from '../../swim/wire/msgpack-fields.ts';
 import { type MsgpackReader, textOf } from '../../swim/wire/msgpack-reader.ts';
 import { WireError } from '../../swim/wire/wire-error.ts';
 
@@ -68,7 +69,7 @@ export type ReadRequest =
  * they are malformed.
  */
 export function readRequest(reader: MsgpackReader): ReadRequest {
-  const header = readFields(reader, { Command: text, Seq: readInteger });
+  const header = readStruct(reader, { Command: text, Seq: uint });
   const seq = header.Seq ?? 0;
   const command = header.Command ?? '';
   const read = Object.hasOwn(bodies, command) ? bodies[command as keyof typeof bodies] : undefined;
@@ -77,55 +78,55 @@ export function readRequest(reader: MsgpackReader): ReadRequest {
 
 const bodies = {
   handshake: (reader) => {
-    const { Version = 0 } = readFields(reader, { Version: readInteger });
+    const { Version = 0 } = readStruct(reader, { Version: uint });
     return { command: 'handshake', version: Version };
   },
   auth: (reader) => {
-    const { AuthKey = '' } = readFields(reader, { AuthKey: text });
+    const { AuthKey = '' } = readStruct(reader, { AuthKey: text });
     return { command: 'auth', authKey: AuthKey };
   },
   event: (reader) => {
-    const body = readFields(reader, { Name: text, Payload: bytes, Coalesce: flag });
+    const body = readStruct(reader, { Name: text, Payload: bytes, Coalesce: flag });
     const { Name = '', Payload = new Uint8Array(0), Coalesce = false } = body;
     return { command: 'event', name: Name, payload: Payload, coalesce: Coalesce };
   },
   'force-leave': (reader) => {
-    const { Node = '', Prune = false } = readFields(reader, { Node: text, Prune: flag });
+    const { Node = '', Prune = false } = readStruct(reader, { Node: text, Prune: flag });
     return { command: 'force-leave', node: Node, prune: Prune };
   },
   join: (reader) => {
-    const { Existing = [], Replay = false } = readFields(reader, { Existing: texts, Replay: flag });
+    const { Existing = [], Replay = false } = readStruct(reader, { Existing: texts, Replay: flag });
     return { command: 'join', existing: Existing, replay: Replay };
   },
   members: () => ({ command: 'members' }),
   'members-filtered': (reader) => {
-    const body = readFields(reader, { Tags: textMap, Status: text, Name: text });
+    const body = readStruct(reader, { Tags: textMap, Status: text, Name: text });
     const { Tags = new Map(), Status = '', Name = '' } = body;
     return { command: 'members-filtered', tags: Tags, status: Status, name: Name };
   },
   tags: (reader) => {
-    const body = readFields(reader, { Tags: textMap, DeleteTags: texts });
+    const body = readStruct(reader, { Tags: textMap, DeleteTags: texts });
     return { command: 'tags', tags: body.Tags ?? new Map(), deleteTags: body.DeleteTags ?? [] };
   },
   stream: (reader) => {
-    const { Type = '' } = readFields(reader, { Type: text });
+    const { Type = '' } = readStruct(reader, { Type: text });
     return { command: 'stream', type: Type };
   },
   monitor: (reader) => {
-    const { LogLevel = '' } = readFields(reader, { LogLevel: text });
+    const { LogLevel = '' } = readStruct(reader, { LogLevel: text });
     return { command: 'monitor', logLevel: LogLevel };
   },
   stop: (reader) => {
-    const { Stop = 0 } = readFields(reader, { Stop: readInteger });
+    const { Stop = 0 } = readStruct(reader, { Stop: uint });
     return { command: 'stop', stop: Stop };
   },
   query: (reader) => {
-    const body = readFields(reader, {
+    const body = readStruct(reader, {
       FilterNodes: texts,
       FilterTags: textMap,
       RequestAck: flag,
-      RelayFactor: readInteger,
-      Timeout: readInteger,
+      RelayFactor: uint,
+      Timeout: uint,
       Name: text,
       Payload: bytes,
     });
@@ -142,8 +143,8 @@ const bodies = {
     };
   },
   respond: (reader) => {
-    const { ID = 0, Payload = new Uint8Array(0) } = readFields(reader, {
-      ID: readInteger,
+    const { ID = 0, Payload = new Uint8Array(0) } = readStruct(reader, {
+      ID: uint,
       Payload: bytes,
     });
     return { command: 'respond', id: ID, payload: Payload };
@@ -154,31 +155,18 @@ const bodies = {
   'list-keys': () => ({ command: 'list-keys' }),
   stats: () => ({ command: 'stats' }),
   'get-coordinate': (reader) => {
-    const { Node = '' } = readFields(reader, { Node: text });
+    const { Node = '' } = readStruct(reader, { Node: text });
     return { command: 'get-coordinate', node: Node };
   },
   leave: () => ({ command: 'leave' }),
 } satisfies Record<RpcRequest['command'], (reader: MsgpackReader) => RpcRequest>;
 
 function readKey(reader: MsgpackReader): string {
-  return readFields(reader, { Key: text }).Key ?? '';
+  return readStruct(reader, { Key: text }).Key ?? '';
 }
 
-type Readers = Readonly<Record<string, (reader: MsgpackReader) => unknown>>;
-
-/** Reads a map, decoding the fields that have a reader and skipping the rest. */
-function readFields<R extends Readers>(
-  reader: MsgpackReader,
-  readers: R,
-): { [Name in keyof R]?: ReturnType<R[Name]> } {
-  const fields: { [Name in keyof R]?: ReturnType<R[Name]> } = {};
-  for (let left = counted(reader.map()); left > 0; left--) {
-    const name = reader.string(128);
-    const read = Object.hasOwn(readers, name) ? readers[name] : undefined;
-    if (read === undefined) reader.skip();
-    else fields[name as keyof R] = read(reader) as ReturnType<R[keyof R]>;
-  }
-  return fields;
+function readStruct<Readers extends FieldReaders>(reader: MsgpackReader, readers: Readers) {
+  return readFields(reader, readers, { count: counted(reader.map()), nameBytesMax: 128 });
 }
 
 function text(reader: MsgpackReader): string {
@@ -190,14 +178,6 @@ function bytes(reader: MsgpackReader): Uint8Array {
   const raw = reader.raw();
   if (raw.length > rawBytesMax) throw new WireError('string-too-long');
   return raw.slice();
-}
-
-function readInteger(reader: MsgpackReader): number {
-  return reader.uint();
-}
-
-function flag(reader: MsgpackReader): boolean {
-  return reader.boolean();
 }
 
 function texts(reader: MsgpackReader): string[] {

@@ -3,6 +3,7 @@
  * compatibility. A message is malformed if a value is out of range or the fields that identify its
  * subject are missing.
  */
+
 import { formatIp } from './ip.ts';
 import {
   type AckMessage,
@@ -19,6 +20,17 @@ import {
   type SuspectMessage,
   wireStates,
 } from './messages.ts';
+import {
+  type Fields,
+  flag,
+  raw,
+  readFields,
+  textUpTo,
+  uint,
+  uint8,
+  uint16,
+  uint32,
+} from './msgpack-fields.ts';
 import { MsgpackReader } from './msgpack-reader.ts';
 import { WireError } from './wire-error.ts';
 
@@ -27,112 +39,35 @@ export const nameBytesMax = 512;
 /** The protocol's fixed limit on a member's metadata. */
 export const metaBytesMax = 512;
 const errorBytesMax = 4_096;
-const uint32Max = 0xffff_ffff;
-const portMax = 0xffff;
 const noBytes: Uint8Array = new Uint8Array(0);
 
-/** The union of all message fields, with those present in the input filled in. */
-interface Fields {
-  addr: Uint8Array | undefined;
-  error: string | undefined;
-  from: string | undefined;
-  incarnation: number | undefined;
-  meta: Uint8Array;
-  nack: boolean;
-  name: string | undefined;
-  node: string | undefined;
-  payload: Uint8Array | undefined;
-  port: number;
-  seqNo: number | undefined;
-  sourceAddr: Uint8Array;
-  sourceNode: string;
-  sourcePort: number;
-  state: number | undefined;
-  target: Uint8Array | undefined;
-  vsn: Uint8Array;
-}
+const nameText = textUpTo(nameBytesMax);
 
-function readFields(reader: MsgpackReader): Fields {
-  const fields: Fields = {
-    addr: undefined,
-    error: undefined,
-    from: undefined,
-    incarnation: undefined,
-    meta: noBytes,
-    nack: false,
-    name: undefined,
-    node: undefined,
-    payload: undefined,
-    port: 0,
-    seqNo: undefined,
-    sourceAddr: noBytes,
-    sourceNode: '',
-    sourcePort: 0,
-    state: undefined,
-    target: undefined,
-    vsn: noBytes,
-  };
-  for (let left = reader.map(); left > 0; left--) readField(reader, fields);
-  return fields;
-}
+/** The union of all message fields. */
+const messageFields = {
+  Addr: raw,
+  Error: textUpTo(errorBytesMax),
+  From: nameText,
+  Incarnation: uint32,
+  Meta: readMeta,
+  Nack: flag,
+  Name: nameText,
+  Node: nameText,
+  Payload: raw,
+  Port: uint16,
+  SeqNo: uint32,
+  SourceAddr: raw,
+  SourceNode: nameText,
+  SourcePort: uint16,
+  State: uint8,
+  Target: raw,
+  Vsn: raw,
+};
 
-function readField(reader: MsgpackReader, fields: Fields): void {
-  switch (reader.string(nameBytesMax)) {
-    case 'Addr':
-      fields.addr = reader.raw();
-      break;
-    case 'Error':
-      fields.error = reader.string(errorBytesMax);
-      break;
-    case 'From':
-      fields.from = reader.string(nameBytesMax);
-      break;
-    case 'Incarnation':
-      fields.incarnation = reader.uint(uint32Max);
-      break;
-    case 'Meta':
-      fields.meta = reader.raw();
-      if (fields.meta.length > metaBytesMax) throw new WireError('meta-too-large');
-      break;
-    case 'Nack':
-      fields.nack = reader.boolean();
-      break;
-    case 'Name':
-      fields.name = reader.string(nameBytesMax);
-      break;
-    case 'Node':
-      fields.node = reader.string(nameBytesMax);
-      break;
-    case 'Payload':
-      fields.payload = reader.raw();
-      break;
-    case 'Port':
-      fields.port = reader.uint(portMax);
-      break;
-    case 'SeqNo':
-      fields.seqNo = reader.uint(uint32Max);
-      break;
-    case 'SourceAddr':
-      fields.sourceAddr = reader.raw();
-      break;
-    case 'SourceNode':
-      fields.sourceNode = reader.string(nameBytesMax);
-      break;
-    case 'SourcePort':
-      fields.sourcePort = reader.uint(portMax);
-      break;
-    case 'State':
-      fields.state = reader.uint(255);
-      break;
-    case 'Target':
-      fields.target = reader.raw();
-      break;
-    case 'Vsn':
-      fields.vsn = reader.raw();
-      break;
-    default:
-      reader.skip();
-  }
+function readMeta(reader: MsgpackReader): Uint8Array {
+  const meta = reader.raw();
+  if (meta.length > metaBytesMax) throw new WireError('meta-too-large');
+  return meta;
 }
 
 function present<T>(value: T | undefined): T {
@@ -140,10 +75,10 @@ function present<T>(value: T | undefined): T {
   return value;
 }
 
-function sourceOf(fields: Fields): { source: ProbeSource } | undefined {
-  if (fields.sourceAddr.length === 0 || fields.sourcePort === 0) return undefined;
-  const address = { host: formatIp(fields.sourceAddr), port: fields.sourcePort };
-  return { source: { address, name: fields.sourceNode } };
+function sourceOf(fields: Fields<typeof messageFields>): { source: ProbeSource } | undefined {
+  if (!fields.SourceAddr?.length || !fields.SourcePort) return undefined;
+  const address = { host: formatIp(fields.SourceAddr), port: fields.SourcePort };
+  return { source: { address, name: fields.SourceNode ?? '' } };
 }
 
 /** Decodes one unwrapped packet message. `bytes` starts with the type byte. */
@@ -167,7 +102,7 @@ export function decodePacketMessage(bytes: Uint8Array): PacketMessage {
     case messageTypes.nack:
       return {
         type: 'nack',
-        sequence: present(readFields(reader).seqNo),
+        sequence: present(readFields(reader, messageFields).SeqNo),
       } satisfies NackMessage;
     default:
       throw new WireError('unknown-message-type');
@@ -176,71 +111,71 @@ export function decodePacketMessage(bytes: Uint8Array): PacketMessage {
 
 /** Decodes the body of a ping. Over TCP, the type byte has already been read. */
 export function decodePing(reader: MsgpackReader): PingMessage {
-  const fields = readFields(reader);
+  const fields = readFields(reader, messageFields);
   return {
     type: 'ping',
-    sequence: present(fields.seqNo),
-    node: fields.node ?? '',
+    sequence: present(fields.SeqNo),
+    node: fields.Node ?? '',
     ...sourceOf(fields),
   };
 }
 
 function decodeIndirectPing(reader: MsgpackReader): IndirectPingMessage {
-  const fields = readFields(reader);
+  const fields = readFields(reader, messageFields);
   return {
     type: 'indirect-ping',
-    sequence: present(fields.seqNo),
-    target: { host: formatIp(present(fields.target)), port: fields.port },
-    node: fields.node ?? '',
-    nack: fields.nack,
+    sequence: present(fields.SeqNo),
+    target: { host: formatIp(present(fields.Target)), port: fields.Port ?? 0 },
+    node: fields.Node ?? '',
+    nack: fields.Nack ?? false,
     ...sourceOf(fields),
   };
 }
 
 /** Decodes the body of an ack. */
 export function decodeAck(reader: MsgpackReader): AckMessage {
-  const fields = readFields(reader);
-  return { type: 'ack', sequence: present(fields.seqNo), payload: fields.payload };
+  const fields = readFields(reader, messageFields);
+  return { type: 'ack', sequence: present(fields.SeqNo), payload: fields.Payload };
 }
 
 /** Decodes the body of an error, which a peer may send instead of a push/pull response. */
 export function decodeError(reader: MsgpackReader): ErrorMessage {
-  return { type: 'error', error: readFields(reader).error ?? '' };
+  return { type: 'error', error: readFields(reader, messageFields).Error ?? '' };
 }
 
 function decodeAccusation(reader: MsgpackReader) {
-  const fields = readFields(reader);
+  const fields = readFields(reader, messageFields);
   return {
-    incarnation: present(fields.incarnation),
-    node: present(fields.node),
-    from: fields.from ?? '',
+    incarnation: present(fields.Incarnation),
+    node: present(fields.Node),
+    from: fields.From ?? '',
   };
 }
 
 function decodeAlive(reader: MsgpackReader): AliveMessage {
-  const fields = readFields(reader);
+  const fields = readFields(reader, messageFields);
   return {
     type: 'alive',
-    incarnation: present(fields.incarnation),
-    node: present(fields.node),
-    address: { host: formatIp(present(fields.addr)), port: fields.port },
-    meta: fields.meta,
-    versions: fields.vsn,
+    incarnation: present(fields.Incarnation),
+    node: present(fields.Node),
+    address: { host: formatIp(present(fields.Addr)), port: fields.Port ?? 0 },
+    meta: fields.Meta ?? noBytes,
+    versions: fields.Vsn ?? noBytes,
   };
 }
 
 /** Decodes one member of a push/pull. */
 export function decodePushPullNode(reader: MsgpackReader): PushPullNode {
-  const fields = readFields(reader);
-  const state = wireStates[fields.state ?? 0];
+  const fields = readFields(reader, messageFields);
+  const state = wireStates[fields.State ?? 0];
   if (state === undefined) throw new WireError('unknown-state');
   return {
-    name: present(fields.name),
-    address: { host: formatIp(present(fields.addr)), port: fields.port },
-    meta: fields.meta,
-    incarnation: fields.incarnation ?? 0,
+    name: present(fields.Name),
+    address: { host: formatIp(present(fields.Addr)), port: fields.Port ?? 0 },
+    meta: fields.Meta ?? noBytes,
+    incarnation: fields.Incarnation ?? 0,
     state,
-    versions: fields.vsn,
+    versions: fields.Vsn ?? noBytes,
   };
 }
 
@@ -250,47 +185,21 @@ export function decodePushPullHeader(reader: MsgpackReader): {
   userStateBytes: number;
   join: boolean;
 } {
-  const header = { nodes: 0, userStateBytes: 0, join: false };
-  for (let left = reader.map(); left > 0; left--) {
-    switch (reader.string(nameBytesMax)) {
-      case 'Nodes':
-        header.nodes = reader.uint();
-        break;
-      case 'UserStateLen':
-        header.userStateBytes = reader.uint();
-        break;
-      case 'Join':
-        header.join = reader.boolean();
-        break;
-      default:
-        reader.skip();
-    }
-  }
-  return header;
+  const fields = readFields(reader, { Nodes: uint, UserStateLen: uint, Join: flag });
+  const { Nodes = 0, UserStateLen = 0, Join = false } = fields;
+  return { nodes: Nodes, userStateBytes: UserStateLen, join: Join };
 }
 
 /** The length of a user message over TCP. */
 export function decodeUserHeader(reader: MsgpackReader): number {
-  let length = 0;
-  for (let left = reader.map(); left > 0; left--) {
-    if (reader.string(nameBytesMax) === 'UserMsgLen') length = reader.uint();
-    else reader.skip();
-  }
-  return length;
+  return readFields(reader, { UserMsgLen: uint }).UserMsgLen ?? 0;
 }
 
 /**
  * Returns a compressed message's payload, still compressed. @throws WireError `unknown-compression`
  */
 export function decodeCompressed(reader: MsgpackReader): Uint8Array {
-  let algorithm = 0;
-  let buffer: Uint8Array | undefined;
-  for (let left = reader.map(); left > 0; left--) {
-    const name = reader.string(nameBytesMax);
-    if (name === 'Algo') algorithm = reader.uint();
-    else if (name === 'Buf') buffer = reader.raw();
-    else reader.skip();
-  }
+  const { Algo: algorithm = 0, Buf: buffer } = readFields(reader, { Algo: uint, Buf: raw });
   if (algorithm !== 0) throw new WireError('unknown-compression');
   return present(buffer);
 }

@@ -2,9 +2,21 @@
  * Decodes Serf messages. Fields may be in any order, unknown ones are skipped, and every count is
  * checked against the input size.
  */
+
 import type { Coordinate } from '../coordinate.ts';
 import { nameBytesMax } from './decode-messages.ts';
 import { formatIp } from './ip.ts';
+import {
+  flag,
+  float,
+  raw,
+  readFields,
+  textUpTo,
+  uint,
+  uint8,
+  uint16,
+  uint32,
+} from './msgpack-fields.ts';
 import { MsgpackReader } from './msgpack-reader.ts';
 import {
   type ConflictResponse,
@@ -18,7 +30,6 @@ import {
 } from './serf-messages.ts';
 import { WireError } from './wire-error.ts';
 
-const uint32Max = 0xffff_ffff;
 const expressionBytesMax = 1_024;
 const messageBytesMax = 4_096;
 const dimensionsMax = 64;
@@ -27,12 +38,8 @@ const entriesMax = 131_072;
 const nanosecondsPerMs = 1_000_000;
 const noBytes: Uint8Array = new Uint8Array(0);
 
-/** Calls `read` with each field name, and skips the field's value if it returns false. */
-function eachField(reader: MsgpackReader, read: (name: string) => boolean): void {
-  for (let left = reader.map(); left > 0; left--) {
-    if (!read(reader.string(nameBytesMax))) reader.skip();
-  }
-}
+const nameText = textUpTo(nameBytesMax);
+const messageText = textUpTo(messageBytesMax);
 
 /** Returns the length of a list or map, or throws if it exceeds the limit. */
 function bounded(length: number): number {
@@ -64,14 +71,8 @@ export function decodeSerfMessage(bytes: Uint8Array): SerfMessage {
 }
 
 function decodeIntent(reader: MsgpackReader, type: number): SerfMessage {
-  let [lamportTime, node, prune] = [0, '', false];
-  eachField(reader, (name) => {
-    if (name === 'LTime') lamportTime = reader.uint();
-    else if (name === 'Node') node = reader.string(nameBytesMax);
-    else if (name === 'Prune') prune = reader.boolean();
-    else return false;
-    return true;
-  });
+  const fields = readFields(reader, { LTime: uint, Node: nameText, Prune: flag });
+  const { LTime: lamportTime = 0, Node: node = '', Prune: prune = false } = fields;
   if (node === '') throw new WireError('field-missing');
   return type === serfTypes.leave
     ? { type: 'leave', lamportTime, node, prune }
@@ -79,50 +80,40 @@ function decodeIntent(reader: MsgpackReader, type: number): SerfMessage {
 }
 
 function decodeUserEvent(reader: MsgpackReader): SerfMessage {
-  let [lamportTime, eventName, payload, coalesce] = [0, '', noBytes, false];
-  eachField(reader, (name) => {
-    if (name === 'LTime') lamportTime = reader.uint();
-    else if (name === 'Name') eventName = reader.string(messageBytesMax);
-    else if (name === 'Payload') payload = reader.raw();
-    else if (name === 'CC') coalesce = reader.boolean();
-    else return false;
-    return true;
-  });
-  return { type: 'user-event', lamportTime, name: eventName, payload, coalesce };
+  const fields = readFields(reader, { LTime: uint, Name: messageText, Payload: raw, CC: flag });
+  const { LTime = 0, Name = '', Payload = noBytes, CC = false } = fields;
+  return { type: 'user-event', lamportTime: LTime, name: Name, payload: Payload, coalesce: CC };
 }
 
 function decodeQuery(reader: MsgpackReader): SerfMessage {
-  let [lamportTime, id, flags, relayFactor, timeoutNs, port] = [0, 0, 0, 0, 0, 0];
-  let [queryName, sourceNode, payload, ip] = ['', '', noBytes, noBytes];
   const filters: WireFilter[] = [];
-  eachField(reader, (name) => {
-    if (name === 'LTime') lamportTime = reader.uint();
-    else if (name === 'ID') id = reader.uint(uint32Max);
-    else if (name === 'Addr') ip = reader.raw();
-    else if (name === 'Port') port = reader.uint(0xffff);
-    else if (name === 'SourceNode') sourceNode = reader.string(nameBytesMax);
-    else if (name === 'Flags') flags = reader.uint(uint32Max);
-    else if (name === 'RelayFactor') relayFactor = reader.uint(255);
-    else if (name === 'Timeout') timeoutNs = reader.uint();
-    else if (name === 'Name') queryName = reader.string(messageBytesMax);
-    else if (name === 'Payload') payload = reader.raw();
-    else if (name === 'Filters') {
+  const fields = readFields(reader, {
+    LTime: uint,
+    ID: uint32,
+    Addr: raw,
+    Port: uint16,
+    SourceNode: nameText,
+    Flags: uint32,
+    RelayFactor: uint8,
+    Timeout: uint,
+    Name: messageText,
+    Payload: raw,
+    Filters() {
       for (let left = reader.array(); left > 0; left--) filters.push(decodeFilter(reader.raw()));
-    } else return false;
-    return true;
+    },
   });
   return {
     type: 'query',
-    lamportTime,
-    id,
-    address: { host: formatIp(ip), port },
-    sourceNode,
+    lamportTime: fields.LTime ?? 0,
+    id: fields.ID ?? 0,
+    address: { host: formatIp(fields.Addr ?? noBytes), port: fields.Port ?? 0 },
+    sourceNode: fields.SourceNode ?? '',
     filters,
-    flags,
-    relayFactor,
-    timeoutMs: timeoutNs / nanosecondsPerMs,
-    name: queryName,
-    payload,
+    flags: fields.Flags ?? 0,
+    relayFactor: fields.RelayFactor ?? 0,
+    timeoutMs: (fields.Timeout ?? 0) / nanosecondsPerMs,
+    name: fields.Name ?? '',
+    payload: fields.Payload ?? noBytes,
   };
 }
 
@@ -136,97 +127,75 @@ export function decodeFilter(bytes: Uint8Array): WireFilter {
     return { kind: 'names', names };
   }
   if (kind !== 1) return { kind: 'unknown' };
-  let [tag, expression] = ['', ''];
-  eachField(reader, (name) => {
-    if (name === 'Tag') tag = reader.string(nameBytesMax);
-    else if (name === 'Expr') expression = reader.string(expressionBytesMax);
-    else return false;
-    return true;
-  });
-  return { kind: 'tag', tag, expression };
+  const fields = readFields(reader, { Tag: nameText, Expr: textUpTo(expressionBytesMax) });
+  return { kind: 'tag', tag: fields.Tag ?? '', expression: fields.Expr ?? '' };
 }
 
 function decodeQueryResponse(reader: MsgpackReader): SerfMessage {
-  let [lamportTime, id, flags, from, payload] = [0, 0, 0, '', noBytes];
-  eachField(reader, (name) => {
-    if (name === 'LTime') lamportTime = reader.uint();
-    else if (name === 'ID') id = reader.uint(uint32Max);
-    else if (name === 'From') from = reader.string(nameBytesMax);
-    else if (name === 'Flags') flags = reader.uint(uint32Max);
-    else if (name === 'Payload') payload = reader.raw();
-    else return false;
-    return true;
-  });
-  return { type: 'query-response', lamportTime, id, from, flags, payload };
+  const readers = { LTime: uint, ID: uint32, From: nameText, Flags: uint32, Payload: raw };
+  const fields = readFields(reader, readers);
+  return {
+    type: 'query-response',
+    lamportTime: fields.LTime ?? 0,
+    id: fields.ID ?? 0,
+    from: fields.From ?? '',
+    flags: fields.Flags ?? 0,
+    payload: fields.Payload ?? noBytes,
+  };
 }
 
 function decodeRelay(reader: MsgpackReader): SerfMessage {
-  let [ip, port, destination] = [noBytes, 0, ''];
-  eachField(reader, (name) => {
-    if (name === 'DestName') destination = reader.string(nameBytesMax);
-    else if (name === 'DestAddr') {
-      eachField(reader, (part) => {
-        if (part === 'IP') ip = reader.raw();
-        else if (part === 'Port') port = reader.uint(0xffff);
-        else return false;
-        return true;
-      });
-    } else return false;
-    return true;
+  const to = { IP: noBytes, Port: 0 };
+  const { DestName = '' } = readFields(reader, {
+    DestName: nameText,
+    DestAddr: () => Object.assign(to, readFields(reader, { IP: raw, Port: uint16 })),
   });
-  const address = { host: formatIp(ip), port };
-  return { type: 'relay', address, name: destination, inner: reader.rest() };
+  const address = { host: formatIp(to.IP), port: to.Port };
+  return { type: 'relay', address, name: DestName, inner: reader.rest() };
 }
 
 /** Decodes Serf's part of a push/pull. `bytes` starts with the type byte. */
 export function decodeSerfState(bytes: Uint8Array): SerfState {
   const reader = new MsgpackReader(bytes);
   if (reader.byte() !== serfTypes.pushPull) throw new WireError('unknown-serf-type');
-  let [lamportTime, eventTime, queryTime] = [0, 0, 0];
-  let shared: Uint8Array | undefined;
   const statusTimes = new Map<string, number>();
   const leftMembers: string[] = [];
   const events: SerfState['events'][number][] = [];
-  eachField(reader, (name) => {
-    if (name === 'LTime') lamportTime = reader.uint();
-    else if (name === 'EventLTime') eventTime = reader.uint();
-    else if (name === 'QueryLTime') queryTime = reader.uint();
-    else if (name === 'QuorateShared') shared = reader.raw();
-    else if (name === 'StatusLTimes') {
+  const fields = readFields(reader, {
+    LTime: uint,
+    EventLTime: uint,
+    QueryLTime: uint,
+    QuorateShared: raw,
+    StatusLTimes() {
       for (let left = bounded(reader.map()); left > 0; left--) {
         statusTimes.set(reader.string(nameBytesMax), reader.uint());
       }
-    } else if (name === 'LeftMembers') {
+    },
+    LeftMembers() {
       for (let left = bounded(reader.array()); left > 0; left--) {
         leftMembers.push(reader.string(nameBytesMax));
       }
-    } else if (name === 'Events') {
+    },
+    Events() {
       for (let left = bounded(reader.array()); left > 0; left--) readEvents(reader, events);
-    } else return false;
-    return true;
+    },
   });
+  const { LTime: lamportTime = 0, EventLTime: eventTime = 0, QueryLTime: queryTime = 0 } = fields;
+  const shared = fields.QuorateShared;
   return { lamportTime, statusTimes, leftMembers, eventTime, events, queryTime, shared };
 }
 
 /** The events of one Lamport time. */
 function readEvents(reader: MsgpackReader, events: SerfState['events'][number][]): void {
-  let lamportTime = 0;
   const ofThisTime: { name: string; payload: Uint8Array }[] = [];
-  eachField(reader, (name) => {
-    if (name === 'LTime') lamportTime = reader.uint();
-    else if (name === 'Events') {
+  const { LTime: lamportTime = 0 } = readFields(reader, {
+    LTime: uint,
+    Events() {
       for (let left = reader.array(); left > 0; left--) {
-        const event = { name: '', payload: noBytes };
-        eachField(reader, (part) => {
-          if (part === 'Name') event.name = reader.string(messageBytesMax);
-          else if (part === 'Payload') event.payload = reader.raw();
-          else return false;
-          return true;
-        });
-        ofThisTime.push(event);
+        const event = readFields(reader, { Name: messageText, Payload: raw });
+        ofThisTime.push({ name: event.Name ?? '', payload: event.Payload ?? noBytes });
       }
-    } else return false;
-    return true;
+    },
   });
   for (const event of ofThisTime) events.push({ lamportTime, ...event });
 }
@@ -253,19 +222,18 @@ export function decodeTags(meta: Uint8Array): ReadonlyMap<string, string> {
 export function decodeCoordinate(payload: Uint8Array): Coordinate | undefined {
   const reader = new MsgpackReader(payload);
   if (payload.length === 0 || reader.byte() !== coordinateVersion) return undefined;
-  let [adjustment, error, height] = [0, 0, 0];
   const vector: number[] = [];
-  eachField(reader, (name) => {
-    if (name === 'Adjustment') adjustment = reader.float();
-    else if (name === 'Error') error = reader.float();
-    else if (name === 'Height') height = reader.float();
-    else if (name === 'Vec') {
+  const fields = readFields(reader, {
+    Adjustment: float,
+    Error: float,
+    Height: float,
+    Vec() {
       const dimensions = reader.array();
       if (dimensions > dimensionsMax) throw new WireError('too-many-dimensions');
       for (let left = dimensions; left > 0; left--) vector.push(reader.float());
-    } else return false;
-    return true;
+    },
   });
+  const { Error: error = 0, Adjustment: adjustment = 0, Height: height = 0 } = fields;
   return { vector, error, adjustment, height };
 }
 
@@ -273,42 +241,29 @@ export function decodeCoordinate(payload: Uint8Array): Coordinate | undefined {
 export function decodeKeyRequest(payload: Uint8Array): Uint8Array {
   const reader = new MsgpackReader(payload);
   if (reader.byte() !== serfTypes.keyRequest) throw new WireError('unknown-serf-type');
-  let bytes = noBytes;
-  eachField(reader, (name) => {
-    if (name !== 'Key') return false;
-    bytes = reader.raw();
-    return true;
-  });
-  return bytes;
+  return readFields(reader, { Key: raw }).Key ?? noBytes;
 }
 
 export function decodeKeyResponse(payload: Uint8Array): KeyResponse {
   const reader = new MsgpackReader(payload);
   if (reader.byte() !== serfTypes.keyResponse) throw new WireError('unknown-serf-type');
-  let [result, message, primaryKey] = [false, '', ''];
   const keys: string[] = [];
-  eachField(reader, (name) => {
-    if (name === 'Result') result = reader.boolean();
-    else if (name === 'Message') message = reader.string(messageBytesMax);
-    else if (name === 'PrimaryKey') primaryKey = reader.string(nameBytesMax);
-    else if (name === 'Keys') {
+  const fields = readFields(reader, {
+    Result: flag,
+    Message: messageText,
+    PrimaryKey: nameText,
+    Keys() {
       for (let left = reader.array(); left > 0; left--) keys.push(reader.string(nameBytesMax));
-    } else return false;
-    return true;
+    },
   });
+  const { Result: result = false, Message: message = '', PrimaryKey: primaryKey = '' } = fields;
   return { result, message, keys, primaryKey };
 }
 
 export function decodeConflictResponse(payload: Uint8Array): ConflictResponse {
   const reader = new MsgpackReader(payload);
   if (reader.byte() !== serfTypes.conflictResponse) throw new WireError('unknown-serf-type');
-  let [name, ip, port] = ['', noBytes, 0];
-  eachField(reader, (part) => {
-    if (part === 'Name') name = reader.string(nameBytesMax);
-    else if (part === 'Addr') ip = reader.raw();
-    else if (part === 'Port') port = reader.uint(0xffff);
-    else return false;
-    return true;
-  });
+  const fields = readFields(reader, { Name: nameText, Addr: raw, Port: uint16 });
+  const { Name: name = '', Addr: ip = noBytes, Port: port = 0 } = fields;
   return { name, address: { host: formatIp(ip), port } };
 }
