@@ -94,3 +94,21 @@ export function newEntry(type: EntryType, term: number, index: number, data: Uin
   entry.data = data;
   return entry;
 }
+
+/** Up to `count` entries from `start`, limited to `bytesMax` in total, but at least one. */
+export function limitedEntries(
+  entries: readonly Entry[],
+  start: number,
+  count: number,
+  bytesMax: number,
+): readonly Entry[] {
+  const limit = Math.min(entries.length, start + count);
+  let end = start;
+  let bytes = 0;
+  while (end < limit) {
+    bytes += ENTRY_OVERHEAD_BYTES + entries[end]!.data.length;
+    if (bytes > bytesMax && end > start) break;
+    end++;
+  }
+  return entries.slice(start, end);
+}

@@ -9,14 +9,7 @@
  * the host applies what it was given.
  */
 import { assert } from '../base/assert.ts';
-import {
-  ENTRY_OVERHEAD_BYTES,
-  type Entry,
-  entriesBytes,
-  entryBytes,
-  type Position,
-  type Snapshot,
-} from './entry.ts';
+import { type Entry, entriesBytes, entryBytes, type Position, type Snapshot } from './entry.ts';
 import type { LogStorage } from './storage.ts';
 import { Unstable } from './unstable.ts';
 
@@ -103,24 +96,13 @@ export class Log {
     if (from >= to) return [];
     if (from < this.firstIndex()) return undefined;
     const { offset } = this.unstable;
-    if (from >= offset) return this.#unstableSlice(from, to, bytesMax);
+    if (from >= offset) return this.unstable.slice(from, to, bytesMax);
     const boundary = Math.min(to, offset);
     const stable = this.storage.entries(from, boundary, bytesMax);
     if (stable === undefined || stable.length < boundary - from || boundary === to) return stable;
     const bytesLeft = bytesMax - entriesBytes(stable);
     if (bytesLeft < entryBytes(this.unstable.at(offset))) return stable;
-    return stable.concat(this.#unstableSlice(offset, to, bytesLeft));
-  }
-
-  #unstableSlice(from: number, to: number, bytesMax: number): readonly Entry[] {
-    let end = from + 1;
-    let bytes = entryBytes(this.unstable.at(from));
-    while (end < to) {
-      bytes += ENTRY_OVERHEAD_BYTES + this.unstable.at(end).data.length;
-      if (bytes > bytesMax) break;
-      end++;
-    }
-    return this.unstable.slice(from, end);
+    return stable.concat(this.unstable.slice(offset, to, bytesLeft));
   }
 
   /** Appends entries, which must start after the commit index. */

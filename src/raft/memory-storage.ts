@@ -1,13 +1,8 @@
 /** An in-memory log for tests and simulations, and a reference for what a host must persist. */
+
 import { assert } from '../base/assert.ts';
 import { type ConfigurationState, emptyConfiguration } from './configuration.ts';
-import {
-  ENTRY_OVERHEAD_BYTES,
-  type Entry,
-  type HardState,
-  NO_MEMBER,
-  type Snapshot,
-} from './entry.ts';
+import { type Entry, type HardState, limitedEntries, NO_MEMBER, type Snapshot } from './entry.ts';
 import type { LogStorage } from './storage.ts';
 
 /** An in-memory log. Writes are considered stable immediately. */
@@ -45,14 +40,7 @@ export class MemoryStorage implements LogStorage {
       0 <= start && limit <= this.#entries.length,
       () => `entries [${from}, ${to}) are not stored`,
     );
-    let end = start;
-    let bytes = 0;
-    while (end < limit) {
-      bytes += ENTRY_OVERHEAD_BYTES + this.#entries[end]!.data.length;
-      if (bytes > bytesMax && end > start) break;
-      end++;
-    }
-    return this.#entries.slice(start, end);
+    return limitedEntries(this.#entries, start, to - from, bytesMax);
   }
 
   snapshot(): Snapshot | undefined {

@@ -8,8 +8,10 @@
  * Invariants: offset ≤ written ≤ end; entry i has index offset + i. `offset` may be below the
  * storage's last index: the next write then overwrites the stored entries.
  */
+
 import { assert } from '../base/assert.ts';
 import type { Entry, Position, Snapshot } from './entry.ts';
+import { limitedEntries } from './entry.ts';
 
 export class Unstable {
   /** The index of the first entry, or of the next entry if there are none. */
@@ -45,13 +47,13 @@ export class Unstable {
     return this.snapshot?.index === index ? this.snapshot.term : undefined;
   }
 
-  /** Returns the entries in [`from`, `to`), all of which must be in the unstable log. */
-  slice(from: number, to: number): readonly Entry[] {
+  /** The entries in [`from`, `to`), which must be held here, up to `bytesMax` but at least one. */
+  slice(from: number, to: number, bytesMax: number): readonly Entry[] {
     assert(
       this.offset <= from && from <= to && to <= this.end,
       () => `entries [${from}, ${to}) are not in the unstable log`,
     );
-    return this.#entries.slice(from - this.offset, to - this.offset);
+    return limitedEntries(this.#entries, from - this.offset, to - from, bytesMax);
   }
 
   at(index: number): Entry {
@@ -66,7 +68,7 @@ export class Unstable {
 
   /** The entries not yet passed to the host. */
   unwritten(): readonly Entry[] {
-    return this.hasUnwritten ? this.slice(this.#written, this.end) : [];
+    return this.hasUnwritten ? this.slice(this.#written, this.end, Infinity) : [];
   }
 
   /** The snapshot, unless it has already been passed to the host. */

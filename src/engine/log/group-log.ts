@@ -8,13 +8,14 @@
  * It is updated when a write is submitted, before it is durable. Raft tracks unstable entries
  * itself and reads only stable ones from here.
  */
+
 import { assert } from '../../base/assert.ts';
 import { type ConfigurationState, emptyConfiguration } from '../../raft/configuration.ts';
 import {
   blankEntry,
-  ENTRY_OVERHEAD_BYTES,
   type Entry,
   type HardState,
+  limitedEntries,
   NO_MEMBER,
   type Position,
   type Snapshot,
@@ -129,10 +130,11 @@ export class GroupLog implements LogStorage, CachedEntries {
     );
     if (from === to) return [];
     const start = from - this.cacheFirst();
-    if (start >= 0) return limited(this.#cache, this.#cacheHead + start, to - from, bytesMax);
+    if (start >= 0)
+      return limitedEntries(this.#cache, this.#cacheHead + start, to - from, bytesMax);
     const read = this.#host.readBack(this, from);
     if (read === undefined) return undefined;
-    return limited(read, from - read[0]!.index, to - from, bytesMax);
+    return limitedEntries(read, from - read[0]!.index, to - from, bytesMax);
   }
 
   /** The current snapshot. Unlike {@link snapshot}, this does not request a missing one. */
@@ -380,22 +382,4 @@ export class GroupLog implements LogStorage, CachedEntries {
       this.#snapshot = undefined;
     }
   }
-}
-
-/** Up to `count` entries from `start`, limited to `bytesMax` in total, but at least one. */
-function limited(
-  entries: readonly Entry[],
-  start: number,
-  count: number,
-  bytesMax: number,
-): readonly Entry[] {
-  const limit = Math.min(entries.length, start + count);
-  let end = start;
-  let bytes = 0;
-  while (end < limit) {
-    bytes += ENTRY_OVERHEAD_BYTES + entries[end]!.data.length;
-    if (bytes > bytesMax && end > start) break;
-    end++;
-  }
-  return entries.slice(start, end);
 }
