@@ -29,6 +29,18 @@ export function int64Bytes(value: bigint): number {
   return bytes;
 }
 
+/** Writes `value` like {@link ByteWriter.number} where there is room for it, and returns its end. */
+export function writeNumber(bytes: Uint8Array, at: number, value: number): number {
+  let rest = value;
+  while (rest >= 128) {
+    // `rest` may exceed 32 bits, so bitwise operators cannot be used.
+    bytes[at++] = (rest % 128) | 128;
+    rest = rest < 2 ** 31 ? rest >>> 7 : Math.floor(rest / 128);
+  }
+  bytes[at] = rest;
+  return at + 1;
+}
+
 /** Writes into one buffer that grows by doubling. */
 export class ByteWriter {
   #buffer: Uint8Array;
@@ -70,13 +82,7 @@ export class ByteWriter {
   /** An integer in 0 … 2^53 − 1. */
   number(value: number): this {
     this.#reserve(value < 128 ? 1 : 8);
-    let rest = value;
-    while (rest >= 128) {
-      // `rest` may exceed 32 bits, so bitwise operators cannot be used.
-      this.#buffer[this.#length++] = (rest % 128) | 128;
-      rest = rest < 2 ** 31 ? rest >>> 7 : Math.floor(rest / 128);
-    }
-    this.#buffer[this.#length++] = rest;
+    this.#length = writeNumber(this.#buffer, this.#length, value);
     return this;
   }
 

@@ -7,7 +7,7 @@
  * decodes them. Tags are part of the wire format and may only be added.
  */
 
-import { numberBytes } from '../base/binary.ts';
+import { numberBytes, writeNumber } from '../base/binary.ts';
 import { QuorateError } from '../base/errors.ts';
 import { isDate, isMap, isPlainObject, isSet } from '../base/type-checks.ts';
 import { notingExhaustion } from './local-failure.ts';
@@ -91,12 +91,7 @@ export class ValueWriter {
   /** Writes an integer in 0 … 2^53 − 1 as a varint: seven bits per byte, lowest first. */
   number(value: number): this {
     this.#reserve(8);
-    let rest = value;
-    while (rest >= 128) {
-      this.#bytes[this.#at++] = (rest % 128) | 128;
-      rest = rest < 2 ** 31 ? rest >>> 7 : Math.floor(rest / 128);
-    }
-    this.#bytes[this.#at++] = rest;
+    this.#at = writeNumber(this.#bytes, this.#at, value);
     return this;
   }
 

@@ -10,9 +10,11 @@
  * Every replica checks the guards before the machine sees the command: the required term, and the
  * session for deduplication. Most commands have no guards and spend no bytes on them.
  */
-import { ByteReader, ByteWriter, numberBytes } from '../../base/binary.ts';
+
+import { ByteReader, ByteWriter, numberBytes, writeNumber } from '../../base/binary.ts';
 import type { ByteSlab } from '../../base/byte-slab.ts';
 import { QuorateError } from '../../base/errors.ts';
+import { readUint32, writeUint32 } from '../../base/fixed-numbers.ts';
 import { emptyBytes, type MemberId } from '../../raft/entry.ts';
 
 /** A `command` goes to the machine. The engine handles the other kinds. */
@@ -69,13 +71,7 @@ export function wrap(envelope: Envelope, slab: ByteSlab): Uint8Array {
   const headBytes = 1 + numberBytes(origin) + 2 * FIXED_BYTES + guardBytes.length;
   const data = slab.take(headBytes + body.length);
   data[0] = guardBytes.length === 0 ? numbers[kind] : GUARDED_COMMAND;
-  let offset = 1;
-  let rest = origin;
-  while (rest >= 128) {
-    data[offset++] = (rest % 128) | 128;
-    rest = Math.floor(rest / 128);
-  }
-  data[offset++] = rest;
+  let offset = writeNumber(data, 1, origin);
   // Write the sequence and time as six bytes each, little-endian. Both are always large, so a
   // varint would save nothing.
   offset = writeFixed(data, offset, sequence);
@@ -86,20 +82,15 @@ export function wrap(envelope: Envelope, slab: ByteSlab): Uint8Array {
 }
 
 function writeFixed(data: Uint8Array, at: number, value: number): number {
-  const low = value >>> 0;
   const high = Math.floor(value / 2 ** 32);
-  data[at] = low & 255;
-  data[at + 1] = (low >>> 8) & 255;
-  data[at + 2] = (low >>> 16) & 255;
-  data[at + 3] = low >>> 24;
+  writeUint32(data, at, value >>> 0);
   data[at + 4] = high & 255;
   data[at + 5] = high >>> 8;
   return at + FIXED_BYTES;
 }
 
 function readFixed(data: Uint8Array, at: number): number {
-  const low = data[at]! | (data[at + 1]! << 8) | (data[at + 2]! << 16) | (data[at + 3]! << 24);
-  return (low >>> 0) + (data[at + 4]! | (data[at + 5]! << 8)) * 2 ** 32;
+  return readUint32(data, at) + (data[at + 4]! | (data[at + 5]! << 8)) * 2 ** 32;
 }
 
 /**

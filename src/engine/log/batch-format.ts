@@ -32,6 +32,7 @@
  *                 for every group at the start of a segment, so that older ones can be deleted
  *     removed     group
  */
+import { writeNumber } from '../../base/binary.ts';
 import { crc32c } from '../../base/crc32c.ts';
 import { QuorateError } from '../../base/errors.ts';
 import { readUint32, readWide, writeUint32, writeWide } from '../../base/fixed-numbers.ts';
@@ -235,13 +236,7 @@ export class TableWriter {
   }
 
   #number(value: number): void {
-    const { bytes } = this;
-    let rest = value;
-    while (rest >= 128) {
-      bytes[this.at++] = (rest % 128) | 128;
-      rest = rest < 2 ** 31 ? rest >>> 7 : Math.floor(rest / 128);
-    }
-    bytes[this.at++] = rest;
+    this.at = writeNumber(this.bytes, this.at, value);
   }
 }
 

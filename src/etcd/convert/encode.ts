@@ -6,7 +6,7 @@
  * need their length first, so sizes are computed before writing. Zero values are omitted.
  */
 
-import { int64Bytes, numberBytes } from '../../base/binary.ts';
+import { int64Bytes, numberBytes, writeNumber } from '../../base/binary.ts';
 import { ByteSlab } from '../../base/byte-slab.ts';
 import { has } from '../../base/prototypes.ts';
 import { prefixBytes } from '../../grpc/frame.ts';
@@ -111,12 +111,7 @@ class FieldWriter {
   }
 
   #varint(value: number): void {
-    let rest = value;
-    while (rest >= 128) {
-      this.buffer[this.#at++] = (rest % 128) | 128;
-      rest = rest < 2 ** 31 ? rest >>> 7 : Math.floor(rest / 128);
-    }
-    this.buffer[this.#at++] = rest;
+    this.#at = writeNumber(this.buffer, this.#at, value);
   }
 }
 
