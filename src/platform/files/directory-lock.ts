@@ -17,6 +17,7 @@
  *    up between 1 and 2: release the name and retry. Otherwise remove the lower ones. The highest
  *    name remains after exit, so numbers only increase.
  */
+
 import { randomBytes } from 'node:crypto';
 import fs from 'node:fs';
 import net from 'node:net';
@@ -25,6 +26,7 @@ import { promisify } from 'node:util';
 import { QuorateError } from '../../base/errors.ts';
 import type { Done } from '../../ports/callbacks.ts';
 import type { DirectoryLock } from '../../ports/disk.ts';
+import { isServed } from '../net/node-place.ts';
 import type { SystemProfile } from '../process/system-profile.ts';
 import { diskError, type Place, systemCode } from '../system-errors.ts';
 import { rename } from './durable-files.ts';
@@ -124,7 +126,7 @@ async function unlock(base: string, { server, number }: Held): Promise<void> {
 /** Returns the held lock, or `null` after losing a race, in which case the caller retries. */
 async function tryLock(base: string, locked: QuorateError): Promise<Held | null> {
   const highest = Math.max(0, ...(await numbers(base)));
-  if (highest > 0 && (await listens(join(base, `lock.${highest}`)))) throw locked;
+  if (highest > 0 && (await isServed(join(base, `lock.${highest}`)))) throw locked;
   const mine = highest + 1;
   const temporary = join(base, `lock.${randomBytes(8).toString('hex')}.tmp`);
   const server = await listen(temporary);
@@ -187,18 +189,4 @@ function listen(at: string): Promise<net.Server> {
 
 function close(server: net.Server): Promise<void> {
   return new Promise((resolve) => server.close(() => resolve()));
-}
-
-/** Whether a process listens on the socket. Only a definite refusal counts as no. */
-function listens(at: string): Promise<boolean> {
-  return new Promise((resolve) => {
-    const socket = net.connect(at);
-    socket.on('connect', () => {
-      socket.destroy();
-      resolve(true);
-    });
-    socket.on('error', (error) => {
-      resolve(!['ECONNREFUSED', 'ENOENT'].includes(systemCode(error)));
-    });
-  });
 }

@@ -48,7 +48,7 @@ export async function makeWay(path: string): Promise<void> {
 }
 
 /** A socket that cannot be probed (no permission, or a full backlog) counts as in use. */
-function isServed(path: string): Promise<boolean> {
+export function isServed(path: string): Promise<boolean> {
   return new Promise((resolve) => {
     const socket = net.connect({ path });
     const settle = (served: boolean): void => {
