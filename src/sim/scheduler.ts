@@ -128,11 +128,6 @@ export class Scheduler {
     this.#onEvent?.(`${this.nowMs.toFixed(6)}   ${detail()}`);
   }
 
-  /** Whether there is a trace listener, so that callers can skip expensive details. */
-  get listening(): boolean {
-    return this.#onEvent !== undefined;
-  }
-
   failure(message: string, cause?: unknown): SimulationError {
     if (cause instanceof SimulationError) return cause;
     return new SimulationError(message, {

@@ -158,13 +158,7 @@ class SimStore implements OrderedStore {
   }
 
   #apply(change: Change): void {
-    if (change === 'clear') {
-      const view = this.#content.snapshot();
-      for (const cursor = view.cursor(); cursor.valid; cursor.advance()) {
-        this.#content.delete(cursor.key);
-      }
-      return;
-    }
+    if (change === 'clear') return this.#content.clear();
     for (const { key, value } of change) {
       if (value === undefined) this.#content.delete(key);
       else this.#content.set(key, value);

@@ -13,7 +13,7 @@ import { assert } from '../../base/assert.ts';
 import { QuorateError } from '../../base/errors.ts';
 import type { Random } from '../../ports/random.ts';
 import { Broadcasts } from './broadcasts.ts';
-import { compareEntries, type Entry, type EntryKey, encodeEntry, hashBytes } from './entry.ts';
+import { compareEntries, type Entry, type EntryKey, hashBytes } from './entry.ts';
 import {
   decodeMessage,
   encodeMessage,
@@ -270,9 +270,4 @@ function hashOf(buckets: Uint32Array): number {
   });
   const { high, low } = hashBytes(bytes);
   return (high & 0x1fffff) * 2 ** 32 + low;
-}
-
-/** The size of `entry` on the wire, for checks before it is written. */
-export function entryBytes(entry: Entry): number {
-  return encodeEntry(entry).length;
 }

@@ -58,11 +58,6 @@ export class OrderChecker {
     if (index > (before?.index ?? 0))
       this.#highestAcknowledged.set(group, { index, request, atMs: nowMs });
   }
-
-  /** The highest index of a group that was acknowledged to any client. */
-  furthest(group: number): number {
-    return this.#highestAcknowledged.get(group)?.index ?? 0;
-  }
 }
 
 function describeRequest({ kind, who, atMs }: PendingRequest, completedMs: number): string {

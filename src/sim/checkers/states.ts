@@ -186,11 +186,6 @@ export class StateChecker {
     return [...this.#group(group).values()].sort((a, b) => a.context.index - b.context.index);
   }
 
-  /** How many commands a group has applied. */
-  count(group: string): number {
-    return this.#group(group).size;
-  }
-
   #group(group: string): Map<number, Applied> {
     let found = this.#applied.get(group);
     if (found === undefined) {
