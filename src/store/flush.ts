@@ -1,9 +1,11 @@
 /** Waits until the acknowledged writes are in the bucket. */
 import { QuorateError } from '../base/errors.ts';
 import { rangeRequest } from '../mvcc/make-request.ts';
+import type { AttemptLimits } from './backends/backend.ts';
 import { ownPrefix } from './key-layout.ts';
-import { aborted, type Limits } from './runtime/deadline.ts';
+import type { Limits } from './runtime/deadline.ts';
 import type { RetryingClient } from './runtime/retrying-client.ts';
+import { spansRestore } from './runtime/unflushed-writes.ts';
 
 /** Bounds how long later calls wait behind an attempt whose callers may have given up. */
 const attemptMsMax = 30_000;
@@ -14,26 +16,33 @@ export class Flushes {
   /** Settles when the latest attempt has. Never rejects. */
   #latest: Promise<unknown> = Promise.resolve();
   #next: Promise<number | undefined> | undefined;
+  #reading: Promise<number> | undefined;
 
   constructor(client: RetryingClient) {
     this.#client = client;
   }
 
+  /** Any recovery counts as a loss, because the callback may have skipped a write that it found done. */
   async flushAfter<Result>(write: () => Result | Promise<Result>, limits: Limits): Promise<Result> {
-    if (limits.signal?.aborted) throw aborted(limits.signal.reason);
-    const since = this.#client.unflushed.count;
+    const before = await this.#client.retry(limits, () => this.#recentRevision());
     const result = await write();
-    await this.flush(limits, since);
+    const after = await this.#client.retry(limits, () => this.#join());
+    if (after !== undefined && spansRestore(before, after)) throw writesLost();
     return result;
   }
 
-  async flush(limits: Limits, since?: number): Promise<void> {
-    const mayBeLost = this.#client.unflushed.begin(since);
+  async flush(limits: Limits): Promise<void> {
+    const mayBeLost = this.#client.unflushed.begin();
     const revision = await this.#client.retry(limits, () => this.#join());
-    if (revision === undefined || !mayBeLost(revision)) return;
-    const text =
-      'the store was recovered after writes that had not been flushed, and may have lost them: read what is there, repeat what is missing, and flush again';
-    throw new QuorateError('writes-lost', text);
+    if (revision !== undefined && mayBeLost()) throw writesLost();
+  }
+
+  /** Callers share a read in flight: a stale revision can only cause a false alarm. */
+  #recentRevision(): Promise<number> {
+    this.#reading ??= this.#revision().finally(() => {
+      this.#reading = undefined;
+    });
+    return this.#reading;
   }
 
   #join(): Promise<number | undefined> {
@@ -47,9 +56,26 @@ export class Flushes {
   /** Resolves to the store's revision after the upload; to undefined if there is no bucket. */
   async #attempt(): Promise<number | undefined> {
     this.#next = undefined;
-    const { backend, closed } = this.#client;
-    const limits = { signal: closed, timeoutMs: attemptMsMax };
-    if (!(await backend.flush(limits))) return undefined;
-    return (await backend.call('range', rangeRequest(`${ownPrefix}flush`), limits)).revision;
+    const { backend, unflushed } = this.#client;
+    const upTo = unflushed.count;
+    if (!(await backend.flush(this.#limits))) return undefined;
+    const revision = await this.#revision();
+    unflushed.uploaded(upTo, revision);
+    return revision;
   }
+
+  async #revision(): Promise<number> {
+    const request = rangeRequest(`${ownPrefix}flush`);
+    return (await this.#client.backend.call('range', request, this.#limits)).revision;
+  }
+
+  get #limits(): AttemptLimits {
+    return { signal: this.#client.closed, timeoutMs: attemptMsMax };
+  }
+}
+
+function writesLost(): QuorateError {
+  const text =
+    'the store was recovered after writes that had not been flushed, and may have lost them: read what is there, repeat what is missing, and flush again';
+  return new QuorateError('writes-lost', text);
 }

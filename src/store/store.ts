@@ -5,7 +5,7 @@
  */
 
 import type { Registry } from 'prom-client';
-import { checkOptions, type NamesOf } from '../base/known-options.ts';
+import { checkOptions, type NamesOf, wrongValue } from '../base/known-options.ts';
 import { hasCluster } from '../cluster/has-cluster.ts';
 import type { SessionFile } from '../ports/session-file.ts';
 import type { Backend, Served, StoreMember } from './backends/backend.ts';
@@ -466,16 +466,19 @@ export class Store extends Keyspace<string> {
    */
   flush(options?: CallOptions): Promise<void>;
   /**
-   * Calls `write` once, flushes, and resolves to its result. The options limit only the flush.
+   * Calls `write` once, flushes, and resolves to its result. The options limit the read before `write`,
+   * and again the flush after it.
    *
-   * @throws QuorateError `writes-lost` if a recovery may have dropped a write that was acknowledged since
-   *   `write` was called, whatever other callers were told. `timeout`, `aborted`, `closing`
+   * @throws QuorateError `writes-lost` if the store has recovered since `write` was called, and may have
+   *   dropped what that wrote or read. `timeout`, `aborted`, `closing`
    */
   flush<Result>(write: () => Result | Promise<Result>, options?: CallOptions): Promise<Result>;
   async flush(
     first: CallOptions | (() => unknown) = {},
     second: CallOptions = {},
   ): Promise<unknown> {
+    if (first instanceof Promise)
+      throw wrongValue('the argument of flush()', first, 'a function or options, not a promise');
     const [write, options] = typeof first === 'function' ? [first, second] : [undefined, first];
     checkOptions(options, callOptionNames, this.#core.isStrict);
     this.#flushes ??= new Flushes(this.#core.client);

@@ -165,6 +165,20 @@ describe('a survivor', () => {
     finish();
     await expect(cluster.run(slow)).rejects.toMatchObject({ code: 'writes-lost' });
   });
+
+  test('is told of a loss if its callback only found the work done', async () => {
+    const cluster = new ClusterWorld();
+    const member = await one(cluster, lazy);
+    const store = (await one(cluster, withAuto({ role: 'client' }))).store!;
+    await cluster.run(store.once('charge', () => 1));
+    const repeat = async () => {
+      await store.once('charge', () => 2);
+      cluster.kill(member);
+      cluster.start(auto);
+    };
+    const flushed = cluster.run(store.flush(repeat, { timeoutMs: 30_000 }));
+    await expect(flushed).rejects.toMatchObject({ code: 'writes-lost' });
+  });
 });
 
 describe('the lease', () => {

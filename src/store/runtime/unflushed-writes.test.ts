@@ -10,44 +10,38 @@ function afterOneWrite(): UnflushedWrites {
   return writes;
 }
 
-test('a flush of all writes reports a loss until the next write', () => {
-  const writes = afterOneWrite();
-  expect([writes.begin()(recovered), writes.begin()(recovered)]).toEqual([true, true]);
-  writes.acknowledged(recovered);
-  expect(writes.begin()(recovered)).toBe(false);
-});
-
-test('a caller learns of its loss after another has dealt with it', () => {
-  const writes = afterOneWrite();
-  writes.begin()(recovered);
-  writes.acknowledged(recovered);
-  writes.begin()(recovered);
-  expect([writes.begin(0)(recovered), writes.begin(1)(recovered)]).toEqual([true, false]);
-});
-
-test.each([0, 1])('a flush of the writes since %i leaves the report for the others', (since) => {
-  const writes = afterOneWrite();
-  writes.begin(since)(recovered);
-  writes.acknowledged(recovered);
-  expect(writes.begin()(recovered)).toBe(true);
-});
-
-test.each([undefined, 0])('a flush since %s protects the writes of every caller', (since) => {
-  const writes = afterOneWrite();
-  writes.begin(since)(old);
-  expect([writes.begin()(recovered), writes.begin(0)(recovered)]).toEqual([false, false]);
-});
-
-test('a write that was acknowledged during the upload is not covered by it', () => {
-  const writes = afterOneWrite();
+function reportsLoss(writes: UnflushedWrites, revision: number): boolean {
   const end = writes.begin();
-  writes.acknowledged(old);
-  expect([end(old), writes.begin()(recovered)]).toEqual([false, true]);
+  writes.uploaded(writes.count, revision);
+  return end();
+}
+
+test('reports a loss until the next write', () => {
+  const writes = afterOneWrite();
+  expect([reportsLoss(writes, recovered), reportsLoss(writes, recovered)]).toEqual([true, true]);
+  writes.acknowledged(recovered);
+  expect(reportsLoss(writes, recovered)).toBe(false);
+});
+
+test('an upload after the recovery does not hide the loss', () => {
+  const writes = afterOneWrite();
+  writes.uploaded(1, recovered);
+  writes.acknowledged(recovered);
+  expect(reportsLoss(writes, recovered)).toBe(true);
+});
+
+test.each([
+  [1, false],
+  [0, true],
+])('after an upload that began at %i writes, the first may be lost: %s', (upTo, mayBeLost) => {
+  const writes = afterOneWrite();
+  writes.uploaded(upTo, old);
+  expect(reportsLoss(writes, recovered)).toBe(mayBeLost);
 });
 
 test('a late acknowledgement of the replaced cluster counts as lost', () => {
   const writes = new UnflushedWrites();
-  expect(writes.begin()(recovered)).toBe(false);
+  expect(reportsLoss(writes, recovered)).toBe(false);
   writes.acknowledged(old);
-  expect(writes.begin()(recovered)).toBe(true);
+  expect(reportsLoss(writes, recovered)).toBe(true);
 });

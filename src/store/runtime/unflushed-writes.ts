@@ -4,6 +4,10 @@
  */
 import { revisionsPerRestore } from '../../kv/restore-gap.ts';
 
+export function spansRestore(revision: number, other: number): boolean {
+  return Math.abs(other - revision) >= revisionsPerRestore / 2;
+}
+
 export class UnflushedWrites {
   #count = 0;
   #revision = 0;
@@ -11,7 +15,7 @@ export class UnflushedWrites {
   #flushed = 0;
   /** The latest batch that was not flushed when its cluster was replaced. */
   #lost = 0;
-  /** For a flush of all writes: the batches up to this number are flushed, or their loss is dealt with. */
+  /** The batches up to this number are flushed, or their loss is dealt with. */
   #settled = 0;
   /** Set from the report of a loss until the store writes again. */
   #reported: number | undefined;
@@ -28,32 +32,31 @@ export class UnflushedWrites {
     this.#reported = undefined;
   }
 
+  /** Notes an upload that began at the {@link count} `upTo`, with a revision that was read after it. */
+  uploaded(upTo: number, revision: number): void {
+    this.#observe(revision);
+    this.#flushed = Math.max(this.#flushed, upTo);
+  }
+
   /**
-   * Call it before a flush starts. Call the result after it, with a revision that was read then. That
-   * returns whether writes may be lost.
-   *
-   * @param since the {@link count} before the caller's writes. Without it, callers cannot be told apart,
-   *   so a loss counts as dealt with at the first write after its report.
+   * Call it before a flush starts, and the result after its upload. That returns whether writes may be
+   * lost. Callers cannot be told apart, so a loss counts as dealt with at the first write after its report.
    */
-  begin(since?: number): (revision: number) => boolean {
-    const after = since ?? this.#settled;
+  begin(): () => boolean {
+    const after = this.#settled;
     const upTo = this.#count;
-    return (revision) => {
-      this.#observe(revision);
-      this.#flushed = Math.max(this.#flushed, upTo);
+    return () => {
       const lost = Math.min(this.#lost, upTo);
-      if (since === undefined) {
-        if (lost > after) this.#reported = Math.max(lost, this.#reported ?? 0);
-        else this.#settled = Math.max(this.#settled, upTo);
-      }
+      if (lost > after) this.#reported = Math.max(lost, this.#reported ?? 0);
+      else this.#settled = Math.max(this.#settled, upTo);
       return lost > after;
     };
   }
 
   /** A response of the replaced cluster may arrive after one of the new cluster. */
   #observe(revision: number): void {
-    const isOtherCluster = Math.abs(revision - this.#revision) >= revisionsPerRestore / 2;
-    if (isOtherCluster && this.#count > this.#flushed) this.#lost = this.#count;
+    if (spansRestore(this.#revision, revision) && this.#count > this.#flushed)
+      this.#lost = this.#count;
     this.#revision = revision;
   }
 }

@@ -21,3 +21,7 @@ test('writes nothing if its signal has fired', async () => {
   await expect(flushed).rejects.toMatchObject({ code: 'aborted' });
   expect(write).not.toHaveBeenCalled();
 });
+
+test('rejects a promise, whose writes it would not cover', async () => {
+  await expect(open().flush(Promise.resolve() as never)).rejects.toThrow('not a promise');
+});
