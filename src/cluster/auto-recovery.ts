@@ -78,9 +78,14 @@ export class AutoRecovery {
         })
       : undefined;
     const nowMs = ports.clock.monotonicMs();
-    const watch = watched(this.#watch, record, nowMs);
+    const before = this.#watch;
+    const watch = watched(before, record, nowMs);
     this.#watch = watch;
     if (watch === undefined) return this.#notices.reset();
+    if (before && watch.sinceMs > before.sinceMs && hasSameLease(record, before.record)) {
+      const text = `the cluster's lease went unread for ${Math.round(nowMs - before.seenMs)} ms; watching it from the start. If this repeats, check the bucket's latency`;
+      logger.warn({}, text);
+    }
     if (!hasSameLease(this.#revoked, watch.record)) {
       if (!hasExpired(watch)) return;
       // If this write fails, so may the cluster's, so watch the lease from the start again.

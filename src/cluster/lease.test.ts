@@ -38,6 +38,12 @@ test('a lease expires once it has been seen unchanged for its duration', () => {
   expect(seenAt(3_101).sinceMs).toBe(3_101);
 });
 
+test('a slow read continues the watch, up to a third of the lease', () => {
+  const record = withLease(1, { lease: { ...terms, durationMs: 30_000, renewals: 1 } });
+  const sinceMs = (nowMs: number) => watched(watched(undefined, record, 0), record, nowMs)!.sinceMs;
+  expect([sinceMs(10_000), sinceMs(10_001)]).toEqual([0, 10_001]);
+});
+
 test.each<[string, ClusterRecord]>([
   ['a renewal', withLease(2)],
   ['a takeover', withLease(1, { epoch: 2 })],

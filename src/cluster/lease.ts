@@ -76,7 +76,9 @@ export interface LeaseWatch {
 }
 
 /** A longer gap between two reads may hide an outage that kept a healthy cluster from renewing. */
-const gapMsMax = 3_000;
+function gapMsMax({ durationMs }: LeaseTerms): number {
+  return Math.max(3_000, durationMs / 3);
+}
 
 /** @param record undefined after a failed read */
 export function watched(
@@ -86,7 +88,9 @@ export function watched(
 ): LeaseWatch | undefined {
   if (record?.lease === undefined || record.state !== 'running') return undefined;
   const continues =
-    watch !== undefined && hasSameLease(record, watch.record) && nowMs - watch.seenMs <= gapMsMax;
+    watch !== undefined &&
+    hasSameLease(record, watch.record) &&
+    nowMs - watch.seenMs <= gapMsMax(record.lease);
   return { record, sinceMs: continues ? watch.sinceMs : nowMs, seenMs: nowMs };
 }
 
