@@ -72,7 +72,7 @@ export function keyIdsOf(
 export interface OwnKeys {
   readonly keys: readonly string[];
   readonly ids: readonly string[];
-  /** The key that {@link checkKeys} found, if it ran. */
+  /** The backup's latest known key: empty for none, and undefined if that is unknown. */
   readonly found: string | undefined;
 }
 

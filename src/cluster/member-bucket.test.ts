@@ -276,3 +276,14 @@ cases<[boolean, Marker[]]>(
     ]);
   },
 );
+
+test('a coordinator that has begun to encrypt never goes back to the clear', async (rig) => {
+  const settings = settingsOf({ encryptionKey: 'key' });
+  const { bucket, fake } = await opened(rig, { settings, backupKey: '' }, 2);
+  for (const keyIds of [bucket.keyIds, []]) {
+    Object.assign(fake.reports, { 1: { keyIds: bucket.keyIds }, 2: { keyIds } });
+    bucket.step(viewOf(fake));
+    await rig.pass(200);
+    expect(bucket.uploadKeyId, String(bucket.archiver?.failure)).toBe(bucket.keyIds![0]);
+  }
+});

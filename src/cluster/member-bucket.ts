@@ -204,14 +204,14 @@ export class MemberBucket {
 
   /** Only the coordinator knows the members' keys. Another member continues with the key that it chose. */
   #sharedKeys(view: RoleView | undefined): readonly string[] | undefined {
-    const { settings, backupKey: found, member } = this.#init;
+    const { settings, member } = this.#init;
+    const found = this.#latestKey;
     const { keys } = settings;
     if (this.keyIds === undefined) return undefined;
     const polls = view !== undefined && member.knows('release-0.4');
     if (polls) return sharedKeys({ keys, ids: this.keyIds, found }, view);
-    const latest = this.#latestKey;
-    if (latest === '') return [];
-    return latest ? [latest, ...keys] : keys;
+    if (found === '') return [];
+    return found ? [found, ...keys] : keys;
   }
 
   /** Uploads the first backup if that need not wait for the claim. Returns why it is not done yet. */
