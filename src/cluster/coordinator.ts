@@ -26,6 +26,7 @@ import {
   changing,
   isEnding,
   isNamed,
+  needsRelay,
   nextRoleAction,
   type RoleAction,
   type RoleView,
@@ -330,10 +331,12 @@ export class Coordinator {
     if (application.joins === 'never') applicant.admittedAs = undefined;
     if (application.joins === 'never' || applicant.admittedAs !== undefined) return;
     const { roles, members } = this.view;
-    const present = [...members, ...this.#applicants.admitted()];
+    const admitted = this.#applicants.admitted();
+    const present = [...members, ...admitted];
     const isWanted =
       application.joins === 'always' ||
       roles.voters === undefined ||
+      (needsRelay({ members }) && admitted.length === 0 && !application.isBucketFailing) ||
       isNeeded(application, present, settings);
     if (!isWanted) return;
     const [name, fallback] = application.names;

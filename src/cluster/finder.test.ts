@@ -27,6 +27,7 @@ test('searches once, and then uses the members that the coordinator names', asyn
   expect(await finder.apply(0)).toEqual(verdict);
   expect(remote.last).toMatchObject({ target: '0@m2:1', limits: { signal: rig.stop } });
   expect(remote.last.request).toEqual({
+    isBucketFailing: true,
     type: 'apply',
     id: expect.any(String),
     zone: 'z',

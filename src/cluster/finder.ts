@@ -202,6 +202,7 @@ export class Finder {
             : 'never',
       joinsAs,
       keyIds: this.#keys?.clusterId === 0 ? undefined : this.#keys?.ids,
+      ...(this.#init.records?.access.isHealthy === false && { isBucketFailing: true }),
     };
     try {
       const verdict = await connection.request(application, { signal: stop });

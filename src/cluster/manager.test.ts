@@ -79,6 +79,7 @@ test('the report follows the member from its start to its departure', async (rig
   expect(await report()).toEqual({
     ...fake.reportOf(2),
     host: 'host',
+    isBucketFailing: true,
     isCaughtUp: false,
     isRetiring: false,
     isNew: true,

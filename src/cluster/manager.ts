@@ -374,6 +374,7 @@ export class Manager implements MemberManager {
       isNew: nowMs < probationEndsMs,
       recovers: settings.recovers && this.store?.isRecoverable() !== false,
       keyIds: this.bucket && (this.bucket.keyIds ?? null),
+      ...(this.#init.records?.access.isHealthy === false && { isBucketFailing: true }),
     };
   }
 

@@ -30,6 +30,8 @@ export interface Application extends Place {
   readonly joinsAs?: string | undefined;
   /** As in {@link Report}, because it may be promoted. Absent in release 0.4. */
   readonly keyIds?: readonly string[] | undefined;
+  /** As in {@link Report}. */
+  readonly isBucketFailing?: true;
 }
 
 export type CoordinatorRequest =
@@ -114,6 +116,8 @@ export interface Report extends Place {
   readonly recovers?: boolean | undefined;
   /** Identifies its encryption keys. Null until it has derived them. */
   readonly keyIds?: readonly string[] | null | undefined;
+  /** Its latest request to the bucket has failed, or none has ended. Absent in release 0.4. */
+  readonly isBucketFailing?: true;
 }
 
 /** A member's log position. An operator's restore uses it to find the most up-to-date survivor. */

@@ -208,12 +208,19 @@ function needsName(view: RoleView): boolean {
   return voters.length === 2 && !isNamed(view);
 }
 
+/** Whether no member can use the bucket, so that a replica that can should join, and relay the record. */
+export function needsRelay({ members }: Pick<RoleView, 'members'>): boolean {
+  return members.every(({ state, report }) => state === 'silent' || report?.isBucketFailing);
+}
+
 /** The next member to remove: one that is leaving, long dead or not needed. */
 function unwanted(view: RoleView): Watched | undefined {
   const { members, limits, roles, record } = view;
   const others = members.filter(({ id, isVoter }) => !isVoter && id !== view.self);
   const silent = others.filter(({ state }) => state === 'silent');
-  const surplus = surplusMembers(members, limits);
+  const isOnlyRelay = (id: MemberId) =>
+    !needsRelay(view) && needsRelay({ members: members.filter((each) => each.id !== id) });
+  const surplus = surplusMembers(members, limits).filter((id) => !isOnlyRelay(id));
   // A member that doesn't know that it needs the lease keeps the cluster from getting one.
   const awaitsLease = roles.isLeased === true && record !== undefined && record.lease === undefined;
   const mayWait = !awaitsLease && silent.length <= silentMembersMax;

@@ -241,6 +241,24 @@ describe.each(['manual', 'auto'] as const)('revoked credentials with recover: %s
     }
     expect(cluster.record).toMatchObject({ epoch: 1, restores: 0 });
   });
+
+  test('a deploy replaces a cluster that has no room for another member', async () => {
+    const cluster = new ClusterWorld();
+    const full = { cluster: { ...options.cluster, standbys: 0 } };
+    const old = await cluster.scaleUp(4, full);
+    for (const { name } of old) cluster.bucket.cutOff.add(name);
+    await cluster.pass(12_000);
+    expect(await cluster.roles()).toBe('3+0+1');
+    for (const [at, replica] of old.entries()) {
+      const fresh = await one(cluster, full);
+      await cluster.pass(3_000);
+      expect(await add(cluster, fresh)).toBe(at + 1);
+      await cluster.run(cluster.stop(replica));
+    }
+    await cluster.pass(4_000);
+    expect(await cluster.roles()).toBe('3+0+1');
+    expect(cluster.record).toMatchObject({ epoch: 1, restores: 0 });
+  });
 });
 
 test('rolling back the replica with valid credentials leaves the old one working', async () => {
