@@ -122,3 +122,11 @@ test('five slow renewals in a row double the lease', async (rig) => {
     'warn: `cluster.leaseMs` is 6000, but a renewal takes 2001 ms, so the lease now lasts 12000 ms',
   );
 });
+
+test('a direct renewal creates no lease before every member knows', async (rig) => {
+  const { holder, fake } = holding(rig);
+  fake.reports[1] = { revision: 0 };
+  expect(
+    await holder.renewWith(viewOf(fake, { record: undefined }), () => undefined),
+  ).not.toHaveProperty('lease');
+});

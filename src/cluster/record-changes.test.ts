@@ -1,4 +1,5 @@
 import { expect, test } from 'vitest';
+import { recordOf } from '../../test/cluster/unit/rig.ts';
 import { type ClusterRecord, firstRecord } from './record.ts';
 import * as changes from './record-changes.ts';
 
@@ -182,4 +183,35 @@ test('a restore remembers what it replaces, and an earlier state may predate the
   expect(from({ atMs: 1 }).isUpgraded).toBeUndefined();
   const again = changes.restored(from({}), from({}), replacement)!;
   expect(again.replacedClusters).toEqual(from({}).replacedClusters);
+});
+
+test('a release is incomplete while a dropped voter or an ending lease is recorded', () => {
+  const lease = { durationMs: 1, sessionTtlMs: 1, renewals: 1 };
+  const permits = (fields: Partial<ClusterRecord>) =>
+    changes.isReleased(
+      recordOf({ revision: 2, ...fields }),
+      { clusterId: 7, revision: 1 },
+      { keeps: [1], endsLease: true },
+    );
+  expect([{}, { sole: 1 }, { pair: [1, 2] }, { lease }].map(permits)).toEqual([
+    true,
+    true,
+    false,
+    false,
+  ]);
+});
+
+test('a seal forgets every member id', () => {
+  const own = recordOf({
+    members: [{ id: 1, name: '', address: '' }],
+    sole: 1,
+    takeover: { by: 1, evicted: 2 },
+  });
+  expect(changes.sealed(own, own, undefined)).toEqual(recordOf({ state: 'sealed' }));
+});
+
+test("a claim is lost in another store's record", () => {
+  expect(
+    changes.claimState(recordOf(), { storeId: 't', clusterId: 7, claimsAfter: 1, archive: 'x' }),
+  ).toBe('lost');
 });

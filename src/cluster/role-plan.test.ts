@@ -4,9 +4,11 @@ import { type ClusterRecord, firstRecord } from './record.ts';
 import {
   changing,
   isEnding,
+  isNamed,
   mayCreateLease,
   nextRoleAction,
   type RoleView,
+  targetVoters,
   unreadiness,
 } from './role-plan.ts';
 
@@ -313,4 +315,37 @@ describe('readiness', () => {
   ])('%#: $1', (view, expected) => {
     expect(unreadiness(view, 5)).toBe(expected);
   });
+});
+
+test('a sole voter hands over by way of a pair with its successor', () => {
+  const members = [member(1, { isVoter: false }), member(2, { state: 'leaving' })];
+  expect(nextRoleAction(viewOf(members, { sole: 2 }))).toEqual({
+    type: 'assign',
+    voters: [1, 2],
+    isLeased: false,
+  });
+});
+
+test('if all leave, the coordinator becomes the last voter only with a bucket', () => {
+  const members = [1, 2].map((id) => member(id, { state: 'leaving' }));
+  expect(targetVoters(viewOf(members, {}))).toEqual([1]);
+  expect(targetVoters(viewOf(members, {}, { bucket: 'none' }))).toEqual([1, 2]);
+  expect(targetVoters(viewOf(members, {}, { candidates: 'some', roles: { revision: 0 } }))).toEqual(
+    [1, 2],
+  );
+});
+
+test('two newcomers outvote an established voter only without a bucket', () => {
+  const members = [member(1), ...[2, 3].map((id) => member(id, { isVoter: false, isNew: true }))];
+  expect(targetVoters(viewOf(members, {}))).toEqual([1, 2]);
+  expect(targetVoters(viewOf(members, {}, { bucket: 'none' }))).toEqual([1, 2, 3]);
+});
+
+test('a faulty voter keeps its vote while there is no record', () => {
+  const members = [member(1), member(2), member(3, { state: 'faulty' })];
+  expect(targetVoters(viewOf(members, {}, { record: undefined }))).toEqual([1, 2, 3]);
+});
+
+test('a single voter is named only by its own id', () => {
+  expect([1, 2].map((sole) => isNamed(viewOf([member(1)], { sole })))).toEqual([true, false]);
 });
