@@ -14,6 +14,10 @@ import {
 } from '../../test/cluster/unit/rig.ts';
 import { encodeJson } from '../base/json-bytes.ts';
 import { placeAnchor } from '../kv/store/clock-anchor.ts';
+import { currentKeyId } from '../member/archive/object-format.ts';
+import { Objects } from '../member/archive/objects.ts';
+import { readSegment } from '../member/archive/segment.ts';
+import { keyIdsOf } from './backup-keys.ts';
 import { Coordinator } from './coordinator.ts';
 import { Manager, type ManagerInit } from './manager.ts';
 import {
@@ -389,5 +393,41 @@ cases<[number, number]>(
     fake.onMembership();
     fake.onMembership();
     expect(wake).toHaveBeenCalledTimes(times);
+  },
+);
+
+cases<[found: string, polled: string | undefined, used: string]>(
+  'a follower steps in with %s',
+  {
+    'a key that was added since its start': ['', 'new', 'new'],
+    'a key that was rotated since': ['old', 'new', 'new'],
+    'no key while the coordinator uses none': ['', '', ''],
+    'the key that it found, until a poll names one': ['old', undefined, 'old'],
+  },
+  async (rig, backupKey, polled, used) => {
+    const settings = settingsOf({ encryptionKey: ['new', 'old'] });
+    const { send } = managing(rig, follower(rig, failing), { settings, backupKey });
+    await rig.pass(100);
+    const uploadKeyId = polled && (await keyIdsOf(rig.records.access, 7, [polled]))[0];
+    await send({ type: 'report', uploadKeyId });
+    await rig.pass(10);
+    expect(await send({ type: 'flush' })).toEqual({});
+    const archive = rig.archive('x', used ? [used] : []);
+    expect((await readSegment(new Objects(archive), 1)).keyId).toBe(await currentKeyId(archive));
+  },
+);
+
+cases<[string | undefined]>(
+  "the coordinator's polls name %s",
+  { 'its key': ['key'], 'no key': [undefined] },
+  async (rig, encryptionKey) => {
+    const fake = new FakeMember(rig, 2);
+    const { manager } = managing(rig, fake, { settings: settingsOf({ encryptionKey }) });
+    await rig.pass(600);
+    expect(fake.respond.mock.calls[0]![1]).not.toHaveProperty('uploadKeyId');
+    expect(fake.respond.mock.lastCall![1]).toHaveProperty(
+      'uploadKeyId',
+      manager.bucket!.keyIds![0] ?? '',
+    );
   },
 );
