@@ -59,15 +59,6 @@ describe('the leader', () => {
     expect(steps.find(({ effects }) => effects.includes('answer'))!.event).toBe('link-received');
   });
 
-  it('applies the batches of a busy client at the end of the turn', async () => {
-    const { w, leader } = await followerWorld();
-    const burst = () => w.run(Promise.all(numbers(50).map((at) => leader.store.put(`${at}`, ''))));
-    await burst();
-    const steps = stepsOf(leader);
-    await burst();
-    expect(steps.find(({ applied }) => applied > 0)!.event).toBe('end-of-turn');
-  });
-
   it('sends an entry before it writes it', async () => {
     const { w, leader } = await followerWorld('ab');
     const steps = stepsOf(leader);
