@@ -86,8 +86,14 @@ cases<[Deploy, string | undefined]>(
     Object.assign(fake.reports, { 1: { keyIds: ids }, 2: { keyIds: other } });
     const { members } = viewOf(fake);
     Object.assign(members[1]!, watched);
-    expect(sharedKeys({ keys, ids, found }, { members, candidateKeyIds: clients })?.join('')).toBe(
-      expected,
-    );
+    expect(
+      sharedKeys({ keys, ids, found }, { self: 1, members, candidateKeyIds: clients })?.join(''),
+    ).toBe(expected);
   },
 );
+
+test('a member that seals does not wait for its own report', (rig) => {
+  const fake = new FakeMember(rig);
+  Object.assign(fake.reports, { 1: { keyIds: null } });
+  expect(sharedKeys({ keys: ['a'], ids: ['A'], found: 'a' }, viewOf(fake))).toEqual(['a']);
+});

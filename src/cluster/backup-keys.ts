@@ -82,10 +82,13 @@ export interface OwnKeys {
  */
 export function sharedKeys(
   { keys, ids, found }: OwnKeys,
-  { members, candidateKeyIds }: Pick<RoleView, 'members' | 'candidateKeyIds'>,
+  { self, members, candidateKeyIds }: Pick<RoleView, 'self' | 'members' | 'candidateKeyIds'>,
 ): readonly string[] | undefined {
   if (keys.length === 0) return keys;
-  const others = members.filter(({ state, isUnmanaged }) => state !== 'silent' && !isUnmanaged);
+  // The own report may predate the keys, and is not renewed while the member seals.
+  const others = members.filter(
+    ({ id, state, isUnmanaged }) => id !== self && state !== 'silent' && !isUnmanaged,
+  );
   if (others.some(({ report }) => report === undefined || report.keyIds === null)) return undefined;
   // Don't delay the backup for the clients if there is nothing to choose from.
   if (candidateKeyIds === undefined && (keys.length > 1 || found === '')) return undefined;

@@ -57,7 +57,12 @@ describe.each(fixtures.slice(3))('a bucket of release $release', ({ unpacked }) 
   ])('that is %s opens whole with the directory "%s"', async (state, directory) => {
     const folder = path.join(unpacked('cluster'), state);
     await readdress(folder);
-    await expectWhole(await open(folder, directory));
+    const store = await open(folder, directory);
+    await expectWhole(store);
+    await store.close();
+    const { bucket } = await openBucket(path.join(folder, 'bucket'));
+    const { bytes } = (await bucket.get(recordKey))!;
+    expect(JSON.parse(Buffer.from(bytes).toString()).state).toBe('sealed');
   });
 
   test('that is unsealed makes a new replica wait, until it is restored', async () => {
