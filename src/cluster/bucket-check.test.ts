@@ -45,6 +45,12 @@ cases<[() => object, string, ...string[]]>(
   },
 );
 
+test('an epoch that began during the check is no sign of a copy', async (rig) => {
+  rig.store({ epoch: 2 });
+  new Remote(rig).respond = () => ({ last: { ...last, epoch: 2 } });
+  expect(await checkSameBucket(checkOf(rig))).toBe(true);
+});
+
 test('nothing is written unless a member is live', async (rig) => {
   const remote = Object.assign(new Remote(rig), { isLive: false });
   for (const more of [{ endpoints: [] }, { record: undefined }, { isRunning: true }])

@@ -46,9 +46,10 @@ export async function checkSameBucket(check: BucketCheck): Promise<boolean> {
   const { isSeen, last } = sighting;
   if (isSeen === true || sighting.lacksBucket === true) return true;
   const { location } = records.access.opened;
-  const matches =
-    last === undefined || (last.storeId === record?.storeId && last.epoch <= record.epoch);
-  if (isSeen === undefined && matches) {
+  const matches = (own: ClusterRecord | undefined) =>
+    last === undefined || (last.storeId === own?.storeId && last.epoch <= own.epoch);
+  // An epoch may have begun since this replica read the record.
+  if (isSeen === undefined && (matches(record) || matches(await records.read(check.stop)))) {
     const text = `no member could check that ${location} is its bucket and not a copy, so this replica relies on cluster.json`;
     ports.logger.warn({}, text);
     return true;
