@@ -271,7 +271,10 @@ export class Coordinator {
   async #assign({ voters, isLeased, evicted, release }: Assign, view: RoleView): Promise<void> {
     const { member } = this.#host;
     const { members, roles, storeId: store = roles.store } = view;
-    // Check the quorum first. Without one the change cannot commit, and the release would only stop
+    // From the release until the new voters count, a crash stops the cluster, so don't begin while one is stalled.
+    const added = release && members.filter(({ id, isVoter }) => !isVoter && voters?.includes(id));
+    for (const { id } of added ?? []) await this.#watch.reach(id);
+    // Check the quorum last. Without one the change cannot commit, and the release would only stop
     // the surviving one of two voters from taking over.
     const pings = evicted === undefined ? heirs(members, voters) : [];
     await Promise.all([member.confirmQuorum(), ...pings.map(({ id }) => this.#watch.reach(id))]);

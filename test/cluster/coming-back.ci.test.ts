@@ -261,6 +261,22 @@ describe.each(['manual', 'auto'] as const)('revoked credentials with recover: %s
   });
 });
 
+test('the pair stays recorded while the standby that is due to vote is stalled', async () => {
+  const cluster = new ClusterWorld();
+  const options = { cluster: { probationMs: 4_000 } };
+  const old = await one(cluster, options);
+  await cluster.pass(4_000);
+  const endsMs = cluster.world.nowMs + 4_000;
+  const partner = await one(cluster, options);
+  const standby = await one(cluster, options);
+  await cluster.pass(endsMs - 100 - cluster.world.nowMs);
+  standby.node.pause();
+  await cluster.pass(800);
+  cluster.kill(old);
+  standby.node.resume();
+  expect(await add(cluster, partner)).toBe(1);
+});
+
 test('rolling back the replica with valid credentials leaves the old one working', async () => {
   const cluster = new ClusterWorld();
   const old = await one(cluster);
