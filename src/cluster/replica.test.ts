@@ -210,6 +210,17 @@ cases<[Start, Partial<Verdict>, isReady: boolean, requests: number]>(
   },
 );
 
+test('a client that becomes ready during a recovery can go on after it', async (rig) => {
+  const start = { record: { members }, respond: () => verdict };
+  const { search, replica, history } = await starting(rig, start);
+  await search(100);
+  rig.store({ clusterId: 8, epoch: 3, restores: 1, recoveries: 1 });
+  const recovered = await rig.records.read();
+  replica.serve();
+  expect(history.current).toMatchObject({ clusterId: 7 });
+  expect(history.advance(recovered!)).toBe(true);
+});
+
 test('a client that cannot join rests, and ends after a restore', async (rig) => {
   const respond = (request: RolesRequest) => ({
     ...verdict,

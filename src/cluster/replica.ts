@@ -20,7 +20,7 @@ import { missingBucketError } from './bucket-check.ts';
 import { type ClaimHost, foundEmptyCluster, prepareBootstrap, prepareRestore } from './claim.ts';
 import type { LocalState, Marker } from './directory.ts';
 import { Finder } from './finder.ts';
-import { restoredError } from './history.ts';
+import { type History, restoredError } from './history.ts';
 import { Manager } from './manager.ts';
 import type { MemberOrigin } from './member-bucket.ts';
 import type { MemberControl } from './member-control.ts';
@@ -64,7 +64,8 @@ export class ClusterReplica {
   #isReady = false;
   #hasBootstrapRequest = false;
   /** The Raft cluster that this replica was last in touch with. */
-  #clusterId = 0;
+  /** The cluster in use, with its record if known. The latest record may name its successor already. */
+  #used: History = { clusterId: 0 };
   /** The directory's contents at the last attempt to start; reset once its member is running. */
   #unopened = noDirectory;
   /** The latest member. */
@@ -102,10 +103,9 @@ export class ClusterReplica {
    * replica, because it would rewind the state.
    */
   serve(): void {
-    const { history, records } = this.#init;
-    const clusterId = this.#clusterId;
     this.#finder.isProven = true;
-    history.advance(records?.latest?.clusterId === clusterId ? records.latest : { clusterId });
+    this.#use(this.#used.clusterId);
+    this.#init.history.advance(this.#used);
   }
 
   /**
@@ -338,7 +338,7 @@ export class ClusterReplica {
     const storeId = record?.storeId;
     const { directory, settings, onConnection } = this.#init;
     const { admittedAs: name, pending, clusterId } = verdict;
-    this.#clusterId = clusterId;
+    this.#use(clusterId, record);
     await directory?.clearBootstrapRequest();
     this.#isReady ||= settings.isClient
       ? verdict.lacksBackup !== true
@@ -437,13 +437,16 @@ export class ClusterReplica {
       owesSnapshot: this.#admission.takeOverdue(),
       mayTakeOver: () => !this.#admission.hasMoved,
       probationEndsMs: this.#startedMs + settings.probationMs,
-      onRecord: (record) => this.#follower.continuesWith(record),
+      onRecord: (record) => {
+        this.#used = record;
+        this.#follower.continuesWith(record);
+      },
       ...origin,
     });
     const { member: control, bucket } = manager;
     this.#notices.reset();
     this.#unopened = noDirectory;
-    this.#clusterId = control.clusterId;
+    this.#use(control.clusterId);
     this.#running = control;
     // Keep the client connection's addresses current: the application uses it until the member
     // catches up.
@@ -455,6 +458,12 @@ export class ClusterReplica {
       await directory.mark({ storeId: bucket?.keeper.storeId, isObsolete: true });
     });
     return { member, manager };
+  }
+
+  #use(clusterId: number, record = this.#init.records?.latest): void {
+    this.#used = [record, this.#used].find((each) => each?.clusterId === clusterId) ?? {
+      clusterId,
+    };
   }
 
   #wait(reason: string): undefined {
