@@ -272,6 +272,7 @@ test('the pair stays recorded while the standby that is due to vote is stalled',
   await cluster.pass(endsMs - 100 - cluster.world.nowMs);
   standby.node.pause();
   await cluster.pass(800);
+  expect(cluster.record!.pair).toHaveLength(2);
   cluster.kill(old);
   standby.node.resume();
   expect(await add(cluster, partner)).toBe(1);
