@@ -63,7 +63,6 @@ export class ClusterReplica {
   readonly #closed = new CancelController();
   #isReady = false;
   #hasBootstrapRequest = false;
-  /** The Raft cluster that this replica was last in touch with. */
   /** The cluster in use, with its record if known. The latest record may name its successor already. */
   #used: History = { clusterId: 0 };
   /** The directory's contents at the last attempt to start; reset once its member is running. */
