@@ -249,7 +249,9 @@ export function unreadiness(view: RoleView, sinceMs: number): string | undefined
     if (isFailed ? expectsMember(view) : requestedMs < sinceMs)
       return `the voter ${name} is not responding`;
   }
-  if (!isSame(targetVoters(view), voters) || !view.isSettled) return changing;
+  // The voters wait for the claim, which is confirmed only once its holder is ready.
+  const isProvisional = record === undefined && view.storeId !== undefined;
+  if (!(isProvisional || isSame(targetVoters(view), voters)) || !view.isSettled) return changing;
   if (voters.length < limits.voters && members.some(({ state }) => state === 'starting'))
     return 'a future voter is catching up';
   if (voters.length === 2 && bucket !== 'none' && !isNamed(view))

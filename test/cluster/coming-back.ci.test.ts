@@ -1,5 +1,6 @@
 /** By default, the store never waits for an operator while the record names whoever has every write. */
 import { describe, expect, test } from 'vitest';
+import type { Manager } from '../../src/cluster/manager.ts';
 import { recordKey } from '../../src/cluster/record.ts';
 import { SYSTEM_GROUP } from '../../src/engine/ids.ts';
 import { ClusterWorld, type Replica } from './cluster-world.ts';
@@ -277,6 +278,28 @@ test('the pair stays recorded while the standby that is due to vote is stalled',
   standby.node.resume();
   expect(await add(cluster, partner)).toBe(1);
 });
+
+test.each(['manual', 'auto'] as const)(
+  'with recover: %s, a member that died while sealing resumes beside its returning standbys',
+  async (recover) => {
+    const cluster = new ClusterWorld();
+    const last = await one(cluster, { cluster: { recover, voters: 1 } });
+    const standbys = await cluster.scaleUp(2, last.options);
+    await add(cluster, last);
+    for (const standby of standbys) cluster.kill(standby);
+    const { stopped } = (last.member!.manager as Manager).member;
+    void cluster.stop(last);
+    await cluster.until(() => stopped.aborted);
+    cluster.kill(last);
+    const options = { cluster: { recover } };
+    const back = standbys.map((each) => cluster.start(options, each));
+    await cluster.pass(1_000);
+    expect(cluster.record!.state).toBe('running');
+    back.push(cluster.start(options, last));
+    await cluster.run(Promise.all(back.map(({ opened }) => opened)));
+    expect([await add(cluster, back[0]!), cluster.record!.restores]).toEqual([2, 0]);
+  },
+);
 
 test('rolling back the replica with valid credentials leaves the old one working', async () => {
   const cluster = new ClusterWorld();
