@@ -55,6 +55,8 @@ export interface StoreHost {
 }
 
 const noBatch = new Uint8Array(0);
+/** The router reads these fields, which must not come from the host's additions to `Object.prototype`. */
+const noOptions: CallOptions = { caller: undefined, signal: undefined, timeoutMs: undefined };
 /** The maximum interval between ticks if all timers are distant, such as retention timers. */
 const distantTickMs = 60_000;
 const retryMs = 250;
@@ -129,7 +131,7 @@ export class StoreService {
   async resume(nowMs: number): Promise<void> {
     const space = this.#host.space();
     const command = { type: 'store', action: 'resume', nowMs, space, batch: noBatch } as const;
-    await this.#host.propose(command, {});
+    await this.#host.propose(command, noOptions);
   }
 
   leadershipChanged(): void {
@@ -325,7 +327,7 @@ export class StoreService {
   async #logTick(): Promise<void> {
     this.#tick = 'running';
     try {
-      await this.#propose('tick', {});
+      await this.#propose('tick', noOptions);
     } catch (err) {
       this.#host.logger.debug({ err }, 'could not log cluster time; retrying');
       await sleep(this.#host.clock, retryMs);
