@@ -38,7 +38,7 @@ import { copyOf } from './steps.ts';
 import { requireClaim } from './work.ts';
 import { openStep } from './workflow-steps.ts';
 
-const feature = 'release-0.4';
+const feature = 'workflows';
 const since = 'release-0.5';
 /** Each can cost a page of the journal, and the cancellation of a child. */
 export const losersPerCall = 64;

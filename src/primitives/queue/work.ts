@@ -243,7 +243,7 @@ export const extendClaim = rule({
   since: 'release-0.5',
   args: is.object({ queue: is.name, claim: claimRefShape, durationMs: is.duration }),
   run(view, { queue, claim: ref, durationMs }): null {
-    const layout = openNativeQueue(view, 'write', queue, 'release-0.4');
+    const layout = openNativeQueue(view, 'write', queue, 'workflows');
     const item = requireClaim(layout, ref);
     const claim = item.claim!;
     layout.touch(item);
