@@ -10,9 +10,12 @@ import { getKey } from '../../primitives/keys.ts';
 import { openSession, releaseLock } from '../../primitives/lock.ts';
 import { sizeOf } from '../../primitives/native/entry-budget.ts';
 import { awaitItems, stopAwaiting } from '../../primitives/queue/awaiting.ts';
+import { decideRace, markReruns, recordPatch } from '../../primitives/queue/branch-rules.ts';
 import { subscribeHook } from '../../primitives/queue/hooks.ts';
 import { claimStatus } from '../../primitives/queue/inspect.ts';
+import { readJournal } from '../../primitives/queue/journal-reads.ts';
 import { configureQueue } from '../../primitives/queue/manage.ts';
+import { completeRun, continueRun } from '../../primitives/queue/run-endings.ts';
 import {
   readSteps,
   recordResult,
@@ -20,6 +23,7 @@ import {
   resumeItem,
   suspendItem,
 } from '../../primitives/queue/steps.ts';
+import { reportStopping } from '../../primitives/queue/wind-down.ts';
 import {
   claimItems,
   completeItem,
@@ -32,6 +36,7 @@ import {
   checkWorkflows,
   failStep,
   invokeChild,
+  postponeStep,
   startStep,
   stopStep,
 } from '../../primitives/queue/workflow-steps.ts';
@@ -78,7 +83,8 @@ const essentialRules: ReadonlySet<unknown> = new Set<unknown>([
   ...[lastOffset, awaitItems, stopAwaiting, subscribeHook],
   ...[claimItems, claimStatus, completeItem, extendClaim, failItem, releaseItem],
   ...[readSteps, recordStep, recordResult, suspendItem, resumeItem],
-  ...[startStep, failStep, stopStep, invokeChild],
+  ...[startStep, failStep, postponeStep, stopStep, invokeChild],
+  ...[decideRace, recordPatch, markReruns, completeRun, continueRun, reportStopping],
   // Pushes that were already accepted depend on these two operations.
   ...[configureQueue, checkWorkflows],
 ]);
@@ -255,6 +261,8 @@ function isEssential(rule: Sized['rule'], args: unknown): boolean {
   // Without a `progress` field, this is the worker renewing its claim. A handler's `progress()`
   // always sets the field, even to undefined.
   if (rule === reportProgress) return !Object.hasOwn(args as object, 'progress');
+  // Only the worker that resumes a run passes its claim's token.
+  if (rule === readJournal) return Object.hasOwn(args as object, 'token');
   if (rule.name !== 'write') return false;
   // Commits an operation whose values are counted already, or records the end of a `once` or a scheduled run.
   return (
