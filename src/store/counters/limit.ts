@@ -66,42 +66,37 @@ export function limit(
 }
 
 const timeMsOf = (date: Date): number => date?.getTime?.() ?? Number.NaN;
+const msUntil = ({ clock }: Core, atMs: number): number =>
+  wireDuration(Math.max(0, atMs - clock.wallMs()));
 
-async function takeUntil(core: Core, key: string, options: QuotaOptions): Promise<LimitAnswer> {
+/** Not async: with its frame, a pending call would use more heap than `pendingBytesMax` counts for it. */
+function takeUntil(core: Core, key: string, options: QuotaOptions): Promise<LimitAnswer> {
   const { points, cost = 1 } = options;
   const resetAtMs = timeMsOf(options.resetAt);
   if (!(points >= 0) || !Number.isSafeInteger(resetAtMs) || !Number.isFinite(cost)) {
     const text = `a rate limit needs points ≥ 0, a valid Date as resetAt and a finite cost, not ${points}, ${options.resetAt} and ${cost}`;
     throw new QuorateError('out-of-range', text);
   }
-  const leftMs = (): number => wireDuration(Math.max(0, resetAtMs - core.clock.wallMs()));
   const args = [
     limitKey(key),
     Math.min(points, Number.MAX_VALUE),
     resetAtMs,
-    leftMs(),
+    msUntil(core, resetAtMs),
     cost,
   ] as const;
-  const [allowed, used] = await core.executor
-    .runFor('value', takeQuota, args, options)
-    .catch((error: unknown) => {
-      if (!hasCode(error, 'native-store-required')) throw error;
-      // Until every member is upgraded, the store matches the window by the time that is left.
-      return core.executor.runFor(
-        'value',
-        takeLimit,
-        [args[0], args[1], leftMs() || 1, cost],
-        options,
-      );
-    });
-  const remaining = Math.max(0, points - used);
-  return {
+  const answer = ({ 0: allowed, 1: used }: { 0: boolean; 1: number }): LimitAnswer => ({
     allowed,
     used,
-    remaining,
+    remaining: Math.max(0, points - used),
     resetAt: new Date(resetAtMs),
-    retryAfterMs: allowed ? 0 : leftMs(),
-  };
+    retryAfterMs: allowed ? 0 : msUntil(core, resetAtMs),
+  });
+  return core.executor.runFor('value', takeQuota, args, options).then(answer, (error: unknown) => {
+    if (!hasCode(error, 'native-store-required')) throw error;
+    // Until every member is upgraded, the store matches the window by the time that is left.
+    const byLength = [args[0], args[1], msUntil(core, resetAtMs) || 1, cost] as const;
+    return core.executor.runFor('value', takeLimit, byLength, options).then(answer);
+  });
 }
 
 function take(core: Core, key: string, options: LimitOptions): Promise<LimitAnswer> {

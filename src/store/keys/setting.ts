@@ -20,7 +20,14 @@ import {
   writeOptionNames,
 } from '../runtime/options.ts';
 import { changesOf } from './changes.ts';
-import { decoded, encodeValue, type Format, type FormatLike, formatOf } from './formats.ts';
+import {
+  decoded,
+  encodeValue,
+  type Format,
+  type FormatLike,
+  formatOf,
+  whenEncoded,
+} from './formats.ts';
 
 /** Options of `setting()`. */
 export interface SettingOptions<Value> extends CallOptions {
@@ -78,17 +85,17 @@ export class Setting<Value, Given = Value> {
 
   /** Sets the value for all instances. The local `value` is updated before the promise resolves. */
   set(value: Given, options: WriteOptions = {}): Promise<void> {
-    return this.#core.pendingBytes.guard('value', () => this.#set(value, options));
+    return this.#core.pendingBytes.guard('value', () => {
+      checkOptions(options, writeOptionNames, this.#core.isStrict);
+      return whenEncoded(encodeValue(this.#format, value), (bytes) => this.#write(bytes, options));
+    });
   }
 
-  async #set(value: Given, options: WriteOptions): Promise<void> {
-    checkOptions(options, writeOptionNames, this.#core.isStrict);
-    const encoded = encodeValue(this.#format, value);
-    // Without a needless `await`, a burst is counted before its next value is encoded.
-    const bytes = ArrayBuffer.isView(encoded) ? encoded : await encoded;
+  #write(bytes: Uint8Array, options: WriteOptions): Promise<void> {
     const args = { changes: { puts: [fromText(this.#key)] }, holding: fenceOf(options.holding) };
-    const { revision } = await this.#core.executor.run(write, args, options, [bytes]);
-    await this.#take(bytes, revision);
+    return this.#core.executor
+      .runFor('revision', write, args, options, [bytes])
+      .then((revision) => this.#take(bytes, revision));
   }
 
   /** Calls `listener` with each new value. Returns a function that unsubscribes. */

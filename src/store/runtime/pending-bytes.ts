@@ -46,8 +46,8 @@ import { type Allowance, Hold, headroomBytes } from './held-bytes.ts';
 /** The fixed cost of a call, and of each write in it. A queue item counts as two writes. */
 export const callBytes = 1_024;
 export const writeBytes = 320;
-/** The fixed cost of an operation, which makes several calls or waits. */
-export const operationBytes = 6 * callBytes;
+/** The fixed cost of an operation, which makes several calls or waits. A lock uses 5.5 KiB of heap. */
+export const operationBytes = 7 * callBytes;
 
 type Operation = 'lock' | 'once' | 'result' | 'transaction' | 'compareAndSet';
 /** `values` are those that transactions and `compareAndSet` hold before they commit. */
