@@ -284,7 +284,7 @@ export class Keyspace<Value, Given = Value> {
     const range = this.#ranges.range(options);
     let { key, rangeEnd } = range;
     const pager = new Pager(listedAtOnce);
-    const { keyDeliveries, clock } = this.#core;
+    const { keyListings, clock } = this.#core;
     const order = reverse ? ({ sortOrder: 'descend' } as const) : {};
     for (let left = limit; left > 0; ) {
       const page = await pager.read(left, (count) =>
@@ -297,12 +297,12 @@ export class Keyspace<Value, Given = Value> {
       for (const found of page.kvs) {
         if (!this.#ranges.isShown(found.key, range)) continue;
         left--;
-        const turn = keyDeliveries.take(deliveryUs(found.key.length + found.value.length));
+        const turn = keyListings.take(deliveryUs(found.key.length + found.value.length));
         if (turn !== undefined) await turn;
         // Only a snapshot is timed, because writers would outrun a watch that is slow to decode.
         const startMs = clock.monotonicMs();
         const entry = await this.#entry(found);
-        keyDeliveries.spendSince(startMs);
+        keyListings.spendSince(startMs);
         yield entry;
       }
       const last = page.kvs.at(-1);

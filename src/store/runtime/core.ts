@@ -37,8 +37,10 @@ export class Core {
   readonly sessions: SessionKeeper;
   readonly pendingBytes: PendingBytes;
   readonly topicPacing: TopicPacing;
-  /** For watches and listings. Separate, so that their large values hold up no subscriber. */
+  /** For watches. Separate, so that their large values hold up no subscriber. */
   readonly keyDeliveries: Lane;
+  /** Separate, because a watch would get one change for each value that is slow to decode. */
+  readonly keyListings: Lane;
   readonly executor: Executor;
   readonly tasks: TaskTracker;
   readonly lockWatches: LockWatches;
@@ -79,10 +81,12 @@ export class Core {
     this.pendingBytes = new PendingBytes(backend.clock, pendingBytesMax);
     this.topicPacing = new TopicPacing(backend.clock);
     this.keyDeliveries = new Lane(backend.clock);
+    this.keyListings = new Lane(backend.clock);
     this.executor = new Executor(this.client, this.sessions, this.pendingBytes);
     this.tasks = new TaskTracker(this.client);
     this.tasks.ending.subscribe(() => this.topicPacing.flush());
     this.tasks.ending.subscribe(() => this.keyDeliveries.flush());
+    this.tasks.ending.subscribe(() => this.keyListings.flush());
     this.lockWatches = new LockWatches(this.client);
     this.itemIds = new ItemIds(backend);
     this.retryTurns = new RetryTurns(backend.clock);

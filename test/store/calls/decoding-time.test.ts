@@ -33,7 +33,7 @@ async function slow() {
     },
   });
   await Promise.all(values.map((at) => keys.put(key(at), at)));
-  return { keys, seen };
+  return { store, keys, seen };
 }
 
 it('entries() decodes for a bounded time per turn', async () => {
@@ -54,4 +54,16 @@ it('the branches of a transaction do not interleave while they reread a slow val
     await Promise.all(values.map(increment));
   });
   expect(await keys.get(key(0))).toBe(values.length);
+});
+
+it('a slow listing does not hold up a watch', async () => {
+  const { store, keys, seen } = await slow();
+  const changes = store.watch({ prefix: 'w' });
+  await Promise.all(numbers(200).map((at) => store.put(`w${at}`, '')));
+  const entries = keys.entries();
+  await entries.next();
+  const listing = Promise.all(values.map(() => entries.next()));
+  for (const _ of numbers(200)) await changes.next();
+  expect(seen.total).toBeLessThan(values.length / 2);
+  await listing;
 });
