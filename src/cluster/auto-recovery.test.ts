@@ -84,6 +84,13 @@ test('a failed read restarts the watch', async (rig) => {
   );
 });
 
+test('a slow read restarts the watch, with a warning', async (rig) => {
+  await watching(rig);
+  rig.on('', () => rig.elapsedMs === 500 && rig.pass(3_000));
+  expect([await stateAfter(rig, 6_499), await stateAfter(rig, 1)]).toEqual(['running', 'sealed']);
+  rig.expectLog("warn: the cluster's lease went unread for 3500 ms", 'error: ');
+});
+
 cases<[(rig: Rig, target: string) => boolean, hasOwnQuorum?: boolean]>(
   'nothing is revoked if at the last moment %s',
   {
