@@ -111,7 +111,7 @@ function fitsOnlyWindow(record: unknown, call: Call, cost: number): record is St
 const quotaKey = (key: ByteString): ByteString => `${key}%!q`;
 const quotasMax = 8;
 /** A quota outlasts its end by this much, so that a caller whose clock is behind gets no new one. */
-const skewMs = 60_000;
+export const skewMs = 60_000;
 
 /**
  * Takes points from the quota that ends at the caller's `resetAtMs`. That time only identifies the
@@ -134,7 +134,7 @@ export const takeQuota = rule({
     view.requireSpace();
     const others = windows.filter((each) => each !== known).sort((a, b) => b.endsMs - a.endsMs);
     if ((others[quotasMax - 1]?.endsMs ?? 0) > nowMs + skewMs) {
-      const text = `a rate limit already has ${quotasMax} open windows: pass the same resetAt in every call of a window`;
+      const text = `a rate limit already has ${quotasMax} open windows: pass the same resetAt in every call of a window, and call resetLimit() for this key`;
       throw new QuorateError('out-of-range', text);
     }
     const endsMs = Math.max(known?.endsMs ?? 0, nowMs + leftMs + skewMs);

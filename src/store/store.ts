@@ -260,6 +260,9 @@ export class Store extends Keyspace<string> {
    * if (!allowed) console.log(`try again in ${retryAfterMs} ms`);
    * ```
    */
+  limit(key: string, options: LimitOptions | QuotaOptions): Promise<LimitAnswer>;
+  /** Takes points from a window of a fixed length. */
+  limit(key: string, options: LimitOptions): Promise<LimitAnswer>;
   limit(key: string, options: LimitOptions | QuotaOptions): Promise<LimitAnswer> {
     return limit(this.#core, key, options);
   }

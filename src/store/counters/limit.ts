@@ -1,7 +1,7 @@
 /** Rate limits that apply to all instances together. */
 import { QuorateError } from '../../base/errors.ts';
 import { checkOptions, type NamesOf } from '../../base/known-options.ts';
-import { resetLimit, takeLimit, takeQuota } from '../../primitives/limit.ts';
+import { resetLimit, skewMs, takeLimit, takeQuota } from '../../primitives/limit.ts';
 import { limitPrefix } from '../../primitives/record-keys.ts';
 import { wireDuration } from '../check-number.ts';
 import { wireName } from '../key-layout.ts';
@@ -23,15 +23,17 @@ export interface LimitOptions extends CallOptions {
 export interface QuotaOptions extends Omit<LimitOptions, 'perMs'> {
   /** When the window ends. Calls with the same key and `resetAt` share their points. */
   readonly resetAt: Date;
+  /** Leave this out, which is the default: beside `perMs`, `resetAt` is an unknown option. */
+  readonly perMs?: undefined;
 }
 
-const limitOptionNames: NamesOf<LimitOptions & QuotaOptions> = {
+const limitOptionNames: NamesOf<LimitOptions> = {
   ...callOptionNames,
   points: 'number',
   perMs: 'number',
   cost: 'number',
-  resetAt: true,
 };
+const quotaOptionNames = { ...limitOptionNames, resetAt: true };
 
 /** The result of `limit()`. */
 export interface LimitAnswer {
@@ -56,12 +58,12 @@ export function limit(
   options: LimitOptions | QuotaOptions,
 ): Promise<LimitAnswer> {
   return core.pendingBytes.guard('plain', () => {
-    checkOptions(options, limitOptionNames, core.isStrict);
-    const { resetAt, perMs } = options as Partial<LimitOptions & QuotaOptions>;
-    // Earlier releases ignored `resetAt`, so beside `perMs`, only a date counts.
-    return resetAt !== undefined && (perMs === undefined || !Number.isNaN(timeMsOf(resetAt)))
-      ? takeUntil(core, key, options as QuotaOptions)
-      : take(core, key, options as LimitOptions);
+    // Earlier releases ignored `resetAt` beside `perMs`, so there it remains an unknown option.
+    const hasLength = options?.perMs !== undefined;
+    checkOptions(options, hasLength ? limitOptionNames : quotaOptionNames, core.isStrict);
+    return hasLength || (options as QuotaOptions).resetAt === undefined
+      ? take(core, key, options as LimitOptions)
+      : takeUntil(core, key, options as QuotaOptions);
   });
 }
 
@@ -75,6 +77,11 @@ function takeUntil(core: Core, key: string, options: QuotaOptions): Promise<Limi
   const resetAtMs = timeMsOf(options.resetAt);
   if (!(points >= 0) || !Number.isSafeInteger(resetAtMs) || !Number.isFinite(cost)) {
     const text = `a rate limit needs points ≥ 0, a valid Date as resetAt and a finite cost, not ${points}, ${options.resetAt} and ${cost}`;
+    throw new QuorateError('out-of-range', text);
+  }
+  // The store has forgotten such a window, and would grant its points again.
+  if (resetAtMs + skewMs <= core.clock.wallMs()) {
+    const text = `resetAt is ${new Date(resetAtMs).toISOString()}, which has passed: use the end of the current window`;
     throw new QuorateError('out-of-range', text);
   }
   const args = [

@@ -1,5 +1,6 @@
 /** Rate limits whose window ends at a given time. */
-import { describe, expect, it } from 'vitest';
+import { describe, expect, expectTypeOf, it } from 'vitest';
+import type { LimitOptions, Store } from '../../../src/store.ts';
 import { numbers, rejects, rig } from '../support/rig.ts';
 import { modes } from '../support/virtual-cluster.ts';
 
@@ -34,6 +35,7 @@ describe.each(modes)('in %s mode', (mode) => {
     await t.pass(60_000);
     expect(await t.take(1_000)).toMatchObject({ allowed: false, retryAfterMs: 0 });
     await t.pass(2_000);
+    await rejects(t.take(1_000), 'out-of-range', 'has passed');
     expect(t.records()).toEqual([]);
   });
 
@@ -68,6 +70,19 @@ it.each([new Date(Number.NaN), 5, '2030-01-01', null])(
     await rejects(quotas('native').take(0, { resetAt }), 'out-of-range', 'valid Date');
   },
 );
+
+it('ignores resetAt beside perMs, and keeps the types of release 0.4', async () => {
+  const t = quotas('native');
+  const perMs = 1_000;
+  expect([await t.used(5_000, { perMs }), await t.used(5_001, { perMs })]).toEqual([1, 2]);
+  await t.pass(perMs);
+  expect(await t.used(5_000, { perMs })).toBe(1);
+
+  expectTypeOf<Parameters<Store['limit']>[1]>().toEqualTypeOf<LimitOptions>();
+  const inferred: Store['limit'] = (key, options) => t.store.limit(key + options.perMs, options);
+  const declared: Store['limit'] = (key: string, options: LimitOptions) => inferred(key, options);
+  expect(await declared('other', { points: 1, perMs })).toMatchObject({ used: 1 });
+});
 
 it('limits by the time that is left until every member is upgraded', async () => {
   const t = quotas('native');
