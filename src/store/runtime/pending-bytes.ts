@@ -59,6 +59,8 @@ type Use = Operation | 'call' | 'values';
  * the work that they wait for.
  */
 const guaranteedShare = 1 / 4;
+/** The smallest share for `values`. A few nested transactions of the largest size fit in it. */
+const valuesBytesMin = 32 * 2 ** 20;
 
 /**
  * When this many calls are counted as still encoding their values, schedule a reset of that count.
@@ -195,7 +197,8 @@ export class PendingBytes {
 
   /** By how much these further bytes would exceed both the allowance and the guaranteed share. */
   #excessBytes(use: Use, bytes: number): number {
-    return bytes + Math.min(this.#total - this.#max, this.#used[use] - guaranteedShare * this.#max);
+    const share = Math.max(guaranteedShare * this.#max, use === 'values' ? valuesBytesMin : 0);
+    return bytes + Math.min(this.#total - this.#max, this.#used[use] - share);
   }
 
   /** A single call or operation may exceed the limit, or it could never be made. */

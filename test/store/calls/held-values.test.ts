@@ -10,7 +10,7 @@ const formats = [
   ['a synchronous', bytes],
   ['an asynchronous', asyncBytes],
 ] as const;
-/** How many of these values fit under the limit: in waiting callbacks, and in total. */
+/** How many of these values fit under a low limit: in waiting callbacks, and in total. */
 const [waitingMax, heldMax] = [32, 48];
 const overloaded = 'store-overloaded';
 
@@ -22,7 +22,7 @@ const codeOf = (call: Promise<unknown>): Promise<string> =>
     (error) => error.code ?? error.message,
   );
 
-function setUp(format = bytes, pendingBytesMax = 2 ** 25) {
+function setUp(format = bytes, pendingBytesMax = 2 ** 23) {
   const store = memoryStore({ pendingBytesMax });
   onTestFinished(() => store.close());
   const keys = store.keyspace('k/', format);
@@ -75,7 +75,7 @@ describe.each(formats)('with %s format', (_, format) => {
       void codeOf(keys.compareAndSet('key', { expected: mebibyte, value: mebibyte }));
       await nextTurn();
     }
-    expect(read.mock.calls.length).toBe(heldMax / 2);
+    expect(read.mock.calls.length).toBe(heldMax / 2 + 1);
   });
 
   it('counts pushes and messages, but only the last write to a key', async () => {
