@@ -8,7 +8,7 @@ import { plantedBugs } from './catalogue.ts';
 const program = fileURLToPath(new URL('../../dist/test/planted-bugs/main.js', import.meta.url));
 
 describe('bugs injected into the built code', () => {
-  // Finding all bugs takes six minutes while other tests run, too close to the default timeout.
+  // If this gets slow, set `firstSeed` anew for the bugs that need several seeds in the table.
   it('are all caught by the simulator', { timeout: 1_200_000 }, () => {
     expect(existsSync(program)).toBe(true);
     const { stdout, status } = spawnSync(process.execPath, [program], { encoding: 'utf8' });

@@ -74,7 +74,7 @@ const others: readonly PlantedBug[] = [
   {
     name: 'commit an entry of an old term',
     plants: [{ module: 'raft/leader-log', find: ' || log.term(index) !== core.term', replace: '' }],
-    firstSeed: 9,
+    firstSeed: 10,
     seedsMax: 60,
     faults: elections,
   },

@@ -51,12 +51,12 @@ export const clusterBugs: readonly PlantedBug[] = [
     find: 'if (nowMs >= this.#share.untilMs)',
     replace: 'if (this.#share.untilMs === 0)',
   }),
-  recoveryBug('count the lease five times as long as the record says', 3, {
+  recoveryBug('count the lease five times as long as the record says', 27, {
     module: 'cluster/lease-holder',
     find: 'const untilMs = sentMs + terms.durationMs',
     replace: 'const untilMs = sentMs + 5 * terms.durationMs',
   }),
-  recoveryBug('grant locks while the earlier sessions may be alive', 7, {
+  recoveryBug('grant locks while the earlier sessions may be alive', 28, {
     module: 'cluster/lease-holder',
     find: 'const isHeld = renewal.record.sessionHoldMs !== undefined;',
     replace: 'const isHeld = false;',
@@ -66,7 +66,7 @@ export const clusterBugs: readonly PlantedBug[] = [
     find: 'await withTimeout(clock, limits, (signal) => archiver.flush(signal, false));',
     replace: 'archiver.flush(stopped, false).catch(() => {});',
   }),
-  recoveryBug('flush without reporting lost writes', 1, {
+  recoveryBug('flush without reporting lost writes', 22, {
     module: 'store/runtime/unflushed-writes',
     find: 'return lost > after;',
     replace: 'return false;',
