@@ -53,7 +53,11 @@ it.each(examples)(
     // Inside the checkout, `quorate` resolves to this build.
     mkdirSync(join(root, '.cache'), { recursive: true });
     const folder = mkdtempSync(join(root, '.cache', 'guide-'));
-    const env = { STORE_SECRET: 'a secret for the examples' };
+    const { NODE_COMPILE_CACHE } = process.env;
+    const env = {
+      STORE_SECRET: 'a secret for the examples',
+      ...(NODE_COMPILE_CACHE && { NODE_COMPILE_CACHE }),
+    };
     const processes = new RuntimeProcesses(
       { command: process.execPath, args: v8Flags, env },
       folder,

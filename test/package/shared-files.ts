@@ -1,7 +1,10 @@
 /** Tarballs and runtimes that several test files need, prepared once per test run. */
 import { createHash } from 'node:crypto';
-import { existsSync, mkdtempSync, renameSync } from 'node:fs';
-import { join } from 'node:path';
+import { existsSync, mkdtempSync, readdirSync, renameSync, rmSync } from 'node:fs';
+import { basename, dirname, join } from 'node:path';
+
+/** A killed test file leaves its unfinished directory behind, so the wait for it is limited. */
+const waitMsMax = 180_000;
 
 /**
  * Returns a directory that `fill` has filled. Treat it as read-only.
@@ -14,14 +17,26 @@ export function sharedDirectory(
 ): string {
   const parent = process.env.QUORATE_TEST_SHARED ?? fallback;
   const directory = join(parent, createHash('sha256').update(name).digest('hex').slice(0, 16));
+  waitWhileFilling(directory);
   if (existsSync(directory)) return directory;
   const unfinished = mkdtempSync(`${directory}-`);
-  fill(unfinished);
   try {
+    fill(unfinished);
     renameSync(unfinished, directory);
   } catch (error) {
     // Another test file may have finished first.
     if (!existsSync(directory)) throw error;
+  } finally {
+    rmSync(unfinished, { recursive: true, force: true });
   }
   return directory;
+}
+
+/** Test files that start together would otherwise each do the same work. */
+function waitWhileFilling(directory: string): void {
+  const isFilling = () =>
+    readdirSync(dirname(directory)).some((name) => name.startsWith(`${basename(directory)}-`));
+  const untilMs = performance.now() + waitMsMax;
+  while (!existsSync(directory) && isFilling() && performance.now() < untilMs)
+    Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, 250);
 }
