@@ -1,13 +1,14 @@
 /** Identical replicas in real processes, with a directory as their bucket. */
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { expect, onTestFailed, onTestFinished, test } from 'vitest';
+import { expect, type TestContext, test } from 'vitest';
 import { freePorts } from '../processes/ports.ts';
 import { until } from '../processes/waiting.ts';
 import { skipOnWindows } from '../processes/windows.ts';
-import { playLifecycle, Service } from './service.ts';
+import { sized } from '../soak/sized.ts';
+import { playLifecycle, playShortLifecycle, Service } from './service.ts';
 
-function newService(): Service {
+function newService({ onTestFailed, onTestFinished }: TestContext): Service {
   const service = new Service();
   onTestFailed(() => console.error(service.describe()));
   onTestFinished(() => service.close());
@@ -16,12 +17,14 @@ function newService(): Service {
 
 test('scaling, deploys and crashes of real processes cause no failed call and lose no write', async (context) => {
   skipOnWindows(context, 'signals');
-  await playLifecycle(newService());
+  const play = sized({ short: playShortLifecycle, full: playLifecycle });
+  await play(newService(context));
 });
 
-test('after all replicas crash and lose their disks, a new one waits for `quorate restore --bucket`', async (context) => {
+// These mostly wait for a replica's advice, or for the command's timeouts.
+test.concurrent('after all replicas crash and lose their disks, a new one waits for `quorate restore --bucket`', async (context) => {
   skipOnWindows(context, 'signals');
-  const service = newService();
+  const service = newService(context);
   const bucket = ['--bucket', join(service.folder, 'bucket')];
   const keyFile = join(service.folder, 'key');
   writeFileSync(keyFile, 'backup key\r\n');
@@ -50,9 +53,9 @@ test('after all replicas crash and lose their disks, a new one waits for `quorat
   expect((await service.quorate(restore)).output).toMatch(/^The backup is sealed and complete/);
 });
 
-test("`quorate restore --data` keeps every write in a killed replica's directory", async (context) => {
+test.concurrent("`quorate restore --data` keeps every write in a killed replica's directory", async (context) => {
   skipOnWindows(context, 'signals');
-  const service = newService();
+  const service = newService(context);
   const [killed] = await service.add(1);
   await service.progress();
   await killed!.end('SIGKILL');
@@ -66,9 +69,9 @@ test("`quorate restore --data` keeps every write in a killed replica's directory
   service.audit();
 });
 
-test('with DNS discovery and no bucket, a replica waits for `quorate bootstrap`', async (context) => {
+test.concurrent('with DNS discovery and no bucket, a replica waits for `quorate bootstrap`', async (context) => {
   skipOnWindows(context, 'signals');
-  const service = newService();
+  const service = newService(context);
   const [port] = await freePorts(1);
   const listen = `127.0.0.1:${port}`;
   service.options = { secret: 'shared', listen, cluster: { dns: '127.0.0.1' } };

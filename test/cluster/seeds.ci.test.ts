@@ -1,9 +1,10 @@
 /** Random deploys and faults in the simulator. */
 import { expect, test } from 'vitest';
+import { sized } from '../soak/sized.ts';
 import { runRandomDeploys } from './random-deploys.ts';
 import { runRandomRecoveries } from './random-recoveries.ts';
 
-const seeds = Array.from({ length: 15 }, (_, at) => at + 1);
+const seeds = Array.from({ length: sized({ short: 8, full: 15 }) }, (_, at) => at + 1);
 
 test.each(seeds)(
   'the cluster keeps its guarantees under random deploys and faults, seed %i',

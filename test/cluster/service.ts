@@ -111,6 +111,17 @@ export class Service {
   }
 }
 
+/** One each of a scale-up, a replacement, a crash among three and among two, and a cold start. */
+export async function playShortLifecycle(service: Service): Promise<void> {
+  await service.add(1);
+  await service.add(2);
+  for (const signal of ['SIGTERM', 'SIGKILL'] as const) {
+    await service.add(1);
+    await service.stop(service.running.slice(0, 1), signal);
+  }
+  await windDown(service);
+}
+
 /** Every kind of scaling and deploy. It ends with no replica running. */
 export async function playLifecycle(service: Service): Promise<void> {
   await service.add(1);
@@ -130,6 +141,10 @@ export async function playLifecycle(service: Service): Promise<void> {
     await service.add(1);
     await service.stop([killed], 'SIGKILL');
   }
+  await windDown(service);
+}
+
+async function windDown(service: Service): Promise<void> {
   // Scale down to one replica, and start a second. Once that is ready, the older one crashes.
   await service.add(1);
   await service.stop(service.running.slice(1));

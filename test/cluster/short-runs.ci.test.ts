@@ -1,6 +1,7 @@
 /** Retention for a store that runs for a moment at a time, as that of a scheduled job does. */
 import { expect, test } from 'vitest';
 import type { ClusterOptions } from '../../src/cluster/options.ts';
+import { sized } from '../soak/sized.ts';
 import { ClusterWorld } from './cluster-world.ts';
 
 const retentionMs = 60_000;
@@ -39,7 +40,7 @@ const keysOf = ({ bucket }: ClusterWorld) => [...bucket.memory.objects.keys()];
 
 test.each([
   ['closes', 'a new directory'],
-  ['closes', 'its volume'],
+  ...sized<[string, string][]>({ short: [], full: [['closes', 'its volume']] }),
   ['crashes', 'its volume'],
 ])('the log expires, although each run %s before its snapshot, on %s', async (end, place) => {
   const cluster = slowWorld();

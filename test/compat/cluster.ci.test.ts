@@ -11,6 +11,7 @@ import { type Logger, silentLogger } from '../../src/ports/logger.ts';
 import { openStore, type Store } from '../../src/store.ts';
 import { freePorts } from '../processes/ports.ts';
 import { patienceMs, until } from '../processes/waiting.ts';
+import { sized } from '../soak/sized.ts';
 import { fixtures } from './fixtures.ts';
 import { releasedCheckout, releases } from './released.ts';
 import { StoreLoad } from './store-load.ts';
@@ -98,11 +99,8 @@ test.for(releases.slice(3))(
       return { store, run: load.run(store, name) };
     };
     const replicas = [await start(released), await start(released), await start(released)];
-    const steps = [
-      [0, 1],
-      [1, 0],
-      [0, 1, 2],
-    ].flatMap((places, phase) =>
+    const rolledBack = sized({ short: [0], full: [0, 1] });
+    const steps = [rolledBack, rolledBack.toReversed(), [0, 1, 2]].flatMap((places, phase) =>
       places.map((at) => [at, phase === 1 ? released : openStore] as const),
     );
     for (const [at, opener] of steps) {

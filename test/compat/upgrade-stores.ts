@@ -69,7 +69,7 @@ export async function upgradeStores(context: TestContext, release: Release, leng
   const clients = [await connect(released), await connect(current)];
   for (const store of [...stores, ...clients]) load.work(store);
   const loads = [...stores, ...clients].map((store, at) => load.run(store, `g${at}`));
-  const progress = () => Promise.all(loads.map((each) => each.more(3)));
+  const progress = () => Promise.all(loads.map((each) => each.more(length === 'long' ? 3 : 1)));
   const longKey = (step: number): string => `${'k'.repeat(50_000)}${step}`;
   const steps = rollout(release, released, length);
   for (const [step, [at, checkout]] of steps.entries()) {

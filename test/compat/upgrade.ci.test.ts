@@ -1,16 +1,19 @@
 /** Rolling upgrades from each release. upgrade.soak.test.ts has the long runs, with rollbacks. */
 import { test } from 'vitest';
-import { latestRelease, releases } from './released.ts';
+import { sized } from '../soak/sized.ts';
+import { latestRelease, type Release, releases } from './released.ts';
 import { upgradeEmbedded } from './upgrade-embedded.ts';
 import { upgradeServers } from './upgrade-servers.ts';
 import { mixWithFollowerCommit, replayStoreLog, upgradeStores } from './upgrade-stores.ts';
 
-test.for([releases[0], latestRelease])(
+const [oldest] = releases;
+
+test.for(sized<Release[]>({ short: [oldest], full: [oldest, latestRelease] }))(
   'embedded members of release %s upgrade, with a new version of their state machine',
   (release, context) => upgradeEmbedded(context, release, 'short'),
 );
 
-test.for([releases[0], latestRelease])(
+test.for(sized<Release[]>({ short: [latestRelease], full: [oldest, latestRelease] }))(
   'servers of release %s upgrade under load with their data intact',
   (release, context) => upgradeServers(context, release, 'short'),
 );

@@ -5,6 +5,7 @@ import { expect, onTestFinished, test } from 'vitest';
 import { untilFaultTolerant } from '../package/fault-tolerance.ts';
 import { Program } from '../processes/program.ts';
 import { until } from '../processes/waiting.ts';
+import { sized } from '../soak/sized.ts';
 import { browserPages } from './browser.ts';
 
 const pages = browserPages();
@@ -55,30 +56,33 @@ test('in the demo shop, an order completes and is charged once although the inst
   expect(existsSync(data)).toBe(false);
 });
 
-test('the demo shop loses no order when its instances are scaled down, redeployed, restarted and scaled up', async () => {
-  const { demo, data, page } = await openDemo();
-  const instances = page.getByRole('list', { name: 'Instances' });
-  const steps = [
-    ['Scale down', 'bc'],
-    ['Deploy', 'de'],
-    ['Stop and restart', 'fg'],
-    ['Scale up', 'fgh'],
-  ] as const;
-  for (const [at, [button, names]] of steps.entries()) {
-    await page.getByRole('button', { name: 'Buy coffee' }).click();
-    await page.getByRole('article').nth(at).waitFor();
-    await page.getByRole('button', { name: button }).click();
-    for (const name of names) await instances.getByText(`Instance ${name}: up`).waitFor();
-    await instances.getByRole('listitem').nth(names.length).waitFor({ state: 'detached' });
-  }
-  // The page is rebuilt from the restored store.
-  await page.reload();
-  for (const at of steps.keys()) {
-    const order = page.getByRole('article').nth(at);
-    await order.getByText('Shipped').first().waitFor();
-    await order.getByText('Charged once').waitFor();
-  }
-  const directories = readdirSync(data).filter((name) => !name.endsWith('.log'));
-  expect(directories.sort()).toEqual(['bucket', 'f', 'g', 'h']);
-  expect(demo.log).not.toMatch(/exited|did not stop|failed/);
-});
+// In CI, cluster/processes.ci.test.ts scales and redeploys real processes.
+if (sized({ short: false, full: true })) {
+  test('the demo shop loses no order when its instances are scaled down, redeployed, restarted and scaled up', async () => {
+    const { demo, data, page } = await openDemo();
+    const instances = page.getByRole('list', { name: 'Instances' });
+    const steps = [
+      ['Scale down', 'bc'],
+      ['Deploy', 'de'],
+      ['Stop and restart', 'fg'],
+      ['Scale up', 'fgh'],
+    ] as const;
+    for (const [at, [button, names]] of steps.entries()) {
+      await page.getByRole('button', { name: 'Buy coffee' }).click();
+      await page.getByRole('article').nth(at).waitFor();
+      await page.getByRole('button', { name: button }).click();
+      for (const name of names) await instances.getByText(`Instance ${name}: up`).waitFor();
+      await instances.getByRole('listitem').nth(names.length).waitFor({ state: 'detached' });
+    }
+    // The page is rebuilt from the restored store.
+    await page.reload();
+    for (const at of steps.keys()) {
+      const order = page.getByRole('article').nth(at);
+      await order.getByText('Shipped').first().waitFor();
+      await order.getByText('Charged once').waitFor();
+    }
+    const directories = readdirSync(data).filter((name) => !name.endsWith('.log'));
+    expect(directories.sort()).toEqual(['bucket', 'f', 'g', 'h']);
+    expect(demo.log).not.toMatch(/exited|did not stop|failed/);
+  });
+}

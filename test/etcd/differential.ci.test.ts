@@ -10,7 +10,7 @@ import { compareServers } from './differential/run.ts';
 import { EtcdProcess, hasEtcd } from './etcd-process.ts';
 import { type OwnServer, startServer } from './in-process-server.ts';
 
-const seeds = sized({ short: [1, 2], full: [1, 2, 3, 4] });
+const seeds = sized({ short: [1], full: [1, 2, 3, 4] });
 
 describe('requests to etcd and to Quorate', () => {
   let etcd: EtcdProcess;

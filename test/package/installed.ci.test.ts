@@ -15,6 +15,7 @@ import {
   runnable,
 } from '../docs/guide-examples.ts';
 import { until } from '../processes/waiting.ts';
+import { sized } from '../soak/sized.ts';
 import { untilFaultTolerant } from './fault-tolerance.ts';
 import { NewProject, runMsMax } from './new-project.ts';
 import { RuntimeProcesses, type Started } from './runtime-processes.ts';
@@ -23,10 +24,8 @@ import { RuntimeProcesses, type Started } from './runtime-processes.ts';
 const external = ['--external:lmdb', '--external:prom-client'];
 /** The oldest supported compiler, and the module settings to test. */
 const typescript = 'typescript@5.4.5';
-const settings = [
-  ['nodenext', 'nodenext'],
-  ['esnext', 'bundler'],
-] as const;
+const forNode = ['nodenext', 'nodenext'];
+const settings = sized({ short: [forNode], full: [forNode, ['esnext', 'bundler']] });
 
 /** Converts an example to CommonJS, where `await` needs an enclosing function. */
 function asCommonJs(code: string): string {
@@ -57,14 +56,17 @@ function installedFrom(sourceFor: (project: NewProject) => string): NewProject {
   return project;
 }
 
-describe('the package, when installed from a git address', () => {
-  installedFrom((project) => {
-    // npm clones three times. Unlike from GitHub, it would copy the whole history each time.
-    const clone = join(project.folder, 'quorate.git');
-    project.run('git', ['clone', '--quiet', '--bare', '--depth=1', `file://${root}`, clone]);
-    return `git+file://${clone}`;
+// npm installs every development dependency, builds and packs, which takes minutes.
+if (sized({ short: false, full: true })) {
+  describe('the package, when installed from a git address', () => {
+    installedFrom((project) => {
+      // npm clones three times. Unlike from GitHub, it would copy the whole history each time.
+      const clone = join(project.folder, 'quorate.git');
+      project.run('git', ['clone', '--quiet', '--bare', '--depth=1', `file://${root}`, clone]);
+      return `git+file://${clone}`;
+    });
   });
-});
+}
 
 describe('the package, when installed from a tarball', () => {
   const project = installedFrom((each) => each.tarball());

@@ -1,7 +1,7 @@
 /**
  * Tests on other Node versions: the oldest that package.json supports, the LTS lines and the
- * newest. Only the quick tests that depend on Node itself are run: those of src/platform, and those
- * that import its sockets and servers.
+ * newest. Only the quick tests that depend on Node itself are run: those of src/platform, and in the
+ * soak tier also those that import its sockets and servers.
  */
 import { execFile } from 'node:child_process';
 import { readFileSync } from 'node:fs';
@@ -22,10 +22,12 @@ const oldest = `${engines.node.replace('>=', '')}.0`;
 const versions = sized({ short: [oldest], full: [oldest, '22', '24', 'latest'] });
 
 const touchesNode = /^import .* from 'node:(dgram|http|https|http2|net|tls)';$/m;
+const scope = sized({ short: 'src/platform/', full: '' });
 const files = [...readProject(root, []).files]
   .filter(([path]) => /(?<!\.(ci|soak))\.test\.ts$/.test(path))
   .filter(([path, text]) => path.startsWith('src/platform/') || touchesNode.test(text))
-  .map(([path]) => path);
+  .map(([path]) => path)
+  .filter((path) => path.startsWith(scope));
 
 const project = new NewProject();
 afterAll(() => project.remove());

@@ -31,7 +31,8 @@ describe.each([
     runtime = install(project);
   });
 
-  it('passes the smoke test', () => smoke(project, runtime));
+  it('passes the smoke test', () =>
+    smoke(project, runtime, { servers: sized({ short: false, full: true }) }));
 
   it('enforces each TLS option, or rejects it as unsupported', async () => {
     const output = await new RuntimeProcesses(runtime, project.folder).run(
@@ -57,16 +58,22 @@ describe('under Jest without configuration', () => {
     .replace("Reflect.get(import.meta, 'jest')", 'jest')
     .replace('QuorateError as', 'QuorateError:');
 
-  it.each([
+  const modes: [extension: string, code: string, flags: string[]][] = [
     ['cjs', cjs, []],
     ['mjs', esm, ['--experimental-vm-modules']],
-  ])('two .%s test files that use the package pass in one process', (extension, code, flags) => {
-    // Two files in one process: each gets a new sandbox, and they share the native code.
-    const files = ['first', 'second'].map((name) => `${name}.test.${extension}`);
-    for (const file of files) writeFileSync(join(project.folder, file), code);
-    const jest = [project.tool('jest', 'bin', 'jest.js'), '--runInBand', '--testTimeout=60000'];
-    expect(project.run(oldestNode(), [...flags, ...jest, ...files])).toContain('10 passed');
-  });
+  ];
+
+  // Only the CommonJS mode has a build of its own.
+  it.each(sized({ short: modes.slice(0, 1), full: modes }))(
+    'two .%s test files that use the package pass in one process',
+    (extension, code, flags) => {
+      // Two files in one process: each gets a new sandbox, and they share the native code.
+      const files = ['first', 'second'].map((name) => `${name}.test.${extension}`);
+      for (const file of files) writeFileSync(join(project.folder, file), code);
+      const jest = [project.tool('jest', 'bin', 'jest.js'), '--runInBand', '--testTimeout=60000'];
+      expect(project.run(oldestNode(), [...flags, ...jest, ...files])).toContain('10 passed');
+    },
+  );
 });
 
 it('gives `require` and `import` the same module on Node, and Jest every entry point', () => {

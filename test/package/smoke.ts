@@ -22,7 +22,11 @@ const patientElections = '--election-timeout=5000';
 
 type Server = Started & { readonly url: string };
 
-export async function smoke(project: NewProject, runtime: Runtime): Promise<void> {
+export async function smoke(
+  project: NewProject,
+  runtime: Runtime,
+  { servers = true } = {},
+): Promise<void> {
   const folder = mkdtempSync(join(project.folder, 'smoke '));
   const processes = new RuntimeProcesses(runtime, folder);
   copyFileSync(new URL('./programs/library.mjs', import.meta.url), join(folder, 'library.mjs'));
@@ -33,7 +37,7 @@ export async function smoke(project: NewProject, runtime: Runtime): Promise<void
     await processes.run(cli, 'backup', '--data', 'embedded', '--out', 'a.backup');
     await processes.run(cli, 'restore', 'a.backup', '--data', 'restored', '--name', 'a');
     await processes.run('library.mjs', 'read', 'restored');
-    await runCluster(processes);
+    if (servers) await runCluster(processes);
   } finally {
     await processes.close();
     rmSync(folder, { recursive: true, force: true });

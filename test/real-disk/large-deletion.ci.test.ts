@@ -10,7 +10,7 @@ import { Program } from '../processes/program.ts';
 import { sized } from '../soak/sized.ts';
 import { LoopDisk, noLoopDisk } from './loop-disk.ts';
 
-const tries = sized({ short: 3, full: 8 });
+const tries = sized({ short: 2, full: 8 });
 const keys = 20_000;
 /** Roughly how long a deletion takes to reach storage. */
 const lossMsMax = 1_500;

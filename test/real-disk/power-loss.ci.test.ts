@@ -3,10 +3,11 @@
  * acknowledged write is lost.
  */
 import { expect, it } from 'vitest';
+import { sized } from '../soak/sized.ts';
 import { noLoopDisk } from './loop-disk.ts';
 import { losePowerAgainAndAgain } from './power-losses.ts';
 
-const tries = Number(process.env.TRIES ?? 16);
+const tries = Number(process.env.TRIES ?? sized({ short: 4, full: 16 }));
 
 it(
   `loses no acknowledged write in ${tries} power losses`,

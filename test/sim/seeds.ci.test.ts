@@ -12,7 +12,7 @@ import { sized } from '../soak/sized.ts';
 
 const program = path.resolve(import.meta.dirname, '../../dist/cli/main.js');
 const firstSeed = 1_000_000;
-const seeds = sized({ short: 20, full: 200 });
+const seeds = sized({ short: 5, full: 200 });
 /** Far longer than the seeds take, even on a busy machine. */
 const limitMs = 40 * 60_000;
 

@@ -32,7 +32,8 @@ it('random batches run correctly on state written by releases 0.2 and 0.3', () =
 });
 
 it('bounds the cost of batches that repeat a large call many times', () => {
-  for (const seed of seeds(3)) fuzz(seed, { entries: 80, amplifying: 0.3 });
+  for (const seed of seeds(sized({ short: 1, full: 3 })))
+    fuzz(seed, { entries: 80, amplifying: 0.3 });
 });
 
 it("control: run against release 0.3, the fuzzer finds that release's unbounded cost of applying a log entry", async (context) => {

@@ -1,5 +1,5 @@
 /**
- * Twenty clients of a cluster whose leader is killed ten times, each time after a hundred more
+ * Twenty clients of a cluster whose leader is killed repeatedly, each time after a hundred more
  * responses. Occasionally a process that holds a lock is paused for longer than its lease.
  */
 import { fileURLToPath } from 'node:url';
@@ -8,9 +8,11 @@ import { connectStore, json, type Store } from '../../../src/store.ts';
 import { QuorateCluster } from '../../etcd/quorate-process.ts';
 import { Program } from '../../processes/program.ts';
 import { until } from '../../processes/waiting.ts';
+import { sized } from '../../soak/sized.ts';
+import { all } from '../support/virtual-cluster.ts';
 
 const script = fileURLToPath(new URL('../support/programs/clients.mjs', import.meta.url));
-const kills = 10;
+const kills = sized({ short: 3, full: 10 });
 const answersBetween = 100;
 /** A generous timeout: on a busy machine the cluster responds only about ten times a second. */
 const slowMs = 180_000;
@@ -111,6 +113,8 @@ it('fencing tokens never decrease, and no write or scheduled run is lost or repe
       restarting = restart();
     }
     await restarting;
+    const ticks = () => all(store.entries({ prefix: 'ticks/' }));
+    await until('enough scheduled runs', async () => (await ticks()).length > kills, slowMs);
     for (const program of programs) program.signal('SIGTERM');
     for (const program of programs) expect(await program.ended(), program.log).toBe(0);
     const lines = programs.flatMap(({ log }) => log.match(/^\{"who".*$/gm) ?? []);

@@ -22,7 +22,7 @@ import {
 import { all, VirtualCluster } from '../support/virtual-cluster.ts';
 
 const seeds = Array.from(
-  { length: Number(process.env.QUORATE_STORE_SEEDS ?? sized({ short: 4, full: 8 })) },
+  { length: Number(process.env.QUORATE_STORE_SEEDS ?? sized({ short: 2, full: 8 })) },
   (_, at) => at + 1,
 );
 

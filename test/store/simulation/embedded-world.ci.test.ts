@@ -2,10 +2,11 @@
 import { describe, expect, it } from 'vitest';
 import { Faults } from '../../member-world/faults.ts';
 import { seedsOr } from '../../member-world/run.ts';
+import { sized } from '../../soak/sized.ts';
 import { EmbeddedWorld } from '../support/simulation/embedded-world.ts';
 
 describe('embedded instances under crashes, pauses, clock skew and partitions', () => {
-  it.each(seedsOr([1, 2, 3, 4]))(
+  it.each(seedsOr(sized({ short: [1], full: [1, 2, 3, 4] })))(
     'uphold the invariants of locks, counters, transactions and queues, seed %i',
     async (seed) => {
       const world = new EmbeddedWorld(seed);

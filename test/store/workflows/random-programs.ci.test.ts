@@ -1,10 +1,13 @@
 /** Random programs of races, maps, loops, children and patches, under latency, crashes, drains and outages. */
 import { expect, it, onTestFinished, vi } from 'vitest';
 import { StepRecords } from '../../../src/store/workflows/step-records.ts';
+import { sized } from '../../soak/sized.ts';
 import { runTrial } from '../support/workflow-trial.ts';
 
 it('random workflows replay the same outcomes, stop their losers, lose no event and match a plain interpreter', async () => {
-  for (let seed = 1; seed <= 120; seed++) expect(await runTrial(seed), `seed ${seed}`).toEqual([]);
+  const seeds = sized({ short: 40, full: 120 });
+  for (let seed = 1; seed <= seeds; seed++)
+    expect(await runTrial(seed), `seed ${seed}`).toEqual([]);
 }, 240_000);
 
 it('control: the programs find a flipped race if an outcome can overtake an earlier one', async () => {
