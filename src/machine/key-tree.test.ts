@@ -59,14 +59,17 @@ function checkAgainstModel<K, Missing>(
         const tree = create();
         const model = new Map<number, number>();
         const kept: [View, Entries][] = [];
+        const found: unknown[] = [];
+        const expected: unknown[] = [];
         for (const [value, change] of steps.entries()) {
-          const found: unknown[] = [];
-          const expected: unknown[] = [];
           if (change.does === 'snapshot') kept.push([tree.snapshot(), sorted(model)]);
           const end = change.at + ('count' in change ? change.count : 1);
           for (let at = change.at; at < end; at++) {
             const same = key(at);
-            if (change.does === 'update') expect(tree.get(same)).toBe(model.get(at) ?? missing);
+            if (change.does === 'update') {
+found.push(tree.get(same));
+expected.push(model.get(at) ?? missing);
+}
             expected.push(model.get(at) ?? missing);
             if (change.does === 'delete') {
               found.push(tree.delete(same));
@@ -76,9 +79,10 @@ function checkAgainstModel<K, Missing>(
               model.set(at, value);
             }
           }
-          expect(found.findIndex((before, i) => before !== expected[i])).toBe(-1);
-          expect(tree.size).toBe(model.size);
+found.push(tree.size);
+expected.push(model.size);
         }
+        expect(found.findIndex((result, i) => result !== expected[i])).toBe(-1);
         const entries = sorted(model);
         expect(numbered(tree.first())).toEqual(entries[0]);
         expect(numbered(tree.last())).toEqual(entries.at(-1));

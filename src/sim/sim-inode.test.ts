@@ -4,26 +4,28 @@ import { SeededRandom } from '../base/seeded-random.ts';
 import { SimFileNode } from './sim-inode.ts';
 
 const size = 10_000;
+const char = String.fromCharCode;
 
 /** What each byte of a file is now, and may be after a power loss. */
 class Model {
   readonly now = new Uint8Array(size);
-  readonly possible: Set<number>[] = Array.from({ length: size }, () => new Set([0]));
+  /** One character per possible value, because millions of sets would take seconds to create. */
+  readonly possible = new Array<string>(size).fill(char(0));
   readonly unsynced: { readonly position: number; bytes: Uint8Array }[] = [];
 
   write(position: number, bytes: Uint8Array): void {
     this.now.set(bytes, position);
     this.unsynced.push({ position, bytes });
-    for (const [at, byte] of bytes.entries()) this.possible[position + at]!.add(byte);
+    for (const [at, byte] of bytes.entries()) this.possible[position + at] += char(byte);
   }
 
   /** Marks bytes as durable, apart from any later unsynced writes to them. */
   settle(position: number, bytes: Uint8Array): void {
-    for (const [at, byte] of bytes.entries()) this.possible[position + at] = new Set([byte]);
+    for (const [at, byte] of bytes.entries()) this.possible[position + at] = char(byte);
     for (const write of this.unsynced) {
       for (const [at, byte] of write.bytes.entries()) {
         const place = write.position + at;
-        if (place >= position && place < position + bytes.length) this.possible[place]!.add(byte);
+        if (place >= position && place < position + bytes.length) this.possible[place] += char(byte);
       }
     }
   }
@@ -31,7 +33,7 @@ class Model {
   /** A durable write, which no earlier write can undo. */
   writeDurably(position: number, bytes: Uint8Array): void {
     this.now.set(bytes, position);
-    for (const [at, byte] of bytes.entries()) this.possible[position + at] = new Set([byte]);
+    for (const [at, byte] of bytes.entries()) this.possible[position + at] = char(byte);
     for (const write of this.unsynced) {
       write.bytes = write.bytes.map((byte, at) => {
         return bytes[write.position + at - position] ?? byte;
@@ -74,10 +76,11 @@ test('after a power loss, a simulated file keeps all synced data and contains no
         file.losePower(random);
         check(file, 'seen');
         for (let at = 0; at < size; at++) {
-          if (!model.possible[at]!.has(content[at]!)) {
-            throw new Error(`byte ${at} is ${content[at]}, not one of ${[...model.possible[at]!]}`);
+          if (!model.possible[at]!.includes(char(content[at]!))) {
+const possible = Buffer.from(model.possible[at]!, 'latin1').join();
+            throw new Error(`byte ${at} is ${content[at]}, not one of ${possible}`);
           }
-          model.possible[at] = new Set([content[at]!]);
+          model.possible[at] = char(content[at]!);
         }
         model.now.set(content);
         model.unsynced.length = 0;
@@ -97,7 +100,7 @@ test('after a power loss, a simulated file keeps all synced data and contains no
           const synced = model.unsynced.splice(0, sync.count);
           for (const { position, bytes } of synced) model.settle(position, bytes);
           if (model.unsynced.length === 0) {
-            for (let at = 0; at < size; at++) model.possible[at] = new Set([model.now[at]!]);
+            for (let at = 0; at < size; at++) model.possible[at] = char(model.now[at]!);
           }
           sync = null;
         } else if (step.do === 'backup') {

@@ -2,13 +2,11 @@
 // argument, it instead locks and releases that many times. While holding the lock, it checks that
 // no other process holds it, and appends a byte to the file `turns`.
 import fs from 'node:fs';
-import { fileURLToPath } from 'node:url';
-import { runnerImport } from 'vite';
 
 const [directory, turns] = process.argv.slice(2);
-const source = fileURLToPath(new URL('../../src/platform/files/node-disk.ts', import.meta.url));
-const { module } = await runnerImport(source, { configFile: false, logLevel: 'silent' });
-const disk = new module.NodeDisk(directory);
+const built = new URL('../../dist/src/platform/files/node-disk.js', import.meta.url);
+const { NodeDisk } = await import(built.href);
+const disk = new NodeDisk(directory);
 const lock = () => new Promise((resolve) => disk.lock('', resolve));
 
 if (turns === undefined) {

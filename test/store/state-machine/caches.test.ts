@@ -82,9 +82,11 @@ it.each([
   const isCached = (id: string): boolean => {
     t.push(id, {}, payload);
     records.save();
-    const read = vi.spyOn(t.storage, 'get').mockClear();
+    const read = vi.spyOn(t.storage, 'get');
     expect(records.get(prefix + id.replace(/\.0$/, '.'))).toBeDefined();
-    return read.mock.calls.length === 0;
+    const reads = read.mock.calls.length;
+    read.mockRestore();
+    return reads === 0;
   };
   expect(isCached(idOf(0))).toBe(true);
   for (const at of numbers(Math.ceil(records.capacityBytes / payload.length))) t.push(`x${at}`);
