@@ -55,10 +55,21 @@ const programs = [
 /** The remaining tests change their process, measure its resource usage, or load few modules. */
 const all = `${folders}/**/*.test.ts`;
 const left = tier === 'soak' ? [] : tier === 'ci' ? [soak] : [soak, ci];
+const tunesV8 = process.versions.node.startsWith('20.') && tier !== 'soak';
+/** Node 20 starts with a small heap, and collects garbage often while it grows. */
+const workerFlags = [
+  '--min-semi-space-size=64',
+  '--max-semi-space-size=64',
+  '--initial-old-space-size=512',
+];
 /**
  * Settings for tests that share processes. All property tests do, so only these load fast-check.
  */
-const sharing = { isolate: false, setupFiles: ['test/soak/property-seed.ts'] };
+const sharing = {
+  isolate: false,
+  setupFiles: ['test/soak/property-seed.ts', 'test/runner/shared-process.ts'],
+  execArgv: tunesV8 ? workerFlags : [],
+};
 const soakMinutes = Number(process.env.QUORATE_SOAK_MINUTES ?? '10');
 
 /**
@@ -72,15 +83,14 @@ const { NODE_EXTRA_CA_CERTS: certificates } = process.env;
  * differently. Long-lived processes, such as vitest's workers, gain nothing from them. The smoke
  * tests of the package keep Node's defaults.
  */
-const v8Flags =
-  process.versions.node.startsWith('20.') && tier !== 'soak'
-    ? [
-        '--interrupt-budget=1000000',
-        '--no-turbo-inlining',
-        '--min-semi-space-size=8',
-        '--single-threaded-gc',
-      ]
-    : [];
+const v8Flags = tunesV8
+  ? [
+      '--interrupt-budget=1000000',
+      '--no-turbo-inlining',
+      '--min-semi-space-size=8',
+      '--single-threaded-gc',
+    ]
+  : [];
 const env = {
   ...(certificates && { NODE_EXTRA_CA_CERTS: '', QUORATE_NPM_CA_CERTS: certificates }),
   QUORATE_TEST_V8_FLAGS: v8Flags.join(' '),

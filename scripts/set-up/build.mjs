@@ -15,6 +15,7 @@ import {
   writeFileSync,
 } from 'node:fs';
 import { join, relative, sep } from 'node:path';
+import { compilerEnvironment, compilerFlags } from './compiler.mjs';
 import { buildPages } from './page.mjs';
 
 /** The folders that tsconfig.build.json compiles, and the files that affect the build. */
@@ -60,8 +61,9 @@ export async function runBuild(root) {
     }),
   );
   const tsc = join(root, 'node_modules', 'typescript', 'bin', 'tsc');
-  const result = spawnSync(process.execPath, [tsc, '-p', 'tsconfig.build.json'], {
+  const result = spawnSync(process.execPath, [tsc, '-p', 'tsconfig.build.json', ...compilerFlags], {
     cwd: root,
+    env: { ...process.env, ...compilerEnvironment },
     stdio: ['ignore', 'inherit', 'inherit'],
   });
   const arePagesBuilt = await building;

@@ -4,6 +4,7 @@ import { tmpdir } from 'node:os';
 import { delimiter, dirname, join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { builtPath, programs } from '../programs.mjs';
+import { compilerEnvironment, compilerFlags } from '../set-up/compiler.mjs';
 import { root } from '../set-up/root.mjs';
 import { memoryFolder } from './memory-folder.mjs';
 import { runProgram } from './run-program.mjs';
@@ -126,6 +127,9 @@ async function runVitest(suite, { tier, coverage, minutes }, paths, how = {}) {
   try {
     const { ending } = await runProgram(
       [
+        // Transforming modules is mostly short-lived garbage and code that inlining does not speed up.
+        '--min-semi-space-size=16',
+        '--no-turbo-inlining',
         join('node_modules', 'vitest', 'vitest.mjs'),
         'run',
         ...paths,
@@ -204,10 +208,16 @@ async function runRaftSuite() {
 /** @returns {Promise<SuiteResult>} */
 async function runTypeCheck() {
   const tsc = join('node_modules', 'typescript', 'bin', 'tsc');
-  const all = await runCheck('types', [tsc, '-p', 'tsconfig.json'], 'every file has sound types');
+  const check = (/** @type {string} */ project) =>
+    runCheck(
+      'types',
+      [tsc, '-p', project, ...compilerFlags],
+      'every file has sound types',
+      compilerEnvironment,
+    );
+  const all = await check('tsconfig.json');
   // The web pages are checked separately, because browsers have different globals.
-  const page = [tsc, '--noEmit', '-p', join('web', 'tsconfig.json')];
-  return all.passed === 0 ? all : runCheck('types', page, 'every file has sound types');
+  return all.passed === 0 ? all : check(join('web', 'tsconfig.json'));
 }
 
 /** @returns {Promise<SuiteResult>} */
@@ -221,10 +231,14 @@ function runFormatCheck() {
  * @param {string} suite
  * @param {string[]} args
  * @param {string} test
+ * @param {Record<string, string>} [environment]
  * @returns {Promise<SuiteResult>}
  */
-async function runCheck(suite, args, test) {
-  const { exitCode, ending } = await runProgram(args, { timeLimitMs: timeLimitMs.test });
+async function runCheck(suite, args, test, environment = {}) {
+  const { exitCode, ending } = await runProgram(args, {
+    timeLimitMs: timeLimitMs.test,
+    environment,
+  });
   if (exitCode === 0) return { suite, passed: 1, failures: [], skips: [] };
   if (exitCode === undefined) return { suite, passed: 0, failures: [], skips: [], crash: ending };
   return { suite, passed: 0, failures: [{ test, text: 'See above.' }], skips: [] };

@@ -4,6 +4,7 @@ import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { describe, expect, it } from 'vitest';
+import { compilerEnvironment, compilerFlags } from '../../scripts/set-up/compiler.mjs';
 import { type Example, examplesOf } from './examples.ts';
 import { type Project, readProject } from './project.ts';
 
@@ -27,7 +28,9 @@ function compile(examples: readonly Example[]): string {
       writeFileSync(join(folder, `example-${index}.ts`), `${code}\nexport {};\n`);
     }
     const tsc = join(root, 'node_modules', 'typescript', 'bin', 'tsc');
-    const { stdout } = spawnSync(process.execPath, [tsc, '-p', folder, '--pretty', 'false'], {
+    const args = [tsc, '-p', folder, '--pretty', 'false', ...compilerFlags];
+    const { stdout } = spawnSync(process.execPath, args, {
+      env: { ...process.env, ...compilerEnvironment },
       cwd: folder,
       encoding: 'utf8',
     });
