@@ -44,13 +44,16 @@ const serving = [
   'test/{backup,client,console,discovery,etcd,store,gossip,grpc,kv,machine,member}/**/!(*.ci).test.ts',
 ];
 /**
- * Longer tests that open members and servers or start programs, and leave their own process as they
- * found it.
+ * Longer tests that open stores, members and servers or start programs, and leave their own process
+ * as they found it.
  */
 const programs = [
   'test/{backup,cli,client,compat,corruption,discovery,docs,kv,member,real-disk}/*.ci.test.ts',
   'test/{console,etcd,gossip}/!(lab|many-watches|serf-command).ci.test.ts',
   'test/store/{adapters,backends,operations,simulation,workflows}/*.ci.test.ts',
+  'test/store/{queues,rate-limits,schedules,state-machine,topics}/*.ci.test.ts',
+  'test/store/calls/!(backpressure).ci.test.ts',
+  'test/machine/version-activation.ci.test.ts',
 ];
 /** The remaining tests change their process, measure its resource usage, or load few modules. */
 const all = `${folders}/**/*.test.ts`;

@@ -14,13 +14,23 @@ const storeSources = () => ['src/primitives', 'src/store', 'src/kv/store'].flatM
 const clusterSources = () => ['src/cluster', 'src/member/archive'].flatMap(filesIn);
 const isTest = (/** @type {string} */ file) => file.endsWith('.test.ts');
 
+/** These run last. A test of the CI tier runs only if it is listed here. */
 const slowest = [
+  'test/store/queues/many-queues.ci.test.ts',
+  'test/store/queues/running-scans.ci.test.ts',
+  'test/store/workflows/child-runs.ci.test.ts',
+  'test/store/workflows/step-control.ci.test.ts',
+  'test/store/calls/held-values.ci.test.ts',
+  'test/store/calls/batch-work.ci.test.ts',
+  'test/store/calls/turn-budgets.ci.test.ts',
+  'test/store/state-machine/restore-buffers.ci.test.ts',
+  'test/store/topics/pacing.ci.test.ts',
   'test/store/backends/clustered-world.ci.test.ts',
-  'test/store/schedules/timing.test.ts',
+  'test/store/schedules/timing.ci.test.ts',
   'test/store/simulation/memory-world.test.ts',
-  'test/store/state-machine/downtime-world.test.ts',
-  'test/store/calls/contention.test.ts',
-  'test/store/rate-limits/windows.test.ts',
+  'test/store/state-machine/downtime-world.ci.test.ts',
+  'test/store/calls/contention.ci.test.ts',
+  'test/store/rate-limits/windows.ci.test.ts',
   'test/store/calls/followers-world.ci.test.ts',
 ];
 

@@ -29,7 +29,7 @@ async function runSeed(seed: number): Promise<KvWorld> {
 }
 
 describe('the key-value service under faults', () => {
-  it.each(seedsOr([1, 2, 3, 4]))(
+  it.each(seedsOr([1], [2, 3, 4]))(
     "stays linearizable, keeps etcd's watch guarantees, expires no lease early and loses no write, seed %i",
     async (seed) => {
       const { counts } = await runSeed(seed);

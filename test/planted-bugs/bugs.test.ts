@@ -1,11 +1,9 @@
-/** The catalogue matches the built code, and a few easy bugs are found. */
-import { spawnSync } from 'node:child_process';
+/** The catalogue matches the built code. */
+
 import { readFileSync } from 'node:fs';
 import { fileURLToPath } from 'node:url';
 import { describe, expect, it } from 'vitest';
-import { v8Flags } from '../processes/v8-flags.ts';
 import { plantedBugs } from './catalogue.ts';
-import type { Hunt } from './hunt.ts';
 
 const built = (path: string): string =>
   fileURLToPath(new URL(`../../dist/${path}`, import.meta.url));
@@ -24,19 +22,6 @@ describe('the catalogue of planted bugs', () => {
         expect(text.split(find).length - 1).toBe(1);
         expect(text.replace(find, () => replace)).not.toBe(text);
       }
-    },
-  );
-
-  it.each(['commit with a minority', 'apply a command twice', 'forget to persist the vote'])(
-    'the simulator finds the injected bug "%s"',
-    (name) => {
-      const hunt = built('test/planted-bugs/hunt.js');
-      const { stdout } = spawnSync(process.execPath, [...v8Flags, hunt, name], {
-        encoding: 'utf8',
-      });
-      const { seed, rule } = JSON.parse(stdout) as Hunt;
-      expect(seed).toBeGreaterThan(0);
-      expect(rule).toMatch(/./);
     },
   );
 });

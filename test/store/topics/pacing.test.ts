@@ -2,83 +2,22 @@
 import { expect, it, onTestFinished, vi } from 'vitest';
 import { QuorateError } from '../../../src/base/errors.ts';
 import { Lane } from '../../../src/ports/scheduler.ts';
-import { ManualClock } from '../../../src/store/backends/manual-clock.ts';
-import { MemoryBackend } from '../../../src/store/backends/memory-backend.ts';
-import { MemoryCluster } from '../../../src/store/backends/memory-cluster.ts';
 import type { Retention } from '../../../src/store/retention.ts';
 import { deliveriesPerTurnMax } from '../../../src/store/runtime/delivery-budget.ts';
-import { Store } from '../../../src/store/store.ts';
-import { messageBytesPerTurnMax } from '../../../src/store/topics/pacing.ts';
-import {
-  ReadAhead,
-  readAheadBytesMax,
-  retainedPagesMin,
-  shareBytes,
-} from '../../../src/store/topics/read-ahead.ts';
-import type { Subscription } from '../../../src/store/topics/topic.ts';
+import { ReadAhead, retainedPagesMin, shareBytes } from '../../../src/store/topics/read-ahead.ts';
 import { TopicReader } from '../../../src/store/topics/topic-reader.ts';
+import {
+  awaited,
+  offsets,
+  paced,
+  perTurn,
+  type Rig,
+  setUp,
+  size,
+  subscribers,
+  upTo,
+} from '../support/pacing-rig.ts';
 import { numbers } from '../support/rig.ts';
-
-const perTurn = 8;
-const size = messageBytesPerTurnMax / perTurn;
-const subscribers = 100;
-const paced = true;
-const upTo = (last: number): number[] => numbers(last).map((at) => at + 1);
-
-/** A topic that counts decodes per turn. Only the publisher's handle has the retention. */
-function setUp(keep: Retention = {}) {
-  const clock = new ManualClock(0);
-  const store = new Store(new MemoryBackend(new MemoryCluster(clock), 1), { instance: 'a' });
-  const turn = () => new Promise<void>((resolve) => setImmediate(resolve));
-  const counts = [0];
-  let ticker = setImmediate(function tick() {
-    counts.unshift(0);
-    ticker = setImmediate(tick);
-  });
-  onTestFinished(() => {
-    clearImmediate(ticker);
-    return store.close();
-  });
-  const format = {
-    encode: (length: number) => new Uint8Array(length),
-    decode: () => counts[0]!++,
-  };
-  const topic = store.topic('t', format);
-  const decodes = () => counts.reduce((sum, count) => sum + count);
-  return {
-    store,
-    topic,
-    turn,
-    decodes,
-    most: () => Math.max(...counts),
-    publish: (bytes = size) => store.topic('t', format, { keep }).publish(bytes),
-    async subscribe(signal?: AbortSignal) {
-      const all = numbers(subscribers).map(() => topic.subscribe({ signal, paced }));
-      await Promise.all(all.map(({ ready }) => ready));
-      return all;
-    },
-  };
-}
-type Rig = ReturnType<typeof setUp>;
-
-/** The offsets up to `last`, followed by the code of the error if there is one. */
-async function offsets(from: Subscription<unknown>, last = 0, handle?: () => Promise<void>) {
-  const seen: unknown[] = [];
-  try {
-    for await (const { offset } of from) {
-      seen.push(offset);
-      if (offset === last) break;
-      if (handle) await handle();
-    }
-  } catch (error) {
-    seen.push((error as QuorateError).code);
-  }
-  return seen;
-}
-
-async function awaited(t: Rig, count: number): Promise<void> {
-  for (const _ of numbers(count)) await t.publish();
-}
 
 async function unawaited(t: Rig, count: number): Promise<void> {
   for (const at of numbers(count)) {
@@ -126,21 +65,6 @@ it('without `paced`, close() comes after the large messages that were published'
   await t.turn();
   await t.store.close();
   expect(await Promise.all(readers)).toEqual(readers.map(() => upTo(10)));
-});
-
-it.each(['fast', 'slow'])('%s consumers stop waiting at the read-ahead bound', async (speed) => {
-  const t = setUp({ count: 2 * retainedPagesMin });
-  const last = (3 * readAheadBytesMax) / size;
-  const handle = speed === 'slow' ? t.turn : undefined;
-  const readers = (await t.subscribe()).map((each) => offsets(each, last, handle));
-  await awaited(t, last);
-  const backlog = last - t.decodes() / subscribers;
-  expect(await Promise.all(readers)).toEqual(readers.map(() => upTo(last)));
-  expect(backlog).toBeGreaterThan(readAheadBytesMax / size / 2);
-  // The current page and the unread messages come on top.
-  expect(backlog).toBeLessThan(readAheadBytesMax / size + 2 * retainedPagesMin);
-  // They catch up by a page, not by their whole backlog.
-  expect(t.most()).toBeLessThan(5 * subscribers);
 });
 
 it.each<[Retention, Retention]>([
@@ -237,17 +161,6 @@ it('a lone subscriber of occasional large messages never waits', async () => {
   expect(pause).not.toHaveBeenCalled();
 });
 
-it.each<[string, Retention, number, number]>([
-  ['a short retention', { count: 4_000 }, 3_001, 1],
-  ['the default retention', {}, 3_000, 1],
-  ['more than it can read ahead', {}, 3_000, 4_000],
-])('a catch-up with %s keeps the limit on messages', async (_, keep, count, bytes) => {
-  const t = setUp(keep);
-  await Promise.all(numbers(count).map(() => t.publish(bytes)));
-  await Promise.all(numbers(20).map(() => offsets(t.topic.subscribe({ after: 0 }), count)));
-  expect(t.most()).toBeLessThanOrEqual(2 * deliveriesPerTurnMax);
-});
-
 it('close() does not deliver the backlog that a catch-up has read ahead', async () => {
   const t = setUp();
   await Promise.all(numbers(5_000).map(() => t.publish(1)));
@@ -258,54 +171,6 @@ it('close() does not deliver the backlog that a catch-up has read ahead', async 
     await t.turn();
   await t.store.close();
   expect(Math.max(...(await Promise.all(readers)).map(({ length }) => length))).toBe(1_000);
-});
-
-it.each<[string, Retention, number, number]>([
-  ['the default retention', {}, 500, 0],
-  ['the default retention and a backlog', {}, 500, 4],
-  ['a short retention', { count: 100 }, 50, 0],
-])('with %s, bursts do not outrun subscribers that wait', async (_, keep, burst, stored) => {
-  const t = setUp(keep);
-  const publish = async (bursts: number): Promise<void> => {
-    for (const _ of numbers(bursts)) await Promise.all(numbers(burst).map(() => t.publish(1)));
-  };
-  await publish(stored);
-  const all = numbers(10_000 / burst).map(() => t.topic.subscribe({ after: 0 }));
-  await Promise.all(all.map(({ ready }) => ready));
-  const readers = all.map(async (each) => (await offsets(each, 30 * burst)).at(-1));
-  await publish(30 - stored);
-  expect(await Promise.all(readers)).toEqual(all.map(() => 30 * burst));
-});
-
-it('a subscriber that starts up to date is not held back by a burst that fills its read-ahead', async () => {
-  const t = setUp();
-  const count = 9_000;
-  const all = numbers(20).map(() => t.topic.subscribe());
-  await Promise.all(all.map(({ ready }) => ready));
-  const burst = () => Promise.all(numbers(count).map(() => t.publish(2_000)));
-  await burst();
-  const readers = all.map(async (each) => (await offsets(each, 3 * count)).at(-1));
-  for (const _ of numbers(2)) {
-    for (const _ of numbers(50)) await t.turn();
-    await burst();
-  }
-  expect(await Promise.all(readers)).toEqual(all.map(() => 3 * count));
-});
-
-it('a subscriber that starts one message behind keeps up with a publisher that stays ahead', async () => {
-  const t = setUp();
-  await t.publish(1);
-  const all = numbers(20).map(() => t.topic.subscribe({ after: 0 }));
-  await Promise.all(all.map(({ ready }) => ready));
-  const burst = () => numbers(2_000).map(() => t.publish(1));
-  const published = burst();
-  const readers = all.map(async (each) => (await offsets(each, 24_001)).at(-1));
-  for (const _ of numbers(11)) {
-    await t.turn();
-    published.push(...burst());
-  }
-  await Promise.all(published);
-  expect(await Promise.all(readers)).toEqual(all.map(() => 24_001));
 });
 
 it('a lone subscriber of a steady stream never waits for the limit on messages', async () => {
