@@ -16,6 +16,13 @@ const isTest = (/** @type {string} */ file) => file.endsWith('.test.ts');
 
 /** These run last. A test of the CI tier runs only if it is listed here. */
 const slowest = [
+  'test/store/workflows/step-races.ci.test.ts',
+  'test/store/workflows/child-rules.ci.test.ts',
+  'test/store/workflows/step-rules.ci.test.ts',
+  'test/store/workflows/maps.ci.test.ts',
+  'test/store/state-machine/caches.ci.test.ts',
+  'test/store/state-machine/entry-amplification.ci.test.ts',
+  'test/store/queues/crash-recovery.ci.test.ts',
   'test/store/queues/many-queues.ci.test.ts',
   'test/store/queues/running-scans.ci.test.ts',
   'test/store/workflows/child-runs.ci.test.ts',

@@ -24,7 +24,7 @@ export async function runSeed(seed: number): Promise<RunSummary> {
     faults.heal();
     await world.finish();
   } catch (error) {
-    const replay = `QUORATE_SEED=${seed} npm test -- member-world`;
+    const replay = `QUORATE_SEED=${seed} npm test -- --tier ci member-world`;
     const story = [replay, ...faults.log, (error as Error).message];
     throw new Error(story.join('\n'), {
       cause: error,
