@@ -60,7 +60,7 @@ type Use = Operation | 'call' | 'values';
  */
 const guaranteedShare = 1 / 4;
 /** The smallest share for `values`. A few nested transactions of the largest size fit in it. */
-const valuesBytesMin = 32 * 2 ** 20;
+export const valuesBytesMin = 32 * 2 ** 20;
 
 /**
  * When this many calls are counted as still encoding their values, schedule a reset of that count.

@@ -11,6 +11,7 @@ import {
   callBytes,
   operationBytes,
   PendingBytes,
+  valuesBytesMin,
   writeBytes,
 } from '../../../src/store/runtime/pending-bytes.ts';
 import { Store } from '../../../src/store/store.ts';
@@ -281,7 +282,7 @@ it.each(['compareAndSet', 'transaction', 'set'] as const)(
     const codes = await codesOf(numbers(100).map(call));
     expect(new Set(codes)).toEqual(new Set(['ok', ...overloaded]));
     const held = admit.mock.calls.filter(([{ blobs }]) => blobs.length > 0);
-    expect(held.length).toBeLessThanOrEqual((2 ** 22 + headroomBytes) / value.length + 1);
+    expect(held.length).toBeLessThanOrEqual((valuesBytesMin + headroomBytes) / value.length + 1);
     // A caller that retries at once must not keep the accepted calls from finishing.
     const retried = async (at: number): Promise<void> => {
       for (let left = 200; left > 0; left--) if ((await codesOf([call(at)]))[0] === 'ok') return;
