@@ -46,10 +46,15 @@ import { type Allowance, Hold, headroomBytes } from './held-bytes.ts';
 /** The fixed cost of a call, and of each write in it. A queue item counts as two writes. */
 export const callBytes = 1_024;
 export const writeBytes = 320;
-/** The fixed cost of an operation, which makes several calls or waits. A lock uses 5.5 KiB of heap. */
-export const operationBytes = 7 * callBytes;
+/** The fixed cost of an operation, which makes several calls or waits. */
+export const operationBytes = 6 * callBytes;
 
-type Operation = 'lock' | 'once' | 'result' | 'transaction' | 'compareAndSet';
+export type Operation = 'lock' | 'once' | 'result' | 'transaction' | 'compareAndSet';
+
+/** A lock uses 5.5 KiB of heap, and must leave some of its cost to the application. */
+export const costOf = (kind: Operation): number =>
+  kind === 'lock' || kind === 'once' ? operationBytes + callBytes : operationBytes;
+
 /** `values` are those that transactions and `compareAndSet` hold before they commit. */
 type Use = Operation | 'call' | 'values';
 
@@ -152,13 +157,13 @@ export class PendingBytes {
     // Reject before the operation encodes a value that could not be held.
     const holdsValues = kind === 'transaction' || kind === 'compareAndSet';
     if (holdsValues && this.#excessBytes('values', 0) > headroomBytes) return this.#rejection();
-    if (!this.#fits(kind, operationBytes)) return this.#rejection();
-    this.#count(kind, operationBytes);
+    if (!this.#fits(kind, costOf(kind))) return this.#rejection();
+    this.#count(kind, costOf(kind));
     return undefined;
   }
 
   unreserve(kind: Operation): void {
-    this.#count(kind, -operationBytes);
+    this.#count(kind, -costOf(kind));
   }
 
   /** Counts an operation while it runs, or rejects it. An exception becomes a rejection. */

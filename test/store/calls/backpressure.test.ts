@@ -9,6 +9,8 @@ import { Executor } from '../../../src/store/runtime/executor.ts';
 import { headroomBytes } from '../../../src/store/runtime/held-bytes.ts';
 import {
   callBytes,
+  costOf,
+  type Operation,
   operationBytes,
   PendingBytes,
   valuesBytesMin,
@@ -48,7 +50,7 @@ describe.each<[string, (store: Store) => Promise<unknown>]>([
   });
 });
 
-it.each<[string, (store: Store, name: string) => Promise<unknown>]>([
+it.each<[Operation, (store: Store, name: string) => Promise<unknown>]>([
   ['lock', (store, name) => store.lock(name, () => {})],
   ['once', (store, name) => store.once(name, () => {})],
   ['transaction', (store, name) => store.transaction((txn) => txn.put(name, ''))],
@@ -56,7 +58,7 @@ it.each<[string, (store: Store, name: string) => Promise<unknown>]>([
   ['result', (store) => store.queue('q').result('done')],
 ])(
   'admits only the %s() calls that fit in pendingBytesMax, and completes those',
-  async (_, call) => {
+  async (kind, call) => {
     const store = memoryStore({ pendingBytesMax });
     await store.queue('q').push(1, { id: 'done' });
     void store.queue('q').work(() => {});
@@ -65,8 +67,8 @@ it.each<[string, (store: Store, name: string) => Promise<unknown>]>([
       const calls = numbers(50).map((at) => call(store, round + at));
       // The calls that are rejected before they start share one promise.
       const started = calls.indexOf(calls.at(-1)!);
-      expect(started).toBeGreaterThan(pendingBytesMax / (operationBytes + 2 * callBytes));
-      expect(started).toBeLessThan(pendingBytesMax / operationBytes);
+      expect(started).toBeGreaterThan(pendingBytesMax / (costOf(kind) + 2 * callBytes));
+      expect(started).toBeLessThan(pendingBytesMax / costOf(kind));
       const codes = codesOf(calls);
       await store.advance(1_000);
       expect(await codes).toEqual(numbers(50).map((at) => (at < started ? 'ok' : overloaded[0])));
