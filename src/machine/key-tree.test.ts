@@ -67,9 +67,9 @@ function checkAgainstModel<K, Missing>(
           for (let at = change.at; at < end; at++) {
             const same = key(at);
             if (change.does === 'update') {
-found.push(tree.get(same));
-expected.push(model.get(at) ?? missing);
-}
+              found.push(tree.get(same));
+              expected.push(model.get(at) ?? missing);
+            }
             expected.push(model.get(at) ?? missing);
             if (change.does === 'delete') {
               found.push(tree.delete(same));
@@ -79,8 +79,8 @@ expected.push(model.get(at) ?? missing);
               model.set(at, value);
             }
           }
-found.push(tree.size);
-expected.push(model.size);
+          found.push(tree.size);
+          expected.push(model.size);
         }
         expect(found.findIndex((result, i) => result !== expected[i])).toBe(-1);
         const entries = sorted(model);

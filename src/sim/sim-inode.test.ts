@@ -25,7 +25,8 @@ class Model {
     for (const write of this.unsynced) {
       for (const [at, byte] of write.bytes.entries()) {
         const place = write.position + at;
-        if (place >= position && place < position + bytes.length) this.possible[place] += char(byte);
+        if (place >= position && place < position + bytes.length)
+          this.possible[place] += char(byte);
       }
     }
   }
@@ -77,7 +78,7 @@ test('after a power loss, a simulated file keeps all synced data and contains no
         check(file, 'seen');
         for (let at = 0; at < size; at++) {
           if (!model.possible[at]!.includes(char(content[at]!))) {
-const possible = Buffer.from(model.possible[at]!, 'latin1').join();
+            const possible = Buffer.from(model.possible[at]!, 'latin1').join();
             throw new Error(`byte ${at} is ${content[at]}, not one of ${possible}`);
           }
           model.possible[at] = char(content[at]!);
