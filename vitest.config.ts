@@ -55,6 +55,17 @@ const programs = [
   'test/store/calls/!(backpressure).ci.test.ts',
   'test/machine/version-activation.ci.test.ts',
 ];
+/**
+ * These run simulations, but lie in the folders above. Each gets its own process, because a real
+ * timer left by another file would fire within the simulation, and end the process.
+ */
+const simulating = [
+  'test/member/wrong-arguments.test.ts',
+  'test/store/backends/clustered-opening.test.ts',
+  'test/store/calls/turn-order.test.ts',
+  'test/store/host-process/extended-prototypes-late.test.ts',
+  'test/store/simulation/scenarios.ci.test.ts',
+];
 /** The remaining tests change their process, measure its resource usage, or load few modules. */
 const all = `${folders}/**/*.test.ts`;
 const left = tier === 'soak' ? [] : tier === 'ci' ? [soak] : [soak, ci];
@@ -125,14 +136,15 @@ export default defineConfig({
             project('computing', { include: computing, exclude: left, ...sharing }),
             project('serving', {
               include: serving,
-              exclude: [...left, ...computing],
+              exclude: [...left, ...computing, ...simulating],
               ...sharing,
             }),
             project('programs', {
               include: programs,
-              exclude: [...left, ...computing],
+              exclude: [...left, ...computing, ...simulating],
               ...sharing,
             }),
+            project('simulating', { include: simulating, exclude: left }),
             project('others', {
               include: [all],
               exclude: [...left, ...computing, ...serving, ...programs],
