@@ -74,8 +74,6 @@ export interface EngineInit extends Omit<ClusterInit, 'removedGroups'> {
 export class Engine {
   readonly system: SystemMachine;
   readonly longestTurn = new LongestTurn();
-  /** A replica whose callers need low latency more than large batches; see `Turn.respondEarly`. */
-  urgent: Replica | undefined;
   readonly #context: Context;
   readonly #snapshots: SnapshotWork;
   readonly #quarantine: Quarantine;
@@ -272,8 +270,7 @@ export class Engine {
         return this.#context.timerElapsed(event.timer);
       case 'disk':
         this.#context.disk.complete(event.operation, event.result);
-        this.#appends.settle();
-        return this.#respondEarly();
+        return this.#appends.settle();
       case 'propose':
       case 'read':
       case 'await-applied':
@@ -291,13 +288,7 @@ export class Engine {
         return this.#beginClose();
       default:
         this.#context.peers.handle(event);
-        if (event.type === 'link-received') this.#respondEarly();
     }
-  }
-
-  #respondEarly(): void {
-    if (this.urgent !== undefined && this.#context.state === 'running')
-      this.#turn.respondEarly(this.urgent);
   }
 
   #tick(nowMs: number, wallMs: number): void {

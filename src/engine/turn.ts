@@ -43,27 +43,8 @@ export class Turn {
     this.#parts = parts;
   }
 
-  /**
-   * Applies what a leader has just committed, and completes its confirmed reads. The responses and the
-   * callers' next requests then leave at the end of this turn, instead of the next.
-   */
-  respondEarly(replica: Replica): void {
-    const { role, log, reads } = replica.raft.core;
-    if (role !== 'leader' || !replica.awaitsTurn || replica.isRemoved) return;
-    if (log.committed === replica.appliedIndex && reads.states.length === 0) return;
-    this.#drain(replica);
-    this.#apply(replica);
-  }
-
   /** Flushes the replica's buffered work. Returns whether work remains for the next turn. */
   end(replica: Replica): boolean {
-    const isWorkLeft = this.#flush(replica);
-    replica.turnBytes = 0;
-    replica.turnWork = 0;
-    return isWorkLeft;
-  }
-
-  #flush(replica: Replica): boolean {
     this.#offerProposals(replica);
     requestReads(replica);
     const hasAppended = this.#drain(replica);
@@ -138,24 +119,23 @@ export class Turn {
     if (replica.storeIsFull) return;
     const bytesMax = this.#context.settings.replica.applyBytesPerTurnMax;
     const { machine } = replica;
-    while (replica.turnBytes < bytesMax && replica.turnWork < workPerTurnMax) {
+    let bytes = 0;
+    let work = 0;
+    while (bytes < bytesMax && work < workPerTurnMax) {
       const workBefore = machine.work ?? 0;
       const entry = replica.upcoming;
       if (entry === undefined) break;
       const isCommand = entry.type !== 'configuration' && entry.data.length > 0;
       const envelope = isCommand ? unwrap(entry.data) : undefined;
-      if (envelope !== undefined && takesLonger(replica, envelope, entry)) {
-        replica.turnWork = workPerTurnMax;
-        break;
-      }
+      if (envelope !== undefined && takesLonger(replica, envelope, entry)) break;
       replica.next(entry);
       if (entry.type === 'configuration') {
         replica.raft.applyChange(decodeChange(entry.data));
         this.#parts.cluster.configured(replica);
       } else if (envelope !== undefined) this.#command(replica, envelope, entry);
       replica.applied();
-      replica.turnBytes += entryBytes(entry);
-      replica.turnWork += workPerEntry + (machine.work ?? 0) - workBefore;
+      bytes += entryBytes(entry);
+      work += workPerEntry + (machine.work ?? 0) - workBefore;
     }
     if (replica.reads.size > 0) replica.reads.advance(replica.appliedIndex);
   }

@@ -50,9 +50,6 @@ export class Replica {
   isRemoved = false;
   /** The previous turn deferred applying its committed entries to this one. */
   wasApplyDeferred = false;
-  /** What this turn has applied so far, in bytes and in the units of `Machine.work`. */
-  turnBytes = 0;
-  turnWork = 0;
   readonly #obstacle: () => string;
   /** Whether it is among the busy replicas. */
   awaitsTurn = false;
