@@ -2,6 +2,7 @@
 import { QuorateError } from '../base/errors.ts';
 import type { Clock } from '../ports/clock.ts';
 import { sleep } from '../ports/sleep.ts';
+import { isMajority } from '../raft/quorum.ts';
 import type { MemberControl } from './member-control.ts';
 import type { Verdict } from './messages.ts';
 import { messageOf } from './notices.ts';
@@ -59,13 +60,13 @@ export async function depart(init: DepartureInit): Promise<Departure> {
       // Cap the time counted per attempt: more means that this process was paused, not that the
       // others are silent.
       unansweredMs += Math.min(member.nowMs() - checkedMs, askEveryMs + askMsMax);
-      const reached = member.voters.filter((id) => member.isUp(id));
       // The last voter may have shut down before it announced the removal.
       const isForsaken = !assigned().some((id) => member.isUp(id));
       if (isReleased && unansweredMs > removalMsMax && isForsaken) break;
       // Without a bucket or a quorum, the vote cannot be handed over. It stays with this member's
       // volume.
-      if (!hasBucket && 2 * reached.length <= member.voters.length) return { outcome: 'done' };
+      if (!hasBucket && !isMajority(member.voters, (id) => member.isUp(id)))
+        return { outcome: 'done' };
       if (unansweredMs > 2 * init.failAfterMs) break;
     }
     checkedMs = member.nowMs();

@@ -7,6 +7,7 @@
  * Source: etcd 3.6, server/etcdserver/server.go, mayAddMember and mayRemoveMember.
  */
 import { QuorateError } from '../base/errors.ts';
+import { majority } from '../raft/quorum.ts';
 
 /** How long a peer must have been connected to count as healthy, as in etcd. */
 const STEADY_MS = 5_000;
@@ -30,8 +31,7 @@ export class StrictChanges {
   /** @throws QuorateError `unhealthy-cluster` */
   checkAdding(voters: readonly number[]): void {
     // The new member counts as offline.
-    const needed = Math.floor((voters.length + 1) / 2) + 1;
-    if (voters.length > 1 && this.#steady(voters) < needed) refuse();
+    if (voters.length > 1 && this.#steady(voters) < majority(voters.length + 1)) refuse();
   }
 
   /** @throws QuorateError `unhealthy-cluster`, `not-enough-started-members` */
@@ -42,8 +42,7 @@ export class StrictChanges {
     }
     // An offline member does not contribute to the quorum, so removing it is safe.
     if (leaving !== this.#seen.self && this.#connectedMs(leaving) === undefined) return;
-    const needed = 1 + Math.floor((voters.length - 1) / 2);
-    if (this.#steady(voters) - 1 < needed) refuse();
+    if (this.#steady(voters) - 1 < majority(voters.length - 1)) refuse();
   }
 
   #steady(voters: readonly number[]): number {

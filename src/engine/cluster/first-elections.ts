@@ -8,6 +8,7 @@
  * elects another.
  */
 import { NO_MEMBER } from '../../raft/entry.ts';
+import { majority } from '../../raft/quorum.ts';
 import type { Context } from '../context.ts';
 import type { Replica } from '../group/replica.ts';
 import type { GroupId } from '../ids.ts';
@@ -52,6 +53,6 @@ function chosen({ id, configuration }: Replica, here: ReadonlySet<number>): numb
   const { voters, votersOutgoing } = configuration;
   const present = voters.filter((voter) => here.has(voter)).sort((a, b) => a - b);
   // During a joint configuration, leave it to the election timeout.
-  if (votersOutgoing.length > 0 || present.length * 2 <= voters.length) return undefined;
+  if (votersOutgoing.length > 0 || present.length < majority(voters.length)) return undefined;
   return present[id % present.length];
 }

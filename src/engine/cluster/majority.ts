@@ -6,7 +6,7 @@
 
 import type { QuorateError } from '../../base/errors.ts';
 import { type MemberId, NO_MEMBER } from '../../raft/entry.ts';
-import { isMajority } from '../../raft/quorum.ts';
+import { isMajority, majority } from '../../raft/quorum.ts';
 import type { Context } from '../context.ts';
 import type { Replica } from '../group/replica.ts';
 import type { SystemMachine } from './system-machine.ts';
@@ -74,7 +74,7 @@ export class Majority {
     const { peers, system } = this.#context;
     const { voters } = system.configuration;
     const away = voters.filter((id) => !this.#isReached(id));
-    const isNear = 2 * (voters.length - away.length - 1) <= voters.length;
+    const isNear = voters.length - away.length <= majority(voters.length);
     const gone = away.filter((id) => peers.silentMs(id) >= GONE_AFTER_MS);
     const names = gone.map((id) => this.#system.member(id)?.name ?? `member ${id}`).join(', ');
     const reported = isNear && system.role === 'leader' ? names : '';

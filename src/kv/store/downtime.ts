@@ -13,6 +13,7 @@ import { withAdditions } from '../../base/prototypes.ts';
 import type { Cancel } from '../../ports/callbacks.ts';
 import type { Clock } from '../../ports/clock.ts';
 import type { Logger } from '../../ports/logger.ts';
+import { majority } from '../../raft/quorum.ts';
 import type { ClockAnchor } from './clock-anchor.ts';
 
 export interface DowntimeHost {
@@ -135,8 +136,9 @@ export class Downtime {
       const voters = this.#host.voters();
       const reported = voters.filter((voter) => this.#reports.has(voter));
       const offsets = reported.flatMap((voter) => this.#reports.get(voter) ?? []);
-      if (2 * offsets.length > voters.length) return Math.min(...offsets);
-      const isHopeless = 2 * (reported.length - offsets.length) >= voters.length;
+      const missing = majority(voters.length) - offsets.length;
+      if (missing <= 0) return Math.min(...offsets);
+      const isHopeless = missing > voters.length - reported.length;
       const leftMs = untilMs - clock.monotonicMs();
       if (isHopeless || leftMs <= 0 || this.#isClosed || !this.#host.isLeader()) return undefined;
       const next = new CancelController();

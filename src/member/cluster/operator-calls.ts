@@ -14,6 +14,7 @@ import { version } from '../../base/version.ts';
 import type { Engine } from '../../engine/engine.ts';
 import { SYSTEM_GROUP } from '../../engine/ids.ts';
 import { type MemberId, NO_MEMBER } from '../../raft/entry.ts';
+import { isMajority } from '../../raft/quorum.ts';
 import type { GroupInfo } from '../groups/member-groups.ts';
 import type { Learners } from './learners.ts';
 import type { ManagedStatus, MemberManager } from './manager.ts';
@@ -177,9 +178,9 @@ function writeProblems(engine: Engine): string[] {
     const replica = engine.replica(id);
     if (replica === undefined || replica.diverged !== undefined) continue;
     const { voters } = replica.configuration;
-    const connected = voters.filter((voter) => voter === engine.self || engine.peers.isUp(voter));
+    const hasQuorum = isMajority(voters, (each) => each === engine.self || engine.peers.isUp(each));
     if (replica.leader === NO_MEMBER) problems.push(`group ${name} has no leader`);
-    else if (2 * connected.length <= voters.length) problems.push(`group ${name} has no quorum`);
+    else if (!hasQuorum) problems.push(`group ${name} has no quorum`);
   }
   return problems;
 }

@@ -126,8 +126,8 @@ async function checkMajority(
       const cause = limits.signal.reason;
       throw new QuorateError('aborted', 'the request was aborted by the caller', { cause });
     }
-    const connected = voters.filter((id) => live.has(id) || engine.peers.isUp(id));
-    const isHopeless = host.nowMs() >= connectedByMs && 2 * connected.length <= voters.length;
+    const hasQuorum = isMajority(voters, (id) => live.has(id) || engine.peers.isUp(id));
+    const isHopeless = host.nowMs() >= connectedByMs && !hasQuorum;
     if (isHopeless || host.nowMs() >= untilMs)
       throw unsafeRemoval(engine, leaving, { voters, live });
     for (const { id } of engine.system.state.members) {
