@@ -50,6 +50,8 @@ export const write = rule({
     completion: is.optional(is.flag),
   }),
   needs: ({ changes }) => featureOfChanges(changes),
+  // Commits an operation whose values are counted already, or records the end of a `once` or a scheduled run.
+  isEssential: (args) => Object.hasOwn(args, 'unchanged') || args.completion === true,
   run(
     view,
     { changes, holding, unchanged = [], counters = [], exists, completion = false },

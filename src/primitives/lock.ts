@@ -34,6 +34,7 @@ export const acquireLock = rule({
 export const releaseLock = rule({
   name: 'unlock',
   args: is.tuple(is.key, is.count),
+  isEssential: () => true,
   run(view, [key, token]): boolean {
     view.authorize('write', key);
     if (view.native && view.unlockFast(key, token)) return true;
@@ -50,6 +51,7 @@ export const releaseLock = rule({
 export const openSession = rule({
   name: 'session',
   args: is.object({ lease: is.lease, ttlSeconds: is.between(2, is.durationMsMax / 1000) }),
+  isEssential: () => true,
   run(view, { lease, ttlSeconds }): null {
     native(view, 'a new session in a full store').grantLease(lease, ttlSeconds);
     return null;

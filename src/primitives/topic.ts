@@ -104,6 +104,8 @@ export function appendMessage(
 export const lastOffset = rule({
   name: 'topic-offset',
   args: is.name,
+  // Retried later, it would miss a message.
+  isEssential: () => true,
   run: (view, topic): number =>
     open(view, 'read', topic).records.get<TopicState>(stateKey(topic))?.last ?? 0,
 });

@@ -133,6 +133,11 @@ export interface Rule<Args, Result, Response = Result> {
   /** A query changes nothing and is not logged. */
   readonly query?: boolean;
   /**
+   * Whether the call may exceed `pendingBytesMax`: it finishes or releases work, so rejecting it would add
+   * load. The running handlers, held locks and waiting callers must bound the number of such calls.
+   */
+  isEssential?(args: Args): boolean;
+  /**
    * Runs the operation. Its result is saved for retries, so it must be small JSON that shares no
    * object with a record.
    */
@@ -154,7 +159,13 @@ export function rule<Args, Result, Response = Result>(
   definition: Rule<Args, Result, Response>,
 ): Rule<Args, Result, Response> {
   // Absent fields must not be inherited from a host's additions to `Object.prototype`.
-  const absent = { since: undefined, needs: undefined, query: undefined, respond: undefined };
+  const absent = {
+    since: undefined,
+    needs: undefined,
+    query: undefined,
+    isEssential: undefined,
+    respond: undefined,
+  };
   return Object.assign({}, absent, definition);
 }
 

@@ -23,6 +23,8 @@ export const awaitItems = rule({
   name: 'await',
   since: 'release-0.4',
   args: is.object({ queue: is.name, ids: bounded(is.name) }),
+  // Retried later, it would miss a result.
+  isEssential: () => true,
   run(view, { queue, ids }): number[] {
     const layout = openNativeQueue(view, 'read', queue, 'result()');
     const tickets: number[] = [];
@@ -45,6 +47,7 @@ export const stopAwaiting = rule({
   name: 'unawait',
   since: 'release-0.4',
   args: is.object({ queue: is.name, tickets: bounded(is.count) }),
+  isEssential: () => true,
   run(view, { queue, tickets }): null {
     const layout = openNativeQueue(view, 'read', queue, 'result()');
     for (const ticket of tickets) returnTicket(layout.view, queue, ticket);

@@ -74,6 +74,7 @@ export const decideRace = rule({
       is.list(loserShape)(list) && list.length <= losersPerCall,
     ends: is.flag,
   }),
+  isEssential: () => true,
   run(view, { queue, claim, step: ref, caught, winner, seen, failure, losers, ends }): Step {
     const layout = openNativeQueue(view, 'write', queue, feature);
     const item = requireClaim(layout, claim);
@@ -149,6 +150,7 @@ export const recordPatch = rule({
   name: 'patch',
   since,
   args: is.object({ ...markerFields('patch'), isPatched: is.flag }),
+  isEssential: () => true,
   run(view, { queue, claim, step: ref, isPatched }): Step {
     const layout = openNativeQueue(view, 'write', queue, feature);
     const item = requireClaim(layout, claim);
@@ -179,6 +181,7 @@ export const markReruns = rule({
     /** The item has another attempt, which should run them again as a retry would. */
     rewinds: is.optional(is.flag),
   }),
+  isEssential: () => true,
   run(view, { queue, claim, orders, deadlines, rewinds }): null {
     const layout = openNativeQueue(view, 'write', queue, feature);
     const item = requireClaim(layout, claim);

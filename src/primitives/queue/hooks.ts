@@ -43,6 +43,8 @@ export const subscribeHook = rule({
   name: 'queue-hook',
   since: 'release-0.4',
   args: is.object(hookFields),
+  // Retried later, it would miss an item.
+  isEssential: () => true,
   run(view, { queue, state }): boolean {
     const layout = openNativeQueue(view, 'write', queue, 'onFailed and onCancelled');
     const notices = RecordLayout.of(layout.view, noticeQueueOf(queue, state));

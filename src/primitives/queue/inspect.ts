@@ -191,6 +191,7 @@ export const claimStatus = rule({
   name: 'claim-status',
   query: true,
   args: is.object({ queue: is.name, claim: claimRefShape }),
+  isEssential: () => true,
   run(view, { queue, claim }): 'held' | 'cancelled' | 'lost' {
     const layout = openNativeQueue(view, 'read', queue, 'cancel()');
     if (layout.claimed(claim) !== undefined) return 'held';

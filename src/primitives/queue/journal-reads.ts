@@ -34,6 +34,8 @@ export const readJournal = rule({
     known: is.optional(is.object({ ended: is.count, version: is.count })),
     page: is.count,
   }),
+  // Only the worker that resumes a run passes its claim's token.
+  isEssential: (args) => Object.hasOwn(args, 'token'),
   run(view, { queue, id, token, known, page: first }): JournalPart {
     const layout = openNativeQueue(view, 'read', queue, 'durable steps');
     const item = token === undefined ? layout.find(id) : requireClaim(layout, { id, token });

@@ -19,6 +19,8 @@ const itemShape = is.object(itemFields);
 export const configureQueue = rule({
   name: 'queue-configure',
   args: is.object({ queue: is.name, settings: settingsShape, holding: is.optional(fenceShape) }),
+  // Pushes that were already accepted depend on it.
+  isEssential: () => true,
   run(view, { queue, settings, holding }): null {
     const feature = `the queue setting \`${Object.keys(settings).join('`, `')}\``;
     const layout = openNativeQueue(view, 'write', queue, feature);

@@ -48,6 +48,7 @@ export const completeRun = rule({
   name: 'run-complete',
   since,
   args: is.object({ ...endingFields, result: is.optional(is.text) }),
+  isEssential: () => true,
   run(view, args, blobs): boolean | Unconsumed {
     const { queue, claim, result, changes } = args;
     const layout = openNativeQueue(view, 'write', queue, feature);
@@ -71,6 +72,7 @@ export const continueRun = rule({
   name: 'run-continue',
   since,
   args: endingShape,
+  isEssential: () => true,
   run(view, args, blobs): boolean {
     const { queue, claim, changes } = args;
     const layout = openNativeQueue(view, 'write', queue, feature);

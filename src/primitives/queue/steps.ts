@@ -89,6 +89,7 @@ export const recordStep = rule({
     if (rivals !== undefined) return 'release-0.5';
     return featureOfRef(step) ?? featureOfChanges(changes) ?? ifGiven(caught, supersedes);
   },
+  isEssential: () => true,
   run(view, args, blobs): Step {
     if (args.rivals !== undefined) takeStoredEvents(view, args, args.rivals);
     const { step, isRepeat } = record(view, args, blobs);
@@ -106,6 +107,7 @@ export const recordResult = rule({
   name: 'step-result',
   since: 'release-0.4',
   args: is.tuple(is.name, is.name, is.count, is.text, is.count, is.duration, is.text),
+  isEssential: () => true,
   run(view, [queue, id, token, name, occurrence, durationMs, json], blobs): number | Step {
     const ref = { kind: 'step', name, occurrence } as const;
     // An empty string is not valid JSON, so it encodes an undefined result.
@@ -213,6 +215,7 @@ export const suspendItem = rule({
     ),
   }),
   needs: ({ until }) => (until === undefined ? undefined : 'release-0.5'),
+  isEssential: () => true,
   run(view, { queue, claim, pending, until }): null {
     const layout = openNativeQueue(view, 'write', queue, feature);
     const item = layout.claimed(claim);
@@ -255,6 +258,7 @@ export const suspendItem = rule({
 export const resumeItem = rule({
   name: 'resume',
   args: is.object({ queue: is.name, id: is.name, lingerMs: is.duration }),
+  isEssential: () => true,
   run(view, { queue, id, lingerMs }): null {
     const layout = openNativeQueue(view, 'write', queue, feature);
     const item = layout.get('waiting', id);
@@ -293,6 +297,7 @@ export const readSteps = rule({
     after: is.optional(is.count),
   }),
   needs: ({ after }) => ifGiven(after),
+  isEssential: () => true,
   run(view, { queue, claim, after }): Recorded {
     const layout = openNativeQueue(view, 'read', queue, feature);
     const item = requireClaim(layout, claim);

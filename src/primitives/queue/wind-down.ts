@@ -60,6 +60,7 @@ export const reportStopping = rule({
     /** Absent while the handler is still running. */
     ending: is.optional(is.oneOf(['returned', 'stopped', 'unknown'])),
   }),
+  isEssential: () => true,
   run(view, { queue, claim, steps, ending }): null {
     const layout = openNativeQueue(view, 'write', queue, 'cancel()');
     const stopping = editStopping(layout, claim);

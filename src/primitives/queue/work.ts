@@ -73,6 +73,7 @@ export const claimItems = rule({
     if ((longRunning ?? graceMs) !== undefined) return 'release-0.5';
     return (policy.isWorkflow ?? takesTurns) === undefined ? undefined : 'release-0.4';
   },
+  isEssential: () => true,
   run(view, request): Claimed {
     const layout = openQueue(view, request.queue);
     view.requireLease(request.lease);
@@ -151,6 +152,7 @@ export const completeItem = rule({
     changes: is.optional(changesShape),
   }),
   needs: ({ changes }) => featureOfChanges(changes),
+  isEssential: () => true,
   run(view, { queue, claim, result, changes }, blobs): boolean {
     const layout = openQueue(view, queue);
     const item = layout.claimed(claim);
@@ -186,6 +188,7 @@ export const failItem = rule({
     const added = policy.isWorkflow ?? step ?? failure ?? deadlines ?? errorDetails;
     return added === undefined ? undefined : 'release-0.4';
   },
+  isEssential: () => true,
   run(view, args): boolean {
     const layout = openQueue(view, args.queue);
     const item = layout.claimed(args.claim) as RecordItem | undefined;
@@ -212,6 +215,7 @@ export const failItem = rule({
 export const releaseItem = rule({
   name: 'release',
   args: is.object({ queue: is.name, claim: claimRefShape, delayMs: is.duration }),
+  isEssential: () => true,
   run(view, { queue, claim, delayMs }): null {
     const layout = openQueue(view, queue);
     const item = layout.claimed(claim);
@@ -227,6 +231,9 @@ export const releaseItem = rule({
 export const reportProgress = rule({
   name: 'progress',
   args: is.object({ queue: is.name, claim: claimRefShape, progress: is.optional(is.text) }),
+  // Without a `progress` field, this is the worker renewing its claim. A handler's `progress()`
+  // always sets the field, even to undefined.
+  isEssential: (args) => !Object.hasOwn(args, 'progress'),
   run(view, { queue, claim, progress }): null {
     const layout = openNativeQueue(view, 'write', queue, 'run.progress()');
     const item = requireClaim(layout, claim);
@@ -242,6 +249,7 @@ export const extendClaim = rule({
   name: 'extend',
   since: 'release-0.5',
   args: is.object({ queue: is.name, claim: claimRefShape, durationMs: is.duration }),
+  isEssential: () => true,
   run(view, { queue, claim: ref, durationMs }): null {
     const layout = openNativeQueue(view, 'write', queue, 'workflows');
     const item = requireClaim(layout, ref);

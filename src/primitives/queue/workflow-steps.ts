@@ -49,6 +49,8 @@ export const checkWorkflows = rule({
   since: 'release-0.4',
   query: true,
   args: is.name,
+  // Pushes that were already accepted depend on it.
+  isEssential: () => true,
   run(view): null {
     native(view, feature);
     return null;
@@ -73,6 +75,7 @@ export const startStep = rule({
     isSuspect: is.optional(is.flag),
   }),
   needs: ({ step }) => featureOfRef(step),
+  isEssential: () => true,
   run(view, { queue, claim, step: ref, caught, attempts, isSuspect }): Step {
     const layout = openNativeQueue(view, 'write', queue, feature);
     const item = requireClaim(layout, claim);
@@ -123,6 +126,7 @@ export const failStep = rule({
     isCutOff: is.optional(is.flag),
   }),
   needs: ({ step, isCutOff }) => (isCutOff === undefined ? featureOfRef(step) : 'release-0.5'),
+  isEssential: () => true,
   run(view, args): Step {
     const { queue, claim, step: ref, attempt, failure, retryMs } = args;
     const layout = openNativeQueue(view, 'write', queue, feature);
@@ -150,6 +154,7 @@ export const postponeStep = rule({
   name: 'step-postpone',
   since: 'release-0.5',
   args: is.object({ ...stepFields, delayMs: is.duration }),
+  isEssential: () => true,
   run(view, { queue, claim, step: ref, caught, delayMs }): Step {
     const layout = openNativeQueue(view, 'write', queue, feature);
     const item = requireClaim(layout, claim);
@@ -175,6 +180,7 @@ export const stopStep = rule({
   since: 'release-0.4',
   args: is.object({ ...stepFields, stoppedBy: is.count }),
   needs: ({ step }) => featureOfRef(step),
+  isEssential: () => true,
   run(view, { queue, claim, step: ref, caught, stoppedBy }): Step {
     const layout = openNativeQueue(view, 'write', queue, feature);
     const item = requireClaim(layout, claim);
@@ -201,6 +207,7 @@ export const invokeChild = rule({
   since: 'release-0.4',
   args: is.object({ ...stepFields, child: pushShape }),
   needs: ({ step }) => featureOfRef(step),
+  isEssential: () => true,
   run(view, { queue, claim, step: ref, caught, child: given }, blobs): Step {
     const layout = openNativeQueue(view, 'write', queue, feature);
     authorizeQueue(view, 'write', given.queue);

@@ -16,7 +16,6 @@ import { WriteBuffer, type Writes } from '../keys/write-buffer.ts';
 import type { Core } from '../runtime/core.ts';
 import { hasCode, withOutcome } from '../runtime/failures.ts';
 import { lockScopes } from '../runtime/lock-scopes.ts';
-import { getKeyDespiteOverload } from '../runtime/pending-bytes.ts';
 import { checkWork } from '../runtime/task-tracker.ts';
 import { traceLockWait } from '../tracing.ts';
 import { commitCompletion } from './completion.ts';
@@ -28,6 +27,9 @@ import {
   lockOptionNames,
   runLockTask,
 } from './lock.ts';
+
+/** Reads a key for work that has already started. */
+const getKeyDespiteOverload: typeof getKey = { ...getKey, isEssential: () => true };
 
 /** The context of a handler whose writes take effect exactly once. */
 export interface Run extends Held {

@@ -6,41 +6,8 @@ import { QuorateError } from '../../base/errors.ts';
 import { has } from '../../base/prototypes.ts';
 import type { Clock } from '../../ports/clock.ts';
 import type { Changes } from '../../primitives/changes.ts';
-import { getKey } from '../../primitives/keys.ts';
-import { openSession, releaseLock } from '../../primitives/lock.ts';
 import { sizeOf } from '../../primitives/native/entry-budget.ts';
-import { awaitItems, stopAwaiting } from '../../primitives/queue/awaiting.ts';
-import { decideRace, markReruns, recordPatch } from '../../primitives/queue/branch-rules.ts';
-import { subscribeHook } from '../../primitives/queue/hooks.ts';
-import { claimStatus } from '../../primitives/queue/inspect.ts';
-import { readJournal } from '../../primitives/queue/journal-reads.ts';
-import { configureQueue } from '../../primitives/queue/manage.ts';
-import { completeRun, continueRun } from '../../primitives/queue/run-endings.ts';
-import {
-  readSteps,
-  recordResult,
-  recordStep,
-  resumeItem,
-  suspendItem,
-} from '../../primitives/queue/steps.ts';
-import { reportStopping } from '../../primitives/queue/wind-down.ts';
-import {
-  claimItems,
-  completeItem,
-  extendClaim,
-  failItem,
-  releaseItem,
-  reportProgress,
-} from '../../primitives/queue/work.ts';
-import {
-  checkWorkflows,
-  failStep,
-  invokeChild,
-  postponeStep,
-  startStep,
-  stopStep,
-} from '../../primitives/queue/workflow-steps.ts';
-import { lastOffset } from '../../primitives/topic.ts';
+import type { AnyRule } from '../../primitives/view.ts';
 import { type Allowance, Hold, headroomBytes } from './held-bytes.ts';
 
 /** The fixed cost of a call, and of each write in it. A queue item counts as two writes. */
@@ -77,27 +44,8 @@ const enteringMicrotasks = 12;
 /** Set by the entry point, because this layer cannot import Node's modules. */
 export const pendingBytesDefault = { max: 2 ** 30 };
 
-/** Reads a key for work that has already started. */
-export const getKeyDespiteOverload = { ...getKey };
-
-/**
- * Calls that are never rejected for overload: they finish or release work, so rejecting them would
- * add load. Their number is bounded by the running handlers, held locks and waiting callers.
- */
-const essentialRules: ReadonlySet<unknown> = new Set<unknown>([
-  ...[openSession, releaseLock, getKeyDespiteOverload],
-  // Retried later, these would miss a message, a result or a hook's item.
-  ...[lastOffset, awaitItems, stopAwaiting, subscribeHook],
-  ...[claimItems, claimStatus, completeItem, extendClaim, failItem, releaseItem],
-  ...[readSteps, recordStep, recordResult, suspendItem, resumeItem],
-  ...[startStep, failStep, postponeStep, stopStep, invokeChild],
-  ...[decideRace, recordPatch, markReruns, completeRun, continueRun, reportStopping],
-  // Pushes that were already accepted depend on these two operations.
-  ...[configureQueue, checkWorkflows],
-]);
-
 export interface Sized {
-  readonly rule: { readonly name: string };
+  readonly rule: Pick<AnyRule, 'name' | 'isEssential'>;
   readonly args: unknown;
   readonly blobs: readonly Uint8Array[];
 }
@@ -182,7 +130,7 @@ export class PendingBytes {
     const writes = blobs.length + (blobs.length > 1 ? itemsIn(args as object) : 0);
     let bytes = callBytes + writes * writeBytes + sizeOf(args);
     for (const blob of blobs) bytes += blob.length;
-    if (!this.#fits('call', bytes) && !isEssential(rule, args)) {
+    if (!this.#fits('call', bytes) && !rule.isEssential?.(args)) {
       this.#isFull ||= this.#overload !== undefined || this.#total > this.#max / 2;
       return this.#overloaded().error;
     }
@@ -262,21 +210,6 @@ export class PendingBytes {
 function itemsIn(args: { readonly changes?: Changes }): number {
   const changes = has(args, 'changes') ? args.changes : undefined;
   return changes !== undefined && has(changes, 'pushes') ? (changes.pushes?.length ?? 0) : 0;
-}
-
-function isEssential(rule: Sized['rule'], args: unknown): boolean {
-  if (essentialRules.has(rule)) return true;
-  // Without a `progress` field, this is the worker renewing its claim. A handler's `progress()`
-  // always sets the field, even to undefined.
-  if (rule === reportProgress) return !Object.hasOwn(args as object, 'progress');
-  // Only the worker that resumes a run passes its claim's token.
-  if (rule === readJournal) return Object.hasOwn(args as object, 'token');
-  if (rule.name !== 'write') return false;
-  // Commits an operation whose values are counted already, or records the end of a `once` or a scheduled run.
-  return (
-    Object.hasOwn(args as object, 'unchanged') ||
-    (args as { completion?: boolean }).completion === true
-  );
 }
 
 function overloaded(pendingBytes: number, pendingBytesMax: number): QuorateError {

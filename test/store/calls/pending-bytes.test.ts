@@ -3,6 +3,8 @@ import { expect, it } from 'vitest';
 import { write } from '../../../src/primitives/keys.ts';
 import { releaseLock } from '../../../src/primitives/lock.ts';
 import { sizeOf } from '../../../src/primitives/native/entry-budget.ts';
+import { rulesByName } from '../../../src/primitives/native/rule-table.ts';
+import { readJournal } from '../../../src/primitives/queue/journal-reads.ts';
 import { configureQueue } from '../../../src/primitives/queue/manage.ts';
 import { recordStep } from '../../../src/primitives/queue/steps.ts';
 import { completeItem, reportProgress } from '../../../src/primitives/queue/work.ts';
@@ -45,6 +47,8 @@ it.each<[string, boolean, Sized['rule'], object]>([
   ['configuring a queue', true, configureQueue, {}],
   ['renewing a claim', true, reportProgress, {}],
   ['reporting progress', false, reportProgress, { progress: undefined }],
+  ['resuming a run', true, readJournal, { token: 1 }],
+  ['inspecting a run', false, readJournal, {}],
   ['recording the end of a run', true, write, { completion: true }],
   ['committing a transaction', true, write, { unchanged: [] }],
   ['writing a key', false, write, {}],
@@ -52,6 +56,23 @@ it.each<[string, boolean, Sized['rule'], object]>([
   const pending = new PendingBytes(new ManualClock(0), 1);
   expect(pending.admit(put)).toBe(putBytes);
   expect(typeof pending.admit({ rule, args, blobs: [] }) === 'number').toBe(isAllowed);
+});
+
+it('every operation has `isEssential`, or is listed here as safe to reject', () => {
+  const newWork = [
+    ...['put', 'delete-range', 'counter-add', 'counter-set', 'lock', 'publish'],
+    ...['limit', 'limit-until', 'limit-reset', 'limit-hit'],
+    ...['push', 'send', 'retry', 'discard', 'cancel', 'purge', 'queue-hook-trim'],
+  ];
+  const reads = ['get', 'counter-get', 'queue-stats', 'queues', 'item', 'items', 'outcomes'];
+  const waits = [
+    ...['queue-ready', 'queue-regular-ready', 'queue-finished', 'step-ended', 'children-stopped'],
+    ...['topic-read', 'topic-follow'],
+  ];
+  const rejectable = [...rulesByName.values()].filter((rule) => rule.isEssential === undefined);
+  expect(rejectable.map(({ name }) => name).sort()).toEqual(
+    [...newWork, ...reads, ...waits].sort(),
+  );
 });
 
 it.each([
