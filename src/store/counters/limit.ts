@@ -5,8 +5,8 @@ import { resetLimit, skewMs, takeLimit, takeQuota } from '../../primitives/limit
 import { limitPrefix } from '../../primitives/record-keys.ts';
 import { wireDuration } from '../check-number.ts';
 import { wireName } from '../key-layout.ts';
+import { FieldReceiver } from '../runtime/calls.ts';
 import type { Core } from '../runtime/core.ts';
-import { hasCode } from '../runtime/failures.ts';
 import { type CallOptions, callOptionNames } from '../runtime/options.ts';
 
 /** A fixed window that starts with the first point taken. */
@@ -98,12 +98,15 @@ function takeUntil(core: Core, key: string, options: QuotaOptions): Promise<Limi
     resetAt: new Date(resetAtMs),
     retryAfterMs: allowed ? 0 : msUntil(core, resetAtMs),
   });
-  return core.executor.runFor('value', takeQuota, args, options).then(answer, (error: unknown) => {
-    if (!hasCode(error, 'native-store-required')) throw error;
+  const receiver = Object.assign(new FieldReceiver<readonly [boolean, number], 'value'>('value'), {
     // Until every member is upgraded, the store matches the window by the time that is left.
-    const byLength = [args[0], args[1], msUntil(core, resetAtMs) || 1, cost] as const;
-    return core.executor.runFor('value', takeLimit, byLength, options).then(answer);
+    substitute: () => ({
+      rule: takeLimit,
+      args: [args[0], args[1], msUntil(core, resetAtMs) || 1, cost],
+    }),
   });
+  core.executor.send(takeQuota, args, options, [], receiver);
+  return receiver.promise.then(answer);
 }
 
 function take(core: Core, key: string, options: LimitOptions): Promise<LimitAnswer> {

@@ -301,7 +301,7 @@ export class Batcher {
       return false;
     }
     for (const call of waiting)
-      if (!this.#isSupported(call)) call.reject(upgradeRequired(call.feature!));
+      if (!this.#isSupported(call)) call.substituteOrReject(upgradeRequired(call.feature!));
     return true;
   }
 

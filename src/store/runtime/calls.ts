@@ -26,6 +26,8 @@ export interface Reply<Value> {
 export interface Receiver<Value> {
   resolve(reply: Reply<Value>): void;
   reject(error: unknown): void;
+  /** What to run instead if a member lacks the call's feature. */
+  substitute?(): Pick<StoreCall, 'rule' | 'args'>;
 }
 
 /**
@@ -52,8 +54,8 @@ export class FieldReceiver<Value, Field extends keyof Reply<Value>> implements R
 }
 
 export class StoreCall {
-  readonly rule: AnyRule;
-  readonly args: unknown;
+  rule: AnyRule;
+  args: unknown;
   readonly blobs: readonly Uint8Array[];
   settled = false;
   /** Whether any attempt so far may have taken effect, or may still. */
@@ -84,6 +86,13 @@ export class StoreCall {
   /** The feature that every member must support before this call is sent. */
   get feature(): Release | undefined {
     return this.rule.needs?.(this.args) ?? this.rule.since;
+  }
+
+  /** Becomes its substitute, which keeps the call's place in the order. Without one, it rejects. */
+  substituteOrReject(error: unknown): void {
+    if (Object.hasOwn(this.#receiver, 'substitute'))
+      Object.assign(this, this.#receiver.substitute!());
+    else this.reject(error);
   }
 
   resolve(reply: Reply<unknown>): void {

@@ -92,3 +92,11 @@ it('limits by the time that is left until every member is upgraded', async () =>
   await t.pass(1_000);
   expect([await t.used(5_000), t.sent('limit-until')]).toEqual([2, 0]);
 });
+
+it('keeps its place among unawaited writes until every member is upgraded', async () => {
+  const t = quotas('native');
+  const { memory } = t.cluster;
+  memory.features = new Set([...memory.features].filter((name) => name !== 'release-0.5'));
+  const calls = [t.used(5_000), t.used(5_000), t.store.resetLimit('k'), t.used(5_000)];
+  expect(await Promise.all(calls)).toEqual([1, 2, undefined, 1]);
+});
