@@ -84,6 +84,10 @@ const sharing = {
   setupFiles: ['test/soak/property-seed.ts', 'test/runner/shared-process.ts'],
   execArgv: tunesV8 ? workerFlags : [],
 };
+const sharingRealTime = {
+  ...sharing,
+  setupFiles: [...sharing.setupFiles, 'test/runner/no-simulations.ts'],
+};
 const soakMinutes = Number(process.env.QUORATE_SOAK_MINUTES ?? '10');
 
 /**
@@ -137,12 +141,12 @@ export default defineConfig({
             project('serving', {
               include: serving,
               exclude: [...left, ...computing, ...simulating],
-              ...sharing,
+              ...sharingRealTime,
             }),
             project('programs', {
               include: programs,
               exclude: [...left, ...computing, ...simulating],
-              ...sharing,
+              ...sharingRealTime,
             }),
             project('simulating', { include: simulating, exclude: left }),
             project('others', {
