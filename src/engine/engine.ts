@@ -330,7 +330,7 @@ export class Engine {
     for (const replica of turning) {
       if (this.#turn.end(replica)) {
         busy.add(replica);
-        hasBacklog ||= !replica.wasApplyDeferred;
+        hasBacklog = true;
       }
       observer?.turned(replica);
       log.group(replica.id)?.release(releasableIndex(replica, this.#context));

@@ -47,12 +47,7 @@ export class Turn {
   end(replica: Replica): boolean {
     this.#offerProposals(replica);
     requestReads(replica);
-    const hasAppended = this.#drain(replica);
-    // The leader waits for a follower's acknowledgement, so a follower that has just appended starts
-    // its write first, and applies meanwhile.
-    replica.wasApplyDeferred =
-      hasAppended && replica.role !== 'leader' && replica.hasUnapplied && !replica.wasApplyDeferred;
-    if (replica.wasApplyDeferred) return true;
+    this.#drain(replica);
     this.#apply(replica);
     // Applying may unblock the core. Any further committed entries are applied in the next turn.
     this.#drain(replica);
@@ -86,23 +81,20 @@ export class Turn {
     });
   }
 
-  /** Executes the Raft core's output. Returns whether it appended entries. */
-  #drain(replica: Replica): boolean {
+  /** Executes the Raft core's output. */
+  #drain(replica: Replica): void {
     const { raft, reads } = replica;
-    let hasAppended = false;
     while (raft.hasReady()) {
       const ready = raft.ready();
       if (ready.softState !== undefined) this.#leadershipChanged(replica);
       for (const message of ready.messages) this.#parts.messages.send(replica, message);
       if (ready.append !== undefined) this.#parts.appends.add(replica, ready.append);
-      hasAppended ||= (ready.append?.entries.length ?? 0) > 0;
       if (ready.apply !== undefined) replica.handOut(ready.apply);
       for (const context of ready.droppedReads) reads.again(context);
       for (const { context, index } of ready.reads) {
         reads.confirmed(context, index, replica.appliedIndex);
       }
     }
-    return hasAppended;
   }
 
   /** Reports a change of the leader or of this member's role. */

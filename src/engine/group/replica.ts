@@ -48,8 +48,6 @@ export class Replica {
   #appliedAtTick = 0;
   /** The group was deleted, so work that was waiting must not resume. */
   isRemoved = false;
-  /** The previous turn deferred applying its committed entries to this one. */
-  wasApplyDeferred = false;
   readonly #obstacle: () => string;
   /** Whether it is among the busy replicas. */
   awaitsTurn = false;
