@@ -6,7 +6,7 @@ export interface Backoff {
 }
 
 /** The delay after this many consecutive failures, from 1. */
-export function backoffAfter(failures: number, { firstMs, maxMs }: Backoff): number {
+export function backoffAfter(failures: number, { firstMs, maxMs }: Backoff, factor = 2): number {
   // A larger exponent could overflow, and a first delay of 0 times Infinity is NaN.
-  return Math.min(firstMs * 2 ** Math.min(failures - 1, 64), maxMs);
+  return Math.min(firstMs * factor ** Math.min(failures - 1, 64), maxMs);
 }

@@ -7,6 +7,7 @@
  * reused. It is a split only if that cluster dials this member too, or if this member's cluster has
  * never had as many members as a majority of the configured peers.
  */
+import { backoffAfter } from '../../base/backoff.ts';
 import type { QuorateError } from '../../base/errors.ts';
 import { emptyBytes } from '../../raft/entry.ts';
 import { callKinds } from '../call-kinds.ts';
@@ -16,9 +17,9 @@ import type { RejectionOrigin } from '../peers/peer-handler.ts';
 import type { Hints } from './address-resolver.ts';
 import type { Cluster } from './cluster.ts';
 
-const PROBE_MS_MIN = 250;
-const PROBE_FOREIGN_MS = 1_000;
-const PROBE_MS_MAX = 10_000;
+const PROBE_BACKOFF = { firstMs: 250, maxMs: 10_000 };
+/** While another cluster responds, the backoff stays at this step: one second. */
+const FOREIGN_STEP = 3;
 const RESPONSE_MS_MAX = 2_000;
 /**
  * How long contact with another cluster counts as evidence of a split. Longer than two redials of a
@@ -32,7 +33,7 @@ interface Target {
   /** The configured member name; undefined for an address from the `join` option. */
   readonly name: string | undefined;
   probedMs: number;
-  waitMs: number;
+  backoffStep: number;
   isProbing: boolean;
   /**
    * The other cluster: its id, when it last responded at this address, and when it last dialed this
@@ -76,7 +77,8 @@ export class SplitWatch {
         )
       )
         target.foreign = undefined;
-      else if (nowMs - target.probedMs >= target.waitMs) this.#probe(address, target);
+      else if (nowMs - target.probedMs >= backoffAfter(target.backoffStep, PROBE_BACKOFF))
+        this.#probe(address, target);
     }
     this.#report();
   }
@@ -96,7 +98,7 @@ export class SplitWatch {
       return;
     }
     for (const target of this.#targets.values()) {
-      target.waitMs = Math.min(target.waitMs, PROBE_MS_MIN);
+      target.backoffStep = 1;
       // Ignore a caller with this cluster's id: it may be a copy of a member, which will stop by
       // itself.
       if (target.foreign?.clusterId === clusterId && clusterId !== own)
@@ -130,7 +132,7 @@ export class SplitWatch {
       if (result.ok) target.foreign = undefined;
       target.isProbing = false;
       target.probedMs = this.#context.nowMs;
-      target.waitMs = isForeign ? PROBE_FOREIGN_MS : Math.min(2 * target.waitMs, PROBE_MS_MAX);
+      target.backoffStep = isForeign ? FOREIGN_STEP : target.backoffStep + 1;
     });
   }
 
@@ -165,7 +167,7 @@ export class SplitWatch {
 
 function newTarget(name: string | undefined): Target {
   const probedMs = Number.NEGATIVE_INFINITY;
-  return { name, probedMs, waitMs: PROBE_MS_MIN, isProbing: false, foreign: undefined };
+  return { name, probedMs, backoffStep: 1, isProbing: false, foreign: undefined };
 }
 
 function describe(peers: readonly string[]): string {

@@ -2,6 +2,7 @@
  * Reads a member's applied entries, and decides whether they continue a track: the gapless part of
  * a group's log that the archive holds.
  */
+import { backoffAfter } from '../../base/backoff.ts';
 import { QuorateError } from '../../base/errors.ts';
 import type { GroupRecord } from '../../engine/cluster/system-machine.ts';
 import { isBeginning } from '../../engine/group/origin.ts';
@@ -21,7 +22,7 @@ export interface LocalGroup {
 
 /** Bounds the work of one event loop turn. */
 const readBytesMax = 256 * 2 ** 10;
-const diskPollMsMax = 100;
+const diskPollBackoff = { firstMs: 1, maxMs: 100 };
 
 export function localGroup({ engine }: Member, record: GroupRecord): LocalGroup | undefined {
   const replica = engine.replica(record.id);
@@ -51,7 +52,7 @@ export async function* appliedEntries(
   after: number,
   upTo: number,
 ): AsyncGenerator<readonly Entry[], void> {
-  let pollMs = 1;
+  let polls = 0;
   for (let index = after; index < upTo; ) {
     const isStored = log.base.index <= index && upTo <= log.lastIndex();
     if (!isStored || member.engine.replica(record.id) !== replica) {
@@ -62,11 +63,10 @@ export async function* appliedEntries(
     if (entries === undefined) {
       // The disk read starts in the member's next turn.
       member.wake();
-      await objects.sleep(pollMs);
-      pollMs = Math.min(2 * pollMs, diskPollMsMax);
+      await objects.sleep(backoffAfter(++polls, diskPollBackoff));
       continue;
     }
-    pollMs = 1;
+    polls = 0;
     index += entries.length;
     yield entries;
     if (index < upTo) await objects.nextTurn();

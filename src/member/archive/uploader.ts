@@ -3,6 +3,7 @@
  * were applied when it began, completes a snapshot whose parts are stored, and starts one if it is due.
  * After any failure, the next round reads the head again, because the write may have taken effect.
  */
+import { backoffAfter } from '../../base/backoff.ts';
 import { ByteWriter } from '../../base/binary.ts';
 import { QuorateError } from '../../base/errors.ts';
 import { writeEntry } from '../../engine/backup/contents.ts';
@@ -73,7 +74,7 @@ interface Round {
 const segmentBytes = 4 * 2 ** 20;
 /** How often an uploader that is writing checks whether another one has added a snapshot. */
 const trustHeadMs = 30_000;
-const snapshotRetryMs = { min: 250, max: 30_000 };
+const snapshotBackoff = { firstMs: 250, maxMs: 30_000 };
 
 export class Uploader {
   /** Whether the last round left an overdue snapshot uploading. */
@@ -87,7 +88,7 @@ export class Uploader {
   readonly #verified = new Set<GroupId>();
   #uploading: { readonly head: SegmentHead; end(): void } | undefined;
   #uploaded: UploadedSnapshot | undefined;
-  #retry = { atMs: 0, delayMs: snapshotRetryMs.min };
+  #retry = { atMs: 0, failures: 0 };
 
   constructor(host: UploaderHost) {
     this.#host = host;
@@ -323,12 +324,10 @@ export class Uploader {
       this.#uploading = undefined;
       this.#uploaded = uploaded;
       if (uploaded !== undefined) {
-        this.#retry = { atMs: 0, delayMs: snapshotRetryMs.min };
+        this.#retry = { atMs: 0, failures: 0 };
         return wake();
       }
-      const { delayMs } = this.#retry;
-      const atMs = member.nowMs() + delayMs;
-      this.#retry = { atMs, delayMs: Math.min(2 * delayMs, snapshotRetryMs.max) };
+      this.#retry.atMs = member.nowMs() + backoffAfter(++this.#retry.failures, snapshotBackoff);
       failed(error);
     };
     uploadSnapshot(member, objects, head).then(ended, (error: unknown) => ended(undefined, error));

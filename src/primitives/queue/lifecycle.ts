@@ -199,6 +199,7 @@ export function failAttempt(
   return false;
 }
 
+/** Not `backoffAfter`: a migrated item can have 0 attempts, and replay needs the same result for it. */
 export function backoffMsOf(retryMs: number, attempts: number, jitter = 0): number {
   const backoffMs = Math.min(retryMs * (1 << Math.min(attempts - 1, 30)), backoffMsMax);
   return Math.ceil(backoffMs * (1 - Math.min(Math.max(jitter, 0), 1)));
