@@ -8,7 +8,7 @@ import { aborted } from '../base/cancel-signal.ts';
 import { QuorateError } from '../base/errors.ts';
 import type { ClientCall, ClientCallType } from '../engine/client-calls.ts';
 import type { RequestOptions } from '../member/requests.ts';
-import { sleep } from '../ports/sleep.ts';
+import { endOfTurn, sleep } from '../ports/sleep.ts';
 import type { ClientPorts, Connection, Lane } from './connection.ts';
 
 /** The timeout of one attempt, after which another member is tried. */
@@ -40,7 +40,7 @@ export class ClientRequests {
     const { signal, timeoutMs = this.defaultTimeoutMs } = options;
     if (this.#closed) {
       // Yield first, so that a caller retrying in a tight loop cannot starve the event loop.
-      await new Promise<void>((resolve) => this.#ports.clock.endOfTurn(resolve));
+      await endOfTurn(this.#ports.clock);
       throw closed(false);
     }
     if (signal?.aborted === true) throw aborted(signal, false);

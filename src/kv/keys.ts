@@ -19,6 +19,7 @@ import type {
 } from '../mvcc/request.ts';
 import type { Clock } from '../ports/clock.ts';
 import { Lane } from '../ports/scheduler.ts';
+import { nextSlice } from '../ports/sleep.ts';
 import { ownPrefix } from '../primitives/native/store-machine.ts';
 import type {
   CallOptions,
@@ -153,7 +154,7 @@ export class Keys implements KvKeys {
   }
 
   async #pause(options: ReadOptions): Promise<void> {
-    await new Promise<void>((resolve) => this.#clock.nextSlice(resolve));
+    await nextSlice(this.#clock);
     this.#rejectIfEnded(options);
   }
 

@@ -7,7 +7,7 @@ import type { Member } from '../member/member.ts';
 import type { HashKv } from '../mvcc/hash-kv.ts';
 import type { Clock } from '../ports/clock.ts';
 import type { Crypto } from '../ports/crypto.ts';
-import { sleep } from '../ports/sleep.ts';
+import { nextSlice, sleep } from '../ports/sleep.ts';
 import type {
   Alarm,
   AlarmRequest,
@@ -162,8 +162,7 @@ export class Maintenance implements KvMaintenance {
   async snapshot(options: CallOptions = {}): Promise<SnapshotStream> {
     await this.#untilComplete(options);
     this.#machine.rules.checkAdmin(options.caller);
-    while (this.#machine.saveSome())
-      await new Promise<void>((resolve) => this.#clock.nextSlice(resolve));
+    while (this.#machine.saveSome()) await nextSlice(this.#clock);
     await this.#untilComplete(options);
     const { model, rules, appliedIndex } = this.#machine;
     const { term } = this.#proposer.leadership;

@@ -1,6 +1,18 @@
-/** Waiting on a clock, for code that uses promises. */
+/** Waiting on a clock: for a delay, for a later turn, or for work with a time limit. */
+import { assert } from '../base/assert.ts';
 import { type CancelSignal, whenFired } from '../base/cancel-signal.ts';
+import type { Cancel } from './callbacks.ts';
 import { type Clock, timerDelayMsMax } from './clock.ts';
+
+/** Like `clock.after`, for a delay of any length, including Infinity. */
+export function after(clock: Pick<Clock, 'after'>, delayMs: number, callback: () => void): Cancel {
+  if (delayMs <= timerDelayMsMax) return clock.after(Math.max(0, delayMs), callback);
+  if (delayMs === Number.POSITIVE_INFINITY) return () => {};
+  let cancel = clock.after(timerDelayMsMax, () => {
+    cancel = after(clock, delayMs - timerDelayMsMax, callback);
+  });
+  return () => cancel();
+}
 
 /** Resolves after the delay, or as soon as one of the signals fires. */
 export function sleep(
@@ -9,7 +21,8 @@ export function sleep(
   signals: readonly (CancelSignal | undefined)[] = [],
 ): Promise<void> {
   return new Promise((resolve) => {
-    const cancel = clock.after(Math.min(Math.max(0, delayMs), timerDelayMsMax), () => {
+    assert(!Number.isNaN(delayMs), 'invalid delay: NaN ms');
+    const cancel = after(clock, delayMs, () => {
       unlisten();
       resolve();
     });
@@ -18,6 +31,16 @@ export function sleep(
       resolve();
     });
   });
+}
+
+/** Resolves at {@link Clock.endOfTurn}. */
+export function endOfTurn(clock: Pick<Clock, 'endOfTurn'>): Promise<void> {
+  return new Promise((resolve) => clock.endOfTurn(resolve));
+}
+
+/** Resolves at {@link Clock.nextSlice}. */
+export function nextSlice(clock: Pick<Clock, 'nextSlice'>): Promise<void> {
+  return new Promise((resolve) => clock.nextSlice(resolve));
 }
 
 /** Settles like `work`, or resolves with undefined after the limit. The work is not cancelled. */

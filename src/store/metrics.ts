@@ -1,5 +1,6 @@
 /** Prometheus metrics of schedules and queues, read on each scrape. Names and labels are public. */
 import { Counter, Gauge, type Registry } from '../member/monitoring/prometheus.ts';
+import { nextSlice } from '../ports/sleep.ts';
 import { LiveRegistry } from './backends/live-registry.ts';
 import { allQueues } from './queues/item-info.ts';
 import type { Core } from './runtime/core.ts';
@@ -19,11 +20,9 @@ type Add<Subject> = (
 const scrapeMsMax = 3_000;
 const seconds = (time: string): number => Date.parse(time) / 1000;
 const subjectsPerTurn = 100;
-const nextTurn = ({ clock }: Core): Promise<void> =>
-  new Promise((resolve) => clock.nextSlice(resolve));
 
 export function storeRegistry(core: Core): Registry {
-  const registry = slicedRegistry(() => nextTurn(core));
+  const registry = slicedRegistry(() => nextSlice(core.clock));
   LiveRegistry.follow(core.client.backend.metricsRegistry, (metrics) => {
     for (const metric of metrics) registry.registerMetric(metric);
   });
@@ -131,7 +130,7 @@ function source<Subject>(
       const subjects = await readOnce();
       metric.reset();
       for (let at = 0; at < subjects.length; at += subjectsPerTurn) {
-        if (at > 0) await nextTurn(core);
+        if (at > 0) await nextSlice(core.clock);
         for (const [labels, value] of subjects.slice(at, at + subjectsPerTurn).flatMap(samples)) {
           if (metric instanceof Gauge) metric.set(labels, value);
           else metric.inc(labels, value);

@@ -13,6 +13,7 @@ import { withAdditions } from '../../base/prototypes.ts';
 import type { Cancel } from '../../ports/callbacks.ts';
 import type { Clock } from '../../ports/clock.ts';
 import type { Logger } from '../../ports/logger.ts';
+import { sleep } from '../../ports/sleep.ts';
 import { majority } from '../../raft/quorum.ts';
 import type { ClockAnchor } from './clock-anchor.ts';
 
@@ -141,10 +142,8 @@ export class Downtime {
       const isHopeless = missing > voters.length - reported.length;
       const leftMs = untilMs - clock.monotonicMs();
       if (isHopeless || leftMs <= 0 || this.#isClosed || !this.#host.isLeader()) return undefined;
-      const next = new CancelController();
-      this.#reported = next;
-      const cancel = clock.after(leftMs, () => next.fire(undefined));
-      await new Promise((resolve) => next.addEventListener('abort', () => resolve(cancel())));
+      this.#reported = new CancelController();
+      await sleep(clock, leftMs, [this.#reported]);
     }
   }
 

@@ -6,6 +6,7 @@ import { CancelController, type CancelSignal, whenFired } from '../../base/cance
 import { QuorateError } from '../../base/errors.ts';
 import { wrongValue } from '../../base/known-options.ts';
 import type { BucketRequestOptions } from '../../ports/bucket.ts';
+import { endOfTurn, sleep } from '../../ports/sleep.ts';
 import type { Archive } from './archive.ts';
 import {
   corruptArchiveError,
@@ -119,22 +120,14 @@ export class Objects {
   }
 
   /** @throws QuorateError `aborted` */
-  sleep(delayMs: number): Promise<void> {
-    return new Promise((resolve, reject) => {
-      const cancel = this.archive.ports.clock.after(delayMs, () => {
-        unlink();
-        resolve();
-      });
-      const unlink = whenFired([this.signal], (reason) => {
-        cancel();
-        reject(cancelled(reason));
-      });
-    });
+  async sleep(delayMs: number): Promise<void> {
+    await sleep(this.archive.ports.clock, delayMs, [this.signal]);
+    this.checkSignal();
   }
 
   /** Lets other work run. @throws QuorateError `aborted` */
   async nextTurn(): Promise<void> {
-    await new Promise<void>((resolve) => this.archive.ports.clock.endOfTurn(resolve));
+    await endOfTurn(this.archive.ports.clock);
     this.checkSignal();
   }
 

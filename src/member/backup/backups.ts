@@ -14,7 +14,7 @@ import type { Engine } from '../../engine/engine.ts';
 import type { GroupId } from '../../engine/ids.ts';
 import type { Cancel } from '../../ports/callbacks.ts';
 import type { Ports } from '../../ports/ports.ts';
-import { sleep } from '../../ports/sleep.ts';
+import { endOfTurn, nextSlice, sleep } from '../../ports/sleep.ts';
 import { type RequestOptions, requestOptionNames } from '../requests.ts';
 import { type BackupChunk, BackupIterator } from './backup-iterator.ts';
 import { tailEntries } from './log-tail.ts';
@@ -85,7 +85,7 @@ export class Backups {
       // Write back cached changes in slices first. Capturing the state would otherwise do it all at
       // once.
       while (engine.replica(group)?.machine.kept?.prepare?.() === true)
-        await new Promise<void>((resolve) => this.#ports.clock.nextSlice(resolve));
+        await nextSlice(this.#ports.clock);
       const replica = engine.replica(group);
       if (replica === undefined) {
         throw new QuorateError('group-deleted', `${name} was deleted`);
@@ -112,7 +112,7 @@ export class Backups {
   async *parts(iterator: BackupIterator): AsyncGenerator<BackupChunk, void> {
     try {
       for (;;) {
-        await new Promise<void>((resolve) => this.#ports.clock.endOfTurn(resolve));
+        await endOfTurn(this.#ports.clock);
         const part = iterator.next();
         if (part === undefined) break;
         yield part;

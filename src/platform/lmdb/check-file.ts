@@ -4,14 +4,14 @@
  * check yields to the event loop regularly.
  */
 import fs from 'node:fs';
+import { sliceUs } from '../../ports/scheduler.ts';
+import { slices } from '../process/slice-scheduler.ts';
 import { FreePages } from './free-pages.ts';
 import type { Pages } from './page.ts';
 import { PageFile, type TreeHeader } from './page-file.ts';
 import { Records } from './records.ts';
 import { walkTree } from './tree-walk.ts';
 
-/** The maximum time between yields to the event loop. */
-const turnMs = 8;
 /** The flag of a tree with integer keys. Only the free list has it. */
 const numberedFlag = 8;
 /** The tree flags that are checked. */
@@ -27,11 +27,11 @@ export async function checkFile(path: string, name: string): Promise<void> {
   if (size === 0) return;
   const file = new PageFile(path, name);
   try {
-    let turnEndsMs = performance.now() + turnMs;
+    let turnEndsMs = performance.now() + sliceUs / 1000;
     for (const _ of checkPages(file)) {
       if (performance.now() < turnEndsMs) continue;
-      await new Promise((resolve) => void setImmediate(resolve));
-      turnEndsMs = performance.now() + turnMs;
+      await slices.next();
+      turnEndsMs = performance.now() + sliceUs / 1000;
     }
   } finally {
     file.close();

@@ -9,6 +9,7 @@
  */
 import fs from 'node:fs';
 import path from 'node:path';
+import { setTimeout as sleep } from 'node:timers/promises';
 import { assert } from '../../base/assert.ts';
 import { type ErrorCode, QuorateError } from '../../base/errors.ts';
 import type { Done } from '../../ports/callbacks.ts';
@@ -305,7 +306,7 @@ class LmdbStore implements OrderedStore {
     // Adding checksums and copying both pause writes, so they must not run concurrently.
     while (this.#file.writer.isConverting) {
       this.#refuseIfClosing();
-      await new Promise((resolve) => void setTimeout(resolve, convertEveryMs));
+      await sleep(convertEveryMs);
     }
     const [directory, name] = [this.#directory, this.#name];
     refuseIfFull(directory, this.size());

@@ -4,8 +4,8 @@
  */
 import type { Cancel } from '../../ports/callbacks.ts';
 import type { Clock } from '../../ports/clock.ts';
+import { after } from '../../ports/sleep.ts';
 import type { ByteString } from '../../primitives/byte-string.ts';
-import { after } from '../runtime/deadline.ts';
 
 /** A slow callback, or one that awaits a transaction behind it, holds up the next one this long. */
 const turnMsMax = 1_000;

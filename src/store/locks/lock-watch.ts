@@ -6,8 +6,8 @@ import { CancelController, type CancelSignal, whenFired } from '../../base/cance
 import { latin1 } from '../../base/latin1.ts';
 import { rangeRequest } from '../../mvcc/make-request.ts';
 import type { KeyEvent } from '../../mvcc/request.ts';
+import { after } from '../../ports/sleep.ts';
 import { type ByteString, toBytes, toText } from '../../primitives/byte-string.ts';
-import { after } from '../runtime/deadline.ts';
 import { hasCode } from '../runtime/failures.ts';
 import type { RetryingClient } from '../runtime/retrying-client.ts';
 import { ContenderQueue } from './contender-queue.ts';

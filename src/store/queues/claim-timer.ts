@@ -4,7 +4,7 @@
  */
 import type { Cancel } from '../../ports/callbacks.ts';
 import type { Clock } from '../../ports/clock.ts';
-import { after } from '../runtime/deadline.ts';
+import { after } from '../../ports/sleep.ts';
 
 export interface ClaimEvents {
   /** If given, it is called when half of the timeout has passed. */

@@ -2,7 +2,8 @@
 import { CancelController, type CancelSignal, whenFired } from '../../base/cancel-signal.ts';
 import { QuorateError } from '../../base/errors.ts';
 import type { Cancel } from '../../ports/callbacks.ts';
-import { type Clock, timerDelayMsMax } from '../../ports/clock.ts';
+import type { Clock } from '../../ports/clock.ts';
+import { after, sleep } from '../../ports/sleep.ts';
 import { checkNumber } from '../check-number.ts';
 
 /** Call options as the store passes them internally. */
@@ -16,16 +17,6 @@ export const timedOut = (timeoutMs: number): QuorateError =>
 export const aborted = (cause: unknown): QuorateError =>
   new QuorateError('aborted', 'the call was aborted by its signal', { cause });
 export const storeClosed = (): QuorateError => new QuorateError('closing', 'the store is closed');
-
-/** Like `clock.after`, for a delay of any length, including Infinity. */
-export function after(clock: Clock, delayMs: number, callback: () => void): Cancel {
-  if (delayMs <= timerDelayMsMax) return clock.after(Math.max(0, delayMs), callback);
-  if (delayMs === Number.POSITIVE_INFINITY) return () => {};
-  let cancel = clock.after(timerDelayMsMax, () => {
-    cancel = after(clock, delayMs - timerDelayMsMax, callback);
-  });
-  return () => cancel();
-}
 
 export class Deadline {
   /** Fires when the deadline has passed. */
@@ -85,11 +76,7 @@ export class Deadline {
 
   /** Sleeps, and rejects if the deadline passes meanwhile. */
   pause(delayMs: number): Promise<void> {
-    let cancel: Cancel = () => {};
-    const slept = new Promise<void>((resolve) => {
-      cancel = after(this.#clock, delayMs, resolve);
-    });
-    return this.for(slept).finally(() => cancel());
+    return this.for(sleep(this.#clock, delayMs, [this.signal]));
   }
 
   /** Releases its timer and listeners. */

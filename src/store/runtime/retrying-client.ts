@@ -1,12 +1,13 @@
 /** The store's two retry loops: one for a call with a deadline, one for background work. */
 import { backoffAfter } from '../../base/backoff.ts';
-import { CancelController, type CancelSignal, whenFired } from '../../base/cancel-signal.ts';
+import { CancelController, type CancelSignal } from '../../base/cancel-signal.ts';
 import { QuorateError } from '../../base/errors.ts';
 import type { RangeRequest, RangeResponse } from '../../mvcc/request.ts';
 import type { Clock } from '../../ports/clock.ts';
 import type { Random } from '../../ports/random.ts';
+import { sleep } from '../../ports/sleep.ts';
 import type { AttemptLimits, Backend } from '../backends/backend.ts';
-import { aborted, after, Deadline, type Limits, storeClosed } from './deadline.ts';
+import { aborted, Deadline, type Limits, storeClosed } from './deadline.ts';
 import { isQuorateError, isTransient, withOutcome } from './failures.ts';
 import { UnflushedWrites } from './unflushed-writes.ts';
 
@@ -63,16 +64,7 @@ export class RetryingClient {
 
   /** Sleeps, but resolves early if the signal fires or the store closes. */
   rest(delayMs: number, signal?: CancelSignal): Promise<void> {
-    return new Promise((resolve) => {
-      const cancel = after(this.clock, delayMs, () => {
-        unlisten();
-        resolve();
-      });
-      const unlisten = whenFired([signal, this.closed], () => {
-        cancel();
-        resolve();
-      });
-    });
+    return sleep(this.clock, delayMs, [signal, this.closed]);
   }
 
   backoffMs(failures: number): number {

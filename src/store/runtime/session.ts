@@ -7,9 +7,10 @@
 import { CancelController } from '../../base/cancel-signal.ts';
 import { QuorateError } from '../../base/errors.ts';
 import type { Cancel } from '../../ports/callbacks.ts';
+import { after } from '../../ports/sleep.ts';
 import type { BackgroundRenewal, Lease } from '../backends/backend.ts';
 import { Receipts } from '../etcd/optimistic/receipts.ts';
-import { after, type Limits, storeClosed } from './deadline.ts';
+import { type Limits, storeClosed } from './deadline.ts';
 import { hasCode, mayBeApplied, withOutcome } from './failures.ts';
 import { KeyNumbers } from './key-numbers.ts';
 import type { RetryingClient } from './retrying-client.ts';

@@ -15,10 +15,10 @@ import {
   restoredError,
 } from '../../cluster/history.ts';
 import type { LocalLink, Ownership, SharedDirectory } from '../../ports/shared-directory.ts';
-import { sleep } from '../../ports/sleep.ts';
+import { after, sleep } from '../../ports/sleep.ts';
 import type { Backend, BackendPorts } from '../backends/backend.ts';
 import { SwitchingBackend, switchingFarewellMs } from '../backends/switching-backend.ts';
-import { aborted, after } from '../runtime/deadline.ts';
+import { aborted } from '../runtime/deadline.ts';
 import { hasCode, isQuorateError } from '../runtime/failures.ts';
 import { ProxyBackend } from '../thread/backend-calls.ts';
 import { Channel } from '../thread/channel.ts';

@@ -7,6 +7,7 @@ import { type CancelSignal, whenFired } from '../../base/cancel-signal.ts';
 import { QuorateError } from '../../base/errors.ts';
 import { type Bucket, type BucketOptions, bucketMethods } from '../../ports/bucket.ts';
 import type { Clock } from '../../ports/clock.ts';
+import { endOfTurn } from '../../ports/sleep.ts';
 import { movable } from './cloning.ts';
 import type { HostedBucket, MainChannel, WorkerChannel } from './protocol.ts';
 
@@ -147,7 +148,7 @@ async function copyInSlices(bytes: Uint8Array, clock: Clock): Promise<Uint8Array
   if (!ArrayBuffer.isView(bytes)) throw new Error('`get` must resolve to `bytes` in a Uint8Array');
   const copy = new Uint8Array(bytes.length);
   for (let at = 0; at < copy.length; at += copyBytesPerTurn) {
-    if (at > 0) await new Promise<void>((resolve) => clock.endOfTurn(resolve));
+    if (at > 0) await endOfTurn(clock);
     copy.set(bytes.subarray(at, at + copyBytesPerTurn), at);
   }
   return movable(copy);

@@ -6,10 +6,10 @@
 import { QuorateError } from '../../base/errors.ts';
 import { warnOnce } from '../../base/warnings.ts';
 import type { Cancel } from '../../ports/callbacks.ts';
+import { after } from '../../ports/sleep.ts';
 import { type Deadline, deadlinesMax } from '../../primitives/queue/deadlines.ts';
 import { keyOf, type Step, type StepRef } from '../../primitives/queue/step-record.ts';
 import { isPermanent } from '../queues/item-run.ts';
-import { after } from '../runtime/deadline.ts';
 import type { Branch, Call } from './branch.ts';
 import type { OpenCalls } from './open-calls.ts';
 import { type Contender, RaceTracker, track } from './race-tracker.ts';

@@ -1,10 +1,10 @@
 /** The lifecycle of one execution: when it suspends, hands over, halts or ends. */
 import { CancelController } from '../../base/cancel-signal.ts';
 import type { Cancel } from '../../ports/callbacks.ts';
+import { after } from '../../ports/sleep.ts';
 import { releasedLimits } from '../../primitives/queue/journal.ts';
 import { wireDuration } from '../check-number.ts';
 import { isPermanent } from '../queues/item-run.ts';
-import { after } from '../runtime/deadline.ts';
 import { lockScopes } from '../runtime/lock-scopes.ts';
 import type { Branch, Call } from './branch.ts';
 import { callContexts } from './call-context.ts';

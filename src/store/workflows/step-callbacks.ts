@@ -1,10 +1,10 @@
 /** Runs the callbacks of steps, with their signals and timeouts. */
 import { QuorateError } from '../../base/errors.ts';
 import type { Cancel } from '../../ports/callbacks.ts';
+import { after } from '../../ports/sleep.ts';
 import { escaped } from '../key-layout.ts';
 import type { WriteBuffer } from '../keys/write-buffer.ts';
 import type { StepRun } from '../queues/item-run.ts';
-import { after } from '../runtime/deadline.ts';
 import { LazySignal, withSignal } from '../runtime/lazy-signal.ts';
 import type { Call } from './branch.ts';
 import { type ContextUser, callContexts } from './call-context.ts';

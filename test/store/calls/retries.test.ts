@@ -1,8 +1,8 @@
 /** The timing and logging of the store's retry loops, for calls and for background work. */
 import { expect, it, vi } from 'vitest';
 import { timerDelayMsMax } from '../../../src/ports/clock.ts';
+import { after } from '../../../src/ports/sleep.ts';
 import { MemoryBackend } from '../../../src/store/backends/memory-backend.ts';
-import { after } from '../../../src/store/runtime/deadline.ts';
 import { RetryingClient } from '../../../src/store/runtime/retrying-client.ts';
 import { QuorateError } from '../../../src/store.ts';
 import { fail, failing, forever, rejects } from '../support/rig.ts';

@@ -17,9 +17,9 @@ import {
 import { whenFired } from '../../../base/cancel-signal.ts';
 import { has } from '../../../base/prototypes.ts';
 import type { SealedBoxes } from '../../../ports/sealed-box.ts';
+import { after } from '../../../ports/sleep.ts';
 import type { Keyspace } from '../../keys/keyspace.ts';
 import type { Core } from '../../runtime/core.ts';
-import { after } from '../../runtime/deadline.ts';
 import type { BusMessage } from './bus.ts';
 import type { Encoded } from './codec.ts';
 import { anonymousUid } from './discovery.ts';

@@ -5,7 +5,7 @@
  */
 import { MessageType } from 'socket.io-adapter';
 import type { Clock } from '../../../ports/clock.ts';
-import { after } from '../../runtime/deadline.ts';
+import { after } from '../../../ports/sleep.ts';
 import type { BusMessage, PastBatch } from './bus.ts';
 
 /** Socket.IO accepts messages from this sender without counting it as a server. */

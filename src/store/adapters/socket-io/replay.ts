@@ -4,8 +4,9 @@
  */
 import { MessageType } from 'socket.io-adapter';
 import type { QuorateError } from '../../../base/errors.ts';
+import { after } from '../../../ports/sleep.ts';
 import type { Core } from '../../runtime/core.ts';
-import { after, timedOut } from '../../runtime/deadline.ts';
+import { timedOut } from '../../runtime/deadline.ts';
 import { hasCode } from '../../runtime/failures.ts';
 import type { Topic } from '../../topics/topic.ts';
 import type { BusMessage } from './codec.ts';
