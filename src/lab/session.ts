@@ -85,9 +85,10 @@ export function encodeLink({ kind, seed, members, tour, event, actions }: Sessio
 }
 
 function encodeAction(action: TimedAction): string {
+  const given: Record<string, string | number | readonly (readonly string[])[]> = action;
   const values = fields[action.do].map((field) => {
-    const value = (action as unknown as Record<string, string | readonly string[][]>)[field]!;
-    if (typeof value === 'string') return encodeURIComponent(value);
+    const value = given[field]!;
+    if (typeof value !== 'object') return encodeURIComponent(value);
     return value.map((side) => side.join(',')).join('/');
   });
   return [action.atMs, action.do, ...values].join(':');

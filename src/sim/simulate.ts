@@ -174,7 +174,7 @@ export function typedMachine<Definition extends AnyDefinition>(
     // On-disk state is compared across members but not replayed, which would need a store.
     fresh: definition.onDisk ? undefined : () => definition.create({ name: groupName }),
     describer: { command: typedCommand, state: typedState },
-    alone: (machine) => ({ machine }) as unknown as TypedGroup<Definition>,
+    alone: (machine) => ({ machine }) as TypedGroup<Definition>,
   };
 }
 

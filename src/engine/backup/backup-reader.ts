@@ -35,6 +35,13 @@ export type BackupFrame =
 
 const contentKinds: readonly BackupKind[] = ['engine', 'chunk', 'entries', 'pairs'];
 
+/** Whether a frame holds some of a group's data. */
+export function isContent(frame: {
+  readonly kind: BackupKind;
+}): frame is Extract<BackupFrame, { kind: ContentKind }> {
+  return contentKinds.includes(frame.kind);
+}
+
 export class BackupReader {
   readonly #sum: Sha256;
   #rest: Uint8Array = new Uint8Array(0);
@@ -114,18 +121,19 @@ export class BackupReader {
         this.#expect('group');
         this.#state = 'between';
         this.#groups++;
-        const totals = this.#json(content) as unknown as BackupGroupTotals;
+        const totals = this.#json(content);
         for (const each of ['engine', 'chunk', 'entries', 'pairs'] as const) {
           if (totals[each] !== this.#totals[each])
             throw this.#corruptError(`${each} records are missing`);
         }
-        return { kind, totals };
+        return { kind, totals: this.#totals };
       }
       case 'end': {
         this.#expect('between');
         this.#state = 'ended';
-        const end = this.#json(content) as unknown as BackupEnd;
-        if (end.groups !== this.#groups || end.sha256 !== hexOf(this.#sum.finish())) {
+        const { groups, sha256 } = this.#json(content);
+        const end = { groups: this.#groups, sha256: hexOf(this.#sum.finish()) };
+        if (groups !== end.groups || sha256 !== end.sha256) {
           throw this.#corruptError('SHA-256 checksum mismatch');
         }
         this.#end = end;
@@ -165,7 +173,8 @@ export class BackupReader {
 
   #json(content: Uint8Array): Record<string, unknown> {
     try {
-      return parseJson(new TextDecoder().decode(content)) as Record<string, unknown>;
+      // `null` has no fields, like any other value that is not an object.
+      return (parseJson(new TextDecoder().decode(content)) ?? {}) as Record<string, unknown>;
     } catch {
       throw this.#corruptError('a header is not valid JSON');
     }

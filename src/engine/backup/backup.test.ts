@@ -34,7 +34,7 @@ function read(bytes: Uint8Array, step = bytes.length): BackupFrame[] {
 }
 
 /** Encodes arbitrary frames with a valid checksum chain. */
-function chained(...pieces: readonly (readonly [BackupKind, object])[]): Uint8Array {
+function chained(...pieces: readonly (readonly [BackupKind, object | null])[]): Uint8Array {
   let checksum = 0;
   return joined(
     pieces.map(([kind, value]) => {
@@ -96,7 +96,7 @@ describe('a backup', () => {
   it('is rejected if its frames are out of order or inconsistent', () => {
     const head = { quorate: 'backup', format: 1 };
     const group = { name: 'a', id: 1, index: 1, term: 1, source: 'machine' };
-    const rows: (readonly [BackupKind, object])[][] = [
+    const rows: (readonly [BackupKind, object | null])[][] = [
       [['group', group]],
       [
         ['backup', head],
@@ -134,6 +134,11 @@ describe('a backup', () => {
       [
         ['backup', head],
         ['end', { groups: 1, sha256: '' }],
+      ],
+      [['backup', null]],
+      [
+        ['backup', head],
+        ['group', null],
       ],
     ];
     for (const row of rows) {

@@ -48,7 +48,7 @@ export function decodeJoined(payload: Uint8Array): Joined {
   if (!sound) {
     throw new QuorateError('malformed-message', 'a join response is missing required fields');
   }
-  return { clusterId, id, members } as unknown as Joined;
+  return { clusterId: clusterId as number, id: id as number, members };
 }
 
 function isMember(value: unknown): value is MemberRecord {

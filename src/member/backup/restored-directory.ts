@@ -10,9 +10,9 @@ import { QuorateError } from '../../base/errors.ts';
 import { joinBytes } from '../../base/join-bytes.ts';
 import { stringifyJson } from '../../base/json.ts';
 import type { NamesOf } from '../../base/known-options.ts';
-import { has } from '../../base/prototypes.ts';
 import type { BackupGroupHead } from '../../engine/backup/backup-format.ts';
 import type { BackupFrame } from '../../engine/backup/backup-reader.ts';
+import { isContent } from '../../engine/backup/backup-reader.ts';
 import { entryFields, pairFields } from '../../engine/backup/contents.ts';
 import { bootstrapState, clusterIdFrom, type Founder } from '../../engine/cluster/initial-state.ts';
 import type { GroupRecord } from '../../engine/cluster/system-machine.ts';
@@ -139,7 +139,7 @@ export async function restoreMemberOn(
       for await (const frame of frames()) {
         if (frame.kind === 'group') await filling.begin(frame.head.name);
         else if (frame.kind === 'group-end') await filling.end();
-        else if (has(frame, 'content')) await filling.take(frame.kind, frame.content);
+        else if (isContent(frame)) await filling.take(frame.kind, frame.content);
       }
       for (const each of chosen.filter(({ isRewritten }) => isRewritten)) {
         assert(
@@ -181,7 +181,7 @@ async function* contentsOf(
   let current: string | undefined;
   for await (const frame of frames) {
     if (frame.kind === 'group') current = frame.head.name;
-    else if (has(frame, 'content') && current === group)
+    else if (isContent(frame) && current === group)
       yield { kind: frame.kind, bytes: frame.content };
   }
 }

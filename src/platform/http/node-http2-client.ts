@@ -101,7 +101,7 @@ class ClientConnection implements HttpConnection {
 
   constructor(session: http2.ClientHttp2Session, options: HttpConnectOptions) {
     this.#session = session;
-    this.remote = remoteOf(session.socket as never);
+    this.remote = remoteOf(session.socket);
     this.#authority = authority(options.address);
     this.#scheme = options.tls === undefined ? 'http' : 'https';
     session.setLocalWindowSize(windowBytes);

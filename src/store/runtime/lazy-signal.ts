@@ -26,7 +26,9 @@ export function withSignal<Target extends object>(
   lazy: LazySignal,
 ): Target & { readonly signal: AbortSignal } {
   Object.defineProperty(target, source, { value: lazy });
-  return Object.defineProperty(target, 'signal', signalProperty) as never;
+  return Object.defineProperty(target, 'signal', signalProperty) as Target & {
+    signal: AbortSignal;
+  };
 }
 
 export class LazySignal {
