@@ -1,5 +1,4 @@
 /** A read-only transaction over so many keys that its ranges are read in steps, all from one state. */
-import { has } from '../base/prototypes.ts';
 import type { StoreSnapshot } from '../ports/store.ts';
 import type { ModelParts } from './key-writer.ts';
 import { LongRange, longCount } from './long-range.ts';
@@ -45,7 +44,10 @@ export class LongTransaction {
   readonly #snapshot: StoreSnapshot;
   readonly #revision: number;
   readonly #succeeded: boolean;
-  readonly #ranges: readonly (RangeResponse | { request: RangeRequest; count: number })[];
+  readonly #ranges: readonly (
+    | RangeResponse
+    | { type: 'long'; request: RangeRequest; count: number }
+  )[];
   readonly #responses: RangeResponse[] = [];
   #current: LongRange | undefined;
 
@@ -61,7 +63,7 @@ export class LongTransaction {
     this.#revision = init.revision;
     this.#succeeded = init.succeeded;
     this.#ranges = init.ranges.map(({ request, count }) =>
-      count === undefined ? init.read(request) : { request, count },
+      count === undefined ? init.read(request) : { type: 'long', request, count },
     );
   }
 
@@ -69,7 +71,7 @@ export class LongTransaction {
   step(keysMax: number): boolean {
     const range = this.#ranges[this.#responses.length];
     if (range === undefined) return false;
-    if (has(range, 'kvs')) {
+    if (range.type === 'range') {
       this.#responses.push(range);
       return true;
     }

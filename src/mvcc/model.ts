@@ -15,7 +15,6 @@
 
 import { prefixEnd } from '../base/compare-bytes.ts';
 import { QuorateError } from '../base/errors.ts';
-import { has } from '../base/prototypes.ts';
 import type { StoreSize, StoreSnapshot } from '../ports/store.ts';
 import type { LayeredStore } from '../storage/layered-store.ts';
 import { checkRequest, consumesSpace, transactionOperationsMax } from './check-request.ts';
@@ -278,7 +277,7 @@ export class Model {
   change(changes: readonly KeyChange[]): KeyEvents {
     const writer = new KeyWriter(this.#parts);
     for (const change of changes) {
-      if (has(change, 'value'))
+      if (change.value !== undefined)
         writer.put(change.key, change.value, change.lease, change.createRevision);
       else
         for (const found of liveEntries(this.#parts, change.key, change.rangeEnd))

@@ -9,7 +9,6 @@
 import { compareBytes } from '../base/compare-bytes.ts';
 import { type ErrorCode, QuorateError } from '../base/errors.ts';
 import { joinBytes } from '../base/join-bytes.ts';
-import { has } from '../base/prototypes.ts';
 import { findPlace } from './key-index.ts';
 import { type FoundKey, KeyWriter, type ModelParts } from './key-writer.ts';
 import { rangeEndOf } from './layout.ts';
@@ -165,6 +164,7 @@ type Step = Exclude<TxnOperation, TxnRequest>;
 
 /** A transaction with its branch chosen, including the branches of its nested transactions. */
 interface Path {
+  readonly type: 'path';
   readonly succeeded: boolean;
   readonly steps: readonly (Step | Path)[];
 }
@@ -175,7 +175,7 @@ function choose(parts: ModelParts, writer: KeyWriter, request: TxnRequest): Path
   const steps = operations.map((operation) =>
     operation.type === 'txn' ? choose(parts, writer, operation) : operation,
   );
-  return { succeeded, steps };
+  return { type: 'path', succeeded, steps };
 }
 
 /** Validates all puts, then all ranges, as in etcd. The order decides which error a client gets. */
@@ -195,7 +195,7 @@ function check(parts: ModelParts, writer: KeyWriter, path: Path): void {
 /** Flattens the operations of a chosen branch and its nested transactions, in order. */
 function stepsOf({ steps }: Path, all: Step[] = []): Step[] {
   for (const step of steps) {
-    if (has(step, 'steps')) stepsOf(step, all);
+    if (step.type === 'path') stepsOf(step, all);
     else all.push(step);
   }
   return all;
@@ -205,7 +205,7 @@ function* execute(parts: ModelParts, writer: KeyWriter, path: Path): Steps<TxnOp
   const responses: TxnOperationResponse[] = [];
   for (const step of path.steps) {
     if (responses.length % deletedAtOnce === deletedAtOnce - 1) yield;
-    if (has(step, 'steps')) {
+    if (step.type === 'path') {
       const inner = yield* execute(parts, writer, step);
       // etcd omits the revision from a nested transaction's header.
       responses.push({ type: 'txn', revision: 0, succeeded: step.succeeded, responses: inner });

@@ -166,4 +166,4 @@ export type KeyChange =
        */
       readonly createRevision?: number;
     }
-  | { readonly key: Uint8Array; readonly rangeEnd: Uint8Array };
+  | { readonly key: Uint8Array; readonly value: undefined; readonly rangeEnd: Uint8Array };

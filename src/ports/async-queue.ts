@@ -1,5 +1,4 @@
 /** A queue from callbacks to `for await`, with backpressure. Either side can end it. */
-import { has } from '../base/prototypes.ts';
 
 interface Waiting<T> {
   resolve(result: IteratorResult<T>): void;
@@ -11,7 +10,7 @@ export class AsyncQueue<T> implements AsyncIterableIterator<T> {
   readonly #stopped: () => void;
   readonly #onDrain: () => void;
   readonly #items: T[] = [];
-  #end: { readonly error?: unknown } | undefined;
+  #end: 'done' | { readonly error: unknown } | undefined;
   #waiting: Waiting<T>[] = [];
   #full = false;
 
@@ -47,7 +46,7 @@ export class AsyncQueue<T> implements AsyncIterableIterator<T> {
   /** Delivers the queued items, and then ends or fails the iteration. */
   end(failure?: { readonly error: unknown }): void {
     if (this.#end !== undefined) return;
-    this.#end = failure ?? {};
+    this.#end = failure ?? 'done';
     for (const waiting of this.#waiting.splice(0)) this.#finish(waiting);
     this.#stopped();
   }
@@ -71,7 +70,7 @@ export class AsyncQueue<T> implements AsyncIterableIterator<T> {
   async return(): Promise<IteratorResult<T>> {
     this.#items.length = 0;
     this.end();
-    this.#end = {};
+    this.#end = 'done';
     return { done: true, value: undefined };
   }
 
@@ -82,8 +81,8 @@ export class AsyncQueue<T> implements AsyncIterableIterator<T> {
   /** Reports a failure only once. */
   #finish(waiting: Waiting<T>): void {
     const end = this.#end;
-    this.#end = {};
-    if (end !== undefined && has(end, 'error')) waiting.reject(end.error);
+    this.#end = 'done';
+    if (typeof end === 'object') waiting.reject(end.error);
     else waiting.resolve({ done: true, value: undefined });
   }
 }

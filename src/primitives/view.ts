@@ -165,6 +165,8 @@ export function rule<Args, Result, Response = Result>(
     query: undefined,
     isEssential: undefined,
     respond: undefined,
+    channel: undefined,
+    wakesOne: undefined,
   };
   return Object.assign({}, absent, definition);
 }

@@ -120,10 +120,11 @@ export class LayeredStore implements StoreView {
   range(range: StoreRange, above: readonly LayerView[] = []): IterableIterator<StorePair> {
     const changes = this.#changes;
     const layers = [...above, this.#active, ...this.#below, ...this.#frozen];
+    const bounds = withoutMark(range);
     return new MergedIterator(
-      layers.map((layer) => layer.cursor(withoutMark(range))),
-      this.#masked ? undefined : this.#store.range(withoutMark(range)),
-      withoutMark(range),
+      layers.map((layer) => layer.cursor(bounds)),
+      this.#masked ? undefined : this.#store.range(bounds),
+      bounds,
       () => assert(this.#changes === changes, 'the state was modified during iteration'),
     );
   }

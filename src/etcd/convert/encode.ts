@@ -8,7 +8,6 @@
 
 import { int64Bytes, numberBytes, writeNumber } from '../../base/binary.ts';
 import { ByteSlab } from '../../base/byte-slab.ts';
-import { has } from '../../base/prototypes.ts';
 import { prefixBytes } from '../../grpc/frame.ts';
 import { paddingBytes } from '../../mvcc/key-pages.ts';
 import { eachPair } from '../../mvcc/pair-bytes.ts';
@@ -207,12 +206,15 @@ export function pairsIn(response: object): Iterable<KeyValue> | undefined {
 }
 
 /** The size of the pre-encoded pairs in a range or transaction response, or 0 if it has none. */
-export function largeBytesOf(response: object): number {
-  if (!has(response, 'responses')) {
+export function largeBytesOf(response: { readonly $typeName: string }): number {
+  if (response.$typeName !== 'etcdserverpb.TxnResponse') {
     return pairsOf.get(response)?.length ?? 0;
   }
   const { responses } = response as pb.TxnResponse;
-  return responses.reduce((sum, { response: { value } }) => sum + largeBytesOf(value ?? {}), 0);
+  return responses.reduce(
+    (sum, { response: { value } }) => sum + (value ? largeBytesOf(value) : 0),
+    0,
+  );
 }
 
 /**

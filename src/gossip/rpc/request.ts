@@ -59,10 +59,11 @@ export type RpcRequest =
   | { readonly command: 'get-coordinate'; readonly node: string }
   | { readonly command: 'leave' };
 
-/** A request with its sequence number, or the name of an unknown command. */
-export type ReadRequest =
-  | { readonly seq: number; readonly request: RpcRequest }
-  | { readonly seq: number; readonly unknown: string };
+/** A request with its sequence number. `request` is undefined if the command is unknown. */
+export interface ReadRequest {
+  readonly seq: number;
+  readonly request: RpcRequest | undefined;
+}
 
 /**
  * Reads a header and body. Throws `NeedMoreBytes` if they are incomplete, or another `WireError` if
@@ -73,7 +74,7 @@ export function readRequest(reader: MsgpackReader): ReadRequest {
   const seq = header.Seq ?? 0;
   const command = header.Command ?? '';
   const read = Object.hasOwn(bodies, command) ? bodies[command as keyof typeof bodies] : undefined;
-  return read === undefined ? { seq, unknown: command } : { seq, request: read(reader) };
+  return { seq, request: read?.(reader) };
 }
 
 const bodies = {

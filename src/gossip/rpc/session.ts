@@ -8,7 +8,6 @@
 
 import { QuorateError } from '../../base/errors.ts';
 import { joinBytes } from '../../base/join-bytes.ts';
-import { has } from '../../base/prototypes.ts';
 import type { Cancel } from '../../ports/callbacks.ts';
 import type { Patterns } from '../../ports/patterns.ts';
 import type { LogLevel, QueryKey } from '../../swim/api.ts';
@@ -108,9 +107,8 @@ export class RpcSession {
     if (!this.#closed) this.#options.send(encodeReply(seq, error, body));
   }
 
-  #serve(read: ReadRequest): void {
-    const { seq } = read;
-    const command = has(read, 'request') ? read.request.command : read.unknown;
+  #serve({ seq, request }: ReadRequest): void {
+    const command = request?.command;
     if (!this.#shaken && command !== 'handshake') {
       this.#reply(seq, 'Handshake required');
       this.#hangUp();
@@ -120,13 +118,13 @@ export class RpcSession {
       this.#reply(seq, 'Authentication required');
       return;
     }
-    if (has(read, 'unknown')) {
+    if (request === undefined) {
       this.#reply(seq, 'Unsupported command');
       // We cannot tell whether a body follows, so the rest of the stream cannot be parsed.
       this.#hangUp();
       return;
     }
-    this.#carryOut(seq, read.request);
+    this.#carryOut(seq, request);
   }
 
   #carryOut(seq: number, request: RpcRequest): void {

@@ -5,7 +5,7 @@
 
 import { QuorateError } from '../../base/errors.ts';
 import { featuresOf, type Release } from '../../base/features.ts';
-import { has, withAdditions, withoutAdditions } from '../../base/prototypes.ts';
+import { withAdditions, withoutAdditions } from '../../base/prototypes.ts';
 import type { Cancel } from '../../ports/callbacks.ts';
 import { type Clock, timerDelayMsMax } from '../../ports/clock.ts';
 import type { Logger } from '../../ports/logger.ts';
@@ -42,11 +42,11 @@ export interface StoreHost {
   readonly tickMs: { readonly min: number; readonly max: number };
   isLeader(): boolean;
   /** Called after each log entry, once the store has switched to native commands. */
-  advanced?(): void;
+  advanced(): void;
   /** Whether every member supports a release. */
   supports(release: Release): boolean;
   /** Whether some member is known to lack a release. */
-  isRuledOut?(release: Release): boolean;
+  isRuledOut(release: Release): boolean;
   /** One of `spaceLevels`. */
   space(): number;
   propose(command: StoreCommand, options: CallOptions): Promise<AppliedBatch | undefined>;
@@ -208,13 +208,13 @@ export class StoreService {
 
   #pollOf(call: unknown, caller: CallOptions['caller'], hasCapacity: () => boolean): Poll {
     const rule = callShape(call) ? withoutAdditions(() => ruleFor(call, true)) : undefined;
-    if (!callShape(call) || rule?.channel === undefined || !has(rule, 'channel')) {
+    if (!callShape(call) || rule?.channel === undefined) {
       throw new QuorateError('malformed-message', 'a long poll needs one query that can wait');
     }
     const { store } = this.#host.machine;
     return {
       channel: rule.channel(call[1]),
-      wakesOne: has(rule, 'wakesOne') && rule.wakesOne === true,
+      wakesOne: rule.wakesOne === true,
       check: () => {
         if (!hasCapacity()) return addAgain;
         this.#checkReadable();
@@ -268,7 +268,7 @@ export class StoreService {
   get #expectsFeatures(): boolean {
     const host = this.#host;
     const isStarting = host.clock.monotonicMs() - this.#startedMs < featureWait.afterStartMs;
-    return isStarting && has(host, 'isRuledOut') && host.isRuledOut?.('release-0.3') === false;
+    return isStarting && !host.isRuledOut('release-0.3');
   }
 
   #propose(action: StoreCommand['action'], options: CallOptions, batch: Uint8Array = noBatch) {
@@ -296,7 +296,7 @@ export class StoreService {
     const isLeader = this.#host.isLeader();
     if (format.nowMs !== this.#loggedMs) this.#time.observe(format.nowMs, isLeader);
     this.#loggedMs = format.nowMs;
-    if (has(this.#host, 'advanced')) this.#host.advanced?.();
+    this.#host.advanced();
     if (!isLeader || this.#tick === 'running') return;
     const dueMs = format.migrating === undefined ? machine.store.nextTimerMs : 0;
     if (dueMs === undefined) return;

@@ -186,7 +186,7 @@ export class MachineView implements NativeView {
   }
 
   delete(key: ByteString, end: ByteString = ''): void {
-    this.#changes.push({ key: toBytes(key), rangeEnd: toBytes(end) });
+    this.#changes.push({ key: toBytes(key), value: undefined, rangeEnd: toBytes(end) });
     if (end === '') return this.#writing(key);
     this.#written = undefined;
     this.charge(rangeScanBytes);

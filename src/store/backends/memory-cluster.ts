@@ -66,6 +66,8 @@ export class MemoryCluster {
       tickMs: { min: 0, max: Number.POSITIVE_INFINITY },
       isLeader: () => true,
       supports: (release) => hasRelease(this.features, release),
+      isRuledOut: (release) => !hasRelease(this.features, release),
+      advanced: () => {},
       space: () => spaceLevels.free,
       propose: async (command) => this.apply(command),
       readIndex: async () => {},

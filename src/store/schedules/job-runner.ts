@@ -2,7 +2,6 @@
  * Executes a job's scheduled runs while this instance leads it. An attempt is stored before it
  * starts.
  */
-import { has } from '../../base/prototypes.ts';
 import { WriteBuffer } from '../keys/write-buffer.ts';
 import type { HeldLock } from '../locks/lock.ts';
 import type { Core } from '../runtime/core.ts';
@@ -94,7 +93,7 @@ export class JobRunner {
       signal.throwIfAborted();
       running = { ...running, by, attempt: running.attempt + 1 };
       const outcome = await this.#attempt(state, running, startedAt);
-      if (has(outcome, 'completed')) return outcome.completed;
+      if (outcome.ok) return outcome.completed;
       error = outcome.error;
       if (running.attempt < this.#job.attempts)
         await client.rest(
@@ -114,7 +113,7 @@ export class JobRunner {
     state: JobState,
     running: Attempt,
     startedAt: string,
-  ): Promise<{ completed: JobState } | { error: string }> {
+  ): Promise<{ ok: true; completed: JobState } | { ok: false; error: string }> {
     const { tasks, logger } = this.#core;
     const { key, signal, fencingToken } = this.#held;
     const { name, work } = this.#job;
@@ -136,6 +135,7 @@ export class JobRunner {
         );
         const writes = await buffer.encode();
         return {
+          ok: true,
           completed: await this.#record.finish(state, this.#ended(running, startedAt), writes),
         };
       } catch (err) {
@@ -146,7 +146,7 @@ export class JobRunner {
         tasks.throwIfEnding();
         // The field is named `due` because loggers use `time` for the timestamp.
         logger.warn({ err, job: name, due: time, attempt }, 'a run of a job has failed');
-        return { error: describeError(err).error };
+        return { ok: false, error: describeError(err).error };
       }
     } finally {
       unregister();

@@ -20,6 +20,8 @@ function member(overrides: Partial<StoreHost> = {}, t = rig()) {
     tickMs: { min: 5, max: 1_000 },
     isLeader: () => true,
     supports: () => true,
+    isRuledOut: () => true,
+    advanced: () => {},
     space: () => 0,
     readIndex: async () => {},
     propose: async (command) => machine.store.apply(command, undefined, allFeatures),

@@ -16,7 +16,7 @@ function lockIndex() {
     put: (name: string) =>
       index.observe(model.change([{ key: keyOf(name), value: body, lease: 0n }])),
     delete: (name: string) =>
-      index.observe(model.change([{ key: keyOf(name), rangeEnd: toBytes('') }])),
+      index.observe(model.change([{ key: keyOf(name), value: undefined, rangeEnd: toBytes('') }])),
   };
 }
 

@@ -37,6 +37,8 @@ function member(features = allFeatures) {
     tickMs: { min: 5, max: 1_000 },
     isLeader: () => true,
     supports: () => true,
+    isRuledOut: () => true,
+    advanced: () => {},
     space: () => 0,
     readIndex: async () => {},
     propose: async (command, { caller }) => {

@@ -5,7 +5,6 @@
 
 import { CancelController } from '../../../base/cancel-signal.ts';
 import { QuorateError } from '../../../base/errors.ts';
-import { has } from '../../../base/prototypes.ts';
 import { deleteRequest, putRequest, txnRequest } from '../../../mvcc/make-request.ts';
 import type { RangeRequest, RangeResponse, TxnOperation } from '../../../mvcc/request.ts';
 import { toBytes, toText } from '../../../primitives/byte-string.ts';
@@ -41,8 +40,8 @@ interface Lane extends LaneSpec {
 }
 
 type Outcome =
-  | { readonly value: unknown; readonly blobs: Uint8Array[] }
-  | { readonly error: unknown };
+  | { readonly ok: true; readonly value: unknown; readonly blobs: Uint8Array[] }
+  | { readonly ok: false; readonly error: unknown };
 
 const lanesMax = 10_000;
 const laneBytesMax = 256 * 1024;
@@ -184,8 +183,10 @@ export class OptimisticExecutor {
       }
       for (const [at, outcome] of outcomes.entries()) {
         calls[at]!.maybeApplied = false;
-        if (has(outcome, 'error')) calls[at]!.reject(outcome.error);
-        else calls[at]!.resolve({ ...outcome, revision, nowMs: view.nowMs });
+        if (outcome.ok) {
+          const { value, blobs } = outcome;
+          calls[at]!.resolve({ value, blobs, revision, nowMs: view.nowMs });
+        } else calls[at]!.reject(outcome.error);
       }
       return;
     }
@@ -279,10 +280,10 @@ export class OptimisticExecutor {
 function runRule({ rule, args, blobs }: StoreCall, view: SnapshotView): Outcome {
   view.attached = [];
   try {
-    return { value: rule.run(view, args, blobs), blobs: view.attached };
+    return { ok: true, value: rule.run(view, args, blobs), blobs: view.attached };
   } catch (error) {
     if (error !== missing && !(error instanceof QuorateError)) throw error;
-    return { error };
+    return { ok: false, error };
   }
 }
 
