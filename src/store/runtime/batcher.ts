@@ -15,6 +15,7 @@
 import { QuorateError } from '../../base/errors.ts';
 import type { Release } from '../../base/features.ts';
 import { numberJson, stringifyJson } from '../../base/json.ts';
+import { endOfTurn } from '../../ports/sleep.ts';
 import {
   batchCallsMax,
   batchesInFlightMax,
@@ -130,7 +131,7 @@ export class Batcher {
     let wasAnswered = false;
     for (let failures = 0; window.length > 0 || this.#queue.first !== undefined; ) {
       if (window[0]?.attempt === undefined) {
-        await new Promise<void>((resolve) => client.clock.endOfTurn(resolve));
+        await endOfTurn(client.clock);
         while (this.#writes && client.held !== undefined) await client.held;
         // Drop batches whose callers have all stopped waiting. They cannot apply late once a batch
         // with a higher sequence number has applied.

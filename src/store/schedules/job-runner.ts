@@ -2,6 +2,8 @@
  * Executes a job's scheduled runs while this instance leads it. An attempt is stored before it
  * starts.
  */
+
+import { backoffAfter } from '../../base/backoff.ts';
 import { WriteBuffer } from '../keys/write-buffer.ts';
 import type { HeldLock } from '../locks/lock.ts';
 import type { Core } from '../runtime/core.ts';
@@ -16,6 +18,7 @@ import { RunRequests } from './run-requests.ts';
 type Attempt = NonNullable<JobState['running']>;
 
 const backoff = { firstMs: 1_000, maxMs: 60_000 };
+const backoffFactor = 10;
 /** A completion also writes the job's record and an entry of its history. */
 const ownOperations = 2;
 
@@ -96,10 +99,7 @@ export class JobRunner {
       if (outcome.ok) return outcome.completed;
       error = outcome.error;
       if (running.attempt < this.#job.attempts)
-        await client.rest(
-          Math.min(backoff.firstMs * 10 ** (running.attempt - 1), backoff.maxMs),
-          signal,
-        );
+        await client.rest(backoffAfter(running.attempt, backoff, backoffFactor), signal);
     }
     const givenUp = await this.#record.finish(state, { ...this.#ended(running, startedAt), error });
     this.#core.logger.warn(

@@ -7,6 +7,7 @@ import { CancelController } from '../../../base/cancel-signal.ts';
 import { QuorateError } from '../../../base/errors.ts';
 import { deleteRequest, putRequest, txnRequest } from '../../../mvcc/make-request.ts';
 import type { RangeRequest, RangeResponse, TxnOperation } from '../../../mvcc/request.ts';
+import { endOfTurn } from '../../../ports/sleep.ts';
 import { toBytes, toText } from '../../../primitives/byte-string.ts';
 import type { AttemptLimits } from '../../backends/backend.ts';
 import type { PendingCalls, StoreCall } from '../../runtime/calls.ts';
@@ -92,8 +93,7 @@ export class OptimisticExecutor {
   async #drain(lane: Lane): Promise<void> {
     lane.running = true;
     while (lane.queue.length > 0) {
-      await (lane.backoff?.free ??
-        new Promise<void>((resolve) => this.#init.client.clock.endOfTurn(resolve)));
+      await (lane.backoff?.free ?? endOfTurn(this.#init.client.clock));
       let count = 0;
       for (let bytes = 0; count < Math.min(lane.callsMax, lane.queue.length); count++) {
         bytes += lane.queue[count]!.blobs[0]?.length ?? 0;
