@@ -22,6 +22,12 @@ test('a wait is logged at growing intervals, which a reset starts again', async 
   rig.expectLog('warn: at 100', 'warn: at 300', 'warn: at 500');
 });
 
+test('the intervals also grow after a notice that is due at once', async (rig) => {
+  const notices = new Notices(rig.clock, rig.logger, 0);
+  for (; rig.elapsedMs <= 4_000; await rig.pass(500)) notices.waiting(`at ${rig.elapsedMs}`);
+  rig.expectLog('warn: at 0', 'warn: at 1000', 'warn: at 3000');
+});
+
 test('a start is retried after races and outages, but not after local faults', () => {
   const passing = ['name-taken', 'removed-member', 'timeout', 'bucket-failed'] as const;
   const lasting = ['disk-full', 'directory-locked', 'address-in-use', 'wrong-secret'] as const;

@@ -17,7 +17,7 @@ export class WaitingNotice {
   isDue(nowMs: number): boolean {
     if (nowMs - this.#sinceMs < this.#afterMs) return false;
     this.#sinceMs = nowMs;
-    this.#afterMs = Math.min(2 * this.#afterMs, BETWEEN_MS_MAX);
+    this.#afterMs = Math.min(2 * this.#afterMs || FIRST_MS, BETWEEN_MS_MAX);
     return true;
   }
 }
