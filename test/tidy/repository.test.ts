@@ -25,6 +25,7 @@ const startedByPath = [
   'test/cluster/run-seeds.ts',
   'test/soak/property-seed.ts',
   'test/runner/byte-equality.ts',
+  'test/runner/no-simulations.ts',
   'test/runner/shared-process.ts',
 ];
 const project = readProject(root, [...Object.values(programs), ...startedByPath]);
