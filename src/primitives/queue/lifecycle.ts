@@ -148,7 +148,7 @@ export interface Failure {
 
 export const crashMessage = 'the worker process died or lost its session while running this item';
 export const timeoutDetails = '{"name":"QuorateError","code":"timeout"}';
-const backoffMsMax = 3_600_000;
+export const backoffMsMax = 3_600_000;
 
 /** An item that was running during a crash may have caused it, so each crash isolates it further. */
 export function isolationOf({ crashes = 0 }: Item): number {

@@ -3,7 +3,7 @@
 import { QuorateError } from '../../base/errors.ts';
 import { checkOptions, type NamesOf, wrongValue } from '../../base/known-options.ts';
 import { warnOnce } from '../../base/warnings.ts';
-import type { RetryPolicy } from '../../primitives/queue/lifecycle.ts';
+import { backoffMsMax, type RetryPolicy } from '../../primitives/queue/lifecycle.ts';
 import { defaultRetention, type QueueSettings } from '../../primitives/queue/queue-state.ts';
 import { priorityMax } from '../../primitives/queue/start-order.ts';
 import {
@@ -139,7 +139,7 @@ export function queueConfigOf(
   ].map(numberOf);
   checkNumber('visibilityMs', visibilityMs, { min: 1 });
   checkNumber('attempts', attempts, { min: 1 });
-  checkNumber('retryMs', retryMs);
+  checkRetryMs(retryMs);
   const given = Object.entries({
     concurrency: leniently('concurrency', options.concurrency, limitOf),
     groupConcurrency: leniently('groupConcurrency', options.groupConcurrency, limitOf),
@@ -178,6 +178,14 @@ export function isConverted(name: string, options: object): boolean {
   if (name !== 'rateLimit') return typeof given === 'string';
   const { points, perMs } = given as Rate;
   return typeof points !== 'number' || typeof perMs !== 'number';
+}
+
+export function checkRetryMs(retryMs: number): void {
+  checkNumber('retryMs', retryMs);
+  if (retryMs > backoffMsMax)
+    warnOnce(
+      `\`retryMs\` is cut to the maximum of ${backoffMsMax}: to wait longer, use run.postpone()`,
+    );
 }
 
 export function warnNotNative(queue: string, names: readonly string[]): void {

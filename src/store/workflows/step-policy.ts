@@ -2,7 +2,7 @@
 import { checkOptions, type NamesOf } from '../../base/known-options.ts';
 import type { RetryPolicy } from '../../primitives/queue/lifecycle.ts';
 import { checkNumber, wireCount, wireDuration } from '../check-number.ts';
-import { numberOf } from '../queues/options.ts';
+import { checkRetryMs, numberOf } from '../queues/options.ts';
 
 /** Options of `run.step()` in a workflow. */
 export interface StepOptions {
@@ -44,7 +44,7 @@ export function stepPolicyOf(
     numberOf(options.timeoutMs),
   ];
   checkNumber('attempts', attempts, { min: 1 });
-  checkNumber('retryMs', retryMs);
+  checkRetryMs(retryMs);
   checkNumber('timeoutMs', timeoutMs, { min: 1 });
   return {
     attempts: wireCount(attempts),

@@ -224,3 +224,20 @@ describe.each(modes)('in %s mode', (mode) => {
     expect(t.seen).toEqual([0, -1_000, -60_000]);
   });
 });
+
+it.each([
+  [3_600_000, {}, 0],
+  [3_600_001, {}, 1],
+  [0, { retryMs: 86_400_000 }, 1],
+])('warns of a retryMs over an hour: %i, and %j for a step', async (retryMs, ofStep, warnings) => {
+  forgetWarnings();
+  const warned = vi.spyOn(process, 'emitWarning').mockImplementation(() => {});
+  onTestFinished(() => warned.mockRestore());
+  const t = rig();
+  const workflow = t.store.workflow('w', text, { retryMs });
+  void workflow.work((_, run) => run.step('s', () => 1, ofStep));
+  expect(await t.within(100, workflow.result(await workflow.push('')))).toBe(1);
+  expect(warned.mock.calls.map(([message]) => message)).toEqual(
+    Array(warnings).fill(expect.stringContaining('`retryMs` is cut')),
+  );
+});
