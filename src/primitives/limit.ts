@@ -3,7 +3,8 @@
  * has one window for each limit, so a burst limit and a daily limit can share it.
  */
 import { QuorateError } from '../base/errors.ts';
-import type { ByteString } from './byte-string.ts';
+import { stringifyJson } from '../base/json.ts';
+import { type ByteString, toText } from './byte-string.ts';
 import {
   ageOf,
   type Call,
@@ -14,7 +15,7 @@ import {
   windowByLength,
   windowsFor,
 } from './limit-windows.ts';
-import { limitPrefix } from './record-keys.ts';
+import { limitPrefix, unescaped } from './record-keys.ts';
 import { timerKinds } from './records/timers.ts';
 import * as is from './shape.ts';
 import { type NativeView, rule, type View } from './view.ts';
@@ -134,7 +135,8 @@ export const takeQuota = rule({
     view.requireSpace();
     const others = windows.filter((each) => each !== known).sort((a, b) => b.endsMs - a.endsMs);
     if ((others[quotasMax - 1]?.endsMs ?? 0) > nowMs + skewMs) {
-      const text = `a rate limit already has ${quotasMax} open windows: pass the same resetAt in every call of a window, and call resetLimit() for this key`;
+      const name = unescaped(toText(key.slice(limitPrefix.length)));
+      const text = `the rate limit ${stringifyJson(name)} already has ${quotasMax} open windows: pass the same resetAt in every call of a window, and call resetLimit() for this key`;
       throw new QuorateError('out-of-range', text);
     }
     const endsMs = Math.max(known?.endsMs ?? 0, nowMs + leftMs + skewMs);

@@ -32,3 +32,10 @@ export function rejectRecordKey(key: ByteString): void {
     `cannot write "${toText(key)}": this store is finalized, so counters, rate limits and queues change only through the current quorate library. Upgrade this process`,
   );
 }
+
+/** The name that a part of a key stands for. */
+export function unescaped(part: string): string {
+  return part.replace(/%([0-9A-F]{2})/g, (_, digits: string) => {
+    return String.fromCharCode(Number.parseInt(digits, 16));
+  });
+}

@@ -28,6 +28,7 @@ import { QuorateError } from '../base/errors.ts';
 import { hexOf } from '../base/hex.ts';
 import type { Crypto } from '../ports/crypto.ts';
 import { type ByteString, fromText, toText } from '../primitives/byte-string.ts';
+import { unescaped } from '../primitives/record-keys.ts';
 
 /** The prefix of all the store's internal keys. */
 export const ownPrefix = 'quorate/';
@@ -95,13 +96,6 @@ export function wireName(name: string): ByteString {
 
 export function nameOfWire(name: ByteString): string {
   return name.includes('%') ? unescaped(toText(name)) : toText(name);
-}
-
-/** Reverses {@link escaped}. */
-export function unescaped(part: string): string {
-  return part.replace(/%([0-9A-F]{2})/g, (_, digits: string) => {
-    return String.fromCharCode(Number.parseInt(digits, 16));
-  });
 }
 
 /**

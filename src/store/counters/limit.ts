@@ -5,7 +5,7 @@ import { resetLimit, skewMs, takeLimit, takeQuota } from '../../primitives/limit
 import { limitPrefix } from '../../primitives/record-keys.ts';
 import { wireDuration } from '../check-number.ts';
 import { wireName } from '../key-layout.ts';
-import { FieldReceiver } from '../runtime/calls.ts';
+import { FieldReceiver, type StoreCall } from '../runtime/calls.ts';
 import type { Core } from '../runtime/core.ts';
 import { type CallOptions, callOptionNames } from '../runtime/options.ts';
 
@@ -71,6 +71,15 @@ const timeMsOf = (date: Date): number => date?.getTime?.() ?? Number.NaN;
 const msUntil = ({ clock }: Core, atMs: number): number =>
   wireDuration(Math.max(0, atMs - clock.wallMs()));
 
+class QuotaReceiver extends FieldReceiver<readonly [allowed: boolean, used: number], 'value'> {
+  readonly substitute: () => Pick<StoreCall, 'rule' | 'args'>;
+
+  constructor(substitute: QuotaReceiver['substitute']) {
+    super('value');
+    this.substitute = substitute;
+  }
+}
+
 /** Not async: with its frame, a pending call would use more heap than `pendingBytesMax` counts for it. */
 function takeUntil(core: Core, key: string, options: QuotaOptions): Promise<LimitAnswer> {
   const { points, cost = 1 } = options;
@@ -98,13 +107,12 @@ function takeUntil(core: Core, key: string, options: QuotaOptions): Promise<Limi
     resetAt: new Date(resetAtMs),
     retryAfterMs: allowed ? 0 : msUntil(core, resetAtMs),
   });
-  const receiver = Object.assign(new FieldReceiver<readonly [boolean, number], 'value'>('value'), {
-    // Until every member is upgraded, the store matches the window by the time that is left.
-    substitute: () => ({
-      rule: takeLimit,
-      args: [args[0], args[1], msUntil(core, resetAtMs) || 1, cost],
-    }),
-  });
+  // Until every member is upgraded, the store matches the window by the time that is left.
+  // Calls after its end share one more window.
+  const receiver = new QuotaReceiver(() => ({
+    rule: takeLimit,
+    args: [args[0], args[1], msUntil(core, resetAtMs) || skewMs, cost],
+  }));
   core.executor.send(takeQuota, args, options, [], receiver);
   return receiver.promise.then(answer);
 }

@@ -56,7 +56,7 @@ describe.each(modes)('in %s mode', (mode) => {
   it('a resetAt that moves with every call is an error, but short windows in a row are not', async () => {
     const t = quotas(mode);
     for (const at of numbers(8)) await t.take(100 + at);
-    await rejects(t.take(108), 'out-of-range', 'same resetAt');
+    await rejects(t.take(108), 'out-of-range', '"k" already has 8 open windows');
     for (const at of numbers(12)) {
       await t.pass(1_000);
       expect(await t.used(2_000 + 1_000 * at)).toBe(1);
@@ -91,6 +91,19 @@ it('limits by the time that is left until every member is upgraded', async () =>
   await t.take(5_000);
   await t.pass(1_000);
   expect([await t.used(5_000), t.sent('limit-until')]).toEqual([2, 0]);
+});
+
+it('limits calls after the end of a window until every member is upgraded', async () => {
+  const t = quotas('native');
+  const { memory } = t.cluster;
+  memory.features = new Set([...memory.features].filter((name) => name !== 'release-0.5'));
+  const allowed: boolean[] = [];
+  for (const _ of numbers(4)) {
+    await t.pass(100);
+    allowed.push((await t.take(0)).allowed);
+  }
+  expect(allowed).toEqual([true, true, false, false]);
+  expect(await t.used(1_000)).toBe(1);
 });
 
 it('keeps its place among unawaited writes until every member is upgraded', async () => {
