@@ -156,6 +156,11 @@ export function addProperty(object: Record<string, unknown>, name: string, value
   } else object[name] = value;
 }
 
+/** The descriptor of a getter. With an inherited `value` or `writable`, it would be invalid. */
+export function getter(get: (this: never) => unknown): PropertyDescriptor {
+  return Object.setPrototypeOf({ get, enumerable: true, configurable: true }, null);
+}
+
 const isOwn = Object.prototype.hasOwnProperty;
 
 /** Like `Object.values` without undefined ones. V8 compiles this loop, instead of calling its runtime. */

@@ -168,7 +168,7 @@ export function rule<Args, Result, Response = Result>(
     channel: undefined,
     wakesOne: undefined,
   };
-  return Object.assign({}, absent, definition);
+  return { ...absent, ...definition } as typeof definition;
 }
 
 /** The error for a feature that only a native store has. */

@@ -17,7 +17,7 @@ import {
 } from './rules/files.ts';
 import { purity } from './rules/purity.ts';
 import { importsResolve, noCycles, noDeadFiles } from './rules/reach.ts';
-import { hostIndependence } from './rules/replicated.ts';
+import { hostIndependence, noInheritedFields } from './rules/replicated.ts';
 
 const root = fileURLToPath(new URL('../..', import.meta.url));
 const startedByPath = [
@@ -41,6 +41,7 @@ it.each([
   ['systems use only public entry points', systemsUseEntryPoints],
   ['pure layers use no clock, randomness, timer, promise or platform', purity],
   ['replicated code does not depend on its host', hostIndependence],
+  ['the store tests for no field with `in`', noInheritedFields],
   ['there are no import cycles', noCycles],
   ['every import resolves', importsResolve],
   ['no file is dead', noDeadFiles],

@@ -7,7 +7,7 @@ import { entryPointsAreDocumented, entryPointsAreExported } from './rules/entry-
 import { assertionTexts, fileLengths, fileNames, forbiddenWords, openings } from './rules/files.ts';
 import { purity } from './rules/purity.ts';
 import { importsResolve, noCycles, noDeadFiles } from './rules/reach.ts';
-import { hostIndependence } from './rules/replicated.ts';
+import { hostIndependence, noInheritedFields } from './rules/replicated.ts';
 
 function project(
   files: Record<string, string>,
@@ -201,6 +201,10 @@ describe("the rule against code whose result depends on the host's locale, time 
       expect(hostIndependence(project({ [path]: line }))).toHaveLength(1);
     expect(hostIndependence(project({ 'src/cli/a.ts': line }))).toEqual([]);
   });
+});
+
+it('the rule against inherited fields finds `in`', () => {
+  expect(noInheritedFields(project({ 'src/store/a.ts': "'error' in outcome;" }))).toHaveLength(1);
 });
 
 describe('the rule against import cycles', () => {

@@ -4,6 +4,7 @@ import { QuorateError } from '../../base/errors.ts';
 import { stringifyJson } from '../../base/json.ts';
 import { checkOptions, wrongValue } from '../../base/known-options.ts';
 import { readOptions } from '../../base/lenient-options.ts';
+import { getter } from '../../base/prototypes.ts';
 import { warnOnce } from '../../base/warnings.ts';
 import type { ByteString } from '../../primitives/byte-string.ts';
 import type { Changes } from '../../primitives/changes.ts';
@@ -183,10 +184,11 @@ export class WriteBuffer {
     // Use a getter, so that support for TTLs is checked when the call is sent. A store's first call
     // is built before the cluster's features are known.
     if (ttls.length > 0)
-      Object.defineProperty(changes, 'ttls', {
-        enumerable: true,
-        get: () => this.#supported(ttls),
-      });
+      Object.defineProperty(
+        changes,
+        'ttls',
+        getter(() => this.#supported(ttls)),
+      );
     if (values.every((value) => ArrayBuffer.isView(value))) return { changes, blobs: values };
     return Promise.all(values).then((blobs) => ({ changes, blobs }));
   }

@@ -1,6 +1,8 @@
 /** One attempt at one item: it runs the handler and reports exactly one outcome to the store. */
+
 import { CancelController } from '../../base/cancel-signal.ts';
 import { QuorateError } from '../../base/errors.ts';
+import { has } from '../../base/prototypes.ts';
 import { toText } from '../../primitives/byte-string.ts';
 import { tooLarge } from '../../primitives/native/protocol.ts';
 import type { Deadline } from '../../primitives/queue/deadlines.ts';
@@ -182,7 +184,7 @@ export class ItemAttempt implements StepHost {
   async #settle(outcome: Outcome | undefined): Promise<void> {
     const { postponeMs, steps } = this.#handling;
     const isSuspended = steps?.state.isSuspended === true;
-    if (outcome !== undefined && 'error' in outcome) {
+    if (outcome !== undefined && has(outcome, 'error')) {
       const { error } = outcome;
       if (isSuspended) return steps.state.threwLate(error);
       const isLast = this.#details.attempt >= this.policy.attempts || this.#isPermanent(error);

@@ -1,4 +1,5 @@
 /** Turns the options of one item into its id and the arguments of its push. */
+import { getter } from '../../base/prototypes.ts';
 import { checkNumber, durationMsMax, wireDuration } from '../check-number.ts';
 import type { PreparedPush } from '../keys/write-buffer.ts';
 import { hasFeature } from '../runtime/active-features.ts';
@@ -62,7 +63,7 @@ export function describePush(
 }
 
 function defineGetter(target: object, name: string, get: () => unknown): void {
-  Object.defineProperty(target, name, { enumerable: true, get });
+  Object.defineProperty(target, name, getter(get));
 }
 
 /**

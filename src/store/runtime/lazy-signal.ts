@@ -2,6 +2,7 @@
  * An AbortSignal that is created only if a handler reads it, because creating one takes as much CPU
  * time as acquiring a lock.
  */
+import { getter } from '../../base/prototypes.ts';
 
 /**
  * A symbol instead of a private field, which would be unreachable through a Proxy of the object.
@@ -12,13 +13,9 @@ const source = Symbol('signal');
  * One descriptor for all objects: V8 makes an object with its own getter function a slow
  * dictionary.
  */
-const signalProperty: PropertyDescriptor = {
-  enumerable: true,
-  configurable: true,
-  get(this: { [source]: LazySignal }) {
-    return this[source].signal;
-  },
-};
+const signalProperty = getter(function (this: { [source]: LazySignal }) {
+  return this[source].signal;
+});
 
 /** Adds `signal` to an object for a handler. Spreading the object copies it, like any property. */
 export function withSignal<Target extends object>(

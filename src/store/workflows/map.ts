@@ -1,5 +1,7 @@
 /** `run.map()`. It records nothing itself: its outcome follows from those of its branches. */
+
 import { checkOptions, wrongValue } from '../../base/known-options.ts';
+import { has } from '../../base/prototypes.ts';
 import { groupPath } from '../../primitives/queue/step-record.ts';
 import { checkNumber } from '../check-number.ts';
 import { numberOf } from '../queues/options.ts';
@@ -57,7 +59,7 @@ function runMap(
 
   const ended = (index: number, outcome: Outcome): void => {
     running--;
-    if ('value' in outcome) results[index] = outcome.value;
+    if (has(outcome, 'value')) results[index] = outcome.value;
     else {
       reruns.push(...branches[index]!.uncaught(outcome.error));
       if (index < (failure?.index ?? items.length)) failure = { index, error: outcome.error };

@@ -2,8 +2,10 @@
  * `run.race()`. The first branch to settle wins, which the order of outcomes decides. The race returns
  * once the store has its winner, and nothing of the other branches is running.
  */
+
 import { QuorateError } from '../../base/errors.ts';
 import { wrongValue } from '../../base/known-options.ts';
+import { has } from '../../base/prototypes.ts';
 import { decideRace, type Loser, losersPerCall } from '../../primitives/queue/branch-rules.ts';
 import { groupPath, keyOf, labelOf, refOf, type Step } from '../../primitives/queue/step-record.ts';
 import { whenStopped } from '../../primitives/queue/wind-down.ts';
@@ -101,7 +103,7 @@ class Race {
     const runner = this.#runner;
     const call = this.#call;
     const record = runner.records.get(call.key);
-    if (this.#won?.winner === key && 'error' in outcome) this.#won = { ...this.#won, outcome };
+    if (this.#won?.winner === key && has(outcome, 'error')) this.#won = { ...this.#won, outcome };
     if (call.state !== 'branching' || this.#won !== undefined || (record?.winner ?? key) !== key)
       return;
     runner.state.continued();
@@ -208,7 +210,7 @@ class Race {
   /** Each command puts its events first, so the latest ones must come first in `losers`. */
   async #send(losers: readonly Loser[], ends: boolean): Promise<Step | undefined> {
     const { winner, seen, outcome } = this.#won!;
-    const isOwnError = 'error' in outcome && this.#runner.throwerOf(outcome.error) === undefined;
+    const isOwnError = has(outcome, 'error') && this.#runner.throwerOf(outcome.error) === undefined;
     const failure = isOwnError ? recordFailure(outcome.error) : undefined;
     for (let at = 0; ; at += losersPerCall) {
       const isLast = at + losersPerCall >= losers.length;
@@ -247,7 +249,8 @@ class Race {
     const unknown = steps
       .filter((step) => step.effect === 'unknown' && !hasSucceeded(step))
       .map(({ name }) => name);
-    if ('value' in outcome) return { value: { winner, value: outcome.value, succeeded, unknown } };
+    if (has(outcome, 'value'))
+      return { value: { winner, value: outcome.value, succeeded, unknown } };
     const branch = this.#branches.get(winner)!;
     call.reruns = [call.contender.order!, ...branch.uncaught(outcome.error)];
     return { error: withLosses(outcome.error, { succeeded, unknown }, branch) };

@@ -3,7 +3,9 @@
  * has to wait returns a promise that never settles, so suspending triggers no `catch` or `finally`.
  * `CallState` lists the states that a call goes through here.
  */
+
 import { QuorateError } from '../../base/errors.ts';
+import { has } from '../../base/prototypes.ts';
 import { journalLimits } from '../../primitives/queue/journal.ts';
 import {
   isMarker,
@@ -267,13 +269,13 @@ export class StepRunner {
   /** Gives the handler a call's outcome. */
   settle(call: Call, outcome: Outcome, isRecorded = true): void {
     call.returnedAt = ++this.#returned;
-    if ('value' in outcome) call.resolve(outcome.value);
+    if (has(outcome, 'value')) call.resolve(outcome.value);
     else call.reject(outcome.error);
-    if ('error' in outcome && isRecorded && (call.reruns ?? call.ref.branch) !== undefined) {
+    if (has(outcome, 'error') && isRecorded && (call.reruns ?? call.ref.branch) !== undefined) {
       const reruns = call.reruns ?? [call.contender.order!];
       call.branch.failures.push({ call, error: outcome.error, reruns });
     }
-    this.rules.returned(call, 'error' in outcome && isRecorded);
+    this.rules.returned(call, has(outcome, 'error') && isRecorded);
     this.#end(call);
     this.state.returned();
   }

@@ -25,3 +25,14 @@ export function hostIndependence(project: Project): string[] {
       }),
     );
 }
+
+/** `'error' in outcome` is true of every outcome once the host has added `Object.prototype.error`. */
+export function noInheritedFields(project: Project): string[] {
+  return [...project.files]
+    .filter(([path]) => isSource(path) && (replicated.test(path) || path.startsWith('src/store/')))
+    .flatMap(([path, text]) =>
+      (text.match(/'\w+' in \w+/g) ?? []).map(
+        (test) => `${path}: ${test} may be inherited: use has`,
+      ),
+    );
+}
