@@ -73,8 +73,8 @@ interface Received {
 type Outcome = Received | { readonly header: undefined; readonly error: unknown };
 
 /**
- * With this many pending calls, the store stops pipelining and waits for each batch. The overhead of a
- * batch exceeds the cost of its calls, so many small batches would lower the throughput.
+ * Pipelining saves a call up to a round trip. With this many pending calls, the store waits for each batch
+ * instead: a batch's overhead exceeds the cost of its calls, so many small ones would lower the throughput.
  */
 const busyCallsMin = 12;
 const batchBytesMax = 512 * 1024;
