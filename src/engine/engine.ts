@@ -74,6 +74,8 @@ export interface EngineInit extends Omit<ClusterInit, 'removedGroups'> {
 export class Engine {
   readonly system: SystemMachine;
   readonly longestTurn = new LongestTurn();
+  /** A replica whose callers need low latency more than large batches; see `Turn.respondEarly`. */
+  urgent: Replica | undefined;
   readonly #context: Context;
   readonly #snapshots: SnapshotWork;
   readonly #quarantine: Quarantine;
@@ -270,7 +272,8 @@ export class Engine {
         return this.#context.timerElapsed(event.timer);
       case 'disk':
         this.#context.disk.complete(event.operation, event.result);
-        return this.#appends.settle();
+        this.#appends.settle();
+        return this.#respondEarly();
       case 'propose':
       case 'read':
       case 'await-applied':
@@ -288,7 +291,13 @@ export class Engine {
         return this.#beginClose();
       default:
         this.#context.peers.handle(event);
+        if (event.type === 'link-received') this.#respondEarly();
     }
+  }
+
+  #respondEarly(): void {
+    if (this.urgent !== undefined && this.#context.state === 'running')
+      this.#turn.respondEarly(this.urgent);
   }
 
   #tick(nowMs: number, wallMs: number): void {
@@ -330,7 +339,7 @@ export class Engine {
     for (const replica of turning) {
       if (this.#turn.end(replica)) {
         busy.add(replica);
-        hasBacklog = true;
+        hasBacklog ||= !replica.wasApplyDeferred;
       }
       observer?.turned(replica);
       log.group(replica.id)?.release(releasableIndex(replica, this.#context));

@@ -43,11 +43,35 @@ export class Turn {
     this.#parts = parts;
   }
 
+  /**
+   * Applies what a leader has just committed, and completes its confirmed reads. The responses and the
+   * callers' next requests then leave at the end of this turn, instead of the next.
+   */
+  respondEarly(replica: Replica): void {
+    const { role, log, reads } = replica.raft.core;
+    if (role !== 'leader' || !replica.awaitsTurn || replica.isRemoved) return;
+    if (log.committed === replica.appliedIndex && reads.states.length === 0) return;
+    this.#drain(replica);
+    this.#apply(replica);
+  }
+
   /** Flushes the replica's buffered work. Returns whether work remains for the next turn. */
   end(replica: Replica): boolean {
+    const isWorkLeft = this.#flush(replica);
+    replica.turnBytes = 0;
+    replica.turnWork = 0;
+    return isWorkLeft;
+  }
+
+  #flush(replica: Replica): boolean {
     this.#offerProposals(replica);
     requestReads(replica);
-    this.#drain(replica);
+    const hasAppended = this.#drain(replica);
+    // The leader waits for a follower's acknowledgement, so a follower that has just appended starts
+    // its write first, and applies meanwhile.
+    replica.wasApplyDeferred =
+      hasAppended && replica.role !== 'leader' && replica.hasUnapplied && !replica.wasApplyDeferred;
+    if (replica.wasApplyDeferred) return true;
     this.#apply(replica);
     // Applying may unblock the core. Any further committed entries are applied in the next turn.
     this.#drain(replica);
@@ -81,20 +105,23 @@ export class Turn {
     });
   }
 
-  /** Executes the Raft core's output. */
-  #drain(replica: Replica): void {
+  /** Executes the Raft core's output. Returns whether it appended entries. */
+  #drain(replica: Replica): boolean {
     const { raft, reads } = replica;
+    let hasAppended = false;
     while (raft.hasReady()) {
       const ready = raft.ready();
       if (ready.softState !== undefined) this.#leadershipChanged(replica);
       for (const message of ready.messages) this.#parts.messages.send(replica, message);
       if (ready.append !== undefined) this.#parts.appends.add(replica, ready.append);
+      hasAppended ||= (ready.append?.entries.length ?? 0) > 0;
       if (ready.apply !== undefined) replica.handOut(ready.apply);
       for (const context of ready.droppedReads) reads.again(context);
       for (const { context, index } of ready.reads) {
         reads.confirmed(context, index, replica.appliedIndex);
       }
     }
+    return hasAppended;
   }
 
   /** Reports a change of the leader or of this member's role. */
@@ -111,23 +138,24 @@ export class Turn {
     if (replica.storeIsFull) return;
     const bytesMax = this.#context.settings.replica.applyBytesPerTurnMax;
     const { machine } = replica;
-    let bytes = 0;
-    let work = 0;
-    while (bytes < bytesMax && work < workPerTurnMax) {
+    while (replica.turnBytes < bytesMax && replica.turnWork < workPerTurnMax) {
       const workBefore = machine.work ?? 0;
       const entry = replica.upcoming;
       if (entry === undefined) break;
       const isCommand = entry.type !== 'configuration' && entry.data.length > 0;
       const envelope = isCommand ? unwrap(entry.data) : undefined;
-      if (envelope !== undefined && takesLonger(replica, envelope, entry)) break;
+      if (envelope !== undefined && takesLonger(replica, envelope, entry)) {
+        replica.turnWork = workPerTurnMax;
+        break;
+      }
       replica.next(entry);
       if (entry.type === 'configuration') {
         replica.raft.applyChange(decodeChange(entry.data));
         this.#parts.cluster.configured(replica);
       } else if (envelope !== undefined) this.#command(replica, envelope, entry);
       replica.applied();
-      bytes += entryBytes(entry);
-      work += workPerEntry + (machine.work ?? 0) - workBefore;
+      replica.turnBytes += entryBytes(entry);
+      replica.turnWork += workPerEntry + (machine.work ?? 0) - workBefore;
     }
     if (replica.reads.size > 0) replica.reads.advance(replica.appliedIndex);
   }

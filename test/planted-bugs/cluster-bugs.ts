@@ -46,7 +46,7 @@ export const clusterBugs: readonly PlantedBug[] = [
     find: 'const mayNameSole =',
     replace: 'member.standInFor(evicted);\nconst mayNameSole =',
   }),
-  recoveryBug('serve without the lease', 13, {
+  recoveryBug('serve without the lease', 11, {
     module: 'cluster/lease-share',
     find: 'if (nowMs >= this.#share.untilMs)',
     replace: 'if (this.#share.untilMs === 0)',
@@ -56,7 +56,7 @@ export const clusterBugs: readonly PlantedBug[] = [
     find: 'const untilMs = sentMs + terms.durationMs',
     replace: 'const untilMs = sentMs + 5 * terms.durationMs',
   }),
-  recoveryBug('grant locks while the earlier sessions may be alive', 29, {
+  recoveryBug('grant locks while the earlier sessions may be alive', 28, {
     module: 'cluster/lease-holder',
     find: 'const isHeld = renewal.record.sessionHoldMs !== undefined;',
     replace: 'const isHeld = false;',

@@ -48,6 +48,11 @@ export class Replica {
   #appliedAtTick = 0;
   /** The group was deleted, so work that was waiting must not resume. */
   isRemoved = false;
+  /** The previous turn deferred applying its committed entries to this one. */
+  wasApplyDeferred = false;
+  /** What this turn has applied so far, in bytes and in the units of `Machine.work`. */
+  turnBytes = 0;
+  turnWork = 0;
   readonly #obstacle: () => string;
   /** Whether it is among the busy replicas. */
   awaitsTurn = false;

@@ -167,6 +167,8 @@ export class StoreRouter {
       return applied;
     } finally {
       this.#groupCommit.finished(applied?.calls.length ?? 0);
+      const { member, proposer } = this.#init;
+      if (!member.isClosing) member.engine.urgent = member.engine.replica(proposer.group.id);
     }
   }
 

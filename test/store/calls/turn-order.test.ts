@@ -39,6 +39,26 @@ function stepsOf(instance: Instance): Step[] {
 const isTurnEnd = ({ event }: Step): boolean => event === 'end-of-turn';
 
 describe('the leader', () => {
+  it.each([
+    ['link-received', 0.05],
+    ['disk', 3],
+  ])('responds in the turn whose %s event completes a write', async (event, syncMs) => {
+    const { w, leader, followers, setSyncMs } = await followerWorld('ab');
+    setSyncMs(leader, syncMs);
+    const steps = stepsOf(leader);
+    await w.run(followers[0]!.store.put('key', 'new'));
+    const rest = steps.slice(steps.findIndex(({ applied }) => applied > 0));
+    expect(rest[0]!.event).toBe(event);
+    expect(rest.find(isTurnEnd)!.effects).toContain('write');
+  });
+
+  it('completes a read as soon as it is confirmed', async () => {
+    const { w, leader } = await followerWorld();
+    const steps = stepsOf(leader);
+    await w.run(leader.store.get('key'));
+    expect(steps.find(({ effects }) => effects.includes('answer'))!.event).toBe('link-received');
+  });
+
   it('sends an entry before it writes it', async () => {
     const { w, leader } = await followerWorld('ab');
     const steps = stepsOf(leader);
@@ -62,7 +82,7 @@ describe('the leader', () => {
     expect(steps.slice(synced).find(isTurnEnd)!.waitingBytes).toBe(0);
   });
 
-  it('stops applying once it has spent the budget of the turn', async () => {
+  it("shares one turn's budget between applying early and at the end", async () => {
     const { w, leader } = await followerWorld();
     const replica = replicaOf(leader);
     // Each entry now uses up the budget.
