@@ -30,7 +30,7 @@ const computing = [
   'test/{engine,member-world,mvcc,raft,raft-properties,raft-suite,sim,transcripts}/**/*.test.ts',
   'test/{store,gossip,kv}/**/{*-world,healing}{,.ci}.test.ts',
   'test/machine/world-upgrade.ci.test.ts',
-  'src/{cluster,member/archive}/*.test.ts',
+  'src/{cluster,member/archive}/**/*.test.ts',
   'test/cluster/lifecycle/*.test.ts',
   'test/cluster/{archive*,directory-takeover,probe,record,stalled-backup,interrupted-starts}.test.ts',
   'test/cluster/{auto-recovery,closing,coming-back,deploys,edges,failures,overlaps,restoring,safety,scale,seeds,short-runs,slips,starting,stepping-in}.ci.test.ts',

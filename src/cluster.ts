@@ -2,10 +2,9 @@
 
 import { QuorateError } from './base/errors.ts';
 import { checkOptions, type NamesOf, wrongValue } from './base/known-options.ts';
-import { isAuthenticated } from './cluster/addresses.ts';
-import { BucketAccess } from './cluster/bucket-access.ts';
-import { type Access, ClusterConnection } from './cluster/cluster-connection.ts';
-import { readIdentity, requestBootstrap } from './cluster/directory.ts';
+import { encryptionKeys } from './cluster/options.ts';
+import { BucketAccess } from './cluster/record/bucket-access.ts';
+import { noRecordError, RecordRepository } from './cluster/record/record.ts';
 import {
   type ClusterRestore,
   isSealedWith,
@@ -14,10 +13,11 @@ import {
   type RestoreInit,
   readRecord,
   requireBackup,
-} from './cluster/operator-restore.ts';
-import { encryptionKeys } from './cluster/options.ts';
-import { noRecordError, RecordRepository } from './cluster/record.ts';
-import { findSurvivors } from './cluster/survivors.ts';
+} from './cluster/recovery/operator-restore.ts';
+import { findSurvivors } from './cluster/recovery/survivors.ts';
+import { isAuthenticated } from './cluster/replica/addresses.ts';
+import { type Access, ClusterConnection } from './cluster/replica/cluster-connection.ts';
+import { readIdentity, requestBootstrap } from './cluster/replica/directory.ts';
 import type { BackupFile } from './member/backup/backup-file.ts';
 import { directoryBackup } from './member/backup/directory-backup.ts';
 import type { LinkTls } from './member/drivers/link-driver.ts';
@@ -26,7 +26,7 @@ import { nodePorts } from './platform/node-ports.ts';
 import type { Bucket, BucketOptions, BucketUse } from './ports/bucket.ts';
 import { silentLogger } from './ports/logger.ts';
 
-export type { ClusterRestore } from './cluster/operator-restore.ts';
+export type { ClusterRestore } from './cluster/recovery/operator-restore.ts';
 
 /** Locates a cluster through its bucket. */
 export interface ClusterLocation {

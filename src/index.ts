@@ -178,7 +178,7 @@ export async function openMember(given: MemberOptions | ClusterMemberOptions): P
 async function openClusterMember(options: ClusterMemberOptions): Promise<Member> {
   const { cluster: _, ...plain } = options;
   checkMemberOptions(plain as Partial<MemberOptions>, memberOptionNames, true);
-  const { openManagedMember } = await import('./cluster/open-replica.ts');
+  const { openManagedMember } = await import('./cluster/replica/open-replica.ts');
   const { dataDir, logger } = options;
   return openManagedMember(
     nodePorts(logger === undefined ? { dataDir } : { dataDir, logger }),

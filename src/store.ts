@@ -247,7 +247,7 @@ async function openShared(options: OpenStoreOptions, needsLastClose: boolean): P
     serveConsoles: (channel, own) => serveConsoles(channel, own, { instance, readPage }),
     check: async (served) => {
       if (!hasCluster(options)) return;
-      const { checkVisitor } = await import('./cluster/visitor-check.ts');
+      const { checkVisitor } = await import('./cluster/startup/visitor-check.ts');
       const { nodePorts } = await import('./platform/node-ports.ts');
       await checkVisitor(nodePorts({ dataDir, logger: ports.logger }), options, served);
     },

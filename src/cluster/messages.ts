@@ -11,9 +11,9 @@ import type { ArchivedGroup } from '../member/archive/archive.ts';
 import type { ManagedStatus } from '../member/cluster/manager.ts';
 import { operatorRequestKinds } from '../member/cluster/operator-calls.ts';
 import type { MemberId } from '../raft/entry.ts';
-import type { Grant } from './lease.ts';
-import type { Place } from './plan.ts';
-import type { Endpoint } from './record.ts';
+import type { Grant } from './lease/lease.ts';
+import type { Endpoint } from './record/record.ts';
+import type { Place } from './roles/plan.ts';
 
 /**
  * The request that a non-member replica sends periodically, to offer to join or to stay a client.

@@ -4,11 +4,11 @@
  */
 import { CancelController, whenFired } from '../base/cancel-signal.ts';
 import { QuorateError } from '../base/errors.ts';
-import type { ClusterConnection } from '../cluster/cluster-connection.ts';
-import { type HasHistory, type History, KnownHistory } from '../cluster/history.ts';
-import { type ClusterPorts, openReplica } from '../cluster/open-replica.ts';
 import type { ClusterMemberOptions } from '../cluster/options.ts';
-import type { ClusterReplica, ManagedMember } from '../cluster/replica.ts';
+import type { ClusterConnection } from '../cluster/replica/cluster-connection.ts';
+import { type HasHistory, type History, KnownHistory } from '../cluster/replica/history.ts';
+import { type ClusterPorts, openReplica } from '../cluster/replica/open-replica.ts';
+import type { ClusterReplica, ManagedMember } from '../cluster/replica/replica.ts';
 import type { Kv } from '../kv/api.ts';
 import type { KvParts } from '../kv/service.ts';
 import type { Member } from '../member/member.ts';

@@ -2,8 +2,8 @@
 
 import { QuorateError } from '../base/errors.ts';
 import { hasCluster } from '../cluster/has-cluster.ts';
-import type { ClusterPorts } from '../cluster/open-replica.ts';
 import type { ClusterOptions } from '../cluster/options.ts';
+import type { ClusterPorts } from '../cluster/replica/open-replica.ts';
 import { identityPath } from '../engine/log/identity.ts';
 import { isLoopback, parseAddress } from '../engine/peers/address.ts';
 import { caughtUp } from '../kv/caught-up.ts';

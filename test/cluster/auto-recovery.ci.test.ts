@@ -1,6 +1,6 @@
 /** `recover: 'auto'`, its lease, and `flush()`. */
 import { describe, expect, test, vi } from 'vitest';
-import { recordKey } from '../../src/cluster/record.ts';
+import { recordKey } from '../../src/cluster/record/record.ts';
 import { SYSTEM_GROUP } from '../../src/engine/ids.ts';
 import { text } from '../../src/store/keys/formats.ts';
 import { ClusterWorld, type Replica, type ReplicaOptions } from './cluster-world.ts';

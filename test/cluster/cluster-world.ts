@@ -1,9 +1,14 @@
 /** Identical replicas of a store with `cluster`, on virtual time, and the platform that runs them. */
-import { BucketAccess } from '../../src/cluster/bucket-access.ts';
-import type { HasHistory } from '../../src/cluster/history.ts';
-import { type ClusterRestore, planRestore } from '../../src/cluster/operator-restore.ts';
+
 import type { ClusterOptions } from '../../src/cluster/options.ts';
-import { type ClusterRecord, RecordRepository, recordKey } from '../../src/cluster/record.ts';
+import { BucketAccess } from '../../src/cluster/record/bucket-access.ts';
+import {
+  type ClusterRecord,
+  RecordRepository,
+  recordKey,
+} from '../../src/cluster/record/record.ts';
+import { type ClusterRestore, planRestore } from '../../src/cluster/recovery/operator-restore.ts';
+import type { HasHistory } from '../../src/cluster/replica/history.ts';
 import type { ManagedStatus } from '../../src/member/cluster/manager.ts';
 import type { Member } from '../../src/member/member.ts';
 import type { Tuning } from '../../src/member/startup-options.ts';

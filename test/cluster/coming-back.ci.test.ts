@@ -1,7 +1,7 @@
 /** By default, the store never waits for an operator while the record names whoever has every write. */
 import { describe, expect, test } from 'vitest';
-import type { Manager } from '../../src/cluster/manager.ts';
-import { recordKey } from '../../src/cluster/record.ts';
+import type { Manager } from '../../src/cluster/member/manager.ts';
+import { recordKey } from '../../src/cluster/record/record.ts';
 import { SYSTEM_GROUP } from '../../src/engine/ids.ts';
 import { ClusterWorld, type Replica } from './cluster-world.ts';
 import { add, established, one, voterNames } from './steps.ts';

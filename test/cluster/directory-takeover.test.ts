@@ -1,6 +1,6 @@
 /** A process that takes over a shared directory stops if, and only if, the store was restored. */
 import { expect, test } from 'vitest';
-import { recordKey } from '../../src/cluster/record.ts';
+import { recordKey } from '../../src/cluster/record/record.ts';
 import { ClusterWorld, type Replica } from './cluster-world.ts';
 
 const restored = { code: 'cluster-restored' };

@@ -1,11 +1,10 @@
 /** Rare orders of events in which a self-managing cluster could lose data, split or get stuck. */
 import { expect, test, vi } from 'vitest';
-
-import { requestBootstrap } from '../../src/cluster/directory.ts';
 import { decodeMessage, encodeRequest, type Verdict } from '../../src/cluster/messages.ts';
-import { openManagedMember } from '../../src/cluster/open-replica.ts';
-import { firstRecord, recordKey } from '../../src/cluster/record.ts';
-import { claimState } from '../../src/cluster/record-changes.ts';
+import { firstRecord, recordKey } from '../../src/cluster/record/record.ts';
+import { claimState } from '../../src/cluster/record/record-changes.ts';
+import { requestBootstrap } from '../../src/cluster/replica/directory.ts';
+import { openManagedMember } from '../../src/cluster/replica/open-replica.ts';
 import { SYSTEM_GROUP } from '../../src/engine/ids.ts';
 import { machine } from '../../src/machine/definition.ts';
 import { ClusterWorld, type Replica, secret, tuning } from './cluster-world.ts';

@@ -1,6 +1,6 @@
 /** Crashes, partitions and bucket outages in a cluster with a bucket. */
 import { describe, expect, test } from 'vitest';
-import { recordKey } from '../../src/cluster/record.ts';
+import { recordKey } from '../../src/cluster/record/record.ts';
 import { ClusterWorld, type Replica } from './cluster-world.ts';
 
 const add = (cluster: ClusterWorld, { store }: Replica, timeoutMs = 10_000) =>

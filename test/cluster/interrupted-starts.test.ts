@@ -1,7 +1,7 @@
 /** Replicas that crash or are stopped before they have become ready. */
 import { expect, test } from 'vitest';
-import { openManagedMember } from '../../src/cluster/open-replica.ts';
-import { recordKey } from '../../src/cluster/record.ts';
+import { recordKey } from '../../src/cluster/record/record.ts';
+import { openManagedMember } from '../../src/cluster/replica/open-replica.ts';
 import { machine } from '../../src/machine/definition.ts';
 import { ClusterWorld, secret, tuning } from './cluster-world.ts';
 

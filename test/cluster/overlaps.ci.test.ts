@@ -2,8 +2,8 @@
  * Failures during a planned change: a member leaving, the final backup, or a start from the backup.
  */
 import { expect, test, vi } from 'vitest';
-import { requestBootstrap } from '../../src/cluster/directory.ts';
-import { recordKey } from '../../src/cluster/record.ts';
+import { recordKey } from '../../src/cluster/record/record.ts';
+import { requestBootstrap } from '../../src/cluster/replica/directory.ts';
 import { callKinds } from '../../src/engine/call-kinds.ts';
 import { SYSTEM_GROUP } from '../../src/engine/ids.ts';
 import { ClusterWorld, type Replica, type ReplicaOptions } from './cluster-world.ts';

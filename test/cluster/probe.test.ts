@@ -1,6 +1,6 @@
 /** The check at startup that a bucket enforces conditional writes. */
 import { expect, test } from 'vitest';
-import { BucketAccess } from '../../src/cluster/bucket-access.ts';
+import { BucketAccess } from '../../src/cluster/record/bucket-access.ts';
 import type { Bucket } from '../../src/ports/bucket.ts';
 import { ClusterWorld } from './cluster-world.ts';
 

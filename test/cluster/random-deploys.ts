@@ -9,7 +9,7 @@
  */
 
 import type { SeededRandom } from '../../src/base/seeded-random.ts';
-import { requestBootstrap } from '../../src/cluster/directory.ts';
+import { requestBootstrap } from '../../src/cluster/replica/directory.ts';
 import { Audit } from './audit.ts';
 import { ClusterWorld, type Replica } from './cluster-world.ts';
 

@@ -1,8 +1,8 @@
 /** Reading and changing the cluster's record in a bucket. */
 import { expect, test } from 'vitest';
 import { encodeJson } from '../../src/base/json-bytes.ts';
-import type { BucketAccess } from '../../src/cluster/bucket-access.ts';
-import { firstRecord, RecordRepository, recordKey } from '../../src/cluster/record.ts';
+import type { BucketAccess } from '../../src/cluster/record/bucket-access.ts';
+import { firstRecord, RecordRepository, recordKey } from '../../src/cluster/record/record.ts';
 import type { Bucket } from '../../src/ports/bucket.ts';
 import { MemoryBucket } from './memory-bucket.ts';
 

@@ -2,8 +2,8 @@
 import { expect, test } from 'vitest';
 import { encodeJson } from '../../src/base/json-bytes.ts';
 import type { Position } from '../../src/cluster/messages.ts';
-import { recordKey } from '../../src/cluster/record.ts';
-import { bestSurvivor, type Survivor } from '../../src/cluster/survivors.ts';
+import { recordKey } from '../../src/cluster/record/record.ts';
+import { bestSurvivor, type Survivor } from '../../src/cluster/recovery/survivors.ts';
 import { ClusterWorld, type Replica, type ReplicaOptions } from './cluster-world.ts';
 
 const add = (cluster: ClusterWorld, { store }: Replica = cluster.running[0]!) =>

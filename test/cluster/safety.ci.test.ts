@@ -1,6 +1,6 @@
 /** The sentences of the safety arguments that need a running cluster. Each test fails without its guard. */
 import { describe, expect, test, vi } from 'vitest';
-import { recordKey } from '../../src/cluster/record.ts';
+import { recordKey } from '../../src/cluster/record/record.ts';
 import { SYSTEM_GROUP } from '../../src/engine/ids.ts';
 import { putRequest, rangeRequest } from '../../src/mvcc/make-request.ts';
 import { ClusterWorld, type Replica } from './cluster-world.ts';

@@ -1,7 +1,7 @@
 /** Self-managing clusters with many replicas, much data or a long history. */
 import { expect, onTestFinished, test, vi } from 'vitest';
-import { requestBootstrap } from '../../src/cluster/directory.ts';
-import { Manager } from '../../src/cluster/manager.ts';
+import { Manager } from '../../src/cluster/member/manager.ts';
+import { requestBootstrap } from '../../src/cluster/replica/directory.ts';
 import { ClusterWorld } from './cluster-world.ts';
 
 test('members at new addresses find each other quickly among 80 DNS entries', async () => {

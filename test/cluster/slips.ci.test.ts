@@ -1,8 +1,8 @@
 /** A slip in the configuration either works, or fails before readiness and names the option. */
 import { describe, expect, test } from 'vitest';
 import { QuorateError } from '../../src/base/errors.ts';
-import { requestBootstrap } from '../../src/cluster/directory.ts';
 import type { ClusterOptions } from '../../src/cluster/options.ts';
+import { requestBootstrap } from '../../src/cluster/replica/directory.ts';
 import { ClusterWorld, type Replica, type ReplicaOptions } from './cluster-world.ts';
 import { SimulatedBucket } from './simulated-bucket.ts';
 import { add, one } from './steps.ts';

@@ -1,7 +1,7 @@
 /** A backup that has stalled is reported everywhere, and takes no replica out of service. */
 import { expect, test } from 'vitest';
 import { encodeJson } from '../../src/base/json-bytes.ts';
-import { recordKey } from '../../src/cluster/record.ts';
+import { recordKey } from '../../src/cluster/record/record.ts';
 import { ClusterWorld } from './cluster-world.ts';
 
 test('the status and the health of every role name the cause, until the backup catches up', async () => {

@@ -1,7 +1,7 @@
 /** Clusters with DNS alone, adopting `cluster`, members without a store, and invalid options. */
 import { describe, expect, test } from 'vitest';
-import { requestBootstrap } from '../../src/cluster/directory.ts';
-import { openManagedMember } from '../../src/cluster/open-replica.ts';
+import { requestBootstrap } from '../../src/cluster/replica/directory.ts';
+import { openManagedMember } from '../../src/cluster/replica/open-replica.ts';
 import { machine } from '../../src/machine/definition.ts';
 import {
   ClusterWorld,

@@ -1,6 +1,6 @@
 /** A follower uploads for `flush()` while the coordinator cannot reach the bucket. */
 import { expect, test } from 'vitest';
-import type { Manager } from '../../src/cluster/manager.ts';
+import type { Manager } from '../../src/cluster/member/manager.ts';
 import { ClusterWorld } from './cluster-world.ts';
 import { add, one } from './steps.ts';
 

@@ -2,7 +2,7 @@
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, onTestFinished, test } from 'vitest';
-import { recordKey } from '../../src/cluster/record.ts';
+import { recordKey } from '../../src/cluster/record/record.ts';
 import { openBucket } from '../../src/platform/bucket/open-bucket.ts';
 import { temporaryDirectory } from '../../src/platform/files/temporary-directory.ts';
 import { silentLogger as logger } from '../../src/ports/logger.ts';

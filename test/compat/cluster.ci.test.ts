@@ -4,7 +4,7 @@ import { tmpdir } from 'node:os';
 import path from 'node:path';
 import { pathToFileURL } from 'node:url';
 import { describe, expect, onTestFinished, test } from 'vitest';
-import { recordKey } from '../../src/cluster/record.ts';
+import { recordKey } from '../../src/cluster/record/record.ts';
 import { restoreCluster } from '../../src/cluster.ts';
 import { openBucket } from '../../src/platform/bucket/open-bucket.ts';
 import { type Logger, silentLogger } from '../../src/ports/logger.ts';

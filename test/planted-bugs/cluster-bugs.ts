@@ -19,50 +19,50 @@ export const clusterBugs: readonly PlantedBug[] = [
     'serve after losing the claim',
     8,
     {
-      module: 'cluster/replica',
+      module: 'cluster/replica/replica',
       find: "if (isHeld && claimState(before, claim) === 'open')",
       replace: 'if (true)',
     },
     {
-      module: 'cluster/pending-claim',
+      module: 'cluster/startup/pending-claim',
       find: "claimState(record, claim) === 'won'",
       replace: 'true',
     },
   ),
   bug('restore a record that was not sealed', 1, {
-    module: 'cluster/replica',
+    module: 'cluster/replica/replica',
     find: 'return this.#wait(`the cluster of epoch',
     replace:
       "await records.update((found) => ({ ...found, state: 'sealed', sealed: { groups: [] } }));\n" +
       'return this.#wait(`the cluster of epoch',
   }),
   bug('seal without uploading the tail', 34, {
-    module: 'cluster/manager',
+    module: 'cluster/member/manager',
     find: 'groups: await archiver.flush(signal),',
     replace: 'groups: [],',
   }),
   bug('take over without winning the record', 46, {
-    module: 'cluster/record-keeper',
+    module: 'cluster/record/record-keeper',
     find: 'const mayNameSole =',
     replace: 'member.standInFor(evicted);\nconst mayNameSole =',
   }),
   recoveryBug('serve without the lease', 11, {
-    module: 'cluster/lease-share',
+    module: 'cluster/lease/lease-share',
     find: 'if (nowMs >= this.#share.untilMs)',
     replace: 'if (this.#share.untilMs === 0)',
   }),
   recoveryBug('count the lease five times as long as the record says', 27, {
-    module: 'cluster/lease-holder',
+    module: 'cluster/lease/lease-holder',
     find: 'const untilMs = sentMs + terms.durationMs',
     replace: 'const untilMs = sentMs + 5 * terms.durationMs',
   }),
   recoveryBug('grant locks while the earlier sessions may be alive', 28, {
-    module: 'cluster/lease-holder',
+    module: 'cluster/lease/lease-holder',
     find: 'const isHeld = renewal.record.sessionHoldMs !== undefined;',
     replace: 'const isHeld = false;',
   }),
   recoveryBug('flush without waiting for the upload', 11, {
-    module: 'cluster/flusher',
+    module: 'cluster/backup/flusher',
     find: 'await withTimeout(clock, limits, (signal) => archiver.flush(signal, false));',
     replace: 'archiver.flush(stopped, false).catch(() => {});',
   }),

@@ -5,7 +5,7 @@
  * and remove the evicted member.
  *
  * This is safe only if the survivor has every committed entry, and the evicted member can never do
- * the same. src/cluster/takeover.ts has the argument.
+ * the same. src/cluster/record/takeover.ts has the argument.
  */
 import { type MemberId, noPosition } from '../../raft/entry.ts';
 import type { Message } from '../../raft/message.ts';

@@ -2,7 +2,7 @@
 
 import type { Registry } from 'prom-client';
 import { QuorateError } from '../../base/errors.ts';
-import { requestFlush } from '../../cluster/flush-client.ts';
+import { requestFlush } from '../../cluster/backup/flush-client.ts';
 import type { CallOptions, Kv, WatchResponse } from '../../kv/api.ts';
 import { watchRequest } from '../../kv/watch/watch-request.ts';
 import type { Member } from '../../member/member.ts';

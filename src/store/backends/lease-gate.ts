@@ -12,7 +12,7 @@ const calls = ['storeRequest', 'range', 'txn', 'put', 'deleteRange'] as const;
 const sessionCalls = ['leaseGrant', 'leaseKeepAlive'] as const;
 const warnEveryMs = 10_000;
 
-/** Checks each call of `kv` before it starts, and again before it responds. See cluster/lease.ts. */
+/** Checks each call of `kv` before it starts, and again before it responds. See cluster/lease/lease.ts. */
 export function gateCalls(kv: Kv, manager: MemberManager): void {
   const check = (maybeApplied: boolean, sessionTtlMs?: number): void => {
     const obstacle = manager.obstacle(sessionTtlMs);

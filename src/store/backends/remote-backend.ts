@@ -7,7 +7,7 @@ import { parseJson } from '../../base/json.ts';
 import { encodeJson } from '../../base/json-bytes.ts';
 import type { Client } from '../../client/client.ts';
 import type { Lane } from '../../client/connection.ts';
-import { requestFlush } from '../../cluster/flush-client.ts';
+import { requestFlush } from '../../cluster/backup/flush-client.ts';
 import type { ManagedStatus } from '../../member/cluster/manager.ts';
 import { hexadecimalId } from '../../member/cluster/member-lookup.ts';
 import {

@@ -1,5 +1,5 @@
 /** Prometheus metrics of an embedded store's size and quota. */
-import { clusterMetricNames } from '../../cluster/metrics.ts';
+import { clusterMetricNames } from '../../cluster/member/metrics.ts';
 import type { Kv } from '../../kv/api.ts';
 import type { Member } from '../../member/member.ts';
 import { memberMetricNames } from '../../member/monitoring/metrics.ts';

@@ -13,7 +13,7 @@ import {
   type History,
   KnownHistory,
   restoredError,
-} from '../../cluster/history.ts';
+} from '../../cluster/replica/history.ts';
 import type { LocalLink, Ownership, SharedDirectory } from '../../ports/shared-directory.ts';
 import { after, sleep } from '../../ports/sleep.ts';
 import type { Backend, BackendPorts } from '../backends/backend.ts';

@@ -1,6 +1,6 @@
 /** Both ends of a backend that is used over a channel, from another thread or process. */
 import { type CancelSignal, whenFired } from '../../base/cancel-signal.ts';
-import { type HasHistory, KnownHistory } from '../../cluster/history.ts';
+import { type HasHistory, KnownHistory } from '../../cluster/replica/history.ts';
 import type { Cancel } from '../../ports/callbacks.ts';
 import {
   type AttemptLimits,

@@ -3,7 +3,7 @@
  * too.
  */
 import type { QuorateError } from '../../base/errors.ts';
-import type { History } from '../../cluster/history.ts';
+import type { History } from '../../cluster/replica/history.ts';
 import type { KeyEvent } from '../../mvcc/request.ts';
 import type { Bucket, BucketObject } from '../../ports/bucket.ts';
 import type { HttpExchange } from '../../ports/http.ts';

@@ -27,19 +27,19 @@ const codeIn =
 const safety = testIn('test/cluster/safety.ci.test.ts');
 const recovery = testIn('test/cluster/auto-recovery.ci.test.ts');
 const failures = testIn('test/cluster/failures.ci.test.ts');
-const changesTest = testIn('src/cluster/record-changes.test.ts');
-const rolesTest = testIn('src/cluster/role-plan.test.ts');
+const changesTest = testIn('src/cluster/record/record-changes.test.ts');
+const rolesTest = testIn('src/cluster/roles/role-plan.test.ts');
 
-const changes = codeIn('cluster/record-changes');
-const roles = codeIn('cluster/role-plan');
-const holder = codeIn('cluster/lease-holder');
-const share = codeIn('cluster/lease-share');
+const changes = codeIn('cluster/record/record-changes');
+const roles = codeIn('cluster/roles/role-plan');
+const holder = codeIn('cluster/lease/lease-holder');
+const share = codeIn('cluster/lease/lease-share');
 const gate = codeIn('store/backends/lease-gate');
 const messages = codeIn('engine/messages');
-const sealing = codeIn('cluster/sealing');
-const flusher = codeIn('cluster/flusher');
+const sealing = codeIn('cluster/backup/sealing');
+const flusher = codeIn('cluster/backup/flusher');
 
-const lease = argument('cluster/lease.ts', [
+const lease = argument('cluster/lease/lease.ts', [
   [
     'knows that it needs the lease before the record has one',
     roles(' && members.every(({ report }) => report?.revision === roles.revision)'),
@@ -82,7 +82,7 @@ const lease = argument('cluster/lease.ts', [
   ],
   [
     'counts from after it read a renewal',
-    codeIn('cluster/auto-recovery')(
+    codeIn('cluster/recovery/auto-recovery')(
       'const { ports, records, logger, stop } = this.#init;',
       'const { records, logger, stop } = this.#init; const sentMs = this.#init.ports.clock.monotonicMs(); const ports = { clock: { monotonicMs: () => sentMs } };',
     ),
@@ -120,20 +120,20 @@ const lease = argument('cluster/lease.ts', [
   ],
   [
     'Shorter terms are recorded only once',
-    codeIn('cluster/lease')('steadyMs >= found.durationMs + found.sessionTtlMs', 'true'),
+    codeIn('cluster/lease/lease')('steadyMs >= found.durationMs + found.sessionTtlMs', 'true'),
     recovery('records shorter terms only once'),
   ],
   [
     'Only elapsed time counts',
-    codeIn('cluster/auto-recovery')('ports.clock.monotonicMs()', 'ports.clock.wallMs()'),
+    codeIn('cluster/recovery/auto-recovery')('ports.clock.monotonicMs()', 'ports.clock.wallMs()'),
     safety('does not expire when a wall clock jumps'),
   ],
 ]);
 
-const takeover = argument('cluster/takeover.ts', [
+const takeover = argument('cluster/record/takeover.ts', [
   [
     'only after each group has proven',
-    codeIn('cluster/coordinator')(
+    codeIn('cluster/roles/coordinator')(
       'this.#host.member.system.groups.every(({ id }) => proven.has(id)) &&',
     ),
     safety('named only after every group has adopted them'),
@@ -183,7 +183,7 @@ const takeover = argument('cluster/takeover.ts', [
   ],
   [
     'The loser cannot commit without the winner',
-    codeIn('cluster/record-keeper')(
+    codeIn('cluster/record/record-keeper')(
       'const mayNameSole =',
       'member.standInFor(evicted); const mayNameSole =',
     ),
@@ -196,7 +196,7 @@ const takeover = argument('cluster/takeover.ts', [
   ],
   [
     'goes on with the loser as in ordinary Raft until it reads the record',
-    codeIn('cluster/record-keeper')(
+    codeIn('cluster/record/record-keeper')(
       'takeover?.by !== member.id ||',
       'takeover?.by !== member.id || this.#partner === undefined ||',
     ),
@@ -212,17 +212,17 @@ const takeover = argument('cluster/takeover.ts', [
   ],
   [
     'has lost part of its log',
-    codeIn('cluster/member-control')(' && !isSuspect'),
+    codeIn('cluster/member/member-control')(' && !isSuspect'),
     safety('a log that has lost its tail'),
   ],
   [
     'never claims a takeover',
-    codeIn('cluster/takeover')('view.isIntact && '),
-    testIn('src/cluster/takeover.test.ts')('has diverged or lost part of a log'),
+    codeIn('cluster/record/takeover')('view.isIntact && '),
+    testIn('src/cluster/record/takeover.test.ts')('has diverged or lost part of a log'),
   ],
 ]);
 
-const seal = argument('cluster/sealing.ts', [
+const seal = argument('cluster/backup/sealing.ts', [
   [
     'The only voter stops appending',
     sealing('while (!member.freezeWrites())', 'while (false)'),
@@ -230,7 +230,7 @@ const seal = argument('cluster/sealing.ts', [
   ],
   [
     'It uploads the tail',
-    codeIn('cluster/manager')('await archiver.flush(signal)', '[]'),
+    codeIn('cluster/member/manager')('await archiver.flush(signal)', '[]'),
     safety('acknowledges no write that the sealed backup lacks'),
   ],
   [
@@ -246,7 +246,7 @@ const seal = argument('cluster/sealing.ts', [
 ]);
 
 const flush = [
-  ...argument('cluster/flusher.ts', [
+  ...argument('cluster/backup/flusher.ts', [
     [
       'a read barrier',
       flusher('await this.#member.awaitWrites();'),
@@ -258,7 +258,7 @@ const flush = [
       safety('an upload that began before the call'),
     ],
   ]),
-  ...argument('cluster/auto-recovery.ts', [
+  ...argument('cluster/recovery/auto-recovery.ts', [
     [
       'Revoke the lease, so that the cluster never serves again',
       changes('if (loss !== undefined && !hasExpired) return undefined;'),
@@ -266,7 +266,7 @@ const flush = [
     ],
     [
       'Fence its backup',
-      codeIn('cluster/auto-recovery')('await fenceArchive(', 'void ('),
+      codeIn('cluster/recovery/auto-recovery')('await fenceArchive(', 'void ('),
       safety('cannot complete in a cluster that is being recovered'),
     ],
   ]),

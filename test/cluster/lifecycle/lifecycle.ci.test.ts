@@ -1,7 +1,7 @@
 /** Every interleaving of a start, a close and faults, in the lifecycle's pure functions. */
 import { expect, test } from 'vitest';
-import * as changes from '../../../src/cluster/record-changes.ts';
-import { nextRoleAction } from '../../../src/cluster/role-plan.ts';
+import * as changes from '../../../src/cluster/record/record-changes.ts';
+import { nextRoleAction } from '../../../src/cluster/roles/role-plan.ts';
 import { search } from './search.ts';
 import { initialState, type Rules } from './world.ts';
 

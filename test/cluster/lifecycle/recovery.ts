@@ -2,7 +2,7 @@
  * What `recover: 'auto'` adds to the search. A lease may expire in any state, so from each one a new
  * replica must be able to recover the store, whichever requests of the old cluster arrive meanwhile.
  */
-import type { ClusterRecord } from '../../../src/cluster/record.ts';
+import type { ClusterRecord } from '../../../src/cluster/record/record.ts';
 import { changed, startAction } from './steps.ts';
 import { type Rules, type State, storeId } from './world.ts';
 

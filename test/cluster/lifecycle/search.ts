@@ -1,5 +1,5 @@
 /** Visits every state of the abstract world, and checks safety and that the store comes back. */
-import type { ClusterRecord } from '../../../src/cluster/record.ts';
+import type { ClusterRecord } from '../../../src/cluster/record/record.ts';
 import { checkRecovery } from './recovery.ts';
 import { noteReadiness, startAction, stepsOf } from './steps.ts';
 import { hasQuorum, lives, type Replica, type Request, type Rules, type State } from './world.ts';

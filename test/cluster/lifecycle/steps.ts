@@ -1,8 +1,8 @@
 /** Every step that the abstract world can take next. Each performs one effect of one replica. */
-import { type ClusterRecord, isRunning } from '../../../src/cluster/record.ts';
-import { type Assign, isEnding, unreadiness } from '../../../src/cluster/role-plan.ts';
-import { type DirectoryState, nextStart } from '../../../src/cluster/start-plan.ts';
-import { failedPartner } from '../../../src/cluster/takeover.ts';
+import { type ClusterRecord, isRunning } from '../../../src/cluster/record/record.ts';
+import { failedPartner } from '../../../src/cluster/record/takeover.ts';
+import { type Assign, isEnding, unreadiness } from '../../../src/cluster/roles/role-plan.ts';
+import { type DirectoryState, nextStart } from '../../../src/cluster/startup/start-plan.ts';
 import type { Identity } from '../../../src/engine/log/identity.ts';
 import {
   clusterOf,

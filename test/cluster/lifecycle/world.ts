@@ -2,11 +2,12 @@
  * An abstract world for the lifecycle's pure functions. Raft is reduced to its quorums, and data to
  * who certainly has every acknowledged write.
  */
-import type { Watched } from '../../../src/cluster/member-watch.ts';
-import { type ClusterRecord, firstRecord } from '../../../src/cluster/record.ts';
-import type * as changes from '../../../src/cluster/record-changes.ts';
-import type { Claim, Takeover } from '../../../src/cluster/record-changes.ts';
-import type { nextRoleAction, RoleAction, RoleView } from '../../../src/cluster/role-plan.ts';
+
+import { type ClusterRecord, firstRecord } from '../../../src/cluster/record/record.ts';
+import type * as changes from '../../../src/cluster/record/record-changes.ts';
+import type { Claim, Takeover } from '../../../src/cluster/record/record-changes.ts';
+import type { Watched } from '../../../src/cluster/roles/member-watch.ts';
+import type { nextRoleAction, RoleAction, RoleView } from '../../../src/cluster/roles/role-plan.ts';
 import type { Roles } from '../../../src/engine/cluster/roles.ts';
 
 /** The functions under test. A test replaces one to plant a bug. */

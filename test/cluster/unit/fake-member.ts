@@ -6,7 +6,7 @@ import { vi } from 'vitest';
 import type { QuorateError } from '../../../src/base/errors.ts';
 import type { Release } from '../../../src/base/features.ts';
 import { encodeJson } from '../../../src/base/json-bytes.ts';
-import { MemberControl } from '../../../src/cluster/member-control.ts';
+import { MemberControl } from '../../../src/cluster/member/member-control.ts';
 import { decodeRequest, type Report, type RolesRequest } from '../../../src/cluster/messages.ts';
 import type { RolesCommand } from '../../../src/engine/cluster/roles.ts';
 import type { SystemState } from '../../../src/engine/cluster/system-machine.ts';

@@ -1,10 +1,10 @@
 /** The usual dependencies of the classes under test. */
 import { vi } from 'vitest';
-import type { Marker, ReplicaDirectory } from '../../../src/cluster/directory.ts';
-import type { FinderInit } from '../../../src/cluster/finder.ts';
 import type { Application } from '../../../src/cluster/messages.ts';
-import { type KeeperInit, RecordKeeper } from '../../../src/cluster/record-keeper.ts';
-import type { RoleView } from '../../../src/cluster/role-plan.ts';
+import { type KeeperInit, RecordKeeper } from '../../../src/cluster/record/record-keeper.ts';
+import type { Marker, ReplicaDirectory } from '../../../src/cluster/replica/directory.ts';
+import type { FinderInit } from '../../../src/cluster/replica/finder.ts';
+import type { RoleView } from '../../../src/cluster/roles/role-plan.ts';
 import type { FakeMember } from './fake-member.ts';
 import { type Rig, recordOf, settingsOf } from './rig.ts';
 

@@ -2,14 +2,14 @@
 import { expect, it, vi } from 'vitest';
 import { CancelController } from '../../../src/base/cancel-signal.ts';
 import { encodeJson } from '../../../src/base/json-bytes.ts';
-import { BucketAccess } from '../../../src/cluster/bucket-access.ts';
 import { type ClusterOptions, clusterSettings } from '../../../src/cluster/options.ts';
+import { BucketAccess } from '../../../src/cluster/record/bucket-access.ts';
 import {
   type ClusterRecord,
   firstRecord,
   RecordRepository,
   recordKey,
-} from '../../../src/cluster/record.ts';
+} from '../../../src/cluster/record/record.ts';
 import type { Archive } from '../../../src/member/archive/archive.ts';
 import type { Bucket } from '../../../src/ports/bucket.ts';
 import type { Clock } from '../../../src/ports/clock.ts';

@@ -1,6 +1,6 @@
 /** Stores with `share: true`, on a directory in memory: who owns it, who takes over, and who closes last. */
 import { describe, expect, it, vi } from 'vitest';
-import { KnownHistory } from '../../../src/cluster/history.ts';
+import { KnownHistory } from '../../../src/cluster/replica/history.ts';
 import type { LocalLink, Ownership, SharedDirectory } from '../../../src/ports/shared-directory.ts';
 import type { Backend } from '../../../src/store/backends/backend.ts';
 import { MemoryBackend } from '../../../src/store/backends/memory-backend.ts';

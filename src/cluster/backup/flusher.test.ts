@@ -1,0 +1,67 @@
+import { expect, vi } from 'vitest';
+import { FakeMember } from '../../../test/cluster/unit/fake-member.ts';
+import { fails } from '../../../test/cluster/unit/patterns.ts';
+import { down, type Rig, test } from '../../../test/cluster/unit/rig.ts';
+import { encodeJson } from '../../base/json-bytes.ts';
+import type { Archiver } from '../../member/archive/archiver.ts';
+import { decodeRequest, type FlushProgress, type FlushRequest } from '../messages.ts';
+import { requestFlush } from './flush-client.ts';
+import { Flusher } from './flusher.ts';
+
+function flushing(rig: Rig) {
+  const fake = new FakeMember(rig);
+  const archiver = fake.control.archiver({ archive: rig.archive(), retentionMs: 1e9 });
+  const flush = vi.spyOn(archiver, 'flush');
+  const current = vi.fn((): Archiver | undefined => archiver);
+  return { fake, flush, current, flusher: new Flusher(rig.ports, fake.control, current) };
+}
+
+test('requests during a run share the next one, which starts with a barrier', async (rig) => {
+  const { flusher, flush, fake } = flushing(rig);
+  flush.mockImplementation(() => rig.pass(100).then(() => []));
+  const times = [undefined, undefined, 'foreign:1'].map((ticket) =>
+    rig.timed(flusher.answer(ticket)),
+  );
+  expect(await Promise.all(times)).toEqual([100, 200, 200]);
+  expect(fake.barrier.mock.calls.map(([group]) => group)).toEqual([0, 1, 0, 1]);
+  expect(flush).toHaveBeenLastCalledWith(expect.anything(), false);
+});
+
+test('a slow run is awaited with a ticket', async (rig) => {
+  const { flusher, flush } = flushing(rig);
+  flush.mockImplementation(() => rig.pass(1_500).then(() => []));
+  const send = vi.fn(async (bytes: Uint8Array) =>
+    encodeJson(await flusher.answer((decodeRequest(bytes.subarray(1)) as FlushRequest).ticket)),
+  );
+  expect([await requestFlush(send, rig.stop), rig.elapsedMs, send.mock.calls.length]).toEqual([
+    true,
+    1_500,
+    3,
+  ]);
+  rig.stop.fire(undefined);
+  await fails(
+    requestFlush(send, rig.stop),
+    'timeout: the upload to the bucket is not complete: it is still in progress',
+  );
+});
+
+test('the caller learns of a failure, or that there is no bucket', async (rig) => {
+  const given = (progress: FlushProgress) =>
+    requestFlush(async () => encodeJson(progress), rig.stop);
+  expect(await given({ lacksBucket: true })).toBe(false);
+  await fails(given({ ticket: 't', failure: 'down' }), 'timeout: …not complete: down');
+});
+
+test('a response says why the upload fails', async (rig) => {
+  const { flusher, current, fake } = flushing(rig);
+  current.mockReturnValue(undefined);
+  expect((await flusher.answer(undefined)).failure).toBe(
+    "the cluster's record has not been read yet",
+  );
+  current.mockReset();
+  rig.on('', down);
+  expect((await flusher.answer(undefined)).failure).toMatch(/down$/);
+  const answering = fails(flusher.answer(undefined), 'closed');
+  await fake.close();
+  expect(await rig.timed(answering)).toBe(0);
+});

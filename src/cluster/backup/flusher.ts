@@ -1,0 +1,89 @@
+/**
+ * Uploads on request. Requests that arrive together share one run: a read barrier, and an upload that
+ * begins after it. A response never takes long, so the caller of a slow run repeats its request.
+ */
+import { CancelController } from '../../base/cancel-signal.ts';
+import type { Archiver } from '../../member/archive/archiver.ts';
+import type { Ports } from '../../ports/ports.ts';
+import { sleep } from '../../ports/sleep.ts';
+import type { MemberControl } from '../member/member-control.ts';
+import type { FlushProgress } from '../messages.ts';
+import { withTimeout } from '../pacer.ts';
+import { messageOf } from '../replica/notices.ts';
+
+/** Shorter than the timeout of a forwarded request. */
+const responseMsMax = 700;
+/** Bounds how long an upload is retried for callers that may have given up. */
+const runMsMax = 30_000;
+const retryMs = 100;
+
+export class Flusher {
+  readonly #ports: Pick<Ports, 'clock'>;
+  readonly #member: MemberControl;
+  readonly #archiver: () => Archiver | undefined;
+  /** Tells this member's tickets from those of others. */
+  readonly #prefix: string;
+  #started = 0;
+  #completed = 0;
+  /** Fires when the run in progress ends. */
+  #running: CancelController | undefined;
+  #failure: unknown;
+
+  constructor(
+    ports: Pick<Ports, 'clock' | 'random'>,
+    member: MemberControl,
+    archiver: () => Archiver | undefined,
+  ) {
+    this.#ports = ports;
+    this.#member = member;
+    this.#archiver = archiver;
+    this.#prefix = `${member.clusterId}-${member.id}-${ports.random.uint32()}:`;
+  }
+
+  hasIssued(ticket: string | undefined): boolean {
+    return ticket?.startsWith(this.#prefix) === true;
+  }
+
+  async answer(ticket: string | undefined): Promise<FlushProgress> {
+    const member = this.#member;
+    const next = this.#started + 1;
+    const needed = this.hasIssued(ticket) ? Number(ticket!.slice(this.#prefix.length)) : next;
+    const untilMs = member.nowMs() + responseMsMax;
+    while (!(this.#completed >= needed)) {
+      if (member.stopped.aborted) throw member.stopped.reason;
+      if (member.nowMs() >= untilMs) {
+        const failure = this.#archiver()?.failure ?? this.#failure;
+        return { ticket: this.#prefix + needed, failure: failure ? messageOf(failure) : undefined };
+      }
+      this.#running ??= this.#start();
+      await sleep(this.#ports.clock, untilMs - member.nowMs(), [this.#running]);
+    }
+    return {};
+  }
+
+  #start(): CancelController {
+    const ended = new CancelController();
+    void this.#run(++this.#started).then(() => {
+      this.#running = undefined;
+      ended.fire(undefined);
+    });
+    return ended;
+  }
+
+  async #run(number: number): Promise<void> {
+    const { clock } = this.#ports;
+    const { stopped } = this.#member;
+    try {
+      await this.#member.awaitWrites();
+      const archiver = this.#archiver();
+      if (archiver === undefined) throw new Error("the cluster's record has not been read yet");
+      const limits = { timeoutMs: runMsMax, parent: stopped };
+      await withTimeout(clock, limits, (signal) => archiver.flush(signal, false));
+      this.#completed = number;
+      this.#failure = undefined;
+    } catch (error) {
+      this.#failure = error;
+      await sleep(clock, retryMs, [stopped]);
+    }
+  }
+}

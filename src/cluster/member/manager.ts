@@ -1,0 +1,465 @@
+/**
+ * Manages one member of a self-managing cluster: reports to the coordinator, becomes the
+ * coordinator and keeps the backup while the member leads the system group, and waits until the
+ * member is ready or has left.
+ */
+import { whenFired } from '../../base/cancel-signal.ts';
+import { QuorateError } from '../../base/errors.ts';
+import { encodeJson } from '../../base/json-bytes.ts';
+import { noLeaderError } from '../../engine/errors.ts';
+import { type GroupId, SYSTEM_GROUP } from '../../engine/ids.ts';
+import { readAnchor } from '../../kv/store/clock-anchor.ts';
+import type { ManagedStatus, MemberManager } from '../../member/cluster/manager.ts';
+import type { Member } from '../../member/member.ts';
+import type { RequestOptions } from '../../member/requests.ts';
+import type { Ports } from '../../ports/ports.ts';
+import { sleep } from '../../ports/sleep.ts';
+import { NO_MEMBER } from '../../raft/entry.ts';
+import { prepareSeal, reportUnsealed } from '../backup/sealing.ts';
+import {
+  type CoordinatorRequest,
+  decodeRequest,
+  type FlushProgress,
+  type FlushRequest,
+  type Report,
+  type Verdict,
+} from '../messages.ts';
+import type { ClusterSettings } from '../options.ts';
+import { Pacer } from '../pacer.ts';
+import type { ClusterRecord, RecordRepository } from '../record/record.ts';
+import { answerRelay } from '../record/record-relay.ts';
+import type { ReplicaDirectory } from '../replica/directory.ts';
+import { messageOf, Notices, notLeftWarning } from '../replica/notices.ts';
+import { Coordinator } from '../roles/coordinator.ts';
+import { lookForProbe } from '../startup/bucket-check.ts';
+import { depart } from './departure.ts';
+import { MemberBucket, type MemberOrigin } from './member-bucket.ts';
+import { MemberControl } from './member-control.ts';
+import { registerMetrics } from './metrics.ts';
+
+export interface ManagerInit extends MemberOrigin {
+  readonly ports: Ports;
+  readonly member: Member;
+  readonly settings: ClusterSettings;
+  readonly directory: ReplicaDirectory;
+  /** Undefined without a bucket. */
+  readonly records: RecordRepository | undefined;
+  /**
+   * The application uses the member directly (`openMember`), so this replica cannot become a
+   * client.
+   */
+  readonly mustStay: boolean;
+  readonly backupKey: string | undefined;
+  readonly owesSnapshot: boolean;
+  mayTakeOver(): boolean;
+  /** When this replica stops being new, on the monotonic clock. */
+  readonly probationEndsMs: number;
+  /** Called with each record that names the member's cluster. */
+  onRecord(record: ClusterRecord): void;
+}
+
+/** What the lease needs to know about the store on a member. */
+export interface ManagedStore {
+  isRecoverable(): boolean;
+  /** The longest TTL of its current sessions. */
+  longestSessionMs(): Promise<number>;
+}
+
+/** A `retiring` member gives its vote away, but still serves its application. */
+type Phase =
+  | { readonly name: 'serving' | 'retiring' }
+  /** From `urgentAtMs` on, it can no longer wait for a successor. */
+  | { readonly name: 'leaving'; readonly urgentAtMs: number };
+
+/** The polling interval while roles are changing; `calmMs` applies otherwise. */
+const busyMs = 20;
+const calmMs = 250;
+const forwardMsMax = 1_000;
+/** A timer that is this late shows that the process was blocked or paused. */
+const blockedMsMin = 250;
+
+export class Manager implements MemberManager {
+  readonly member: MemberControl;
+  /** Undefined without a bucket. */
+  readonly bucket: MemberBucket | undefined;
+  /** Set once the member runs a store. */
+  store: ManagedStore | undefined;
+  readonly #init: ManagerInit;
+  readonly #pacer: Pacer;
+  readonly #firstGroups: readonly GroupId[];
+  #backupProblem: string | undefined;
+  #coordinator: Coordinator | undefined;
+  #phase: Phase = { name: 'serving' };
+  #trustsSilenceAtMs = 0;
+
+  constructor(init: ManagerInit) {
+    const { ports, records } = init;
+    const member = new MemberControl(init.member);
+    this.#init = init;
+    this.member = member;
+    this.#pacer = new Pacer(ports.clock, member.stopped);
+    this.#firstGroups = member.system.groups.map(({ id }) => id);
+    this.bucket =
+      records &&
+      new MemberBucket({
+        ...init,
+        member,
+        records,
+        isLeaving: () => this.isLeaving,
+        wake: () => this.#pacer.wake(),
+        longestSessionMs: async () => {
+          if (this.store !== undefined || init.mustStay) return this.store?.longestSessionMs() ?? 0;
+          throw new Error('the store is not open on this member yet');
+        },
+        requestGrant: async (sessionTtlMs) =>
+          (await this.#consult({ type: 'lease', sessionTtlMs })).grant,
+      });
+    init.member.manager = this;
+    let removed = member.system.removed.length;
+    init.member.onMembership(() => {
+      this.#pacer.wake();
+      this.bucket?.share.wake();
+      const before = removed;
+      removed = member.system.removed.length;
+      if (removed !== before && this.#coordinator !== undefined) this.bucket?.keeper.wake();
+    });
+    registerMetrics(init.member);
+    void this.#run();
+  }
+
+  get isLeaving(): boolean {
+    return this.#phase.name === 'leaving';
+  }
+
+  get isNeeded(): boolean {
+    const { member, bucket } = this;
+    if (bucket === undefined || member.stopped.aborted) return false;
+    const { voters, roles } = member.partnerView(0);
+    return [...voters, ...(roles?.voters ?? [])].includes(member.id);
+  }
+
+  get hasCaughtUp(): boolean {
+    return this.member.own.hasCaughtUp;
+  }
+
+  onStop(listener: () => void): () => void {
+    return whenFired([this.member.stopped], listener);
+  }
+
+  stopped(error: QuorateError | null): void {
+    this.member.stopped.fire(error ?? new QuorateError('closing', 'this member has closed'));
+  }
+
+  obstacle(sessionTtlMs?: number): string | undefined {
+    return this.bucket?.obstacle(sessionTtlMs);
+  }
+
+  async answer(payload: Uint8Array): Promise<Uint8Array> {
+    const request = decodeRequest(payload);
+    switch (request.type) {
+      case 'report':
+        this.#backupProblem = request.backupProblem;
+        this.bucket?.followKey(request.uploadKeyId);
+        return encodeJson(this.#report(request.confirm));
+      case 'position':
+        return encodeJson(await this.member.own.position());
+      case 'get-record':
+      case 'swap-record':
+        return encodeJson(await answerRelay(this.member, this.#init.records, request));
+      case 'look':
+        return encodeJson(await lookForProbe(this.member, this.#init.records, request));
+      case 'flush':
+        return encodeJson(await this.#flush(request, request.isForwarded === true));
+      default:
+        return encodeJson(await this.#consult(request, request.isForwarded === true));
+    }
+  }
+
+  get backupProblem(): string | undefined {
+    return this.#coordinator === undefined ? this.#backupProblem : this.#coordinator.backupProblem;
+  }
+
+  async status(): Promise<ManagedStatus | undefined> {
+    return (await this.#consult({ type: 'status' })).status;
+  }
+
+  /** Resolves once this member has caught up, whatever the state of the others. */
+  caughtUp(): Promise<void> {
+    return this.#until({}, async () => this.#lag());
+  }
+
+  /** Resolves once a leader has confirmed that this member belongs to the current cluster. */
+  contacted(options: RequestOptions = {}): Promise<void> {
+    const { member } = this;
+    return this.#until(options, async () => {
+      await this.#consult({ type: 'status' });
+      if (!member.system.members.some(({ id }) => id === member.id)) return 'it has not caught up';
+      await this.bucket?.confirm(this.#coordinator?.view);
+      return undefined;
+    });
+  }
+
+  /** The one place that decides readiness. The coordinator's part is `unreadiness` in role-plan.ts. */
+  ready(options: RequestOptions = {}): Promise<void> {
+    const { member, bucket } = this;
+    const id = this.#requestId();
+    let isClusterReady = false;
+    return this.#until(options, async () => {
+      // After the claim is confirmed, a crash strands the store, so nothing is asked twice.
+      if (!isClusterReady) {
+        const lag = this.#lag();
+        if (lag !== undefined) return lag;
+        if (bucket !== undefined && bucket.keeper.storeId === undefined)
+          return 'the cluster is not recorded in the bucket yet';
+        const { pending, status } = await this.#consult({ type: 'ask', id });
+        const own = member.system.members.find((each) => each.id === member.id);
+        if (status === undefined && own?.awaitsPromotion !== true && !member.votesInEveryGroup)
+          return 'it does not vote yet';
+        const obstacle = (await bucket?.backUpEarly()) ?? pending;
+        if (obstacle !== undefined) return obstacle;
+        await bucket?.confirm(this.#coordinator?.view);
+        isClusterReady = true;
+      }
+      return (await bucket?.firstBackup.complete()) ?? this.obstacle();
+    });
+  }
+
+  /** Starts or stops giving the vote away, ahead of {@link leave}. */
+  retire(isRetiring: boolean): void {
+    if (!this.isLeaving) this.#phase = { name: isRetiring ? 'retiring' : 'serving' };
+    // The request makes the coordinator poll the members at once.
+    this.#consult({ type: 'ask', id: this.#requestId() }).catch((err: unknown) =>
+      this.member.logger.debug(
+        { err },
+        'the coordinator did not respond; it will poll this member',
+      ),
+    );
+  }
+
+  async leave(): Promise<void> {
+    const { ports, settings } = this.#init;
+    const { member, bucket } = this;
+    const { dataDir } = this.#init.member;
+    const deadlineMs = member.nowMs() + settings.leaveTimeoutMs;
+    this.#phase = { name: 'leaving', urgentAtMs: deadlineMs - settings.leaveTimeoutMs / 2 };
+    if (bucket !== undefined && !(await bucket.settleClaim(deadlineMs, dataDir))) return;
+    const before = this.#init.claimed?.before;
+    // The restored backup is unchanged, and groups that are not open could not be uploaded anyway.
+    if (before?.state === 'sealed' && before.epoch > 0 && this.#isUntouched) {
+      const lacksBackup = bucket!.firstBackup.barsEntry;
+      return prepareSeal({ ...this.#sealInit(deadlineMs), lacksBackup }, async () => before.sealed);
+    }
+    const id = this.#requestId();
+    const departure = await depart({
+      member,
+      clock: ports.clock,
+      hasBucket: bucket !== undefined,
+      failAfterMs: settings.failAfterMs,
+      deadlineMs,
+      isLast: () => this.#coordinator?.isLast === true,
+      ask: () => this.#consult({ type: 'ask', id }),
+    });
+    if (departure.outcome === 'last') return this.#seal(deadlineMs);
+    if (departure.outcome === 'done') return;
+    if (member.isOnlyVoter && bucket !== undefined)
+      return reportUnsealed({ member, dataDir }, departure.obstacle);
+    member.logger.warn({}, notLeftWarning(departure.obstacle, dataDir));
+  }
+
+  async #seal(deadlineMs: number): Promise<void> {
+    const { ports } = this.#init;
+    const { member } = this;
+    const bucket = this.bucket!;
+    member.freezeRoles();
+    while (bucket.archiver === undefined || bucket.keeper.record === undefined) {
+      if (member.stopped.aborted || member.nowMs() >= deadlineMs)
+        return reportUnsealed(this.#sealInit(deadlineMs), "the cluster's record could not be read");
+      await sleep(ports.clock, busyMs, [member.stopped]);
+    }
+    const { archiver } = bucket;
+    await prepareSeal(this.#sealInit(deadlineMs), async (signal) => ({
+      groups: await archiver.flush(signal),
+      clockOffsetMs: await readAnchor(ports.disk),
+    }));
+  }
+
+  #sealInit(deadlineMs: number) {
+    const { records, record } = this.bucket!.keeper;
+    const { dataDir } = this.#init.member;
+    const own = { member: this.member, dataDir, records, record: record!, lacksBackup: false };
+    return { ...this.#init, ...own, deadlineMs };
+  }
+
+  /** Whether this member is alone, and has neither opened nor deleted a group. */
+  get #isUntouched(): boolean {
+    const { members, groups } = this.member.system;
+    if (this.member.hasOpenGroups || this.bucket!.keeper.record === undefined) return false;
+    return members.length === 1 && this.#firstGroups.every((id) => groups.some((g) => g.id === id));
+  }
+
+  #lag(): string | undefined {
+    return this.member.own.isCaughtUp ? undefined : `it has not caught up${this.member.obstacle}`;
+  }
+
+  async #run(): Promise<void> {
+    const { member } = this;
+    let blockedMs = 0;
+    while (!member.stopped.aborted) {
+      let waitMs = Math.min(calmMs, this.bucket?.stepMsMax ?? calmMs);
+      try {
+        if (this.#step(blockedMs)) waitMs = Math.min(waitMs, busyMs);
+      } catch (cause) {
+        const text = `managing the roles failed: ${messageOf(cause)}`;
+        member.logger.error(
+          { err: cause },
+          'stopping the member: an internal invariant was violated',
+        );
+        return member.stop(new QuorateError('member-failed', text, { cause }));
+      }
+      const dueMs = member.nowMs() + waitMs;
+      // Always pause briefly, so that frequent wake-ups cannot starve the application.
+      await sleep(this.#init.ports.clock, busyMs / 4, [member.stopped]);
+      await this.#pacer.wait(waitMs - busyMs / 4);
+      const lateMs = member.nowMs() - dueMs;
+      blockedMs = lateMs >= blockedMsMin ? lateMs : 0;
+    }
+  }
+
+  /** Returns whether roles are changing. */
+  #step(blockedMs: number): boolean {
+    const { member, bucket } = this;
+    // After a pause, read the messages that arrived meanwhile before treating any member as silent.
+    if (blockedMs > 0) this.#trustsSilenceAtMs = member.nowMs() + calmMs / 2;
+    if (member.nowMs() >= this.#trustsSilenceAtMs) bucket?.keeper.check();
+    member.search.step();
+    this.#coordinator = member.leads ? (this.#coordinator ?? this.#newCoordinator()) : undefined;
+    const isBusy = !member.isFrozen && this.#coordinator?.step(blockedMs) === true;
+    bucket?.step(this.#coordinator?.view);
+    return isBusy;
+  }
+
+  #newCoordinator(): Coordinator {
+    const { member, bucket } = this;
+    // Reread the bucket's record, which the previous coordinator may have changed.
+    bucket?.keeper.wake();
+    const sinceMs = member.nowMs();
+    return new Coordinator({
+      member,
+      settings: this.#init.settings,
+      keeper: bucket?.keeper,
+      // No uploader runs until the record has been read, so count from this coordinator's start.
+      backupAgeMs: () => bucket?.archiver?.lagMs ?? member.nowMs() - sinceMs,
+      backupFailure: () => (bucket?.archiver ?? bucket?.keeper)?.failure,
+      uploadKeyId: () => bucket?.uploadKeyId,
+      report: (confirm) => this.#report(confirm),
+      wake: () => this.#pacer.wake(),
+    });
+  }
+
+  #report(confirm: number | undefined): Report {
+    const { settings, mustStay, probationEndsMs } = this.#init;
+    const { member } = this;
+    const phase = this.#phase;
+    const nowMs = member.nowMs();
+    return {
+      zone: settings.zone,
+      host: settings.host,
+      revision: member.system.roles?.revision ?? 0,
+      confirmed: confirm === undefined ? [] : member.adoptedBy(confirm),
+      isCaughtUp: member.own.isCaughtUp,
+      isFaulty: member.own.isFaulty,
+      mustStay,
+      leaving: phase.name !== 'leaving' ? 'no' : nowMs >= phase.urgentAtMs ? 'urgent' : 'yes',
+      isRetiring: phase.name === 'retiring',
+      isNew: nowMs < probationEndsMs,
+      recovers: settings.recovers && this.store?.isRecoverable() !== false,
+      keyIds: this.bucket && (this.bucket.keyIds ?? null),
+      ...(this.#init.records?.access.isHealthy === false && { isBucketFailing: true }),
+    };
+  }
+
+  /** The coordinator uploads. This member steps in if that runs release 0.4, or cannot use the bucket. */
+  async #flush(request: FlushRequest, isForwarded: boolean): Promise<FlushProgress> {
+    const { member, bucket } = this;
+    if (bucket === undefined) return { lacksBucket: true };
+    const { flusher } = bucket;
+    if (member.leads || !member.knows('release-0.5') || flusher.hasIssued(request.ticket))
+      return flusher.answer(request.ticket);
+    if (member.leader === NO_MEMBER || isForwarded)
+      throw noLeaderError(SYSTEM_GROUP, member.leader);
+    const forwarded = { ...request, isForwarded: true };
+    const progress = await member.call<FlushProgress>(member.leader, forwarded, forwardMsMax);
+    const stepsIn = progress.failure !== undefined && bucket.keeper.records.access.isHealthy;
+    return stepsIn ? flusher.answer(undefined) : progress;
+  }
+
+  /** Gets the coordinator's verdict, wherever it runs. */
+  async #consult(request: CoordinatorRequest, isForwarded = false): Promise<Verdict> {
+    const { member, bucket } = this;
+    const { leader } = member;
+    if (member.stopped.aborted) throw member.stopped.reason;
+    if (member.leads && request.type === 'lease') {
+      const grant = bucket?.lease.grant(request.sessionTtlMs);
+      return { clusterId: member.clusterId, endpoints: [], grant };
+    }
+    if (member.isFrozen)
+      throw new QuorateError('no-leader', 'the last member is sealing the backup');
+    if (member.leads) {
+      this.#coordinator ??= this.#newCoordinator();
+      const isOwn = request.type === 'ask' && request.id.startsWith(`${member.id}-`);
+      const delay = isOwn ? undefined : bucket?.delayFor(request);
+      const isBarred = delay?.barsEntry === true && request.type === 'apply';
+      const verdict = this.#coordinator.answer(isBarred ? { ...request, joins: 'never' } : request);
+      return delay ? { ...verdict, pending: delay.reason, lacksBackup: isBarred } : verdict;
+    }
+    if (leader === NO_MEMBER || isForwarded) throw noLeaderError(SYSTEM_GROUP, leader);
+    // A member that is still joining may only be behind, and must not admit others on that basis.
+    if (request.type === 'apply' && !member.knows('release-0.4'))
+      await member.confirmQuorum(forwardMsMax);
+    if (!member.knows('release-0.4')) return this.#unmanagedVerdict(request);
+    try {
+      return await member.call(leader, { ...request, isForwarded: true }, forwardMsMax);
+    } catch (error) {
+      if (!(error instanceof QuorateError) || error.code !== 'unknown-command') throw error;
+      return this.#unmanagedVerdict(request);
+    }
+  }
+
+  /** The answer while the leader runs without `cluster`: every replica joins and votes. */
+  #unmanagedVerdict(request: CoordinatorRequest): Verdict {
+    const { clusterId, system } = this.member;
+    const endpoints = system.members.map(({ name, address }) => ({ name, address }));
+    if (request.type !== 'apply' || request.joins === 'never') return { clusterId, endpoints };
+    const [name, fallback] = request.names;
+    const admittedAs = endpoints.some((each) => each.name === name) ? fallback : name;
+    return { clusterId, endpoints, admittedAs };
+  }
+
+  /** Polls until `obstacle` returns no reason to wait. An error from it also means waiting. */
+  async #until(
+    { signal, timeoutMs = Number.POSITIVE_INFINITY }: RequestOptions,
+    obstacle: () => Promise<string | undefined>,
+  ): Promise<void> {
+    const { ports, settings } = this.#init;
+    const { member } = this;
+    const { stopped } = member;
+    const notices = new Notices(ports.clock, member.logger, 2 * settings.failAfterMs);
+    const sinceMs = member.nowMs();
+    for (;;) {
+      const reason = await obstacle().catch(messageOf);
+      if (stopped.aborted) throw stopped.reason;
+      if (reason === undefined) return;
+      const text = `this replica is not ready: ${reason}`;
+      if (signal?.aborted) throw new QuorateError('aborted', text, { cause: signal.reason });
+      const waitedMs = member.nowMs() - sinceMs;
+      if (waitedMs >= timeoutMs) throw new QuorateError('timeout', text);
+      if (!this.isLeaving) notices.waiting(text);
+      const waitMs = Math.min(calmMs, busyMs + waitedMs / 20, timeoutMs - waitedMs);
+      await sleep(ports.clock, waitMs, [stopped, signal]);
+    }
+  }
+
+  #requestId(): string {
+    return `${this.member.id}-${this.#init.ports.random.uint32()}`;
+  }
+}

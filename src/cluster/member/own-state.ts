@@ -1,0 +1,112 @@
+/** What a member knows about its own replicas, for its reports to the coordinator. */
+import { type GroupId, SYSTEM_GROUP } from '../../engine/ids.ts';
+import { termEnds } from '../../member/backup/log-tail.ts';
+import type { Member } from '../../member/member.ts';
+import { NO_MEMBER } from '../../raft/entry.ts';
+import { isMajority } from '../../raft/quorum.ts';
+import type { Position } from '../messages.ts';
+
+const barrierMsMax = 2_000;
+/** Shorter than a client's timeout for one attempt, so that the response arrives in time. */
+const quorumMsMax = 1_500;
+
+/** Resolves once this member has applied everything that was committed before the call. */
+export function readBarrier(
+  member: Member,
+  group: GroupId,
+  timeoutMs = barrierMsMax,
+): Promise<unknown> {
+  const deadlineMs = member.nowMs() + timeoutMs;
+  return member.requests.ask(
+    {},
+    (ticket) => member.dispatch({ type: 'read', group, ticket, deadlineMs }),
+    (ticket) => member.dispatch({ type: 'cancel', group, ticket }),
+  );
+}
+
+/**
+ * Whether no group of the application has a leader, or enough connected voters to elect one. Groups
+ * change their voters one after another, so a crash can leave only the system group with a quorum.
+ */
+export function areGroupsDown({ engine }: Member): boolean {
+  const reaches = (voters: readonly number[]): boolean =>
+    isMajority(voters, (id) => id === engine.self || engine.peers.isUp(id));
+  const isDown = ({ id }: { readonly id: GroupId }): boolean => {
+    const replica = engine.replica(id);
+    if (replica?.leader !== NO_MEMBER) return false;
+    const { voters, votersOutgoing } = replica.configuration;
+    return !reaches(voters) || (votersOutgoing.length > 0 && !reaches(votersOutgoing));
+  };
+  const { groups } = engine.system.state;
+  return groups.length > 0 && groups.every(isDown);
+}
+
+export class OwnState {
+  hasCaughtUp = false;
+  readonly #member: Member;
+  #isCatchingUp = false;
+
+  constructor(member: Member) {
+    this.#member = member;
+  }
+
+  /** Whether this member replicates every group, and has caught up once since it started. */
+  get isCaughtUp(): boolean {
+    if (!this.#replicatesAll()) return false;
+    if (!this.hasCaughtUp && !this.#isCatchingUp) void this.#catchUp();
+    return this.hasCaughtUp;
+  }
+
+  /**
+   * Whether this member has a quarantined group or is low on disk space, and so should not vote.
+   */
+  get isFaulty(): boolean {
+    const { quarantines, log } = this.#member.engine;
+    return quarantines.length > 0 || log.space !== 'enough';
+  }
+
+  async position(): Promise<Position> {
+    const member = this.#member;
+    const hasQuorum = await readBarrier(member, SYSTEM_GROUP, quorumMsMax).then(
+      () => !areGroupsDown(member),
+      () => false,
+    );
+    const { engine } = member;
+    const groups = engine.system.state.groups.map(({ id, name }) => {
+      const { appliedIndex: index = 0, appliedTerm: term = 0 } = engine.replica(id) ?? {};
+      const log = engine.log.group(id);
+      return { name, index, term, tail: log === undefined ? [] : termEnds(log, index) };
+    });
+    const isComplete =
+      this.hasCaughtUp || engine.replica(SYSTEM_GROUP)!.raft.core.isVoter(member.id);
+    return {
+      groups,
+      hasQuorum,
+      isComplete: isComplete && this.#replicatesAll() && engine.quarantines.length === 0,
+    };
+  }
+
+  #replicatesAll(): boolean {
+    const { engine, id: self } = this.#member;
+    return [SYSTEM_GROUP, ...engine.system.state.groups.map(({ id }) => id)].every((group) => {
+      const replica = engine.replica(group);
+      if (replica === undefined || replica.isInstalling) return false;
+      const { core } = replica.raft;
+      return core.suspicion === undefined && core.progressOf(self) !== undefined;
+    });
+  }
+
+  async #catchUp(): Promise<void> {
+    const member = this.#member;
+    this.#isCatchingUp = true;
+    try {
+      await readBarrier(member, SYSTEM_GROUP);
+      await Promise.all([...member.engine.replicas()].map(({ id }) => readBarrier(member, id)));
+      this.hasCaughtUp = true;
+    } catch (err) {
+      member.logger.debug({ err }, 'this member has not caught up yet');
+    } finally {
+      this.#isCatchingUp = false;
+    }
+  }
+}

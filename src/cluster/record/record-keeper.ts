@@ -1,0 +1,302 @@
+/**
+ * Keeps a member in sync with the cluster's record in the bucket. It polls the record, publishes
+ * the member's address there, takes over if the other of two voters fails, and stops the member
+ * when the record names another cluster.
+ */
+import { QuorateError } from '../../base/errors.ts';
+import { deleteArchive } from '../../member/archive/read-archive.ts';
+import type { MemberId } from '../../raft/entry.ts';
+import type { MemberControl } from '../member/member-control.ts';
+import type { ClusterSettings } from '../options.ts';
+import { Pacer, withTimeout } from '../pacer.ts';
+import type { ReplicaDirectory } from '../replica/directory.ts';
+import { downAdvice, messageOf, Notices } from '../replica/notices.ts';
+import {
+  type ClusterRecord,
+  firstRecord,
+  isRunning,
+  type RecordChange,
+  type RecordRepository,
+} from './record.ts';
+import { takenOver } from './record-changes.ts';
+import { relayRoutes } from './record-relay.ts';
+import { failedPartner } from './takeover.ts';
+
+export interface KeeperInit {
+  readonly member: MemberControl;
+  readonly records: RecordRepository;
+  readonly settings: ClusterSettings;
+  readonly directory: ReplicaDirectory;
+  /** Undefined for an existing member that is switching to `cluster`. */
+  readonly storeId: string | undefined;
+  /** Whether the store's first backup is still missing. Saved in the directory for restarts. */
+  lacksBackup(): boolean;
+  /** False while its bucket may be a copy, through which both of two voters could take over. */
+  mayTakeOver(): boolean;
+  /** Whether this member uploads the backup, and the backup is up to date. */
+  isBackedUp(): boolean;
+  /** Called with each record that names this member's cluster. */
+  onRecord(record: ClusterRecord): void;
+}
+
+/**
+ * Bounds how long a member keeps running after its cluster was replaced, if it can read the record.
+ */
+export const readEveryMs = 5_000;
+const retryMs = 500;
+const relayedMsMax = 2_000;
+
+export class RecordKeeper {
+  readonly records: RecordRepository;
+  /** Undefined until a member that is switching to `cluster` has found or created the record. */
+  storeId: string | undefined;
+  /** Why the latest attempt to use the record failed, if it did. */
+  failure: unknown;
+  readonly #init: KeeperInit;
+  readonly #member: MemberControl;
+  readonly #pacer: Pacer;
+  readonly #outage: Notices;
+  readonly #noQuorum: Notices;
+  #isStarted = false;
+  /** The member through which the record is used, and since when the own bucket has failed. */
+  #relay: { readonly via: MemberId; readonly sinceMs: number } | undefined;
+  #partner: MemberId | undefined;
+  #hadLeader = false;
+  #isDeleting = false;
+
+  constructor(init: KeeperInit) {
+    this.#member = init.member;
+    this.records = init.records;
+    this.storeId = init.storeId;
+    this.#init = init;
+    const { clock } = init.records.access.ports;
+    this.#pacer = new Pacer(clock, init.member.stopped);
+    this.#outage = new Notices(clock, init.member.logger, 2 * retryMs);
+    this.#noQuorum = new Notices(clock, init.member.logger, 3 * init.settings.failAfterMs);
+  }
+
+  /** The latest record, if it is this cluster's and the member's claim is not provisional. */
+  get record(): ClusterRecord | undefined {
+    const { latest } = this.records;
+    return this.#isStarted && isRunning(latest, this.#member.clusterId) ? latest : undefined;
+  }
+
+  /** The store's id while the member's claim is provisional. */
+  get claimedStoreId(): string | undefined {
+    return this.#isStarted ? undefined : this.storeId;
+  }
+
+  /** Whether the latest attempt to use the record succeeded, directly or through another member. */
+  get isWorking(): boolean {
+    return this.records.access.isHealthy || this.#relay !== undefined;
+  }
+
+  /** A member that can use the bucket, if this one has been unable to for a while. */
+  get betterPlaced(): MemberId | undefined {
+    const relay = this.#relay;
+    return relay && this.#member.nowMs() - relay.sinceMs >= relayedMsMax ? relay.via : undefined;
+  }
+
+  /** Runs until the member stops. */
+  start(): void {
+    this.#isStarted = true;
+    void this.#run();
+  }
+
+  wake(): void {
+    this.#pacer.wake();
+  }
+
+  /**
+   * Like {@link RecordRepository.update}, through another member if the own bucket fails.
+   * @param timeoutMs for each way to the record
+   */
+  async update(
+    change: RecordChange,
+    timeoutMs = Number.POSITIVE_INFINITY,
+  ): Promise<ClusterRecord | undefined> {
+    const { records } = this;
+    const { ownRoute } = records;
+    const { stopped } = this.#member;
+    const relays = relayRoutes(this.#member);
+    let failure: unknown;
+    for (const route of this.#relay ? [...relays, ownRoute] : [ownRoute, ...relays]) {
+      try {
+        const limits = { timeoutMs, parent: stopped };
+        const record = await withTimeout(records.access.ports.clock, limits, (signal) =>
+          records.update(change, signal, route),
+        );
+        const { via } = route;
+        const sinceMs = this.#relay?.sinceMs ?? this.#member.nowMs();
+        this.#relay = via === undefined ? undefined : { via, sinceMs };
+        return record;
+      } catch (error) {
+        if (stopped.aborted) throw error;
+        if (route === ownRoute) failure = error;
+      }
+    }
+    this.#relay = undefined;
+    throw failure;
+  }
+
+  /**
+   * Checks whether the other of two voters has failed, and warns of a lost quorum. It sends no
+   * request.
+   */
+  check(): void {
+    const member = this.#member;
+    const { record } = this;
+    const { settings } = this.#init;
+    const before = this.#partner;
+    const isNamed = record?.pair !== undefined || record?.sole !== undefined;
+    this.#partner =
+      isNamed && this.#init.mayTakeOver()
+        ? failedPartner(member.partnerView(settings.failAfterMs), record)
+        : undefined;
+    // Reread the record if the leader is gone: it may have just enabled two-voter takeover there.
+    if (this.#partner !== before || (this.#hadLeader && !member.hasLeader)) this.wake();
+    this.#hadLeader = member.hasLeader;
+    this.#standIn();
+    if (member.hasQuorum) return this.#noQuorum.reset();
+    const advice = downAdvice(
+      this.records.access.opened,
+      settings.recovers ? record?.lease?.durationMs : undefined,
+    );
+    this.#noQuorum.waiting(`the cluster has no quorum${member.obstacle}. ${advice}`);
+  }
+
+  async #run(): Promise<void> {
+    const member = this.#member;
+    const { stopped } = member;
+    while (!stopped.aborted) {
+      let waitMs = retryMs;
+      try {
+        await this.#synchronize();
+        if (this.#relay !== undefined) await this.#retryOwnBucket();
+        this.#outage.reset();
+        this.failure = undefined;
+        if (!stopped.aborted && member.hasQuorum && this.record !== undefined) waitMs = readEveryMs;
+      } catch (error) {
+        this.failure = error;
+        if (!stopped.aborted)
+          this.#outage.waiting(`cannot use the cluster's record: ${messageOf(error)}`);
+      }
+      await this.#pacer.wait(waitMs);
+    }
+  }
+
+  async #retryOwnBucket(): Promise<void> {
+    await this.records.read(this.#member.stopped);
+    this.#relay = undefined;
+  }
+
+  async #synchronize(): Promise<void> {
+    const member = this.#member;
+    const { stopped, clusterId, id: by } = member;
+    const evicted = this.#partner;
+    if (evicted !== undefined) {
+      const mayNameSole = member.knows('release-0.5');
+      await this.update((found) => takenOver(found, clusterId, { by, evicted }, mayNameSole));
+    }
+    if (stopped.aborted) return;
+    this.#standIn();
+    const record = await this.update((found) => this.#maintained(found));
+    if (stopped.aborted || record === undefined) return;
+    if (!isRunning(record, clusterId)) return this.#yieldTo(record);
+    this.#init.onRecord(record);
+    this.#standIn();
+    void this.#deleteExpired(record);
+    if (this.storeId === record.storeId) return;
+    const { directory, lacksBackup } = this.#init;
+    await directory.mark({ storeId: record.storeId, lacksBackup: lacksBackup() });
+    this.storeId = record.storeId;
+  }
+
+  /** The record with this member's address and without removed members; undefined if it is current. */
+  #maintained(found: ClusterRecord | undefined): ClusterRecord | undefined {
+    const member = this.#member;
+    if (member.stopped.aborted) return undefined;
+    // Recreate a missing record only with a leader. Without one, this member's cluster may be
+    // obsolete.
+    const record = found ?? (member.hasLeader ? this.#newRecord() : undefined);
+    if (!isRunning(record, member.clusterId)) return undefined;
+    const { removed } = member.system;
+    const own = member.entry;
+    const isOwn = ({ id }: { readonly id: MemberId }) => id === own.id;
+    const isListed = record.members.find(isOwn)?.address === own.address;
+    const kept = record.members.filter(({ id }) => !removed.includes(id));
+    const isUpgraded = member.knows('release-0.5') || record.isUpgraded;
+    const isCurrent = kept.length === record.members.length && isUpgraded === record.isUpgraded;
+    if (isListed && isCurrent) return undefined;
+    if (removed.includes(own.id)) return undefined;
+    return { ...record, isUpgraded, members: [...kept.filter((each) => !isOwn(each)), own] };
+  }
+
+  /**
+   * Builds a replacement for a missing record. If this process has seen the old one, it reuses the
+   * ids, so that other replicas do not suspect a restore. Otherwise the old record may be in
+   * another bucket, so the store gets a new id: with the same id, each of two voters could take
+   * over through its own bucket.
+   */
+  #newRecord(): ClusterRecord {
+    const { access } = this.records;
+    const first = firstRecord(access.randomId(), this.#member.clusterId, access.randomId());
+    const { storeId, epoch, restores, recoveries, loss } = this.record ?? first;
+    return { ...first, storeId, epoch, restores, recoveries, loss };
+  }
+
+  #standIn(): void {
+    const member = this.#member;
+    const takeover = this.record?.takeover;
+    if (takeover?.by !== member.id || !member.standInFor(takeover.evicted)) return;
+    const name = member.system.members.find(({ id }) => id === takeover.evicted)?.name;
+    const fields = { name, epoch: this.record?.epoch };
+    member.logger.warn(fields, 'the other voter has failed; this member continues alone');
+  }
+
+  #yieldTo(record: ClusterRecord): void {
+    const { location } = this.records.access.opened;
+    if (record.storeId === this.storeId) {
+      const text = `the cluster of this member has been replaced in epoch ${record.epoch}`;
+      return this.#member.stop(new QuorateError('removed-member', text));
+    }
+    const error = foreignRecordError(location);
+    // A member that has been serving only logs the error: running without a backup beats stopping.
+    if (this.storeId !== undefined) throw error;
+    this.#member.stop(error);
+  }
+
+  /** Deletes one backup that a restore has replaced, once its retention period is over. */
+  async #deleteExpired({ formerArchives, recovery }: ClusterRecord): Promise<void> {
+    const { settings } = this.#init;
+    const { access } = this.records;
+    const { stopped, clusterId, logger } = this.#member;
+    // Until this epoch has a backup, only the source of its restore is needed.
+    const isSpare = (id: string) => this.#member.leads && (recovery?.archive ?? id) !== id;
+    const expired = formerArchives.find(
+      ({ id, replacedMs }) =>
+        access.ports.clock.wallMs() - replacedMs > settings.retentionMs &&
+        (isSpare(id) || this.#init.isBackedUp()),
+    );
+    if (expired === undefined || this.#isDeleting) return;
+    this.#isDeleting = true;
+    try {
+      await deleteArchive(access.archive(expired.id, settings.keys), { signal: stopped });
+      await this.update((record) => {
+        if (!isRunning(record, clusterId)) return undefined;
+        const kept = record.formerArchives.filter(({ id }) => id !== expired.id);
+        return { ...record, formerArchives: kept };
+      });
+      this.wake();
+    } catch (err) {
+      if (!stopped.aborted) logger.warn({ err }, 'could not delete an expired backup; retrying');
+    } finally {
+      this.#isDeleting = false;
+    }
+  }
+}
+
+export function foreignRecordError(location: string): QuorateError {
+  const text = `the data directory belongs to a different cluster than the bucket ${location}: correct one of them, or use an empty directory to join the bucket's cluster`;
+  return new QuorateError('wrong-cluster', text);
+}

@@ -1,0 +1,281 @@
+/**
+ * The cluster's record: one small JSON object in the bucket, changed only by compare-and-swap. It
+ * decides which cluster may accept writes, and tells new replicas where to find it.
+ */
+import type { CancelSignal } from '../../base/cancel-signal.ts';
+import { QuorateError } from '../../base/errors.ts';
+import { parseJson } from '../../base/json.ts';
+import { encodeJson } from '../../base/json-bytes.ts';
+import type { ArchivedGroup } from '../../member/archive/archive.ts';
+import type { BucketObject, OpenedBucket } from '../../ports/bucket.ts';
+import type { MemberId } from '../../raft/entry.ts';
+import { runRestore } from '../replica/notices.ts';
+import type { BucketAccess } from './bucket-access.ts';
+
+/** A member's name and peer address. */
+export interface Endpoint {
+  readonly name: string;
+  readonly address: string;
+}
+
+/** A backup that an operator's restore has replaced. It is kept until its retention ends. */
+export interface FormerArchive {
+  readonly id: string;
+  /** The value of the record's `restores` when this backup was current. */
+  readonly restores: number;
+  readonly replacedMs: number;
+}
+
+/** The state that a restore has chosen. */
+export interface Recovery {
+  /** Absent if there was no backup at all. */
+  readonly archive?: string | undefined;
+  readonly restores: number;
+  readonly atMs?: number | undefined;
+}
+
+/** What the last member records at a clean shutdown, when the backup is complete (sealed). */
+export interface Seal {
+  /** The last member's applied index in each group. The backup must reach these. */
+  readonly groups: readonly ArchivedGroup[];
+  /** Lets the next member count the downtime; see kv/store/clock-anchor.ts. */
+  readonly clockOffsetMs?: number | undefined;
+}
+
+/** A member's id, name and address. */
+export interface RecordedMember extends Endpoint {
+  readonly id: MemberId;
+}
+
+/** How long a cluster may go on after its last renewal, and its sessions after that. */
+export interface LeaseTerms {
+  readonly durationMs: number;
+  readonly sessionTtlMs: number;
+}
+
+/** Its presence allows automatic recovery. lease.ts has the safety argument. */
+export interface Lease extends LeaseTerms {
+  /** Grows with each renewal, and when a replica starts to recover. */
+  readonly renewals: number;
+  /** A replica has started to recover, so this cluster never serves again. */
+  readonly isRevoked?: boolean | undefined;
+}
+
+/** The latest automatic recovery. */
+export interface Loss {
+  /** When it happened, in Unix milliseconds. */
+  readonly atMs: number;
+  /** The time of the last write that was certainly kept. */
+  readonly keptUntilMs: number;
+}
+
+export interface ClusterRecord {
+  /** Identifies the store. It stays the same through every shutdown and restore. */
+  readonly storeId: string;
+  /**
+   * The cluster's generation. It grows at each bootstrap, restart from the backup, two-voter
+   * takeover and restore.
+   */
+  readonly epoch: number;
+  /** The Raft cluster of this epoch; 0 after an operator's restore, until a replica starts one. */
+  readonly clusterId: number;
+  /** While `sealed`, no cluster accepts writes, and any replica may restore the backup. */
+  readonly state: 'running' | 'sealed';
+  readonly members: readonly RecordedMember[];
+  /**
+   * While `sealed`: a replica that has restored the backup and is about to start it. It has served
+   * nothing, so any other replica may replace it.
+   */
+  readonly claim?: (RecordedMember & { readonly clusterId: number }) | undefined;
+  /** The id of the continuous backup. */
+  readonly archive: string;
+  /** Set if a clean shutdown made the state `sealed`, rather than an operator's restore. */
+  readonly sealed?: Seal | undefined;
+  /** The number of restores, by an operator or automatic. Each may have lost writes. */
+  readonly restores: number;
+  /** How many of the restores were automatic. */
+  readonly recoveries?: number | undefined;
+  readonly loss?: Loss | undefined;
+  /** The Raft clusters that the latest restores replaced. Their directories may hold lost writes. */
+  readonly replacedClusters?: readonly number[] | undefined;
+  /** The state that the latest restore started from. */
+  readonly recovery?: Recovery | undefined;
+  readonly formerArchives: readonly FormerArchive[];
+  /**
+   * The lowest revision of an assignment of voters that may still be recorded in `pair`, `sole`
+   * or a new `lease`. It makes a delayed write for an older assignment fail.
+   */
+  readonly revision: number;
+  /** Two voters, each of which has every committed entry and may take over. */
+  readonly pair?: readonly MemberId[] | undefined;
+  /** A voter that is in every quorum, and may take over from the only other one. */
+  readonly sole?: MemberId | undefined;
+  /**
+   * Set from when one of two voters takes over until the other has been removed from every group.
+   */
+  readonly takeover?: { readonly by: MemberId; readonly evicted: MemberId } | undefined;
+  readonly lease?: Lease | undefined;
+  /** The store has activated release 0.5. */
+  readonly isUpgraded?: boolean | undefined;
+  /** After an operator's restore: how long the replaced cluster may still serve under its lease. */
+  readonly startHoldMs?: number | undefined;
+  /** How long sessions of a replaced cluster may outlive its lease. None is granted until then. */
+  readonly sessionHoldMs?: number | undefined;
+}
+
+/** Whether the record belongs to this Raft cluster, and that has not shut down. */
+export function isRunning(
+  record: ClusterRecord | undefined,
+  clusterId: number,
+): record is ClusterRecord & { readonly state: 'running' } {
+  return record?.clusterId === clusterId && record.state === 'running';
+}
+
+/** Returns the next record, or undefined to leave it as it is. */
+export type RecordChange = (record: ClusterRecord | undefined) => ClusterRecord | undefined;
+
+/** A way to the record's object: the replica's own bucket, or another member's. */
+export interface RecordRoute {
+  /** The other member, if any. */
+  readonly via?: MemberId;
+  get(signal: CancelSignal | undefined): Promise<BucketObject | undefined>;
+  /** Resolves to whether the object had the expected version. */
+  swap(
+    bytes: Uint8Array,
+    expected: string | undefined,
+    signal: CancelSignal | undefined,
+  ): Promise<boolean>;
+}
+
+interface Stored extends ClusterRecord {
+  readonly format: number;
+  /** Counts the writes, so that no two versions have the same content and ETag. */
+  readonly serial: number;
+}
+
+export const recordKey = 'cluster.json';
+/** Release 0.4 reads only format 1. It would claim a backup of 0.5 before it finds that it cannot run it. */
+const recordFormat = 2;
+const conflictsMax = 20;
+
+/** The record of a store's first epoch. */
+export function firstRecord(storeId: string, clusterId: number, archive: string): ClusterRecord {
+  const empty = { members: [], restores: 0, formerArchives: [], revision: 0 };
+  return { storeId, epoch: 1, clusterId, state: 'running', archive, ...empty };
+}
+
+export function noRecordError(location: string): QuorateError {
+  return new QuorateError(
+    'file-not-found',
+    `the bucket ${location} has no cluster: check its prefix`,
+  );
+}
+
+export class RecordRepository {
+  readonly access: BucketAccess;
+  readonly ownRoute: RecordRoute;
+  #latest: Stored | undefined;
+
+  constructor(access: BucketAccess) {
+    this.access = access;
+    this.ownRoute = {
+      get: (signal) => access.request(signal, (bucket, options) => bucket.get(recordKey, options)),
+      swap: async (bytes, expected, signal) => {
+        await access.probe(signal);
+        const version = await access.request(signal, (bucket, options) =>
+          bucket.swap(recordKey, bytes, expected, options),
+        );
+        return version !== undefined;
+      },
+    };
+  }
+
+  /** The newest record seen so far, which may be out of date. */
+  get latest(): ClusterRecord | undefined {
+    return this.#latest;
+  }
+
+  /** Resolves to undefined only if the bucket confirms that there is no record. */
+  async read(signal?: CancelSignal): Promise<ClusterRecord | undefined> {
+    return (await this.#fetch(this.ownRoute, signal))?.record;
+  }
+
+  /**
+   * Replaces the record with the result of `change`, unless that is undefined, and resolves to the
+   * record in effect. If it rejects, the write may still take effect.
+   * @throws QuorateError `bucket-failed`, `bucket-rejected`, `backup-damaged`, `format-too-new`
+   */
+  async update(
+    change: RecordChange,
+    signal?: CancelSignal,
+    route = this.ownRoute,
+  ): Promise<ClusterRecord | undefined> {
+    for (let conflicts = 0; conflicts < conflictsMax; conflicts++) {
+      const found = await this.#fetch(route, signal);
+      const changed = change(found?.record);
+      if (changed === undefined) return found?.record;
+      const format = changed.state === 'sealed' && changed.isUpgraded === true ? recordFormat : 1;
+      const next = { ...changed, format, serial: (found?.record.serial ?? 0) + 1 };
+      if (!(await route.swap(encodeJson(next), found?.version, signal))) continue;
+      this.#note(next);
+      return next;
+    }
+    const text = `the cluster record in ${this.access.opened.location} changed during ${conflictsMax} attempts to update it`;
+    throw new QuorateError('bucket-failed', text);
+  }
+
+  async #fetch(route: RecordRoute, signal: CancelSignal | undefined) {
+    const object = await route.get(signal);
+    if (object === undefined) return undefined;
+    const record = decodeRecord(object.bytes, this.access.opened);
+    this.#note(record);
+    return { record, version: object.version };
+  }
+
+  /** Keeps the newest version of the record, although responses can arrive out of order. */
+  #note(record: Stored): void {
+    const latest = this.#latest;
+    const isOlder =
+      latest?.storeId === record.storeId &&
+      latest.archive === record.archive &&
+      latest.serial > record.serial;
+    if (!isOlder) this.#latest = record;
+  }
+}
+
+function decodeRecord(bytes: Uint8Array, opened: OpenedBucket): Stored {
+  const { location } = opened;
+  const damaged = (cause?: unknown) => {
+    const text = `${recordKey} in ${location} is not a cluster record: check the bucket's prefix, put back the previous version of that object, or ${runRestore(opened, { force: true })}`;
+    return new QuorateError('backup-damaged', text, { cause });
+  };
+  let record: Stored;
+  try {
+    record = Object(parseJson(new TextDecoder().decode(bytes)));
+  } catch (cause) {
+    throw damaged(cause);
+  }
+  if (record.format > recordFormat) {
+    const text = `${recordKey} in ${location} has format ${record.format}, but this release reads only up to ${recordFormat}: upgrade it`;
+    throw new QuorateError('format-too-new', text);
+  }
+  const { format, serial, epoch, clusterId, restores, revision } = record;
+  const isValid =
+    [format, serial, epoch, clusterId, restores, revision].every(Number.isSafeInteger) &&
+    [record.storeId, record.archive].every((id) => typeof id === 'string') &&
+    [record.members, record.formerArchives].every(Array.isArray) &&
+    (record.state === 'running' || (record.state === 'sealed' && hasSource(record))) &&
+    (record.lease === undefined || isLease(record.lease));
+  if (!isValid) throw damaged();
+  return record;
+}
+
+/** A sealed record says what to restore. */
+function hasSource({ sealed, recovery }: ClusterRecord): boolean {
+  if (sealed === undefined) return Number.isSafeInteger(recovery?.restores);
+  return Array.isArray(sealed?.groups);
+}
+
+function isLease(lease: Lease): boolean {
+  return [lease?.durationMs, lease?.sessionTtlMs, lease?.renewals].every(Number.isFinite);
+}

@@ -1,0 +1,288 @@
+/**
+ * An operator's restore, for a cluster that has lost a majority of its disks without a clean
+ * shutdown. It chooses the best remaining state, and marks the bucket's record as `sealed` (ready
+ * to be restored) with it. The next replica then starts from there.
+ */
+import { QuorateError } from '../../base/errors.ts';
+import { hasCode } from '../../base/has-code.ts';
+import type { Archive, ArchivedGroup } from '../../member/archive/archive.ts';
+import {
+  type ArchivedState,
+  deleteArchive,
+  readArchive,
+  writeSnapshot,
+} from '../../member/archive/read-archive.ts';
+import { inspectBackup } from '../../member/backup/backup-source.ts';
+import {
+  type ClusterRecord,
+  firstRecord,
+  type Loss,
+  type RecordRepository,
+  type Recovery,
+  recordKey,
+} from '../record/record.ts';
+import { type Replacement, restored } from '../record/record-changes.ts';
+import {
+  type BackupHost,
+  type FoundBackup,
+  findBackup,
+  rebuiltRecord,
+  uploadKeys,
+  watchBackup,
+  withListedBackup,
+} from './bucket-backup.ts';
+import {
+  bestSurvivor,
+  copySurvivor,
+  findSurvivors,
+  type Survey,
+  type SurvivorHost,
+} from './survivors.ts';
+
+export interface RestoreInit extends SurvivorHost, BackupHost {
+  /** Restores although the cluster may still have a quorum. */
+  readonly force?: boolean | undefined;
+  /** For an automatic recovery: the record in which the lease was revoked. */
+  readonly revoked?: ClusterRecord | undefined;
+  /** A stopped replica's directory to restore from. */
+  readonly directory?:
+    | { readonly path: string; readonly clusterId: number; backup(): AsyncIterable<Uint8Array> }
+    | undefined;
+}
+
+/** What a restore starts from, and what that loses. */
+export interface ClusterRestore {
+  /**
+   * `sealed` if the cluster shut down cleanly and needs no restore. `empty` if the store never had
+   * a backup.
+   */
+  readonly source: 'sealed' | 'backup' | 'replica' | 'directory' | 'empty';
+  /** The surviving replica's name, or the directory. */
+  readonly from?: string;
+  /** When the last change in the backup was made, in Unix milliseconds. */
+  readonly backupTimeMs?: number;
+  /** The members in the record that could not be asked, with the reason. */
+  readonly unreachable: readonly string[];
+  /** One or two sentences for the operator. */
+  readonly loss: string;
+}
+
+/** A restore that has changed nothing yet. */
+export interface RestorePlan extends ClusterRestore {
+  /** @throws QuorateError `unsafe-change` if the cluster has moved on since the plan was made */
+  apply(): Promise<void>;
+}
+
+/** What the bucket has in place of a usable record, if it has none. */
+type Lack = 'missing' | 'damaged' | undefined;
+
+const repeats =
+  'Finished jobs and once() calls from that time run again, and counters repeat their values.';
+
+/** @throws QuorateError `unsafe-change` if the cluster is running, or an error of the bucket or backup */
+export async function planRestore(init: RestoreInit): Promise<RestorePlan> {
+  const { records, force = false, revoked } = init;
+  const { record, lack } = revoked
+    ? { record: revoked, lack: undefined }
+    : await readRecord(init, force);
+  const surveying = findSurvivors(init, record).then((survey) => {
+    if (!force) checkStopped(survey);
+    return survey;
+  });
+  const checkIdle =
+    force || record.state === 'sealed'
+      ? async () => {}
+      : await watchBackup(records, record, surveying);
+  const { survivors, unreachable } = await surveying;
+  const { prepare, ...outcome } = await choose(init, record, { survivors, lack });
+  await checkIdle();
+  const apply = async (): Promise<void> => {
+    if (prepare === undefined) return;
+    const recovery = await prepare();
+    await checkIdle();
+    await reseal(
+      records,
+      record,
+      { recovery, loss: revoked && (await lossOf(init, recovery)) },
+      lack,
+    );
+  };
+  return { ...outcome, unreachable, apply };
+}
+
+/**
+ * Plans an independent store in another bucket, from the backup alone. It only reads the source.
+ * @throws QuorateError `file-exists` if the target holds a store, `file-not-found` without a backup
+ */
+export async function planCopy(init: RestoreInit, into: RecordRepository): Promise<RestorePlan> {
+  const { record } = await readRecord(init, true);
+  const { state } = await requireBackup(init, record);
+  const { access } = into;
+  const archived = await access.archive('any', []).bucket.list('archive/');
+  if ((await into.read()) !== undefined || archived.some((key) => key.includes('/snapshots/'))) {
+    const text = `the bucket ${access.opened.location} holds a store already: restore into an empty prefix`;
+    throw new QuorateError('file-exists', text);
+  }
+  const keys = await uploadKeys(init, record, false);
+  const apply = async (): Promise<void> => {
+    await access.probe();
+    const archive = access.archive(access.randomId(), keys);
+    await uploaded(archive, () => writeSnapshot(archive, state.source.read()));
+    const isUpgraded = init.atMs === undefined ? record.isUpgraded : undefined;
+    const first = { ...firstRecord(access.randomId(), 0, archive.id), isUpgraded };
+    await reseal(into, first, { recovery: { archive: archive.id, restores: 0 } }, 'missing');
+  };
+  const kept = isSealedWith(record, state)
+    ? 'every write, because the store has shut down'
+    : `the writes up to ${new Date(state.timeMs).toISOString()}`;
+  const loss = `The copy has ${kept}. Replicas that start on it run its pending jobs and schedules.`;
+  return { source: 'backup', backupTimeMs: state.timeMs, unreachable: [], loss, apply };
+}
+
+/** @param mayBeDamaged whether a record that cannot be read counts as missing */
+export async function readRecord(
+  host: BackupHost,
+  mayBeDamaged: boolean,
+): Promise<{ readonly record: ClusterRecord; readonly lack: Lack }> {
+  const found = await host.records.read().catch((error: unknown) => {
+    if (!mayBeDamaged || !hasCode(error, 'backup-damaged')) throw error;
+    return 'damaged' as const;
+  });
+  if (typeof found === 'object')
+    return { record: await withListedBackup(host, found), lack: undefined };
+  return { record: await rebuiltRecord(host), lack: found ?? 'missing' };
+}
+
+export async function requireBackup(host: BackupHost, record: ClusterRecord): Promise<FoundBackup> {
+  const found = await findBackup(host, record);
+  if (found !== undefined) return found;
+  const text = `the bucket ${host.records.access.opened.location} has no backup: check its prefix`;
+  throw new QuorateError('file-not-found', text);
+}
+
+function checkStopped({ survivors, rejecting }: Survey): void {
+  if (rejecting.length > 0) {
+    const text = `${rejecting.join(', ')} rejected the connection, so the cluster may be running: pass its secret or certificate, or force the restore`;
+    throw new QuorateError('wrong-secret', text);
+  }
+  if (survivors.some(({ position }) => position.hasQuorum)) {
+    const text =
+      'the cluster is running, and a restore would discard its newest writes: stop it first, or force the restore';
+    throw new QuorateError('unsafe-change', text);
+  }
+}
+
+interface Choice extends Omit<ClusterRestore, 'unreachable'> {
+  /** Puts the chosen state into the bucket. Absent if no restore is needed. */
+  prepare?(): Promise<Recovery>;
+}
+
+async function choose(
+  init: RestoreInit,
+  record: ClusterRecord,
+  { survivors, lack }: Pick<Survey, 'survivors'> & { readonly lack: Lack },
+): Promise<Choice> {
+  const { records, atMs, directory, force = false } = init;
+  const upload = async (write: (archive: Archive) => Promise<unknown>) => {
+    const keys = await uploadKeys(init, record, force);
+    return async (): Promise<Recovery> => {
+      const archive = records.access.archive(records.access.randomId(), keys);
+      await uploaded(archive, () => write(archive));
+      return { archive: archive.id, restores: record.restores };
+    };
+  };
+  if (directory !== undefined) {
+    const { location } = records.access.opened;
+    // Without a record, nothing says which cluster was the latest.
+    if (directory.clusterId !== record.clusterId && !(lack !== undefined && force)) {
+      const text =
+        lack === undefined
+          ? `${directory.path} does not belong to the latest cluster of ${location}`
+          : `${location} has no ${recordKey} to show that ${directory.path} belongs to it: force the restore if it does`;
+      throw new QuorateError('wrong-cluster', text);
+    }
+    const loss = `Writes that ${directory.path} had not received are lost. ${repeats}`;
+    const prepare = await upload((archive) => writeSnapshot(archive, directory.backup()));
+    return { source: 'directory', from: directory.path, loss, prepare };
+  }
+  const usable = atMs === undefined ? survivors : [];
+  const verifiedBackup = async () => {
+    const backup = await findBackup(init, record);
+    // Verify the whole backup first: a restore stops the survivors, which may have the last good
+    // copy.
+    if (backup !== undefined && bestSurvivor(usable, backup.state) === undefined)
+      await inspectBackup(backup.state.source, init.ports.crypto.createSha256());
+    return backup;
+  };
+  const found = await verifiedBackup().catch((error: unknown) => {
+    const isUnreadable =
+      hasCode(error, 'backup-damaged') || (force && hasCode(error, 'wrong-secret'));
+    // Without the backup, nothing shows that a survivor has every flushed write.
+    if (init.revoked !== undefined) throw error;
+    if (!isUnreadable || bestSurvivor(usable, undefined) === undefined) throw error;
+    return undefined;
+  });
+  const time = found && { backupTimeMs: found.state.timeMs };
+  const best = bestSurvivor(usable, found?.state);
+  if (best !== undefined) {
+    const loss = `Writes that ${best.name} had not received when it lost the others are lost. ${repeats}`;
+    const prepare = await upload((archive) => copySurvivor(init, best, archive));
+    return { source: 'replica', from: best.name, ...time, loss, prepare };
+  }
+  if (found === undefined) {
+    const loss = 'There is no backup, so the store starts empty, and fencing tokens may repeat.';
+    return { source: 'empty', loss, prepare: async () => ({ restores: record.restores }) };
+  }
+  if (isSealedWith(record, found.state) && atMs === undefined) {
+    const loss = 'The backup is sealed and complete. Nothing is lost: just start a replica.';
+    return { source: 'sealed', ...time, loss };
+  }
+  const unasked = lack === undefined ? '' : `${recordKey} is ${lack}, so no replica was asked. `;
+  const loss = `${unasked}Writes after ${new Date(found.state.timeMs).toISOString()} are lost. ${repeats}`;
+  return { source: 'backup', ...time, loss, prepare: async () => found.recovery };
+}
+
+/** No record names the new archive yet, so nothing else would delete it after a failure. */
+async function uploaded(archive: Archive, write: () => Promise<unknown>): Promise<void> {
+  try {
+    await write();
+  } catch (error) {
+    // If the bucket fails here too, the first error says more.
+    await Promise.allSettled([deleteArchive(archive)]);
+    throw error;
+  }
+}
+
+/** Whether the cluster has shut down cleanly, and the backup has all that it had then. */
+export function isSealedWith({ sealed }: ClusterRecord, { groups }: ArchivedState): boolean {
+  const isReached = ({ name, index }: ArchivedGroup) =>
+    groups.some((group) => group.name === name && group.index >= index);
+  return sealed?.groups.every(isReached) === true;
+}
+
+/** @throws QuorateError `backup-damaged` instead of starting an empty store automatically */
+async function lossOf({ records, keys }: RestoreInit, { archive, atMs }: Recovery): Promise<Loss> {
+  const at = atMs === undefined ? {} : { atMs };
+  const state = archive && (await readArchive(records.access.archive(archive, keys), at));
+  if (!state) throw new QuorateError('backup-damaged', 'the bucket has no backup');
+  return { atMs: Math.floor(records.access.ports.clock.wallMs()), keptUntilMs: state.timeMs };
+}
+
+async function reseal(
+  records: RecordRepository,
+  planned: ClusterRecord,
+  chosen: Pick<Replacement, 'recovery' | 'loss'>,
+  lack: Lack,
+): Promise<void> {
+  const archive = records.access.randomId();
+  const nowMs = Math.floor(records.access.ports.clock.wallMs());
+  // Replicas start no empty store beside a backup, so the record may be absent for a moment.
+  if (lack === 'damaged' && (await readRecord({ records, keys: [] }, true)).lack === 'damaged')
+    await records.access.request(undefined, (bucket, options) => bucket.delete(recordKey, options));
+  const record = await records.update((found) =>
+    restored(found ?? (lack && planned), planned, { ...chosen, archive, nowMs }),
+  );
+  if (record?.archive === archive) return;
+  const text = 'the cluster has sealed, restarted or taken over meanwhile, so nothing was restored';
+  throw new QuorateError('unsafe-change', text);
+}

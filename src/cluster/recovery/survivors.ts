@@ -1,0 +1,106 @@
+/** Finds the members that have outlived their cluster's quorum, and copies the best one's log. */
+import type { CancelSignal } from '../../base/cancel-signal.ts';
+import { QuorateError } from '../../base/errors.ts';
+import type { ClientPorts } from '../../client/connection.ts';
+import type { Archive } from '../../member/archive/archive.ts';
+import { type ArchivedState, writeSnapshot } from '../../member/archive/read-archive.ts';
+import type { Position } from '../messages.ts';
+import type { ClusterRecord, Endpoint } from '../record/record.ts';
+import { type Access, ClusterConnection } from '../replica/cluster-connection.ts';
+import { messageOf } from '../replica/notices.ts';
+
+export interface SurvivorHost {
+  readonly ports: ClientPorts;
+  readonly access: Access;
+}
+
+export interface Survivor extends Endpoint {
+  readonly clusterId: number;
+  readonly position: Position;
+}
+
+export interface Survey {
+  /** The members that responded, with or without a quorum. */
+  readonly survivors: readonly Survivor[];
+  /** The other members, each with the reason. */
+  readonly unreachable: readonly string[];
+  /** The names of those that rejected the secret or certificate. */
+  readonly rejecting: readonly string[];
+}
+
+/** Asks every member in the record for its position. Never rejects. */
+export async function findSurvivors(
+  { ports, access }: SurvivorHost,
+  { members, clusterId }: Pick<ClusterRecord, 'members' | 'clusterId'>,
+  limits: { readonly timeoutMs?: number } = {},
+): Promise<Survey> {
+  const survivors: Survivor[] = [];
+  const unreachable: string[] = [];
+  const rejecting: string[] = [];
+  const probe = async ({ name, address }: Endpoint): Promise<void> => {
+    const connection = new ClusterConnection(ports, access, clusterId, [{ name, address }]);
+    try {
+      survivors.push({ name, address, clusterId, position: await connection.position(limits) });
+    } catch (error) {
+      const { cause = error } = Object(error);
+      unreachable.push(`${name} at ${address} (${messageOf(cause)})`);
+      if (error instanceof QuorateError && ['wrong-secret', 'tls-failed'].includes(error.code))
+        rejecting.push(name);
+    } finally {
+      await connection.client.close();
+    }
+  };
+  await Promise.all(members.map(probe));
+  return { survivors, unreachable, rejecting };
+}
+
+/**
+ * The intact survivor with the most advanced log, by term and then index, among those that have
+ * everything in the backup.
+ */
+export function bestSurvivor(
+  survivors: readonly Survivor[],
+  backup: Pick<ArchivedState, 'ends'> | undefined,
+): Survivor | undefined {
+  const total = ({ position }: Survivor, field: 'term' | 'index'): number =>
+    position.groups.reduce((sum, group) => sum + ((group.tail?.at(-1) ?? group)[field] ?? 0), 0);
+  // A member of release 0.4 reports no terms.
+  const hasTerms = survivors.every(({ position }) => position.groups.every(({ tail }) => tail));
+  const byTerm = (a: Survivor, b: Survivor) => (hasTerms ? total(b, 'term') - total(a, 'term') : 0);
+  return survivors
+    .filter(({ position }) => position.isComplete && hasEntries(position, backup?.ends ?? []))
+    .sort((a, b) => byTerm(a, b) || total(b, 'index') - total(a, 'index'))[0];
+}
+
+/** An entry that is not applied may have been replaced in a later term, so its term must match. */
+function hasEntries({ groups }: Position, ends: ArchivedState['ends']): boolean {
+  return ends.every(({ name, index, term }) => {
+    const group = groups.find((each) => each.name === name);
+    if (group === undefined) return false;
+    return group.index >= index || group.tail?.find((end) => end.index >= index)?.term === term;
+  });
+}
+
+/**
+ * Stores the survivor's state and its whole log, committed or not, as the archive's snapshot. From
+ * a member of release 0.4 it gets only the applied state.
+ */
+export async function copySurvivor(
+  { ports, access }: SurvivorHost,
+  survivor: Survivor,
+  archive: Archive,
+  limits: { readonly signal?: CancelSignal } = {},
+): Promise<void> {
+  const { client } = new ClusterConnection(ports, access, survivor.clusterId, [survivor]);
+  // With a quorum it has applied every acknowledged write, and may compact its log during the copy.
+  const { hasQuorum, groups } = survivor.position;
+  const hasTail = !hasQuorum && groups.some(({ tail }) => tail !== undefined);
+  try {
+    const backup = hasTail
+      ? await client.backupWholeLog(limits)
+      : await client.backup({ consistency: 'local', ...limits });
+    await writeSnapshot(archive, backup, limits);
+  } finally {
+    await client.close();
+  }
+}

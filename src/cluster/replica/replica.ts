@@ -1,0 +1,482 @@
+/**
+ * One replica of a self-managing cluster. It finds the cluster, and then resumes its member, joins,
+ * stays a client, or starts an epoch. After its member is removed, it does so again.
+ *
+ * It starts an empty cluster only by creating the record or on an operator's request, and restores
+ * the backup only if the record is `sealed`: after a clean shutdown, a restore or an automatic
+ * recovery. start-plan.ts decides.
+ */
+import { CancelController, type CancelSignal } from '../../base/cancel-signal.ts';
+import { QuorateError } from '../../base/errors.ts';
+import type { Identity } from '../../engine/log/identity.ts';
+import type { Member } from '../../member/member.ts';
+import type { Tuning } from '../../member/startup-options.ts';
+import { sleep } from '../../ports/sleep.ts';
+import { Manager } from '../member/manager.ts';
+import type { MemberOrigin } from '../member/member-bucket.ts';
+import type { MemberControl } from '../member/member-control.ts';
+import type { Verdict } from '../messages.ts';
+import {
+  type ClusterRecord,
+  isRunning,
+  type RecordChange,
+  type RecordRepository,
+} from '../record/record.ts';
+import { type Claim, claimed, claimState } from '../record/record-changes.ts';
+import { type FollowerInit, RecordFollower } from '../record/record-follower.ts';
+import { foreignRecordError } from '../record/record-keeper.ts';
+import { AutoRecovery } from '../recovery/auto-recovery.ts';
+import { applyEveryMs } from '../roles/applicants.ts';
+import { Admission } from '../startup/admission.ts';
+import { missingBucketError } from '../startup/bucket-check.ts';
+import {
+  type ClaimHost,
+  foundEmptyCluster,
+  prepareBootstrap,
+  prepareRestore,
+} from '../startup/claim.ts';
+import { SealedWatch } from '../startup/sealed-watch.ts';
+import { divergedError, isTransient, noVerdict, waitReason } from '../startup/start-errors.ts';
+import { directoryState, nextStart } from '../startup/start-plan.ts';
+import { configuredEndpoints } from './addresses.ts';
+import type { LocalState, Marker } from './directory.ts';
+import { Finder } from './finder.ts';
+import { type History, restoredError } from './history.ts';
+import { downAdvice, messageOf, Notices, notLeftWarning, shellWord } from './notices.ts';
+import { openOwnMember } from './open-own-member.ts';
+
+export interface ReplicaInit extends FollowerInit {
+  readonly tuning: Tuning;
+}
+
+/** A running member and its manager. */
+export interface ManagedMember {
+  readonly member: Member;
+  readonly manager: Manager;
+}
+
+const noDirectory: LocalState = { marker: {}, identity: undefined, hasData: false };
+
+export class ClusterReplica {
+  readonly #init: ReplicaInit;
+  readonly #finder: Finder;
+  readonly #notices: Notices;
+  readonly #follower: RecordFollower;
+  readonly #sealed: SealedWatch;
+  readonly #admission: Admission;
+  readonly #startedMs: number;
+  readonly #closed = new CancelController();
+  #isReady = false;
+  #hasBootstrapRequest = false;
+  /** The cluster in use, with its record if known. The latest record may name its successor already. */
+  #used: History = { clusterId: 0 };
+  /** The directory's contents at the last attempt to start; reset once its member is running. */
+  #unopened = noDirectory;
+  /** The latest member. */
+  #running: MemberControl | undefined;
+  /** Whether what the latest attempt waits for is about to happen. */
+  #isHurried = false;
+
+  constructor(init: ReplicaInit) {
+    this.#init = init;
+    this.#finder = new Finder(init);
+    this.#notices = new Notices(init.ports.clock, init.logger, 2_000);
+    this.#admission = new Admission(init, this.#finder);
+    this.#follower = new RecordFollower(init, this.#finder);
+    this.#sealed = new SealedWatch(init);
+    this.#startedMs = init.ports.clock.monotonicMs();
+    const { ports, logger, access, records, directory, settings } = init;
+    if (records === undefined || directory === undefined) return;
+    directory.onSetAside = (path) =>
+      logger.warn({ path }, `moved the replaced member, which may have lost writes, to ${path}`);
+    void new AutoRecovery({
+      ...{ ports: { ...ports, logger }, logger, access, records, stop: this.#closed },
+      keys: settings.keys,
+      recovers: settings.recovers,
+      hasQuorum: () => {
+        if (init.stop.aborted) return true;
+        return this.#running?.stopped.aborted === false
+          ? this.#running.hasQuorum
+          : this.#finder.isConnected;
+      },
+    }).run();
+  }
+
+  /**
+   * Marks that the application is using the store. From now on, a restore by an operator ends this
+   * replica, because it would rewind the state.
+   */
+  serve(): void {
+    this.#finder.isProven = true;
+    this.#use(this.#used.clusterId);
+    this.#init.history.advance(this.#used);
+  }
+
+  /**
+   * Resolves once this replica runs a member. Until then it is a client, or waits.
+   * @throws QuorateError `cluster-restored`, `wrong-cluster`, or what keeps it from ever starting
+   */
+  async nextMember(): Promise<ManagedMember> {
+    const { ports, stop, logger } = this.#init;
+    const finder = this.#finder;
+    for (;;) {
+      let waitMs = applyEveryMs;
+      this.#isHurried = false;
+      try {
+        const managed = await this.#attempt();
+        if (managed !== undefined) return managed;
+        if (this.#isHurried || (finder.isConnected && !this.#isReady)) waitMs /= 10;
+      } catch (error) {
+        if (stop.aborted) throw stop.reason;
+        if (this.#isFatal(error)) throw error;
+        if (finder.isConnected && !isTransient(error)) {
+          logger.error(
+            { err: error },
+            'this replica could not become a member, and stays a client',
+          );
+          finder.rest();
+        } else this.#wait(messageOf(error));
+      }
+      await sleep(ports.clock, waitMs, [stop]);
+      if (stop.aborted) throw stop.reason;
+    }
+  }
+
+  /** Makes up for the checks of a member that has resumed while no other one responded. */
+  async checkResumed({ member }: ManagedMember): Promise<void> {
+    const { records, directory } = this.#init;
+    if (records === undefined) return;
+    if (member.members().length === 1) this.#admission.hasMoved = false;
+    else if (records.access.isHealthy)
+      await this.#admission.checkMember(records.latest, member.name, this.#running!.peers);
+    if (!this.#admission.hasMoved) await directory!.writeBucket(records.access.opened.location);
+  }
+
+  /** Closes the connection as a client, which a member that has caught up no longer needs. */
+  releaseConnection(): Promise<void> {
+    return this.#finder.releaseConnection();
+  }
+
+  /** Call it after the member has closed. */
+  async close(): Promise<void> {
+    const { directory, logger, options } = this.#init;
+    this.#closed.fire(undefined);
+    if (this.#mayHoldVote)
+      logger.warn({}, notLeftWarning('it was still starting', options.dataDir));
+    await this.#finder.close();
+    await directory?.close();
+  }
+
+  /** Whether the directory holds a member that is not running but may still be a voter. */
+  get #mayHoldVote(): boolean {
+    const { identity, marker } = this.#unopened;
+    const { records } = this.#init;
+    if (identity === undefined || records === undefined) return false;
+    if (!this.#follower.hasRead) return marker.claimsAfter !== 0;
+    const { latest } = records;
+    return latest === undefined ? marker.claimsAfter !== 0 : isRunning(latest, identity.clusterId);
+  }
+
+  #isFatal(error: unknown): boolean {
+    if (!(error instanceof QuorateError)) return true;
+    if (error.code === 'cluster-restored' || error.code === 'wrong-cluster') return true;
+    const mayPass = this.#finder.isConnected || error.code.startsWith('bucket-');
+    return !isTransient(error) && !(this.#follower.hasServed && mayPass);
+  }
+
+  async #attempt(): Promise<ManagedMember | undefined> {
+    const { directory, records, settings, options, stop } = this.#init;
+    const local = (await directory?.read()) ?? noDirectory;
+    this.#unopened = local;
+    if (stop.aborted) throw stop.reason;
+    if (records !== undefined) return this.#attemptWithBucket(records, local);
+    if (local.identity && local.marker.claimsAfter !== undefined) throw missingBucketError();
+    if (local.identity && local.marker.storeId !== undefined) {
+      await this.#admission.checkRollback(local.identity.clusterId);
+      await directory!.mark({});
+    }
+    if (local.identity !== undefined) return this.#resume(local.identity, {});
+    // Act on `quorate bootstrap` only in the second attempt that sees its request file. Each
+    // attempt searches DNS, so an existing cluster that was slow to respond gets a second chance.
+    const wasRequested = this.#hasBootstrapRequest;
+    this.#hasBootstrapRequest = (await directory?.isBootstrapRequested()) === true;
+    const verdict = await this.#apply(undefined);
+    if (typeof verdict !== 'string') return this.#follow(verdict, undefined);
+    if (this.#isAdopting(local)) return this.#openConfigured();
+    if (await this.#finder.reachesMember()) return this.#wait(noVerdict(verdict));
+    if (wasRequested && this.#hasBootstrapRequest && !this.#follower.hasServed && !local.hasData)
+      return this.#bootstrapOnRequest();
+    const advice =
+      local.hasData || this.#follower.hasServed || directory === undefined
+        ? 'Start the replicas that stopped last, on their volumes'
+        : `For the first start only, run this beside one replica: quorate bootstrap --data ${shellWord(options.dataDir)}`;
+    return this.#wait(`no cluster responds at ${settings.dns!.host} (${verdict}). ${advice}`);
+  }
+
+  async #attemptWithBucket(
+    records: RecordRepository,
+    local: LocalState,
+  ): Promise<ManagedMember | undefined> {
+    const { logger, stop, settings, options } = this.#init;
+    const { opened } = records.access;
+    const { location } = opened;
+    const directory = directoryState(this.#init.directory && local);
+    let record: ClusterRecord | undefined;
+    try {
+      record = await this.#follower.read(records);
+    } catch (err) {
+      // Raft alone keeps an existing member safe, so it needs no bucket to restart.
+      if (stop.aborted || directory.kind !== 'member' || !isTransient(err)) throw err;
+      // Only the record can tell whether another cluster than the one seen so far was restored.
+      if (!this.#follower.continuesWith({ clusterId: directory.identity.clusterId })) throw err;
+      logger.warn({ err }, "starting without the cluster's record, which cannot be read");
+      return this.#resume(directory.identity, local.marker);
+    }
+    if (record?.state === 'sealed') await this.#finder.dropConnection();
+    const action = nextStart({
+      directory,
+      record,
+      ...(await this.#sealed.look(record, directory)),
+    });
+    switch (action.type) {
+      case 'resume':
+        this.#admission.hasMoved =
+          ((await this.#init.directory!.readBucket()) ?? location) !== location;
+        await this.#admission.checkMember(record, action.identity.name);
+        return this.#resume(action.identity, local.marker);
+      case 'claim':
+        await this.#admission.checkKeys(record);
+        return this.#claim(action, local.marker, record);
+      case 'discard':
+        await this.#init.directory!.discard(record!.storeId);
+        return this.#attempt();
+      case 'restore':
+        await prepareRestore(this.#claimHost, action.record, {
+          name: this.#finder.names[0],
+          local,
+        });
+        return this.#attempt();
+      case 'bootstrap':
+        return this.#bootstrap(records, local);
+      case 'wait':
+        this.#isHurried = action.on === 'claim';
+        return this.#wait(waitReason(action.on, record?.startHoldMs));
+      case 'fail':
+        throw action.because === 'foreign'
+          ? foreignRecordError(location)
+          : divergedError(options.dataDir, location);
+      case 'apply': {
+        const { clusterId, epoch, lease } = action.record;
+        await this.#admission.check(record);
+        const verdict = await this.#apply(clusterId);
+        if (typeof verdict !== 'string') return this.#follow(verdict, action.record);
+        const advice = downAdvice(opened, settings.recovers ? lease?.durationMs : undefined);
+        return this.#wait(
+          `the cluster of epoch ${epoch} was not sealed, and does not respond (${verdict}). ${advice}`,
+        );
+      }
+    }
+  }
+
+  async #bootstrap(
+    records: RecordRepository,
+    local: LocalState,
+  ): Promise<ManagedMember | undefined> {
+    const { location } = records.access.opened;
+    if (this.#isAdopting(local)) return this.#openConfigured();
+    // The bucket names no cluster. Before creating one, ask to join any that is running: its entry in
+    // the bucket may have been deleted, or it may be about to start using this bucket.
+    await this.#admission.check(undefined);
+    const verdict = await this.#apply(undefined);
+    if (typeof verdict !== 'string') return this.#follow(verdict, undefined);
+    if (this.#init.directory === undefined || this.#follower.hasServed)
+      return this.#wait(
+        `the bucket ${location} has no cluster; waiting for a replica to start one`,
+      );
+    if (await this.#finder.reachesMember()) return this.#wait(noVerdict(verdict));
+    if (local.marker.storeId !== undefined && local.marker.claimsAfter !== 0) {
+      const text = `the data directory was part of a store that the bucket ${location} has no record of: check the bucket and its prefix, or delete the directory to start an empty store`;
+      throw new QuorateError('wrong-cluster', text);
+    }
+    await prepareBootstrap(this.#claimHost, this.#finder.names[0]);
+    return this.#attempt();
+  }
+
+  async #bootstrapOnRequest(): Promise<ManagedMember | undefined> {
+    const { ports, directory, logger } = this.#init;
+    await this.#finder.dropConnection();
+    await directory!.discard(undefined);
+    await foundEmptyCluster(ports, this.#finder.names[0]);
+    await directory!.mark({});
+    logger.info({}, 'started a new cluster, as requested');
+    return this.#attempt();
+  }
+
+  /** Whether `peers` or `join` name a cluster that may not have switched to `cluster` yet. */
+  #isAdopting({ hasData }: LocalState): boolean {
+    const { options, directory } = this.#init;
+    const isConfigured = configuredEndpoints(options).length > 0;
+    return isConfigured && directory !== undefined && !hasData && !this.#follower.hasServed;
+  }
+
+  /**
+   * Resolves to the coordinator's verdict, or to the reason why there is none.
+   * @param recorded the cluster that the bucket names, if any
+   */
+  async #apply(recorded: number | undefined): Promise<Verdict | string> {
+    const known = (this.#init.history.current ?? this.#finder.connection)?.clusterId ?? 0;
+    const verdict = await this.#finder.apply(recorded ?? known);
+    if (this.#init.stop.aborted) throw this.#init.stop.reason;
+    if (!(verdict instanceof QuorateError)) return verdict;
+    if (!this.#follower.hasServed) await this.#admission.checkAccess(verdict);
+    return verdict.message;
+  }
+
+  /** Joins if the coordinator has admitted this replica, and otherwise works as a client. */
+  async #follow(
+    verdict: Verdict,
+    record: ClusterRecord | undefined,
+  ): Promise<ManagedMember | undefined> {
+    if (!this.#finder.isProven) return this.#wait('no member has checked the bucket yet');
+    if (!this.#follower.hasServed) this.#admission.checkNoBucket(verdict);
+    const storeId = record?.storeId;
+    const { directory, settings, onConnection } = this.#init;
+    const { admittedAs: name, pending, clusterId } = verdict;
+    this.#use(clusterId, record);
+    await directory?.clearBootstrapRequest();
+    this.#isReady ||= settings.isClient
+      ? verdict.lacksBackup !== true
+      : name === undefined && pending === undefined;
+    onConnection?.(this.#finder.connection, this.#isReady);
+    if (name === undefined) {
+      if (!this.#isReady && !this.#follower.hasServed)
+        return this.#wait(`this replica is not ready: ${pending}`);
+      this.#notices.reset();
+      return undefined;
+    }
+    const joining = new CancelController();
+    this.#finder.holdReservation(name, joining);
+    try {
+      // Deleting the old files is safe: the cluster has a leader, so it has every committed write.
+      await directory!.discard(storeId, record);
+      await directory!.mark({ storeId });
+      const member = await this.#open(name, clusterId, joining);
+      return this.#manage(member, { storeId });
+    } finally {
+      joining.fire(undefined);
+    }
+  }
+
+  async #resume(identity: Identity, marker: Marker): Promise<ManagedMember> {
+    const { storeId, lacksBackup } = marker;
+    if (!this.#follower.continuesWith({ clusterId: identity.clusterId })) throw restoredError();
+    await this.#init.directory!.clearBootstrapRequest();
+    if (marker.claimsAfter !== undefined)
+      await this.#init.directory!.mark({ storeId, lacksBackup });
+    await this.#finder.resolve();
+    const member = await this.#open(identity.name, identity.clusterId);
+    return this.#manage(member, { storeId, lacksBackup });
+  }
+
+  async #openConfigured(): Promise<ManagedMember> {
+    await this.#finder.dropConnection();
+    await this.#init.directory!.discard(undefined);
+    await this.#init.directory!.mark({});
+    const member = await this.#open(this.#finder.names[0], undefined);
+    return this.#manage(member, { storeId: undefined });
+  }
+
+  /** Opens the member, and announces its provisional claim. It confirms that before it serves. */
+  async #claim(
+    { identity, claim }: { readonly identity: Identity; readonly claim: Claim },
+    marker: Marker,
+    seen: ClusterRecord | undefined,
+  ): Promise<ManagedMember | undefined> {
+    const { records, directory, stop } = this.#init;
+    await this.#finder.dropConnection();
+    // Opening the member raises its term, so keep what the term has shown.
+    if (marker.hasDiverged !== undefined) await directory!.mark(marker);
+    const member = await this.#open(identity.name, identity.clusterId);
+    try {
+      const holder = { id: member.id, name: identity.name, address: member.advertise };
+      const change: RecordChange = (found) => claimed(found, claim, holder, seen?.claim?.clusterId);
+      // If only the response was lost, the record shows the claim.
+      const before = await records!.update(change, stop).catch(async (error: unknown) => {
+        const found = await records!.read(stop);
+        if (found?.claim?.address !== holder.address) throw error;
+        return found;
+      });
+      const isHeld = before?.state === 'running' || before?.claim?.clusterId === claim.clusterId;
+      if (isHeld && claimState(before, claim) === 'open') {
+        const { lacksBackup } = marker;
+        return this.#manage(member, {
+          storeId: claim.storeId,
+          lacksBackup,
+          claimed: { claim, before },
+        });
+      }
+    } catch (error) {
+      await member.close();
+      throw error;
+    }
+    await member.close();
+    return this.#attempt();
+  }
+
+  #open(name: string, clusterId: number | undefined, joining?: CancelSignal): Promise<Member> {
+    return openOwnMember(this.#init, this.#finder, { name, clusterId, joining });
+  }
+
+  #manage(member: Member, origin: MemberOrigin): ManagedMember {
+    const { ports, settings, records, onConnection } = this.#init;
+    const directory = this.#init.directory!;
+    const manager = new Manager({
+      ports,
+      member,
+      settings,
+      directory,
+      records,
+      mustStay: onConnection === undefined,
+      backupKey: this.#admission.backupKey,
+      owesSnapshot: this.#admission.takeOverdue(),
+      mayTakeOver: () => !this.#admission.hasMoved,
+      probationEndsMs: this.#startedMs + settings.probationMs,
+      onRecord: (record) => {
+        this.#used = record;
+        this.#follower.continuesWith(record);
+      },
+      ...origin,
+    });
+    const { member: control, bucket } = manager;
+    this.#notices.reset();
+    this.#unopened = noDirectory;
+    this.#use(control.clusterId);
+    this.#running = control;
+    // Keep the client connection's addresses current: the application uses it until the member
+    // catches up.
+    member.onMembership(() => this.#finder.connection?.use(control.peers));
+    void this.#finder.keepResolving(control.stopped);
+    member.addCleanup(async () => {
+      // What becomes of a directory that lost its claim is decided at the next start.
+      if (!member.wasRemoved || bucket?.isConfirmed === false) return;
+      await directory.mark({ storeId: bucket?.keeper.storeId, isObsolete: true });
+    });
+    return { member, manager };
+  }
+
+  #use(clusterId: number, record = this.#init.records?.latest): void {
+    this.#used = [record, this.#used].find((each) => each?.clusterId === clusterId) ?? {
+      clusterId,
+    };
+  }
+
+  #wait(reason: string): undefined {
+    this.#notices.waiting(reason);
+    return undefined;
+  }
+
+  get #claimHost(): ClaimHost {
+    const { ports, directory, records, settings, stop } = this.#init;
+    return { ports, directory: directory!, records: records!, keys: settings.keys, stop };
+  }
+}

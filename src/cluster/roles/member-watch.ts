@@ -1,0 +1,165 @@
+/** The coordinator's knowledge of the members, which it polls for reports. */
+import { QuorateError } from '../../base/errors.ts';
+import type { GroupId } from '../../engine/ids.ts';
+import type { MemberId } from '../../raft/entry.ts';
+import type { MemberControl } from '../member/member-control.ts';
+import type { BackupNews, Report } from '../messages.ts';
+import type { MemberView } from './plan.ts';
+
+/** A member with its latest report. */
+export interface Watched extends MemberView {
+  readonly name: string;
+  readonly address: string;
+  readonly report: Report | undefined;
+  /** When the request for that report was sent. */
+  readonly requestedMs: number;
+  readonly silentMs: number;
+  /** How long this coordinator has known it. */
+  readonly knownMs: number;
+  /** It responds, but was opened without `cluster`. */
+  readonly isUnmanaged: boolean;
+}
+
+interface Entry {
+  readonly sinceMs: number;
+  report: Report | undefined;
+  requestedMs: number;
+  /** When it last responded, or when watching began. */
+  respondedMs: number;
+  isPolling: boolean;
+  isUnmanaged: boolean;
+}
+
+export interface WatchInit {
+  readonly member: MemberControl;
+  readonly failAfterMs: number;
+  backupNews(): BackupNews;
+  ownReport(confirm: number | undefined): Report;
+  /** Called with the groups in which a report confirms an assignment of voters. */
+  confirmed(revision: number, groups: readonly GroupId[]): void;
+}
+
+export class MemberWatch {
+  readonly #init: WatchInit;
+  readonly #entries = new Map<MemberId, Entry>();
+
+  constructor(init: WatchInit) {
+    this.#init = init;
+  }
+
+  /** Requests a report from each connected member that has no such request in flight. */
+  poll(confirm: number | undefined): void {
+    const { member } = this.#init;
+    const { members } = member.system;
+    for (const id of this.#entries.keys()) {
+      if (!members.some((each) => each.id === id)) this.#entries.delete(id);
+    }
+    for (const { id } of members) {
+      const entry = this.#entry(id);
+      if (id === member.id) this.#note(entry, member.nowMs(), this.#init.ownReport(confirm));
+      else if (!entry.isPolling && member.isUp(id)) void this.#poll(id, entry, confirm);
+    }
+  }
+
+  /** Rejects unless the member responds now. Its latest report may predate a failure. */
+  async reach(id: MemberId): Promise<void> {
+    const { member, failAfterMs } = this.#init;
+    const request = { type: 'report', ...this.#init.backupNews() } as const;
+    if (id !== member.id) await member.call(id, request, failAfterMs);
+  }
+
+  /** Discounts a time in which this process was blocked, so that the others do not seem silent. */
+  excuse(blockedMs: number): void {
+    const nowMs = this.#init.member.nowMs();
+    for (const entry of this.#entries.values())
+      entry.respondedMs = Math.min(nowMs, entry.respondedMs + blockedMs);
+  }
+
+  /** Permanent learners are left out: an operator manages them. */
+  members(voters: readonly MemberId[]): Watched[] {
+    const { member, failAfterMs } = this.#init;
+    const managed = member.system.members.filter(({ awaitsPromotion }) => awaitsPromotion !== true);
+    return managed.map(({ id, name, address }) => {
+      const { sinceMs, report, requestedMs, respondedMs, isUnmanaged } = this.#entry(id);
+      const isVoter = voters.includes(id);
+      const silentMs = id === member.id ? 0 : member.nowMs() - respondedMs;
+      // A new member that has not reported yet may never have connected, so it is not disconnected.
+      const isDisconnected =
+        id !== member.id &&
+        (isVoter || report !== undefined) &&
+        !member.isUp(id) &&
+        member.silentMs(id) >= failAfterMs / 3;
+      const isSilent = isDisconnected || silentMs >= failAfterMs;
+      const state = isSilent ? 'silent' : stateOf(report, isVoter);
+      const place = { zone: report?.zone ?? '', host: report?.host ?? '' };
+      return {
+        id,
+        name,
+        address,
+        ...place,
+        state,
+        isVoter,
+        isNew: report?.isNew,
+        report,
+        requestedMs,
+        silentMs,
+        knownMs: member.nowMs() - sinceMs,
+        isUnmanaged: isUnmanaged && !isSilent,
+      };
+    });
+  }
+
+  #entry(id: MemberId): Entry {
+    let entry = this.#entries.get(id);
+    if (entry === undefined) {
+      const respondedMs = this.#init.member.nowMs();
+      entry = {
+        sinceMs: respondedMs,
+        report: undefined,
+        requestedMs: -1,
+        respondedMs,
+        isPolling: false,
+        isUnmanaged: false,
+      };
+      this.#entries.set(id, entry);
+    }
+    return entry;
+  }
+
+  async #poll(id: MemberId, entry: Entry, confirm: number | undefined): Promise<void> {
+    const { member, failAfterMs } = this.#init;
+    const requestedMs = member.nowMs();
+    entry.isPolling = true;
+    try {
+      const request = { type: 'report', confirm, ...this.#init.backupNews() } as const;
+      this.#note(entry, requestedMs, await member.call<Report>(id, request, failAfterMs));
+    } catch (err) {
+      if (err instanceof QuorateError && err.code === 'unknown-command') {
+        entry.isUnmanaged = true;
+        entry.report = undefined;
+        entry.respondedMs = member.nowMs();
+      } else member.logger.debug({ member: id, err }, 'a member did not report its state');
+    } finally {
+      entry.isPolling = false;
+    }
+  }
+
+  #note(entry: Entry, requestedMs: number, report: Report): void {
+    entry.report = report;
+    entry.requestedMs = requestedMs;
+    entry.respondedMs = this.#init.member.nowMs();
+    entry.isUnmanaged = false;
+    this.#init.confirmed(report.revision, report.confirmed);
+  }
+}
+
+/**
+ * A member's state. A voter counts as ready even while it catches up after a restart, so it keeps
+ * its vote.
+ */
+function stateOf(report: Report | undefined, isVoter: boolean): MemberView['state'] {
+  if (report !== undefined && report.leaving !== 'no') return 'leaving';
+  if (report?.isFaulty === true) return 'faulty';
+  if (!isVoter && report?.isCaughtUp !== true) return 'starting';
+  return report?.isRetiring === true ? 'retiring' : 'ready';
+}

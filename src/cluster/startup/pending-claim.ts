@@ -1,0 +1,87 @@
+/**
+ * A member's claim to the next epoch. While it is provisional, the member serves nothing and the record
+ * stays sealed, so a crash costs nothing. It is confirmed as the last step before the member serves.
+ */
+import { QuorateError } from '../../base/errors.ts';
+import type { LeaseHolder } from '../lease/lease-holder.ts';
+import type { MemberControl } from '../member/member-control.ts';
+import type { ClusterRecord } from '../record/record.ts';
+import { type Claim, claimState, confirmed, named, withdrawn } from '../record/record-changes.ts';
+import type { RecordKeeper } from '../record/record-keeper.ts';
+import type { RoleView } from '../roles/role-plan.ts';
+
+export interface PendingClaimInit {
+  readonly member: MemberControl;
+  readonly keeper: RecordKeeper;
+  readonly claim: Claim;
+  /** The record that the claim was made on. */
+  readonly before: ClusterRecord;
+  readonly lacksBackup: boolean;
+  /** Called once, with the record that shows the claim as won. */
+  onWon(record: ClusterRecord): Promise<void>;
+}
+
+export class PendingClaim {
+  /** `in-doubt` from when a confirmation is sent until a response shows the outcome. */
+  state: 'provisional' | 'in-doubt' | 'won' | 'lost' = 'provisional';
+  /**
+   * The backup of the claimed epoch. An empty store gets one of its own, which it fills before it
+   * confirms: a claimant that was replaced must not write to the winner's.
+   */
+  readonly archive: string;
+  readonly #init: PendingClaimInit;
+  /** Writes of the claim must not overlap. Never rejects. */
+  #writing: Promise<unknown> = Promise.resolve();
+
+  constructor(init: PendingClaimInit) {
+    const { member, before, lacksBackup } = init;
+    this.#init = init;
+    const isOwn = lacksBackup && before.state === 'sealed';
+    this.archive = isOwn ? `${before.epoch + 1}-${member.clusterId.toString(16)}` : before.archive;
+  }
+
+  /** @throws QuorateError `removed-member` if another replica has won, or the bucket's error */
+  async confirm(view: RoleView, lease: LeaseHolder): Promise<void> {
+    const { member, claim } = this.#init;
+    const { revision, voters = [] } = view.roles;
+    const isAlone = view.isSettled && view.isUpgraded && voters.length === 1;
+    await this.#write(async () => {
+      if (this.state === 'won' || this.state === 'lost') return;
+      this.state = 'in-doubt';
+      const record = await lease.renewWith(view, (found) => {
+        const upgraded = found && view.isUpgraded ? { ...found, isUpgraded: true } : found;
+        const next = confirmed(upgraded, claim, { holder: member.entry, archive: this.archive });
+        return (isAlone && named(next, { clusterId: claim.clusterId, revision }, voters)) || next;
+      });
+      await this.#settle(record);
+    });
+    if (this.state === 'won') return;
+    const error = new QuorateError('removed-member', 'another replica has started the store first');
+    member.stop(error);
+    throw error;
+  }
+
+  /** Gives the claim up, unless it turns out to be won. Rejects if that stays unknown. */
+  withdraw(): Promise<void> {
+    const { keeper, claim } = this.#init;
+    return this.#write(async () => {
+      if (this.state === 'provisional') this.state = 'lost';
+      if (this.state !== 'in-doubt') return;
+      await this.#settle(await keeper.update((found) => withdrawn(found, claim)));
+    });
+  }
+
+  async #settle(record: ClusterRecord | undefined): Promise<void> {
+    const { claim, onWon } = this.#init;
+    const isWon = claimState(record, claim) === 'won';
+    if (isWon) await onWon(record!);
+    this.state = isWon ? 'won' : 'lost';
+  }
+
+  #write(work: () => Promise<void>): Promise<void> {
+    const written = this.#writing.then(work);
+    // The caller gets any error. The next write only needs to wait for this one to settle.
+    this.#writing = Promise.allSettled([written]);
+    return written;
+  }
+}

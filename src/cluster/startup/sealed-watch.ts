@@ -1,0 +1,42 @@
+/** How long a starting replica has seen a sealed record, and whether another one is starting it. */
+import type { Logger } from '../../ports/logger.ts';
+import type { Ports } from '../../ports/ports.ts';
+import type { ClusterRecord } from '../record/record.ts';
+import { type Access, ClusterConnection } from '../replica/cluster-connection.ts';
+import type { DirectoryState, StartView } from './start-plan.ts';
+
+const findMsMax = 250;
+/** A holder that responds may still be unable to confirm, for example without access to the bucket. */
+const patienceMs = 10_000;
+
+export class SealedWatch {
+  readonly #init: { readonly ports: Ports; readonly logger: Logger; readonly access: Access };
+  #epoch = { key: '', sinceMs: 0 };
+  #claim = { key: 0, sinceMs: 0 };
+
+  constructor(init: { readonly ports: Ports; readonly logger: Logger; readonly access: Access }) {
+    this.#init = init;
+  }
+
+  async look(
+    record: ClusterRecord | undefined,
+    directory: DirectoryState,
+  ): Promise<Pick<StartView, 'isClaimLive' | 'knownMs'>> {
+    if (record?.state !== 'sealed') return { isClaimLive: false, knownMs: 0 };
+    const { ports, logger, access } = this.#init;
+    const { claim, epoch, archive } = record;
+    const sinceMs = ports.clock.monotonicMs();
+    const key = `${epoch} ${archive}`;
+    if (this.#epoch.key !== key) this.#epoch = { key, sinceMs };
+    const knownMs = sinceMs - this.#epoch.sinceMs;
+    const own = directory.kind === 'claimant' ? directory.claim.clusterId : undefined;
+    if (claim === undefined || claim.clusterId === own || directory.kind === 'none')
+      return { isClaimLive: false, knownMs };
+    if (this.#claim.key !== claim.clusterId) this.#claim = { key: claim.clusterId, sinceMs };
+    if (sinceMs - this.#claim.sinceMs >= patienceMs) return { isClaimLive: false, knownMs };
+    const { client } = new ClusterConnection({ ...ports, logger }, access, claim.clusterId, [
+      claim,
+    ]);
+    return { isClaimLive: await client.findLive(findMsMax).finally(() => client.close()), knownMs };
+  }
+}

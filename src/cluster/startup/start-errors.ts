@@ -1,0 +1,25 @@
+/** What a starting replica reports when it must wait or cannot go on. */
+import { QuorateError } from '../../base/errors.ts';
+import { shellWord } from '../replica/notices.ts';
+
+export function waitReason(on: 'claim' | 'lease' | 'replica', leaseMs: number | undefined): string {
+  if (on === 'claim') return 'another replica is starting the store';
+  if (on === 'replica') return 'the cluster has stopped; waiting for a replica to start it';
+  return `the store was restored; waiting ${leaseMs} ms until the lease of the replaced cluster has expired`;
+}
+
+export function noVerdict(reason: string): string {
+  return `a cluster exists, but has no quorum (${reason}). Start its other members, on their volumes`;
+}
+
+export function divergedError(dataDir: string, location: string): QuorateError {
+  const text = `${dataDir} was opened without \`cluster\` after it sealed the backup in ${location}, and another replica has started from that backup since, so each may have writes that the other lacks. Save the directory with: quorate backup --data ${shellWord(dataDir)} --out diverged.backup. Then empty it to join the others, or keep it and give \`cluster.bucket\` a new prefix after deleting cluster/state.json`;
+  return new QuorateError('wrong-cluster', text, { details: { setting: 'dataDir' } });
+}
+
+/** Errors that another attempt can get past. */
+export function isTransient(error: unknown): boolean {
+  if (!(error instanceof QuorateError)) return false;
+  const isRace = ['name-taken', 'removed-member'].includes(error.code);
+  return isRace || (error.retryable && !/^(disk|directory|address)-/.test(error.code));
+}
