@@ -34,6 +34,7 @@ const featureNames = {
     'follower-commit',
   ],
   'release-0.5': ['release-0.5'],
+  'release-0.6': ['release-0.6'],
 } as const;
 
 /** A release that changed what members log or send. */
