@@ -3,6 +3,10 @@ import { CancelController, type CancelSignal, whenFired } from '../base/cancel-s
 import { type Clock, timerDelayMsMax } from '../ports/clock.ts';
 import { sleep } from '../ports/sleep.ts';
 
+/** A member's polling interval while roles are changing; `calmMs` applies otherwise. */
+export const busyMs = 20;
+export const calmMs = 250;
+
 export class Pacer {
   readonly #clock: Clock;
   readonly #stop: CancelSignal;

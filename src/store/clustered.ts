@@ -7,8 +7,8 @@ import { QuorateError } from '../base/errors.ts';
 import type { ClusterMemberOptions } from '../cluster/options.ts';
 import type { ClusterConnection } from '../cluster/replica/cluster-connection.ts';
 import { type HasHistory, type History, KnownHistory } from '../cluster/replica/history.ts';
-import { type ClusterPorts, openReplica } from '../cluster/replica/open-replica.ts';
-import type { ClusterReplica, ManagedMember } from '../cluster/replica/replica.ts';
+import type { ClusterPorts } from '../cluster/replica/open-replica.ts';
+import { type LocalStore, StoreReplica } from '../cluster/replica/store-replica.ts';
 import type { Kv } from '../kv/api.ts';
 import type { KvParts } from '../kv/service.ts';
 import type { Member } from '../member/member.ts';
@@ -33,6 +33,7 @@ export interface ClusteredInit {
 
 /** Resolves when the replica is ready. @throws QuorateError as documented for `openStore` */
 export async function openClusteredBackend(init: ClusteredInit): Promise<Backend & HasHistory> {
+  init.options.signal?.throwIfAborted();
   const clustered = new Clustered(init);
   await clustered.open();
   return Object.assign(clustered.backend, { history: clustered.history });
@@ -42,15 +43,12 @@ class Clustered {
   readonly backend: SwitchingBackend;
   readonly history: KnownHistory;
   readonly #init: ClusteredInit;
-  readonly #stop = new CancelController();
+  readonly #replica: StoreReplica;
   /** Fires once, when the replica is ready or has failed. */
   readonly #opened = new CancelController();
-  #replica: ClusterReplica | undefined;
-  #managed: ManagedMember | undefined;
-  #isRetiring = false;
+  #unlisten = (): void => {};
   #hasWarned = false;
   #remote: { readonly connection: ClusterConnection; readonly backend: RemoteBackend } | undefined;
-  #running: Promise<void> = Promise.resolve();
 
   constructor(init: ClusteredInit) {
     this.#init = init;
@@ -58,84 +56,55 @@ class Clustered {
     const { clock, random, logger } = init.ports;
     const ports = { clock, random, logger: init.options.logger ?? logger };
     this.backend = new SwitchingBackend(ports, {
-      retire: (isRetiring) => {
-        this.#isRetiring = isRetiring;
-        this.#managed?.manager.retire(isRetiring);
-      },
+      retire: (isRetiring) => this.#replica.life.send(isRetiring ? 'retire' : 'stay'),
       close: (options) => this.#close(options),
     });
+    this.#replica = new StoreReplica({
+      ...init,
+      history: this.history,
+      openStore: (member) => this.#openStore(member),
+      onConnection: (connection) => this.#useConnection(connection),
+      onMemberClosed: () =>
+        this.backend.use(this.#remote?.backend, 'this replica is looking for the cluster'),
+      onFailure: (error) => this.#fail(error),
+    });
+    this.#replica.life.onOpen(() => this.#opened.fire(undefined));
   }
 
   async open(): Promise<void> {
-    const { signal } = this.#init.options;
-    signal?.throwIfAborted();
-    const unlisten = whenFired([signal], () => {
+    this.#unlisten = whenFired([this.#init.options.signal], () => {
       this.backend.end(storeClosed());
       void this.backend.close();
     });
-    this.#running = this.#run().finally(unlisten);
     const failure = await new Promise((resolve) => whenFired([this.#opened], resolve));
     if (failure === undefined) return;
     await this.backend.close();
     throw failure;
   }
 
-  async #run(): Promise<void> {
-    const { ports, options, tuning } = this.#init;
-    try {
-      const onConnection = (connection: ClusterConnection | undefined, isReady: boolean) =>
-        this.#useConnection(connection, isReady);
-      const parts = { tuning, stop: this.#stop, onConnection, history: this.history };
-      this.#replica = await openReplica(ports, options, parts);
-      while (!this.#stop.aborted) await this.#serveOn(await this.#replica.nextMember());
-    } catch (error) {
-      if (this.#opened.aborted && !this.#stop.aborted) {
-        this.backend.logger.error({ err: error }, 'the store has stopped');
-        this.backend.use(undefined);
-        this.backend.end(asCoded(error));
-      }
-      this.#opened.fire(this.#stop.aborted ? storeClosed() : error);
-    }
-    this.#opened.fire(storeClosed());
+  #fail(error: unknown): void {
+    this.#unlisten();
+    if (!this.#opened.aborted) return this.#opened.fire(error);
+    this.backend.logger.error({ err: error }, 'the store has stopped');
+    this.backend.use(undefined);
+    this.backend.end(asCoded(error));
   }
 
-  /** Resolves when the member has been removed, or has closed with the store. */
-  async #serveOn(managed: ManagedMember): Promise<void> {
-    const { member, manager } = managed;
-    const { bucket } = manager;
-    this.#managed = managed;
-    if (this.#isRetiring) manager.retire(true);
-    try {
-      if (this.#stop.aborted) return await member.close();
-      const local = await this.#init.serve(member);
-      const { kv } = local.served!;
-      manager.store = {
-        isRecoverable: () => this.#isRecoverable(kv),
-        longestSessionMs: () => longestSessionMs(kv),
-      };
-      await manager.caughtUp();
-      // A restore raises the revision, after which an unused store would no longer switch by itself.
-      if (bucket?.firstBackup.barsEntry === true) await activateNativeCommands(kv);
-      const holdMs = bucket?.keeper.records.latest?.sessionHoldMs;
-      if (holdMs !== undefined && !bucket!.isConfirmed) await endRestoredSessions(kv);
-      await this.#replica!.checkResumed(managed);
-      this.backend.use(local);
-      await this.#dropRemote();
-      const hasDuties = bucket !== undefined && (!bucket.isConfirmed || bucket.firstBackup.isDue);
-      if (!this.#opened.aborted || hasDuties) await manager.ready();
-      this.#becomeReady();
-    } catch (error) {
-      // If the member stopped by itself, its own error is more specific.
-      if (!member.isClosing) {
-        await member.close();
-        throw error;
-      }
-    }
-    const error = await member.closed;
-    this.#managed = undefined;
-    this.backend.use(this.#remote?.backend, 'this replica is looking for the cluster');
-    if (error !== null && !member.wasRemoved) throw error;
-    if (error !== null) member.logger.info({ reason: error.message }, 'no longer a member');
+  async #openStore(member: Member): Promise<LocalStore> {
+    const local = await this.#init.serve(member);
+    const { kv } = local.served!;
+    return {
+      isRecoverable: () => this.#isRecoverable(kv),
+      longestSessionMs: () => longestSessionMs(kv),
+      activateNativeCommands: () => activateNativeCommands(kv),
+      endRestoredSessions: () => endRestoredSessions(kv),
+      use: async () => {
+        const remote = this.#remote;
+        this.#remote = undefined;
+        this.backend.use(local);
+        await remote?.backend.close();
+      },
+    };
   }
 
   /** A store of release 0.2 keeps keys with a TTL in leases, which cannot be told from sessions. */
@@ -151,7 +120,7 @@ class Clustered {
     return false;
   }
 
-  #useConnection(connection: ClusterConnection | undefined, isReady: boolean): void {
+  #useConnection(connection: ClusterConnection | undefined): void {
     if (connection !== this.#remote?.connection) {
       // Do not await the old backend's close: the replica closes the underlying connection itself.
       void this.#remote?.backend.close();
@@ -161,28 +130,11 @@ class Clustered {
       this.#remote = connection && { connection, backend: backend! };
     }
     this.backend.use(this.#remote?.backend, connection ? '' : 'the cluster is not running');
-    if (isReady) this.#becomeReady();
-  }
-
-  async #dropRemote(): Promise<void> {
-    const remote = this.#remote;
-    this.#remote = undefined;
-    await remote?.backend.close();
-    await this.#replica!.releaseConnection();
-  }
-
-  #becomeReady(): void {
-    if (this.#opened.aborted || this.#stop.aborted) return;
-    this.#replica!.serve();
-    this.#opened.fire(undefined);
   }
 
   async #close({ keepsPlace = false }: BackendCloseOptions): Promise<void> {
-    this.#stop.fire(storeClosed());
-    const member = this.#managed?.member;
-    await (keepsPlace ? member?.closeInPlace() : member?.close());
-    await this.#running;
-    await this.#replica?.close();
+    this.#opened.fire(storeClosed());
+    await this.#replica.close(storeClosed(), keepsPlace).finally(() => this.#unlisten());
     await this.#remote?.backend.close();
   }
 }

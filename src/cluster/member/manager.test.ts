@@ -26,12 +26,15 @@ import {
   type Verdict,
 } from '../messages.ts';
 import type { ClusterRecord, Seal } from '../record/record.ts';
+import { Lifecycle } from '../replica/lifecycle.ts';
 import { Coordinator } from '../roles/coordinator.ts';
 import { Manager, type ManagerInit } from './manager.ts';
 
 function managing(rig: Rig, fake: FakeMember, more: Partial<ManagerInit> = {}) {
   if (rig.record === undefined) rig.store();
+  const life = new Lifecycle();
   const manager = new Manager({
+    life,
     ports: rig.ports,
     records: rig.records,
     member: fake.member,
@@ -49,7 +52,7 @@ function managing(rig: Rig, fake: FakeMember, more: Partial<ManagerInit> = {}) {
   fake.control = manager.member;
   const send = async (request: RolesRequest) =>
     decodeMessage<Verdict & Report & FlushProgress>(await manager.answer(encodeJson(request)));
-  return { manager, send, report: () => send({ type: 'report' }) };
+  return { manager, life, send, report: () => send({ type: 'report' }) };
 }
 
 const status = { roles: [], clients: 0, failuresTolerated: 1 };
@@ -77,7 +80,7 @@ function claiming(rig: Rig, fields: Partial<ClusterRecord> = {}): Partial<Manage
 
 test('the report follows the member from its start to its departure', async (rig) => {
   const fake = follower(rig);
-  const { manager, send, report } = managing(rig, fake, {
+  const { manager, life, send, report } = managing(rig, fake, {
     settings: settingsOf({ leaveTimeoutMs: 200 }),
   });
   expect(await report()).toEqual({
@@ -99,11 +102,11 @@ test('the report follows the member from its start to its departure', async (rig
   expect([manager.backupProblem, manager.hasCaughtUp]).toEqual(['stalled', true]);
   fake.respond.mockImplementationOnce(down);
   for (const isRetiring of [true, false]) {
-    manager.retire(isRetiring);
+    life.send(isRetiring ? 'retire' : 'stay');
     expect(await report()).toMatchObject({ isRetiring });
   }
   const leaving = manager.leave();
-  manager.retire(true);
+  life.send('retire');
   await rig.pass(99);
   expect(await report()).toMatchObject({ leaving: 'yes' });
   await rig.pass(1);
@@ -137,7 +140,7 @@ test('a voter with a bucket is needed until it stops', async (rig) => {
 test('a follower responds about itself, and forwards the rest once', async (rig) => {
   const fake = follower(rig);
   const { manager, send } = managing(rig, fake);
-  await manager.caughtUp();
+  await manager.readiness.caughtUp();
   expect(await send({ type: 'position' })).toEqual(positionOf(5, { hasQuorum: true }));
   expect(await send({ type: 'look', id: 'a' })).toHaveProperty('isSeen', false);
   expect(await send({ type: 'get-record' })).toHaveProperty('version');
@@ -245,7 +248,7 @@ test('a long wait slows down, is logged, and ends with its signal', async (rig) 
   const { manager } = managing(rig, fake, noBucket);
   rig.clock.after(7_000, () => rig.stop.fire('stopped'));
   await fails(
-    manager.contacted({ signal: rig.stop }),
+    manager.readiness.contacted({ signal: rig.stop }),
     'aborted: this replica is not ready: it has not caught up cause=stopped',
   );
   expect([rig.elapsedMs, fake.respond.mock.calls.length]).toEqual([7_000, 63]);
@@ -254,7 +257,7 @@ test('a long wait slows down, is logged, and ends with its signal', async (rig) 
 
 test('a member without a bucket starts and stops alone', async (rig) => {
   const { manager, send } = managing(rig, new FakeMember(rig), noBucket);
-  await manager.contacted();
+  await manager.readiness.contacted();
   await manager.ready();
   expect(await send({ type: 'flush' })).toEqual({ lacksBucket: true });
   expect(await send({ type: 'lease', sessionTtlMs: 0 })).toEqual({ clusterId: 7, endpoints: [] });
@@ -266,12 +269,14 @@ test('a claimant admits nobody until it is ready, and seals when it leaves', asy
   await placeAnchor(rig.ports.disk, 42);
   const fake = new FakeMember(rig);
   const directory = fakeDirectory();
-  const { manager, send } = managing(rig, fake, { ...claiming(rig), directory });
+  const { manager, life, send } = managing(rig, fake, { ...claiming(rig), directory });
   const pending = 'the store has not been started in the bucket yet';
   expect(await send(applicationOf())).toMatchObject({ pending, lacksBackup: true });
   expect(await send(applicationOf())).not.toHaveProperty('admittedAs');
   expect(await send({ type: 'ask', id: '2-1' })).toMatchObject({ pending, lacksBackup: false });
-  await manager.ready();
+  life.send('caught-up');
+  life.send('prepared');
+  await manager.readiness.serving();
   expect(rig.record).toMatchObject({ state: 'running', epoch: 2, sole: 1, isUpgraded: true });
   expect(await send(applicationOf())).toHaveProperty('admittedAs', 'new');
   await send({ type: 'withdraw', id: 'a' });
@@ -314,7 +319,7 @@ cases<[Partial<ClusterRecord>, (fake: FakeMember) => unknown, Seal | undefined]>
       ...claiming(rig, before),
       settings: settingsOf({ leaveTimeoutMs: 500 }),
     });
-    await manager.contacted();
+    await manager.readiness.contacted();
     change(fake);
     await manager.leave();
     await fake.close();
@@ -339,11 +344,12 @@ test("the first lease waits for the store, and covers the store's sessions", asy
   const { manager, report } = managing(rig, new FakeMember(rig), auto);
   await rig.pass(6_000);
   rig.expectLine('warn: cannot renew…the store is not open on this member yet');
-  manager.store = { isRecoverable: () => true, longestSessionMs: async () => 50_000 };
+  const store = { isRecoverable: () => true, longestSessionMs: async () => 50_000 };
+  manager.attach(store);
   await manager.ready();
   expect([rig.record!.lease!.sessionTtlMs, manager.obstacle(50_000)]).toEqual([50_000, undefined]);
   expect(await manager.status()).toHaveProperty('backupAgeMs', 0);
-  manager.store.isRecoverable = () => false;
+  store.isRecoverable = () => false;
   expect(await report()).toHaveProperty('recovers', false);
 });
 

@@ -1,7 +1,7 @@
 /**
  * Manages one member of a self-managing cluster: reports to the coordinator, becomes the
- * coordinator and keeps the backup while the member leads the system group, and waits until the
- * member is ready or has left.
+ * coordinator and keeps the backup while the member leads the system group, and takes the
+ * member out of the cluster when it closes.
  */
 import { whenFired } from '../../base/cancel-signal.ts';
 import { QuorateError } from '../../base/errors.ts';
@@ -25,21 +25,25 @@ import {
   type Verdict,
 } from '../messages.ts';
 import type { ClusterSettings } from '../options.ts';
-import { Pacer } from '../pacer.ts';
+import { busyMs, calmMs, Pacer } from '../pacer.ts';
 import type { ClusterRecord, RecordRepository } from '../record/record.ts';
 import { answerRelay } from '../record/record-relay.ts';
 import type { ReplicaDirectory } from '../replica/directory.ts';
-import { messageOf, Notices, notLeftWarning } from '../replica/notices.ts';
+import type { Lifecycle } from '../replica/lifecycle.ts';
+import { messageOf, notLeftWarning } from '../replica/notices.ts';
+import { isLeaving, type PhaseEvent, type Stage } from '../replica/phase.ts';
 import { Coordinator } from '../roles/coordinator.ts';
 import { lookForProbe } from '../startup/bucket-check.ts';
 import { depart } from './departure.ts';
 import { MemberBucket, type MemberOrigin } from './member-bucket.ts';
 import { MemberControl } from './member-control.ts';
 import { registerMetrics } from './metrics.ts';
+import { Readiness } from './readiness.ts';
 
 export interface ManagerInit extends MemberOrigin {
   readonly ports: Ports;
   readonly member: Member;
+  readonly life: Lifecycle;
   readonly settings: ClusterSettings;
   readonly directory: ReplicaDirectory;
   /** Undefined without a bucket. */
@@ -65,15 +69,6 @@ export interface ManagedStore {
   longestSessionMs(): Promise<number>;
 }
 
-/** A `retiring` member gives its vote away, but still serves its application. */
-type Phase =
-  | { readonly name: 'serving' | 'retiring' }
-  /** From `urgentAtMs` on, it can no longer wait for a successor. */
-  | { readonly name: 'leaving'; readonly urgentAtMs: number };
-
-/** The polling interval while roles are changing; `calmMs` applies otherwise. */
-const busyMs = 20;
-const calmMs = 250;
 const forwardMsMax = 1_000;
 /** A timer that is this late shows that the process was blocked or paused. */
 const blockedMsMin = 250;
@@ -82,18 +77,19 @@ export class Manager implements MemberManager {
   readonly member: MemberControl;
   /** Undefined without a bucket. */
   readonly bucket: MemberBucket | undefined;
-  /** Set once the member runs a store. */
-  store: ManagedStore | undefined;
+  readonly readiness: Readiness;
   readonly #init: ManagerInit;
   readonly #pacer: Pacer;
   readonly #firstGroups: readonly GroupId[];
   #backupProblem: string | undefined;
   #coordinator: Coordinator | undefined;
-  #phase: Phase = { name: 'serving' };
+  #store: ManagedStore | undefined;
+  /** When a leaving member can no longer wait for a successor. */
+  #urgentAtMs = Number.POSITIVE_INFINITY;
   #trustsSilenceAtMs = 0;
 
   constructor(init: ManagerInit) {
-    const { ports, records } = init;
+    const { ports, records, life, settings } = init;
     const member = new MemberControl(init.member);
     this.#init = init;
     this.member = member;
@@ -108,12 +104,32 @@ export class Manager implements MemberManager {
         isLeaving: () => this.isLeaving,
         wake: () => this.#pacer.wake(),
         longestSessionMs: async () => {
-          if (this.store !== undefined || init.mustStay) return this.store?.longestSessionMs() ?? 0;
+          if (this.#store !== undefined || init.mustStay)
+            return this.#store?.longestSessionMs() ?? 0;
           throw new Error('the store is not open on this member yet');
         },
         requestGrant: async (sessionTtlMs) =>
           (await this.#consult({ type: 'lease', sessionTtlMs })).grant,
       });
+    this.readiness = new Readiness({
+      clock: ports.clock,
+      member,
+      life,
+      bucket: this.bucket,
+      failAfterMs: settings.failAfterMs,
+      finish: (stage, event) => this.finish(stage, event),
+      consult: (request) => this.#consult(request),
+      confirmClaim: async () => this.bucket?.confirm(this.#coordinator?.view),
+      requestId: () => this.#requestId(),
+    });
+    life.send(init.claimed === undefined ? 'member-opened' : 'claimant-opened');
+    const unfollow = life.onChange(({ isRetiring }, before) => {
+      if (isRetiring !== before.isRetiring) this.#announce();
+    });
+    whenFired([member.stopped], () => {
+      unfollow();
+      life.send('member-stopped');
+    });
     init.member.manager = this;
     let removed = member.system.removed.length;
     init.member.onMembership(() => {
@@ -128,7 +144,7 @@ export class Manager implements MemberManager {
   }
 
   get isLeaving(): boolean {
-    return this.#phase.name === 'leaving';
+    return !this.member.stopped.aborted && isLeaving(this.#init.life.phase);
   }
 
   get isNeeded(): boolean {
@@ -183,51 +199,25 @@ export class Manager implements MemberManager {
     return (await this.#consult({ type: 'status' })).status;
   }
 
-  /** Resolves once this member has caught up, whatever the state of the others. */
-  caughtUp(): Promise<void> {
-    return this.#until({}, async () => this.#lag());
-  }
-
-  /** Resolves once a leader has confirmed that this member belongs to the current cluster. */
-  contacted(options: RequestOptions = {}): Promise<void> {
-    const { member } = this;
-    return this.#until(options, async () => {
-      await this.#consult({ type: 'status' });
-      if (!member.system.members.some(({ id }) => id === member.id)) return 'it has not caught up';
-      await this.bucket?.confirm(this.#coordinator?.view);
-      return undefined;
-    });
-  }
-
-  /** The one place that decides readiness. The coordinator's part is `unreadiness` in role-plan.ts. */
   ready(options: RequestOptions = {}): Promise<void> {
-    const { member, bucket } = this;
-    const id = this.#requestId();
-    let isClusterReady = false;
-    return this.#until(options, async () => {
-      // After the claim is confirmed, a crash strands the store, so nothing is asked twice.
-      if (!isClusterReady) {
-        const lag = this.#lag();
-        if (lag !== undefined) return lag;
-        if (bucket !== undefined && bucket.keeper.storeId === undefined)
-          return 'the cluster is not recorded in the bucket yet';
-        const { pending, status } = await this.#consult({ type: 'ask', id });
-        const own = member.system.members.find((each) => each.id === member.id);
-        if (status === undefined && own?.awaitsPromotion !== true && !member.votesInEveryGroup)
-          return 'it does not vote yet';
-        const obstacle = (await bucket?.backUpEarly()) ?? pending;
-        if (obstacle !== undefined) return obstacle;
-        await bucket?.confirm(this.#coordinator?.view);
-        isClusterReady = true;
-      }
-      return (await bucket?.firstBackup.complete()) ?? this.obstacle();
-    });
+    return this.readiness.ready(options);
   }
 
-  /** Starts or stops giving the vote away, ahead of {@link leave}. */
-  retire(isRetiring: boolean): void {
-    if (!this.isLeaving) this.#phase = { name: isRetiring ? 'retiring' : 'serving' };
-    // The request makes the coordinator poll the members at once.
+  /** Call it once the member runs a store. */
+  attach(store: ManagedStore): void {
+    this.#store = store;
+  }
+
+  /** Ends a stage, unless the member has stopped or moved on during its work. Returns whether it did. */
+  finish(stage: Stage, event: PhaseEvent): boolean {
+    const { life } = this.#init;
+    if (this.member.stopped.aborted || life.phase.stage !== stage) return false;
+    life.send(event);
+    return true;
+  }
+
+  /** Makes the coordinator poll the members at once. */
+  #announce(): void {
     this.#consult({ type: 'ask', id: this.#requestId() }).catch((err: unknown) =>
       this.member.logger.debug(
         { err },
@@ -237,16 +227,21 @@ export class Manager implements MemberManager {
   }
 
   async leave(): Promise<void> {
-    const { ports, settings } = this.#init;
+    const { ports, settings, life } = this.#init;
     const { member, bucket } = this;
     const { dataDir } = this.#init.member;
     const deadlineMs = member.nowMs() + settings.leaveTimeoutMs;
-    this.#phase = { name: 'leaving', urgentAtMs: deadlineMs - settings.leaveTimeoutMs / 2 };
-    if (bucket !== undefined && !(await bucket.settleClaim(deadlineMs, dataDir))) return;
+    this.#urgentAtMs = deadlineMs - settings.leaveTimeoutMs / 2;
+    life.send('leave');
+    if (life.phase.stage === 'withdrawing') {
+      if (!(await bucket!.settleClaim(deadlineMs, dataDir))) return;
+      this.finish('withdrawing', 'claim-won');
+    }
     const before = this.#init.claimed?.before;
     // The restored backup is unchanged, and groups that are not open could not be uploaded anyway.
     if (before?.state === 'sealed' && before.epoch > 0 && this.#isUntouched) {
       const lacksBackup = bucket!.firstBackup.barsEntry;
+      this.finish('leaving', 'left-alone');
       return prepareSeal({ ...this.#sealInit(deadlineMs), lacksBackup }, async () => before.sealed);
     }
     const id = this.#requestId();
@@ -270,6 +265,7 @@ export class Manager implements MemberManager {
     const { ports } = this.#init;
     const { member } = this;
     const bucket = this.bucket!;
+    this.finish('leaving', 'left-alone');
     member.freezeRoles();
     while (bucket.archiver === undefined || bucket.keeper.record === undefined) {
       if (member.stopped.aborted || member.nowMs() >= deadlineMs)
@@ -295,10 +291,6 @@ export class Manager implements MemberManager {
     const { members, groups } = this.member.system;
     if (this.member.hasOpenGroups || this.bucket!.keeper.record === undefined) return false;
     return members.length === 1 && this.#firstGroups.every((id) => groups.some((g) => g.id === id));
-  }
-
-  #lag(): string | undefined {
-    return this.member.own.isCaughtUp ? undefined : `it has not caught up${this.member.obstacle}`;
   }
 
   async #run(): Promise<void> {
@@ -359,7 +351,7 @@ export class Manager implements MemberManager {
   #report(confirm: number | undefined): Report {
     const { settings, mustStay, probationEndsMs } = this.#init;
     const { member } = this;
-    const phase = this.#phase;
+    const { phase } = this.#init.life;
     const nowMs = member.nowMs();
     return {
       zone: settings.zone,
@@ -369,10 +361,10 @@ export class Manager implements MemberManager {
       isCaughtUp: member.own.isCaughtUp,
       isFaulty: member.own.isFaulty,
       mustStay,
-      leaving: phase.name !== 'leaving' ? 'no' : nowMs >= phase.urgentAtMs ? 'urgent' : 'yes',
-      isRetiring: phase.name === 'retiring',
+      leaving: !isLeaving(phase) ? 'no' : nowMs >= this.#urgentAtMs ? 'urgent' : 'yes',
+      isRetiring: phase.isRetiring,
       isNew: nowMs < probationEndsMs,
-      recovers: settings.recovers && this.store?.isRecoverable() !== false,
+      recovers: settings.recovers && this.#store?.isRecoverable() !== false,
       keyIds: this.bucket && (this.bucket.keyIds ?? null),
       ...(this.#init.records?.access.isHealthy === false && { isBucketFailing: true }),
     };
@@ -433,30 +425,6 @@ export class Manager implements MemberManager {
     const [name, fallback] = request.names;
     const admittedAs = endpoints.some((each) => each.name === name) ? fallback : name;
     return { clusterId, endpoints, admittedAs };
-  }
-
-  /** Polls until `obstacle` returns no reason to wait. An error from it also means waiting. */
-  async #until(
-    { signal, timeoutMs = Number.POSITIVE_INFINITY }: RequestOptions,
-    obstacle: () => Promise<string | undefined>,
-  ): Promise<void> {
-    const { ports, settings } = this.#init;
-    const { member } = this;
-    const { stopped } = member;
-    const notices = new Notices(ports.clock, member.logger, 2 * settings.failAfterMs);
-    const sinceMs = member.nowMs();
-    for (;;) {
-      const reason = await obstacle().catch(messageOf);
-      if (stopped.aborted) throw stopped.reason;
-      if (reason === undefined) return;
-      const text = `this replica is not ready: ${reason}`;
-      if (signal?.aborted) throw new QuorateError('aborted', text, { cause: signal.reason });
-      const waitedMs = member.nowMs() - sinceMs;
-      if (waitedMs >= timeoutMs) throw new QuorateError('timeout', text);
-      if (!this.isLeaving) notices.waiting(text);
-      const waitMs = Math.min(calmMs, busyMs + waitedMs / 20, timeoutMs - waitedMs);
-      await sleep(ports.clock, waitMs, [stopped, signal]);
-    }
   }
 
   #requestId(): string {

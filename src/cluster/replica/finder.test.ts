@@ -12,11 +12,11 @@ import { Finder, type FinderInit } from './finder.ts';
 const verdict = { clusterId: 7, endpoints: [endpointOf(3)] };
 const options = { dataDir: '', cluster: {}, join: ['m2:1', ' '] };
 
-function finding(rig: Rig, more: Partial<FinderInit> = {}) {
+function finding(rig: Rig, more: Partial<FinderInit> = {}, isProven = true) {
   const remote = new Remote(rig);
   remote.respond = () => verdict;
   const init = finderInit(rig, { options, ...more });
-  return { remote, finder: new Finder(init), onConnection: init.onConnection };
+  return { remote, finder: new Finder(init, () => isProven), onConnection: init.onConnection };
 }
 
 test('searches once, and then uses the members that the coordinator names', async (rig) => {
@@ -43,7 +43,7 @@ test('searches once, and then uses the members that the coordinator names', asyn
   expect(remote.findLive).toHaveBeenCalledOnce();
   expect(onConnection).not.toHaveBeenCalled();
   await finder.apply(8);
-  expect(onConnection).toHaveBeenCalledExactlyOnceWith(undefined, false);
+  expect(onConnection).toHaveBeenCalledExactlyOnceWith(undefined);
   expect([remote.last.target, remote.open.size, await finder.reachesMember()]).toEqual([
     '8@m2:1',
     1,
@@ -68,8 +68,7 @@ cases<[Partial<FinderInit>, boolean, string]>(
     'a replica without a bucket': [{ records: undefined }, true, 'if-needed'],
   },
   async (rig, init, isProven, joins) => {
-    const { finder, remote } = finding(rig, init);
-    finder.isProven = isProven;
+    const { finder, remote } = finding(rig, init, isProven);
     await finder.apply(7);
     expect(remote.last.request).toMatchObject({ joins });
   },

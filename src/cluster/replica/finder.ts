@@ -32,9 +32,7 @@ export interface FinderInit {
    * Set if the replica can work as a client. Called with each response of the coordinator, and when
    * the connection is dropped.
    */
-  readonly onConnection:
-    | ((connection: ClusterConnection | undefined, isReady: boolean) => void)
-    | undefined;
+  readonly onConnection: ((connection: ClusterConnection | undefined) => void) | undefined;
 }
 
 const findMsMax = 250;
@@ -53,11 +51,10 @@ export class Finder {
   connection: ClusterConnection | undefined;
   /** Whether the coordinator answered the latest request. */
   isConnected = false;
-  /** Whether the replica has proven its configuration. Until then, it doesn't offer to join. */
-  isProven = true;
   /** The members that the coordinator named last. */
   reported: readonly Endpoint[] = [];
   readonly #init: FinderInit;
+  readonly #isProven: () => boolean;
   #resolved: readonly Endpoint[] = [];
   #applicationId: string;
   #restsUntilMs = 0;
@@ -65,8 +62,10 @@ export class Finder {
   /** Settles when `holdReservation` has ended for the previous attempt to join. Never rejects. */
   #holding: Promise<void> = Promise.resolve();
 
-  constructor(init: FinderInit) {
+  /** @param isProven whether the replica has proven its configuration, and so may offer to join */
+  constructor(init: FinderInit, isProven = () => true) {
     this.#init = init;
+    this.#isProven = isProven;
     this.#applicationId = this.#randomId();
   }
 
@@ -156,7 +155,7 @@ export class Finder {
 
   /** Closes the client connection to a cluster that has ended, and tells the application. */
   async dropConnection(): Promise<void> {
-    if (this.connection !== undefined) this.#init.onConnection?.(undefined, false);
+    if (this.connection !== undefined) this.#init.onConnection?.(undefined);
     await this.releaseConnection();
   }
 
@@ -193,7 +192,7 @@ export class Finder {
       zone: settings.zone,
       host: settings.host,
       names: this.names,
-      joins: !this.isProven
+      joins: !this.#isProven()
         ? 'never'
         : onConnection === undefined
           ? 'always'

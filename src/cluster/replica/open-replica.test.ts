@@ -5,6 +5,7 @@ import { cases, down, type Rig, test } from '../../../test/cluster/unit/rig.ts';
 import type { ClusterOptions } from '../options.ts';
 import { ReplicaDirectory } from './directory.ts';
 import { KnownHistory } from './history.ts';
+import { Lifecycle } from './lifecycle.ts';
 import {
   type ClusterPorts,
   openClusterBucket,
@@ -49,7 +50,13 @@ cases<[object, string]>(
     const opening = openReplica(
       ports,
       { dataDir: '', cluster: { bucket: 'B' }, ...options },
-      { tuning, stop: rig.stop, onConnection: undefined, history: new KnownHistory() },
+      {
+        tuning,
+        stop: rig.stop,
+        onConnection: undefined,
+        history: new KnownHistory(),
+        life: new Lifecycle(),
+      },
     );
     expect(
       await opening.then(

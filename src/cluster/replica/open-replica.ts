@@ -16,6 +16,7 @@ import { isAuthenticated } from './addresses.ts';
 import type { Access } from './cluster-connection.ts';
 import { ReplicaDirectory, type SetAside } from './directory.ts';
 import { KnownHistory } from './history.ts';
+import { Lifecycle } from './lifecycle.ts';
 import { ClusterReplica, type ReplicaInit } from './replica.ts';
 
 /** The platform interfaces of a member, plus those that only a self-managing replica needs. */
@@ -30,7 +31,7 @@ export interface ClusterPorts extends Ports {
 export async function openReplica(
   ports: ClusterPorts,
   options: ClusterMemberOptions,
-  parts: Pick<ReplicaInit, 'tuning' | 'stop' | 'onConnection' | 'history'>,
+  parts: Pick<ReplicaInit, 'tuning' | 'stop' | 'onConnection' | 'history' | 'life'>,
 ): Promise<ClusterReplica> {
   const settings = clusterSettings(options, ports.hostName ?? 'replica');
   const problem = guessableSecret(options.secret) ?? linkSecurityProblems(options)[0];
@@ -118,6 +119,7 @@ export async function openManagedMember(
       stop,
       onConnection: undefined,
       history: new KnownHistory(),
+      life: new Lifecycle(),
     });
     const member = await contactedMember(replica, stop);
     const opened = replica;
@@ -137,7 +139,7 @@ async function contactedMember(replica: ClusterReplica, stop: CancelController):
   for (;;) {
     const { member, manager } = await replica.nextMember();
     try {
-      await manager.contacted({ signal: stop });
+      await manager.readiness.contacted({ signal: stop });
       return member;
     } catch (error) {
       await member.close();

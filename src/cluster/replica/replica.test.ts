@@ -19,6 +19,7 @@ import type { ClusterRecord } from '../record/record.ts';
 import { foundEmptyCluster } from '../startup/claim.ts';
 import { type Marker, ReplicaDirectory, requestBootstrap } from './directory.ts';
 import { KnownHistory } from './history.ts';
+import { Lifecycle } from './lifecycle.ts';
 import { ClusterReplica, type ReplicaInit } from './replica.ts';
 
 const tuning = { log: { segmentBytes: 2 ** 16, firstSegmentBytes: 2 ** 16, reserveBytes: 0 } };
@@ -57,14 +58,15 @@ async function starting(
   if (record) rig.store({ ...record, ...(isOwn && { clusterId: identity!.clusterId }) });
   rig.onRequest = fault;
   const history = new KnownHistory(hasServed ? recordOf() : undefined);
-  const all = { ...finderInit(rig), options, tuning, directory, history, ...init };
+  const life = new Lifecycle();
+  const all = { ...finderInit(rig), life, options, tuning, directory, history, ...init };
   const replica = new ClusterReplica(all);
   /** Lets the replica look for its cluster for this long. */
   const search = (durationMs: number) => {
     rig.clock.after(durationMs, () => rig.stop.fire('stopped'));
     return fails(replica.nextMember(), 'stopped');
   };
-  return { replica, remote, directory, history, search, onConnection: all.onConnection };
+  return { replica, life, remote, directory, history, search, onConnection: all.onConnection };
 }
 
 const lease = { durationMs: 9_000, sessionTtlMs: 1, renewals: 1 };
@@ -194,15 +196,14 @@ cases<[Start, Partial<Verdict>, isReady: boolean, requests: number]>(
     'without a record': [{ init: { settings: byDns.settings } }, {}, true, 2],
   },
   async (rig, start, response, isReady, requests) => {
-    const { search, onConnection, replica, history, remote } = await starting(rig, {
+    const { search, onConnection, replica, life, history, remote } = await starting(rig, {
       ...start,
       respond: () => ({ ...verdict, ...response }),
     });
     await search(595);
-    expect(vi.mocked(onConnection!).mock.calls.map((call) => call[1])).toEqual(
-      Array(requests).fill(isReady),
-    );
-    replica.serve();
+    expect(onConnection).toHaveBeenCalledTimes(requests);
+    expect(life.phase.isOpen).toBe(isReady);
+    life.send('client-ready');
     expect(history.current).toMatchObject({ clusterId: 7, storeId: start.record && 's' });
     await replica.close();
     await rig.pass();
@@ -211,12 +212,12 @@ cases<[Start, Partial<Verdict>, isReady: boolean, requests: number]>(
 );
 
 test('a client that becomes ready during a recovery can go on after it', async (rig) => {
-  const start = { record: { members }, respond: () => verdict };
-  const { search, replica, history } = await starting(rig, start);
+  const start = { record: { members }, respond: () => ({ ...verdict, pending: 'soon' }) };
+  const { search, life, history } = await starting(rig, start);
   await search(100);
   rig.store({ clusterId: 8, epoch: 3, restores: 1, recoveries: 1 });
   const recovered = await rig.records.read();
-  replica.serve();
+  life.send('client-ready');
   expect(history.current).toMatchObject({ clusterId: 7 });
   expect(history.advance(recovered!)).toBe(true);
 });
@@ -234,7 +235,7 @@ test('a client that cannot join rests, and ends after a restore', async (rig) =>
   vi.spyOn(directory, 'discard').mockImplementation(rejecting('disk-full'));
   rig.clock.after(1_000, () => rig.store({ clusterId: 8, restores: 1 }));
   await fails(replica.nextMember(), 'cluster-restored');
-  expect(onConnection).toHaveBeenNthCalledWith(1, expect.anything(), false);
+  expect(onConnection).toHaveBeenNthCalledWith(1, expect.anything());
   rig.expectLog('error: this replica could not become a member, and stays a client err=no');
 });
 

@@ -42,11 +42,13 @@ import { configuredEndpoints } from './addresses.ts';
 import type { LocalState, Marker } from './directory.ts';
 import { Finder } from './finder.ts';
 import { type History, restoredError } from './history.ts';
+import type { Lifecycle } from './lifecycle.ts';
 import { downAdvice, messageOf, Notices, notLeftWarning, shellWord } from './notices.ts';
 import { openOwnMember } from './open-own-member.ts';
 
 export interface ReplicaInit extends FollowerInit {
   readonly tuning: Tuning;
+  readonly life: Lifecycle;
 }
 
 /** A running member and its manager. */
@@ -66,7 +68,6 @@ export class ClusterReplica {
   readonly #admission: Admission;
   readonly #startedMs: number;
   readonly #closed = new CancelController();
-  #isReady = false;
   #hasBootstrapRequest = false;
   /** The cluster in use, with its record if known. The latest record may name its successor already. */
   #used: History = { clusterId: 0 };
@@ -79,12 +80,13 @@ export class ClusterReplica {
 
   constructor(init: ReplicaInit) {
     this.#init = init;
-    this.#finder = new Finder(init);
+    this.#finder = new Finder(init, () => this.#admission.isProven);
     this.#notices = new Notices(init.ports.clock, init.logger, 2_000);
     this.#admission = new Admission(init, this.#finder);
     this.#follower = new RecordFollower(init, this.#finder);
     this.#sealed = new SealedWatch(init);
     this.#startedMs = init.ports.clock.monotonicMs();
+    init.life.onOpen(() => this.#serve());
     const { ports, logger, access, records, directory, settings } = init;
     if (records === undefined || directory === undefined) return;
     directory.onSetAside = (path) =>
@@ -106,8 +108,8 @@ export class ClusterReplica {
    * Marks that the application is using the store. From now on, a restore by an operator ends this
    * replica, because it would rewind the state.
    */
-  serve(): void {
-    this.#finder.isProven = true;
+  #serve(): void {
+    this.#admission.waive();
     this.#use(this.#used.clusterId);
     this.#init.history.advance(this.#used);
   }
@@ -117,7 +119,7 @@ export class ClusterReplica {
    * @throws QuorateError `cluster-restored`, `wrong-cluster`, or what keeps it from ever starting
    */
   async nextMember(): Promise<ManagedMember> {
-    const { ports, stop, logger } = this.#init;
+    const { ports, stop, logger, life } = this.#init;
     const finder = this.#finder;
     for (;;) {
       let waitMs = applyEveryMs;
@@ -125,7 +127,7 @@ export class ClusterReplica {
       try {
         const managed = await this.#attempt();
         if (managed !== undefined) return managed;
-        if (this.#isHurried || (finder.isConnected && !this.#isReady)) waitMs /= 10;
+        if (this.#isHurried || (finder.isConnected && !life.phase.isOpen)) waitMs /= 10;
       } catch (error) {
         if (stop.aborted) throw stop.reason;
         if (this.#isFatal(error)) throw error;
@@ -146,7 +148,7 @@ export class ClusterReplica {
   async checkResumed({ member }: ManagedMember): Promise<void> {
     const { records, directory } = this.#init;
     if (records === undefined) return;
-    if (member.members().length === 1) this.#admission.hasMoved = false;
+    if (member.members().length === 1) this.#admission.noteMove(false);
     else if (records.access.isHealthy)
       await this.#admission.checkMember(records.latest, member.name, this.#running!.peers);
     if (!this.#admission.hasMoved) await directory!.writeBucket(records.access.opened.location);
@@ -159,7 +161,8 @@ export class ClusterReplica {
 
   /** Call it after the member has closed. */
   async close(): Promise<void> {
-    const { directory, logger, options } = this.#init;
+    const { directory, logger, options, life } = this.#init;
+    life.send('close');
     this.#closed.fire(undefined);
     if (this.#mayHoldVote)
       logger.warn({}, notLeftWarning('it was still starting', options.dataDir));
@@ -240,8 +243,9 @@ export class ClusterReplica {
     });
     switch (action.type) {
       case 'resume':
-        this.#admission.hasMoved =
-          ((await this.#init.directory!.readBucket()) ?? location) !== location;
+        this.#admission.noteMove(
+          ((await this.#init.directory!.readBucket()) ?? location) !== location,
+        );
         await this.#admission.checkMember(record, action.identity.name);
         return this.#resume(action.identity, local.marker);
       case 'claim':
@@ -337,19 +341,20 @@ export class ClusterReplica {
     verdict: Verdict,
     record: ClusterRecord | undefined,
   ): Promise<ManagedMember | undefined> {
-    if (!this.#finder.isProven) return this.#wait('no member has checked the bucket yet');
+    if (!this.#admission.isProven) return this.#wait('no member has checked the bucket yet');
     if (!this.#follower.hasServed) this.#admission.checkNoBucket(verdict);
     const storeId = record?.storeId;
-    const { directory, settings, onConnection } = this.#init;
+    const { directory, settings, onConnection, life, stop } = this.#init;
     const { admittedAs: name, pending, clusterId } = verdict;
     this.#use(clusterId, record);
     await directory?.clearBootstrapRequest();
-    this.#isReady ||= settings.isClient
+    const isReady = settings.isClient
       ? verdict.lacksBackup !== true
       : name === undefined && pending === undefined;
-    onConnection?.(this.#finder.connection, this.#isReady);
+    onConnection?.(this.#finder.connection);
+    if (isReady && onConnection !== undefined && !stop.aborted) life.send('client-ready');
     if (name === undefined) {
-      if (!this.#isReady && !this.#follower.hasServed)
+      if (!isReady && !this.#follower.hasServed)
         return this.#wait(`this replica is not ready: ${pending}`);
       this.#notices.reset();
       return undefined;
@@ -428,11 +433,12 @@ export class ClusterReplica {
   }
 
   #manage(member: Member, origin: MemberOrigin): ManagedMember {
-    const { ports, settings, records, onConnection } = this.#init;
+    const { ports, settings, records, onConnection, life } = this.#init;
     const directory = this.#init.directory!;
     const manager = new Manager({
       ports,
       member,
+      life,
       settings,
       directory,
       records,

@@ -51,11 +51,11 @@ test('the keys are checked once, and not by a client', async (rig) => {
 });
 
 test('another member proves the bucket once, and again after a move', async (rig) => {
-  const { admission, finder, remote } = admitting(rig);
+  const { admission, remote } = admitting(rig);
   expect(admission.hasMoved).toBe(false);
-  admission.hasMoved = true;
+  admission.noteMove(true);
   await admission.checkMember(recordOf(), 'm1');
-  expect([finder.isProven, admission.hasMoved, admission.takeOverdue()]).toEqual([
+  expect([admission.isProven, admission.hasMoved, admission.takeOverdue()]).toEqual([
     false,
     true,
     false,
@@ -63,8 +63,8 @@ test('another member proves the bucket once, and again after a move', async (rig
   remote.respond = () => ({ isSeen: true });
   await admission.check(recordOf());
   await admission.check(recordOf());
-  expect([finder.isProven, admission.hasMoved]).toEqual([true, false]);
-  admission.hasMoved = true;
+  expect([admission.isProven, admission.hasMoved]).toEqual([true, false]);
+  admission.noteMove(true);
   await admission.checkMember(recordOf(), 'm1', [endpointOf(3)]);
   expect(remote.sent.map(({ target }) => target)).toEqual(['7@m2:1', '7@m1:1,m2:1', '7@m3:1']);
   expect(remote.findLive.mock.calls.flat()).toEqual([250, 250, 2_500]);
@@ -87,8 +87,8 @@ test('a replica without a bucket cannot join a store that has one', async (rig) 
     ...plain,
     status: { roles: [], clients: 0, failuresTolerated: 0, backupAgeMs: 0 },
   };
-  const { admission, finder } = admitting(rig, { records: undefined });
-  expect(finder.isProven).toBe(true);
+  const { admission } = admitting(rig, { records: undefined });
+  expect(admission.isProven).toBe(true);
   admission.checkNoBucket(plain);
   await fails(() => admission.checkNoBucket(backedUp), 'invalid-config');
   await fails(admission.checkRollback(7), 'invalid-config');

@@ -14,17 +14,35 @@ import { checkTls, wasDropped } from './tls-check.ts';
 export class Admission {
   /** The key that the backup was written with: empty for none, and undefined if that is unknown. */
   backupKey: string | undefined;
-  /** The member has resumed with another bucket location, which no other member has confirmed. */
-  hasMoved = false;
   readonly #init: FinderInit;
   readonly #finder: Finder;
+  #isProven: boolean;
+  #hasMoved = false;
   #areKeysChecked = false;
   #isOverdue = false;
 
   constructor(init: FinderInit, finder: Finder) {
     this.#init = init;
     this.#finder = finder;
-    finder.isProven = init.records === undefined;
+    this.#isProven = init.records === undefined;
+  }
+
+  get isProven(): boolean {
+    return this.#isProven;
+  }
+
+  /** The member has resumed with another bucket location, which no other member has confirmed. */
+  get hasMoved(): boolean {
+    return this.#hasMoved;
+  }
+
+  noteMove(hasMoved: boolean): void {
+    this.#hasMoved = hasMoved;
+  }
+
+  /** A replica that has served needs no proof, even if nobody was there to check it. */
+  waive(): void {
+    this.#isProven = true;
   }
 
   /** @throws QuorateError `wrong-secret`, or the bucket's error */
@@ -97,7 +115,7 @@ export class Admission {
   ): Promise<void> {
     const { ports, logger, access, records, settings, stop } = this.#init;
     const finder = this.#finder;
-    if (finder.isProven && !this.hasMoved) return;
+    if (this.#isProven && !this.#hasMoved) return;
     await finder.resolve();
     const endpoints =
       peers.length > 0 ? peers : finder.endpoints.filter(({ name }) => name !== own);
@@ -112,7 +130,7 @@ export class Admission {
       stop,
     };
     const [isSame] = await Promise.all([checkSameBucket(check), this.checkKeys(record)]);
-    finder.isProven ||= isSame;
-    if (isSame) this.hasMoved = false;
+    this.#isProven ||= isSame;
+    if (isSame) this.#hasMoved = false;
   }
 }

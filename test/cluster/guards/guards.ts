@@ -110,7 +110,7 @@ const lease = argument('cluster/lease/lease.ts', [
   ],
   [
     'ends the sessions that it restored',
-    codeIn('store/clustered')('await endRestoredSessions(kv);', ';'),
+    codeIn('cluster/replica/store-replica')('await store.endRestoredSessions();', ';'),
     safety('leaves no restored session alive'),
   ],
   [
