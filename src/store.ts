@@ -69,6 +69,19 @@ export type { ConnectMembersOptions, ConnectStoreOptions } from './store/connect
 export type { Counter } from './store/counters/counter.ts';
 export type { LimitAnswer, LimitOptions, QuotaOptions } from './store/counters/limit.ts';
 export type { StoreHealth } from './store/health.ts';
+export {
+  type ItemRun,
+  type Jsonified,
+  PermanentError,
+  type StepRun,
+} from './store/items/item-run.ts';
+export type {
+  ItemOptions,
+  PushOptions,
+  QueueOptions,
+  RetryOptions,
+  SendOptions,
+} from './store/items/options.ts';
 export type { Key } from './store/key-layout.ts';
 export type { CompareAndSet } from './store/keys/compare-and-set.ts';
 export {
@@ -101,21 +114,16 @@ export type {
 } from './store/open-options.ts';
 export type { ErrorDetails } from './store/queues/error-details.ts';
 export type { FailedItem, ItemInfo, QueueInfo, StepInfo } from './store/queues/item-info.ts';
-export {
-  type ItemRun,
-  type Jsonified,
-  PermanentError,
-  type StepRun,
-} from './store/queues/item-run.ts';
-export type {
-  ItemOptions,
-  PushOptions,
-  QueueOptions,
-  RetryOptions,
-  SendOptions,
-} from './store/queues/options.ts';
 export type { ListOptions, Queue } from './store/queues/queue.ts';
 export type { HookRun, QueueWorkOptions } from './store/queues/work-options.ts';
+export type {
+  AnyEvents,
+  RaceLosses,
+  RaceOutcome,
+  Workflow,
+  WorkflowOptions,
+  WorkflowRun,
+} from './store/queues/workflow.ts';
 export type { Retention } from './store/retention.ts';
 export type { CallOptions, Fence, WriteOptions } from './store/runtime/options.ts';
 export type { Job, RunRecord } from './store/schedules/jobs.ts';
@@ -132,14 +140,6 @@ export type {
 } from './store/topics/topic.ts';
 export type { MapOptions } from './store/workflows/map.ts';
 export type { StepOptions } from './store/workflows/step-policy.ts';
-export type {
-  AnyEvents,
-  RaceLosses,
-  RaceOutcome,
-  Workflow,
-  WorkflowOptions,
-  WorkflowRun,
-} from './store/workflows/workflow.ts';
 
 // These assignments must stay in this module: with `sideEffects: false`, bundlers drop a module
 // that is imported only for its effects.

@@ -22,6 +22,7 @@ import {
 } from './counters/limit.ts';
 import { Flushes } from './flush.ts';
 import { healthOf, type StoreHealth } from './health.ts';
+import type { QueueOptions } from './items/options.ts';
 import { keyBytes, namedKey } from './key-layout.ts';
 import { type Format, type FormatLike, type Json, json, text } from './keys/formats.ts';
 import { Keyspace } from './keys/keyspace.ts';
@@ -31,8 +32,8 @@ import { type Held, type SemaphoreOptions, withLock } from './locks/lock.ts';
 import { type OnceOptions, once, type Run } from './locks/once.ts';
 import { storeRegistry } from './metrics.ts';
 import { allQueues, type QueueInfo } from './queues/item-info.ts';
-import type { QueueOptions } from './queues/options.ts';
 import { Queue } from './queues/queue.ts';
+import { type AnyEvents, Workflow, type WorkflowOptions } from './queues/workflow.ts';
 import { Core } from './runtime/core.ts';
 import { type CallOptions, callOptionNames } from './runtime/options.ts';
 import { replacePredecessor } from './runtime/predecessor.ts';
@@ -47,7 +48,6 @@ import {
 import type { ScheduledRun, ScheduleOptions } from './schedules/options.ts';
 import { Schedule } from './schedules/schedule.ts';
 import { Topic, type TopicOptions } from './topics/topic.ts';
-import { type AnyEvents, Workflow, type WorkflowOptions } from './workflows/workflow.ts';
 
 /** Options common to all backends. */
 export interface StoreOptions {

@@ -1,8 +1,8 @@
 /** Aborts a worker's running handlers when their items are cancelled from any process. */
 import type { CancelSignal } from '../../base/cancel-signal.ts';
 import { claimStatus, whenFinished } from '../../primitives/queue/inspect.ts';
+import type { QueueContext } from '../items/queue-context.ts';
 import type { ItemAttempt } from './item-attempt.ts';
-import type { QueueContext } from './queue-context.ts';
 
 export class CancelWatch {
   readonly #context: QueueContext;

@@ -5,8 +5,8 @@
 import type { ClaimRef } from '../../primitives/queue/lifecycle.ts';
 import { extendClaim } from '../../primitives/queue/work.ts';
 import { wireDuration } from '../check-number.ts';
+import type { QueueContext } from '../items/queue-context.ts';
 import type { Reply } from '../runtime/calls.ts';
-import type { QueueContext } from './queue-context.ts';
 
 export class ClaimExtension {
   readonly #context: QueueContext;

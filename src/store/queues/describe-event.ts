@@ -2,10 +2,10 @@
 import { QuorateError } from '../../base/errors.ts';
 import type { ItemEvent } from '../../primitives/queue/events.ts';
 import { stepResultSizeMax } from '../../primitives/queue/journal.ts';
+import { idText, nameOf, strictly } from '../items/options.ts';
 import { escaped, wireName } from '../key-layout.ts';
 import { jsonText } from '../keys/formats.ts';
 import type { EventOptions } from '../keys/write-buffer.ts';
-import { idText, nameOf, strictly } from './options.ts';
 
 /** @throws QuorateError `invalid-name`, `unsupported-value`, `step-limit` */
 export function describeEvent(

@@ -3,6 +3,8 @@ import type { CancelSignal } from '../../base/cancel-signal.ts';
 import { toText } from '../../primitives/byte-string.ts';
 import { resultLengthMax } from '../../primitives/queue/item-texts.ts';
 import { checkNumber, durationMsMax, wireDuration } from '../check-number.ts';
+import type { ItemRun } from '../items/item-run.ts';
+import type { QueueContext } from '../items/queue-context.ts';
 import { jsonText } from '../keys/formats.ts';
 import { WriteBuffer } from '../keys/write-buffer.ts';
 import { LazySignal, withSignal } from '../runtime/lazy-signal.ts';
@@ -10,8 +12,6 @@ import { warnAbout } from '../workflows/misuse.ts';
 import { addCalls } from '../workflows/run-calls.ts';
 import type { StepHost } from '../workflows/step-host.ts';
 import { StepRunner } from '../workflows/step-runner.ts';
-import type { ItemRun } from './item-run.ts';
-import type { QueueContext } from './queue-context.ts';
 
 const slowToStopMs = 4_000;
 /** Stored in place of a result that is too large or not JSON. */

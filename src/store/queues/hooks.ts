@@ -8,13 +8,13 @@ import type { Described } from '../../primitives/queue/inspect.ts';
 import { type HookState, noticeQueueOf } from '../../primitives/queue/notices.ts';
 import { decodeRecord } from '../../primitives/records/record-codec.ts';
 import { name as isName } from '../../primitives/shape.ts';
+import type { ItemRun } from '../items/item-run.ts';
+import { functionOf, type OptionReader, warnUnsupported } from '../items/options.ts';
+import type { QueueContext } from '../items/queue-context.ts';
 import { bytes } from '../keys/formats.ts';
 import type { Limits } from '../runtime/deadline.ts';
 import { hasCode } from '../runtime/failures.ts';
 import { itemInfo } from './item-info.ts';
-import type { ItemRun } from './item-run.ts';
-import { functionOf, type OptionReader, warnUnsupported } from './options.ts';
-import type { QueueContext } from './queue-context.ts';
 import type { ItemHook, QueueWorkOptions } from './work-options.ts';
 import { Worker, type WorkerOptions } from './worker.ts';
 

@@ -17,6 +17,9 @@ import { resumeItem, suspendItem } from '../../primitives/queue/steps.ts';
 import type { Ending } from '../../primitives/queue/wind-down.ts';
 import { failItem, releaseItem, reportProgress } from '../../primitives/queue/work.ts';
 import { queuePrefix } from '../../primitives/record-keys.ts';
+import { describeFailure } from '../items/failure-text.ts';
+import { type ItemRun, isPermanent } from '../items/item-run.ts';
+import type { QueueContext } from '../items/queue-context.ts';
 import { nameOfWire } from '../key-layout.ts';
 import { decoded, jsonText } from '../keys/formats.ts';
 import type { EncodedWrites } from '../keys/write-buffer.ts';
@@ -27,7 +30,7 @@ import { type OpenSpan, startItemSpan } from '../tracing.ts';
 import { reportCancelled } from '../workflows/cancelled-run.ts';
 import type { KeptRuns } from '../workflows/kept-runs.ts';
 import { lostHint } from '../workflows/lost-promises.ts';
-import { warnAbout } from '../workflows/misuse.ts';
+import { warnAbout, warnAboutOwnPush } from '../workflows/misuse.ts';
 import { recordFailure } from '../workflows/recorded-failure.ts';
 import {
   complete,
@@ -41,11 +44,7 @@ import type { StepRunner } from '../workflows/step-runner.ts';
 import { ClaimExtension } from './claim-extension.ts';
 import { ClaimTimer } from './claim-timer.ts';
 import { encodeDetails } from './error-details.ts';
-import { describeFailure } from './failure-text.ts';
 import { Handling, isStuck, resultNotKept, resultOf } from './handling.ts';
-import { type ItemRun, isPermanent } from './item-run.ts';
-import { warnAboutOwnPush } from './own-push.ts';
-import type { QueueContext } from './queue-context.ts';
 
 export type ItemHandler<Value> = (value: Value, run: ItemRun) => unknown;
 

@@ -6,6 +6,7 @@ import { type JournalPart, readJournal } from '../../primitives/queue/journal-re
 import type { ItemState } from '../../primitives/queue/lifecycle.ts';
 import { isFinished } from '../../primitives/queue/queue-state.ts';
 import { keyOf, type Step } from '../../primitives/queue/step-record.ts';
+import type { QueueContext } from '../items/queue-context.ts';
 import { nameOfWire } from '../key-layout.ts';
 import { decoded, type Json } from '../keys/formats.ts';
 import type { Reply } from '../runtime/calls.ts';
@@ -14,7 +15,6 @@ import type { CallOptions } from '../runtime/options.ts';
 import { failureMessage } from '../workflows/recorded-failure.ts';
 import { decodeDetails, type ErrorDetails } from './error-details.ts';
 import { attemptsOf, parentsOf, refOf } from './item-links.ts';
-import type { QueueContext } from './queue-context.ts';
 
 /** A dead-lettered item. */
 export interface FailedItem<Value> extends ErrorDetails {

@@ -5,10 +5,10 @@ import { endOf, toBytes } from '../../primitives/byte-string.ts';
 import { dueMsOf } from '../../primitives/queue/key-layout.ts';
 import type { Claimed } from '../../primitives/queue/work.ts';
 import { queuePrefix } from '../../primitives/record-keys.ts';
+import type { QueueContext } from '../items/queue-context.ts';
 import { changesOf } from '../keys/changes.ts';
 import type { Reply } from '../runtime/calls.ts';
 import { recheckMs } from '../runtime/cluster-mode.ts';
-import type { QueueContext } from './queue-context.ts';
 
 /**
  * A scan starts this long before the oldest item of the last scan, to allow for slow clocks and

@@ -2,10 +2,10 @@
 import { trimNotices } from '../../primitives/queue/hooks.ts';
 import type { ItemState } from '../../primitives/queue/lifecycle.ts';
 import { type Purged, purgeItems } from '../../primitives/queue/manage.ts';
+import type { QueueContext } from '../items/queue-context.ts';
 import type { Reply } from '../runtime/calls.ts';
 import { withOutcome } from '../runtime/failures.ts';
 import { fenceOf, type WriteOptions } from '../runtime/options.ts';
-import type { QueueContext } from './queue-context.ts';
 
 /** Returns the number of deleted items. */
 export async function purgeQueue(

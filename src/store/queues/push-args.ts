@@ -1,10 +1,6 @@
 /** Turns the options of one item into its id and the arguments of its push. */
 import { getter } from '../../base/prototypes.ts';
 import { checkNumber, durationMsMax, wireDuration } from '../check-number.ts';
-import type { PreparedPush } from '../keys/write-buffer.ts';
-import { hasFeature } from '../runtime/active-features.ts';
-import type { Core } from '../runtime/core.ts';
-import { activeTrace } from '../tracing.ts';
 import {
   type ItemOptions,
   idText,
@@ -17,8 +13,12 @@ import {
   priorityOf,
   timeOf,
   warnUnsupported,
-} from './options.ts';
-import type { QueueContext } from './queue-context.ts';
+} from '../items/options.ts';
+import type { QueueContext } from '../items/queue-context.ts';
+import type { PreparedPush } from '../keys/write-buffer.ts';
+import { hasFeature } from '../runtime/active-features.ts';
+import type { Core } from '../runtime/core.ts';
+import { activeTrace } from '../tracing.ts';
 
 /** Do not copy `push` before it is sent: `runAt` and `attempts` make some of its fields getters. */
 export function describePush(

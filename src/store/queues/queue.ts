@@ -23,6 +23,23 @@ import {
 } from '../../primitives/queue/manage.ts';
 import { sendEvent } from '../../primitives/queue/steps.ts';
 import { checkNumber } from '../check-number.ts';
+import type { ItemRun, Jsonified } from '../items/item-run.ts';
+import {
+  durationOf,
+  type ItemOptions,
+  idText,
+  itemOptionNames,
+  lenientReader,
+  type OptionReader,
+  type PushOptions,
+  pushOptionNames,
+  type QueueOptions,
+  queueConfigOf,
+  type RetryOptions,
+  type SendOptions,
+  strictly,
+} from '../items/options.ts';
+import type { QueueContext } from '../items/queue-context.ts';
 import { escaped, wireName } from '../key-layout.ts';
 import {
   encodeForCall,
@@ -61,27 +78,10 @@ import {
   type QueueInfo,
   queueInfo,
 } from './item-info.ts';
-import type { ItemRun, Jsonified } from './item-run.ts';
-import {
-  durationOf,
-  type ItemOptions,
-  idText,
-  itemOptionNames,
-  lenientReader,
-  type OptionReader,
-  type PushOptions,
-  pushOptionNames,
-  type QueueOptions,
-  queueConfigOf,
-  type RetryOptions,
-  type SendOptions,
-  strictly,
-} from './options.ts';
 import { warnAboutRunningId } from './own-push.ts';
 import { PendingPush } from './pending-push.ts';
 import { purgeQueue } from './purge.ts';
 import { describePush } from './push-args.ts';
-import type { QueueContext } from './queue-context.ts';
 import { resultOf } from './result-watch.ts';
 import { StoredSettings } from './stored-settings.ts';
 import { type QueueWorkOptions, workOptionNames } from './work-options.ts';

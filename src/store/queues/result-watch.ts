@@ -4,6 +4,7 @@ import { QuorateError } from '../../base/errors.ts';
 import type { ByteString } from '../../primitives/byte-string.ts';
 import { ticketsPerCall } from '../../primitives/queue/awaiting.ts';
 import { itemOutcomes, type Outcome, whenFinished } from '../../primitives/queue/inspect.ts';
+import type { QueueContext } from '../items/queue-context.ts';
 import { wireName } from '../key-layout.ts';
 import type { Core } from '../runtime/core.ts';
 import { Deadline } from '../runtime/deadline.ts';
@@ -11,7 +12,6 @@ import { hasCode, isRejection } from '../runtime/failures.ts';
 import type { CallOptions } from '../runtime/options.ts';
 import { decodeDetails, reviveError } from './error-details.ts';
 import { resultNotKept } from './handling.ts';
-import type { QueueContext } from './queue-context.ts';
 import { TicketReturns, takeTickets } from './result-tickets.ts';
 
 interface Waiter {

@@ -3,12 +3,12 @@ import type { ByteString } from '../../primitives/byte-string.ts';
 import { configureQueue } from '../../primitives/queue/manage.ts';
 import { checkWorkflows } from '../../primitives/queue/workflow-steps.ts';
 import type { Rule } from '../../primitives/view.ts';
+import { warnNotNative } from '../items/options.ts';
+import { mayIgnore, type QueueContext } from '../items/queue-context.ts';
 import type { Reply } from '../runtime/calls.ts';
 import type { Limits } from '../runtime/deadline.ts';
 import { withOutcome } from '../runtime/failures.ts';
 import type { Sized } from '../runtime/pending-bytes.ts';
-import { warnNotNative } from './options.ts';
-import { mayIgnore, type QueueContext } from './queue-context.ts';
 
 /** A call that needs the settings. */
 export interface Dependent {

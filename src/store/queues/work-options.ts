@@ -1,7 +1,7 @@
 /** The options of a worker, and the types of the hooks among them. */
 import type { NamesOf } from '../../base/known-options.ts';
+import type { ItemRun } from '../items/item-run.ts';
 import type { ItemInfo } from './item-info.ts';
-import type { ItemRun } from './item-run.ts';
 
 /** What `onFailed` and `onCancelled` receive besides the item. `writes` commit when the hook returns. */
 export type HookRun = Pick<ItemRun, 'attempt' | 'signal' | 'writes'>;

@@ -13,6 +13,7 @@ import {
   whenRegularReady,
 } from '../../primitives/queue/work.ts';
 import { wireDuration } from '../check-number.ts';
+import type { QueueContext } from '../items/queue-context.ts';
 import { nameOfWire } from '../key-layout.ts';
 import type { Reply } from '../runtime/calls.ts';
 import type { Session } from '../runtime/session.ts';
@@ -20,7 +21,6 @@ import { KeptRuns } from '../workflows/kept-runs.ts';
 import { CancelWatch } from './cancel-watch.ts';
 import { type AttemptOwner, ItemAttempt, type ItemHandler } from './item-attempt.ts';
 import { KeyScan } from './key-scan.ts';
-import type { QueueContext } from './queue-context.ts';
 import type { WorkerSignals } from './worker-signals.ts';
 
 export interface WorkerOptions extends WorkerSignals {

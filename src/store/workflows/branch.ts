@@ -2,7 +2,6 @@
 import type { Step, StepRef } from '../../primitives/queue/journal.ts';
 import { escaped } from '../key-layout.ts';
 import type { LockScope } from '../runtime/lock-scopes.ts';
-import type { Contender } from './race-tracker.ts';
 
 export type CallState =
   /** It is starting, or its callback or a command is running. */
@@ -31,7 +30,8 @@ export interface Call {
   /** See `StepRef`. */
   beside?: number | undefined;
   promise?: Promise<unknown>;
-  readonly contender: Contender;
+  /** The `order` of its outcome, once that has had its turn. */
+  order?: number;
   /** The `order` of the latest failure that its branch had caught when it made this call. */
   readonly caught: number | undefined;
   readonly locks: readonly LockScope[];
@@ -161,7 +161,7 @@ export class Branch {
   uncaught(thrown: unknown): number[] {
     return this.failures.flatMap(({ call, error, reruns }) => {
       const isLeft = (call.caught ?? 0) < this.caught && error !== thrown;
-      return (call.contender.order ?? 0) > this.caught && !isLeft ? reruns : [];
+      return (call.order ?? 0) > this.caught && !isLeft ? reruns : [];
     });
   }
 }

@@ -4,7 +4,7 @@ import { checkOptions, wrongValue } from '../../base/known-options.ts';
 import { has } from '../../base/prototypes.ts';
 import { groupPath } from '../../primitives/queue/step-record.ts';
 import { checkNumber } from '../check-number.ts';
-import { numberOf } from '../queues/options.ts';
+import { numberOf } from '../items/options.ts';
 import { checkWork } from '../runtime/task-tracker.ts';
 import { Branch, type Call, type Outcome } from './branch.ts';
 import { runBranch } from './call-context.ts';
@@ -86,7 +86,7 @@ function runMap(
     }
     if (running > 0 || branches.length < items.length || call.state !== 'branching') return;
     state.maps.delete(call);
-    call.contender.order = call.branch.last?.order ?? 0;
+    call.order = call.branch.last?.order ?? 0;
     runner.settle(call, failure === undefined ? { value: results } : { error: failure.error });
   };
 

@@ -1,6 +1,8 @@
 /** Warnings about handlers that break the rules of durable steps. Each appears once per queue. */
 import { warnOnce } from '../../base/warnings.ts';
-import type { QueueContext } from '../queues/queue-context.ts';
+import type { ClaimRef } from '../../primitives/queue/lifecycle.ts';
+import type { QueueContext } from '../items/queue-context.ts';
+import type { EncodedWrites } from '../keys/write-buffer.ts';
 
 const useWorkflow = 'use store.workflow(), which retries each step and records its failure';
 
@@ -29,6 +31,18 @@ export function warnAbout(
 ): void {
   warnOnce(
     `a handler of ${workflow ? 'workflow' : 'queue'} "${name}" ${warnings[what]}`,
+    core.logger,
+  );
+}
+
+export function warnAboutOwnPush(
+  { core, name, queue }: QueueContext,
+  { id }: ClaimRef,
+  { changes: { pushes = [] } }: EncodedWrites,
+): void {
+  if (!pushes.some((push) => push.id === id && push.queue === queue && !push.ifExists)) return;
+  warnOnce(
+    `a handler of queue "${name}" pushed an item with its own id, which does nothing: pass ifExists: 'replace' to run it after the current one`,
     core.logger,
   );
 }

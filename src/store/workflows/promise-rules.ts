@@ -1,227 +1,50 @@
 /**
- * The released rules for calls that the handler passes to `Promise.race` and `Promise.all`. Those do not
- * say which calls they no longer need, so these rules infer it, among the calls of one branch. They exist
- * for compatibility: `run.race()` and `run.map()` decide nothing by them, and no rule is to be added.
+ * All that the engine knows about how a handler uses native promises. `native-promises/` infers it.
+ * `run.race()` and `run.map()` state what they need, and work without any of it.
  */
-import { QuorateError } from '../../base/errors.ts';
-import { warnOnce } from '../../base/warnings.ts';
 import type { Cancel } from '../../ports/callbacks.ts';
-import { after } from '../../ports/sleep.ts';
-import { type Deadline, deadlinesMax } from '../../primitives/queue/deadlines.ts';
-import { keyOf, type Step, type StepRef } from '../../primitives/queue/step-record.ts';
-import { isPermanent } from '../queues/item-run.ts';
+import type { Deadline } from '../../primitives/queue/deadlines.ts';
+import type { Step, StepRef } from '../../primitives/queue/step-record.ts';
 import type { Branch, Call } from './branch.ts';
-import type { OpenCalls } from './open-calls.ts';
-import { type Contender, RaceTracker, track } from './race-tracker.ts';
-import type { HostLink } from './step-host.ts';
-import type { StepRecords } from './step-records.ts';
 
-/** How long an idle handler gets to make its next call before its held steps go on after all. */
-const holdIdleMsMax = 5_000;
-
-export class PromiseRules {
+export interface PromiseRules {
   /** Whether a workflow has passed a call to a native race, which has a warning of its own. */
-  hasRaced = false;
-  readonly #link: HostLink;
-  readonly #open: OpenCalls;
-  readonly #records: StepRecords;
-  readonly #restart: (call: Call) => void;
-  /** `named` has the latest step of each name. */
-  readonly #branches = new Map<Branch, { tracker: RaceTracker; named: Map<string, Contender> }>();
-  /** The sleeps and waits whose time counts from their start. */
-  readonly #timers: Contender[] = [];
-
-  /** @param restart continues a held or parked call */
-  constructor(
-    link: HostLink,
-    open: OpenCalls,
-    records: StepRecords,
-    restart: (call: Call) => void,
-  ) {
-    this.#link = link;
-    this.#open = open;
-    this.#records = records;
-    this.#restart = restart;
-  }
-
+  readonly hasRaced: boolean;
   /** @throws QuorateError `invalid-name` if a step of this name is still needed */
-  checkUnique(branch: Branch, name: string): void {
-    const { tracker, named } = this.#of(branch);
-    const twin = named.get(name);
-    if (twin === undefined || twin.returnedAt !== undefined) return;
-    if (tracker.hasLost(twin) || tracker.rejectedBy(twin) !== undefined) return;
-    const text = `step "${name}" is already running: give parallel steps distinct names`;
-    throw new QuorateError('invalid-name', text);
-  }
-
-  begin(branch: Branch, ref: StepRef, role: 'step' | 'timer' | 'other'): Contender {
-    // A patch is not part of any round, so adding one changes no inference.
-    if (ref.kind === 'patch') return new RaceTracker().begin(ref);
-    const { tracker, named } = this.#of(branch);
-    const contender = tracker.begin(ref);
-    if (role === 'step') named.set(ref.name, contender);
-    if (role === 'timer') this.#timers.push(contender);
-    return contender;
-  }
-
-  track<Value>(promise: Promise<Value>, { contender }: Call): Promise<Value> {
-    return track(promise, contender);
-  }
-
+  checkUnique(branch: Branch, name: string): void;
+  /** Call it before the call starts. Its promise then records how the handler uses it. */
+  begin(call: Call, promise: Promise<unknown>, role: 'step' | 'timer' | 'other'): void;
   /** Call it right after settling the call's promise. */
-  returned({ contender }: Call, isRecordedFailure: boolean): void {
-    contender.tracker.end(contender, isRecordedFailure ? contender.order : undefined);
-  }
-
+  returned(call: Call, isRecordedFailure: boolean): void;
   /**
    * Call it when a branch makes a call. If it goes on after catching the failure of a `Promise.all`, another
    * attempt of the other steps could undo the compensation, so they get none.
    */
-  noteCaught(branch: Branch, isRunning: boolean): number | undefined {
-    const { tracker } = this.#of(branch);
-    const { caught } = tracker;
-    if (caught === undefined || caught <= branch.caught || !isRunning) return caught;
-    branch.caught = caught;
-    if (tracker.rejections.size === 0) return caught;
-    for (const call of this.#open.all()) {
-      if (call.branch !== branch || call.state === 'queued' || call.ref.kind !== 'step') continue;
-      call.stoppedBy ??= tracker.rejectedBy(call.contender);
-      const isStopped = call.state === 'parked' && this.mustStop(call, this.#records.get(call.key));
-      if (isStopped || (call.state === 'held' && call.stoppedBy !== undefined)) this.#restart(call);
-    }
-    return caught;
-  }
-
+  noteCaught(branch: Branch, isRunning: boolean): number | undefined;
   /** Whether a step that was left behind is between two attempts. */
-  mustStop({ stoppedBy }: Call, step: Step | undefined): boolean {
-    return stoppedBy !== undefined && step?.retryAtMs !== undefined;
-  }
-
+  mustStop(call: Call, step: Step | undefined): boolean;
   /** Whether nothing awaits a step now, so that it starts no attempt. */
-  mustHold({ contender }: Call): boolean {
-    return contender.tracker.isUnawaited(contender);
-  }
-
+  mustHold(call: Call): boolean;
   /** Whether the call lost a race, or its `Promise.all` was rejected. */
-  isOutrun({ contender }: Call): boolean {
-    return contender.tracker.outrunBy(contender) !== undefined;
-  }
-
+  isOutrun(call: Call): boolean;
   /** The `occurrence` numbers of the earlier waits that this one replaces. They never return. */
-  supersede({ contender }: Call): number[] {
-    if (!this.#records.hasWorkflows) return [];
-    const { name, workflow, core } = this.#link.host.context;
-    const superseded = contender.tracker.supersededBy(contender, workflow !== undefined);
-    if (superseded.some(({ race }) => (race?.size ?? 0) < 2)) {
-      const text = `a handler of "${name}" waits for "${contender.ref.name}" again, so its earlier wait counts as the loser of a race, and never returns: use run.race(), or run.map() if both waits are needed`;
-      warnOnce(text, core.logger);
-    }
-    return superseded.flatMap(({ ref }) => {
-      const call = this.#open.get(keyOf(ref));
-      if (call !== undefined) call.isSuperseded = true;
-      return this.#records.get(ref)?.superseded ? [] : ref.occurrence;
-    });
-  }
-
+  supersede(call: Call): number[];
   /** Whether the handler has begun work that has not ended, and that nothing has made unneeded. */
-  get hasUnfinishedWork(): boolean {
-    return this.#open.all().some((call) => {
-      const isWork = call.ref.kind === 'step' || call.ref.kind === 'race';
-      return isWork && call.branch.lostAt === undefined && !this.isOutrun(call);
-    });
-  }
-
+  readonly hasUnfinishedWork: boolean;
   /** Whether the handler may be waiting for its open calls alone, and not for other work that races one. */
-  get awaitsCall(): boolean {
-    return this.#open
-      .all()
-      .some(({ contender: { isHandled, hasCallback, race } }) =>
-        this.hasRaced && race?.size === 1 ? false : isHandled || hasCallback,
-      );
-  }
-
+  readonly awaitsCall: boolean;
   /** The losers of races that are still running. */
-  losers(): Call[] {
-    return this.#open
-      .all()
-      .filter((call) => call.state === 'working' && hasLostRace(call.contender));
-  }
-
+  losers(): Call[];
   /** The waits that got an event after they had lost a race, so that the handler never saw it. */
-  unread(): StepRef[] {
-    return this.#timers
-      .filter((each) => each.ref.kind === 'wait' && !each.hasReader && hasLostRace(each))
-      .map(({ ref }) => ref)
-      .filter((ref) => this.#records.get(ref)?.result !== undefined);
-  }
-
+  unread(): StepRef[];
   /** An idle handler may wait for a held step through a `then` callback, which cannot be observed. */
-  watchHeld(): Cancel | undefined {
-    const { host } = this.#link;
-    const calls = [...this.#open.held].filter(({ contender }) => contender.hasCallback);
-    if (calls.length === 0 || host.aborted) return undefined;
-    if (![...this.#open.parked].every(({ contender }) => hasLostRace(contender))) return undefined;
-    const { core, policy } = host.context;
-    return after(core.clock, Math.min(holdIdleMsMax, policy.visibilityMs / 2), () => {
-      for (const call of calls) {
-        call.contender.isShared = true;
-        if (call.state === 'held') this.#restart(call);
-      }
-    });
-  }
-
+  watchHeld(): Cancel | undefined;
   /**
    * For an open call of a workflow that is failing: the `order` of the step that made it unneeded, if any.
    * Otherwise it could ship an order after the handler has refunded it.
    * @param thrower the step whose failure the handler threw, if it did
    */
-  causeToStop(call: Call, error: unknown, thrower: Call | undefined): number | undefined {
-    const { ref, contender, stoppedBy, branch } = call;
-    if (ref.kind !== 'step' || call.state === 'queued') return undefined;
-    if (stoppedBy !== undefined) return stoppedBy;
-    // A retry reruns an uncaught failure and goes on from there, but replays a caught one.
-    if ((contender.tracker.rejectedBy(contender) ?? 0) > branch.caught) return undefined;
-    const thrownAt = thrower?.contender.order;
-    // After an ordinary error, a retry may get further and await the loser of a race after all.
-    if (thrownAt === undefined)
-      return isPermanent(error) ? contender.tracker.outrunBy(contender) : undefined;
-    return thrownAt <= branch.root.caught ? thrownAt : undefined;
-  }
-
-  /** The timers that lost a race to a step's result, or to the failure of `thrower`. */
-  deadlines(thrower: Contender | undefined): Deadline[] {
-    const deadlines = this.#timers.flatMap(({ ref, race, group }) => {
-      if (race === undefined) return [];
-      // A race against an async function looks like a `Promise.all`. Take it for a race, because
-      // sleeping again is the smaller harm.
-      const isJoined = group === thrower?.group && race !== thrower?.race;
-      const isRival = !isJoined && thrower?.ref.branch === ref.branch;
-      const winner = race.winner ?? (isRival ? thrower : undefined);
-      const lostTo = winner?.ref.kind === 'step' ? winner.order : undefined;
-      return lostTo === undefined ? [] : { step: ref, lostTo };
-    });
-    return deadlines.slice(-deadlinesMax);
-  }
-
-  #of(branch: Branch): { tracker: RaceTracker; named: Map<string, Contender> } {
-    let state = this.#branches.get(branch);
-    if (state !== undefined) return state;
-    const { name, workflow, core } = this.#link.host.context;
-    const onAwaitedAgain = ({ ref }: Contender): void => {
-      const call = this.#open.get(keyOf(ref));
-      if (call?.state === 'held') this.#restart(call);
-    };
-    const onRace = (): void => {
-      this.hasRaced = true;
-      warnOnce(
-        `workflow "${name}" passes a call to Promise.race or Promise.any, whose losers go on: use run.race(), which stops them`,
-        core.logger,
-      );
-    };
-    state = { tracker: new RaceTracker(onAwaitedAgain, workflow && onRace), named: new Map() };
-    this.#branches.set(branch, state);
-    return state;
-  }
+  causeToStop(call: Call, error: unknown, thrower: Call | undefined): number | undefined;
+  /** The timers that lost a race to a step's result, or to the failure of `failed`. */
+  deadlines(failed: Call | undefined): Deadline[];
 }
-
-const hasLostRace = (contender: Contender): boolean => contender.tracker.hasLostRace(contender);

@@ -9,8 +9,8 @@ import { has } from '../../base/prototypes.ts';
 import { decideRace, type Loser, losersPerCall } from '../../primitives/queue/branch-rules.ts';
 import { groupPath, keyOf, labelOf, refOf, type Step } from '../../primitives/queue/step-record.ts';
 import { whenStopped } from '../../primitives/queue/wind-down.ts';
+import { isPermanent, PermanentError } from '../items/item-run.ts';
 import { escaped } from '../key-layout.ts';
-import { isPermanent, PermanentError } from '../queues/item-run.ts';
 import { describeError, hasCode } from '../runtime/failures.ts';
 import { lockScopes } from '../runtime/lock-scopes.ts';
 import { Branch, type Call, type Outcome } from './branch.ts';
@@ -252,7 +252,7 @@ class Race {
     if (has(outcome, 'value'))
       return { value: { winner, value: outcome.value, succeeded, unknown } };
     const branch = this.#branches.get(winner)!;
-    call.reruns = [call.contender.order!, ...branch.uncaught(outcome.error)];
+    call.reruns = [call.order!, ...branch.uncaught(outcome.error)];
     return { error: withLosses(outcome.error, { succeeded, unknown }, branch) };
   }
 }

@@ -6,8 +6,8 @@ import { clipText } from '../../base/clip-text.ts';
 import { type ErrorCode, errorCodes, QuorateError } from '../../base/errors.ts';
 import { stringifyJson } from '../../base/json.ts';
 import { failureSizeMax } from '../../primitives/queue/journal.ts';
-import { describeFailure } from '../queues/failure-text.ts';
-import { PermanentError } from '../queues/item-run.ts';
+import { describeFailure } from '../items/failure-text.ts';
+import { PermanentError } from '../items/item-run.ts';
 import { describeError } from '../runtime/failures.ts';
 
 /** If `name` is absent, the thrown value was not an error, and `value` holds it. */

@@ -2,14 +2,14 @@
 import { QuorateError } from '../../base/errors.ts';
 import { wrongValue } from '../../base/known-options.ts';
 import { recordPatch } from '../../primitives/queue/branch-rules.ts';
+import type { ItemOptions } from '../items/options.ts';
+import type { QueueContext } from '../items/queue-context.ts';
 import { encodeValue, type Format } from '../keys/formats.ts';
 import type { PushTarget } from '../keys/write-buffer.ts';
-import type { ItemOptions } from '../queues/options.ts';
-import { sleepMsOf, timeMsOf, waitMsOf } from '../queues/pause-times.ts';
-import type { QueueContext } from '../queues/queue-context.ts';
 import { checkWork } from '../runtime/task-tracker.ts';
 import { type MapOptions, planMap } from './map.ts';
 import { warnAbout } from './misuse.ts';
+import { sleepMsOf, timeMsOf, waitMsOf } from './pause-times.ts';
 import { planRace } from './race.ts';
 import type { StepWork } from './step-callbacks.ts';
 import { type StepOptions, stepPolicyOf } from './step-policy.ts';

@@ -96,7 +96,7 @@ export async function prepareFailure(
   const { core, queue, name, workflow } = context;
   if (workflow === undefined) return undefined;
   const thrower = runner.throwerOf(error);
-  const all = rules.deadlines(thrower?.contender);
+  const all = rules.deadlines(thrower);
   const plain = all.filter(({ step }) => step.branch === undefined);
   const deadlines = all.filter(({ step }) => step.branch !== undefined);
   const ofOpenMaps = open.all().flatMap(({ reruns = [] }) => reruns);

@@ -4,7 +4,7 @@ import type { Cancel } from '../../ports/callbacks.ts';
 import { after } from '../../ports/sleep.ts';
 import { releasedLimits } from '../../primitives/queue/journal.ts';
 import { wireDuration } from '../check-number.ts';
-import { isPermanent } from '../queues/item-run.ts';
+import { isPermanent } from '../items/item-run.ts';
 import { lockScopes } from '../runtime/lock-scopes.ts';
 import type { Branch, Call } from './branch.ts';
 import { callContexts } from './call-context.ts';
@@ -26,7 +26,7 @@ const upgradeRecheckMs = 5_000;
 /** Replaying fewer records costs no more than the wake-up itself. */
 const keptRecordsMin = 20;
 
-interface Parts {
+export interface Parts {
   readonly link: HostLink;
   readonly root: Branch;
   readonly open: OpenCalls;

@@ -2,9 +2,9 @@
 import { QuorateError } from '../../base/errors.ts';
 import type { Cancel } from '../../ports/callbacks.ts';
 import { after } from '../../ports/sleep.ts';
+import type { StepRun } from '../items/item-run.ts';
 import { escaped } from '../key-layout.ts';
 import type { WriteBuffer } from '../keys/write-buffer.ts';
-import type { StepRun } from '../queues/item-run.ts';
 import { LazySignal, withSignal } from '../runtime/lazy-signal.ts';
 import type { Call } from './branch.ts';
 import { type ContextUser, callContexts } from './call-context.ts';

@@ -11,13 +11,13 @@ import {
   stopStep,
 } from '../../primitives/queue/workflow-steps.ts';
 import { wireDuration } from '../check-number.ts';
+import { isPermanent } from '../items/item-run.ts';
 import { jsonText } from '../keys/formats.ts';
 import { type PreparedPush, WriteBuffer } from '../keys/write-buffer.ts';
-import { isPermanent } from '../queues/item-run.ts';
-import { warnAboutOwnPush } from '../queues/own-push.ts';
 import { hasCode } from '../runtime/failures.ts';
 import { traceStep } from '../tracing.ts';
 import type { Call } from './branch.ts';
+import { warnAboutOwnPush } from './misuse.ts';
 import { recordFailure } from './recorded-failure.ts';
 import type { Attempt, StepCallbacks, StepWork } from './step-callbacks.ts';
 import type { StepCommands } from './step-commands.ts';

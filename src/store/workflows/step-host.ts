@@ -1,7 +1,7 @@
 /** What durable steps need from the attempt that holds their item. */
 import type { ClaimRef, RetryPolicy } from '../../primitives/queue/lifecycle.ts';
 import type { suspendItem } from '../../primitives/queue/steps.ts';
-import type { QueueContext } from '../queues/queue-context.ts';
+import type { QueueContext } from '../items/queue-context.ts';
 
 /** What a suspended run waits for. */
 export type Suspension = Pick<Parameters<typeof suspendItem.run>[1], 'pending' | 'until'>;

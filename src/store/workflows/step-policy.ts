@@ -2,7 +2,7 @@
 import { checkOptions, type NamesOf } from '../../base/known-options.ts';
 import type { RetryPolicy } from '../../primitives/queue/lifecycle.ts';
 import { checkNumber, wireCount, wireDuration } from '../check-number.ts';
-import { checkRetryMs, numberOf } from '../queues/options.ts';
+import { checkRetryMs, numberOf } from '../items/options.ts';
 
 /** Options of `run.step()` in a workflow. */
 export interface StepOptions {
@@ -12,12 +12,6 @@ export interface StepOptions {
   readonly retryMs?: number;
   /** How long one attempt may take. May be Infinity. Default: the workflow's `timeoutMs`. */
   readonly timeoutMs?: number;
-}
-
-/** What a workflow has beyond the settings of a queue. */
-export interface WorkflowSettings {
-  readonly stepTimeoutMs: number | undefined;
-  readonly onMismatch: 'warn' | 'fail';
 }
 
 export interface StepPolicy {

@@ -4,27 +4,25 @@
  * `CallState` lists the states that a call goes through here.
  */
 
+import { assert } from '../../base/assert.ts';
 import { QuorateError } from '../../base/errors.ts';
 import { has } from '../../base/prototypes.ts';
 import { journalLimits } from '../../primitives/queue/journal.ts';
-import {
-  isMarker,
-  keyOf,
-  labelOf,
-  type Step,
-  type StepRef,
-} from '../../primitives/queue/step-record.ts';
+import { isMarker, keyOf, type Step, type StepRef } from '../../primitives/queue/step-record.ts';
 import { nativeRequired } from '../../primitives/view.ts';
 import { ownCauseOf } from '../runtime/failures.ts';
 import { lockScopes } from '../runtime/lock-scopes.ts';
 import { Branch, type Call, type Outcome } from './branch.ts';
 import { type CallContext, callContexts } from './call-context.ts';
+import { drive } from './call-driver.ts';
+import type { Rest } from './call-moves.ts';
 import { isFatal } from './fatal-errors.ts';
 import { History } from './history.ts';
 import { warnAbout } from './misuse.ts';
+import { TrackedRules } from './native-promises/tracked-rules.ts';
 import { OpenCalls } from './open-calls.ts';
 import { OutcomeQueue } from './outcome-queue.ts';
-import { PromiseRules } from './promise-rules.ts';
+import type { PromiseRules } from './promise-rules.ts';
 import { reviveFailure } from './recorded-failure.ts';
 import { ReplayGate } from './replay-gate.ts';
 import { RunState } from './run-state.ts';
@@ -88,7 +86,7 @@ export class StepRunner {
     this.records = new StepRecords(link, this.commands, (step, isNew) => this.#onRead(step, isNew));
     this.calls = new StepCalls(link, this.commands, this.callbacks, this.records);
     this.history = new History(link, this.records);
-    this.rules = new PromiseRules(link, this.open, this.records, (call) => this.#restart(call));
+    this.rules = new TrackedRules(link, this.open, this.records, (call) => this.#restart(call));
     this.#outcomes = new OutcomeQueue(host.context.core.clock, {
       frontier: () => this.records.frontier,
       catchUp: () => this.#catchUp(),
@@ -104,6 +102,10 @@ export class StepRunner {
   get context(): CallContext {
     const { current } = callContexts;
     return current?.branch.root === this.root ? current : { branch: this.root };
+  }
+
+  get isReplaying(): boolean {
+    return this.#gate?.isOpen === false;
   }
 
   /** The locks that the handler holds around the caller. */
@@ -182,7 +184,7 @@ export class StepRunner {
       warnAbout(context, 'caughtOnQueue');
     state.continued();
     const role = kind === 'step' ? kind : kind === 'sleep' || kind === 'wait' ? 'timer' : 'other';
-    const contender = rules.begin(branch, ref, role);
+
     const caught = kind === 'patch' ? undefined : rules.noteCaught(branch, state.isRunning);
     let call!: Call;
     const promise = new Promise((resolve, reject) => {
@@ -194,7 +196,6 @@ export class StepRunner {
         key,
         branch,
         position: branch.position,
-        contender,
         caught,
         locks,
         isNested,
@@ -211,13 +212,14 @@ export class StepRunner {
     // A replayed failure can reject before the handler awaits it. Avoid an unhandled rejection.
     if (context.workflow !== undefined || this.records.get(call.key)?.failure)
       promise.catch(() => {});
+    rules.begin(call, promise, role);
     if (plan.begin === undefined) this.start(call);
     else if (!this.records.isCurrent) this.#awaitUpgrade(call);
     else if (branch.closedAfterLock !== undefined) this.#drop(call);
     else if (state.isRunning) plan.begin(call);
     else this.#park(call);
     if (call.state === 'branching') state.check();
-    return rules.track(promise, call);
+    return promise;
   }
 
   /** Fails the run for an invalid call, which never returns. */
@@ -237,7 +239,7 @@ export class StepRunner {
   advance(call: Call): void {
     this.open.move(call, 'working');
     this.state.check();
-    call.work = this.#proceed(call).catch((error: unknown) => {
+    call.work = drive(this, call).catch((error: unknown) => {
       if (call.state !== 'working') return;
       if (call.branch.lostAt !== undefined && call.ref.kind === 'step') return this.#drop(call);
       if (call.ref.kind === 'step') this.#thrown.set(error, call);
@@ -268,11 +270,12 @@ export class StepRunner {
 
   /** Gives the handler a call's outcome. */
   settle(call: Call, outcome: Outcome, isRecorded = true): void {
+    assert(call.returnedAt === undefined, 'a call returns only once');
     call.returnedAt = ++this.#returned;
     if (has(outcome, 'value')) call.resolve(outcome.value);
     else call.reject(outcome.error);
     if (has(outcome, 'error') && isRecorded && (call.reruns ?? call.ref.branch) !== undefined) {
-      const reruns = call.reruns ?? [call.contender.order!];
+      const reruns = call.reruns ?? [call.order!];
       call.branch.failures.push({ call, error: outcome.error, reruns });
     }
     this.rules.returned(call, has(outcome, 'error') && isRecorded);
@@ -301,53 +304,23 @@ export class StepRunner {
     return working;
   }
 
-  async #proceed(call: Call): Promise<void> {
-    const { ref, branch } = call;
-    const { state, records, rules, calls } = this;
-    const isWanted = (): boolean => call.state === 'working' && branch.lostAt === undefined;
-    let wasRunning = state.isRunning;
-    if (ref.kind === 'sleep' || ref.kind === 'wait') {
-      // Yield so that the other calls of this tick begin first: they decide which earlier waits
-      // this wait replaces. Sleeps yield too, so that they keep their order relative to waits.
-      await undefined;
-      if (ref.kind === 'wait') call.supersedes ??= rules.supersede(call);
-      if (call.state !== 'working') return;
+  /** Ends the work of a call. @param isFresh the record has just come in response to it */
+  rest(call: Call, move: Rest, record?: Step, isFresh = false): void {
+    if (move === 'drop') return this.#drop(call);
+    assert(call.state === 'working', 'only a working call can come to rest');
+    const isPatch = call.ref.kind === 'patch';
+    if (move === 'hold') return this.#hold(call);
+    if (move === 'enqueue')
+      return isPatch ? this.#enqueuePatch(call) : this.#enqueue(call, record!, isFresh);
+    if (move === 'interrupt') {
+      this.state.interrupt();
+      // No later outcome may overtake a patch.
+      if (isPatch) this.#stopOutcomes();
+      return this.#park(call);
     }
-    const known = records.get(call.key);
-    if (known?.order !== undefined && wasRunning) return this.#enqueue(call, known);
-    if (branch.lostAt !== undefined) return this.#drop(call);
-    if (known?.superseded) return this.#park(call);
-    const isPending = !call.supersedes?.length && calls.isPending(known);
-    const startsWork = ref.kind === 'step' && !isPending;
-    const isNew = records.get(call.key) === undefined && !isMarker(ref);
-    const mayDiffer = isNew && this.history.behind(branch) !== undefined;
-    if (this.#gate && wasRunning && (mayDiffer || ((startsWork || isNew) && !this.#gate.isOpen))) {
-      await this.whenQuiet();
-      if (!isWanted()) return this.#drop(call);
-      if (mayDiffer && state.mayStart) this.history.check(branch, labelOf(ref));
-      wasRunning = state.isRunning;
-    }
-    // An interrupted call stays pending. Throwing would run the handler's `catch` blocks for a shutdown.
-    const isInterrupted = !wasRunning || this.link.host.aborted || state.handsOver(call);
-    const mayHold = startsWork && !isInterrupted && this.link.host.context.workflow !== undefined;
-    let step: Step | undefined;
-    if (rules.mustStop(call, known) || (startsWork && call.stoppedBy !== undefined))
-      step = await calls.stop(call, call.stoppedBy!);
-    else if (mayHold && rules.mustHold(call)) return this.#hold(call);
-    else if (!isInterrupted) step = isPending ? known : await call.start(call);
-    if (rules.mustStop(call, step)) step = await calls.stop(call, call.stoppedBy!);
-    if (step !== undefined) records.set(step, call.key);
-    if (!isWanted()) return this.#drop(call);
-    if (step === undefined && !calls.dismissed.has(call)) state.interrupt();
-    if (ref.kind === 'patch' && step !== undefined) return this.#enqueuePatch(call);
-    // No later outcome may overtake a patch.
-    if (ref.kind === 'patch') this.#stopOutcomes();
-    // The store's answer can be older than what a read has found meanwhile.
-    if (step !== undefined) step = records.get(call.key);
-    if (step?.order !== undefined) return this.#enqueue(call, step, true);
-    if (step?.retryAtMs !== undefined && call.locks.length > 0)
+    if (record?.retryAtMs !== undefined && call.locks.length > 0)
       warnAbout(this.link.host.context, 'lockAroundRetry');
-    this.#park(call, step?.endedMs === undefined ? step : undefined);
+    this.#park(call, record?.endedMs === undefined ? record : undefined);
   }
 
   #onRead(step: Step, isNew: boolean): void {
@@ -362,13 +335,14 @@ export class StepRunner {
 
   /** @param isFresh the step has just ended, in response to this call */
   #enqueue(call: Call, { order }: Step, isFresh = false): void {
-    if (order! > (call.branch.lostAt ?? order!)) return this.#drop(call);
+    assert(order !== undefined, 'only a recorded outcome can reach the handler');
+    if (order > (call.branch.lostAt ?? order)) return this.#drop(call);
     if (this.#outcomes.isStopped) return this.#park(call);
     this.open.move(call, 'queued');
     // If nothing has returned since the call began, the handler needs no turn to react to that.
     const isAlone = isFresh && this.open.active === 1 && call.beganAt === this.#returned;
-    if (isAlone && this.#outcomes.isNext(order!)) return this.#deliver(call);
-    this.#outcomes.add(order!, call);
+    if (isAlone && this.#outcomes.isNext(order)) return this.#deliver(call);
+    this.#outcomes.add(order, call);
     this.state.check();
   }
 
@@ -393,7 +367,7 @@ export class StepRunner {
     const step = this.records.get(call.key)!;
     if (call.isSuperseded || step.order === undefined) return this.#end(call);
     const { order, result, failure } = step;
-    call.contender.order = order;
+    call.order = order;
     call.branch.noteOutcome(step);
     this.mayHaveCrashed &&= order <= this.#loadedOrder;
     this.link.host.keepClaim();

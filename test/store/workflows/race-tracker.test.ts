@@ -4,7 +4,7 @@
  */
 import { describe, expect, it } from 'vitest';
 import type { StepRef } from '../../../src/primitives/queue/journal.ts';
-import { RaceTracker, track } from '../../../src/store/workflows/race-tracker.ts';
+import { RaceTracker, track } from '../../../src/store/workflows/native-promises/race-tracker.ts';
 import { ref } from '../support/step-rig.ts';
 
 const turn = () => new Promise((resolve) => setImmediate(resolve));

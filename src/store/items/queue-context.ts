@@ -3,8 +3,14 @@ import type { ByteString } from '../../primitives/byte-string.ts';
 import type { Format } from '../keys/formats.ts';
 import type { Core } from '../runtime/core.ts';
 import { hasCode } from '../runtime/failures.ts';
-import type { WorkflowSettings } from '../workflows/step-policy.ts';
+
 import type { QueueConfig } from './options.ts';
+
+/** What a workflow has beyond the settings of a queue. */
+export interface WorkflowSettings {
+  readonly stepTimeoutMs: number | undefined;
+  readonly onMismatch: 'warn' | 'fail';
+}
 
 export interface QueueContext<Value = unknown> extends QueueConfig {
   readonly core: Core;

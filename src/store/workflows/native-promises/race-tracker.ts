@@ -1,5 +1,5 @@
 /**
- * For `promise-rules.ts`: finds the losers of native races, the waits that a later round of a loop has superseded, and the failures that
+ * For `tracked-rules.ts`: finds the losers of native races, the waits that a later round of a loop has superseded, and the failures that
  * the handler has caught.
  *
  * `Promise.race` does not tell its losers, and the order of calls alone cannot tell a loser from a
@@ -8,8 +8,8 @@
  * `constructor`. Both hooks are on a prototype of our own, because on a promise itself they would
  * turn off V8's fast paths for all promises.
  */
-import { isPlainObject } from '../../base/type-checks.ts';
-import type { StepRef } from '../../primitives/queue/journal.ts';
+import { isPlainObject } from '../../../base/type-checks.ts';
+import type { StepRef } from '../../../primitives/queue/journal.ts';
 
 /** A round: consecutive calls that began before any of them, or any other call, returned. */
 interface Round {

@@ -1,22 +1,22 @@
 /** A queue whose steps have their own attempts, and whose failures are recorded. */
 import { checkOptions, wrongValue } from '../../base/known-options.ts';
 import { checkNumber } from '../check-number.ts';
-import type { FormatLike, Json } from '../keys/formats.ts';
-import type { PushTarget } from '../keys/write-buffer.ts';
-import type { ItemRun, Jsonified, StepRun } from '../queues/item-run.ts';
+import type { ItemRun, Jsonified, StepRun } from '../items/item-run.ts';
 import {
   type ItemOptions,
   numberOf,
   type QueueOptions,
   queueOptionNames,
   type SendOptions,
-} from '../queues/options.ts';
-import { Queue } from '../queues/queue.ts';
-import type { QueueWorkOptions } from '../queues/work-options.ts';
+} from '../items/options.ts';
+import type { FormatLike, Json } from '../keys/formats.ts';
+import type { PushTarget } from '../keys/write-buffer.ts';
 import type { Core } from '../runtime/core.ts';
 import type { CallOptions } from '../runtime/options.ts';
-import type { MapOptions } from './map.ts';
-import type { StepOptions } from './step-policy.ts';
+import type { MapOptions } from '../workflows/map.ts';
+import type { StepOptions } from '../workflows/step-policy.ts';
+import { Queue } from './queue.ts';
+import type { QueueWorkOptions } from './work-options.ts';
 
 /** Options of a workflow. Its `attempts`, `retryMs` and `timeoutMs` are the defaults of each step. */
 export interface WorkflowOptions extends QueueOptions {
