@@ -4,6 +4,7 @@ export const sizedFiles = [
   'test/cluster/seeds.ci.test.ts',
   'test/cluster/short-runs.ci.test.ts',
   'test/compat/cluster.ci.test.ts',
+  'test/compat/rollback.ci.test.ts',
   'test/compat/upgrade.ci.test.ts',
   'test/console/demo.ci.test.ts',
   'test/corruption/flipped-bits.ci.test.ts',

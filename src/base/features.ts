@@ -66,3 +66,18 @@ export const allFeatures: Features = new Set(knownFeatures);
 export function hasRelease(features: ReadonlySet<string>, release: Release): boolean {
   return features.has(featureNames[release][0]);
 }
+
+export const latestRelease = releases.at(-1)!;
+
+/** The newest release whose level a self-managing cluster activates without a rollback window. */
+export const lastImmediateRelease: Release = 'release-0.5';
+
+/** Whether `release` is `other`, or came before it. */
+export function isAtMost(release: Release, other: Release): boolean {
+  return releases.indexOf(release) <= releases.indexOf(other);
+}
+
+/** A release as users name it, such as `0.6`. Without one, the first release. */
+export function releaseNumber(release: Release | undefined): string {
+  return release?.slice('release-'.length) ?? '0.1';
+}

@@ -66,7 +66,17 @@ function summary(status: ManagedStatus): string {
       ? []
       : [['Recovery:', `automatic, with a lease of ${leaseMs / 1000} s`]]),
     ...(lastRecovery ? [['Last recovery:', `${at}; writes after ${kept} may be lost`]] : []),
+    ...(status.release === undefined ? [] : [['Release level:', levelText(status)]]),
   ]);
+}
+
+function levelText({ release = '', rollback }: ManagedStatus): string {
+  if (rollback === undefined) return release;
+  const end =
+    rollback.untilMs === undefined
+      ? 'and its window starts when the last older replica has left'
+      : `until ${new Date(rollback.untilMs).toISOString()}`;
+  return `${release}; a rollback is possible ${end}`;
 }
 
 function jobTable(jobs: readonly Job[]): string {

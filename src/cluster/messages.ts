@@ -32,6 +32,10 @@ export interface Application extends Place {
   readonly keyIds?: readonly string[] | undefined;
   /** As in {@link Report}. */
   readonly isBucketFailing?: true;
+  /** The release levels that it supports. Absent before release 0.6. */
+  readonly releases?: readonly string[] | undefined;
+  /** As in {@link Report}. */
+  readonly rollbackWindowMs?: number | undefined;
 }
 
 export type CoordinatorRequest =
@@ -40,6 +44,8 @@ export type CoordinatorRequest =
   /** A member asks whether it is ready, or may leave. `id` is new for each wait. */
   | { readonly type: 'ask'; readonly id: string }
   | { readonly type: 'status' }
+  /** An operator ends the rollback window, and repeats this until the status says so. */
+  | { readonly type: 'finalize' }
   /** A member asks for its share of the lease, which should cover sessions of this length. */
   | { readonly type: 'lease'; readonly sessionTtlMs: number };
 
@@ -114,6 +120,9 @@ export interface Report extends Place {
   readonly isNew?: boolean | undefined;
   /** It wants automatic recovery. */
   readonly recovers?: boolean | undefined;
+  /** Its option of that name, and its wall clock. Absent before release 0.6. */
+  readonly rollbackWindowMs?: number | undefined;
+  readonly wallMs?: number | undefined;
   /** Identifies its encryption keys. Null until it has derived them. */
   readonly keyIds?: readonly string[] | null | undefined;
   /** Its latest request to the bucket has failed, or none has ended. Absent in release 0.4. */
@@ -173,6 +182,7 @@ export function decodeRequest(bytes: Uint8Array): RolesRequest {
     case 'report':
     case 'position':
     case 'status':
+    case 'finalize':
     case 'get-record':
       return request;
     case 'look':
@@ -193,6 +203,7 @@ export function decodeRequest(bytes: Uint8Array): RolesRequest {
       break;
     case 'apply': {
       const { id, zone, host, names } = request;
+      if (!Array.isArray(request.releases ?? [])) break;
       if ([id, zone, host, names?.[0], names?.[1], request.joinsAs ?? ''].every(isText))
         return request;
     }

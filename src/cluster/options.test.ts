@@ -24,6 +24,7 @@ test('the defaults', () => {
     recovers: false,
     leaseMs: 30_000,
     backupEveryMs: 1_000,
+    rollbackWindowMs: 259_200_000,
     sessionTtlMs: 10_000,
   });
 });

@@ -60,6 +60,11 @@ export interface ClusterOptions {
   readonly leaseMs?: number | undefined;
   /** How often changes are uploaded to the bucket, unless `flush()` asks for it. Default 1,000. */
   readonly backupEveryMs?: number | undefined;
+  /**
+   * After an upgrade, how long the store keeps the previous release's formats, so that the deploy can
+   * be rolled back. It counts from when the last older replica has left. Default three days.
+   */
+  readonly rollbackWindowMs?: number | undefined;
 }
 
 /** Options of `openMember()` for a cluster that manages its own membership. */
@@ -89,6 +94,7 @@ const clusterOptionNames: NamesOf<ClusterOptions> = {
   recover: ['manual', 'auto'],
   leaseMs: 'number',
   backupEveryMs: 'number',
+  rollbackWindowMs: 'number',
 };
 
 /** The validated options, with defaults. */
@@ -108,6 +114,7 @@ export interface ClusterSettings {
   readonly recovers: boolean;
   readonly leaseMs: number;
   readonly backupEveryMs: number;
+  readonly rollbackWindowMs: number;
   /** The TTL of this replica's sessions, in the whole seconds that the cluster grants. */
   readonly sessionTtlMs: number;
 }
@@ -115,6 +122,8 @@ export interface ClusterSettings {
 const dnsPortDefault = 7400;
 /** A recorded lease must run out even after a rollback, and every restore waits for it. */
 const leaseMsMax = 3_600_000;
+/** A century stands for Infinity, which has no JSON form and gives no date. */
+const rollbackWindowMsMax = 36_500 * 86_400_000;
 const labelCharactersMax = 253;
 
 /** @throws QuorateError `invalid-config` */
@@ -154,6 +163,10 @@ export function clusterSettings(
     recovers: cluster.recover === 'auto',
     leaseMs: delay('leaseMs', cluster.leaseMs ?? 30_000, 100, leaseMsMax),
     backupEveryMs: delay('backupEveryMs', cluster.backupEveryMs ?? 1_000, 1),
+    rollbackWindowMs: Math.min(
+      duration('rollbackWindowMs', cluster.rollbackWindowMs ?? 3 * 86_400_000, 0),
+      rollbackWindowMsMax,
+    ),
     sessionTtlMs: Math.max(2, Math.ceil((options.sessionTtlMs ?? 10_000) / 1000) || 0) * 1000,
   };
 }

@@ -53,8 +53,8 @@ export class Context implements ContextInit {
   readonly busy = new TurnQueue<Replica>();
   /** The links to the other members. Set before the first event. */
   peers!: Peers;
-  /** Whether members come and go routinely, as in a self-managing cluster. */
-  expectsChurn = false;
+  /** Whether the cluster manages itself, so that members come and go routinely. */
+  isManaged = false;
   /** Traces Raft activity, if set. */
   observer: EngineObserver | undefined;
   /** The monotonic clock at the last tick. */

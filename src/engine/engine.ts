@@ -118,7 +118,7 @@ export class Engine {
     const keepers = { system, snapshots, quarantine, appends, lost, hashes, transfers };
     const removedGroups = new RemovedGroups(context, keepers);
     const cluster = new Cluster(context, { ...init, removedGroups });
-    const features = new FeatureSwitch(context, cluster);
+    const features = new FeatureSwitch(context, cluster, init.beginning?.groups.length === 0);
     this.#turn = new Turn(context, { messages, appends, transfers, hashes, cluster, features });
     const pendingCalls = new PendingCalls(context);
     const requests = new GroupRequests(context, { system, transfers, pendingCalls });
@@ -195,6 +195,11 @@ export class Engine {
   /** Whether the release level is active in the cluster. Once true, it stays true. */
   knows(release: Release): boolean {
     return hasRelease(this.#context.system.state.features, release);
+  }
+
+  /** Proposes a level that was held back, if this member leads and all members support it. */
+  activate(release: Release): void {
+    this.#features.activate(release);
   }
 
   /** Whether the group's machine is installing a snapshot, so that its state is incomplete. */

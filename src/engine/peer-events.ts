@@ -103,7 +103,7 @@ export class PeerEvents implements PeerHandler {
     const description = peer === NO_MEMBER ? address : `member ${peer}`;
     const isNew = this.#rejections.isNew(description, code, nowMs);
     // Do not warn about transient errors, which occur whenever a member starts.
-    const isUsual = error.retryable || (this.#context.expectsChurn && churnCodes.has(code));
+    const isUsual = error.retryable || (this.#context.isManaged && churnCodes.has(code));
     const level = isNew ? (isUsual ? 'info' : 'warn') : 'debug';
     const fields = { peer, address, code, reason: error.message };
     this.#context.logLine(level, fields, describeFailure(error));

@@ -82,10 +82,10 @@ export interface StartupOptions {
    */
   readonly isOperated: boolean;
   /**
-   * Whether members come and go routinely, so that the resulting connection errors are not
-   * warnings.
+   * Whether the cluster manages itself. Members then come and go without warnings, and an upgrade has
+   * a rollback window.
    */
-  readonly expectsChurn?: boolean;
+  readonly isManaged?: boolean;
   readonly settings: EngineSettings;
   readonly log: LogOptions;
   readonly random: Random;
@@ -341,7 +341,7 @@ export class Startup {
     const { identity, view, loaded } = found;
     const { clusterId, memberId: self, incarnation } = identity;
     context.nowMs = this.#nowMs;
-    context.expectsChurn = this.#options.expectsChurn === true;
+    context.isManaged = this.#options.isManaged === true;
     const engine = new Engine({
       ...loaded,
       context,

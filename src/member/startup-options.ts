@@ -50,7 +50,7 @@ export function startupOptions(
       : beginningFrom(options, advertise),
     replaceLostDisk: options.replaceLostDisk ?? false,
     isOperated: tuning.isOperated ?? false,
-    expectsChurn: tuning.isManaged ?? false,
+    isManaged: tuning.isManaged ?? false,
     settings: { ...settings, ...tuning.engine, tickMs },
     log: { ...log, ...tuning.log, repair: options.repair ?? false },
     random: ports.random,

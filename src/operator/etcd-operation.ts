@@ -90,6 +90,12 @@ export class EtcdOperation implements Operation {
     }
   }
 
+  async finalizeRelease(): Promise<void> {
+    const text =
+      'servers have no rollback window: name a store with `cluster` by --bucket or --member';
+    throw new QuorateError('invalid-config', text);
+  }
+
   close(): void {
     this.#connections.close();
   }

@@ -44,6 +44,11 @@ export interface Operation {
   remove(member: string, options?: { readonly force?: boolean }): Promise<void>;
   /** Promotes a learner, given by name or id, to a voter. */
   promote(member: string): Promise<void>;
+  /**
+   * Ends the rollback window of an upgrade, permanently. Only members with `cluster` have one.
+   * @throws QuorateError `version-mismatch` while a replica runs an older release
+   */
+  finalizeRelease(): Promise<void>;
   /** The roles and backup of a cluster that manages its own membership, if it has a leader. */
   managed?(): Promise<ManagedStatus | undefined>;
   /** Runs an idempotent transaction, for health checks. */

@@ -84,6 +84,7 @@ function operator(
     remove: async (member, options = {}) =>
       operation.remove(member, readOptions(options, { force: true })),
     promote: (member) => operation.promote(member),
+    finalizeRelease: () => operation.finalizeRelease(),
     async close() {
       operation.close();
       await store.close();

@@ -1,6 +1,8 @@
 /** Implements the operator API for embedded members, through any member's listener. */
 
 import { QuorateError } from '../base/errors.ts';
+import { hasCode } from '../base/has-code.ts';
+import { olderReplicaError } from '../member/cluster/finalize-release.ts';
 import type { ManagedStatus } from '../member/cluster/manager.ts';
 import { decimalId, embeddedMemberId } from '../member/cluster/member-lookup.ts';
 import type { TxnRequest } from '../mvcc/request.ts';
@@ -84,6 +86,15 @@ export class RemoteOperation implements Operation {
       { type: 'promote', member: await this.#idOf(member) },
       this.#limits,
     );
+  }
+
+  async finalizeRelease(): Promise<void> {
+    try {
+      await this.#backend.cluster({ type: 'finalize-release' }, this.#limits, true);
+    } catch (error) {
+      // An older member doesn't know the request.
+      throw hasCode(error, 'malformed-message') ? olderReplicaError(error) : error;
+    }
   }
 
   #status(parts: { readonly faults?: true; readonly roles?: true } = {}) {

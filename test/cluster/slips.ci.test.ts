@@ -24,6 +24,7 @@ const values: Record<Exclude<keyof ClusterOptions, 'bucket'>, readonly [unknown,
   probationMs: [0, '30s'],
   recover: ['auto', true],
   leaseMs: [1_000, 30],
+  rollbackWindowMs: [0, -1],
   backupEveryMs: [10, 0],
 };
 const slips = (changed: unknown, mistyped: unknown) => [undefined, '', null, mistyped, changed];

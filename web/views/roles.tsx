@@ -29,7 +29,7 @@ export function Roles() {
 function Summary({ status }: { readonly status: ManagedStatus }) {
   const text = words.value;
   const { roles, clients, failuresTolerated, backupAgeMs, epoch } = status;
-  const { backupProblem, leaseMs, lastRecovery } = status;
+  const { backupProblem, leaseMs, lastRecovery, release, rollback } = status;
   const dated = (ms: number): string => new Date(ms).toISOString();
   const count = (role: string): number => roles.filter((each) => each.role === role).length;
   return (
@@ -45,6 +45,10 @@ function Summary({ status }: { readonly status: ManagedStatus }) {
           [text.backup]: backupText(backupAgeMs),
           [text.epoch]: epoch,
           [text.recoveryLease]: leaseMs && durationText(leaseMs),
+          [text.releaseLevel]: release,
+          [text.rollbackUntil]:
+            rollback &&
+            (rollback.untilMs === undefined ? text.noDeadlineYet : dated(rollback.untilMs)),
         }}
       />
       {failuresTolerated === 0 && <Notice kind="warn">{text.noFailureTolerated}</Notice>}

@@ -48,6 +48,9 @@ export const en = {
   recoveryLease: 'Lease for automatic recovery',
   recovered: (at: string, kept: string) =>
     `The store recovered automatically at ${at}. Writes after ${kept} may be lost.`,
+  releaseLevel: 'Release level',
+  rollbackUntil: 'Rollback possible until',
+  noDeadlineYet: 'No deadline while older replicas remain',
   backupLate: "The backup is falling behind. Check the bucket and the leader's log.",
   noBucket: 'No bucket',
   isClient: 'This replica is a client: it stores no data, and sends its calls to the members.',

@@ -5,7 +5,9 @@
  * 3. It stops serving, reads included.
  * 4. It seals the record. From then on, another replica may restore the backup.
  */
+
 import type { CancelSignal } from '../../base/cancel-signal.ts';
+import { latestRelease } from '../../base/features.ts';
 import type { Ports } from '../../ports/ports.ts';
 import { sleep } from '../../ports/sleep.ts';
 import type { MemberControl } from '../member/member-control.ts';
@@ -24,6 +26,8 @@ export interface SealInit extends ExpiryInit {
   readonly record: ClusterRecord;
   readonly directory: ReplicaDirectory;
   readonly deadlineMs: number;
+  /** Whether the application uses the member directly. */
+  readonly mustStay?: boolean;
   /** Whether the store will still lack its first backup, because `upload` uploads nothing. */
   readonly lacksBackup: boolean;
 }
@@ -70,7 +74,13 @@ export async function prepareSeal(
 async function seal(init: SealInit, backup: Seal | undefined): Promise<void> {
   const { ports, member, records, record: own, deadlineMs } = init;
   const isUpgraded = member.knows('release-0.5') || undefined;
-  const change: RecordChange = (found) => sealed(found && { ...found, isUpgraded }, own, backup);
+  // An older store fails while its claim is provisional, and its clients must be able to read the
+  // record. An older `openMember()` confirms its claim before it opens any group.
+  const ended = member.knows(latestRelease) && {
+    upgrade: { release: latestRelease, barsOlder: init.mustStay },
+  };
+  const change: RecordChange = (found) =>
+    sealed(found && { ...found, isUpgraded, ...ended }, own, backup);
   const timeoutMs = deadlineMs - member.nowMs();
   const record = await withTimeout(ports.clock, { timeoutMs }, async (signal) => {
     for (let attemptMs = firstAttemptMs; ; attemptMs *= 2) {

@@ -85,6 +85,8 @@ test('the report follows the member from its start to its departure', async (rig
   });
   expect(await report()).toEqual({
     ...fake.reportOf(2),
+    rollbackWindowMs: 259_200_000,
+    wallMs: expect.any(Number),
     host: 'host',
     isBucketFailing: true,
     isCaughtUp: false,
@@ -190,7 +192,7 @@ cases<[FlushProgress, (fake: FakeMember, rig: Rig) => unknown, uploads: boolean]
       (_, rig) => Object.assign(rig.records.access, { isHealthy: false }),
       false,
     ],
-    'the coordinator runs release 0.4': [{}, (fake) => fake.releases.pop(), true],
+    'the coordinator runs release 0.4': [{}, (fake) => fake.releases.splice(1), true],
     'this member has just been elected': [
       {},
       (fake) => Object.assign(fake.system, { leader: 1 }),

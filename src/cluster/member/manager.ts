@@ -365,6 +365,8 @@ export class Manager implements MemberManager {
       isRetiring: phase.isRetiring,
       isNew: nowMs < probationEndsMs,
       recovers: settings.recovers && this.#store?.isRecoverable() !== false,
+      rollbackWindowMs: settings.rollbackWindowMs,
+      wallMs: member.wallMs(),
       keyIds: this.bucket && (this.bucket.keyIds ?? null),
       ...(this.#init.records?.access.isHealthy === false && { isBucketFailing: true }),
     };

@@ -4,7 +4,7 @@
  */
 import { CancelController, whenFired } from '../../base/cancel-signal.ts';
 import { QuorateError } from '../../base/errors.ts';
-import type { Release } from '../../base/features.ts';
+import { hasRelease, type Release } from '../../base/features.ts';
 import { callKinds } from '../../engine/call-kinds.ts';
 import type { RolesCommand } from '../../engine/cluster/roles.ts';
 import type { SystemState } from '../../engine/cluster/system-machine.ts';
@@ -105,6 +105,32 @@ export class MemberControl {
 
   knows(release: Release): boolean {
     return this.#engine.knows(release);
+  }
+
+  wallMs(): number {
+    return this.#member.wallMs();
+  }
+
+  /** Whether every member supports a release. Undefined while one has not connected to this one. */
+  allSupport(release: Release): boolean | undefined {
+    const { peers, cluster } = this.#engine;
+    const { participants } = cluster;
+    if (peers.anyLacks(participants, release)) return false;
+    return peers.allKnow(participants, release) || undefined;
+  }
+
+  /** Whether an open group uses a release's formats. A restored one does before its new cluster. */
+  hasDataOf(release: Release): boolean {
+    return [...this.#engine.replicas()].some(({ state }) => hasRelease(state.features, release));
+  }
+
+  activate(release: Release): void {
+    this.#engine.activate(release);
+    this.#member.wake();
+  }
+
+  async setTags(id: MemberId, tags: Readonly<Record<string, string>>): Promise<void> {
+    await this.#member.proposeSystem({ type: 'update-member', id, tags });
   }
 
   isUp(id: MemberId): boolean {

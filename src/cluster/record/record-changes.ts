@@ -299,6 +299,7 @@ export function restored(found: Found, planned: ClusterRecord, next: Replacement
     revision: 0,
     // An earlier state may predate the upgrade, and be wanted for a rollback.
     isUpgraded: recovery.atMs === undefined ? found.isUpgraded : undefined,
+    upgrade: recovery.atMs === undefined ? found.upgrade : undefined,
     startHoldMs: longest(found.startHoldMs, hasExpired ? undefined : lease?.durationMs),
     sessionHoldMs: longest(found.sessionHoldMs, lease?.sessionTtlMs),
   };

@@ -69,6 +69,15 @@ export interface Loss {
   readonly keptUntilMs: number;
 }
 
+/** The progress of an upgrade to a release that has a rollback window. */
+export interface UpgradeMark {
+  readonly release: string;
+  /** When the last older replica left, in Unix milliseconds. Absent once the window has ended. */
+  readonly sinceMs?: number | undefined;
+  /** Whether an older release must not even read the sealed record. */
+  readonly barsOlder?: boolean | undefined;
+}
+
 export interface ClusterRecord {
   /** Identifies the store. It stays the same through every shutdown and restore. */
   readonly storeId: string;
@@ -117,6 +126,8 @@ export interface ClusterRecord {
   readonly lease?: Lease | undefined;
   /** The store has activated release 0.5. */
   readonly isUpgraded?: boolean | undefined;
+  /** Absent after an older release has written the record. */
+  readonly upgrade?: UpgradeMark | undefined;
   /** After an operator's restore: how long the replaced cluster may still serve under its lease. */
   readonly startHoldMs?: number | undefined;
   /** How long sessions of a replaced cluster may outlive its lease. None is granted until then. */
@@ -151,11 +162,12 @@ interface Stored extends ClusterRecord {
   readonly format: number;
   /** Counts the writes, so that no two versions have the same content and ETag. */
   readonly serial: number;
+  /** The write that `upgrade` belongs to. Older releases copy both fields, which makes this one lag. */
+  readonly upgradeSerial?: number | undefined;
 }
 
 export const recordKey = 'cluster.json';
-/** Release 0.4 reads only format 1. It would claim a backup of 0.5 before it finds that it cannot run it. */
-const recordFormat = 2;
+const recordFormat = 3;
 const conflictsMax = 20;
 
 /** The record of a store's first epoch. */
@@ -214,8 +226,13 @@ export class RecordRepository {
       const found = await this.#fetch(route, signal);
       const changed = change(found?.record);
       if (changed === undefined) return found?.record;
-      const format = changed.state === 'sealed' && changed.isUpgraded === true ? recordFormat : 1;
-      const next = { ...changed, format, serial: (found?.record.serial ?? 0) + 1 };
+      const serial = (found?.record.serial ?? 0) + 1;
+      const next = {
+        ...changed,
+        format: formatOf(changed),
+        serial,
+        upgradeSerial: changed.upgrade && serial,
+      };
       if (!(await route.swap(encodeJson(next), found?.version, signal))) continue;
       this.#note(next);
       return next;
@@ -267,7 +284,16 @@ function decodeRecord(bytes: Uint8Array, opened: OpenedBucket): Stored {
     (record.state === 'running' || (record.state === 'sealed' && hasSource(record))) &&
     (record.lease === undefined || isLease(record.lease));
   if (!isValid) throw damaged();
-  return record;
+  return record.upgradeSerial === serial ? record : { ...record, upgrade: undefined };
+}
+
+/**
+ * Release 0.4 reads only format 1, and 0.5 up to 2. A higher format keeps them from claiming a backup
+ * before they find that they cannot run it.
+ */
+function formatOf({ state, isUpgraded, upgrade }: ClusterRecord): number {
+  if (state !== 'sealed' || isUpgraded !== true) return 1;
+  return upgrade?.barsOlder === true ? 3 : 2;
 }
 
 /** A sealed record says what to restore. */

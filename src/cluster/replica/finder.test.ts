@@ -28,6 +28,8 @@ test('searches once, and then uses the members that the coordinator names', asyn
   expect(remote.last).toMatchObject({ target: '0@m2:1', limits: { signal: rig.stop } });
   expect(remote.last.request).toEqual({
     isBucketFailing: true,
+    releases: expect.arrayContaining(['release-0.6']),
+    rollbackWindowMs: 259_200_000,
     type: 'apply',
     id: expect.any(String),
     zone: 'z',

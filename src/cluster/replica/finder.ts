@@ -2,8 +2,10 @@
  * Finds the cluster from outside, and asks its coordinator whether to join. It owns the replica's
  * client connection.
  */
+
 import type { CancelController, CancelSignal } from '../../base/cancel-signal.ts';
 import { QuorateError } from '../../base/errors.ts';
+import { releases } from '../../base/features.ts';
 import { hasCode } from '../../base/has-code.ts';
 import { hexOf } from '../../base/hex.ts';
 import type { Logger } from '../../ports/logger.ts';
@@ -200,6 +202,8 @@ export class Finder {
             ? 'if-needed'
             : 'never',
       joinsAs,
+      releases,
+      rollbackWindowMs: settings.rollbackWindowMs,
       keyIds: this.#keys?.clusterId === 0 ? undefined : this.#keys?.ids,
       ...(this.#init.records?.access.isHealthy === false && { isBucketFailing: true }),
     };

@@ -78,11 +78,15 @@ export class Applicants {
     return this.#count(({ application }) => !!application && application.joins !== 'never') > 0;
   }
 
-  /** The key ids of each applicant that may become a member. */
-  get keyIds(): Application['keyIds'][] {
+  /** The application of each applicant that may become a member. */
+  get candidates(): Application[] {
     return [...this.#all.values()].flatMap(({ application }) =>
-      application === undefined || application.joins === 'never' ? [] : [application.keyIds],
+      application === undefined || application.joins === 'never' ? [] : [application],
     );
+  }
+
+  get keyIds(): Application['keyIds'][] {
+    return this.candidates.map(({ keyIds }) => keyIds);
   }
 
   #count(matches: (applicant: Applicant) => boolean): number {

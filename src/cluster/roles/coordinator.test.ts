@@ -66,7 +66,15 @@ test('assigns the first voters, and names two in the record', async (rig) => {
     endpoints: [1, 2].map(endpointOf),
     released: [],
     mayStop: false,
-    status: { roles, clients: 0, failuresTolerated: 1, backupAgeMs: 0, epoch: 1, recoveries: 0 },
+    status: {
+      roles,
+      clients: 0,
+      failuresTolerated: 1,
+      backupAgeMs: 0,
+      release: '0.6',
+      epoch: 1,
+      recoveries: 0,
+    },
   });
   expect(host.report).toHaveBeenCalledWith(1);
   expect(host.report).toHaveBeenLastCalledWith(undefined);
@@ -152,6 +160,7 @@ test('reports each role, and offers only the ready members and itself', async (r
   ]);
   expect(status).toMatchObject({
     failuresTolerated: 0,
+    release: '0.6',
     leaseMs: 900,
     lastRecovery: loss,
     recoveries: 2,
@@ -178,7 +187,12 @@ cases<[(fake: FakeMember) => unknown, number[]]>(
     fail(fake);
     const { steps, ask } = await coordinating(rig, fake);
     await steps(1);
-    expect(ask().status).toEqual({ roles: expect.anything(), clients: 0, failuresTolerated: 0 });
+    expect(ask().status).toEqual({
+      roles: expect.anything(),
+      clients: 0,
+      failuresTolerated: 0,
+      release: '0.6',
+    });
     await steps();
     expect(ask().status!.failuresTolerated).toBe(1);
     expect(reach.mock.calls.flat().slice(1)).toEqual(pinged);

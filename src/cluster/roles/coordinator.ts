@@ -24,6 +24,7 @@ import {
 } from '../record/record-changes.ts';
 import type { RecordKeeper } from '../record/record-keeper.ts';
 import { messageOf } from '../replica/notices.ts';
+import { RollbackWindow } from '../upgrade/rollback-window.ts';
 import { type Applicant, Applicants, applyEveryMs } from './applicants.ts';
 import { MemberWatch, type Watched } from './member-watch.ts';
 import { isNeeded } from './plan.ts';
@@ -65,6 +66,7 @@ export class Coordinator {
   readonly #host: CoordinatorHost;
   readonly #watch: MemberWatch;
   readonly #applicants = new Applicants();
+  readonly #window: RollbackWindow;
   readonly #sinceMs: number;
   #proof = { revision: -1, groups: new Set<GroupId>() };
   /** The latest assignment of voters, by revision, that every group is known to have adopted. */
@@ -77,6 +79,7 @@ export class Coordinator {
   constructor(host: CoordinatorHost) {
     this.#host = host;
     this.#sinceMs = host.member.nowMs();
+    this.#window = new RollbackWindow({ ...host, candidates: () => this.#applicants.candidates });
     this.#watch = new MemberWatch({
       backupNews: () => ({ backupProblem: this.backupProblem, uploadKeyId: host.uploadKeyId() }),
       member: host.member,
@@ -103,6 +106,7 @@ export class Coordinator {
     );
     if (this.#settled !== revision && this.#isProven(this.view)) this.#settled = revision;
     const { view } = this;
+    this.#window.step(view);
     const action = member.nowMs() >= this.#actsAtMs ? nextRoleAction(view) : undefined;
     if (action !== undefined) void this.#act(action, view);
     if (view.roles.voters === undefined) return view.isFirstRound;
@@ -171,8 +175,12 @@ export class Coordinator {
       request.type === 'apply' || request.type === 'ask'
         ? this.#applicants.see(request.id, member.nowMs())
         : undefined;
-    if (request.type === 'apply') this.#consider(applicant!, request);
+    const objection =
+      request.type === 'apply' ? this.#window.objection(request, () => this.view) : undefined;
+    if (request.type === 'apply')
+      this.#consider(applicant!, objection ? { ...request, joins: 'never' } : request);
     const { view } = this;
+    if (request.type === 'finalize') this.#window.finalize(view);
     // Poll the members now: a new applicant needs up-to-date reports, and a member that sends `ask`
     // may be waiting to leave.
     if (request.type === 'ask' || applicant?.sinceMs === applicant?.seenMs) this.#host.wake();
@@ -184,7 +192,7 @@ export class Coordinator {
       endpoints: this.#endpoints(view),
       status: view.roles.voters && this.#status(view),
       admittedAs: applicant?.admittedAs,
-      pending: applicant && this.#pending(view, applicant.sinceMs),
+      pending: objection ?? (applicant && this.#pending(view, applicant.sinceMs)),
       released: released.map(({ id }) => id),
       mayStop: view.bucket === 'none' && isEnding(view),
     };
@@ -197,6 +205,7 @@ export class Coordinator {
   #pending(view: RoleView, sinceMs: number): string | undefined {
     const { member } = this.#host;
     if (view.members.length > 1 && !member.knows('release-0.4')) return undefined;
+    if (this.#window.isEnding(view)) return 'the rollback window is ending';
     const reason = unreadiness(view, sinceMs);
     if (reason === undefined) return this.#isActing && view.roles.voters ? changing : undefined;
     const behind = member.system.groups.find(({ id }) => !this.#proof.groups.has(id));
@@ -385,6 +394,7 @@ export class Coordinator {
       ...(backupProblem && { backupProblem }),
       ...(record && { epoch: record.epoch, recoveries: record.recoveries ?? 0 }),
       ...(record?.lease && { leaseMs: record.lease.durationMs }),
+      ...this.#window.status(view),
       ...(record?.loss && { lastRecovery: record.loss }),
     };
   }

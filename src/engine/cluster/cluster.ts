@@ -2,6 +2,7 @@
  * Acts on the system group's state: publishes this member's metadata, and reconciles peer links and
  * the configurations of the groups that it leads with the membership.
  */
+
 import type { MemberId } from '../../raft/entry.ts';
 import { encodeChange } from '../../raft/wire/change.ts';
 import type { Context } from '../context.ts';
@@ -19,6 +20,7 @@ import {
   type SystemCommand,
   type SystemMachine,
 } from './system-machine.ts';
+import { upgradeTag, withUpgradeTag } from './upgrade-tag.ts';
 
 /** The metadata that this member publishes. */
 export interface Presence {
@@ -172,7 +174,8 @@ export class Cluster {
     const known = this.self;
     if (known === undefined || this.#registering || this.#registered) return;
     const { self: id } = this.#context;
-    const { incarnation, tags, moves } = this.#presence;
+    const { incarnation, moves } = this.#presence;
+    const tags = withUpgradeTag(this.#presence.tags, known.tags[upgradeTag]);
     const isNew = known.incarnation === undefined;
     const address = isNew || moves ? this.#presence.address : known.address;
     const same =

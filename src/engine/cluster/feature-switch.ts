@@ -7,11 +7,23 @@
  * an active feature are then rejected. Every other group activates features with its own entry,
  * which its leader appends before new commands.
  *
+ * A self-managing cluster with earlier data holds newer levels back, until its coordinator ends the
+ * rollback window.
+ *
  * A release that does not know this entry type stops before it, and resumes after an upgrade.
  */
 import { ByteReader, ByteWriter } from '../../base/binary.ts';
 import { ByteSlab } from '../../base/byte-slab.ts';
-import { type Feature, type Features, featuresOf, knownFeatures } from '../../base/features.ts';
+import {
+  type Feature,
+  type Features,
+  featuresOf,
+  isAtMost,
+  knownFeatures,
+  lastImmediateRelease,
+  latestRelease,
+  type Release,
+} from '../../base/features.ts';
 import type { MemberId } from '../../raft/entry.ts';
 import type { Context } from '../context.ts';
 import { noGuards, wrap } from '../group/envelope.ts';
@@ -23,24 +35,38 @@ import type { Cluster } from './cluster.ts';
 export class FeatureSwitch {
   readonly #context: Context;
   readonly #cluster: Cluster;
+  readonly #beganEmpty: boolean;
   readonly #slab = new ByteSlab();
   /**
    * For each group, the features last proposed and the term, so that the proposal is not repeated.
    */
   readonly #offered = new WeakMap<Replica, string>();
 
-  constructor(context: Context, cluster: Cluster) {
+  /** @param beganEmpty whether this member founded the cluster, and restored nothing into it */
+  constructor(context: Context, cluster: Cluster, beganEmpty: boolean) {
+    this.#beganEmpty = beganEmpty;
     this.#context = context;
     this.#cluster = cluster;
   }
 
-  /** Proposes any inactive features that all members now support. */
   tick(): void {
+    const { system, isManaged } = this.#context;
+    if (!isManaged) return this.activate(latestRelease);
+    // While the log is replayed, an existing cluster has no features either.
+    if (system.role !== 'leader' || system.appliedTerm < system.raft.core.term) return;
+    const isNew = this.#beganEmpty && system.state.features.size === 0;
+    this.activate(isNew ? latestRelease : lastImmediateRelease);
+  }
+
+  /** On the leader, proposes the inactive features up to `newest` that all members support. */
+  activate(newest: Release): void {
     const { system, peers } = this.#context;
     const { features } = system.state;
     if (system.role !== 'leader' || features.size === knownFeatures.length) return;
     const members = this.#cluster.participants;
-    const common = featuresOf((release) => peers.allKnow(members, release));
+    const common = featuresOf(
+      (release) => isAtMost(release, newest) && peers.allKnow(members, release),
+    );
     this.#offer(system, new Set<Feature>([...features, ...common]), members);
   }
 

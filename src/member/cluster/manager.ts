@@ -32,6 +32,13 @@ export interface ManagedStatus {
    * kept, in Unix milliseconds. Later writes may be lost. Absent if there was none.
    */
   readonly lastRecovery?: { readonly atMs: number; readonly keptUntilMs: number };
+  /** The release whose formats the cluster stores, such as `0.6`. Absent if its leader runs 0.5 or older. */
+  readonly release?: string;
+  /**
+   * Set while an upgrade can be rolled back to `release`. `untilMs` is the deadline in Unix milliseconds,
+   * and is absent until the last older replica has left.
+   */
+  readonly rollback?: { readonly untilMs?: number };
 }
 
 export interface MemberManager {

@@ -1,4 +1,5 @@
 /** What a member knows about the others. */
+import { withUpgradeTag } from '../../engine/cluster/upgrade-tag.ts';
 import type { Engine } from '../../engine/engine.ts';
 import { SYSTEM_GROUP } from '../../engine/ids.ts';
 import type { MemberId } from '../../raft/entry.ts';
@@ -28,6 +29,14 @@ export function memberInfos(engine: Engine): MemberInfo[] {
     const hasJoined = voters.includes(id) || learners.includes(id);
     const role = votes ? 'voter' : hasJoined ? 'learner' : 'joining';
     const leader = replica.leader === id;
-    return { id, name, address, tags: { ...tags }, role, awaitsPromotion, leader };
+    return {
+      id,
+      name,
+      address,
+      tags: withUpgradeTag(tags, undefined),
+      role,
+      awaitsPromotion,
+      leader,
+    };
   });
 }

@@ -16,6 +16,7 @@ import { SYSTEM_GROUP } from '../../engine/ids.ts';
 import { type MemberId, NO_MEMBER } from '../../raft/entry.ts';
 import { isMajority } from '../../raft/quorum.ts';
 import type { GroupInfo } from '../groups/member-groups.ts';
+import { finalizeRelease } from './finalize-release.ts';
 import type { Learners } from './learners.ts';
 import type { ManagedStatus, MemberManager } from './manager.ts';
 import type { MemberInfo } from './member-info.ts';
@@ -26,6 +27,7 @@ export type ClusterRequest =
   /** With `faults`, the responding member also asks the other members for their problems. */
   | { readonly type: 'status'; readonly faults?: boolean; readonly roles?: boolean }
   | { readonly type: 'announce-learner'; readonly address: string }
+  | { readonly type: 'finalize-release' }
   | { readonly type: 'promote'; readonly member: MemberId }
   | { readonly type: 'remove'; readonly member: MemberId; readonly force?: boolean };
 
@@ -147,6 +149,8 @@ export class OperatorCalls {
     switch (request.type) {
       case 'announce-learner':
         return learners.announce(request.address);
+      case 'finalize-release':
+        return finalizeRelease(this.#member.engine, this.#member.manager);
       case 'promote':
         return learners.promote(request.member);
       case 'remove':

@@ -33,7 +33,7 @@ export class FakeMember {
   readonly replicas = new Map<number, FakeGroup>();
   readonly system: FakeGroup;
   readonly group: FakeGroup;
-  releases: Release[] = ['release-0.4', 'release-0.5'];
+  releases: Release[] = ['release-0.4', 'release-0.5', 'release-0.6'];
   /** The disconnected members. */
   down: number[] = [];
   /** How long the others have been silent. */
@@ -144,6 +144,7 @@ export class FakeMember {
       },
       peers: {
         isUp: (id: number) => id !== 1 && !this.down.includes(id),
+        anyLacks: () => true,
         silentMs: () => this.silentMs,
         call: (to: number, { payload, deadlineMs }: Call, done: (result: object) => void): void => {
           // The search for a leader sends no payload, and gets no response.

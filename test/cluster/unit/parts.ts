@@ -1,5 +1,7 @@
 /** The usual dependencies of the classes under test. */
+
 import { vi } from 'vitest';
+import { releases } from '../../../src/base/features.ts';
 import type { Application } from '../../../src/cluster/messages.ts';
 import { type KeeperInit, RecordKeeper } from '../../../src/cluster/record/record-keeper.ts';
 import type { Marker, ReplicaDirectory } from '../../../src/cluster/replica/directory.ts';
@@ -19,6 +21,7 @@ export function applicationOf(more: Partial<Application> = {}): Application {
     names: ['new', 'unique'],
     joins: 'if-needed',
     keyIds: [],
+    releases,
     ...more,
   };
 }

@@ -1,0 +1,220 @@
+/** The rollback window, between the latest release and this build. */
+import { execFile } from 'node:child_process';
+import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import path from 'node:path';
+import { pathToFileURL } from 'node:url';
+import { promisify } from 'node:util';
+import { expect, onTestFinished, type TestContext, test } from 'vitest';
+import { connect } from '../../src/client.ts';
+import { findCluster, restoreCluster } from '../../src/cluster.ts';
+import { type Logger, silentLogger } from '../../src/ports/logger.ts';
+import { connectOperator, type Store } from '../../src/store.ts';
+import { freePorts } from '../processes/ports.ts';
+import { patienceMs, until } from '../processes/waiting.ts';
+import { sized } from '../soak/sized.ts';
+import { latestRelease, releasedCheckout } from './released.ts';
+import { StoreLoad } from './store-load.ts';
+import { access } from './write-cluster.mjs';
+
+type Build = 'old' | 'new';
+const root = path.resolve(import.meta.dirname, '../..');
+const { secret } = access;
+
+async function platform(context: TestContext) {
+  const checkouts = { old: await releasedCheckout(context, latestRelease), new: root };
+  const folder = mkdtempSync(path.join(tmpdir(), 'quorate-rollback-'));
+  onTestFinished(() => rmSync(folder, { recursive: true, force: true }));
+  const bucket = path.join(folder, 'bucket');
+  mkdirSync(bucket);
+  let started = 0;
+  const entry = (build: Build, name: string) =>
+    import(pathToFileURL(path.join(checkouts[build], `dist/src/${name}.js`)).href);
+  const optionsOf = (cluster: object) => ({
+    ...access,
+    logger: silentLogger,
+    dataDir: path.join(folder, `r${++started}`),
+    // A stalled machine must not look like a failure.
+    cluster: { bucket, leaveTimeoutMs: patienceMs, failAfterMs: 10_000, ...cluster },
+  });
+  const open = async (build: Build, cluster: object = {}, more: object = {}): Promise<Store> => {
+    const { openStore } = await entry(build, 'store');
+    const store = await openStore({
+      ...optionsOf(cluster),
+      thread: false,
+      timeoutMs: patienceMs,
+      ...more,
+    });
+    onTestFinished(() => store.close());
+    return store;
+  };
+  const status = async (endpoint?: string) => {
+    const found = endpoint
+      ? { endpoints: [endpoint], secret }
+      : await findCluster({ bucket, secret });
+    const operator = connectOperator({
+      client: connect({ ...found, logger: silentLogger }),
+      timeoutMs: patienceMs,
+    });
+    return (await operator.health().finally(() => operator.close())).cluster;
+  };
+  /** Waits until the deadline is recorded, after which it stops moving. */
+  const deadline = async (endpoint?: string): Promise<number> => {
+    let last: number | undefined;
+    await until('the deadline', async () => {
+      const before = last;
+      last = (await status(endpoint))?.rollback?.untilMs;
+      return last !== undefined && last === before;
+    });
+    return last!;
+  };
+  const cli = async (...args: string[]) => {
+    const command = [
+      path.join(root, 'dist/cli/main.js'),
+      ...args,
+      '--bucket',
+      bucket,
+      '--timeout',
+      '60s',
+    ];
+    const env = { ...process.env, QUORATE_SECRET: secret };
+    return (await promisify(execFile)(process.execPath, command, { env })).stdout;
+  };
+  return { folder, bucket, entry, optionsOf, open, status, deadline, cli };
+}
+
+const deploys = sized({ short: [3], full: [1, 3, 6, 10] }).flatMap((size) => [
+  [size, 'by rolling deploy'] as const,
+  [size, 'from zero'] as const,
+]);
+
+test.for(deploys)(
+  '%i replicas under load upgrade, roll back and upgrade %s',
+  async ([size, how], context) => {
+    const { open, deadline } = await platform(context);
+    const load = new StoreLoad();
+    let started = 0;
+    const start = (count: number, build: Build) =>
+      Promise.all(
+        Array.from({ length: count }, async () => {
+          const store = await open(build);
+          load.work(store);
+          return { store, run: load.run(store, `g${++started}`) };
+        }),
+      );
+    const replicas = await start(size, 'old');
+    const stop = async (count: number) => {
+      const stopping = replicas.splice(0, count);
+      await Promise.all(stopping.map(({ run }) => run.stop()));
+      await Promise.all(stopping.map(({ store }) => store.close()));
+    };
+    const deadlines: number[] = [];
+    for (const build of ['new', 'old', 'new'] as const) {
+      if (how === 'from zero') {
+        await stop(size);
+        replicas.push(...(await start(size, build)));
+      }
+      for (let left = how === 'from zero' ? 0 : size; left > 0; ) {
+        // Kubernetes' default surge.
+        const count = Math.min(left, Math.ceil(size / 4));
+        replicas.push(...(await start(count, build)));
+        await stop(count);
+        left -= count;
+      }
+      await replicas[0]!.store.finalize();
+      await Promise.all(replicas.map(({ run }) => run.more(2)));
+      if (build === 'new') deadlines.push(await deadline());
+    }
+    expect(deadlines[1]).toBeGreaterThan(deadlines[0]!);
+    await Promise.all(replicas.map(({ run }) => run.stop()));
+    await load.audit(replicas[0]!.store);
+  },
+);
+
+test('the deadline survives new replicas and a restore, and then ends the window', async (context) => {
+  const { open, deadline, status, bucket, cli } = await platform(context);
+  await (await open('old')).close();
+  const beforeMs = Date.now();
+  const first = await open('new');
+  const untilMs = await deadline();
+  const sinceMs = untilMs - 3 * 86_400_000;
+  expect(sinceMs).toBeGreaterThanOrEqual(beforeMs);
+  expect(sinceMs).toBeLessThanOrEqual(Date.now());
+  await first.close();
+  await restoreCluster({ bucket, secret, force: true });
+  const second = await open('new');
+  expect(await cli('status')).toContain(
+    `0.5; a rollback is possible until ${new Date(untilMs).toISOString()}`,
+  );
+  await second.close();
+  await open('new', { rollbackWindowMs: Date.now() - sinceMs + 1_000 });
+  await until('the end of the window', async () => (await status())?.release === '0.6');
+  expect(await status()).not.toHaveProperty('rollback');
+});
+
+test('without a bucket, the deadline survives a restart, and starts anew after a rollback', async (context) => {
+  const { open, deadline, folder } = await platform(context);
+  const listen = `127.0.0.1:${(await freePorts(1))[0]}`;
+  const dataDir = path.join(folder, 'volume');
+  mkdirSync(path.join(dataDir, 'cluster'), { recursive: true });
+  writeFileSync(path.join(dataDir, 'cluster/bootstrap'), '');
+  const deadlines: number[] = [];
+  for (const [at, build] of (['old', 'new', 'new', 'old', 'new'] as const).entries()) {
+    const store = await open(build, { bucket: undefined, dns: listen }, { dataDir, listen });
+    expect(await store.counter('starts').add()).toBe(at + 1);
+    if (build === 'new') deadlines.push(await deadline(listen));
+    await store.close();
+  }
+  expect(deadlines[1]).toBe(deadlines[0]);
+  expect(deadlines[2]).toBeGreaterThan(deadlines[0]!);
+});
+
+test('a replica with rollbackWindowMs: 0 ends the window before it is ready', async (context) => {
+  const { open, status } = await platform(context);
+  await (await open('old')).close();
+  await open('new');
+  await open('new', { rollbackWindowMs: 0 });
+  expect((await status())?.release).toBe('0.6');
+});
+
+test('after finalize --release, the older release runs only as a client', async (context) => {
+  const { open, cli, status } = await platform(context);
+  const old = await open('old');
+  const client = await open('old', { role: 'client' });
+  const upgraded = await open('new', { voters: 1, standbys: 0 });
+  await expect(cli('finalize', '--release')).rejects.toThrow('finish the deploy first');
+  await old.close();
+  await until('the window', async () => (await status())?.rollback?.untilMs !== undefined);
+  expect(await cli('finalize', '--release')).toContain('has ended');
+  expect(await client.counter('n').add()).toBe(1);
+
+  const warnings: string[] = [];
+  const logger: Logger = {
+    ...silentLogger,
+    warn: (_, text) => void warnings.push(text),
+    child: () => logger,
+  };
+  const abort = new AbortController();
+  const waiting = open('old', {}, { logger, signal: abort.signal });
+  await until('the advice', () => warnings.some((text) => text.includes('deploy 0.6 or newer')));
+  abort.abort();
+  await expect(waiting).rejects.toMatchObject({ code: 'aborted' });
+
+  await upgraded.close();
+  await expect(open('old')).rejects.toMatchObject({ code: 'version-mismatch' });
+  await open('new');
+  expect((await status())?.release).toBe('0.6');
+  expect(await client.counter('n').add()).toBe(2);
+});
+
+test('a new cluster has no window, and an older member cannot claim its backup', async (context) => {
+  const { entry, optionsOf } = await platform(context);
+  const member = await (await entry('new', 'index')).openMember(optionsOf({}));
+  onTestFinished(() => member.close());
+  await member.ready();
+  expect((await member.clusterStatus()).release).toBe('0.6');
+  await member.close();
+  await expect((await entry('old', 'index')).openMember(optionsOf({}))).rejects.toMatchObject({
+    code: 'format-too-new',
+  });
+});
