@@ -88,13 +88,13 @@ describe('after every replica is lost', () => {
     }
   });
 
-  test('the lease lasts as long as the record says, and a failed read restarts the watch', async () => {
+  test('the lease lasts as long as the record says, and an outage leaves time to renew', async () => {
     const cluster = new ClusterWorld();
     cluster.kill(await one(cluster, auto));
     cluster.start(withAuto({ leaseMs: 100 }));
     await cluster.pass(leaseMs - 700);
     cluster.bucket.cutOff.add('*');
-    await cluster.pass(600);
+    await cluster.pass(2_000);
     cluster.bucket.cutOff.clear();
     await cluster.pass(leaseMs - 100);
     expect(cluster.record!.lease!.isRevoked).toBeUndefined();
@@ -357,7 +357,7 @@ describe('the lease', () => {
     cluster.bucket.failureRate = 0.1;
     await cluster.until(() => cluster.record!.restores === 1, 900_000);
     expect(cluster.lines).toContainEqual(
-      expect.stringMatching(/^warn .* watching it from the start/),
+      expect.stringMatching(/^warn .* which delays a recovery/),
     );
   });
 

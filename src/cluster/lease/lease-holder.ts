@@ -14,6 +14,7 @@ import {
   renewalsPerLease,
   steadySince,
 } from './lease.ts';
+import { LeaseClock } from './lease-clock.ts';
 
 export interface HolderInit {
   readonly member: MemberControl;
@@ -34,6 +35,7 @@ const slowRenewalsMax = 5;
 export class LeaseHolder {
   readonly #init: HolderInit;
   readonly #notices: Notices;
+  readonly #leaseClock: LeaseClock;
   #renewal: Renewal | undefined;
   /** `leaseMs`, unless the bucket is too slow for that. */
   #durationMs: number;
@@ -51,13 +53,15 @@ export class LeaseHolder {
     this.#init = init;
     const { member, keeper, leaseMs } = init;
     this.#durationMs = leaseMs;
-    this.#notices = new Notices(keeper.records.access.ports.clock, member.logger, leaseMs / 6);
+    const { clock } = keeper.records.access.ports;
+    this.#leaseClock = new LeaseClock(clock, init.wake);
+    this.#notices = new Notices(clock, member.logger, leaseMs / 6);
   }
 
   /** A member's share of the lease; undefined if this member doesn't hold it. */
   grant(sessionTtlMs: number): Grant | undefined {
-    const { member, wake } = this.#init;
-    const nowMs = member.nowMs();
+    const { wake } = this.#init;
+    const nowMs = this.#leaseClock.nowMs();
     this.#cover(sessionTtlMs);
     const renewal = this.#renewal;
     if (renewal === undefined || nowMs >= renewal.untilMs) return undefined;
@@ -76,12 +80,13 @@ export class LeaseHolder {
     if (view.record.lease === undefined && !mayCreateLease(view)) return;
     const renewal = this.#renewal;
     const hasNewTerms = renewal !== undefined && this.#isOutgrown(renewal);
+    const leftMs = (renewal?.untilMs ?? 0) - this.#leaseClock.nowMs();
     const isDue =
       renewal === undefined ||
       view.record.lease === undefined ||
       hasNewTerms ||
       nowMs >= this.#holdEndsMs ||
-      renewal.untilMs - nowMs < renewal.terms.durationMs * (1 - margin - 1 / renewalsPerLease);
+      leftMs < renewal.terms.durationMs * (1 - margin - 1 / renewalsPerLease);
     if (isDue && nowMs >= this.#renewsAtMs) void this.#renewInBackground(view);
   }
 
@@ -102,6 +107,7 @@ export class LeaseHolder {
     const isFirst = view.record?.lease === undefined;
     if (isFirst) this.#cover(await this.#init.longestSessionMs());
     const sentMs = member.nowMs();
+    const fromMs = this.#leaseClock.nowMs();
     const terms = this.#terms;
     const { clusterId } = member;
     const assigned = {
@@ -122,7 +128,7 @@ export class LeaseHolder {
     }, timeoutMs);
     if (!isRenewed || record === undefined) return record;
     this.#checkPace(member.nowMs() - sentMs);
-    const untilMs = sentMs + terms.durationMs * (1 - margin);
+    const untilMs = fromMs + terms.durationMs * (1 - margin);
     this.#renewal = { record, terms, untilMs, steadySinceMs: steadySinceMs ?? member.nowMs() };
     this.#noteHold(record.sessionHoldMs);
     return record;

@@ -4,6 +4,7 @@ import { sleep } from '../../ports/sleep.ts';
 import type { MemberControl } from '../member/member-control.ts';
 import { Pacer } from '../pacer.ts';
 import { type Grant, renewalsPerLease } from './lease.ts';
+import { LeaseClock } from './lease-clock.ts';
 
 export interface ShareInit {
   readonly member: MemberControl;
@@ -20,6 +21,7 @@ const idleMs = 60_000;
 export class LeaseShare {
   readonly #init: ShareInit;
   readonly #pacer: Pacer;
+  readonly #leaseClock: LeaseClock;
   #share = { untilMs: 0, sessionTtlMs: 0 };
   /** The longest session that was granted or renewed here, until that session must have ended. */
   #longest = { sessionTtlMs: 0, untilMs: 0 };
@@ -27,6 +29,7 @@ export class LeaseShare {
   constructor(init: ShareInit) {
     this.#init = init;
     this.#pacer = new Pacer(init.clock, init.member.stopped);
+    this.#leaseClock = new LeaseClock(init.clock, () => this.wake());
     void this.#run();
   }
 
@@ -42,10 +45,10 @@ export class LeaseShare {
   obstacle(sessionTtlMs = 0): string | undefined {
     const { member } = this.#init;
     if (member.system.roles?.isLeased !== true) return undefined;
-    const nowMs = member.nowMs();
-    if (nowMs >= this.#share.untilMs)
+    if (this.#leaseClock.nowMs() >= this.#share.untilMs)
       return 'the store is paused until the cluster can renew its lease in the bucket';
     if (sessionTtlMs === 0) return undefined;
+    const nowMs = member.nowMs();
     if (sessionTtlMs >= this.#longest.sessionTtlMs || nowMs > this.#longest.untilMs)
       this.#longest = { sessionTtlMs, untilMs: nowMs + sessionTtlMs };
     if (sessionTtlMs <= this.#share.sessionTtlMs) return undefined;
@@ -68,8 +71,8 @@ export class LeaseShare {
   /** Resolves to the time until the next request. */
   async #refresh(): Promise<number> {
     const { member, request, sessionTtlMs: own } = this.#init;
-    const sentMs = member.nowMs();
-    const longest = sentMs > this.#longest.untilMs ? 0 : this.#longest.sessionTtlMs;
+    const sentMs = this.#leaseClock.nowMs();
+    const longest = member.nowMs() > this.#longest.untilMs ? 0 : this.#longest.sessionTtlMs;
     const grant = await request(Math.max(own, longest)).catch((err: unknown) => {
       member.logger.debug({ err }, 'the coordinator did not share its lease');
       return undefined;

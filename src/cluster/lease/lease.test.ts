@@ -35,13 +35,25 @@ test('a lease expires once it has been seen unchanged for its duration', () => {
     )!;
   expect(hasExpired(seenAt(3_100, 5_099))).toBe(false);
   expect(hasExpired(seenAt(3_100, 5_100))).toBe(true);
-  expect(seenAt(3_101).sinceMs).toBe(3_101);
+  expect(seenAt(3_101).watchedMs).toBe(0);
 });
 
-test('a slow read continues the watch, up to a third of the lease', () => {
-  const record = withLease(1, { lease: { ...terms, durationMs: 30_000, renewals: 1 } });
-  const sinceMs = (nowMs: number) => watched(watched(undefined, record, 0), record, nowMs)!.sinceMs;
-  expect([sinceMs(10_000), sinceMs(10_001)]).toEqual([0, 10_001]);
+const usual = withLease(1, { lease: { ...terms, durationMs: 30_000, renewals: 1 } });
+const totalAfter = (gapMs: number, failures: number, watchedMs = 29_000) =>
+  watched({ record: usual, watchedMs, seenMs: 0, failures }, usual, gapMs)!.watchedMs;
+
+test('a failed read costs only its interval, and a slow one counts', () => {
+  expect([totalAfter(4_500, 2), totalAfter(10_000, 0)]).toEqual([29_000, 39_000]);
+});
+
+test('after an outage, the cluster has twelve seconds to renew', () => {
+  expect([totalAfter(6_000, 3), totalAfter(10_001, 0)]).toEqual([18_000, 18_000]);
+  expect(totalAfter(60_000, 0, 7_000)).toBe(7_000);
+});
+
+test('after a restart, the cluster has two fifths of its lease to renew', () => {
+  const totals = [7_000, 29_000].map((savedMs) => watched(undefined, usual, 0, savedMs)!.watchedMs);
+  expect(totals).toEqual([7_000, 18_000]);
 });
 
 test.each<[string, ClusterRecord]>([
@@ -53,13 +65,14 @@ test.each<[string, ClusterRecord]>([
 ])('%s restarts the watch', (_, record) => {
   expect(watched(watched(undefined, withLease(1), 0), record, 9)).toEqual({
     record,
-    sinceMs: 9,
+    watchedMs: 0,
+    failures: 0,
     seenMs: 9,
   });
 });
 
 test.each<[string, ClusterRecord | undefined]>([
-  ['a failed read', undefined],
+  ['a missing record', undefined],
   ['a record without a lease', firstRecord('s', 1, 'a')],
   ['a seal', withLease(1, { state: 'sealed' })],
 ])('%s ends the watch', (_, record) => {

@@ -9,14 +9,21 @@
  * - A call is checked against that share before it starts, and again before it responds.
  * - A recovering replica counts from after it read a renewal. It revokes the lease by a compare-and-swap
  *   that fails if there was another, and no renewal succeeds after that.
+ * - It adds up only the intervals between consecutive successful reads of that renewal, also across
+ *   restarts, so its total never exceeds the time that has passed.
  * - A session is granted or renewed only under a lease that records at least its TTL, and a new
  *   lease covers the sessions that exist. The next cluster
  *   ends the sessions that it restored, and grants none until that TTL has passed too.
  * - Shorter terms are recorded only once everything that was granted under the longer ones has ended.
  *
+ * A live cluster is not recovered needlessly: after a restart or a bucket outage it gets time to renew,
+ * and a failed revocation resets the total, because the cluster's writes may be failing too.
+ *
  * Clocks: only elapsed time counts, so wall clocks may differ freely. The monotonic clocks must run at
- * rates within 10% of each other, and must not stand still while a machine is suspended. A process that
- * is paused between the check and its response, or while it holds a lock, is fenced only by its token.
+ * rates within 10% of each other. They may stop during a suspension, so the lease expires by whichever
+ * clock has advanced more, and so does each share (lease-clock.ts). Every wait uses the monotonic clock
+ * alone. A process that is paused between the check and its response, or while it holds a lock, is
+ * fenced only by its token.
  */
 import type { ClusterRecord, LeaseTerms } from '../record/record.ts';
 import { hasSameLease } from '../record/record-changes.ts';
@@ -38,6 +45,7 @@ export interface Renewal {
   readonly record: ClusterRecord;
   /** The terms of its grants. The recorded ones may be longer. */
   readonly terms: LeaseTerms;
+  /** On the lease's clock. */
   readonly untilMs: number;
   /** Since when it has been the only one to renew, and with these terms. */
   readonly steadySinceMs: number;
@@ -68,32 +76,52 @@ export function recordedTerms(
   };
 }
 
-/** A lease that a replica has seen unchanged in every read from `sinceMs` to `seenMs`. */
+/** A lease that a replica has seen unchanged. */
 export interface LeaseWatch {
   readonly record: ClusterRecord;
-  readonly sinceMs: number;
+  readonly watchedMs: number;
+  /** When the latest successful read ended. */
   readonly seenMs: number;
+  /** The reads that have failed since. */
+  readonly failures: number;
 }
 
-/** A longer gap between two reads may hide an outage that kept a healthy cluster from renewing. */
-function gapMsMax({ durationMs }: LeaseTerms): number {
-  return Math.max(3_000, durationMs / 3);
+/** This many failed reads in a row are an outage. */
+const outageFailures = 3;
+/** The share of the lease that a cluster gets to renew after the watching replica has restarted. */
+const graceShare = 0.4;
+/** A renewal that was sent during an outage may take ten seconds to fail. */
+const outageGraceMsMin = 12_000;
+
+/** Whether the bucket may have kept a healthy cluster from renewing since the latest read. */
+export function hadOutage({ record, seenMs, failures }: LeaseWatch, nowMs: number): boolean {
+  const gapMsMax = Math.max(3_000, record.lease!.durationMs / 3);
+  return failures >= outageFailures || nowMs - seenMs > gapMsMax;
 }
 
-/** @param record undefined after a failed read */
+/**
+ * The watch after a successful read.
+ * @param savedMs how long earlier processes have watched this renewal
+ */
 export function watched(
   watch: LeaseWatch | undefined,
   record: ClusterRecord | undefined,
   nowMs: number,
+  savedMs = 0,
 ): LeaseWatch | undefined {
   if (record?.lease === undefined || record.state !== 'running') return undefined;
-  const continues =
-    watch !== undefined &&
-    hasSameLease(record, watch.record) &&
-    nowMs - watch.seenMs <= gapMsMax(record.lease);
-  return { record, sinceMs: continues ? watch.sinceMs : nowMs, seenMs: nowMs };
+  const { durationMs } = record.lease;
+  const graceMs = graceShare * durationMs;
+  const total = (watchedMs: number) => ({ record, watchedMs, seenMs: nowMs, failures: 0 });
+  if (watch === undefined || !hasSameLease(record, watch.record))
+    return total(Math.min(savedMs, durationMs - graceMs));
+  if (hadOutage(watch, nowMs)) {
+    const keptMsMax = Math.max(0, durationMs - Math.max(graceMs, outageGraceMsMin));
+    return total(Math.min(watch.watchedMs, keptMsMax));
+  }
+  return total(watch.watchedMs + (watch.failures > 0 ? 0 : nowMs - watch.seenMs));
 }
 
-export function hasExpired({ record, sinceMs, seenMs }: LeaseWatch): boolean {
-  return seenMs - sinceMs >= record.lease!.durationMs;
+export function hasExpired({ record, watchedMs }: LeaseWatch): boolean {
+  return watchedMs >= record.lease!.durationMs;
 }

@@ -7,6 +7,7 @@ import { Objects } from '../../member/archive/objects.ts';
 import { readSegment } from '../../member/archive/segment.ts';
 import type { ClusterRecord } from '../record/record.ts';
 import { type RecordState, recordState } from '../record/record-changes.ts';
+import { ReplicaDirectory } from '../replica/directory.ts';
 import { AutoRecovery, type RecoveryInit } from './auto-recovery.ts';
 
 const lease = { durationMs: 3_000, sessionTtlMs: 2_000, renewals: 1 };
@@ -19,6 +20,7 @@ async function watching(
 ): Promise<Remote> {
   const { ports, records, logger, stop } = rig;
   await backUp(rig);
+  await ReplicaDirectory.open(ports);
   await records.update(() => recordOf({ lease, members, ...fields }));
   rig.requests.length = 0;
   void new AutoRecovery({
@@ -40,12 +42,18 @@ async function stateAfter(rig: Rig, delayMs: number): Promise<RecordState> {
   return recordState(rig.record);
 }
 
+/** Checks that the store is recovered no earlier than this, and within two more reads. */
+async function expectRecoveryAfter(rig: Rig, delayMs: number): Promise<void> {
+  expect(await stateAfter(rig, delayMs - 1)).toBe('running');
+  expect(await stateAfter(rig, 1_200)).toBe('sealed');
+}
+
 test('fences and restores a cluster whose lease it has watched expire', async (rig) => {
   const remote = await watching(rig);
-  expect([await stateAfter(rig, 2_999), await stateAfter(rig, 1)]).toEqual(['running', 'sealed']);
+  await expectRecoveryAfter(rig, 3_000);
   expect(rig.record).toMatchObject({
     recoveries: 1,
-    loss: { atMs: startMs + 3_000, keptUntilMs: startMs },
+    loss: { atMs: expect.closeTo(startMs + 3_400, -3), keptUntilMs: startMs },
   });
   expect((await readSegment(new Objects(rig.archive()), 4)).formerClusters).toContain(7);
   expect(remote.sent[0]!.limits.timeoutMs).toBe(500);
@@ -69,14 +77,16 @@ cases<[Partial<RecoveryInit>, Partial<ClusterRecord>, forMs: number, reads: numb
   async (rig, init, fields, forMs, reads) => {
     await watching(rig, init, fields);
     await rig.pass(forMs);
-    expect([rig.requests.length, rig.lines]).toEqual([reads, []]);
+    expect(rig.requests.length).toBeLessThanOrEqual(reads);
+    expect(rig.requests.length).toBeGreaterThanOrEqual(reads / 2);
+    rig.expectLog();
   },
 );
 
-test('a failed read restarts the watch', async (rig) => {
+test('failed reads only pause the watch', async (rig) => {
   await watching(rig);
-  rig.on('', () => rig.elapsedMs <= 1_000 && down());
-  expect([await stateAfter(rig, 4_499), await stateAfter(rig, 1)]).toEqual(['running', 'sealed']);
+  rig.on('', () => [5, 6].includes(rig.requests.length) && down());
+  await expectRecoveryAfter(rig, 4_000);
   rig.expectLog(
     "warn: could not read the cluster's lease… err=",
     'debug: could not read',
@@ -86,9 +96,9 @@ test('a failed read restarts the watch', async (rig) => {
 
 test('a slow read restarts the watch, with a warning', async (rig) => {
   await watching(rig);
-  rig.on('', () => rig.elapsedMs === 500 && rig.pass(3_000));
-  expect([await stateAfter(rig, 6_499), await stateAfter(rig, 1)]).toEqual(['running', 'sealed']);
-  rig.expectLog("warn: the cluster's lease went unread for 3500 ms", 'error: ');
+  rig.on('', () => rig.requests.length === 2 && rig.pass(3_000));
+  await expectRecoveryAfter(rig, 6_500);
+  rig.expectLog("warn: the cluster's lease went unread for 3… ms", 'error: ');
 });
 
 cases<[(rig: Rig, target: string) => boolean, hasOwnQuorum?: boolean]>(
@@ -112,7 +122,7 @@ cases<[(rig: Rig, target: string) => boolean, hasOwnQuorum?: boolean]>(
 test('without a backup, it waits for a survivor', async (rig) => {
   const remote = await watching(rig);
   lose(rig, 'archive/');
-  expect(await stateAfter(rig, 3_000)).toBe('running');
+  expect(await stateAfter(rig, 3_600)).toBe('running');
   rig.expectLog('warn: cannot recover the store yet: the bucket has no backup. If a majority');
   remote.respond = () => positionOf(9);
   expect(await stateAfter(rig, 3_500)).toBe('sealed');
@@ -123,11 +133,24 @@ test('any replica finishes a recovery, and repeats its own at once', async (rig)
   const remote = await watching(rig, { recovers: false }, { lease: { ...lease, isRevoked: true } });
   remote.respond = () => positionOf(9, { hasQuorum: true });
   remote.backup.mockImplementationOnce(down);
-  expect([await stateAfter(rig, 3_000), await stateAfter(rig, 500)]).toEqual([
-    'recovering',
-    'sealed',
-  ]);
+  while (remote.backup.mock.calls.length === 0) await rig.pass(10);
+  expect([recordState(rig.record), await stateAfter(rig, 1_000)]).toEqual(['recovering', 'sealed']);
 });
+
+cases<[request: string, delayMs: number]>(
+  '%s',
+  {
+    'a failed revocation resets the total': ['swap cluster.json', 3_000],
+    'a failed read just before the revocation does not': ['get cluster.json', 1],
+  },
+  async (rig, request, delayMs) => {
+    const remote = await watching(rig);
+    rig.on(request, () => remote.sent.length > 0 && down());
+    while (rig.lines.length === 0) await rig.pass(10);
+    rig.heal();
+    await expectRecoveryAfter(rig, delayMs);
+  },
+);
 
 cases<[string]>(
   'a replica that stops during the %s ends quietly',

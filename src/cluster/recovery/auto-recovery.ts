@@ -6,10 +6,19 @@
  * 3. Choose a survivor or the backup, and seal the record with it, as an operator's restore does.
  */
 import type { CancelSignal } from '../../base/cancel-signal.ts';
+import { hasCode } from '../../base/has-code.ts';
 import { fenceArchive } from '../../member/archive/read-archive.ts';
 import type { Logger } from '../../ports/logger.ts';
+import type { Ports } from '../../ports/ports.ts';
 import { sleep } from '../../ports/sleep.ts';
-import { hasExpired, type LeaseWatch, renewalsPerLease, watched } from '../lease/lease.ts';
+import {
+  hadOutage,
+  hasExpired,
+  type LeaseWatch,
+  renewalsPerLease,
+  watched,
+} from '../lease/lease.ts';
+import { SavedWait } from '../lease/saved-wait.ts';
 import type { ClusterRecord } from '../record/record.ts';
 import { hasSameLease, recordState, revoked } from '../record/record-changes.ts';
 import { messageOf, Notices, restoreAdvice } from '../replica/notices.ts';
@@ -17,7 +26,8 @@ import { findBackup } from './bucket-backup.ts';
 import { planRestore, type RestoreInit } from './operator-restore.ts';
 import { bestSurvivor, findSurvivors } from './survivors.ts';
 
-export interface RecoveryInit extends Pick<RestoreInit, 'ports' | 'records' | 'keys' | 'access'> {
+export interface RecoveryInit extends Pick<RestoreInit, 'records' | 'keys' | 'access'> {
+  readonly ports: Ports;
   readonly logger: Logger;
   /** Whether this replica may begin a recovery. Any replica may finish one. */
   readonly recovers: boolean;
@@ -26,7 +36,6 @@ export interface RecoveryInit extends Pick<RestoreInit, 'ports' | 'records' | 'k
   hasQuorum(): boolean;
 }
 
-/** A failed read restarts the watch, so an unreliable bucket must get only a few per lease. */
 const readsPerLease = 20;
 const readEveryMs = { min: 500, max: 1_500 };
 /** A member that has a quorum says so at once. */
@@ -35,6 +44,7 @@ const quorumMsMax = 500;
 export class AutoRecovery {
   readonly #init: RecoveryInit;
   readonly #notices: Notices;
+  readonly #saved: SavedWait;
   #watch: LeaseWatch | undefined;
   /** The record with this replica's revocation. */
   #revoked: ClusterRecord | undefined;
@@ -42,6 +52,7 @@ export class AutoRecovery {
   constructor(init: RecoveryInit) {
     this.#init = init;
     this.#notices = new Notices(init.ports.clock, init.logger, 0);
+    this.#saved = new SavedWait(init.ports.disk, init.logger, 'lease-watch');
   }
 
   /** Runs until the replica stops. Never rejects. */
@@ -69,36 +80,78 @@ export class AutoRecovery {
   }
 
   async #step(): Promise<void> {
-    const { ports, records, logger, stop } = this.#init;
-    const record = this.#isStranded
-      ? await records.read(stop).catch((err: unknown) => {
-          const level = this.#watch === undefined || stop.aborted ? 'debug' : 'warn';
-          logger[level]({ err }, "could not read the cluster's lease; watching it from the start");
-          return undefined;
-        })
-      : undefined;
-    const nowMs = ports.clock.monotonicMs();
-    const before = this.#watch;
-    const watch = watched(before, record, nowMs);
-    this.#watch = watch;
+    if (this.#isStranded) await this.#read();
+    else this.#watch = undefined;
+    const watch = this.#watch;
     if (watch === undefined) return this.#notices.reset();
-    if (before && watch.sinceMs > before.sinceMs && hasSameLease(record, before.record)) {
-      const text = `the cluster's lease went unread for ${Math.round(nowMs - before.seenMs)} ms; watching it from the start. If this repeats, check the bucket's latency`;
-      logger.warn({}, text);
-    }
+    if (watch.failures > 0) return;
     if (!hasSameLease(this.#revoked, watch.record)) {
-      if (!hasExpired(watch)) return;
-      // If this write fails, so may the cluster's, so watch the lease from the start again.
-      this.#watch = undefined;
-      if (!(await this.#revoke(watch.record))) return;
+      await this.#save(watch.record, watch.watchedMs);
+      if (!hasExpired(watch) || !(await this.#revoke(watch))) return;
     }
     await this.#restore(this.#revoked!);
   }
 
-  /** Resolves to whether this replica has revoked the lease. */
-  async #revoke(record: ClusterRecord): Promise<boolean> {
+  async #read(): Promise<void> {
+    const { ports, records, logger, stop } = this.#init;
+    const before = this.#watch;
+    let record: ClusterRecord | undefined;
+    try {
+      record = await records.read(stop);
+    } catch (err) {
+      const level = before?.failures === 0 && !stop.aborted ? 'warn' : 'debug';
+      logger[level]({ err }, "could not read the cluster's lease, which delays a recovery");
+      this.#watch = before && { ...before, failures: before.failures + 1 };
+      return;
+    }
+    const nowMs = ports.clock.monotonicMs();
+    const savedMs = before === undefined && record?.lease ? await this.#saved.load(record) : 0;
+    this.#watch = watched(before, record, nowMs, savedMs);
+    if (before && hasSameLease(record, before.record) && hadOutage(before, nowMs)) {
+      const text = `the cluster's lease went unread for ${Math.round(nowMs - before.seenMs)} ms; leaving the cluster time to renew it. If this repeats, check the bucket`;
+      logger.warn({}, text);
+    }
+  }
+
+  async #save(record: ClusterRecord, watchedMs: number): Promise<void> {
+    if (watchedMs > 0 && !this.#init.stop.aborted) await this.#saved.save(record, watchedMs);
+  }
+
+  /** Resolves to whether this replica has revoked the lease. If not, it watches from the start. */
+  async #revoke(watch: LeaseWatch): Promise<boolean> {
     const { records, stop } = this.#init;
-    // A revocation cannot be undone, so first make sure that it is needed, and that it can succeed.
+    const { record } = watch;
+    let isSent = false;
+    try {
+      const mayRevoke = await this.#mayRevoke(record);
+      if (stop.aborted) return false;
+      await this.#reset();
+      if (!mayRevoke) return false;
+      const result = await records.update((found) => {
+        const next = this.#isStranded ? revoked(found, record) : undefined;
+        isSent = next !== undefined;
+        return next;
+      }, stop);
+      if (!isSent) return false;
+      this.#revoked = result;
+      // After a restart, it need not wait a whole lease for its own recovery.
+      await this.#save(result!, watch.watchedMs);
+      return true;
+    } catch (error) {
+      // Only a failed write suggests that the cluster's renewals fail too.
+      if (!isSent && hasCode(error, 'bucket-failed')) this.#watch = { ...watch, failures: 1 };
+      else if (!stop.aborted) await this.#reset();
+      throw error;
+    }
+  }
+
+  async #reset(): Promise<void> {
+    this.#watch = undefined;
+    await this.#saved.clear();
+  }
+
+  /** A revocation cannot be undone, so it must be needed, and the recovery able to succeed. */
+  async #mayRevoke(record: ClusterRecord): Promise<boolean> {
     const { survivors } = await findSurvivors(this.#init, record, { timeoutMs: quorumMsMax });
     const isRevoked = recordState(record) === 'recovering';
     if (!isRevoked && survivors.some(({ position }) => position.hasQuorum)) return false;
@@ -106,14 +159,7 @@ export class AutoRecovery {
       (await findBackup(this.#init, record)) ??
       bestSurvivor((await findSurvivors(this.#init, record)).survivors, undefined);
     if (source === undefined) throw new Error('the bucket has no backup');
-    let isWritten = false;
-    const result = await records.update((found) => {
-      const next = this.#isStranded ? revoked(found, record) : undefined;
-      isWritten = next !== undefined;
-      return next;
-    }, stop);
-    if (isWritten) this.#revoked = result;
-    return isWritten;
+    return true;
   }
 
   async #restore(record: ClusterRecord): Promise<void> {

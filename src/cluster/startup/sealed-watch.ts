@@ -1,6 +1,7 @@
 /** How long a starting replica has seen a sealed record, and whether another one is starting it. */
 import type { Logger } from '../../ports/logger.ts';
 import type { Ports } from '../../ports/ports.ts';
+import { SavedWait } from '../lease/saved-wait.ts';
 import type { ClusterRecord } from '../record/record.ts';
 import { type Access, ClusterConnection } from '../replica/cluster-connection.ts';
 import type { DirectoryState, StartView } from './start-plan.ts';
@@ -11,11 +12,13 @@ const patienceMs = 10_000;
 
 export class SealedWatch {
   readonly #init: { readonly ports: Ports; readonly logger: Logger; readonly access: Access };
+  readonly #saved: SavedWait;
   #epoch = { key: '', sinceMs: 0 };
   #claim = { key: 0, sinceMs: 0 };
 
   constructor(init: { readonly ports: Ports; readonly logger: Logger; readonly access: Access }) {
     this.#init = init;
+    this.#saved = new SavedWait(init.ports.disk, init.logger, 'start-hold');
   }
 
   async look(
@@ -27,8 +30,11 @@ export class SealedWatch {
     const { claim, epoch, archive } = record;
     const sinceMs = ports.clock.monotonicMs();
     const key = `${epoch} ${archive}`;
-    if (this.#epoch.key !== key) this.#epoch = { key, sinceMs };
+    const isHeld = record.startHoldMs !== undefined && directory.kind !== 'none';
+    if (this.#epoch.key !== key)
+      this.#epoch = { key, sinceMs: sinceMs - (isHeld ? await this.#saved.load(record) : 0) };
     const knownMs = sinceMs - this.#epoch.sinceMs;
+    if (isHeld && claim === undefined) await this.#saved.save(record, knownMs);
     const own = directory.kind === 'claimant' ? directory.claim.clusterId : undefined;
     if (claim === undefined || claim.clusterId === own || directory.kind === 'none')
       return { isClaimLive: false, knownMs };

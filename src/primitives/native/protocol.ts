@@ -131,6 +131,8 @@ export interface Status {
   readonly features?: readonly string[];
   /** Existing data is still being converted. */
   readonly migrating: boolean;
+  /** The store has just recovered, so a claim must reach the bucket before its handler runs. */
+  readonly flushesClaims?: true;
   /** Why the cluster rejects writes. */
   readonly alarm?: 'no-space' | 'corrupt' | undefined;
 }

@@ -244,6 +244,8 @@ export class Worker implements AttemptOwner {
         timeoutMs: Number.POSITIVE_INFINITY,
       });
       this.#scan.observe(reply);
+      if (reply.value.grants.length > 0 && core.claimFlushes.mayBeNeeded(reply.revision))
+        await core.claimFlushes.flush(reply.revision, [session.lost, this.#quit]);
       return reply;
     } catch (error) {
       session.failedToAcquire(error);

@@ -9,6 +9,7 @@ import { LockWatches } from '../locks/lock-watch.ts';
 import { ClaimSlots } from '../queues/claim-slots.ts';
 import { ItemIds } from '../queues/item-ids.ts';
 import { TopicPacing } from '../topics/pacing.ts';
+import { ClaimFlushes } from './claim-flushes.ts';
 import { Executor } from './executor.ts';
 import { PendingBytes, pendingBytesDefault } from './pending-bytes.ts';
 import { RetryingClient } from './retrying-client.ts';
@@ -46,6 +47,7 @@ export class Core {
   readonly lockWatches: LockWatches;
   readonly itemIds: ItemIds;
   readonly retryTurns: RetryTurns;
+  readonly claimFlushes: ClaimFlushes;
   readonly claimSlots = new ClaimSlots();
   /**
    * A mutex for running an item that has crashed several times, so only one such item runs at once.
@@ -83,6 +85,7 @@ export class Core {
     this.keyDeliveries = new Lane(backend.clock);
     this.keyListings = new Lane(backend.clock);
     this.executor = new Executor(this.client, this.sessions, this.pendingBytes);
+    this.claimFlushes = new ClaimFlushes(this.client, this.executor.cluster);
     this.tasks = new TaskTracker(this.client);
     this.tasks.ending.subscribe(() => this.topicPacing.flush());
     this.tasks.ending.subscribe(() => this.keyDeliveries.flush());

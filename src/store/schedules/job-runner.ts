@@ -114,7 +114,7 @@ export class JobRunner {
     running: Attempt,
     startedAt: string,
   ): Promise<{ ok: true; completed: JobState } | { ok: false; error: string }> {
-    const { tasks, logger } = this.#core;
+    const { tasks, logger, claimFlushes } = this.#core;
     const { key, signal, fencingToken } = this.#held;
     const { name, work } = this.#job;
     const { time, attempt } = running;
@@ -127,6 +127,7 @@ export class JobRunner {
     this.#onAttempt(true);
     try {
       await starting;
+      if (claimFlushes.mayBeNeeded(fencingToken)) await claimFlushes.flush(fencingToken, [signal]);
       try {
         signal.throwIfAborted();
         const buffer = new WriteBuffer(this.#core, ownOperations);

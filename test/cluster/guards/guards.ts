@@ -27,12 +27,15 @@ const codeIn =
 const safety = testIn('test/cluster/safety.ci.test.ts');
 const recovery = testIn('test/cluster/auto-recovery.ci.test.ts');
 const failures = testIn('test/cluster/failures.ci.test.ts');
+const finishing = testIn('test/cluster/finishing-recovery.ci.test.ts');
+const leaseTest = testIn('src/cluster/lease/lease.test.ts');
 const changesTest = testIn('src/cluster/record/record-changes.test.ts');
 const rolesTest = testIn('src/cluster/roles/role-plan.test.ts');
 
 const changes = codeIn('cluster/record/record-changes');
 const roles = codeIn('cluster/roles/role-plan');
 const holder = codeIn('cluster/lease/lease-holder');
+const leaseRules = codeIn('cluster/lease/lease');
 const share = codeIn('cluster/lease/lease-share');
 const gate = codeIn('store/backends/lease-gate');
 const messages = codeIn('engine/messages');
@@ -57,7 +60,7 @@ const lease = argument('cluster/lease/lease.ts', [
   ],
   [
     'It counts the lease from before its request',
-    holder('const untilMs = sentMs +', 'const untilMs = member.nowMs() +'),
+    holder('const untilMs = fromMs +', 'const untilMs = member.nowMs() +'),
     safety('ends a tenth early'),
   ],
   [
@@ -122,6 +125,44 @@ const lease = argument('cluster/lease/lease.ts', [
     'Shorter terms are recorded only once',
     codeIn('cluster/lease/lease')('steadyMs >= found.durationMs + found.sessionTtlMs', 'true'),
     recovery('records shorter terms only once'),
+  ],
+  [
+    'between consecutive successful reads',
+    leaseRules('watch.failures > 0 ? 0 : '),
+    leaseTest('a failed read costs'),
+  ],
+  [
+    'of that renewal, also across restarts',
+    codeIn('cluster/lease/saved-wait')('key === keyOf(record) && '),
+    finishing('an earlier renewal'),
+  ],
+  [
+    'after a restart',
+    leaseRules('Math.min(savedMs, durationMs - graceMs)', 'savedMs'),
+    leaseTest('after a restart'),
+  ],
+  [
+    'a bucket outage it gets time to renew',
+    leaseRules('Math.min(watch.watchedMs, keptMsMax)', 'watch.watchedMs'),
+    leaseTest('after an outage'),
+  ],
+  [
+    'a failed revocation resets the total',
+    codeIn('cluster/recovery/auto-recovery')('await this.#saved.clear();'),
+    testIn('src/cluster/recovery/auto-recovery.test.ts')('a failed revocation'),
+  ],
+  [
+    'the lease expires by whichever clock has advanced more',
+    holder(
+      'new LeaseClock(clock,',
+      'new LeaseClock({ monotonicMs: () => member.nowMs(), wallMs: () => member.nowMs() },',
+    ),
+    finishing('serves nothing until'),
+  ],
+  [
+    'so does each share',
+    share('if (this.#leaseClock.nowMs() >=', 'if (member.nowMs() >='),
+    finishing('serves nothing until'),
   ],
   [
     'Only elapsed time counts',
