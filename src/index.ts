@@ -126,6 +126,7 @@ export type { TestCluster, TestClusterOptions } from './member/test-cluster.ts';
 export type {
   Bucket,
   BucketCredentials,
+  BucketListOptions,
   BucketObject,
   BucketOptions,
   BucketRequestOptions,

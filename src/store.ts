@@ -59,6 +59,7 @@ export type { OperatedServers, Operator } from './operator/operator.ts';
 export type {
   Bucket,
   BucketCredentials,
+  BucketListOptions,
   BucketObject,
   BucketOptions,
   BucketRequestOptions,

@@ -15,6 +15,17 @@ export interface BucketRequestOptions {
 }
 
 /**
+ * A range of a listing. A bucket either applies both fields, which keeps a long retention cheap, or
+ * ignores both.
+ */
+export interface BucketListOptions extends BucketRequestOptions {
+  /** Only keys that sort after this text are needed. Default: all. */
+  readonly startAfter?: string | undefined;
+  /** Only the first so many of those are needed. Default: all. */
+  readonly keysMax?: number | undefined;
+}
+
+/**
  * The storage behind `cluster.bucket`. Keys are relative paths of ASCII letters, digits, `-`, `_`,
  * `.` and `/`. Objects are at most 16 MiB. Reads and lists must reflect every completed write.
  *
@@ -37,7 +48,7 @@ export interface Bucket {
     options?: BucketRequestOptions,
   ): Promise<string | undefined>;
   /** All keys that start with `prefix`, in ascending order. */
-  list(prefix: string, options?: BucketRequestOptions): Promise<readonly string[]>;
+  list(prefix: string, options?: BucketListOptions): Promise<readonly string[]>;
   /** Succeeds if the object does not exist. */
   delete(key: string, options?: BucketRequestOptions): Promise<void>;
 }
@@ -66,7 +77,8 @@ export interface BucketOptions {
    */
   readonly forcePathStyle?: boolean | undefined;
   /**
-   * A function is called for every request, so it should cache. Default: `AWS_ACCESS_KEY_ID`,
+   * A function is called for every request, so it should cache. While the main thread is blocked,
+   * its last result is used until that result's `expiration`, if any. Default: `AWS_ACCESS_KEY_ID`,
    * `AWS_SECRET_ACCESS_KEY` and `AWS_SESSION_TOKEN`.
    */
   readonly credentials?: BucketCredentials | (() => Promise<BucketCredentials>) | undefined;

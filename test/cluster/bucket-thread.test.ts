@@ -25,7 +25,12 @@ async function acrossThreads(spec: Bucket | BucketOptions, moves: number[] = [])
   });
   const { cloned, hosted } = splitBucket(spec)!;
   serveBucket(new Channel(end(port1)), spec, new NodeClock());
-  const joined = joinBucket(new Channel(end(port2)), structuredClone(cloned), hosted);
+  const joined = joinBucket(
+    new Channel(end(port2)),
+    structuredClone(cloned),
+    hosted,
+    new NodeClock(),
+  );
   return (await openBucket(joined)).bucket;
 }
 

@@ -1,5 +1,5 @@
 /** A bucket in memory, without latency or faults. Tests wrap it to add those. */
-import type { Bucket, BucketObject } from '../../src/ports/bucket.ts';
+import type { Bucket, BucketListOptions, BucketObject } from '../../src/ports/bucket.ts';
 
 export class MemoryBucket implements Bucket {
   readonly objects = new Map<string, BucketObject>();
@@ -19,8 +19,14 @@ export class MemoryBucket implements Bucket {
     return this.objects.get(key)?.version === expected ? this.#write(key, bytes) : undefined;
   }
 
-  async list(prefix: string): Promise<readonly string[]> {
-    return [...this.objects.keys()].filter((key) => key.startsWith(prefix)).sort();
+  async list(
+    prefix: string,
+    { startAfter = '', keysMax }: BucketListOptions = {},
+  ): Promise<readonly string[]> {
+    return [...this.objects.keys()]
+      .filter((key) => key.startsWith(prefix) && key > startAfter)
+      .sort()
+      .slice(0, keysMax);
   }
 
   async delete(key: string): Promise<void> {

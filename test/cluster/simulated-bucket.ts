@@ -32,7 +32,7 @@ export class SimulatedBucket {
       get: (key) => request('get', key, () => memory.get(key)),
       put: (key, bytes) => request('put', key, () => memory.put(key, bytes)),
       swap: (key, bytes, expected) => request('swap', key, () => memory.swap(key, bytes, expected)),
-      list: (prefix) => request('list', prefix, () => memory.list(prefix)),
+      list: (prefix, range) => request('list', prefix, () => memory.list(prefix, range)),
       delete: (key) => request('delete', key, () => memory.delete(key)),
     };
   }

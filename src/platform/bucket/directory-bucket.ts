@@ -9,7 +9,12 @@ import { subtle } from 'node:crypto';
 import fs from 'node:fs/promises';
 import path from 'node:path';
 import { QuorateError } from '../../base/errors.ts';
-import type { Bucket, BucketObject, BucketRequestOptions } from '../../ports/bucket.ts';
+import type {
+  Bucket,
+  BucketListOptions,
+  BucketObject,
+  BucketRequestOptions,
+} from '../../ports/bucket.ts';
 import { untilAborted } from '../../ports/until-aborted.ts';
 import { rename } from '../files/durable-files.ts';
 import { plainBytes } from '../plain-bytes.ts';
@@ -30,6 +35,7 @@ import {
 import {
   currentVersion,
   deleteVersioned,
+  hasVersion,
   prepareVersioned,
   publishVersioned,
   readVersioned,
@@ -123,11 +129,12 @@ export class DirectoryBucket implements Bucket {
     });
   }
 
-  list(prefix: string, options?: BucketRequestOptions): Promise<readonly string[]> {
+  list(prefix: string, options?: BucketListOptions): Promise<readonly string[]> {
     return this.#request(`listing ${JSON.stringify(prefix)}`, options, async () => {
       const keys = new Set<string>();
-      await this.#collect('', prefix, keys);
-      return [...keys].sort();
+      for await (const key of this.#keys('', prefix, options?.startAfter ?? ''))
+        if (keys.add(key).size === options?.keysMax) break;
+      return [...keys];
     });
   }
 
@@ -233,21 +240,22 @@ export class DirectoryBucket implements Bucket {
     }
   }
 
-  /** Adds the keys below `folder`, which is empty or ends in a slash. */
-  async #collect(folder: string, prefix: string, keys: Set<string>): Promise<void> {
+  /** Yields the keys below `folder`, which is empty or ends in a slash, in ascending order. */
+  async *#keys(folder: string, prefix: string, after: string): AsyncGenerator<string, void> {
     const at = path.join(this.#root, folder);
     const entries = await unless(missingCodes, fs.readdir(at, { withFileTypes: true }));
-    for (const entry of entries ?? []) {
+    const found = (entries ?? []).flatMap((entry) => {
       const isVersioned = entry.name.endsWith(versioned);
       const name = isVersioned ? entry.name.slice(0, -versioned.length) : entry.name;
-      if (!isKeySegment(name)) continue;
-      const key = folder + name;
-      if (!isVersioned && !entry.isFile()) {
-        if (key.startsWith(prefix) || prefix.startsWith(`${key}/`))
-          await this.#collect(`${key}/`, prefix, keys);
-      } else if (key.startsWith(prefix)) {
-        if (!isVersioned || (await currentVersion(path.join(at, entry.name)))) keys.add(key);
-      }
+      const key = folder + name + (isVersioned || entry.isFile() ? '' : '/');
+      const reaches = (text: string) => key.endsWith('/') && text.startsWith(key);
+      const isInRange =
+        (key.startsWith(prefix) || reaches(prefix)) && (key > after || reaches(after));
+      return isInRange && isKeySegment(name) ? [{ key, isVersioned }] : [];
+    });
+    for (const { key, isVersioned } of found.sort((a, b) => (a.key < b.key ? -1 : 1))) {
+      if (key.endsWith('/')) yield* this.#keys(key, prefix, after);
+      else if (!isVersioned || (await hasVersion(this.#pathOf(key) + versioned))) yield key;
     }
   }
 }

@@ -1,7 +1,12 @@
 /** A bucket in an S3-compatible store. Only S3's own `NoSuchKey` ever means that an object is missing. */
 import { setTimeout as sleep } from 'node:timers/promises';
 import { QuorateError } from '../../base/errors.ts';
-import type { Bucket, BucketObject, BucketRequestOptions } from '../../ports/bucket.ts';
+import type {
+  Bucket,
+  BucketListOptions,
+  BucketObject,
+  BucketRequestOptions,
+} from '../../ports/bucket.ts';
 import { untilAborted } from '../../ports/until-aborted.ts';
 import { systemCode } from '../system-errors.ts';
 import { checkKey, isKeySegment } from './keys.ts';
@@ -9,6 +14,7 @@ import { S3Http, type S3Request, type S3Response } from './s3-http.ts';
 import { adviceFor, isTransient, parseError, parseList } from './s3-responses.ts';
 import type { S3Settings } from './s3-settings.ts';
 
+const pageKeysMax = 1000;
 const conflictsMax = 4;
 const conflictDelayMsMax = 50;
 const messageCharactersMax = 400;
@@ -99,25 +105,28 @@ export class S3Bucket implements Bucket {
     }
   }
 
-  async list(prefix: string, options?: BucketRequestOptions): Promise<readonly string[]> {
+  async list(prefix: string, options?: BucketListOptions): Promise<readonly string[]> {
     const root = this.#settings.prefix;
     const keys = new Set<string>();
     const tokens = new Set<string>();
-    for (let after = ''; ; ) {
-      const target = `/?list-type=2&prefix=${encode(root + prefix)}${after}`;
+    const { startAfter = '', keysMax = Infinity } = options ?? {};
+    const size = keysMax < pageKeysMax ? `&max-keys=${keysMax}` : '';
+    for (let after = startAfter && `&start-after=${encode(root + startAfter)}`; ; ) {
+      const target = `/?list-type=2&prefix=${encode(root + prefix)}${size}${after}`;
       const request = { method: 'GET', target, signal: options?.signal } as const;
       const reply = await this.#send(`listing ${JSON.stringify(prefix)}`, request);
       const page = reply.status === 200 ? parseList(reply.body) : undefined;
       if (!page?.keys.every((key) => key.startsWith(root + prefix))) throw reply.unexpected();
       this.#isS3 = true;
-      for (const key of page.keys) keys.add(key.slice(root.length));
-      if (page.next === undefined) break;
+      // Drop the empty objects that S3 web consoles create to stand for folders.
+      for (const key of page.keys.map((each) => each.slice(root.length)))
+        if (key > startAfter && key.split('/').every(isKeySegment)) keys.add(key);
+      if (page.next === undefined || keys.size >= keysMax) break;
       if (tokens.has(page.next)) throw reply.unexpected();
       tokens.add(page.next);
       after = `&continuation-token=${encode(page.next)}`;
     }
-    // Drop the empty objects that S3 web consoles create to stand for folders.
-    return [...keys].filter((key) => key.split('/').every(isKeySegment)).sort();
+    return [...keys].sort().slice(0, keysMax);
   }
 
   async delete(key: string, options?: BucketRequestOptions): Promise<void> {

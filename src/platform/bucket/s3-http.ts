@@ -1,6 +1,7 @@
 /** Sends one signed request to an S3-compatible store, and reads the whole response. */
-import { subtle } from 'node:crypto';
+import { createHash, getFips, subtle } from 'node:crypto';
 import type { Agent, IncomingHttpHeaders, IncomingMessage } from 'node:http';
+import { setImmediate as nextTurn } from 'node:timers/promises';
 import { AwsV4Signer } from 'aws4fetch';
 import { type CancelSignal, whenFired } from '../../base/cancel-signal.ts';
 import type { BucketCredentials } from '../../ports/bucket.ts';
@@ -31,12 +32,17 @@ const silenceMsMax = 60_000;
  * rarely sent on a connection that is closing.
  */
 const idleMsMax = 4000;
+/** S3 tolerates 15 minutes, and some stores only five. */
+const skewMsMax = 240_000;
+const hashBytesPerTurn = 1 << 18;
 
 export class S3Http {
   readonly #settings: S3Settings;
   readonly #transport: Pick<typeof http, 'request' | 'Agent'>;
   /** The connection pool. Its idle connections do not keep the process alive. */
   readonly #agent: Agent;
+  /** How far the store's clock is ahead of this machine's. */
+  #skewMs = 0;
 
   constructor(settings: S3Settings) {
     this.#settings = settings;
@@ -44,8 +50,18 @@ export class S3Http {
     this.#agent = new this.#transport.Agent({ keepAlive: true, timeout: idleMsMax });
   }
 
-  /** Follows no redirects and never retries. */
+  /** Follows no redirects. Repeats a request only if it was rejected and signed with a wrong time. */
   async send(request: S3Request, credentials: BucketCredentials): Promise<S3Response> {
+    const assumedMs = this.#skewMs;
+    const response = await this.#sendOnce(request, credentials);
+    if (![400, 401, 403].includes(response.status)) return response;
+    const skewMs = serverTimeMs(response) - Date.now();
+    if (!(Math.abs(skewMs - assumedMs) > skewMsMax)) return response;
+    this.#skewMs = skewMs;
+    return this.#sendOnce(request, credentials);
+  }
+
+  async #sendOnce(request: S3Request, credentials: BucketCredentials): Promise<S3Response> {
     const { method, body, signal } = request;
     const url = this.#settings.base + request.target;
     const headers = await this.#signedHeaders(url, request, credentials);
@@ -80,12 +96,14 @@ export class S3Http {
     const { accessKeyId, secretAccessKey, sessionToken } = credentials;
     // Sending the body's hash makes the store reject an upload that was corrupted in transit.
     const hash = Buffer.from(await subtle.digest('SHA-256', body ?? new Uint8Array(0)));
+    const checksum = body && (await checksumHeader(body, hash));
     const signed = await new AwsV4Signer({
       ...{ url, method, accessKeyId, secretAccessKey },
       ...(sessionToken === undefined ? {} : { sessionToken }),
       service: 's3',
       region: this.#settings.region,
-      headers: { ...request.headers, 'x-amz-content-sha256': hash.toString('hex') },
+      datetime: new Date(Date.now() + this.#skewMs).toISOString().replace(/[:-]|\.\d+/g, ''),
+      headers: { ...request.headers, ...checksum, 'x-amz-content-sha256': hash.toString('hex') },
     }).sign();
     // Ask for no compression: a proxy that compresses makes the ETag weak, and `If-Match` then
     // fails.
@@ -95,6 +113,23 @@ export class S3Http {
     const length = String(body.length);
     return { ...headers, 'content-length': length, 'content-type': 'application/octet-stream' };
   }
+}
+
+/** Object Lock requires a checksum. Every store accepts MD5, but Node lacks it in FIPS mode. */
+async function checksumHeader(body: Uint8Array, sha256: Buffer): Promise<Record<string, string>> {
+  if (getFips()) return { 'x-amz-checksum-sha256': sha256.toString('base64') };
+  const md5 = createHash('md5');
+  for (let at = 0; at < body.length; at += hashBytesPerTurn) {
+    if (at > 0) await nextTurn();
+    md5.update(body.subarray(at, at + hashBytesPerTurn));
+  }
+  return { 'content-md5': md5.digest('base64') };
+}
+
+/** NaN if unknown. The error's own field comes first, because a proxy may set the header. */
+function serverTimeMs({ body, headers }: S3Response): number {
+  const stated = /<ServerTime>([^<]+)</.exec(new TextDecoder().decode(body.subarray(0, 4096)));
+  return Date.parse(stated?.[1] ?? '') || Date.parse(headers.date ?? '');
 }
 
 /** Rejects if the connection ends before the body does. */

@@ -11,8 +11,11 @@
  * Versions are random and never return, so only one rename of `OLD` can ever succeed, however long a
  * process pauses. A process that dies leaves only files that nobody reads.
  */
+
 import fs from 'node:fs/promises';
 import path from 'node:path';
+import { QuorateError } from '../../base/errors.ts';
+import { hasCode } from '../../base/has-code.ts';
 import type { BucketObject } from '../../ports/bucket.ts';
 import { rename } from '../files/durable-files.ts';
 import {
@@ -40,16 +43,30 @@ async function withVersion<Value>(
   at: string,
   use: (version: string) => Promise<Value | undefined>,
 ): Promise<Value | undefined> {
+  const listings = new Set<string>();
   for (let attempt = 0; attempt < attemptsMax; attempt++) {
     const names = await unless(missingCodes, fs.readdir(at));
     if (names === undefined) return undefined;
     const versions = names.filter((name) => versionPattern.test(name));
+    listings.add(names.toSorted().join(', '));
     // A listing can miss an entry that is being renamed, so only `rmdir` proves that there is none.
     if (versions.length === 0 && (await removeIfEmpty(at))) return undefined;
     const value = versions.length === 1 ? await use(versions[0]!) : undefined;
     if (value !== undefined) return value;
   }
-  throw new Error(`${at} is damaged, or changed during ${attemptsMax} attempts to read it`);
+  if (listings.size > 1 || listings.has(''))
+    throw new Error(`${at} changed during ${attemptsMax} attempts to read it`);
+  // A copy onto an earlier copy leaves two versions, and an interrupted one leaves no content.
+  const text = `${at} is damaged: it must hold one complete version, but has ${[...listings][0]}`;
+  throw new QuorateError('backup-damaged', text);
+}
+
+/** A damaged object exists too. */
+export function hasVersion(at: string): Promise<boolean> {
+  return currentVersion(at).then(Boolean, (error: unknown) => {
+    if (!hasCode(error, 'backup-damaged')) throw error;
+    return true;
+  });
 }
 
 export function currentVersion(at: string): Promise<string | undefined> {
@@ -115,7 +132,10 @@ export async function deleteVersioned(at: string, trash: string): Promise<void> 
   const isMoved = await withVersion(
     at,
     async (version) => (await isFound(rename(path.join(at, version), trash))) || undefined,
-  );
+  ).catch((error: unknown) => {
+    if (!hasCode(error, 'backup-damaged')) throw error;
+    return isFound(rename(at, trash));
+  });
   if (!isMoved) return;
   await syncDirectory(at);
   await removeIfEmpty(at);

@@ -3,12 +3,14 @@
  * stay on the main thread. An SDK client or a credentials function only supplies settings, and the
  * worker sends the requests. A `Bucket` receives every call.
  */
+
 import { type CancelSignal, whenFired } from '../../base/cancel-signal.ts';
 import { QuorateError } from '../../base/errors.ts';
 import { type Bucket, type BucketOptions, bucketMethods } from '../../ports/bucket.ts';
 import type { Clock } from '../../ports/clock.ts';
 import { endOfTurn } from '../../ports/sleep.ts';
 import { movable } from './cloning.ts';
+import { withLastCredentials } from './last-credentials.ts';
 import type { HostedBucket, MainChannel, WorkerChannel } from './protocol.ts';
 
 /** What the S3 bucket reads from an SDK client's `config`. */
@@ -23,7 +25,7 @@ const clientSettings = [
 ];
 /** The fields of credentials and endpoints. They may be getters, which cloning would drop. */
 const settingFields = [
-  ...['accessKeyId', 'secretAccessKey', 'sessionToken'],
+  ...['accessKeyId', 'secretAccessKey', 'sessionToken', 'expiration'],
   ...['protocol', 'hostname', 'port', 'path', 'pathname'],
 ];
 const copyBytesPerTurn = 1 << 20;
@@ -67,7 +69,8 @@ export function serveBucket(channel: MainChannel, spec: unknown, clock: Clock): 
       guarded(async () => void (await bucket.put(key, bytes, { signal }))),
     bucketSwap: ({ key, bytes, expected }, { signal }) =>
       guarded(() => bucket.swap(key, bytes, expected, { signal })),
-    bucketList: (prefix, { signal }) => guarded(() => bucket.list(prefix, { signal })),
+    bucketList: ({ prefix, ...range }, { signal }) =>
+      guarded(() => bucket.list(prefix, { ...range, signal })),
     bucketDelete: (key, { signal }) =>
       guarded(async () => void (await bucket.delete(key, { signal }))),
   });
@@ -78,6 +81,7 @@ export function joinBucket(
   channel: WorkerChannel,
   cloned: unknown,
   hosted: HostedBucket,
+  clock: Clock,
 ): BucketOptions | Bucket {
   if (hosted.methods.length > 0) {
     const bucket = proxyBucket(channel);
@@ -85,11 +89,14 @@ export function joinBucket(
     // ones.
     return Object.assign({}, ...hosted.methods.map((name) => ({ [name]: bucket[name] })));
   }
-  const config = hosted.clientSettings?.map((name) => [
-    name,
-    () => channel.call('bucketSetting', name),
-  ]);
-  const credentials = () => channel.call('bucketCredentials', undefined);
+  const config = hosted.clientSettings?.map((name) => {
+    const ask = () => channel.call('bucketSetting', name);
+    return [name, name === 'credentials' ? withLastCredentials(ask, clock) : ask];
+  });
+  const credentials = withLastCredentials(
+    () => channel.call('bucketCredentials', undefined),
+    clock,
+  );
   return {
     ...(cloned as object),
     ...(hosted.hasCredentials ? { credentials } : {}),
@@ -108,8 +115,8 @@ function proxyBucket(channel: WorkerChannel): Bucket {
       until(options, (limits) =>
         channel.call('bucketSwap', { key, bytes: copy(bytes), expected }, limits),
       ),
-    list: (prefix, options) =>
-      until(options, (limits) => channel.call('bucketList', prefix, limits)),
+    list: (prefix, { signal, ...range } = {}) =>
+      until({ signal }, (limits) => channel.call('bucketList', { prefix, ...range }, limits)),
     delete: (key, options) => until(options, (limits) => channel.call('bucketDelete', key, limits)),
   };
 }
@@ -129,7 +136,9 @@ function until<Value>(
 
 function plainSetting(value: unknown): unknown {
   if (typeof value !== 'object' || value === null) return value;
-  return Object.fromEntries(settingFields.map((name) => [name, Reflect.get(value, name)]));
+  const fields = Object.fromEntries(settingFields.map((name) => [name, Reflect.get(value, name)]));
+  // A date of another library may not be cloneable.
+  return { ...fields, expiration: new Date(fields.expiration).getTime() };
 }
 
 /** Passes on only the text of a foreign error, whose properties may hold sockets and credentials. */

@@ -28,7 +28,8 @@ export function hostMember(
       }
       const logger = forwardingLogger(channel, verbose, {});
       const ports = makePorts({ dataDir: options.dataDir, logger });
-      const bucket = hostedBucket && joinBucket(channel, options.cluster?.bucket, hostedBucket);
+      const bucket =
+        hostedBucket && joinBucket(channel, options.cluster?.bucket, hostedBucket, ports.clock);
       const backend: Backend = await openBackend(ports, {
         ...options,
         ...(bucket && { cluster: { ...options.cluster, bucket } }),

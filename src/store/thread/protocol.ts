@@ -5,7 +5,7 @@
 import type { QuorateError } from '../../base/errors.ts';
 import type { History } from '../../cluster/replica/history.ts';
 import type { KeyEvent } from '../../mvcc/request.ts';
-import type { Bucket, BucketObject } from '../../ports/bucket.ts';
+import type { Bucket, BucketListOptions, BucketObject } from '../../ports/bucket.ts';
 import type { HttpExchange } from '../../ports/http.ts';
 import type { LogFacts } from '../../ports/logger.ts';
 import type {
@@ -107,7 +107,7 @@ interface MainApi {
     bytes: Uint8Array;
     expected: string | undefined;
   }): string | undefined;
-  bucketList(prefix: string): readonly string[];
+  bucketList(range: { prefix: string } & Omit<BucketListOptions, 'signal'>): readonly string[];
   bucketDelete(key: string): void;
   authorize(id: number): string;
   httpAction(input: { id: number; action: ExchangeAction }): void;
