@@ -17,7 +17,7 @@ import {
 import { findSurvivors } from './cluster/recovery/survivors.ts';
 import { isAuthenticated } from './cluster/replica/addresses.ts';
 import { type Access, ClusterConnection } from './cluster/replica/cluster-connection.ts';
-import { readIdentity, requestBootstrap } from './cluster/replica/directory.ts';
+import { readIdentity, readRemembered, requestBootstrap } from './cluster/replica/directory.ts';
 import type { BackupFile } from './member/backup/backup-file.ts';
 import { directoryBackup } from './member/backup/directory-backup.ts';
 import type { LinkTls } from './member/drivers/link-driver.ts';
@@ -54,7 +54,10 @@ export interface RestoreClusterOptions extends ClusterLocation {
    * Default: none.
    */
   readonly into?: string | BucketOptions | Bucket;
-  /** Restores even if the cluster is still running, which stops it. Default false. */
+  /**
+   * Restores even if the cluster is still running, which stops it, if the bucket is damaged, or if
+   * `dataDir` is not the newest data. Default false.
+   */
   readonly force?: boolean;
   /** Only reports what a restore would do. Default false. */
   readonly dryRun?: boolean;
@@ -201,11 +204,14 @@ async function openBucket(
   use: BucketUse = {},
 ) {
   const spec = await withApplicationSdk(bucket, process.env);
-  return new BucketAccess(await ports.openBucket(spec, { ...use, isShared: true }), ports);
+  return new BucketAccess(await ports.openBucket(spec, { ...use, isShared: true }), ports, {
+    isCommand: true,
+  });
 }
 
 async function stoppedReplica(dataDir: string): Promise<RestoreInit['directory']> {
   const ports = nodePorts({ dataDir });
   const { clusterId } = await readIdentity(ports, dataDir);
-  return { path: dataDir, clusterId, backup: () => directoryBackup(ports, {}) };
+  const { seen } = await readRemembered(ports);
+  return { path: dataDir, clusterId, seen, backup: () => directoryBackup(ports, {}) };
 }

@@ -15,7 +15,7 @@ export const restoreBucketUsage = `quorate restore --bucket URL [--yes]   recove
   --into URL             copy the backup into this empty bucket, as an independent store; needs no --yes
 ${keyUsage}
 ${accessUsage}
-  --force                restore even if the cluster is running, which stops it
+  --force                restore even if the cluster is running (which stops it), the bucket is damaged, or --data is older
   --json                 print the result as JSON
 
   It takes the most advanced surviving replica, or else the backup. Waiting replicas then start from

@@ -1,11 +1,13 @@
 /** The continuous backup over longer runs: leaders, outages, retention and random faults. */
+
 import { expect, it } from 'vitest';
 import { CancelController } from '../../src/base/cancel-signal.ts';
 import { manifestKey, segmentKey, uploadName } from '../../src/member/archive/archive.ts';
-import { findLogEnd, listSnapshots } from '../../src/member/archive/listing.ts';
+import { findLogEnd } from '../../src/member/archive/listing.ts';
 import { Objects } from '../../src/member/archive/objects.ts';
 import { readArchive } from '../../src/member/archive/read-archive.ts';
 import { deleteExpired } from '../../src/member/archive/retention.ts';
+import { newestSnapshot } from '../../src/member/archive/snapshot-search.ts';
 import { Ledger } from '../member-world/ledger.ts';
 import { seedsOr } from '../member-world/run.ts';
 import { ArchiveWorld, type Fault, never, test, utf8 } from './archive-world.ts';
@@ -168,7 +170,7 @@ test('finds the end of the log and expires segments without listing all 86,400 o
     await put(manifestKey(uploadName(from, timeMs, '0'), timeMs));
   }
   const objects = new Objects(archive);
-  const newest = (await listSnapshots(objects)).at(-1);
+  const newest = await newestSnapshot(objects);
   expect(await findLogEnd(objects, newest)).toEqual({ last: 86_400, gap: undefined });
   await deleteExpired(objects, 1500, undefined);
   expect(world.keys('log/')[0]).toBe(`archive/x/${segmentKey(1234)}`);

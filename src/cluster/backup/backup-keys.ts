@@ -1,12 +1,14 @@
 /** Keeps the backup readable for every member while a deploy changes the encryption keys. */
+
 import type { CancelSignal } from '../../base/cancel-signal.ts';
 import { QuorateError } from '../../base/errors.ts';
-import { findLogEnd, listSnapshots } from '../../member/archive/listing.ts';
+import { findLogEnd } from '../../member/archive/listing.ts';
 import { readManifest } from '../../member/archive/manifest.ts';
 import { currentKeyId } from '../../member/archive/object-format.ts';
 import { Objects } from '../../member/archive/objects.ts';
-import { readSegment } from '../../member/archive/segment.ts';
+import { readSegment, type SegmentHead } from '../../member/archive/segment.ts';
 import { isSnapshotOverdue } from '../../member/archive/snapshot-schedule.ts';
+import { newestSnapshot } from '../../member/archive/snapshot-search.ts';
 import type { BucketAccess } from '../record/bucket-access.ts';
 import type { ClusterRecord } from '../record/record.ts';
 import type { RoleView } from '../roles/role-plan.ts';
@@ -24,12 +26,21 @@ export interface CheckedBackup {
 export async function checkKeys(
   access: BucketAccess,
   record: ClusterRecord,
-  { keys, stop }: { readonly keys: readonly string[]; readonly stop: CancelSignal | undefined },
+  {
+    keys,
+    stop,
+    onHead,
+  }: {
+    readonly keys: readonly string[];
+    readonly stop: CancelSignal | undefined;
+    /** Gets the newest segment of the current backup. */
+    onHead?(head: SegmentHead): void;
+  },
 ): Promise<CheckedBackup | undefined> {
   for (const id of [record.archive, record.recovery?.archive ?? []].flat()) {
     const archive = access.archive(id, keys);
     const objects = new Objects(archive, stop);
-    const snapshot = (await listSnapshots(objects)).at(-1);
+    const snapshot = await newestSnapshot(objects);
     if (snapshot === undefined) continue;
     const { last } = await findLogEnd(objects, snapshot);
     const failed = (cause: unknown) => rethrowWrongKey(cause, access);
@@ -38,6 +49,8 @@ export async function checkKeys(
       readManifest(objects, snapshot).catch(failed),
     ]);
     if (head === undefined) return undefined;
+    const { runs: _, ...metadata } = head;
+    if (id === record.archive) onHead?.(metadata);
     const isOverdue = id === record.archive && isSnapshotOverdue(manifest, head);
     if (head.keyId === '') return { key: '', isOverdue };
     for (const key of keys)

@@ -1,7 +1,9 @@
 /** Ties together what a member does with the bucket: its claim, the record, the backup and the lease. */
+
 import { whenFired } from '../../base/cancel-signal.ts';
 import { QuorateError } from '../../base/errors.ts';
 import type { Archiver } from '../../member/archive/archiver.ts';
+import { isRewoundError } from '../../member/archive/local-log.ts';
 import type { Ports } from '../../ports/ports.ts';
 import { sleep } from '../../ports/sleep.ts';
 import { keyIdsOf, sharedKeys } from '../backup/backup-keys.ts';
@@ -18,6 +20,7 @@ import { RecordKeeper } from '../record/record-keeper.ts';
 import type { ReplicaDirectory } from '../replica/directory.ts';
 import { messageOf, Notices, notLeftWarning } from '../replica/notices.ts';
 import type { RoleView } from '../roles/role-plan.ts';
+import { olderDirectoryError } from '../startup/older-directory.ts';
 import { PendingClaim } from '../startup/pending-claim.ts';
 import type { MemberControl } from './member-control.ts';
 
@@ -98,7 +101,7 @@ export class MemberBucket {
     const keeper = new RecordKeeper({
       ...init,
       lacksBackup: () => lacksBackup && this.firstBackup.isDue,
-      isBackedUp: () => this.archiver?.lagMs === 0 && member.own.isCaughtUp,
+      isBackedUp: () => this.archiver?.isRestorable === true && member.own.isCaughtUp,
     });
     this.keeper = keeper;
     this.lease = new LeaseHolder({ ...init, keeper, leaseMs, sessionTtlMs });
@@ -167,6 +170,8 @@ export class MemberBucket {
   step(view: RoleView | undefined): void {
     if (view !== undefined) this.#coordinate(view);
     const { settings, records, member } = this.#init;
+    if (isRewoundError(this.archiver?.failure))
+      return member.stop(olderDirectoryError(records.access.opened));
     const id =
       this.keeper.record?.archive ?? (this.#backsUpEarly ? this.#claim!.archive : undefined);
     const shared = this.#sharedKeys(view);

@@ -1,6 +1,8 @@
 /** Bucket requests with timeouts and coded errors, and the checks made on a bucket at startup. */
+
 import type { CancelSignal } from '../../base/cancel-signal.ts';
 import { QuorateError } from '../../base/errors.ts';
+import { hasCode } from '../../base/has-code.ts';
 import { hexOf } from '../../base/hex.ts';
 import type { Archive } from '../../member/archive/archive.ts';
 import type { Bucket, BucketRequestOptions, OpenedBucket } from '../../ports/bucket.ts';
@@ -9,8 +11,12 @@ import { untilAborted } from '../../ports/until-aborted.ts';
 import { withTimeout } from '../pacer.ts';
 
 const requestMsMax = 10_000;
-/** The pauses between the attempts of a probe's step. Some stores take one write a second to a key. */
-const probeRetriesMs = [100, 400, 700, 1_500];
+/** The attempts of a probe's step. Some stores take one write a second to a key. */
+const probeRetries = { pausesMs: [100, 400, 700, 1_500], withinMs: requestMsMax };
+const commandRetries = {
+  pausesMs: [100, 200, 400, 700, 1_500, 2_000, 2_000, 3_000],
+  withinMs: 2.5 * requestMsMax,
+};
 const probeKeysMax = 16;
 const cleanupMsMax = 1_000;
 const secretKey = 'secret';
@@ -24,17 +30,27 @@ export class BucketAccess {
   isHealthy = false;
   readonly opened: OpenedBucket;
   readonly ports: Archive['ports'];
+  readonly #isCommand: boolean;
   #isProbed = false;
   /** The objects that failed probes may have left. */
   #failedProbeKeys: string[] = [];
 
-  constructor(opened: OpenedBucket, ports: Archive['ports']) {
+  /** A command retries temporary errors here. A replica repeats whole steps instead. */
+  constructor(opened: OpenedBucket, ports: Archive['ports'], { isCommand = false } = {}) {
+    this.#isCommand = isCommand;
     this.opened = opened;
     this.ports = ports;
   }
 
   /** @throws QuorateError `bucket-failed`, `bucket-rejected` */
-  async request<Value>(
+  request<Value>(
+    signal: CancelSignal | undefined,
+    send: (bucket: Bucket, options: BucketRequestOptions) => Promise<Value>,
+  ): Promise<Value> {
+    return this.#isCommand ? this.#retried(signal, send) : this.#attempt(signal, send);
+  }
+
+  async #attempt<Value>(
     parent: CancelSignal | undefined,
     send: (bucket: Bucket, options: BucketRequestOptions) => Promise<Value>,
   ): Promise<Value> {
@@ -56,6 +72,7 @@ export class BucketAccess {
   /** A bucket that the application supplies may throw anything. */
   #coded(cause: unknown): QuorateError {
     if (cause instanceof QuorateError && cause.code.startsWith('bucket-')) return cause;
+    if (hasCode(cause, 'backup-damaged')) return cause;
     const reason = cause instanceof Error ? cause.message : String(cause);
     const text = `a request to the bucket ${this.opened.location} failed: ${reason}`;
     return new QuorateError('bucket-failed', text, { cause });
@@ -139,12 +156,13 @@ export class BucketAccess {
     send: (bucket: Bucket, options: BucketRequestOptions, isRetry: boolean) => Promise<Value>,
   ): Promise<Value> {
     const { clock } = this.ports;
-    const untilMs = clock.monotonicMs() + requestMsMax;
+    const { pausesMs, withinMs } = this.#isCommand ? commandRetries : probeRetries;
+    const untilMs = clock.monotonicMs() + withinMs;
     for (let attempt = 0; ; attempt++) {
       try {
-        return await this.request(signal, (bucket, options) => send(bucket, options, attempt > 0));
+        return await this.#attempt(signal, (bucket, options) => send(bucket, options, attempt > 0));
       } catch (error) {
-        const delayMs = probeRetriesMs[attempt];
+        const delayMs = pausesMs[attempt];
         const mayPass = (error as QuorateError).code === 'bucket-failed';
         if (delayMs === undefined || !mayPass || clock.monotonicMs() >= untilMs) throw error;
         await sleep(clock, delayMs, [signal]);
@@ -189,7 +207,7 @@ export class BucketAccess {
       list: (...args) => coded(() => given.list(...args)),
       delete: (...args) => coded(() => given.delete(...args)),
     };
-    return { bucket, id, keys, ports: this.ports };
+    return { bucket, id, keys, ports: this.ports, isPatient: this.#isCommand };
   }
 
   randomId(): string {

@@ -249,6 +249,9 @@ test('one deletion runs at a time, and a failed one is repeated until the member
   expect(rig.requests.at(-1)).toBe('list archive/source/snapshots/');
   await fake.close();
   await rig.pass();
-  rig.expectLog('warn: could not delete an expired backup; retrying err=');
+  rig.expectLog(
+    'info: could not check the bucket for abandoned backups',
+    'warn: could not delete an expired backup; retrying err=',
+  );
   expect(rig.timers.size).toBe(0);
 });

@@ -3,9 +3,11 @@
  * the member's address there, takes over if the other of two voters fails, and stops the member
  * when the record names another cluster.
  */
+
 import { QuorateError } from '../../base/errors.ts';
 import { deleteArchive } from '../../member/archive/read-archive.ts';
 import type { MemberId } from '../../raft/entry.ts';
+import { OrphanSweep } from '../backup/orphan-sweep.ts';
 import type { MemberControl } from '../member/member-control.ts';
 import type { ClusterSettings } from '../options.ts';
 import { Pacer, withTimeout } from '../pacer.ts';
@@ -19,6 +21,7 @@ import {
   type RecordRepository,
 } from './record.ts';
 import { takenOver } from './record-changes.ts';
+import { isWrongBucket } from './record-guard.ts';
 import { relayRoutes } from './record-relay.ts';
 import { failedPartner } from './takeover.ts';
 
@@ -33,7 +36,7 @@ export interface KeeperInit {
   lacksBackup(): boolean;
   /** False while its bucket may be a copy, through which both of two voters could take over. */
   mayTakeOver(): boolean;
-  /** Whether this member uploads the backup, and the backup is up to date. */
+  /** Whether this member uploads the backup, and that can be restored, however far it lags. */
   isBackedUp(): boolean;
   /** Called with each record that names this member's cluster. */
   onRecord(record: ClusterRecord): void;
@@ -54,6 +57,7 @@ export class RecordKeeper {
   failure: unknown;
   readonly #init: KeeperInit;
   readonly #member: MemberControl;
+  readonly #orphans: OrphanSweep;
   readonly #pacer: Pacer;
   readonly #outage: Notices;
   readonly #noQuorum: Notices;
@@ -70,6 +74,7 @@ export class RecordKeeper {
     this.storeId = init.storeId;
     this.#init = init;
     const { clock } = init.records.access.ports;
+    this.#orphans = new OrphanSweep(init);
     this.#pacer = new Pacer(clock, init.member.stopped);
     this.#outage = new Notices(clock, init.member.logger, 2 * retryMs);
     this.#noQuorum = new Notices(clock, init.member.logger, 3 * init.settings.failAfterMs);
@@ -131,6 +136,7 @@ export class RecordKeeper {
         this.#relay = via === undefined ? undefined : { via, sinceMs };
         return record;
       } catch (error) {
+        if (isWrongBucket(error) && route === ownRoute) this.#member.stop(error);
         if (stopped.aborted) throw error;
         if (route === ownRoute) failure = error;
       }
@@ -206,6 +212,7 @@ export class RecordKeeper {
     this.#init.onRecord(record);
     this.#standIn();
     void this.#deleteExpired(record);
+    if (this.#init.isBackedUp()) void this.#orphans.run(record);
     if (this.storeId === record.storeId) return;
     const { directory, lacksBackup } = this.#init;
     await directory.mark({ storeId: record.storeId, lacksBackup: lacksBackup() });
@@ -242,7 +249,12 @@ export class RecordKeeper {
     const { access } = this.records;
     const first = firstRecord(access.randomId(), this.#member.clusterId, access.randomId());
     const { storeId, epoch, restores, recoveries, loss } = this.record ?? first;
-    return { ...first, storeId, epoch, restores, recoveries, loss };
+    const old = this.record;
+    const replacedMs = Math.floor(access.ports.clock.wallMs());
+    const formerArchives = old
+      ? [...old.formerArchives, { id: old.archive, restores, replacedMs }]
+      : [];
+    return { ...first, storeId, epoch, restores, recoveries, loss, formerArchives };
   }
 
   #standIn(): void {

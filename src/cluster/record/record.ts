@@ -2,8 +2,10 @@
  * The cluster's record: one small JSON object in the bucket, changed only by compare-and-swap. It
  * decides which cluster may accept writes, and tells new replicas where to find it.
  */
+
 import type { CancelSignal } from '../../base/cancel-signal.ts';
 import { QuorateError } from '../../base/errors.ts';
+import { hasCode } from '../../base/has-code.ts';
 import { parseJson } from '../../base/json.ts';
 import { encodeJson } from '../../base/json-bytes.ts';
 import type { ArchivedGroup } from '../../member/archive/archive.ts';
@@ -11,6 +13,8 @@ import type { BucketObject, OpenedBucket } from '../../ports/bucket.ts';
 import type { MemberId } from '../../raft/entry.ts';
 import { runRestore } from '../replica/notices.ts';
 import type { BucketAccess } from './bucket-access.ts';
+import { hasValidFields } from './record-fields.ts';
+import type { RecordGuard } from './record-guard.ts';
 
 /** A member's name and peer address. */
 export interface Endpoint {
@@ -186,9 +190,11 @@ export function noRecordError(location: string): QuorateError {
 export class RecordRepository {
   readonly access: BucketAccess;
   readonly ownRoute: RecordRoute;
+  readonly #guard: RecordGuard | undefined;
   #latest: Stored | undefined;
 
-  constructor(access: BucketAccess) {
+  constructor(access: BucketAccess, guard?: RecordGuard) {
+    this.#guard = guard;
     this.access = access;
     this.ownRoute = {
       get: (signal) => access.request(signal, (bucket, options) => bucket.get(recordKey, options)),
@@ -224,9 +230,11 @@ export class RecordRepository {
   ): Promise<ClusterRecord | undefined> {
     for (let conflicts = 0; conflicts < conflictsMax; conflicts++) {
       const found = await this.#fetch(route, signal);
-      const changed = change(found?.record);
+      // An older version of the running epoch may name voters that lack writes, so it is written over.
+      const current = found?.newer ?? found?.record;
+      const changed = change(current) ?? found?.newer;
       if (changed === undefined) return found?.record;
-      const serial = (found?.record.serial ?? 0) + 1;
+      const serial = (current?.serial ?? 0) + 1;
       const next = {
         ...changed,
         format: formatOf(changed),
@@ -242,15 +250,23 @@ export class RecordRepository {
   }
 
   async #fetch(route: RecordRoute, signal: CancelSignal | undefined) {
-    const object = await route.get(signal);
-    if (object === undefined) return undefined;
-    const record = decodeRecord(object.bytes, this.access.opened);
+    const { opened } = this.access;
+    const known = this.#latest;
+    const check = this.#guard?.expect();
+    const object = await route.get(signal).catch((cause: unknown) => {
+      throw hasCode(cause, 'backup-damaged') ? damagedError(opened, cause) : cause;
+    });
+    const record = object && decodeRecord(object.bytes, opened);
+    check?.(record);
+    if (record === undefined) return undefined;
     this.#note(record);
-    return { record, version: object.version };
+    const newer = known && isRewound(record, known) ? known : undefined;
+    return { record, version: object!.version, newer };
   }
 
   /** Keeps the newest version of the record, although responses can arrive out of order. */
   #note(record: Stored): void {
+    this.#guard?.note(record);
     const latest = this.#latest;
     const isOlder =
       latest?.storeId === record.storeId &&
@@ -260,31 +276,35 @@ export class RecordRepository {
   }
 }
 
+/** Whether the record is an earlier version of the same running epoch, with no decision made on it since. */
+function isRewound(record: Stored, known: Stored): boolean {
+  const isSameEpoch = record.epoch === known.epoch && record.archive === known.archive;
+  if (!isSameEpoch || known.state !== 'running' || !isRunning(record, known.clusterId))
+    return false;
+  return (
+    record.serial < known.serial && record.revision <= known.revision && !record.lease?.isRevoked
+  );
+}
+
+function damagedError(opened: OpenedBucket, cause?: unknown): QuorateError {
+  const text = `${recordKey} in ${opened.location} is not a cluster record: check the bucket's prefix, put back the previous version of that object, or ${runRestore(opened, { force: true })}`;
+  return new QuorateError('backup-damaged', text, { cause });
+}
+
 function decodeRecord(bytes: Uint8Array, opened: OpenedBucket): Stored {
   const { location } = opened;
-  const damaged = (cause?: unknown) => {
-    const text = `${recordKey} in ${location} is not a cluster record: check the bucket's prefix, put back the previous version of that object, or ${runRestore(opened, { force: true })}`;
-    return new QuorateError('backup-damaged', text, { cause });
-  };
   let record: Stored;
   try {
     record = Object(parseJson(new TextDecoder().decode(bytes)));
   } catch (cause) {
-    throw damaged(cause);
+    throw damagedError(opened, cause);
   }
   if (record.format > recordFormat) {
     const text = `${recordKey} in ${location} has format ${record.format}, but this release reads only up to ${recordFormat}: upgrade it`;
     throw new QuorateError('format-too-new', text);
   }
-  const { format, serial, epoch, clusterId, restores, revision } = record;
-  const isValid =
-    [format, serial, epoch, clusterId, restores, revision].every(Number.isSafeInteger) &&
-    [record.storeId, record.archive].every((id) => typeof id === 'string') &&
-    [record.members, record.formerArchives].every(Array.isArray) &&
-    (record.state === 'running' || (record.state === 'sealed' && hasSource(record))) &&
-    (record.lease === undefined || isLease(record.lease));
-  if (!isValid) throw damaged();
-  return record.upgradeSerial === serial ? record : { ...record, upgrade: undefined };
+  if (!hasValidFields(record)) throw damagedError(opened);
+  return record.upgradeSerial === record.serial ? record : { ...record, upgrade: undefined };
 }
 
 /**
@@ -294,14 +314,4 @@ function decodeRecord(bytes: Uint8Array, opened: OpenedBucket): Stored {
 function formatOf({ state, isUpgraded, upgrade }: ClusterRecord): number {
   if (state !== 'sealed' || isUpgraded !== true) return 1;
   return upgrade?.barsOlder === true ? 3 : 2;
-}
-
-/** A sealed record says what to restore. */
-function hasSource({ sealed, recovery }: ClusterRecord): boolean {
-  if (sealed === undefined) return Number.isSafeInteger(recovery?.restores);
-  return Array.isArray(sealed?.groups);
-}
-
-function isLease(lease: Lease): boolean {
-  return [lease?.durationMs, lease?.sessionTtlMs, lease?.renewals].every(Number.isFinite);
 }

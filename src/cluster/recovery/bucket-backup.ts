@@ -1,12 +1,20 @@
 /** An operator's view of the backups in a bucket: which one to use, and whether it still grows. */
+
 import { QuorateError } from '../../base/errors.ts';
-import { type Archive, segmentKey, snapshotName } from '../../member/archive/archive.ts';
-import { findLogEnd, listSnapshots } from '../../member/archive/listing.ts';
+import { type Archive, segmentKey } from '../../member/archive/archive.ts';
+import { findLogEnd } from '../../member/archive/listing.ts';
 import { currentKeyId } from '../../member/archive/object-format.ts';
 import { Objects } from '../../member/archive/objects.ts';
 import { type ArchivedState, readArchive } from '../../member/archive/read-archive.ts';
-import { readSegment } from '../../member/archive/segment.ts';
+import { newestSnapshot } from '../../member/archive/snapshot-search.ts';
 import { sleep } from '../../ports/sleep.ts';
+import {
+  type ArchiveSummary,
+  archiveIds,
+  hasSnapshot,
+  laterArchives,
+  rankArchives,
+} from '../backup/archive-catalog.ts';
 import { renewalsPerLease } from '../lease/lease.ts';
 import {
   type ClusterRecord,
@@ -34,73 +42,53 @@ const settleMs = 500;
 const watchMs = 2_500;
 
 /**
- * Stands in for a lost record, by listing the archives: the current one was written last.
+ * Stands in for a lost record, by listing the archives: the current one has the newest data.
  * The store's id is lost with the record, so the store gets a new one.
  * @throws QuorateError `file-not-found` if the bucket has no backup either
  */
 export async function rebuiltRecord(host: BackupHost): Promise<ClusterRecord> {
   const { access } = host.records;
-  const archives = await listArchives(host);
-  const current = archives.at(-1)?.[0];
+  const archives = await rankArchives(host, await archiveIds(access));
+  const current = archives.at(-1)?.id;
   if (current === undefined) throw noRecordError(access.opened.location);
   // Count each archive as a restore, so that fencing tokens pass those of all of them.
-  const formerArchives = archives.slice(0, -1).map(([id], restores) => {
-    return { id, restores, replacedMs: archives[restores + 1]![1].firstMs };
+  const formerArchives = archives.slice(0, -1).map(({ id }, restores) => {
+    return { id, restores, replacedMs: archives[restores + 1]!.firstMs };
   });
   const first = firstRecord(access.randomId(), 0, current);
   return { ...first, restores: formerArchives.length, formerArchives };
 }
 
 /**
- * A flipped bit in an archive's id leaves a valid record that names no backup. The result then names
- * the one that was written last, so that a restore starts neither empty nor from an earlier one.
+ * A valid record may be an older version, or have a flipped bit in an archive's id. The result then
+ * names the newest backup, so that a restore starts neither empty nor from an earlier one.
  */
-export async function withListedBackup(host: BackupHost, record: ClusterRecord) {
-  const exists = async (id: string | undefined) =>
-    id !== undefined &&
-    (await listSnapshots(new Objects(host.records.access.archive(id, [])))).length > 0;
-  if (await exists(record.archive)) return record;
-  const archive = (await listArchives(host)).at(-1)?.[0];
+export async function withListedBackup(
+  host: BackupHost,
+  record: ClusterRecord,
+): Promise<ClusterRecord> {
+  const later = await laterArchives(host, record);
+  if (later.length > 0) return later.reduce(succeededBy, record);
+  if (await hasSnapshot(host, record.archive)) return record;
+  const archive = (await rankArchives(host, await archiveIds(host.records.access))).at(-1)?.id;
   if (archive === undefined) return record;
+  const source = record.recovery?.archive;
   const isReplaced = record.formerArchives.some(({ id }) => id === archive);
-  if (isReplaced && (await exists(record.recovery?.archive))) return record;
+  if (isReplaced && source !== undefined && (await hasSnapshot(host, source))) return record;
   return { ...record, archive, sealed: undefined };
 }
 
-/** The archives that have a snapshot, in the order of their last uploads. */
-async function listArchives({ records: { access }, keys }: BackupHost) {
-  const objects = await access.archive('any', []).bucket.list('archive/');
-  const spans = new Map<string, { readonly firstMs: number; lastMs: number }>();
-  for (const key of objects) {
-    const [, id = '', ...rest] = key.split('/');
-    const timeMs = snapshotName(rest.join('/'))?.timeMs;
-    if (timeMs === undefined) continue;
-    const { firstMs = timeMs, lastMs = timeMs } = spans.get(id) ?? {};
-    spans.set(id, { firstMs: Math.min(firstMs, timeMs), lastMs: Math.max(lastMs, timeMs) });
-  }
-  // A replica that lost the race to start the store may have left a later, empty snapshot.
-  for (const [id, span] of spans.size > 1 ? spans : [])
-    span.lastMs = Math.max(span.lastMs, await lastUploadMs(access.archive(id, keys)));
-  return [...spans].sort(([, a], [, b]) => a.lastMs - b.lastMs);
-}
-
-/** 0 if the archive is damaged or has another key, as one that a restore has replaced may. */
-async function lastUploadMs(archive: Archive): Promise<number> {
-  const objects = new Objects(archive);
-  try {
-    const { last } = await findLogEnd(objects, (await listSnapshots(objects)).at(-1));
-    return (await readSegment(objects, last)).completeMs;
-  } catch (error) {
-    if (error instanceof QuorateError && ['backup-damaged', 'wrong-secret'].includes(error.code))
-      return 0;
-    throw error;
-  }
+function succeededBy(record: ClusterRecord, { id, firstMs }: ArchiveSummary): ClusterRecord {
+  const { archive, restores } = record;
+  const formerArchives = [...record.formerArchives, { id: archive, restores, replacedMs: firstMs }];
+  return { ...record, archive: id, restores: restores + 1, formerArchives, sealed: undefined };
 }
 
 /** @throws QuorateError `out-of-range` if nothing reaches back to `atMs`, or as `readArchive` */
 export async function findBackup(
   { records, keys, atMs }: BackupHost,
   record: ClusterRecord,
+  read = readArchive,
 ): Promise<FoundBackup | undefined> {
   const former = record.formerArchives.filter(({ replacedMs }) => (atMs ?? Infinity) < replacedMs);
   const candidates: Recovery[] = [
@@ -114,7 +102,7 @@ export async function findBackup(
     if (recovery.archive === undefined) continue;
     try {
       const at = recovery.atMs === undefined ? {} : { atMs: recovery.atMs };
-      const state = await readArchive(records.access.archive(recovery.archive, keys), at);
+      const state = await read(records.access.archive(recovery.archive, keys), at);
       if (state !== undefined) return { state, recovery };
     } catch (error) {
       if (!(error instanceof QuorateError) || error.code !== 'out-of-range') throw error;
@@ -142,7 +130,7 @@ export async function watchBackup(
   const renewals = async () => (isLeased && (await records.read())?.lease?.renewals) || 0;
   const { clock } = archive.ports;
   const objects = new Objects(archive);
-  const end = async () => (await findLogEnd(objects, (await listSnapshots(objects)).at(-1))).last;
+  const end = async () => (await findLogEnd(objects, await newestSnapshot(objects))).last;
   await Promise.all([started, sleep(clock, settleMs, [])]);
   const [endBefore, renewalsBefore] = await Promise.all([end(), renewals()]);
   const twoRenewalsMs = isLeased ? (2 * lease.durationMs) / renewalsPerLease : 0;
@@ -185,10 +173,10 @@ export async function uploadKeys(
 /** The key id of the newest intact object; empty if it is not encrypted. */
 async function newestKeyId(archive: Archive): Promise<string | undefined> {
   const objects = new Objects(archive);
-  const snapshots = await listSnapshots(objects);
-  const { last } = await findLogEnd(objects, snapshots.at(-1));
+  const newest = await newestSnapshot(objects);
+  const { last } = await findLogEnd(objects, newest);
   const head = last === 0 ? [] : [segmentKey(last)];
-  for (const keys of [head, snapshots.map(({ key }) => key), undefined]) {
+  for (const keys of [head, newest ? [newest.key] : [], undefined]) {
     for (const key of (keys ?? (await objects.list(''))).toReversed()) {
       try {
         return await objects.read(key, ({ keyId }) => keyId);

@@ -225,6 +225,11 @@ cases<[Partial<ClusterRecord>, number | undefined, string]>(
       isUpgraded,
       (await readArchive(into.access.archive(recovery!.archive!, [])))!.groups,
     ]).toEqual([atMs === undefined, [{ name: 'g', index: 5 }]]);
+    // As if the copy had been interrupted before its last write.
+    await bucket.delete(recordKey);
+    await (await planCopy(initOf(rig), into)).apply();
+    expect(into.latest!.formerArchives[0]).toMatchObject({ id: recovery!.archive, replacedMs: 0 });
+    await writeSnapshot(into.access.archive(into.latest!.archive, []), backupOf(rig));
     await bucket.delete(recordKey);
     await fails(planCopy(initOf(rig), into), 'file-exists: the bucket C holds a store');
     bucket.objects.clear();

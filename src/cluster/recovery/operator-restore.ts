@@ -3,6 +3,7 @@
  * shutdown. It chooses the best remaining state, and marks the bucket's record as `sealed` (ready
  * to be restored) with it. The next replica then starts from there.
  */
+
 import { QuorateError } from '../../base/errors.ts';
 import { hasCode } from '../../base/has-code.ts';
 import type { Archive, ArchivedGroup } from '../../member/archive/archive.ts';
@@ -13,6 +14,7 @@ import {
   writeSnapshot,
 } from '../../member/archive/read-archive.ts';
 import { inspectBackup } from '../../member/backup/backup-source.ts';
+import { archiveIds, hasSnapshot } from '../backup/archive-catalog.ts';
 import {
   type ClusterRecord,
   firstRecord,
@@ -22,6 +24,7 @@ import {
   recordKey,
 } from '../record/record.ts';
 import { type Replacement, restored } from '../record/record-changes.ts';
+import type { SeenEpoch } from '../record/record-guard.ts';
 import {
   type BackupHost,
   type FoundBackup,
@@ -31,6 +34,8 @@ import {
   watchBackup,
   withListedBackup,
 } from './bucket-backup.ts';
+import { findSalvage, type Salvage, withSalvageAdvice } from './damaged-backup.ts';
+import { checkDirectory, type StoppedReplica } from './directory-source.ts';
 import {
   bestSurvivor,
   copySurvivor,
@@ -40,14 +45,12 @@ import {
 } from './survivors.ts';
 
 export interface RestoreInit extends SurvivorHost, BackupHost {
-  /** Restores although the cluster may still have a quorum. */
+  /** Restores although the cluster may still have a quorum, the bucket is damaged, or newer data exists. */
   readonly force?: boolean | undefined;
   /** For an automatic recovery: the record in which the lease was revoked. */
   readonly revoked?: ClusterRecord | undefined;
   /** A stopped replica's directory to restore from. */
-  readonly directory?:
-    | { readonly path: string; readonly clusterId: number; backup(): AsyncIterable<Uint8Array> }
-    | undefined;
+  readonly directory?: StoppedReplica | undefined;
 }
 
 /** What a restore starts from, and what that loses. */
@@ -103,7 +106,7 @@ export async function planRestore(init: RestoreInit): Promise<RestorePlan> {
     await reseal(
       records,
       record,
-      { recovery, loss: revoked && (await lossOf(init, recovery)) },
+      { recovery, loss: revoked && (await lossOf(init, recovery)), seen: init.directory?.seen },
       lack,
     );
   };
@@ -116,41 +119,65 @@ export async function planRestore(init: RestoreInit): Promise<RestorePlan> {
  */
 export async function planCopy(init: RestoreInit, into: RecordRepository): Promise<RestorePlan> {
   const { record } = await readRecord(init, true);
-  const { state } = await requireBackup(init, record);
+  const { state, damage } = (init.force ? await intactBackup(init, record, []) : undefined) ?? {
+    ...(await requireBackup(init, record)),
+    damage: undefined,
+  };
   const { access } = into;
-  const archived = await access.archive('any', []).bucket.list('archive/');
-  if ((await into.read()) !== undefined || archived.some((key) => key.includes('/snapshots/'))) {
+  // An interrupted copy of this backup is no store. It expires once the new one runs.
+  const name = `copy-${record.archive}-`;
+  const ids = await archiveIds(access);
+  const leftovers = ids.filter((id) => id.startsWith(name));
+  const others = ids.filter((id) => !leftovers.includes(id));
+  const areBackups = await Promise.all(others.map((id) => hasSnapshot({ records: into }, id)));
+  if ((await into.read()) !== undefined || areBackups.includes(true)) {
     const text = `the bucket ${access.opened.location} holds a store already: restore into an empty prefix`;
     throw new QuorateError('file-exists', text);
   }
   const keys = await uploadKeys(init, record, false);
   const apply = async (): Promise<void> => {
     await access.probe();
-    const archive = access.archive(access.randomId(), keys);
+    const archive = access.archive(name + access.randomId(), keys);
     await uploaded(archive, () => writeSnapshot(archive, state.source.read()));
     const isUpgraded = init.atMs === undefined ? record.isUpgraded : undefined;
-    const first = { ...firstRecord(access.randomId(), 0, archive.id), isUpgraded };
-    await reseal(into, first, { recovery: { archive: archive.id, restores: 0 } }, 'missing');
+    const first = {
+      ...firstRecord(access.randomId(), 0, archive.id),
+      isUpgraded,
+      upgrade: record.upgrade,
+    };
+    const formerArchives = leftovers.map((id) => ({ id, restores: 0, replacedMs: 0 }));
+    await reseal(
+      into,
+      { ...first, formerArchives },
+      { recovery: { archive: archive.id, restores: 0 } },
+      'missing',
+    );
   };
   const kept = isSealedWith(record, state)
     ? 'every write, because the store has shut down'
     : `the writes up to ${new Date(state.timeMs).toISOString()}`;
-  const loss = `The copy has ${kept}. Replicas that start on it run its pending jobs and schedules.`;
+  const loss = `${damage ?? ''}The copy has ${kept}. Replicas that start on it run its pending jobs and schedules.`;
   return { source: 'backup', backupTimeMs: state.timeMs, unreachable: [], loss, apply };
 }
 
 /** @param mayBeDamaged whether a record that cannot be read counts as missing */
 export async function readRecord(
-  host: BackupHost,
+  host: BackupHost & Pick<RestoreInit, 'force'>,
   mayBeDamaged: boolean,
 ): Promise<{ readonly record: ClusterRecord; readonly lack: Lack }> {
-  const found = await host.records.read().catch((error: unknown) => {
-    if (!mayBeDamaged || !hasCode(error, 'backup-damaged')) throw error;
-    return 'damaged' as const;
-  });
+  const found = await (mayBeDamaged ? recordOrDamage(host) : host.records.read());
   if (typeof found === 'object')
     return { record: await withListedBackup(host, found), lack: undefined };
   return { record: await rebuiltRecord(host), lack: found ?? 'missing' };
+}
+
+function recordOrDamage({ records, force }: Pick<RestoreInit, 'records' | 'force'>) {
+  return records.read().catch((error: unknown) => {
+    // A flipped bit can raise the format too.
+    if (hasCode(error, 'backup-damaged') || (force && hasCode(error, 'format-too-new')))
+      return 'damaged' as const;
+    throw error;
+  });
 }
 
 export async function requireBackup(host: BackupHost, record: ClusterRecord): Promise<FoundBackup> {
@@ -183,45 +210,33 @@ async function choose(
   { survivors, lack }: Pick<Survey, 'survivors'> & { readonly lack: Lack },
 ): Promise<Choice> {
   const { records, atMs, directory, force = false } = init;
-  const upload = async (write: (archive: Archive) => Promise<unknown>) => {
+  const upload = async (
+    write: (archive: Archive) => Promise<unknown>,
+    restores = record.restores,
+  ) => {
     const keys = await uploadKeys(init, record, force);
     return async (): Promise<Recovery> => {
       const archive = records.access.archive(records.access.randomId(), keys);
       await uploaded(archive, () => write(archive));
-      return { archive: archive.id, restores: record.restores };
+      return { archive: archive.id, restores };
     };
   };
   if (directory !== undefined) {
-    const { location } = records.access.opened;
-    // Without a record, nothing says which cluster was the latest.
-    if (directory.clusterId !== record.clusterId && !(lack !== undefined && force)) {
-      const text =
-        lack === undefined
-          ? `${directory.path} does not belong to the latest cluster of ${location}`
-          : `${location} has no ${recordKey} to show that ${directory.path} belongs to it: force the restore if it does`;
-      throw new QuorateError('wrong-cluster', text);
-    }
-    const loss = `Writes that ${directory.path} had not received are lost. ${repeats}`;
-    const prepare = await upload((archive) => writeSnapshot(archive, directory.backup()));
+    const newer = await checkDirectory(init, directory, {
+      record,
+      survivors,
+      isRebuilt: lack !== undefined,
+    });
+    const loss = `${newer}Writes that ${directory.path} had not received are lost. ${repeats}`;
+    // Fencing tokens must pass those of every restore since the directory's cluster ran.
+    const { seen, clusterId } = directory;
+    const isKnown = seen?.storeId === record.storeId && seen.clusterId === clusterId;
+    const restores = clusterId === record.clusterId ? record.restores : isKnown ? seen.restores : 0;
+    const prepare = await upload((archive) => writeSnapshot(archive, directory.backup()), restores);
     return { source: 'directory', from: directory.path, loss, prepare };
   }
   const usable = atMs === undefined ? survivors : [];
-  const verifiedBackup = async () => {
-    const backup = await findBackup(init, record);
-    // Verify the whole backup first: a restore stops the survivors, which may have the last good
-    // copy.
-    if (backup !== undefined && bestSurvivor(usable, backup.state) === undefined)
-      await inspectBackup(backup.state.source, init.ports.crypto.createSha256());
-    return backup;
-  };
-  const found = await verifiedBackup().catch((error: unknown) => {
-    const isUnreadable =
-      hasCode(error, 'backup-damaged') || (force && hasCode(error, 'wrong-secret'));
-    // Without the backup, nothing shows that a survivor has every flushed write.
-    if (init.revoked !== undefined) throw error;
-    if (!isUnreadable || bestSurvivor(usable, undefined) === undefined) throw error;
-    return undefined;
-  });
+  const found = await intactBackup(init, record, usable);
   const time = found && { backupTimeMs: found.state.timeMs };
   const best = bestSurvivor(usable, found?.state);
   if (best !== undefined) {
@@ -233,13 +248,46 @@ async function choose(
     const loss = 'There is no backup, so the store starts empty, and fencing tokens may repeat.';
     return { source: 'empty', loss, prepare: async () => ({ restores: record.restores }) };
   }
-  if (isSealedWith(record, found.state) && atMs === undefined) {
+  const { state, damage, recovery } = found;
+  if (damage === undefined && isSealedWith(record, state) && atMs === undefined) {
     const loss = 'The backup is sealed and complete. Nothing is lost: just start a replica.';
     return { source: 'sealed', ...time, loss };
   }
   const unasked = lack === undefined ? '' : `${recordKey} is ${lack}, so no replica was asked. `;
-  const loss = `${unasked}Writes after ${new Date(found.state.timeMs).toISOString()} are lost. ${repeats}`;
-  return { source: 'backup', ...time, loss, prepare: async () => found.recovery };
+  const loss = `${unasked}${damage ?? ''}Writes after ${new Date(state.timeMs).toISOString()} are lost. ${repeats}`;
+  // Replicas read no damaged archive, so its intact part becomes a new one.
+  const prepare =
+    damage === undefined
+      ? async () => recovery
+      : await upload((archive) => writeSnapshot(archive, state.source.read()), recovery.restores);
+  return { source: 'backup', ...time, loss, prepare };
+}
+
+/** The backup, or its intact part if the restore is forced or a survivor has all of that. */
+async function intactBackup(
+  init: RestoreInit,
+  record: ClusterRecord,
+  survivors: Survey['survivors'],
+): Promise<(FoundBackup & Partial<Salvage>) | undefined> {
+  const isCovered = (backup?: FoundBackup) => bestSurvivor(survivors, backup?.state) !== undefined;
+  try {
+    const backup = await findBackup(init, record);
+    // Verify the whole backup first: a restore stops the survivors, which may have the last good
+    // copy.
+    if (backup !== undefined && !isCovered(backup))
+      await inspectBackup(backup.state.source, init.ports.crypto.createSha256());
+    return backup;
+  } catch (error) {
+    // Without the backup, nothing shows that a survivor has every flushed write.
+    if (init.revoked !== undefined) throw error;
+    if (init.force && hasCode(error, 'wrong-secret') && isCovered()) return undefined;
+    if (!hasCode(error, 'backup-damaged')) throw error;
+    const salvage = init.force || isCovered() ? await findSalvage(init, record, error) : undefined;
+    if (isCovered(salvage) || (init.force && salvage !== undefined)) return salvage;
+    if (!init.force) throw withSalvageAdvice(error, init.records.access.opened);
+    const text = `${error.message}, and no snapshot is intact: put that object back, or restore from a replica's directory with --data`;
+    throw new QuorateError('backup-damaged', text, { details: error.details });
+  }
 }
 
 /** No record names the new archive yet, so nothing else would delete it after a failure. */
@@ -271,17 +319,31 @@ async function lossOf({ records, keys }: RestoreInit, { archive, atMs }: Recover
 async function reseal(
   records: RecordRepository,
   planned: ClusterRecord,
-  chosen: Pick<Replacement, 'recovery' | 'loss'>,
+  {
+    seen,
+    ...chosen
+  }: Pick<Replacement, 'recovery' | 'loss'> & { readonly seen?: SeenEpoch | undefined },
   lack: Lack,
 ): Promise<void> {
   const archive = records.access.randomId();
   const nowMs = Math.floor(records.access.ports.clock.wallMs());
   // Replicas start no empty store beside a backup, so the record may be absent for a moment.
-  if (lack === 'damaged' && (await readRecord({ records, keys: [] }, true)).lack === 'damaged')
+  if (lack === 'damaged' && (await recordOrDamage({ records, force: true })) === 'damaged')
     await records.access.request(undefined, (bucket, options) => bucket.delete(recordKey, options));
-  const record = await records.update((found) =>
-    restored(found ?? (lack && planned), planned, { ...chosen, archive, nowMs }),
-  );
+  const record = await records.update((found) => {
+    // The plan and the directory may know of backups and epochs that an older record lacks.
+    const known = seen?.storeId === planned.storeId ? seen : planned;
+    const restores = Math.max(planned.restores, known.restores);
+    const base = found ?? (lack && planned);
+    const amended = base && {
+      ...base,
+      restores,
+      archive: planned.archive,
+      formerArchives: planned.formerArchives,
+    };
+    const next = restored(amended, planned, { ...chosen, archive, nowMs });
+    return next && { ...next, epoch: Math.max(next.epoch, known.epoch + 1) };
+  });
   if (record?.archive === archive) return;
   const text = 'the cluster has sealed, restarted or taken over meanwhile, so nothing was restored';
   throw new QuorateError('unsafe-change', text);

@@ -2,6 +2,7 @@
  * A replica's data directory. Over time it holds several members, one after the other. The file
  * `cluster/state.json` says whether the current one may run.
  */
+
 import { QuorateError } from '../../base/errors.ts';
 import { parseJson } from '../../base/json.ts';
 import { encodeJson } from '../../base/json-bytes.ts';
@@ -25,6 +26,7 @@ import type { DirectoryLock, FileInfo } from '../../ports/disk.ts';
 import type { Ports } from '../../ports/ports.ts';
 import { settled, unlessMissing } from '../../ports/settled.ts';
 import type { ClusterRecord } from '../record/record.ts';
+import type { Remembered } from '../record/record-guard.ts';
 
 /** The state of the directory's member. Empty if it has only just switched to `cluster`. */
 export interface Marker {
@@ -65,6 +67,7 @@ const folder = 'cluster';
 const markerPath = `${folder}/state.json`;
 const bootstrapPath = `${folder}/bootstrap`;
 const bucketPath = `${folder}/quorate-bucket`;
+const epochPath = `${folder}/quorate-epoch`;
 const markerBytesMax = 4096;
 /** Only these are ever deleted, because the directory may hold the application's files too. */
 const memberFiles = [
@@ -111,7 +114,7 @@ export class ReplicaDirectory {
   async read(): Promise<LocalState> {
     await this.#writing;
     const marked = await this.#readFile(markerPath, markerBytesMax);
-    const marker = marked === undefined ? {} : decodeMarker(marked);
+    const marker = marked === undefined ? {} : decode<Marker>(markerPath, marked);
     const bytes = await this.#readFile(identityPath, identityBytesMax);
     const identity = bytes === undefined || marker.isObsolete ? undefined : decodeIdentity(bytes);
     const { sealedTerm, ...rest } = marker;
@@ -137,10 +140,28 @@ export class ReplicaDirectory {
   }
 
   mark(marker: Marker): Promise<unknown> {
+    return this.#write(markerPath, marker);
+  }
+
+  /** It has a file of its own, because older releases drop unknown fields of the marker. */
+  remember(remembered: Remembered): Promise<unknown> {
+    return this.#write(epochPath, remembered);
+  }
+
+  /** Empty unless the directory holds the data of a store. */
+  async recall(): Promise<Remembered> {
+    const { marker, identity, hasData } = await this.read();
+    if (!hasData || marker.storeId === undefined) return {};
+    const { seen, home = await this.readBucket() } = await readRemembered(this.#ports);
+    return {
+      seen: seen?.storeId === marker.storeId ? seen : undefined,
+      home: identity && marker.claimsAfter === undefined ? home : undefined,
+    };
+  }
+
+  #write(path: string, content: object): Promise<unknown> {
     const written = this.#writing.then(() =>
-      settled<null>((done) =>
-        this.#ports.disk.writeAtomically(markerPath, encodeJson(marker), done),
-      ),
+      settled<null>((done) => this.#ports.disk.writeAtomically(path, encodeJson(content), done)),
     );
     // The caller gets any error. The next write only needs to wait for this one to settle.
     this.#writing = Promise.allSettled([written]);
@@ -250,11 +271,19 @@ export async function readIdentity({ disk }: Pick<Ports, 'disk'>, path: string):
   throw new QuorateError('not-a-member', `${path} holds no member's data`);
 }
 
-function decodeMarker(bytes: Uint8Array): Marker {
+/** @throws QuorateError `identity-damaged` */
+export async function readRemembered({ disk }: Pick<Ports, 'disk'>): Promise<Remembered> {
+  const bytes = await unlessMissing<Uint8Array>((done) =>
+    disk.readWhole(epochPath, 2 * markerBytesMax, done),
+  );
+  return bytes === undefined ? {} : decode<Remembered>(epochPath, bytes);
+}
+
+function decode<Content>(path: string, bytes: Uint8Array): Content {
   try {
     return Object(parseJson(new TextDecoder().decode(bytes)));
   } catch (cause) {
-    const text = `the file ${markerPath} is corrupt: if the other replicas are running, start this one with an empty directory`;
-    throw new QuorateError('identity-damaged', text, { cause, details: { path: markerPath } });
+    const text = `the file ${path} is corrupt: if the other replicas are running, start this one with an empty directory`;
+    throw new QuorateError('identity-damaged', text, { cause, details: { path } });
   }
 }

@@ -1,4 +1,5 @@
 /** Sets up a replica of a self-managing cluster: checks its options, and opens its directory and bucket. */
+
 import { CancelController, type CancelSignal, whenFired } from '../../base/cancel-signal.ts';
 import { QuorateError } from '../../base/errors.ts';
 import { wrongValue } from '../../base/known-options.ts';
@@ -8,10 +9,12 @@ import type { Member } from '../../member/member.ts';
 import { guessableSecret } from '../../member/secrets.ts';
 import type { Tuning } from '../../member/startup-options.ts';
 import type { Bucket, BucketOptions, BucketUse, OpenedBucket } from '../../ports/bucket.ts';
+import type { Logger } from '../../ports/logger.ts';
 import type { Ports } from '../../ports/ports.ts';
 import { type ClusterMemberOptions, clusterSettings } from '../options.ts';
 import { BucketAccess } from '../record/bucket-access.ts';
 import { RecordRepository } from '../record/record.ts';
+import { RecordGuard } from '../record/record-guard.ts';
 import { isAuthenticated } from './addresses.ts';
 import type { Access } from './cluster-connection.ts';
 import { ReplicaDirectory, type SetAside } from './directory.ts';
@@ -42,7 +45,9 @@ export async function openReplica(
   const bucket = await openClusterBucket(ports, options);
   const access = await accessOf(options, bucket, parts.stop);
   const directory = settings.isClient ? undefined : await ReplicaDirectory.open(ports);
-  const records = bucket && new RecordRepository(bucket);
+  const records =
+    bucket &&
+    new RecordRepository(bucket, await openGuard(bucket.opened, directory, { ...options, logger }));
   return new ClusterReplica({
     ...parts,
     ports,
@@ -52,6 +57,27 @@ export async function openReplica(
     access,
     directory,
     records,
+  });
+}
+
+/** Closes the directory if it fails. */
+async function openGuard(
+  opened: OpenedBucket,
+  directory: ReplicaDirectory | undefined,
+  { dataDir, logger }: { readonly dataDir: string; readonly logger: Logger },
+): Promise<RecordGuard> {
+  const remembered = await directory?.recall().catch(async (error: unknown) => {
+    await directory.close();
+    throw error;
+  });
+  // A full disk must not keep a replica from using the record.
+  const failed = (err: unknown) =>
+    logger.warn({ err }, "could not save the store's epoch in the data directory");
+  return new RecordGuard({
+    ...remembered,
+    opened,
+    dataDir: directory && dataDir,
+    remember: (seen) => void directory?.remember({ seen, home: opened.location }).catch(failed),
   });
 }
 

@@ -148,6 +148,7 @@ export class ClusterReplica {
   async checkResumed({ member }: ManagedMember): Promise<void> {
     const { records, directory } = this.#init;
     if (records === undefined) return;
+    await this.#admission.checkData(member);
     if (member.members().length === 1) this.#admission.noteMove(false);
     else if (records.access.isHealthy)
       await this.#admission.checkMember(records.latest, member.name, this.#running!.peers);

@@ -2,12 +2,16 @@
  * What a replica proves before it first uses the cluster. One that would stall the backup or split the
  * store never becomes ready, so the platform stops its deploy while the old replicas still serve.
  */
+
 import type { QuorateError } from '../../base/errors.ts';
+import type { SegmentHead } from '../../member/archive/segment.ts';
+import type { Member } from '../../member/member.ts';
 import { checkKeys } from '../backup/backup-keys.ts';
 import type { Verdict } from '../messages.ts';
 import type { ClusterRecord, Endpoint } from '../record/record.ts';
 import type { Finder, FinderInit } from '../replica/finder.ts';
 import { checkRollback, checkSameBucket, missingBucketError } from './bucket-check.ts';
+import { stopIfOlder } from './older-directory.ts';
 import { isTransient } from './start-errors.ts';
 import { checkTls, wasDropped } from './tls-check.ts';
 
@@ -20,6 +24,8 @@ export class Admission {
   #hasMoved = false;
   #areKeysChecked = false;
   #isOverdue = false;
+  /** The end of the backup when the keys were checked. */
+  #head: SegmentHead | undefined;
 
   constructor(init: FinderInit, finder: Finder) {
     this.#init = init;
@@ -49,10 +55,18 @@ export class Admission {
   async checkKeys(record: ClusterRecord | undefined): Promise<void> {
     const { records, settings, stop } = this.#init;
     if (this.#areKeysChecked || record === undefined || settings.isClient) return;
-    const found = await checkKeys(records!.access, record, { keys: settings.keys, stop });
+    const onHead = (head: SegmentHead): void => {
+      this.#head = head;
+    };
+    const found = await checkKeys(records!.access, record, { keys: settings.keys, stop, onHead });
     this.backupKey = found?.key;
     this.#isOverdue = found?.isOverdue === true;
     this.#areKeysChecked = true;
+  }
+
+  /** Call it once the member has caught up. @throws QuorateError `wrong-cluster` if the backup has more */
+  async checkData(member: Member): Promise<void> {
+    if (this.#head !== undefined) await stopIfOlder(member, this.#init.records!.access, this.#head);
   }
 
   /** Whether the backup's snapshot was overdue when the keys were checked. True at most once. */

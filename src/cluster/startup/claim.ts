@@ -2,21 +2,22 @@
  * Fills the directory for a claim to the next epoch: with an empty cluster, or from the backup. Several
  * replicas may do so at once. pending-claim.ts picks one, and the others join it.
  */
+
 import type { CancelSignal } from '../../base/cancel-signal.ts';
 import { QuorateError } from '../../base/errors.ts';
 import { bootstrapState } from '../../engine/cluster/initial-state.ts';
 import { revisionsPerRestore } from '../../kv/restore-gap.ts';
 import { bumpRevision } from '../../kv/revision-bump.ts';
 import { placeAnchor } from '../../kv/store/clock-anchor.ts';
-import { listSnapshots } from '../../member/archive/listing.ts';
-import { Objects } from '../../member/archive/objects.ts';
 import { readArchive } from '../../member/archive/read-archive.ts';
 import { inspectBackup } from '../../member/backup/backup-source.ts';
 import { restoreMemberOn } from '../../member/backup/restored-directory.ts';
 import { foundRestoredMember } from '../../member/backup/restored-member.ts';
 import type { Ports } from '../../ports/ports.ts';
+import { hasSnapshot, laterArchives, termsPerRestore } from '../backup/archive-catalog.ts';
 import { wrongKeyError } from '../backup/backup-keys.ts';
 import type { ClusterRecord, RecordRepository } from '../record/record.ts';
+import { withSalvageAdvice } from '../recovery/damaged-backup.ts';
 import type { LocalState, ReplicaDirectory } from '../replica/directory.ts';
 import { runRestore } from '../replica/notices.ts';
 
@@ -27,8 +28,6 @@ export interface ClaimHost {
   readonly keys: readonly string[];
   readonly stop: CancelSignal;
 }
-
-const termsPerRestore = 1e6;
 
 /** Creates the only member of an empty cluster. Its address is registered when it opens. */
 export function foundEmptyCluster(ports: Ports, name: string): Promise<void> {
@@ -42,7 +41,9 @@ export function foundEmptyCluster(ports: Ports, name: string): Promise<void> {
 export async function prepareBootstrap(host: ClaimHost, name: string): Promise<void> {
   const { ports, directory, records, stop } = host;
   const { access } = records;
-  const objects = await access.request(stop, (bucket, options) => bucket.list('archive/', options));
+  const objects = await access.request(stop, (bucket, options) =>
+    bucket.list('archive/', { ...options, keysMax: 1 }),
+  );
   if (objects.length > 0) {
     // Another replica may have bootstrapped since the record was read.
     if ((await records.read(stop)) !== undefined) return;
@@ -76,7 +77,8 @@ export async function prepareRestore(
       throw wrongKeyError(error, host.records.access.opened.location);
     // If the epoch has changed, the backup is not corrupt: another replica restored it first, and
     // deleted expired objects while this one was reading them.
-    if ((await host.records.read(host.stop))?.epoch === record.epoch) throw error;
+    if ((await host.records.read(host.stop))?.epoch === record.epoch)
+      throw withSalvageAdvice(error, host.records.access.opened);
   }
 }
 
@@ -124,7 +126,10 @@ async function sealedBackup(host: ClaimHost, record: ClusterRecord) {
   if (id === undefined) return undefined;
   const atMs = sealed === undefined ? recovery?.atMs : undefined;
   const archive = records.access.archive(id, keys);
-  const backup = await readArchive(archive, { signal, ...(atMs === undefined ? {} : { atMs }) });
+  const [backup] = await Promise.all([
+    readArchive(archive, { signal, ...(atMs === undefined ? {} : { atMs }) }),
+    checkNotOutdated(host, record),
+  ]);
   const reaches = ({ name, index }: { readonly name: string; readonly index: number }) =>
     backup?.groups.some((group) => group.name === name && group.index >= index);
   if (backup !== undefined && (sealed?.groups ?? []).every(reaches)) return backup;
@@ -140,10 +145,18 @@ async function sealedBackup(host: ClaimHost, record: ClusterRecord) {
 async function checkNoNewerBackup({ records, stop }: ClaimHost, record: ClusterRecord) {
   const former = record.recovery?.archive === undefined ? record.formerArchives : [];
   for (const id of [record.archive, ...former.map((each) => each.id)]) {
-    if ((await listSnapshots(new Objects(records.access.archive(id, []), stop))).length === 0)
-      continue;
+    if (!(await hasSnapshot({ records, stop }, id))) continue;
     const { opened } = records.access;
     const text = `cluster.json in ${opened.location} is damaged, because it ignores the backup in archive/${id}: put its previous version back, or ${runRestore(opened, { force: true })}`;
     throw new QuorateError('backup-damaged', text);
   }
+}
+
+/** A record from before a restore names a backup that has been replaced. */
+async function checkNotOutdated(host: ClaimHost, record: ClusterRecord): Promise<void> {
+  const later = (await laterArchives(host, record)).at(-1);
+  if (later === undefined) return;
+  const { opened } = host.records.access;
+  const text = `cluster.json in ${opened.location} is older than the backup in archive/${later.id}: put its latest version back, or ${runRestore(opened)}`;
+  throw new QuorateError('backup-damaged', text);
 }

@@ -1,14 +1,23 @@
 /**
  * What an uploader knows about the archive: its newest log segment (the head) and newest snapshot.
  */
+
 import { QuorateError } from '../../base/errors.ts';
 import type { Logger } from '../../ports/logger.ts';
-import { partKey, partsPrefix, segmentKey, snapshotName } from './archive.ts';
-import { findLogEnd, listSnapshots } from './listing.ts';
+import {
+  blockOf,
+  partKey,
+  partsPrefix,
+  segmentKey,
+  snapshotName,
+  snapshotsPrefix,
+} from './archive.ts';
+import { findLogEnd } from './listing.ts';
 import { readManifest, type Snapshot } from './manifest.ts';
 import { currentKeyId } from './object-format.ts';
 import type { Objects } from './objects.ts';
 import { emptyHead, readSegment, type SegmentHead } from './segment.ts';
+import { newestSnapshot } from './snapshot-search.ts';
 
 export interface ArchiveView {
   head: SegmentHead;
@@ -26,14 +35,16 @@ export interface ArchiveView {
 export async function hasLostObjects(objects: Objects, view: ArchiveView): Promise<boolean> {
   const { snapshot, head } = view;
   if (snapshot === undefined) return false;
-  const [missing, { last, gap }] = await Promise.all([
+  const [missing, { last, gap }, listed] = await Promise.all([
     missingPart(objects, snapshot),
     findLogEnd(objects, snapshot),
+    objects.page(snapshotsPrefix + blockOf(snapshot.from), snapshotsPrefix + snapshot.upload),
   ]);
+  if (!listed.keys.includes(snapshot.key)) return true;
   return missing !== undefined || gap !== undefined || last < head.sequence;
 }
 
-async function missingPart(
+export async function missingPart(
   objects: Objects,
   { upload, parts }: Snapshot,
 ): Promise<string | undefined> {
@@ -51,7 +62,7 @@ export async function readView(objects: Objects, logger: Logger): Promise<Archiv
     if (!(err instanceof QuorateError) || err.code !== 'backup-damaged') throw err;
     logger.error({ err }, 'the backup in the bucket is damaged; uploading a new snapshot');
   };
-  const listed = (await listSnapshots(objects)).at(-1);
+  const listed = await newestSnapshot(objects);
   const { last, gap } = await findLogEnd(objects, listed);
   const segment = last === 0 ? undefined : await readSegment(objects, last).catch(report);
   // Keep only the segment's metadata, not its entries.

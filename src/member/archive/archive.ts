@@ -31,6 +31,8 @@ export interface Archive {
   /** Encryption keys. The first encrypts and any decrypts. Empty for no encryption. */
   readonly keys: readonly string[];
   readonly ports: Pick<Ports, 'clock' | 'crypto' | 'random'>;
+  /** Whether to retry for longer, because the caller is a command that would have to start over. */
+  readonly isPatient?: boolean;
 }
 
 /** A group and the last log index that the archive can restore. */

@@ -158,7 +158,7 @@ cases<[retentionMs: number, everyMs: number, warnings: number]>(
   async (rig, retentionMs, everyMs, warnings) => {
     const times: number[] = [];
     vi.spyOn(Uploader.prototype, 'round').mockImplementation(hang);
-    vi.spyOn(Objects.prototype, 'list').mockImplementation(() =>
+    vi.spyOn(Objects.prototype, 'page').mockImplementation(() =>
       down().finally(() => times.push(rig.elapsedMs)),
     );
     archiving(rig, { retentionMs, intervalMs: 1e6 }).archiver.start();

@@ -63,6 +63,11 @@ export class Archiver {
     return this.#run?.lagMs ?? 0;
   }
 
+  /** Whether the archive can restore every group, however far it lags. False if stopped. */
+  get isRestorable(): boolean {
+    return this.#run?.isRestorable === true;
+  }
+
   /** The last failure since the archive was up to date, if any. */
   get failure(): unknown {
     return this.#run?.failure;
@@ -159,6 +164,10 @@ class ArchiverRun {
     return this.#uploader.isCatchingUp && this.#failure === undefined && !this.#hasStopped();
   }
 
+  get isRestorable(): boolean {
+    return this.#uploader.isRestorable;
+  }
+
   get isFlushing(): boolean {
     return this.#flushes.size > 0;
   }
@@ -229,7 +238,10 @@ class ArchiverRun {
     this.#isWoken = false;
     try {
       this.#holdLogs();
-      const groups = await this.#uploader.round(flushes.some(({ isFinal }) => isFinal));
+      const groups = await this.#uploader.round(
+        flushes.some(({ isFinal }) => isFinal),
+        flushes.length > 0,
+      );
       if (groups !== undefined) {
         this.#failure = undefined;
         for (const flush of flushes) flush.resolve(groups);
@@ -264,6 +276,7 @@ class ArchiverRun {
     this.#cancelWatch = member.after(Math.min(intervalMs, warnAfterMs), () => {
       if (this.#hasStopped()) return;
       this.#watch();
+      this.#uploader.checkForGaps();
       const { lagMs } = this;
       if (lagMs < stalledAfterMs(intervalMs)) {
         if (this.#warnedMs !== undefined) logger.info({ lagMs }, 'the backup has caught up');

@@ -110,6 +110,11 @@ export class Backlog {
     backlog.seenIndex = Math.max(backlog.seenIndex, index);
   }
 
+  /** Records that the archive lacks objects, so that it lags until all groups are restorable again. */
+  lost(): void {
+    this.#groupsSinceMs ??= this.#member.nowMs();
+  }
+
   /** Records that the archive's list of groups matches this version of the cluster's list. */
   groupsRestorable(version: number): void {
     if (version === this.#groupsVersion) this.#groupsSinceMs = undefined;

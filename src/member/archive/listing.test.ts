@@ -9,10 +9,11 @@ import {
   snapshotName,
   uploadName,
 } from './archive.ts';
-import { findLogEnd, listRecentSnapshots, listSnapshots } from './listing.ts';
+import { findLogEnd, listRecentSnapshots } from './listing.ts';
 import { Objects } from './objects.ts';
 import { deleteArchive } from './read-archive.ts';
 import { deleteExpired } from './retention.ts';
+import { newestSnapshot } from './snapshot-search.ts';
 
 const manifestOf = (from: number, timeMs = 9) => manifestKey(uploadName(from, 8, 'ab'), timeMs);
 
@@ -48,7 +49,7 @@ cases<[number[], number, number?]>(
     const objects = fill(rig, [...sequences.map(segmentKey), 'log/stray', 'snapshots/stray']);
     expect(await findLogEnd(objects, snapshotName(manifestOf(5)))).toEqual({ last, gap });
     expect(await findLogEnd(objects, undefined)).toEqual({ last: sequences.at(-1) });
-    expect(await listSnapshots(objects)).toEqual([]);
+    expect(await newestSnapshot(objects)).toBeUndefined();
   },
 );
 

@@ -11,22 +11,18 @@ import {
 } from './archive.ts';
 import type { Objects } from './objects.ts';
 
-/** Lists the complete snapshots, oldest first: all of them, or those of one block. */
-export async function listSnapshots(
-  objects: Objects,
-  block = '',
-): Promise<readonly SnapshotName[]> {
-  return (await objects.list(snapshotsPrefix + block)).flatMap((key) => snapshotName(key) ?? []);
-}
-
-/** Lists the snapshots from the block of `known` to one block beyond segment `last`. */
+/** Lists the snapshots from `known` to one block beyond segment `last`. */
 export async function listRecentSnapshots(
   objects: Objects,
   known: SnapshotName,
   last: number,
 ): Promise<readonly SnapshotName[]> {
-  const blocks = blocksBetween(known.from, last + blockSize);
-  return (await Promise.all(blocks.map((block) => listSnapshots(objects, block)))).flat();
+  const pages = await Promise.all(
+    blocksBetween(known.from, last + blockSize).map((block) =>
+      objects.page(snapshotsPrefix + block, snapshotsPrefix + known.upload),
+    ),
+  );
+  return pages.flatMap(({ keys }) => keys.flatMap((key) => snapshotName(key) ?? []));
 }
 
 async function listSegments(objects: Objects, prefix: string): Promise<readonly number[]> {

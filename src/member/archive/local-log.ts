@@ -2,8 +2,10 @@
  * Reads a member's applied entries, and decides whether they continue a track: the gapless part of
  * a group's log that the archive holds.
  */
+
 import { backoffAfter } from '../../base/backoff.ts';
 import { QuorateError } from '../../base/errors.ts';
+import { hasCode } from '../../base/has-code.ts';
 import type { GroupRecord } from '../../engine/cluster/system-machine.ts';
 import { isBeginning } from '../../engine/group/origin.ts';
 import type { Replica } from '../../engine/group/replica.ts';
@@ -120,4 +122,32 @@ export async function continuity(
   if (hasCommand || isOwn) return 'continues';
   const isInherited = record.restored !== undefined || isBeginning(base);
   return isInherited && base.index >= commandIndex ? 'continues' : 'broken';
+}
+
+/**
+ * Whether the group has lost entries that it once committed and uploaded. Raft never does that, so its
+ * directory has gone back in time, as a volume snapshot does.
+ */
+export function isRewound(
+  { engine }: Member,
+  { record, replica, log }: LocalGroup,
+  track: Track,
+  found: Continuity,
+): boolean {
+  if (track.clusterId !== engine.clusterId || track.groupId !== record.id) return false;
+  if (found === 'broken') return log.base.index <= track.index;
+  if (found !== 'behind' || replica.role !== 'leader' || log.lastIndex() >= track.index)
+    return false;
+  // Any other leader may have been deposed.
+  const { voters, votersOutgoing } = replica.configuration;
+  return voters.length === 1 && voters[0] === engine.self && votersOutgoing.length === 0;
+}
+
+export function rewoundError({ name, index }: Track): QuorateError {
+  const text = `the data directory is older than the backup: it lacks entry ${index} of group ${name}`;
+  return new QuorateError('wrong-cluster', text, { details: { older: 'directory' } });
+}
+
+export function isRewoundError(error: unknown): boolean {
+  return hasCode(error, 'wrong-cluster') && error.details.older === 'directory';
 }

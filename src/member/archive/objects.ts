@@ -2,8 +2,10 @@
  * An archive's bucket requests, with timeouts, retries and cancellation. Keys are relative to the
  * archive's prefix.
  */
+
 import { CancelController, type CancelSignal, whenFired } from '../../base/cancel-signal.ts';
 import { QuorateError } from '../../base/errors.ts';
+import { hasCode } from '../../base/has-code.ts';
 import { wrongValue } from '../../base/known-options.ts';
 import type { BucketRequestOptions } from '../../ports/bucket.ts';
 import { endOfTurn, sleep } from '../../ports/sleep.ts';
@@ -30,6 +32,7 @@ const firstAttempt = { timeoutMs: 5_000, bytesPerMs: 128 };
 const largeUpload = { bytesMin: 2 ** 19, firstTimeoutMs: 10_000 };
 /** The pauses between the attempts of an idempotent request. */
 const retryDelaysMs = [50, 200, 500, 1000];
+const patientDelaysMs = [...retryDelaysMs, 1000, 2000, 2000, 4000, 4000];
 const deletesAtOnce = 8;
 
 export class Objects {
@@ -108,6 +111,21 @@ export class Objects {
     return keys.map((key) => key.slice(this.#root.length));
   }
 
+  /** The next keys after `after`. A bucket that ignores ranges returns all of them at once. */
+  async page(prefix: string, after: string, keysMax?: number) {
+    const path = this.#root + prefix;
+    const startAfter = this.#root + after;
+    const listed = await this.#retried(
+      path,
+      (options) => this.archive.bucket.list(path, { ...options, startAfter, keysMax }),
+      firstTimeoutMs(0),
+    );
+    const keys = listed
+      .filter((key) => key > startAfter)
+      .map((key) => key.slice(this.#root.length));
+    return { keys, isLast: keys.length !== keysMax };
+  }
+
   async delete(keys: readonly string[]): Promise<void> {
     for (let at = 0; at < keys.length; at += deletesAtOnce) {
       const paths = keys.slice(at, at + deletesAtOnce).map((key) => this.#root + key);
@@ -158,11 +176,13 @@ export class Objects {
     request: Request<Value>,
     firstMs = requestTimeoutMs,
   ): Promise<Value> {
-    for (const [at, delayMs] of retryDelaysMs.entries()) {
+    const { isPatient } = this.archive;
+    for (const [at, delayMs] of (isPatient ? patientDelaysMs : retryDelaysMs).entries()) {
       try {
         return await this.#attempt(path, request, at === 0 ? firstMs : requestTimeoutMs);
       } catch (error) {
-        if (this.signal?.aborted === true) throw error;
+        if (this.signal?.aborted === true || hasCode(error, 'backup-damaged')) throw error;
+        if (at >= retryDelaysMs.length && !hasCode(error, 'bucket-failed')) throw error;
         this.#onFailure(error);
       }
       await this.sleep(delayMs);

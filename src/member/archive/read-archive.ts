@@ -4,10 +4,11 @@ import { wrongValue } from '../../base/known-options.ts';
 import type { BackupSource } from '../backup/backup-source.ts';
 import { type Archive, type ArchivedGroup, snapshotsPrefix } from './archive.ts';
 import { archiveSource } from './archive-source.ts';
-import { listSnapshots } from './listing.ts';
 import { Objects } from './objects.ts';
-import { planRestore } from './restore-plan.ts';
+import { planRestore, type RestorePlan } from './restore-plan.ts';
 import { deleteAllButLast } from './retention.ts';
+import { planSalvage } from './salvage.ts';
+import { snapshotPage } from './snapshot-search.ts';
 import { fenceCluster, importSnapshot } from './stream-import.ts';
 
 /** A state that an archive can restore. */
@@ -39,7 +40,20 @@ export async function readArchive(
     throw wrongValue('the time to restore', atMs, 'a Unix time in milliseconds');
   const objects = new Objects(archive, signal);
   const plan = await planRestore(objects, atMs);
-  if (plan === undefined) return undefined;
+  return plan && stateOf(objects, plan);
+}
+
+/** The latest state that a damaged archive still has, verified. Undefined if no snapshot is intact. */
+export async function salvageArchive(
+  archive: Archive,
+  { atMs = Infinity }: { readonly atMs?: number } = {},
+): Promise<ArchivedState | undefined> {
+  const objects = new Objects(archive);
+  const plan = await planSalvage(objects, atMs);
+  return plan && stateOf(objects, plan);
+}
+
+function stateOf(objects: Objects, plan: RestorePlan): ArchivedState {
   const { snapshot, ends } = plan;
   const changedMs = ends.reduce((latest, end) => Math.max(latest, end.changedMs), 0);
   return {
@@ -79,7 +93,11 @@ export async function deleteArchive(
 ): Promise<void> {
   const objects = new Objects(archive, signal);
   // A whole archive is too large for one listing, so first reduce it to its newest snapshot.
-  await deleteAllButLast(objects, await listSnapshots(objects));
+  for (;;) {
+    const { names, isLast } = await snapshotPage(objects);
+    await deleteAllButLast(objects, names);
+    if (isLast || names.length === 1) break;
+  }
   // Delete the manifests first, so that a partly deleted log is never mistaken for an earlier
   // state.
   await objects.delete(await objects.list(snapshotsPrefix));

@@ -1,12 +1,15 @@
 /** Chooses the snapshot to restore, and the log position at which each of its groups ends. */
+
 import { ByteReader } from '../../base/binary.ts';
 import { QuorateError } from '../../base/errors.ts';
+import { hasCode } from '../../base/has-code.ts';
 import type { Entry } from '../../raft/entry.ts';
 import { type SnapshotName, segmentKey, snapshotName } from './archive.ts';
-import { findLogEnd, listSnapshots } from './listing.ts';
+import { findLogEnd } from './listing.ts';
 import { readManifest, type Snapshot, type SnapshotGroup, tracksOf } from './manifest.ts';
 import { type Objects, prefetched } from './objects.ts';
 import { commandTimeMs, readEntry, readSegment, type Segment } from './segment.ts';
+import { lastSnapshot, newestSnapshot, snapshotPage } from './snapshot-search.ts';
 
 /** Where a restored group's log ends. */
 export interface GroupEnd {
@@ -101,17 +104,17 @@ export async function planRestore(
   objects: Objects,
   atMs: number | undefined,
 ): Promise<RestorePlan | undefined> {
-  const listed = await listSnapshots(objects);
-  const { last, gap } = await findLogEnd(objects, listed.at(-1));
+  const listed = await newestSnapshot(objects);
+  const { last, gap } = await findLogEnd(objects, listed);
   if (last === 0) return undefined;
   // A point-in-time restore does not read the newest segment, so it works even if that is damaged.
-  if (atMs !== undefined && listed.length > 0) return planAt(objects, listed, { last, atMs });
+  if (atMs !== undefined && listed !== undefined) return planAt(objects, listed, { last, atMs });
   const head = await readSegment(objects, last);
-  const name = head.snapshot > (listed.at(-1)?.key ?? '') ? snapshotName(head.snapshot) : undefined;
-  const newest = name ?? listed.at(-1);
+  const name = head.snapshot > (listed?.key ?? '') ? snapshotName(head.snapshot) : undefined;
+  const newest = name ?? listed;
   if (newest === undefined) return undefined;
   const snapshot = await readManifest(objects, newest);
-  if (atMs !== undefined) return planAt(objects, [newest], { last, atMs });
+  if (atMs !== undefined) return planAt(objects, newest, { last, atMs });
   if (gap !== undefined && gap >= newest.from)
     throw objects.corruptError(segmentKey(gap), 'is missing');
   const log = new SnapshotLog(objects, snapshot.from, last);
@@ -127,12 +130,14 @@ export async function planRestore(
 
 async function planAt(
   objects: Objects,
-  listed: readonly SnapshotName[],
+  newest: SnapshotName,
   { last, atMs }: { readonly last: number; readonly atMs: number },
 ): Promise<RestorePlan> {
-  const name = listed.findLast(({ timeMs }) => timeMs <= atMs);
+  const name =
+    newest.timeMs <= atMs ? newest : await lastSnapshot(objects, ({ timeMs }) => timeMs <= atMs);
   if (name === undefined) {
-    const earliestMs = listed.reduce((least, { timeMs }) => Math.min(least, timeMs), Infinity);
+    const { names } = await snapshotPage(objects);
+    const earliestMs = names.reduce((least, { timeMs }) => Math.min(least, timeMs), newest.timeMs);
     const { completeMs } = await readSegment(objects, last);
     const latestMs = Math.max(earliestMs, completeMs);
     const [at, from, to] = [atMs, earliestMs, latestMs].map((ms) => new Date(ms).toISOString());
@@ -151,18 +156,22 @@ function snapshotEnds({ groups }: Snapshot): GroupEnd[] {
  * Follows each group's archived log until it is interrupted, or until its first command after
  * `atMs`.
  */
-async function scan(
+export async function scan(
   objects: Objects,
-  { snapshot, log }: Pick<RestorePlan, 'snapshot' | 'log'>,
+  {
+    snapshot,
+    log,
+    endsAtGap,
+  }: Pick<RestorePlan, 'snapshot' | 'log'> & { readonly endsAtGap?: true },
   atMs: number,
 ): Promise<RestorePlan> {
   const ends = snapshotEnds(snapshot);
   const isOver = ends.map(() => false);
   let sequence = snapshot.from - 1;
-  for await (const segment of log.segments()) {
+  for await (const segment of endsAtGap ? untilGap(log) : log.segments()) {
     sequence = segment.sequence;
     const newer = segment.snapshot > snapshot.key ? snapshotName(segment.snapshot) : undefined;
-    if (newer !== undefined && newer.timeMs <= atMs)
+    if (!endsAtGap && newer !== undefined && newer.timeMs <= atMs)
       throw objects.corruptError(newer.key, 'is missing');
     for (const [at, group] of snapshot.groups.entries()) {
       if (isOver[at]) continue;
@@ -180,4 +189,12 @@ async function scan(
     if (segment.completeMs > atMs && !isOver.includes(false)) break;
   }
   return { snapshot, log, ends, sequence };
+}
+
+async function* untilGap(log: SnapshotLog): AsyncGenerator<LogSegment, void> {
+  try {
+    yield* log.segments();
+  } catch (error) {
+    if (!hasCode(error, 'backup-damaged')) throw error;
+  }
 }

@@ -11,8 +11,8 @@ import {
   type SnapshotName,
   segmentSequence,
 } from './archive.ts';
-import { listSnapshots } from './listing.ts';
 import type { Objects } from './objects.ts';
+import { snapshotPage } from './snapshot-search.ts';
 
 /**
  * @param swept the result of the previous call, from which the sweep resumes
@@ -23,7 +23,7 @@ export async function deleteExpired(
   retentionMs: number,
   swept: string | undefined,
 ): Promise<string | undefined> {
-  const snapshots = await listSnapshots(objects);
+  const { names: snapshots, isLast } = await snapshotPage(objects);
   const cutoffMs = objects.archive.ports.clock.wallMs() - retentionMs;
   const base = snapshots.findLast(({ timeMs }) => timeMs <= cutoffMs);
   if (base === undefined) return swept;
@@ -31,7 +31,8 @@ export async function deleteExpired(
   const oldest = snapshots[0]!;
   if (oldest.key !== swept) await deleteData(objects, prefixesUpTo(oldest), oldest);
   await deleteAllButLast(objects, snapshots.slice(0, snapshots.indexOf(base) + 1));
-  return base.key;
+  const hasMore = !isLast && base !== oldest && base === snapshots.at(-1);
+  return hasMore ? deleteExpired(objects, retentionMs, base.key) : base.key;
 }
 
 /**

@@ -2,12 +2,13 @@
  * Adds a snapshot from an ordinary backup stream to an archive, and starts a new track (gapless log
  * range) for each group.
  */
+
 import { ByteReader } from '../../base/binary.ts';
 import type { BackupGroupHead } from '../../engine/backup/backup-format.ts';
 import { type BackupFrame, BackupReader } from '../../engine/backup/backup-reader.ts';
 import { entryFields } from '../../engine/backup/contents.ts';
 import { type ArchivedGroup, manifestKey } from './archive.ts';
-import { findLogEnd, listSnapshots } from './listing.ts';
+import { findLogEnd } from './listing.ts';
 import { newUpload, uploadParts, writeManifest } from './manifest.ts';
 import type { Objects } from './objects.ts';
 import {
@@ -19,6 +20,7 @@ import {
   successor,
   type Track,
 } from './segment.ts';
+import { newestSnapshot } from './snapshot-search.ts';
 
 /** Validates a backup as it streams through, and collects the metadata that the archive records. */
 class Inspection {
@@ -103,7 +105,7 @@ export async function fenceCluster(objects: Objects, clusterId: number): Promise
 }
 
 async function readHead(objects: Objects): Promise<SegmentHead> {
-  const { last } = await findLogEnd(objects, (await listSnapshots(objects)).at(-1));
+  const { last } = await findLogEnd(objects, await newestSnapshot(objects));
   return last === 0 ? emptyHead : readSegment(objects, last);
 }
 

@@ -6,6 +6,7 @@ import { cases, hang, type Rig, startMs, test } from '../../../test/cluster/unit
 import { manifestKey, uploadName } from './archive.ts';
 import { readView } from './archive-view.ts';
 import { Backlog } from './backlog.ts';
+import { GapWatch } from './gap-watch.ts';
 import { findLogEnd } from './listing.ts';
 import { Objects } from './objects.ts';
 import { fenceArchive } from './read-archive.ts';
@@ -184,7 +185,9 @@ cases<[typeof lose, string, error?: string]>(
     harm(rig, prefix);
     expect([await round(), await round(true), await round(true)]).toEqual(['g6', undefined, 'g6']);
     rig.expectLog(
-      ...(error ? [`error: the backup in the bucket is damaged… err=…${error}`] : []),
+      ...(error
+        ? [`error: the backup in the bucket is damaged… err=…${error}`]
+        : ['error: …has lost its newest objects']),
       snapshotLine,
     );
   },
@@ -205,6 +208,7 @@ cases<[retentionMs: number, trustedMs: number]>(
   'the head is trusted for %s',
   { '30 s': [1e9, 30_000], 'half of a short retention': [2_000, 1_000] },
   async (rig, retentionMs, trustedMs) => {
+    vi.spyOn(GapWatch.prototype, 'hasGap').mockResolvedValue(false);
     const { round, group } = await upToDate(rig, { retentionMs });
     const writeAfter = async (delayMs: number) => {
       await rig.pass(delayMs);

@@ -3,6 +3,7 @@
  * were applied when it began, completes a snapshot whose parts are stored, and starts one if it is due.
  * After any failure, the next round reads the head again, because the write may have taken effect.
  */
+
 import { backoffAfter } from '../../base/backoff.ts';
 import { ByteWriter } from '../../base/binary.ts';
 import { QuorateError } from '../../base/errors.ts';
@@ -14,14 +15,17 @@ import type { Member } from '../member.ts';
 import { type ArchivedGroup, type SnapshotName, snapshotName } from './archive.ts';
 import { type ArchiveView, hasLostObjects, readView } from './archive-view.ts';
 import type { Backlog } from './backlog.ts';
-import { listRecentSnapshots, listSnapshots } from './listing.ts';
+import { GapWatch } from './gap-watch.ts';
+import { listRecentSnapshots } from './listing.ts';
 import {
   appliedEntries,
   continuity,
   groupsVersion,
+  isRewound,
   type LocalGroup,
   localGroup,
   notOpenError,
+  rewoundError,
 } from './local-log.ts';
 import { covers, tracksOf, writeManifest } from './manifest.ts';
 import { currentKeyId } from './object-format.ts';
@@ -40,6 +44,7 @@ import {
   type UploadedSnapshot,
   uploadSnapshot,
 } from './snapshot-schedule.ts';
+import { newestSnapshot } from './snapshot-search.ts';
 
 export interface UploaderHost {
   readonly member: Member;
@@ -79,9 +84,12 @@ const snapshotBackoff = { firstMs: 250, maxMs: 30_000 };
 export class Uploader {
   /** Whether the last round left an overdue snapshot uploading. */
   isCatchingUp = false;
+  /** Whether the archive could restore every group when it was last seen, however far it lags. */
+  isRestorable = false;
   readonly #host: UploaderHost;
   #view: ArchiveView | undefined;
   #viewedMs = 0;
+  #gaps: GapWatch | undefined;
   /**
    * The groups whose log was found to continue the archived one since the archive was last read.
    */
@@ -95,14 +103,15 @@ export class Uploader {
   }
 
   /**
-   * @param isFlush whether to upload even if only housekeeping entries are new
+   * @param isFinal whether to upload even if only housekeeping entries are new
+   * @param isFlush whether a caller relies on the result
    * @returns what is restorable, or undefined if some group needs a snapshot or another round first
    */
-  async round(isFlush: boolean): Promise<readonly ArchivedGroup[] | undefined> {
-    const view = await this.#currentView(isFlush);
+  async round(isFinal: boolean, isFlush = isFinal): Promise<readonly ArchivedGroup[] | undefined> {
+    const view = await this.#currentView(isFinal, isFlush);
     this.#view = undefined;
     const uploaded = this.#uploaded;
-    const round = await this.#compare(view, isFlush || uploaded !== undefined);
+    const round = await this.#compare(view, isFinal || uploaded !== undefined);
     const isWritten =
       (!round.isDue || (await this.#append(view, round))) &&
       (uploaded === undefined || (await this.#complete(view, uploaded)));
@@ -114,23 +123,39 @@ export class Uploader {
     this.#scheduleSnapshot(view, round);
     this.isCatchingUp =
       this.#uploading !== undefined && isSnapshotOverdue(view.snapshot, view.head);
-    return this.#report(view, round);
+    const groups = this.#report(view, round);
+    this.isRestorable = groups !== undefined;
+    return groups;
   }
 
-  async #currentView(isFlush: boolean): Promise<ArchiveView> {
+  /** Starts a check for vanished objects if one is due, however long the interval between rounds is. */
+  checkForGaps(): void {
+    if (this.#view !== undefined) void this.#gaps!.hasGap(false);
+  }
+
+  async #currentView(isFinal: boolean, isFlush: boolean): Promise<ArchiveView> {
     const { member, objects, logger } = this.#host;
     const known = this.#view;
     if (known !== undefined) {
-      // After a flush, the backup may become the only copy.
-      const checks = isFlush
+      // After a final flush, the backup may become the only copy.
+      const checks = isFinal
         ? [this.#isOutdated(known, known.snapshot), hasLostObjects(objects, known)]
-        : [];
+        : [this.#gaps!.hasGap(isFlush)];
       if (!(await Promise.all(checks)).includes(true)) return known;
     }
     this.#view = undefined;
     this.#verified.clear();
     this.#viewedMs = member.nowMs();
-    return readView(objects, logger);
+    const view = await readView(objects, logger);
+    this.#gaps = new GapWatch(this.#host, view);
+    const hasShrunk = view.head.sequence < (known?.head.sequence ?? 0);
+    if (hasShrunk)
+      logger.error({}, 'the backup in the bucket has lost its newest objects; uploading again');
+    if (hasShrunk || view.snapshot === undefined) {
+      this.isRestorable = false;
+      this.#host.backlog.lost();
+    }
+    return view;
   }
 
   /**
@@ -144,7 +169,7 @@ export class Uploader {
     const { newestKey, snapshot, head } = view;
     this.#viewedMs = member.nowMs();
     const listed = await (anchor === undefined
-      ? listSnapshots(objects)
+      ? newestSnapshot(objects).then((name) => (name ? [name] : []))
       : listRecentSnapshots(objects, anchor, head.sequence));
     if (anchor !== undefined && !listed.some(({ key }) => key === anchor.key)) return true;
     const listedKey = listed.at(-1)?.key ?? '';
@@ -214,6 +239,7 @@ export class Uploader {
     const isKnown = this.#verified.has(record.id) && replica.appliedIndex >= track.index;
     if (isKnown && log.base.index <= track.index) return 'continues';
     const found = await continuity(this.#host, group, track);
+    if (isRewound(this.#host.member, group, track, found)) throw rewoundError(track);
     if (found === 'broken') {
       const fields = { group: record.name, index: track.index };
       this.#host.logger.info(fields, 'the log does not continue the backup; uploading a snapshot');
