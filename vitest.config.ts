@@ -33,7 +33,7 @@ const computing = [
   'src/{cluster,member/archive}/**/*.test.ts',
   'test/cluster/lifecycle/*.test.ts',
   'test/cluster/{archive*,directory-takeover,probe,record,stalled-backup,interrupted-starts}.test.ts',
-  'test/cluster/{auto-recovery,closing,coming-back,deploys,edges,failures,finishing-recovery,full-disk,overlaps,restoring,safety,scale,seeds,short-runs,slips,starting,stepping-in}.ci.test.ts',
+  'test/cluster/{auto-recovery,closing,coming-back,deploys,edges,failures,finishing-recovery,full-disk,overlaps,restoring,safety,scale,seeds,short-runs,slips,space,starting,stepping-in}.ci.test.ts',
 ];
 /**
  * Tests that open members and servers with real sockets and files. standard-error.test.ts is

@@ -51,6 +51,7 @@ import { callContexts } from './store/workflows/call-context.ts';
 
 export { type ErrorCode, QuorateError } from './base/errors.ts';
 export type { ClusterOptions } from './cluster/options.ts';
+export type { SpaceUsage } from './kv/space/usage.ts';
 export type { StandardSchema } from './machine/standard-schema.ts';
 export type { ManagedStatus } from './member/cluster/manager.ts';
 export type { ClusterHealth } from './operator/health.ts';

@@ -1,10 +1,12 @@
 /** `quorate status`: shows cluster health and scheduled jobs. */
+
 import { sizeText } from '../base/size-text.ts';
-import type { Job, ManagedStatus, OperatedMember } from '../store.ts';
+import type { Job, ManagedStatus, OperatedMember, Operator, SpaceUsage } from '../store.ts';
+import { QuorateError } from '../store.ts';
 import { asOperator, operatorUsage } from './operator-access.ts';
 import { table } from './table.ts';
 
-export const statusUsage = `quorate status [flags]       show a cluster's members, health, leader and jobs
+export const statusUsage = `quorate status [flags]       show a cluster's members, health, space and jobs
 
 ${operatorUsage}
 
@@ -20,12 +22,15 @@ export function statusCommand(args: readonly string[]): Promise<number> {
     const { healthy, problems, members, cluster } = await operator.health();
     // Jobs cannot be listed without a leader, or if the embedded members have no store.
     const jobs = healthy ? await operator.store.jobs().catch(() => []) : [];
-    if (flags.json) console.log(JSON.stringify({ healthy, problems, members, jobs, cluster }));
+    const space = members.some(({ leader }) => leader) ? await spaceOf(operator) : undefined;
+    if (flags.json)
+      console.log(JSON.stringify({ healthy, problems, members, jobs, cluster, space }));
     else
       console.log(
         [
           memberTable(members, cluster),
           ...(cluster === undefined ? [] : ['', summary(cluster)]),
+          ...(space === undefined ? [] : ['', spaceTable(space)]),
           ...(jobs.length > 0 ? ['', jobTable(jobs)] : []),
         ].join('\n'),
       );
@@ -77,6 +82,27 @@ function levelText({ release = '', rollback }: ManagedStatus): string {
       ? 'and its window starts when the last older replica has left'
       : `until ${new Date(rollback.untilMs).toISOString()}`;
   return `${release}; a rollback is possible ${end}`;
+}
+
+/** Waits a few seconds for a large store to be counted. */
+async function spaceOf(operator: Operator): Promise<SpaceUsage | undefined> {
+  try {
+    let space = await operator.space();
+    for (let left = 5; left > 0 && space?.isPartial; left--) space = await operator.space();
+    return space;
+  } catch (error) {
+    // The rest of the status needs neither an administrator nor a quorum.
+    if (error instanceof QuorateError) return undefined;
+    throw error;
+  }
+}
+
+function spaceTable({ usedBytes, quotaBytes, largest, isPartial }: SpaceUsage): string {
+  const quota = quotaBytes === undefined ? '' : ` of ${sizeText(quotaBytes)}`;
+  const note = isPartial ? '; still counting, so run this again for the whole list' : '';
+  const head = `Space: ${sizeText(usedBytes)}${quota}, with history${note}`;
+  const rows = largest.map(({ kind, name, bytes }) => [`${kind} ${name}`, sizeText(bytes)]);
+  return rows.length === 0 ? head : `${head}\n${table([['USED BY', 'LIVE DATA'], ...rows])}`;
 }
 
 function jobTable(jobs: readonly Job[]): string {

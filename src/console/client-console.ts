@@ -3,6 +3,7 @@
  * queues, scheduled jobs and the replicas' roles, with the permissions of that store. Members,
  * leases and users are managed on a member's console.
  */
+
 import { QuorateError } from '../base/errors.ts';
 import { version } from '../base/version.ts';
 import { rangeRequest } from '../mvcc/make-request.ts';
@@ -17,9 +18,10 @@ import type { Leases, Session } from './protocol.ts';
 import { queueCalls } from './queue-calls.ts';
 import { RolesPoller } from './roles-poller.ts';
 import { type ApiCall, ConsoleServer, checkWrite, type ServerOptions } from './server.ts';
+import { spaceCalls } from './space-calls.ts';
 import { Viewers } from './viewers.ts';
 
-const calls = new Map(Object.entries({ ...keyCalls, ...jobCalls, ...queueCalls }));
+const calls = new Map(Object.entries({ ...keyCalls, ...jobCalls, ...spaceCalls, ...queueCalls }));
 const noLeases: Leases = { items: [], total: 0, locks: [] };
 const rolesTimeoutMs = 2_000;
 

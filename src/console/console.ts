@@ -4,6 +4,7 @@
  * Every call runs as the logged-in user, and the store authorizes it as it does for the etcd API.
  * The `authorize` option can also deny access or make the console read-only.
  */
+
 import { QuorateError } from '../base/errors.ts';
 import { version } from '../base/version.ts';
 import type { Caller, CallOptions, Kv } from '../kv/api.ts';
@@ -25,6 +26,7 @@ import { type KeyPermission, type Rights, type Session, updateEveryMs } from './
 import { queueCalls } from './queue-calls.ts';
 import { reportOf } from './report.ts';
 import { type ApiCall, ConsoleServer, checkWrite, type ServerOptions } from './server.ts';
+import { spaceCalls } from './space-calls.ts';
 import { Timeline } from './timeline.ts';
 import { Viewers } from './viewers.ts';
 
@@ -42,6 +44,7 @@ const storeCalls: ReadonlyMap<string, StoreCall> = new Map(
     ...keyCalls,
     ...leaseCalls,
     ...jobCalls,
+    ...spaceCalls,
     ...queueCalls,
     ...clusterCalls,
     ...accessCalls,

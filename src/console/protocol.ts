@@ -331,3 +331,5 @@ export interface Failure {
   readonly code: string;
   readonly message: string;
 }
+
+export type { SpaceUsage } from '../kv/space/usage.ts';

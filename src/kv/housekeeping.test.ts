@@ -111,24 +111,6 @@ test('free pages in the database file count as free disk space, unless the Raft 
   expect(log.savesSpace).toBe(false);
 });
 
-test.each([
-  [true, [0, 500, 1000], 1],
-  [false, [0, 0, 0], 0],
-])(
-  'compacts history near the storage quota only if compactEarly is set (%s)',
-  async (compactEarly, expected, warnings) => {
-    const { size, model, lines, pass } = keeping({ compactEarly, quotaBytes: 100 });
-    const compacted = [];
-    for (const usedBytes of [79, 85, 95]) {
-      size.usedBytes = usedBytes;
-      await pass(1_000);
-      compacted.push(model.compactRevision);
-    }
-    expect(compacted).toEqual(expected);
-    expect(lines).toHaveLength(warnings);
-  },
-);
-
 test('defragmentation on a full disk frees the emergency space reserve only if the database copy then fits', async () => {
   const { housekeeping, volume, size, pass } = keeping();
   volume.freeBytes = 0;

@@ -10,10 +10,10 @@ import type { Clock } from '../ports/clock.ts';
 import type { Disk } from '../ports/disk.ts';
 import type { Logger } from '../ports/logger.ts';
 import { sleep } from '../ports/sleep.ts';
-import { EarlyCompaction } from './early-compaction.ts';
 import { HistorySweeper } from './history-sweeper.ts';
 import type { KvMachine } from './machine.ts';
 import type { Proposer } from './proposer.ts';
+import type { Fill } from './space/early-compaction.ts';
 import { VolumeSpace } from './volume-space.ts';
 
 /** Automatic compaction of history. */
@@ -53,7 +53,6 @@ export class Housekeeping {
   readonly #disk: Pick<Disk, 'space'>;
   #usedBytes = 0;
   readonly #volume: VolumeSpace;
-  readonly #early: EarlyCompaction | undefined;
   /** Whether the store's size reflects the last compaction. */
   #isCompactionWritten = (): boolean => true;
   /** When enough space became free during the current alarm. */
@@ -81,13 +80,10 @@ export class Housekeeping {
     /** Infinity for no quota. */
     readonly quotaBytes: number;
     readonly autoCompaction: AutoCompaction;
-    /** Compacts history ahead of its retention when the quota is near or the disk is full. */
-    readonly compactEarly?: boolean | undefined;
   }) {
     // `member.engine` throws once the member has stopped, which is before this closes.
     const { log } = init.member.engine;
     this.#volume = new VolumeSpace(log);
-    this.#early = init.compactEarly === true ? new EarlyCompaction() : undefined;
     this.#proposer = init.proposer;
     this.#machine = init.machine;
     this.#clock = init.clock;
@@ -122,6 +118,24 @@ export class Housekeeping {
 
   get quotaBytes(): number {
     return this.#quotaBytes;
+  }
+
+  get fill(): Fill {
+    const { usedBytes } = this.#machine.model.size();
+    return { usedBytes, limitBytes: this.#volume.isFull ? usedBytes : this.#quotaBytes };
+  }
+
+  /** Whether the last compaction shows in the store's size. */
+  get isSettled(): boolean {
+    return !this.#machine.model.compacting && this.#isCompactionWritten();
+  }
+
+  /** Whether this member's own NOSPACE alarm is active. */
+  get hasAlarm(): boolean {
+    const own = this.#memberId();
+    return this.#machine.model.alarms.some(
+      ({ memberId, alarm }) => memberId === own && alarm === 'no-space',
+    );
   }
 
   close(): void {
@@ -235,19 +249,14 @@ export class Housekeeping {
   }
 
   #poll(): void {
-    const { model } = this.#machine;
     this.#measure();
-    const own = this.#memberId();
-    const raised = model.alarms.some(
-      ({ memberId, alarm }) => memberId === own && alarm === 'no-space',
-    );
+    const raised = this.hasAlarm;
     if (raised && !this.#raisedByHand) this.#checkSpace();
     else this.#freeSinceMs = undefined;
     // Raise the alarm without waiting for a local write: other members' writes are replicated to
     // this disk too.
     if (!raised && this.#volume.isFull) void this.#alarm('activate');
     this.#compactByItself();
-    if (this.#early !== undefined) this.#compactEarly(this.#early);
   }
 
   #checkSpace(): void {
@@ -318,34 +327,14 @@ export class Housekeeping {
     this.#compactTo(target);
   }
 
-  #compactEarly(early: EarlyCompaction): void {
-    const { model, isComplete } = this.#machine;
-    if (!isComplete || model.compacting || !this.#isCompactionWritten()) return;
-    const [usedBytes, quotaBytes] = [this.#usedBytes, this.#quotaBytes];
-    const usage = this.#volume.isFull ? 1 : usedBytes / quotaBytes;
-    const nowMs = this.#clock.monotonicMs();
-    const revision = early.target(model, { usage, nowMs });
-    if (revision === undefined) return;
-    this.#compactTo(revision, () => {
-      this.#logger[early.shouldWarn(nowMs) ? 'warn' : 'debug'](
-        { revision, usedBytes, quotaBytes, freeBytes: this.#volume.freeBytes },
-        'the store is nearly full, so history was compacted early and lagging watches may fail: ' +
-          'delete data, retain less history, or raise the quota',
-      );
-    });
-  }
-
   /** Proposes a compaction for the whole cluster. Does nothing on a follower. */
-  #compactTo(
-    revision: number,
-    report = () => this.#logger.info({ revision }, 'history was compacted'),
-  ): void {
+  #compactTo(revision: number): void {
     const { compactRevision } = this.#machine.model;
     if (revision <= 0 || revision <= compactRevision) return;
     if (!this.#proposer.leadership.isLeader) return;
     this.#proposer
       .propose({ type: 'compact', revision }, { asMember: true })
-      .then(report)
+      .then(() => this.#logger.info({ revision }, 'history was compacted'))
       .catch((error: unknown) => this.#logger.debug({ err: error }, 'automatic compaction failed'));
   }
 }

@@ -22,7 +22,7 @@ import { rangeRequest, txnRequest } from '../mvcc/make-request.ts';
 import { isDeletion, Model, type ModelOptions } from '../mvcc/model.ts';
 import type { KeyEvents, RangeRequest, TxnOperation, TxnRequest } from '../mvcc/request.ts';
 import type { Done } from '../ports/callbacks.ts';
-import type { StoreSnapshot } from '../ports/store.ts';
+import type { StoreSnapshot, StoreView } from '../ports/store.ts';
 import { toBytes } from '../primitives/byte-string.ts';
 import { type LockRange, lockRangesOf } from '../primitives/native/lock-access.ts';
 import type { KeyState } from '../primitives/native/machine-view.ts';
@@ -181,6 +181,11 @@ export class KvMachine implements Machine {
   recordSnapshot(): StoreSnapshot {
     this.store.records.save();
     return this.#storage.snapshot();
+  }
+
+  /** The changing state, without the records that are not written back yet. */
+  get view(): StoreView {
+    return this.#storage;
   }
 
   /** Whether to flush early. Freed space counts only once it has been flushed to the store. */

@@ -26,6 +26,7 @@ import { KvMachine } from './machine.ts';
 import { Maintenance } from './maintenance.ts';
 import { Proposer } from './proposer.ts';
 import { kvService } from './service.ts';
+import { StoreUpkeep } from './space/store-upkeep.ts';
 import { ClockAnchor } from './store/clock-anchor.ts';
 import { StoreRouter } from './store/store-router.ts';
 import { WatchHub } from './watch/watch-hub.ts';
@@ -65,8 +66,8 @@ export interface KvOptions {
   readonly quotaBytes?: number | undefined;
   readonly autoCompaction?: AutoCompaction | undefined;
   /**
-   * Compacts history ahead of its retention, with a warning, from 80 % of the quota on. Default
-   * false.
+   * Manages space without an operator: compacts history ahead of its retention from 80 % of the quota on,
+   * times that retention across restarts, and clears the alarms of departed members. Default false.
    */
   readonly compactEarly?: boolean | undefined;
   /** @deprecated Has no effect. Default false. */
@@ -120,13 +121,15 @@ export async function openKv(options: KvOptions): Promise<Kv> {
     throw error;
   }
   machine.model.memberId = () => cluster.memberId;
+  const { mode, retention } = options.autoCompaction ?? { mode: 'periodic', retention: 0 };
+  // The store's upkeep takes the periodic compaction over.
+  const retentionMs = options.compactEarly === true && mode === 'periodic' ? retention : 0;
   const housekeeping = new Housekeeping({
     ...base,
     disk: ports.disk,
-    compactEarly: options.compactEarly,
     memberId: () => cluster.memberId,
     quotaBytes: quotaOf(options.quotaBytes ?? 0),
-    autoCompaction: options.autoCompaction ?? { mode: 'periodic', retention: 0 },
+    autoCompaction: { mode, retention: retentionMs > 0 ? 0 : retention },
   });
   const hub = new WatchHub({
     source: watchSource(machine),
@@ -138,7 +141,30 @@ export async function openKv(options: KvOptions): Promise<Kv> {
   const callers = new LongLivedCallers(machine.rules);
   const keys = new Keys({ ...base, callers, hub, housekeeping, operationsMax });
   const leases = new LeaseService(base);
+  const store: StoreRouter = new StoreRouter({
+    ...base,
+    anchor: new ClockAnchor({
+      ...base,
+      disk: ports.disk,
+      path: `${options.groupName ?? 'kv'}-clock`,
+      owner: `${cluster.clusterId}/${cluster.memberId}`,
+    }),
+    housekeeping,
+    warning: () => upkeep?.warning,
+    requestBytesMax: options.storeRequestBytesMax ?? options.requestBytesMax ?? REQUEST_BYTES_MAX,
+  });
+  const upkeep =
+    options.compactEarly === true
+      ? new StoreUpkeep({
+          ...base,
+          cluster,
+          housekeeping,
+          retentionMs,
+          clusterTimeMs: () => store.nowMs,
+        })
+      : undefined;
   const service = kvService({
+    upkeep,
     ...base,
     cluster,
     housekeeping,
@@ -146,17 +172,7 @@ export async function openKv(options: KvOptions): Promise<Kv> {
     hub,
     keys,
     leases,
-    store: new StoreRouter({
-      ...base,
-      anchor: new ClockAnchor({
-        ...base,
-        disk: ports.disk,
-        path: `${options.groupName ?? 'kv'}-clock`,
-        owner: `${cluster.clusterId}/${cluster.memberId}`,
-      }),
-      housekeeping,
-      requestBytesMax: options.storeRequestBytesMax ?? options.requestBytesMax ?? REQUEST_BYTES_MAX,
-    }),
+    store,
     elections: new Elections(keys, leases, callers),
     auth: new AuthService({ ...base, token: options.token ?? {}, bcrypt: options.bcrypt }),
     maintenance: new Maintenance({ ...base, cluster, housekeeping }),

@@ -1,4 +1,5 @@
 /** The key-value service: a facade over one component for each area of the API. */
+
 import { QuorateError } from '../base/errors.ts';
 import type { Member } from '../member/member.ts';
 import type { Cancel } from '../ports/callbacks.ts';
@@ -14,6 +15,7 @@ import type { LongLivedCallers } from './long-lived-callers.ts';
 import type { KvMachine } from './machine.ts';
 import type { Maintenance } from './maintenance.ts';
 import type { Proposer } from './proposer.ts';
+import type { StoreUpkeep } from './space/store-upkeep.ts';
 import type { StoreRouter } from './store/store-router.ts';
 import type { WatchHub } from './watch/watch-hub.ts';
 import { WriteCounts } from './write-counts.ts';
@@ -27,6 +29,7 @@ export interface KvParts {
   readonly callers: LongLivedCallers;
   readonly hub: WatchHub;
   readonly housekeeping: Housekeeping;
+  readonly upkeep: StoreUpkeep | undefined;
   readonly keys: Keys;
   readonly store: StoreRouter;
   readonly leases: LeaseService;
@@ -262,6 +265,7 @@ class KvService {
     auth.close();
     cluster.close();
     housekeeping.close();
+    this.parts.upkeep?.close();
     proposer.close();
   }
 

@@ -3,12 +3,15 @@
 import { readOptions } from '../base/lenient-options.ts';
 import type { Client } from '../client/client.ts';
 import { parseClientUrls } from '../etcd/urls.ts';
+import type { SpaceUsage } from '../kv/space/usage.ts';
 import type { Logger } from '../ports/logger.ts';
 import type { Random } from '../ports/random.ts';
 import type { Credentials } from '../ports/streams.ts';
+import type { Backend } from '../store/backends/backend.ts';
 import { RemoteBackend } from '../store/backends/remote-backend.ts';
 import { EtcdBackend } from '../store/etcd/etcd-backend.ts';
 import type { EtcdPorts } from '../store/etcd/etcd-connections.ts';
+import { spaceUsage } from '../store/space-usage.ts';
 import { Store, type StoreOptions } from '../store/store.ts';
 import { EtcdOperation } from './etcd-operation.ts';
 import { type ClusterHealth, checkHealth } from './health.ts';
@@ -19,6 +22,8 @@ import { RemoteOperation } from './remote-operation.ts';
 export interface Operator extends Omit<Operation, 'close' | 'transact' | 'managed'> {
   /** Checks whether the cluster accepts writes, without changing any key. */
   health(): Promise<ClusterHealth>;
+  /** Which prefixes, queues and topics use the most space. Undefined on plain etcd, and before 0.6. */
+  space(): Promise<SpaceUsage | undefined>;
   /** The cluster's store. Embedded members have one only if they were opened with `openStore()`. */
   readonly store: Store;
   close(): Promise<void>;
@@ -46,8 +51,7 @@ export function operateServers(
   const { endpoints: urls, tls: credentials = {}, user } = options;
   const endpoints = parseClientUrls(urls, 'endpoints');
   const target = { endpoints, tls: { credentials, protocols: ['h2'] }, user };
-  const store = new Store(new EtcdBackend(ports, target), options);
-  return operator(new EtcdOperation(ports, target), store, options);
+  return operator(new EtcdOperation(ports, target), new EtcdBackend(ports, target), options);
 }
 
 /** @param client a client of the embedded members; it is closed with the operator */
@@ -59,14 +63,16 @@ export function operateMembers(
   const backend = new RemoteBackend({ ...ports, client });
   // A short timeout does not apply to cluster requests, because members first probe their peers.
   const timeoutMs = Math.max(options.timeoutMs ?? 0, client.requests.defaultTimeoutMs);
-  return operator(new RemoteOperation(backend, timeoutMs), new Store(backend, options), options);
+  return operator(new RemoteOperation(backend, timeoutMs), backend, options);
 }
 
 function operator(
   operation: Operation,
-  store: Store,
-  { timeoutMs = 5000 }: StoreOptions,
+  backend: Backend,
+  options: StoreOptions & { readonly instance: string },
 ): Operator {
+  const { timeoutMs = 5000 } = options;
+  const store = new Store(backend, options);
   return {
     store,
     members: () => operation.members(),
@@ -80,6 +86,7 @@ function operator(
       ];
       return { ...health, healthy: problems.length === 0, problems, cluster };
     },
+    space: () => spaceUsage(backend, { timeoutMs, signal: new AbortController().signal }),
     add: (address, options) => operation.add(address, options),
     remove: async (member, options = {}) =>
       operation.remove(member, readOptions(options, { force: true })),

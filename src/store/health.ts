@@ -1,4 +1,4 @@
-/** Whether a store can serve reads and writes right now, for readiness probes. */
+/** Whether a store can serve reads and writes right now, and whether its process should get traffic. */
 import { checkOptions } from '../base/known-options.ts';
 import { rangeRequest } from '../mvcc/make-request.ts';
 import type { AttemptLimits, Backend } from './backends/backend.ts';
@@ -12,13 +12,18 @@ export interface StoreHealth {
   /** Whether this instance can read and write. */
   readonly ok: boolean;
   /**
+   * For readiness probes: the store has caught up once, and is not closing, corrupt or in a split cluster.
+   * It stays true without a quorum or space, which every replica lacks at the same time.
+   */
+  readonly ready: boolean;
+  /**
    * `no-quorum` includes a cluster that cannot be reached, and `corrupt` a quarantined member. `error` is
    * anything else, such as `peers` that belong to another cluster.
    */
   readonly status: 'ok' | 'no-quorum' | 'no-space' | 'corrupt' | 'closed' | 'error';
   /** What is wrong. Absent if `ok`. */
   readonly message?: string;
-  /** A problem that does not affect readiness, with its cause: the backup has stalled. */
+  /** A problem that does not affect readiness, with its cause: the backup has stalled, or the quota is near. */
   readonly warning?: string;
 }
 
@@ -30,7 +35,25 @@ const messages = {
   closed: 'the store is closed or closing',
 };
 
+type Finding = Omit<StoreHealth, 'ready'>;
+
+/** The backends that have caught up, or have reached a member that has. */
+const caughtUp = new WeakSet<Backend>();
+
+export function markCaughtUp(backend: Backend): void {
+  caughtUp.add(backend);
+}
+
 export async function healthOf(core: Core, options: CallOptions): Promise<StoreHealth> {
+  const { backend } = core.client;
+  const { ok, ...finding } = await check(core, options);
+  const hasQuorum = ok || finding.status === 'no-space';
+  if (hasQuorum || core.executor.cluster.mode !== undefined) markCaughtUp(backend);
+  const isWaiting = finding.status === 'no-quorum' && caughtUp.has(backend);
+  return { ok, ready: (hasQuorum || isWaiting) && !core.tasks.draining.aborted, ...finding };
+}
+
+async function check(core: Core, options: CallOptions): Promise<Finding> {
   try {
     checkOptions(options, callOptionNames, core.isStrict);
     if (core.tasks.draining.aborted) throw core.tasks.draining.reason;
@@ -58,7 +81,7 @@ export async function readBarrier(backend: Backend, limits: AttemptLimits): Prom
 function probe({ client, executor }: Core, { signal, timeoutMs = timeoutMsDefault }: CallOptions) {
   const { backend } = client;
   backend.checkConnected();
-  return client.retry({ signal, timeoutMs }, async (limits): Promise<StoreHealth> => {
+  return client.retry({ signal, timeoutMs }, async (limits): Promise<Finding> => {
     const checks = Promise.all([executor.cluster.status(limits), readBarrier(backend, limits)]);
     // If the member reports a fault, report that instead: it explains why these checks fail or
     // hang.
@@ -67,8 +90,9 @@ function probe({ client, executor }: Core, { signal, timeoutMs = timeoutMsDefaul
     if (fault !== undefined && fault.status !== 'ok') return { ok: false, ...fault };
     const [status] = await checks;
     const alarm = status === undefined ? await backend.alarm(limits) : status.alarm;
+    const warning = [fault?.message, status?.warning].filter(Boolean).join('; ');
     return alarm === undefined
-      ? { ok: true, status: 'ok', ...(fault && { warning: fault.message }) }
+      ? { ok: true, status: 'ok', ...(warning && { warning }) }
       : { ok: false, status: alarm, message: messages[alarm] };
   });
 }

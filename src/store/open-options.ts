@@ -2,6 +2,7 @@
  * The options of an embedded store. This module must not import the member's code: with `thread`, that
  * would only lengthen the application's garbage collections.
  */
+
 import { QuorateError } from '../base/errors.ts';
 import type { NamesOf } from '../base/known-options.ts';
 import { warnOnce } from '../base/warnings.ts';
@@ -9,6 +10,7 @@ import { hasCluster } from '../cluster/has-cluster.ts';
 import type { ClusterOptions } from '../cluster/options.ts';
 import { type MemberOptions, memberOptionNames } from '../member/options.ts';
 import type { Backend } from './backends/backend.ts';
+import { markCaughtUp } from './health.ts';
 import { Store, type StoreOptions, storeOptionNames } from './store.ts';
 
 /** Options of `openStore()`. */
@@ -96,6 +98,7 @@ export async function storeOn(backend: Backend, options: OpenStoreOptions): Prom
   try {
     // The process that runs a member goes by its name, so that items, locks and the overview agree.
     const instance = (): string => backend.memberName ?? options.name;
+    markCaughtUp(backend);
     return new Store(backend, { ...options, instance });
   } catch (error) {
     await backend.close();

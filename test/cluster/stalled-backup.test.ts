@@ -8,7 +8,7 @@ test('the status and the health of every role name the cause, until the backup c
   const cluster = new ClusterWorld();
   const replicas = await cluster.scaleUp(3, { cluster: { voters: 1, standbys: 1 } });
   const health = () => cluster.run(Promise.all(replicas.map(({ store }) => store!.health())));
-  const ok = { ok: true, status: 'ok' };
+  const ok = { ok: true, ready: true, status: 'ok' };
   cluster.bucket.cutOff.add('*');
   await cluster.run(replicas[0]!.store!.put('key', 'value'));
   await cluster.pass(5_000);
@@ -40,9 +40,9 @@ test('a damaged record is reported although uploads go on, until it is put back'
   objects.set(recordKey, { bytes: intact.bytes.subarray(1), version: 'damaged' });
   await cluster.pass(6_000);
   const warning = expect.stringMatching(/^cluster.json in BUCKET is not a cluster record/);
-  expect(await health()).toEqual(Array(2).fill({ ok: true, status: 'ok', warning }));
+  expect(await health()).toEqual(Array(2).fill({ ok: true, ready: true, status: 'ok', warning }));
   expect(await cluster.status()).toMatchObject({ backupProblem: warning });
   objects.set(recordKey, intact);
   await cluster.pass(2_000);
-  expect(await health()).toEqual(Array(2).fill({ ok: true, status: 'ok' }));
+  expect(await health()).toEqual(Array(2).fill({ ok: true, ready: true, status: 'ok' }));
 });

@@ -1,4 +1,5 @@
 /** The Overview: quorum, members, metrics and recent events. */
+
 import { useState } from 'preact/hooks';
 import type { Update } from '../../src/console/protocol.ts';
 import { Notice, Section } from '../parts/basics.tsx';
@@ -15,6 +16,7 @@ import { type MemberChange, MemberDialog } from './member-dialogs.tsx';
 import { MembersTable } from './members-table.tsx';
 import { Quorum } from './quorum.tsx';
 import { Roles } from './roles.tsx';
+import { SpaceTable } from './space-table.tsx';
 import { StoreMetrics } from './store-metrics.tsx';
 import { Timeline } from './timeline.tsx';
 
@@ -22,7 +24,13 @@ export function Overview() {
   const text = words.value;
   const [change, setChange] = useState<MemberChange>();
   if (update.value === undefined) return <p class="empty">{text.loading}</p>;
-  if (!hasMember.value) return <Roles />;
+  if (!hasMember.value)
+    return (
+      <>
+        <Roles />
+        <SpaceTable />
+      </>
+    );
   return (
     <div class="overview">
       <Quorum />
@@ -62,6 +70,7 @@ export function Overview() {
           </Section>
         )}
       </div>
+      {session.value?.hasStore === true && <SpaceTable />}
       {change !== undefined && <MemberDialog change={change} close={() => setChange(undefined)} />}
     </div>
   );

@@ -2,18 +2,25 @@
 
 import { CancelController, whenFired } from '../../base/cancel-signal.ts';
 import { QuorateError } from '../../base/errors.ts';
+import { stringifyJson } from '../../base/json.ts';
 import type { Member } from '../../member/member.ts';
 import type { Clock } from '../../ports/clock.ts';
 import type { Logger } from '../../ports/logger.ts';
 import type { AppliedBatch } from '../../primitives/native/batch-runner.ts';
 import { spaceLevels } from '../../primitives/native/machine-view.ts';
-import { encodeResponse, isLongPoll, messageKinds } from '../../primitives/native/protocol.ts';
+import {
+  encodeMessage,
+  encodeResponse,
+  isLongPoll,
+  messageKinds,
+} from '../../primitives/native/protocol.ts';
 import type { StoreCommand } from '../../primitives/native/store-machine.ts';
 import { emptyBytes } from '../../raft/entry.ts';
 import type { CallOptions } from '../api.ts';
 import type { Housekeeping } from '../housekeeping.ts';
 import type { KvMachine } from '../machine.ts';
 import { leaderRequestKinds, type Proposer } from '../proposer.ts';
+import { UsageCensus } from '../space/usage-census.ts';
 import type { ClockAnchor } from './clock-anchor.ts';
 import { Downtime } from './downtime.ts';
 import { decodeForwarded, encodeForwarded } from './forwarded-request.ts';
@@ -29,6 +36,7 @@ export interface StoreRouterInit {
   readonly logger: Logger;
   readonly requestBytesMax: number;
   readonly anchor: ClockAnchor;
+  warning(): string | undefined;
 }
 
 /** Work that is finishing may write this far beyond the quota. */
@@ -37,6 +45,7 @@ const overdraft = { share: 0.25, bytesMin: 16 * 2 ** 20 };
 export class StoreRouter {
   readonly #init: StoreRouterInit;
   readonly #service: StoreService;
+  readonly #census: UsageCensus;
   readonly #groupCommit: GroupCommit;
   readonly #downtime: Downtime;
   readonly #stopListening: () => void;
@@ -51,6 +60,7 @@ export class StoreRouter {
   constructor(init: StoreRouterInit) {
     const { member, machine, proposer, clock, logger, requestBytesMax } = init;
     this.#init = init;
+    this.#census = new UsageCensus(machine, clock, () => proposer.closed || member.isClosing);
     this.#groupCommit = new GroupCommit(clock);
     this.#downtime = this.#newDowntime();
     this.#service = new StoreService({
@@ -64,6 +74,7 @@ export class StoreRouter {
       supports: (release) => member.engine.knows(release),
       isRuledOut: (release) =>
         member.engine.peers.anyLacks(member.engine.cluster.participants, release),
+      warning: init.warning,
       space: () => this.#space(),
       readIndex: (options) => proposer.readIndex(options),
       propose: (command, options) =>
@@ -87,8 +98,14 @@ export class StoreRouter {
     });
   }
 
+  /** The cluster time. */
+  get nowMs(): number {
+    return this.#service.nowMs;
+  }
+
   storeRequest(request: Uint8Array, options: CallOptions = {}): Promise<Uint8Array> {
     if (request[0] === messageKinds.queries) return this.#service.handle(request, options);
+    if (request[0] === messageKinds.usage) return this.#usage(options);
     return this.#init.proposer.leadership.isLeader
       ? this.#lead(request, options)
       : this.#forward(request, options);
@@ -98,6 +115,13 @@ export class StoreRouter {
     this.#stopListening();
     this.#service.close();
     void this.#downtime.close();
+  }
+
+  async #usage({ caller }: CallOptions): Promise<Uint8Array> {
+    const { machine, housekeeping } = this.#init;
+    machine.rules.checkAdmin(caller);
+    const usage = await this.#census.usage(housekeeping.quotaBytes);
+    return encodeMessage(messageKinds.response, stringifyJson(usage));
   }
 
   #serveFollower(payload: Uint8Array): Promise<Uint8Array> {

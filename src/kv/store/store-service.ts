@@ -49,6 +49,8 @@ export interface StoreHost {
   isRuledOut(release: Release): boolean;
   /** One of `spaceLevels`. */
   space(): number;
+  /** Says that the store is nearly full. */
+  warning?(): string | undefined;
   propose(command: StoreCommand, options: CallOptions): Promise<AppliedBatch | undefined>;
   /** Resolves when local reads are linearizable. */
   readIndex(options: CallOptions): Promise<void>;
@@ -257,6 +259,7 @@ export class StoreService {
       nowMs: this.#time.nowMs,
       requestBytesMax: host.requestBytesMax,
       features: featuresOf((release) => host.supports(release)),
+      warning: host.warning?.(),
       migrating: format?.migrating !== undefined,
       alarm:
         host.machine.model.alarms[0]?.alarm ??

@@ -18,6 +18,8 @@ export const messageKinds = {
   poll: 5,
   /** Many waits in one long poll (see wait-protocol.ts). Needs release 0.4. */
   waits: 6,
+  /** What uses the space. Members before release 0.6 reject it. */
+  usage: 9,
 } as const;
 
 /** Whether the member may hold this request until it has something to report. */
@@ -133,6 +135,8 @@ export interface Status {
   readonly migrating: boolean;
   /** The store has just recovered, so a claim must reach the bucket before its handler runs. */
   readonly flushesClaims?: true;
+  /** Says that live data nearly fills the quota. */
+  readonly warning?: string | undefined;
   /** Why the cluster rejects writes. */
   readonly alarm?: 'no-space' | 'corrupt' | undefined;
 }

@@ -44,10 +44,18 @@ describe('health()', () => {
       { range: forever },
       { status: 'no-quorum', message: expect.stringContaining('900') },
     ],
-    ['a restricted user', { range: failing('access-denied') }, { ok: true, status: 'ok' }],
+    [
+      'a restricted user',
+      { range: failing('access-denied') },
+      { ok: true, ready: true, status: 'ok' },
+    ],
   ])('returns the corresponding unhealthy status for %s', async (_, more, health) => {
     const t = storeWith(() => more, 'optimistic');
-    expect(await t.cluster.within(900, t.store.health())).toEqual({ ok: false, ...health });
+    expect(await t.cluster.within(900, t.store.health())).toEqual({
+      ok: false,
+      ready: health.status === 'no-space',
+      ...health,
+    });
   });
 });
 

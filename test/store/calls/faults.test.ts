@@ -125,11 +125,12 @@ describe.each(modes)('a store in %s mode', (mode) => {
     const is = async (status: string) =>
       expect(await t.within(900, t.store.health())).toEqual({
         ok: false,
+        ready: status.startsWith('no-'),
         status,
         message: expect.stringMatching(/.{10}/),
       });
     t.inject('range', failing('access-denied'));
-    expect(await t.store.health()).toEqual({ ok: true, status: 'ok' });
+    expect(await t.store.health()).toEqual({ ok: true, ready: true, status: 'ok' });
     t.inject('range', failing('peer-failed'));
     await is('error');
     t.inject('range', forever);

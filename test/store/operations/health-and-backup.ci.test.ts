@@ -85,7 +85,7 @@ it.each([
   'a store on the %s backend reports itself healthy, and its backup can be restored',
   async (backend, open, restore) => {
     const store = await open();
-    expect(await store.health({ timeoutMs })).toEqual({ ok: true, status: 'ok' });
+    expect(await store.health({ timeoutMs })).toEqual({ ok: true, ready: true, status: 'ok' });
     await store.put('large', 'x'.repeat(600_000));
     await store.counter('c').add(5);
     await store.queue('q').push('item');

@@ -1,0 +1,161 @@
+/**
+ * The leader's chores in an embedded store, which has no operator to do them: expiring history, and
+ * clearing what departed members have left behind. Nothing here depends on one member's memory.
+ */
+import type { Member } from '../../member/member.ts';
+import type { Cancel } from '../../ports/callbacks.ts';
+import type { Clock } from '../../ports/clock.ts';
+import type { Logger } from '../../ports/logger.ts';
+import type { ClusterService } from '../cluster-service.ts';
+import type { Command } from '../command.ts';
+import type { Housekeeping } from '../housekeeping.ts';
+import type { KvMachine } from '../machine.ts';
+import type { Proposer } from '../proposer.ts';
+import { EarlyCompaction, nearlyFull } from './early-compaction.ts';
+import { marksCommand, nextExpiry, readMarks } from './history-marks.ts';
+
+export interface UpkeepInit {
+  readonly member: Member;
+  readonly machine: KvMachine;
+  readonly proposer: Proposer;
+  readonly cluster: ClusterService;
+  readonly housekeeping: Housekeeping;
+  readonly clock: Clock;
+  readonly logger: Logger;
+  /** 0 keeps the history until space is short. */
+  readonly retentionMs: number;
+  clusterTimeMs(): number;
+}
+
+interface Chore {
+  readonly command: Command;
+  done?(): void;
+}
+
+const pollMs = 250;
+/** A member that is silent for this long stores nothing. It raises its alarm again when it returns. */
+const goneAfterMs = 10_000;
+/** Lets one early compaction show in the store's size before the next. */
+const earlyEveryMs = 1_000;
+const warnEveryMs = 60_000;
+
+export class StoreUpkeep {
+  readonly #init: UpkeepInit;
+  readonly #early = new EarlyCompaction();
+  #cancel: Cancel;
+  #earlyAtMs = 0;
+  #warnsAtMs = 0;
+  /** The size of the live data when it was last known. */
+  #liveBytes = 0;
+  #isClosed = false;
+
+  constructor(init: UpkeepInit) {
+    this.#init = init;
+    this.#cancel = init.clock.after(0, () => void this.#step());
+  }
+
+  /** On the leader, says that live data nearly fills the quota. */
+  get warning(): string | undefined {
+    const { quotaBytes } = this.#init.housekeeping;
+    if (this.#liveBytes < nearlyFull * quotaBytes) return undefined;
+    return `live data uses ${Math.floor((100 * this.#liveBytes) / quotaBytes)}% of the quota of ${quotaBytes} bytes: delete data or raise \`quotaBytes\`. \`quorate status\` shows what uses the space`;
+  }
+
+  close(): void {
+    this.#isClosed = true;
+    this.#cancel();
+  }
+
+  async #step(): Promise<void> {
+    const { member, machine, proposer, clock, logger } = this.#init;
+    let waitMs = pollMs;
+    try {
+      const leads = !member.isClosing && machine.isComplete && proposer.leadership.isLeader;
+      const chore = leads
+        ? (this.#staleAlarm() ?? this.#expiry() ?? this.#earlyCompaction() ?? this.#staleRow())
+        : undefined;
+      if (typeof chore === 'object') {
+        await proposer.propose(chore.command, { asMember: true });
+        chore.done?.();
+      }
+      if (chore !== undefined) waitMs = 1;
+    } catch (err) {
+      logger.debug({ err }, "could not maintain the store's space; retrying");
+    }
+    if (!this.#isClosed) this.#cancel = clock.after(waitMs, () => void this.#step());
+  }
+
+  /** A member clears its own alarm, so nobody would clear that of one that is gone. */
+  #staleAlarm(): Chore | undefined {
+    const { member, machine, cluster, housekeeping, logger } = this.#init;
+    if (!machine.model.isFull) return undefined;
+    const { peers, system } = member.engine;
+    const present = system.state.members
+      .filter(({ id }) => id === member.id || peers.silentMs(id) < goneAfterMs)
+      .map(({ id }) => cluster.idOf(id));
+    const stale = machine.model.alarms.find(
+      ({ alarm, memberId }) => alarm === 'no-space' && !present.includes(memberId),
+    );
+    if (stale === undefined) return undefined;
+    // If the shortage lasts, this member's own alarm ends with it.
+    if (!housekeeping.hasSpace && !housekeeping.hasAlarm) return void housekeeping.raiseAlarm();
+    return {
+      command: { type: 'alarm', action: 'deactivate', ...stale },
+      done: () => logger.info({ alarm: 'NOSPACE' }, 'cleared the alarm of a member that is gone'),
+    };
+  }
+
+  #staleRow(): Chore | undefined {
+    const { member, machine } = this.#init;
+    const { system } = member.engine;
+    // Ids are never reused.
+    const row = machine.cluster.rows.find(
+      ({ member: id }) =>
+        id > 0 && id < system.state.nextMemberId && system.member(id) === undefined,
+    );
+    return row && { command: { type: 'cluster', command: { type: 'remove', id: row.id } } };
+  }
+
+  #expiry(): Chore | undefined {
+    const { machine, retentionMs, clusterTimeMs, logger } = this.#init;
+    if (!(retentionMs > 0 && retentionMs < Number.POSITIVE_INFINITY)) return undefined;
+    const next = nextExpiry(readMarks(machine.cluster), machine.model, {
+      nowMs: clusterTimeMs(),
+      retentionMs,
+    });
+    if (next === undefined) return undefined;
+    if (typeof next !== 'number')
+      return { command: { type: 'cluster', command: marksCommand(next) } };
+    return {
+      command: { type: 'compact', revision: next },
+      done: () => logger.info({ revision: next }, 'history was compacted'),
+    };
+  }
+
+  #earlyCompaction(): Chore | 'measuring' | undefined {
+    const { machine, housekeeping, clock, logger } = this.#init;
+    const { fill, quotaBytes } = housekeeping;
+    const { usedBytes } = fill;
+    this.#liveBytes = Math.min(this.#liveBytes, usedBytes);
+    if (usedBytes === 0 || usedBytes < nearlyFull * fill.limitBytes) return undefined;
+    const nowMs = clock.monotonicMs();
+    if (nowMs < this.#earlyAtMs || !housekeeping.isSettled) return undefined;
+    const revision = this.#early.step(machine.model, fill);
+    if (revision === 'unknown') return 'measuring';
+    if (revision === 'spare') {
+      this.#liveBytes = usedBytes - this.#early.historyBytes;
+      return undefined;
+    }
+    this.#earlyAtMs = nowMs + earlyEveryMs;
+    const done = (): void => {
+      const warns = nowMs >= this.#warnsAtMs;
+      if (warns) this.#warnsAtMs = nowMs + warnEveryMs;
+      logger[warns ? 'warn' : 'debug'](
+        { revision, usedBytes, quotaBytes },
+        'the store is nearly full, so history was compacted early and lagging watches may fail: ' +
+          'delete data, retain less history, or raise the quota',
+      );
+    };
+    return { command: { type: 'compact', revision }, done };
+  }
+}
