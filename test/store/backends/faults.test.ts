@@ -53,7 +53,7 @@ describe('health()', () => {
     const t = storeWith(() => more, 'optimistic');
     expect(await t.cluster.within(900, t.store.health())).toEqual({
       ok: false,
-      ready: health.status === 'no-space',
+      ready: Object(health).status === 'no-space',
       ...health,
     });
   });
