@@ -43,11 +43,12 @@ store = await openStore({
     bucket: env.STORE_BUCKET,
     recover: 'auto',${isPlaced ? '\n    host: env.NODE_NAME,\n    zone: env.ZONE,' : ''}
   },
+  historyMs: 300_000,
   signal: opening.signal,
 }).catch((error) => (opening.signal.aborted ? process.exit(0) : Promise.reject(error)));
 const server = createServer(async (request, response) => {
   if (request.url !== '/readyz') return response.end('your application');
-  response.writeHead((await store.health()).ok ? 200 : 503).end();
+  response.writeHead((await store.health()).ready ? 200 : 503).end();
 }).listen(env.PORT);
 
 // A store that has closed by itself stays closed, so exit and let the platform restart the process.
@@ -59,6 +60,7 @@ process.exit(exitCode);`;
   const lines = code.split('\n').map((line) => `#   ${line}`.trimEnd());
   return `# With recover: 'auto', the store returns by itself after losing most replicas' data. That may lose the last second of
 # writes unless you await store.flush(), and a bucket outage of over about 20 s pauses the store.
+# A replica stays ready while it is cut off or the store is full, although its store calls fail: alert on health().ok.
 # ${script}, an ES module, needs these lines:\n#\n${lines.join('\n')}`;
 }
 
