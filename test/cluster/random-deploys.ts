@@ -10,8 +10,10 @@
 
 import type { SeededRandom } from '../../src/base/seeded-random.ts';
 import { requestBootstrap } from '../../src/cluster/replica/directory.ts';
+import { checkAftermath } from './aftermath.ts';
 import { Audit } from './audit.ts';
 import { ClusterWorld, type Replica } from './cluster-world.ts';
+import { quotaBytes, Shortages } from './shortages.ts';
 
 const platforms = ['orderly', 'volumes', 'hostile', 'dns', 'busy'] as const;
 export type Platform = (typeof platforms)[number];
@@ -28,6 +30,8 @@ export interface RunSummary {
   readonly epochs: number;
   readonly restores: number;
   readonly digest: string;
+  /** The causes for which a member rejected writes. */
+  readonly alarms: readonly string[];
 }
 
 /** @throws an error that names the seed and what went wrong */
@@ -58,6 +62,7 @@ class Run {
   readonly story: string[] = [];
   readonly #platform: Platform;
   readonly #audit: Audit;
+  readonly #shortages: Shortages;
   readonly #random: SeededRandom;
   /** Stopped replicas whose volumes come back. */
   #parked: Replica[] = [];
@@ -68,6 +73,7 @@ class Run {
     this.cluster = new ClusterWorld(seed, { hasBucket: platform !== 'dns' });
     this.#platform = platform;
     this.#audit = new Audit(this.cluster, 400);
+    this.#shortages = new Shortages(this.cluster);
     this.#random = this.cluster.world.random;
   }
 
@@ -91,11 +97,17 @@ class Run {
     this.#checkAudit();
     const { epoch: epochs = 0, restores = 0 } = cluster.record ?? {};
     const { acknowledged } = this.#audit;
+    this.#audit.isOver = true;
+    this.#tell('every replica is replaced');
+    await checkAftermath(cluster, () => this.#start());
     return {
       platform: this.#platform,
       acknowledged,
       epochs,
       restores,
+      alarms: cluster.lines.flatMap(
+        (line) => /rejecting new writes: the (disk|storage quota)/.exec(line)?.[1] ?? [],
+      ),
       digest: cluster.world.digest,
     };
   }
@@ -179,6 +191,8 @@ class Run {
       'pause',
       'heal',
       'outage',
+      'full-disk',
+      'full-quota',
     ];
     const action = victim === undefined ? 'start' : this.#pick(actions);
     this.#tell(`${action} ${victim?.name ?? ''}`);
@@ -198,6 +212,9 @@ class Run {
       victim!.node.pause();
       world.after(500 + this.#random.below(8_000), 'resume', () => victim!.node.resume());
     } else if (action === 'heal') this.#heal();
+    else if (action === 'full-quota') this.#shortages.fillQuota(victim!);
+    else if (action === 'full-disk')
+      for (const replica of this.#pick([[victim!], running])) this.#shortages.fillDisk(replica);
     else if (this.#platform === 'dns') {
       const stale = cluster.dns().filter(() => this.#random.below(2) === 0);
       cluster.dns = () => stale;
@@ -208,7 +225,10 @@ class Run {
   #start(volumeOf?: Replica): Replica {
     if (volumeOf !== undefined && this.#random.below(2) === 0) volumeOf.node.readdress();
     const zone = this.#pick(['a', 'a', 'b', 'c']);
-    const options = { cluster: { zone, standbys: 1, leaveTimeoutMs: 10_000, probationMs: 4_000 } };
+    const options = {
+      quotaBytes,
+      cluster: { zone, standbys: 1, leaveTimeoutMs: 10_000, probationMs: 4_000 },
+    };
     const replica = this.cluster.start(volumeOf ? {} : options, volumeOf);
     replica.node.clocks.rate = 0.96 + 0.08 * this.#random.fraction();
     return replica;
@@ -255,10 +275,19 @@ class Run {
     this.#haveFaultsStopped = true;
     this.#heal();
     cluster.bucket.failureRate = 0;
+    this.#shortages.freeDisks();
+    void this.#shortages.freeQuota(() => this.#audit.isOver);
     await cluster.until(() =>
       cluster.replicas.every(({ isGone, isStopping }) => isGone || !isStopping),
     );
     await cluster.pass(1);
+    // The platform restarts a process that its full disk has stopped.
+    for (const replica of cluster.running.filter(
+      ({ error }) => Object(error).code === 'disk-full',
+    )) {
+      cluster.kill(replica);
+      this.#parked.push(replica);
+    }
     for (const replica of this.#parked.splice(0)) this.#start(replica);
     if (cluster.running.length === 0) this.#start();
     if (await this.#becomesAvailable()) return;

@@ -6,8 +6,10 @@
  * - A flushed write is never lost.
  * - The store is back once the faults stop.
  */
+
 import type { SeededRandom } from '../../src/base/seeded-random.ts';
 import { revisionsPerRestore } from '../../src/kv/restore-gap.ts';
+import { checkAftermath } from './aftermath.ts';
 import { ClusterWorld, type Replica } from './cluster-world.ts';
 
 const leaseMs = 2_000;
@@ -86,6 +88,7 @@ class Run {
     const values = await cluster.run(Promise.all(keys.map((key) => store.get(key, patient))));
     const lost = keys.filter((_, at) => values[at] === undefined);
     if (lost.length > 0) this.violations.push(`the flushed writes ${lost} are lost`);
+    if (this.violations.length === 0) await checkAftermath(cluster, () => this.#start());
   }
 
   #fault(action: string): void {

@@ -6,12 +6,15 @@ import { runRandomRecoveries } from './random-recoveries.ts';
 
 const seeds = Array.from({ length: sized({ short: 8, full: 15 }) }, (_, at) => at + 1);
 
-test.each(seeds)(
-  'the cluster keeps its guarantees under random deploys and faults, seed %i',
-  async (seed) => {
-    expect((await runRandomDeploys(seed)).acknowledged).toBeGreaterThan(0);
-  },
-);
+test('the cluster keeps its guarantees under random deploys and faults, including a lack of space', async () => {
+  const alarms = new Set<string>();
+  for (const seed of seeds) {
+    const summary = await runRandomDeploys(seed);
+    expect(summary.acknowledged).toBeGreaterThan(0);
+    for (const cause of summary.alarms) alarms.add(cause);
+  }
+  expect(alarms).toEqual(new Set(['disk', 'storage quota']));
+});
 
 test.each([
   [145, 'volumes'],

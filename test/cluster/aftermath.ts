@@ -1,0 +1,23 @@
+/** The end of every simulated run: whatever happened must not outlive the replicas that saw it. */
+import type { ClusterWorld, Replica } from './cluster-world.ts';
+
+const patient = { timeoutMs: 50_000 };
+
+/** Replaces every replica, and then requires a working store and a restorable backup. */
+export async function checkAftermath(cluster: ClusterWorld, start: () => Replica): Promise<void> {
+  const old = cluster.running;
+  const heir = start();
+  const store = await cluster.run(heir.opened);
+  for (const replica of old) await cluster.run(cluster.stop(replica));
+  const untilMs = cluster.world.nowMs + 30_000;
+  while (!(await cluster.run(store.health())).ok && cluster.world.nowMs < untilMs)
+    await cluster.pass(500);
+  await cluster.run(store.put('aftermath', 'kept', patient));
+  if (cluster.record === undefined) return;
+  await cluster.run(store.flush(patient));
+  cluster.kill(heir);
+  if (cluster.record.lease === undefined) await cluster.run(cluster.restore());
+  const restored = await cluster.run(start().opened);
+  if ((await cluster.run(restored.get('aftermath', patient))) !== 'kept')
+    throw new Error('the backup lacks a flushed write');
+}
