@@ -1,11 +1,12 @@
 /** Every interleaving of a start, a close and faults, in the lifecycle's pure functions. */
 import { expect, test } from 'vitest';
 import * as changes from '../../../src/cluster/record/record-changes.ts';
-import { nextRoleAction } from '../../../src/cluster/roles/role-plan.ts';
+import { nextPhase, type Phase, type PhaseEvent } from '../../../src/cluster/replica/phase.ts';
+import { nextRoleAction, unreadiness } from '../../../src/cluster/roles/role-plan.ts';
 import { search } from './search.ts';
 import { initialState, type Rules } from './world.ts';
 
-const rules: Rules = { ...changes, nextRoleAction };
+const rules: Rules = { ...changes, nextRoleAction, unreadiness, nextPhase };
 
 test.each([
   ['new', 1, 2],
@@ -24,7 +25,38 @@ test.each([
 const waits = /waits for an operator/;
 const unsafe = /may lack writes|without every write|sealed while|second cluster/;
 
+test('the search finds a claim that waits for a standby to vote, which waits for the claim', () => {
+  // Without a store id, a provisional claim looks like any other cluster.
+  const bug: Rules['unreadiness'] = (view, sinceMs) =>
+    unreadiness({ ...view, storeId: undefined }, sinceMs);
+  expect(() => search({ ...rules, unreadiness: bug }, initialState(1, 1, 2))).toThrow(
+    /waits for an operator: .* uploads the tail.* resumes/,
+  );
+});
+
+const after = (wrong: PhaseEvent, change: Partial<Phase>): Partial<Rules> => ({
+  nextPhase: (phase, event) => ({ ...nextPhase(phase, event), ...(event === wrong && change) }),
+});
+
 test.each<[string, number, Partial<Rules>, RegExp]>([
+  [
+    'a start that skips the confirmation',
+    0,
+    after('settled', { stage: 'backing-up' }),
+    /serves before/,
+  ],
+  [
+    'a close that skips the withdrawal',
+    0,
+    after('leave', { stage: 'leaving' }),
+    /leaving got the event claim-won/,
+  ],
+  [
+    'a confirmation that is never repeated',
+    0,
+    after('claim-unanswered', { stage: 'confirming' }),
+    waits,
+  ],
   [
     'a claim that is confirmed at once',
     0,

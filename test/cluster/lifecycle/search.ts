@@ -1,8 +1,18 @@
 /** Visits every state of the abstract world, and checks safety and that the store comes back. */
 import type { ClusterRecord } from '../../../src/cluster/record/record.ts';
+import type { Stage } from '../../../src/cluster/replica/phase.ts';
 import { checkRecovery } from './recovery.ts';
 import { noteReadiness, startAction, stepsOf } from './steps.ts';
-import { hasQuorum, lives, type Replica, type Request, type Rules, type State } from './world.ts';
+import {
+  closingOf,
+  hasQuorum,
+  isUp,
+  lives,
+  type Replica,
+  type Request,
+  type Rules,
+  type State,
+} from './world.ts';
 
 interface Visit {
   readonly parent: Visit | undefined;
@@ -45,9 +55,9 @@ export function search(rules: Rules, initial: State): number {
           const next = copyOf(state);
           if (step.isFault) next.faultsLeft--;
           step.take(next, next.replicas[replica.id - 1]!);
-          noteReadiness(next);
+          noteReadiness(rules, next);
           const reached = reach(next, visit, name);
-          if (!step.isFault) reached.sources.push(visit);
+          if (!step.isFault && !step.isOptional) reached.sources.push(visit);
         }
       }
     } catch (cause) {
@@ -66,7 +76,9 @@ export function search(rules: Rules, initial: State): number {
   return visits.size;
 }
 
-function checkSafety({ record, cluster, isBackupComplete }: State): void {
+function checkSafety({ record, cluster, isBackupComplete, replicas }: State): void {
+  if (replicas.some(({ phase, claim }) => phase.stage === 'serving' && claim !== undefined))
+    throw new Error('a member serves before it has won its claim');
   if (record?.state === 'sealed' && !isBackupComplete)
     throw new Error('the record is sealed while a cluster can write');
   if (cluster === undefined || record?.state !== 'running') return;
@@ -79,10 +91,10 @@ function checkSafety({ record, cluster, isBackupComplete }: State): void {
 /** Whether a cluster serves with nothing left to finish, or a replacement could start the backup. */
 function isBack(state: State): boolean {
   const { record, cluster, replicas, delayed } = state;
-  if (delayed.length > 0 || replicas.some(({ pending, closing }) => pending || closing))
-    return false;
+  if (delayed.length > 0 || replicas.some((each) => each.pending || closingOf(each))) return false;
   if (record?.state !== 'running')
     return ['restore', 'bootstrap'].includes(startAction(state, {}).type);
+  if (replicas.some(({ id, phase }) => isUp(state, id) && phase.stage !== 'serving')) return false;
   const { isSettled, isFrozen, leader } = cluster!;
   return isSettled && !isFrozen && record.takeover === undefined && hasQuorum(state, leader);
 }
@@ -100,16 +112,15 @@ function copyOf(state: State): State {
 
 /** Lists every field, because objects of one shape make the search several times faster. */
 function copyOfReplica(r: Replica): Required<Replica> {
-  const { id, life, closing, clusterId, claim, hasSentConfirm, isReady, hasCrashed } = r;
+  const { id, life, phase, clusterId, claim, hasSentConfirm, hasCrashed } = r;
   const { isSilent, standsInFor, known, pending } = r;
   return {
     id,
     life,
-    closing,
+    phase,
     clusterId,
     claim,
     hasSentConfirm,
-    isReady,
     hasCrashed,
     isSilent,
     standsInFor,
@@ -133,6 +144,8 @@ function numbering<Item extends object>(textOf: (item: Item) => string): (item: 
   };
 }
 
+const stages: Stage[] = [];
+const stageId = (stage: Stage): number => 1 + stages.indexOf(stage) || stages.push(stage);
 const recordId = numbering<ClusterRecord>(
   (r) =>
     `${r.state}${r.epoch} ${r.clusterId} ${r.pair} ${r.sole} ${r.takeover?.evicted} ${r.claim?.clusterId}`,
@@ -167,8 +180,10 @@ function keyOf(state: State): string {
   }
   for (const r of replicas) {
     // These only decide whether a later loss is excused.
-    const stays = state.faultsLeft > 0 ? bits(r.hasCrashed, r.isReady && !r.hasCrashed, false) : 0;
-    codes.push(lives.indexOf(r.life), bits(r.closing, r.closing === 'leaving', false), stays);
+    const stays =
+      state.faultsLeft > 0 ? bits(r.hasCrashed, r.phase.isOpen && !r.hasCrashed, false) : 0;
+    codes.push(lives.indexOf(r.life), stageId(r.phase.stage), stays);
+    codes.push(bits(closingOf(r), r.phase.hasClaim, false));
     codes.push(r.clusterId ?? 0, 1 + (r.claim?.claimsAfter ?? -1), r.standsInFor ?? 0);
     codes.push(bits(r.hasSentConfirm, r.isSilent, r.pending?.isDone));
     record(r.id === c?.leader || r.pending?.isDone === true ? r.known : undefined);

@@ -1,10 +1,18 @@
 /** Every step that the abstract world can take next. Each performs one effect of one replica. */
 import { type ClusterRecord, isRunning } from '../../../src/cluster/record/record.ts';
 import { failedPartner } from '../../../src/cluster/record/takeover.ts';
-import { type Assign, isEnding, unreadiness } from '../../../src/cluster/roles/role-plan.ts';
+import {
+  firstPhase,
+  hasMember,
+  isLeaving,
+  type PhaseEvent,
+  type Stage,
+} from '../../../src/cluster/replica/phase.ts';
+import { type Assign, isEnding } from '../../../src/cluster/roles/role-plan.ts';
 import { type DirectoryState, nextStart } from '../../../src/cluster/startup/start-plan.ts';
 import type { Identity } from '../../../src/engine/log/identity.ts';
 import {
+  closingOf,
   clusterOf,
   hasQuorum,
   inEveryQuorum,
@@ -22,16 +30,18 @@ import {
 export interface Step {
   readonly name: string;
   readonly isFault?: boolean;
+  /** The store must come back without this step, as without a fault. */
+  readonly isOptional?: boolean;
   /** Changes a copy of the state. `self` is the replica's copy. Throws if safety is violated. */
   take(state: State, self: Replica): void;
 }
 
 export function* stepsOf(rules: Rules, state: State, replica: Replica): Generator<Step> {
   if (replica.pending !== undefined) yield* requestSteps(rules, state, replica);
-  else if (['absent', 'starting', 'down'].includes(replica.life)) yield* startSteps(state, replica);
-  else if (replica.life === 'claiming') yield* claimSteps(replica);
+  else if (hasMember(replica.phase)) yield* claimSteps(rules, state, replica);
+  else if (replica.life !== 'gone') yield* startSteps(rules, state, replica);
   if (isUp(state, replica.id)) yield* memberSteps(rules, state, replica);
-  yield* platformSteps(state, replica);
+  yield* platformSteps(rules, state, replica);
   for (const [at, request] of replica.id === 1 ? state.delayed.entries() : []) {
     const take = (next: State) => write(rules, next, next.delayed.splice(at, 1)[0]!);
     yield { name: `a delayed ${request.type} arrives`, take };
@@ -43,19 +53,33 @@ const set = (name: string, fields: Partial<Replica>): Step => ({
   take: (_, self) => void Object.assign(self, fields),
 });
 
-function* platformSteps(state: State, replica: Replica): Generator<Step> {
-  const { life, closing, isSilent, id } = replica;
+/** The stages that wait for nothing in this world, with the events that end them. */
+const immediate: Partial<Record<Stage, PhaseEvent>> = {
+  'catching-up': 'caught-up',
+  preparing: 'prepared',
+  'backing-up': 'backed-up',
+};
+
+function send(rules: Rules, self: Replica, event: PhaseEvent): void {
+  self.phase = rules.nextPhase(self.phase, event);
+  const next = immediate[self.phase.stage];
+  if (next !== undefined) send(rules, self, next);
+}
+
+function* platformSteps(rules: Rules, state: State, replica: Replica): Generator<Step> {
+  const { life, phase, isSilent, id } = replica;
   if ((life === 'down' || life === 'gone') && !isSilent && state.cluster?.members.includes(id))
     yield set('is found silent', { isSilent: true });
-  if (life === 'absent' || life === 'down' || life === 'gone') return;
-  if (state.mayClose && life !== 'starting') {
+  if (life !== 'running') return;
+  if (state.mayClose && hasMember(phase)) {
     const take = (next: State, self: Replica) => {
       next.mayClose = false;
-      self.closing = life === 'member' ? 'retiring' : 'leaving';
+      send(rules, self, phase.hasClaim ? 'leave' : 'retire');
     };
-    yield { name: 'gets SIGTERM', take };
+    yield { name: 'gets SIGTERM', isOptional: true, take };
   }
-  if (closing === 'retiring') yield set('has drained', { closing: 'leaving' });
+  if (closingOf(replica) === 'retiring')
+    yield { name: 'has drained', take: (_, self) => send(rules, self, 'leave') };
   if (state.faultsLeft === 0) return;
   yield {
     name: 'crashes',
@@ -80,7 +104,7 @@ function mayWaitWithout(state: State, lost: Replica): boolean {
     return lost.hasSentConfirm === true;
   const requests = [...state.delayed, ...replicas.flatMap(({ pending }) => pending?.request ?? [])];
   // One that has crashed may be losing its vote, even if it is back.
-  const stays = ({ isReady, closing, hasCrashed }: Replica) => isReady && !closing && !hasCrashed;
+  const stays = (each: Replica) => each.phase.isOpen && !closingOf(each) && !each.hasCrashed;
   if (lostDirectories > 0 || !replicas.some((each) => each !== lost && stays(each))) return true;
   // The record names nobody while the voters change to or from three.
   const isNamed = record.pair !== undefined || record.sole !== undefined;
@@ -97,8 +121,8 @@ function assigned(request: Request): readonly number[] | undefined {
 
 function end(self: Replica, life: 'down' | 'gone'): void {
   const { clusterId, claim, hasSentConfirm } = life === 'down' ? self : ({} as Replica);
-  const forgotten = { closing: undefined, standsInFor: undefined, pending: undefined };
-  Object.assign(self, forgotten, { life, clusterId, claim, hasSentConfirm, isReady: undefined });
+  const forgotten = { phase: firstPhase, standsInFor: undefined, pending: undefined };
+  Object.assign(self, forgotten, { life, clusterId, claim, hasSentConfirm });
   self.known = undefined;
 }
 
@@ -114,40 +138,53 @@ export function startAction(state: State, { clusterId, claim }: Partial<Replica>
   return nextStart({ directory, record: state.record, isClaimLive: false, knownMs: 0 });
 }
 
-function* startSteps(state: State, replica: Replica): Generator<Step> {
+function* startSteps(rules: Rules, state: State, replica: Replica): Generator<Step> {
   const { record, cluster } = state;
   const { id: by } = replica;
   const action = startAction(state, replica);
-  const member = { life: 'member', claim: undefined, isSilent: undefined, known: record } as const;
-  const fresh = { hasSentConfirm: undefined, isReady: undefined };
+  const member = { life: 'running', claim: undefined, isSilent: undefined, known: record } as const;
+  const fresh = { hasSentConfirm: undefined };
+  const open = (_: State, self: Replica) =>
+    send(rules, Object.assign(self, member), 'member-opened');
   if (action.type === 'fail') throw new Error(`r${by} cannot start: ${action.because}`);
   if (action.type === 'resume')
-    yield set('resumes', cluster!.members.includes(by) ? member : { life: 'gone' });
+    yield cluster!.members.includes(by)
+      ? { name: 'resumes', take: open }
+      : set('learns of its removal', { life: 'gone' });
   if (action.type === 'discard') yield set('discards', { clusterId: undefined, claim: undefined });
   if (action.type === 'bootstrap' || action.type === 'restore') {
     if (!state.isBackupComplete) throw new Error(`r${by} restores an incomplete backup`);
     const clusterId = 10 * (1 + (record?.epoch ?? 0)) + by;
     const claim = { storeId, clusterId, claimsAfter: record?.epoch ?? 0, archive: record?.archive };
-    yield set(action.type, { life: 'starting', clusterId, claim, ...fresh });
+    yield set(action.type, { life: 'running', clusterId, claim, ...fresh });
   }
   if (action.type === 'claim') {
     const replaces = record?.claim?.clusterId;
     const request = { type: 'claim', claim: action.claim, by, replaces } as const;
-    yield set('opens its member', { life: 'starting', pending: { request } });
+    yield set('opens its member', { life: 'running', pending: { request } });
   }
   if (action.type !== 'apply' || cluster!.isFrozen || !hasQuorum(state, cluster!.leader)) return;
   const take = (next: State, self: Replica) => {
-    Object.assign(self, member, fresh, { clusterId: cluster!.id });
+    open(next, Object.assign(self, fresh, { clusterId: cluster!.id }));
     next.cluster!.hadThree ||= next.cluster!.members.push(by) === 3;
   };
   if (!cluster!.members.includes(by)) yield { name: 'joins', take };
 }
 
-function* claimSteps({ id: by, claim, closing, hasSentConfirm }: Replica): Generator<Step> {
+function* claimSteps(rules: Rules, state: State, replica: Replica): Generator<Step> {
+  const { id: by, claim, phase, hasSentConfirm } = replica;
   const pending = (type: 'confirm' | 'withdraw') => ({ request: { type, claim: claim!, by } });
-  if (!closing) yield set('confirms', { pending: pending('confirm'), hasSentConfirm: true });
-  else if (hasSentConfirm) yield set('withdraws', { pending: pending('withdraw') });
-  else yield { name: 'exits', take: (_, self) => end(self, 'gone') };
+  if (phase.stage === 'withdrawing') {
+    if (hasSentConfirm) yield set('withdraws', { pending: pending('withdraw') });
+    else yield { name: 'exits', take: (_, self) => end(self, 'gone') };
+  }
+  if (phase.stage !== 'settling' || claim === undefined) return;
+  const take = (_: State, self: Replica) => {
+    send(rules, self, 'settled');
+    if (self.phase.stage === 'confirming')
+      Object.assign(self, { pending: pending('confirm'), hasSentConfirm: true });
+  };
+  if (rules.unreadiness(viewOf(state, replica), 0) === undefined) yield { name: 'confirms', take };
 }
 
 function* requestSteps(rules: Rules, state: State, { pending }: Replica): Generator<Step> {
@@ -169,6 +206,7 @@ function* requestSteps(rules: Rules, state: State, { pending }: Replica): Genera
   const delay = (next: State, self: Replica) => {
     next.delayed.push(request);
     if (request.type !== 'seal') self.pending = undefined;
+    if (self.phase.stage === 'confirming') send(rules, self, 'claim-unanswered');
   };
   yield { name: `gets no response to its ${name}`, isFault: true, take: delay };
 }
@@ -217,12 +255,12 @@ function conclude(rules: Rules, state: State, self: Replica): void {
   if (request.type === 'seal') return end(self, 'gone');
   if ('claim' in request) {
     const outcome = rules.claimState(self.known, request.claim);
-    if (request.type === 'claim') self.life = outcome === 'lost' ? 'starting' : 'claiming';
-    else if (outcome === 'won')
-      Object.assign(self, { life: 'member', claim: undefined, isSilent: undefined });
-    else if (self.closing) {
-      end(self, 'gone');
-    } else self.life = 'starting';
+    if (request.type === 'claim') {
+      if (outcome !== 'lost') send(rules, self, 'claimant-opened');
+    } else if (outcome === 'won')
+      send(rules, Object.assign(self, { claim: undefined, isSilent: undefined }), 'claim-won');
+    else if (isLeaving(self.phase)) end(self, 'gone');
+    else send(rules, self, 'member-stopped');
     return;
   }
   if (request.type !== 'roles' || request.action.type !== 'assign') return;
@@ -291,6 +329,7 @@ function* memberSteps(rules: Rules, state: State, replica: Replica): Generator<S
     const name = `decides to ${action.type} ${next}`;
     yield isDone ? { name, take } : set(name, { pending: { request } });
   } else if (
+    replica.phase.stage === 'leaving' &&
     cluster.isSettled &&
     roles.voters.join() === `${id}` &&
     isEnding(view) &&
@@ -301,7 +340,8 @@ function* memberSteps(rules: Rules, state: State, replica: Replica): Generator<S
       next.cluster!.isFrozen = true;
       next.isBackupComplete = true;
       self.claim = { storeId, clusterId: cluster.id, claimsAfter: own.epoch, archive: own.archive };
-      Object.assign(self, { life: 'sealing', pending: { request: { type: 'seal', own } } });
+      self.pending = { request: { type: 'seal', own } };
+      send(rules, self, 'left-alone');
     };
     yield { name: 'uploads the tail', take };
   }
@@ -374,14 +414,15 @@ function* raftSteps(state: State): Generator<Step> {
 }
 
 /** A replica reports that it is ready at the first moment that the coordinator allows it. */
-export function noteReadiness(state: State): void {
+export function noteReadiness(rules: Rules, state: State): void {
   const { cluster, replicas } = state;
   const waiting = replicas.filter(
-    ({ id, isReady, closing }) => !isReady && !closing && isUp(state, id),
+    ({ id, phase }) => phase.stage === 'settling' && !phase.isRetiring && isUp(state, id),
   );
   if (waiting.length === 0 || cluster!.isFrozen || !hasQuorum(state, cluster!.leader)) return;
   const view = viewOf(state, replicaOf(state, cluster!.leader));
   const isActing = replicaOf(state, cluster!.leader).pending !== undefined;
   if (isActing || !view.roles.voters!.every((id) => isUp(state, id))) return;
-  if (unreadiness(view, 0) === undefined) for (const each of waiting) each.isReady = true;
+  if (rules.unreadiness(view, 0) === undefined)
+    for (const each of waiting) send(rules, each, 'settled');
 }

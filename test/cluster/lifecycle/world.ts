@@ -1,17 +1,33 @@
 /**
  * An abstract world for the lifecycle's pure functions. Raft is reduced to its quorums, and data to
- * who certainly has every acknowledged write.
+ * who certainly has every acknowledged write. Each replica has a real phase, which decides its steps.
  */
 
 import { type ClusterRecord, firstRecord } from '../../../src/cluster/record/record.ts';
 import type * as changes from '../../../src/cluster/record/record-changes.ts';
 import type { Claim, Takeover } from '../../../src/cluster/record/record-changes.ts';
+import {
+  firstPhase,
+  hasMember,
+  isLeaving,
+  type nextPhase,
+  type Phase,
+} from '../../../src/cluster/replica/phase.ts';
 import type { Watched } from '../../../src/cluster/roles/member-watch.ts';
-import type { nextRoleAction, RoleAction, RoleView } from '../../../src/cluster/roles/role-plan.ts';
+import type {
+  nextRoleAction,
+  RoleAction,
+  RoleView,
+  unreadiness,
+} from '../../../src/cluster/roles/role-plan.ts';
 import type { Roles } from '../../../src/engine/cluster/roles.ts';
 
 /** The functions under test. A test replaces one to plant a bug. */
-export type Rules = typeof changes & { readonly nextRoleAction: typeof nextRoleAction };
+export type Rules = typeof changes & {
+  readonly nextRoleAction: typeof nextRoleAction;
+  readonly unreadiness: typeof unreadiness;
+  readonly nextPhase: typeof nextPhase;
+};
 
 /** A change of the record that a replica has decided on. */
 export type Request =
@@ -21,26 +37,18 @@ export type Request =
   | { type: 'takeover'; takeover: Takeover; clusterId: number }
   | { type: 'seal'; own: ClusterRecord };
 
-export const lives = [
-  'absent',
-  'starting',
-  'claiming',
-  'member',
-  'sealing',
-  'down',
-  'gone',
-] as const;
+/** The states of a process. One that is `down` has kept its directory. */
+export const lives = ['absent', 'running', 'down', 'gone'] as const;
 
 export interface Replica {
   /** Its member id too. */
   readonly id: number;
   life: (typeof lives)[number];
-  closing?: 'retiring' | 'leaving' | undefined;
+  phase: Phase;
   /** The cluster of the member in its directory. */
   clusterId?: number | undefined;
   claim?: Claim | undefined;
   hasSentConfirm?: boolean | undefined;
-  isReady?: boolean | undefined;
   hasCrashed?: boolean | undefined;
   /** The others have noticed that it is down or gone. */
   isSilent?: boolean | undefined;
@@ -89,10 +97,11 @@ export function initialState(running: number | 'new', starts: number, faults: nu
   const names = ids.length === 2 ? { pair: ids } : ids.length === 1 ? { sole: 1 } : {};
   const stopped = ids.length === 0 && ({ state: 'sealed', sealed: { groups: [] } } as const);
   const record = { ...firstRecord(storeId, 1, 'a'), revision: 1, ...names, ...stopped };
-  const member = { life: 'member', clusterId: 1, isReady: true } as const;
+  const phase = { ...firstPhase, stage: 'serving', isOpen: true } as const;
+  const member = { life: 'running', clusterId: 1, phase } as const;
   const replicas: Replica[] = ids.map((id) => ({ id, ...member, known: record }));
   while (replicas.length < ids.length + starts)
-    replicas.push({ id: replicas.length + 1, life: 'absent' });
+    replicas.push({ id: replicas.length + 1, life: 'absent', phase: firstPhase });
   return {
     record: running === 'new' ? undefined : record,
     isBackupComplete: ids.length === 0,
@@ -121,9 +130,13 @@ export function replicaOf({ replicas }: State, id: number): Replica {
   return replicas[id - 1]!;
 }
 
+export function closingOf({ phase }: Replica): 'retiring' | 'leaving' | undefined {
+  return isLeaving(phase) ? 'leaving' : phase.isRetiring ? 'retiring' : undefined;
+}
+
 export function isUp(state: State, id: number): boolean {
-  const { life, clusterId } = replicaOf(state, id);
-  return life === 'member' && clusterId === state.cluster?.id;
+  const { phase, claim, clusterId } = replicaOf(state, id);
+  return hasMember(phase) && claim === undefined && clusterId === state.cluster?.id;
 }
 
 /** Whether this member could commit as the leader. */
@@ -140,9 +153,16 @@ export function voterSets({ voters, outgoing }: Cluster): (readonly number[])[] 
 
 /** What the coordinator on this replica would see. */
 export function viewOf(world: State, self: Replica): RoleView {
-  const { roles, members, isSettled, id } = world.cluster!;
+  const { hasClaim } = self.phase;
+  // A member that died while sealing claims the next epoch for its old cluster, standbys included.
+  const isNew = hasClaim && self.clusterId !== world.cluster?.id;
+  const { roles, members, isSettled, id } = isNew
+    ? clusterOf(self.clusterId!, [self.id])
+    : world.cluster!;
   const watched = members.map((each): Watched => {
-    const { closing, isSilent } = world.replicas[each - 1]!;
+    const replica = replicaOf(world, each);
+    const closing = closingOf(replica);
+    const isSilent = hasClaim ? each !== self.id && !isUp(world, each) : replica.isSilent;
     const isVoter = roles.voters.includes(each);
     const leaving = closing === 'leaving' ? 'yes' : 'no';
     const report = { revision: roles.revision, leaving, mustStay: false } as Watched['report'];
@@ -159,7 +179,7 @@ export function viewOf(world: State, self: Replica): RoleView {
       silentMs: 0,
     } as Watched;
   });
-  const isOwn = self.known?.clusterId === id && self.known.state === 'running';
+  const isOwn = !hasClaim && self.known?.clusterId === id && self.known.state === 'running';
   return {
     self: self.id,
     roles,
