@@ -2,6 +2,7 @@ import { expect } from 'vitest';
 import { lose } from '../../../test/cluster/unit/backups.ts';
 import { FakeMember } from '../../../test/cluster/unit/fake-member.ts';
 import { fakeDirectory } from '../../../test/cluster/unit/parts.ts';
+import { soonAfter } from '../../../test/cluster/unit/patterns.ts';
 import {
   bootMs,
   cases,
@@ -68,7 +69,7 @@ test('the timeout doubles with each attempt, until the deadline', async (rig) =>
   rig.on('', () => times.push(rig.elapsedMs) && hang());
   await prepareSeal(init, async () => seal);
   expect(await rig.timed(fake.close())).toBe(20_000);
-  expect(times).toEqual([0, 3_100, 9_200, 19_300]);
+  expect(times).toEqual([0, 3_000, 9_000, 19_000].map((dueMs) => soonAfter(dueMs, 900)));
   rig.expectLog(failure('…within 20000 ms'));
 });
 

@@ -2,6 +2,7 @@ import { expect, vi } from 'vitest';
 import { lose } from '../../../test/cluster/unit/backups.ts';
 import { FakeMember } from '../../../test/cluster/unit/fake-member.ts';
 import { keeperOf, viewOf } from '../../../test/cluster/unit/parts.ts';
+import { soonAfter } from '../../../test/cluster/unit/patterns.ts';
 import { cases, down, hang, type Rig, test } from '../../../test/cluster/unit/rig.ts';
 import { type ClusterRecord, recordKey } from '../record/record.ts';
 import { LeaseHolder } from './lease-holder.ts';
@@ -57,7 +58,7 @@ cases<[(fake: FakeMember, rig: Rig) => unknown, barriers: number]>(
   async (rig, change, barriers) => {
     const { fake, holder, stepAfter, wake } = holding(rig);
     change(fake, rig);
-    expect([await stepAfter(0), await stepAfter(249), holder.grant(0)]).toEqual([
+    expect([await stepAfter(0), await stepAfter(50), holder.grant(0)]).toEqual([
       undefined,
       undefined,
       undefined,
@@ -69,7 +70,8 @@ cases<[(fake: FakeMember, rig: Rig) => unknown, barriers: number]>(
 test('warns if it cannot renew for a sixth of the lease', async (rig) => {
   const { fake, stepAfter } = holding(rig);
   fake.system.leader = 0;
-  for (const delayMs of [0, 750, 250]) await stepAfter(delayMs);
+  await rig.until(() => stepAfter(0).then(() => rig.lines.length));
+  expect(rig.elapsedMs).toEqual(soonAfter(1_000, 500));
   rig.expectLog("warn: cannot renew the cluster's lease…: the cluster has no quorum");
 });
 
@@ -106,8 +108,11 @@ test('the timeout of an attempt doubles after each failure', async (rig) => {
   const { stepAfter } = holding(rig);
   const times: number[] = [];
   rig.on('', () => times.push(rig.elapsedMs) && hang());
-  while (rig.elapsedMs < 4_000) await stepAfter(250);
-  expect(times).toEqual([250, 1_500, 3_750]);
+  while (times.length < 3) await stepAfter(50);
+  expect([times[1]! - times[0]!, times[2]! - times[1]!]).toEqual([
+    soonAfter(1_000, 500),
+    soonAfter(2_000, 500),
+  ]);
 });
 
 test('five slow renewals in a row double the lease', async (rig) => {

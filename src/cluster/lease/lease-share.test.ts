@@ -21,27 +21,30 @@ test('a share counts from before its request', async (rig) => {
     .mockImplementationOnce(() => rig.pass(50).then(() => ({ forMs: 200, sessionTtlMs: 0 })))
     .mockImplementationOnce(down);
   expect(share.obstacle()).toMatch(/^the store is paused/);
-  await rig.pass(209);
+  await rig.until(() => request.mock.lastCall);
+  await rig.pass(198);
   expect([share.obstacle(), share.obstacle(1)]).toEqual([
     undefined,
     like('the store has recovered'),
   ]);
-  await rig.pass(1);
+  await rig.pass(2);
   expect(share.obstacle()).toMatch(/^the store is paused/);
   rig.expectLog('debug: the coordinator did not share its lease err=down');
 });
 
 test('a longer session is requested at once, and until it must have ended', async (rig) => {
   const { share, request } = sharing(rig, { forMs: 2_400, sessionTtlMs: 100 });
-  await rig.pass(10);
+  await rig.until(() => request.mock.lastCall);
   expect([share.obstacle(220), share.obstacle(100)]).toEqual([
     like('…does not cover sessions of 220 ms'),
     undefined,
   ]);
-  await rig.pass(430);
+  const requested = (ttlMs: number, limitMs: number) =>
+    rig.until(() => request.mock.lastCall![0] === ttlMs, limitMs);
+  await requested(220, 50);
+  expect(await rig.timed(requested(100, 1_000))).toBeGreaterThan(200);
   share.obstacle(150);
-  await rig.pass(10);
-  expect(request.mock.calls.flat()).toEqual([100, 220, 220, 100, 150]);
+  await requested(150, 50);
 });
 
 test('nothing is requested or refused without the lease', async (rig) => {

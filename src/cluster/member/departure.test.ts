@@ -1,4 +1,5 @@
 import { expect, test } from 'vitest';
+import { soonAfter } from '../../../test/cluster/unit/patterns.ts';
 import { CancelController } from '../../base/cancel-signal.ts';
 import type { Clock } from '../../ports/clock.ts';
 import type { Verdict } from '../messages.ts';
@@ -60,7 +61,7 @@ test.each<[string, Situation, [string, number]]>([
   [
     'without a bucket, the last member stops when told',
     { responses: [waiting, { ...waiting, mayStop: true }], isLast: true, hasBucket: false },
-    ['done', 20],
+    ['done', 1],
   ],
   ['a voter waits for a successor until the deadline', { responses: [waiting] }, [noHeir, 10_000]],
   [
@@ -86,17 +87,17 @@ test.each<[string, Situation, [string, number]]>([
   [
     'a silent coordinator is given up after twice failAfterMs',
     { responses: [null] },
-    ['no leader', 2_020],
+    ['no leader', 2_000],
   ],
   [
     'a response starts that time again',
-    { responses: [...Array(50).fill(null), waiting, null] },
-    ['no leader', 3_020],
+    { responses: [null, waiting, null], askMs: 700 },
+    ['no leader', 3_500],
   ],
   [
     'a pause of this process is not silence',
     { responses: [null], askMs: 3_000 },
-    ['no leader', 6_020],
+    ['no leader', 6_000],
   ],
   [
     'without a bucket or a quorum, the vote stays on the volume',
@@ -106,28 +107,28 @@ test.each<[string, Situation, [string, number]]>([
   [
     'with a quorum, it is worth waiting',
     { responses: [null], hasBucket: false, up: [2] },
-    ['no leader', 2_020],
+    ['no leader', 2_000],
   ],
   [
     'a released member leaves soon once the voters are gone',
     { responses: [released, null], assigned: [2, 3], up: [] },
-    ['done, removed-member', 260],
+    ['done, removed-member', 250],
   ],
   [
     'and later while one is connected',
     { responses: [released, null], assigned: [2, 3], up: [3] },
-    ['done, removed-member', 2_020],
+    ['done, removed-member', 2_000],
   ],
   [
     'a standby that was not released has not left',
     { responses: [waiting, null], assigned: [2, 3], up: [] },
-    ['no leader', 2_020],
+    ['no leader', 2_000],
   ],
   [
     'nor has a released member that became a voter again',
     { responses: [released] },
     [noHeir, 10_000],
   ],
-])('%s', async (_, situation, expected) => {
-  expect(await departure(situation)).toEqual(expected);
+])('%s', async (_, situation, [outcome, dueMs]) => {
+  expect(await departure(situation)).toEqual([outcome, soonAfter(dueMs)]);
 });

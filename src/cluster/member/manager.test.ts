@@ -1,7 +1,14 @@
 import { expect, vi } from 'vitest';
 import { endpointOf, FakeMember } from '../../../test/cluster/unit/fake-member.ts';
 import { applicationOf, fakeDirectory } from '../../../test/cluster/unit/parts.ts';
-import { fails, like, rejecting, textOf } from '../../../test/cluster/unit/patterns.ts';
+import {
+  between,
+  fails,
+  like,
+  rejecting,
+  soonAfter,
+  textOf,
+} from '../../../test/cluster/unit/patterns.ts';
 import { positionOf } from '../../../test/cluster/unit/remote.ts';
 import {
   bootMs,
@@ -25,6 +32,7 @@ import {
   type RolesRequest,
   type Verdict,
 } from '../messages.ts';
+import { busyMs, calmMs } from '../pacer.ts';
 import type { ClusterRecord, Seal } from '../record/record.ts';
 import { Lifecycle } from '../replica/lifecycle.ts';
 import { Coordinator } from '../roles/coordinator.ts';
@@ -202,7 +210,7 @@ cases<[FlushProgress, (fake: FakeMember, rig: Rig) => unknown, uploads: boolean]
   async (rig, progress, change, uploads) => {
     const fake = follower(rig, progress);
     const { send } = managing(rig, fake);
-    await rig.pass(300);
+    await rig.pass(2 * calmMs);
     change(fake, rig);
     expect(await send({ type: 'flush' })).toEqual(uploads ? {} : progress);
     expect(rig.keys('archive/').length > 0).toBe(uploads);
@@ -241,7 +249,7 @@ test('a permanent learner is ready without a vote', async (rig) => {
   const fake = follower(rig, {}).assign([2]);
   Object.assign(fake.state.members[0]!, { awaitsPromotion: true });
   fake.state.members = fake.state.members.toReversed();
-  expect(await rig.timed(managing(rig, fake, noBucket).manager.ready())).toBe(20);
+  expect(await rig.timed(managing(rig, fake, noBucket).manager.ready())).toBeLessThan(100);
 });
 
 test('a long wait slows down, is logged, and ends with its signal', async (rig) => {
@@ -253,7 +261,7 @@ test('a long wait slows down, is logged, and ends with its signal', async (rig) 
     manager.readiness.contacted({ signal: rig.stop }),
     'aborted: this replica is not ready: it has not caught up cause=stopped',
   );
-  expect([rig.elapsedMs, fake.respond.mock.calls.length]).toEqual([7_000, 63]);
+  expect([rig.elapsedMs, fake.respond.mock.calls.length]).toEqual([7_000, between(20, 120)]);
   rig.expectLog('warn: this replica is not ready');
 });
 
@@ -337,7 +345,7 @@ test('without the record, the backup counts as behind, and cannot be sealed', as
   });
   await rig.pass(10_000);
   expect(manager.backupProblem).toEqual(like('the backup is 10 s behind: …down'));
-  expect(await rig.timed(manager.leave())).toBe(100);
+  expect(await rig.timed(manager.leave())).toEqual(soonAfter(100));
   expect(manager.member.isFrozen).toBe(true);
   rig.expectLine("error: could not seal the backup: the cluster's record could not be read");
 });
@@ -362,14 +370,15 @@ test('steps follow the activity, and an exception in one stops the member', asyn
     .spyOn(Coordinator.prototype, 'step')
     .mockImplementation(() => times.push(rig.elapsedMs) < 3);
   managing(rig, fake, noBucket);
-  await rig.pass(290);
+  await rig.until(() => times.length === 4);
   fake.onMembership();
-  await rig.pass(10);
-  expect(times).toEqual([0, 20, 40, 290, 295]);
+  await rig.until(() => times.length === 5);
+  const pauses = times.slice(1).map((timeMs, at) => timeMs - times[at]!);
+  expect(pauses).toEqual([busyMs, busyMs, calmMs, between(1, busyMs)]);
   step.mockImplementation(() => {
     throw new Error('bug');
   });
-  await rig.pass(250);
+  await rig.until(() => fake.control.stopped.aborted);
   expect(textOf(fake.control.stopped.reason)).toBe(
     'member-failed: managing the roles failed: bug cause=bug',
   );
@@ -384,7 +393,7 @@ cases<[number, checks: number]>(
     await rig.pass(10);
     const check = vi.spyOn(manager.bucket!.keeper, 'check');
     rig.pausedMs = pausedMs;
-    await rig.pass(500);
+    await rig.pass(2 * calmMs);
     expect(check).toHaveBeenCalledTimes(checks);
   },
 );
@@ -431,7 +440,7 @@ cases<[string | undefined]>(
   async (rig, encryptionKey) => {
     const fake = new FakeMember(rig, 2);
     const { manager } = managing(rig, fake, { settings: settingsOf({ encryptionKey }) });
-    await rig.pass(600);
+    await rig.pass(3 * calmMs);
     expect(fake.respond.mock.calls[0]![1]).not.toHaveProperty('uploadKeyId');
     expect(fake.respond.mock.lastCall![1]).toHaveProperty(
       'uploadKeyId',

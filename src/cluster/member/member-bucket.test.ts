@@ -1,7 +1,7 @@
 import { expect, vi } from 'vitest';
 import { FakeMember } from '../../../test/cluster/unit/fake-member.ts';
 import { fakeDirectory, viewOf } from '../../../test/cluster/unit/parts.ts';
-import { fails, like, textOf } from '../../../test/cluster/unit/patterns.ts';
+import { fails, like, soonAfter, textOf } from '../../../test/cluster/unit/patterns.ts';
 import {
   cases,
   down,
@@ -132,7 +132,7 @@ test('a member serves once it has caught up, and asks for at most a minute of TT
   ]);
   fake.assign([1], { isLeased: true }).control.own.hasCaughtUp = true;
   bucket.share.wake();
-  await rig.pass(10);
+  await rig.until(() => vi.mocked(requestGrant).mock.lastCall, 100);
   expect([bucket.obstacle(), bucket.stepMsMax]).toEqual([like('the store is paused'), 2_500]);
   expect(requestGrant).toHaveBeenCalledWith(60_000);
 });
@@ -238,7 +238,7 @@ cases<[(rig: Rig) => unknown, isWon: boolean, tookMs: number, ...string[]]>(
     rig.on('swap cluster.json', down);
     await fails(bucket.confirm(view), 'bucket-failed');
     event(rig);
-    expect([await settle(), rig.elapsedMs - 100]).toEqual([isWon, tookMs]);
+    expect([await settle(), rig.elapsedMs - 100]).toEqual([isWon, soonAfter(tookMs)]);
     rig.expectLog(...lines);
   },
 );

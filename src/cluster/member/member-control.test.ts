@@ -1,7 +1,7 @@
 import { expect, vi } from 'vitest';
 import type { FakeGroup } from '../../../test/cluster/unit/fake-group.ts';
 import { FakeMember } from '../../../test/cluster/unit/fake-member.ts';
-import { fails } from '../../../test/cluster/unit/patterns.ts';
+import { between, fails } from '../../../test/cluster/unit/patterns.ts';
 import { bootMs, cases, down, hang, test } from '../../../test/cluster/unit/rig.ts';
 import { encodeJson } from '../../base/json-bytes.ts';
 import { LeaderSearch } from './leader-search.ts';
@@ -127,7 +127,7 @@ test('a stop ends the calls in flight, and sends no more', async (rig) => {
   expect(fake.respond.mock.calls).toEqual([[2, { type: 'status' }, 50]]);
 });
 
-test('without a leader, the connected members are asked for their peers every second', async (rig) => {
+test('without a leader, the connected members are asked for their peers at intervals', async (rig) => {
   const { member, engine, system } = new FakeMember(rig, 2);
   const call = vi.spyOn(engine.peers, 'call');
   const search = new LeaderSearch(member);
@@ -137,10 +137,12 @@ test('without a leader, the connected members are asked for their peers every se
     search.step();
     return call.mock.calls.length;
   };
-  expect([await callsAfter(999), await callsAfter(1), await callsAfter(999)]).toEqual([0, 1, 1]);
-  expect([await callsAfter(1, 2), await callsAfter(0)]).toEqual([1, 2]);
+  expect([await callsAfter(400), await callsAfter(1_600), await callsAfter(400)]).toEqual([
+    0, 1, 1,
+  ]);
+  expect([await callsAfter(1_600, 2), await callsAfter(0)]).toEqual([1, 2]);
   const [to, { deadlineMs }, done] = call.mock.lastCall!;
-  expect([to, deadlineMs]).toEqual([2, bootMs + 3_000]);
+  expect([to, deadlineMs - bootMs - rig.elapsedMs]).toEqual([2, between(500, 2_000)]);
   done({ ok: true, value: encodeJson({ clusterId: 7, id: 2, members: [] }) });
   done({ ok: false, error: 'down' });
   expect(engine.cluster.mergeMembers.mock.calls).toEqual([[[]]]);

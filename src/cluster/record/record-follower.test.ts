@@ -5,7 +5,9 @@ import { cases, down, type Rig, recordOf, startMs, test } from '../../../test/cl
 import type { ReplicaDirectory } from '../replica/directory.ts';
 import { Finder } from '../replica/finder.ts';
 import { type History, KnownHistory } from '../replica/history.ts';
+import { applyEveryMs } from '../roles/applicants.ts';
 import { RecordFollower } from './record-follower.ts';
+import { readEveryMs } from './record-keeper.ts';
 
 function following(rig: Rig, seen?: History, directory?: ReplicaDirectory) {
   const init = { ...finderInit(rig), directory, history: new KnownHistory(seen) };
@@ -28,7 +30,7 @@ test('only a replica with a directory probes the bucket', async (rig) => {
 
 cases<[isConnected: boolean, everyMs: number]>(
   'a replica that has served reads in the background %s',
-  { 'while it is connected': [true, 5_000], 'during an outage': [false, 500] },
+  { 'while it is connected': [true, readEveryMs], 'during an outage': [false, applyEveryMs] },
   async (rig, isConnected, everyMs) => {
     const { finder, read } = following(rig, rig.store());
     const record = await read();

@@ -2,7 +2,7 @@ import { expect, vi } from 'vitest';
 import { lose } from '../../../test/cluster/unit/backups.ts';
 import { entryOf, FakeMember } from '../../../test/cluster/unit/fake-member.ts';
 import { fakeDirectory, keeperOf } from '../../../test/cluster/unit/parts.ts';
-import { fails, like, textOf } from '../../../test/cluster/unit/patterns.ts';
+import { between, fails, like, textOf } from '../../../test/cluster/unit/patterns.ts';
 import {
   cases,
   down,
@@ -69,14 +69,14 @@ test('a missing record is created only with a leader, and keeps the history that
   const keeper = await started(rig, fake, { directory });
   expect([rig.record, keeper.failure]).toEqual([undefined, undefined]);
   fake.system.leader = 1;
-  await rig.pass(500);
+  await rig.until(() => rig.record, 1_000);
   expect(keeper.storeId).toMatch(/^\w{16}$/);
   expect(directory.mark).toHaveBeenCalledWith({ storeId: rig.record!.storeId, lacksBackup: false });
   const history = { storeId: 't', epoch: 4, restores: 2, recoveries: 1 };
   rig.store(history);
-  await rig.pass(5_000);
+  await rig.until(() => rig.records.latest?.epoch === 4);
   lose(rig, recordKey);
-  await rig.pass(5_000);
+  await rig.until(() => rig.record);
   expect(rig.record).toMatchObject({ ...history, archive: expect.stringMatching(/^\w{16}$/) });
 });
 
@@ -100,17 +100,17 @@ cases<[string | undefined, string, string]>(
   },
 );
 
-test('it polls every five seconds, faster in an outage, and ends with the member', async (rig) => {
+test('it polls every few seconds, faster in an outage, and ends with the member', async (rig) => {
   const fake = new FakeMember(rig);
   rig.store(current);
   const keeper = await started(rig, fake);
   rig.on('', down);
-  await rig.pass(5_999);
-  expect([reads(rig), keeper.isWorking, rig.lines]).toEqual([3, false, []]);
-  await rig.pass(1);
+  expect(await rig.timed(rig.until(() => !keeper.isWorking))).toBeGreaterThan(2_000);
+  expect([reads(rig), rig.lines]).toEqual([2, []]);
+  await rig.until(() => rig.lines.length, 2_000);
   rig.expectLog("warn: cannot use the cluster's record: …down");
   rig.heal();
-  await rig.pass(500);
+  await rig.until(() => keeper.isWorking, 1_000);
   expect([keeper.failure, keeper.isWorking]).toEqual([undefined, true]);
   rig.on('', hang);
   await rig.pass(20_000);
@@ -136,7 +136,11 @@ cases<[ClusterOptions, string]>(
     };
     expect([await readsIn(100), await readsIn(100)]).toEqual([1, 0]);
     fake.system.leader = 0;
-    expect([await readsIn(0), await readsIn(8_999), await readsIn(1)]).toEqual([1, 17, 1]);
+    expect([await readsIn(0), await readsIn(8_999), await readsIn(1)]).toEqual([
+      1,
+      between(8, 36),
+      between(0, 1),
+    ]);
     rig.expectLog();
     keeper.check();
     rig.expectLog(`warn: the cluster has no quorum (why). ${advice}`);

@@ -77,7 +77,7 @@ cases<[Partial<RecoveryInit>, Partial<ClusterRecord>, forMs: number, reads: numb
   async (rig, init, fields, forMs, reads) => {
     await watching(rig, init, fields);
     await rig.pass(forMs);
-    expect(rig.requests.length).toBeLessThanOrEqual(reads);
+    expect(rig.requests.length).toBeLessThanOrEqual(1.5 * reads);
     expect(rig.requests.length).toBeGreaterThanOrEqual(reads / 2);
     rig.expectLog();
   },

@@ -1,12 +1,13 @@
 import { expect, vi } from 'vitest';
 import { endpointOf } from '../../../test/cluster/unit/fake-member.ts';
 import { finderInit } from '../../../test/cluster/unit/parts.ts';
-import { like, rejecting, textOf } from '../../../test/cluster/unit/patterns.ts';
+import { like, rejecting, soonAfter, textOf } from '../../../test/cluster/unit/patterns.ts';
 import { Remote } from '../../../test/cluster/unit/remote.ts';
 import { cases, down, type Rig, settingsOf, test } from '../../../test/cluster/unit/rig.ts';
 import { CancelController } from '../../base/cancel-signal.ts';
 import { QuorateError } from '../../base/errors.ts';
 import { keyIdsOf } from '../backup/backup-keys.ts';
+import { applyEveryMs } from '../roles/applicants.ts';
 import { Finder, type FinderInit } from './finder.ts';
 
 const verdict = { clusterId: 7, endpoints: [endpointOf(3)] };
@@ -126,9 +127,13 @@ test('a response on a released connection is ignored', async (rig) => {
 cases<[(remote: Remote, joining: CancelController) => unknown, number, number]>(
   'a name is reserved until %s',
   {
-    'the replica has joined': [(_, joining) => joining.fire(undefined), 600, 1],
-    'the cluster is gone': [(remote) => Object.assign(remote, { respond: down }), 1_000, 2],
-    'the timeout': [() => {}, 30_000, 59],
+    'the replica has joined': [(_, joining) => joining.fire(undefined), applyEveryMs, 1],
+    'the cluster is gone': [
+      (remote) => Object.assign(remote, { respond: down }),
+      2 * applyEveryMs,
+      2,
+    ],
+    'the timeout': [() => {}, 30_000, Math.ceil(30_000 / applyEveryMs) - 1],
   },
   async (rig, event, untilMs, renewals) => {
     const { finder, remote } = finding(rig);
@@ -136,13 +141,13 @@ cases<[(remote: Remote, joining: CancelController) => unknown, number, number]>(
     const { names } = finder;
     await finder.apply(7);
     finder.holdReservation('mine', joining);
-    await rig.pass(600);
+    await rig.pass(applyEveryMs);
     expect(remote.last.request).toMatchObject({ joinsAs: 'mine' });
     event(remote, joining);
     await finder.apply(7);
     expect([joining.aborted, rig.elapsedMs, remote.sent.length - 2]).toEqual([
       true,
-      untilMs,
+      soonAfter(untilMs, applyEveryMs - 1),
       renewals,
     ]);
     expect(finder.names).not.toEqual(names);

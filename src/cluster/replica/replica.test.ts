@@ -16,6 +16,7 @@ import {
 import { QuorateError } from '../../base/errors.ts';
 import type { RolesRequest, Verdict } from '../messages.ts';
 import type { ClusterRecord } from '../record/record.ts';
+import { applyEveryMs } from '../roles/applicants.ts';
 import { foundEmptyCluster } from '../startup/claim.ts';
 import { type Marker, ReplicaDirectory, requestBootstrap } from './directory.ts';
 import { KnownHistory } from './history.ts';
@@ -138,7 +139,7 @@ cases<[Start, string]>(
   },
   async (rig, start, reason) => {
     const { search } = await starting(rig, start);
-    await search(2_700);
+    await search(2_200 + applyEveryMs);
     rig.expectLog(`warn: ${reason}`);
   },
 );
@@ -184,7 +185,7 @@ cases<[Start, string]>(
 cases<[Start, Partial<Verdict>, isReady: boolean, requests: number]>(
   'applies %s',
   {
-    'twice a second as a client': [{ record: { members } }, {}, true, 2],
+    'at intervals as a client': [{ record: { members } }, {}, true, 2],
     'more often until it is ready': [{ record: { members } }, { pending: 'soon' }, false, 12],
     'without waiting for the voters in the role `client`': [
       { record: { members }, init: client },
@@ -200,7 +201,7 @@ cases<[Start, Partial<Verdict>, isReady: boolean, requests: number]>(
       ...start,
       respond: () => ({ ...verdict, ...response }),
     });
-    await search(595);
+    await search(1.19 * applyEveryMs);
     expect(onConnection).toHaveBeenCalledTimes(requests);
     expect(life.phase.isOpen).toBe(isReady);
     life.send('client-ready');
@@ -243,7 +244,7 @@ test('an attempt to join ends when the cluster is gone', async (rig) => {
   const respond = (request: RolesRequest) =>
     'joinsAs' in request ? down() : { ...verdict, admittedAs: 'new' };
   const { search, directory } = await starting(rig, { record: { members }, respond });
-  await search(2_900);
+  await search(2_000 + 4 * applyEveryMs);
   rig.expectLine('warn: the cluster did not let this replica join in time');
   expect((await directory.read()).marker).toEqual({ storeId: 's' });
 });
@@ -377,7 +378,7 @@ cases<[Start, recoveries: number | undefined]>(
       record: { members, lease: { ...lease, durationMs: 100 } },
       init: { settings: settingsOf({ recover: 'auto' }) },
     });
-    await search(900);
+    await search(1.8 * applyEveryMs);
     expect([rig.record!.recoveries, rig.lines.length]).toEqual([recoveries, recoveries ?? 0]);
     directory.onSetAside('aside');
     rig.expectLine('warn: moved the replaced member… path=aside');

@@ -27,12 +27,12 @@ test('an admitted one counts as a starting member until it has joined', () => {
   expect([applicants.admitted(), applicants.hasCandidate]).toEqual([[], false]);
 });
 
-test('one that withdraws, or is quiet for three seconds, is forgotten', () => {
+test('one that withdraws, or is quiet for several seconds, is forgotten', () => {
   const applicants = applicantsWith('never');
   expect(applicants.see('a', 200)).toMatchObject({ sinceMs: 100, seenMs: 200 });
-  applicants.expire(3_200, []);
+  applicants.expire(1_700, []);
   expect(applicants.clients).toBe(1);
-  applicants.expire(3_201, []);
+  applicants.expire(6_200, []);
   expect(applicants.clients).toBe(0);
   const other = applicantsWith('never');
   other.withdraw('a');

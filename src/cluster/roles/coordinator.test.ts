@@ -8,6 +8,7 @@ import { QuorateError } from '../../base/errors.ts';
 import type { Application } from '../messages.ts';
 import type { ClusterOptions } from '../options.ts';
 import { type ClusterRecord, recordKey } from '../record/record.ts';
+import { applyEveryMs } from './applicants.ts';
 import { Coordinator } from './coordinator.ts';
 import { MemberWatch } from './member-watch.ts';
 import { changing } from './role-plan.ts';
@@ -210,7 +211,7 @@ test('a leaving voter is dropped from the record, demoted and removed, given a q
   for (const level of ['info', 'debug']) {
     expect(await steps()).toBe(true);
     rig.expectLog(`${level}: could not change the roles yet; retrying err=down`);
-    await rig.pass(250);
+    await rig.pass(500);
   }
   expect(rig.record!.pair).toEqual([1, 2]);
   await steps();
@@ -285,7 +286,7 @@ test('is the last once the others have had time to learn of their removal', asyn
   const fake = pair(rig);
   Object.assign(fake.reports, { 1: { leaving: 'yes' }, 2: { leaving: 'yes' } });
   const { steps, coordinator, ask } = await coordinating(rig, fake, { pair: [1, 2] });
-  await rig.pass(750);
+  await rig.pass(1.5 * applyEveryMs);
   expect(coordinator.view).toMatchObject({ candidates: 'unknown', candidateKeyIds: undefined });
   await rig.pass(1);
   for (let step = 0; step < 6; step++, await steps(1)) expect(coordinator.isLast).toBe(false);

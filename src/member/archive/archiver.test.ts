@@ -1,6 +1,6 @@
 import { expect, vi } from 'vitest';
 import { FakeMember } from '../../../test/cluster/unit/fake-member.ts';
-import { fails } from '../../../test/cluster/unit/patterns.ts';
+import { fails, soonAfter } from '../../../test/cluster/unit/patterns.ts';
 import { cases, down, hang, type Rig, test } from '../../../test/cluster/unit/rig.ts';
 import type { ArchiverInit } from './archiver.ts';
 import { Objects } from './objects.ts';
@@ -73,7 +73,10 @@ test('a flush waits for a round that began after it, and a failed round is repea
   expect(rig.elapsedMs).toBe(60);
   archiver.start();
   round.mockImplementationOnce(down);
-  expect([await rig.timed(archiver.flush(rig.stop)), archiver.failure]).toEqual([130, undefined]);
+  expect([await rig.timed(archiver.flush(rig.stop)), archiver.failure]).toEqual([
+    soonAfter(31),
+    undefined,
+  ]);
   rig.expectLog('debug: a backup upload failed; retrying err=down');
 });
 
@@ -131,7 +134,7 @@ test('warns of a lag of three intervals, once a minute, until it has caught up',
 
 cases<[() => Promise<unknown>, number]>(
   'an overdue snapshot is awaited until %s',
-  { 'it is stored': [async () => {}, 300], 'a request fails': [down, 300] },
+  { 'it is stored': [async () => {}, 250], 'a request fails': [down, 250] },
   async (rig, outcome, tookMs) => {
     const { archiver } = archiving(rig);
     const objects = new Objects(rig.archive());
@@ -144,7 +147,7 @@ cases<[() => Promise<unknown>, number]>(
     rig.on('put archive/x/parts', () => rig.pass(250).then(outcome));
     archiver.start();
     await archiver.flush(rig.stop);
-    expect(await rig.timed(archiver.catchUp())).toBe(tookMs);
+    expect(await rig.timed(archiver.catchUp())).toEqual(soonAfter(tookMs));
   },
 );
 

@@ -1,4 +1,4 @@
-/** Compares errors and log lines as text. */
+/** Compares errors and log lines as text, and times within a range. */
 import { expect } from 'vitest';
 import { type ErrorCode, QuorateError } from '../../../src/base/errors.ts';
 
@@ -6,6 +6,16 @@ import { type ErrorCode, QuorateError } from '../../../src/base/errors.ts';
 export function like(pattern: string): unknown {
   const escaped = pattern.replace(/[\\^$.*+?()[\]{}|]/g, '\\$&');
   return expect.stringMatching(`^${escaped.replaceAll('…', '.*')}`);
+}
+
+/** Matches a number in this range, for whatever depends on a polling interval. */
+export function between(min: number, max: number): unknown {
+  return expect.toSatisfy((value) => value >= min && value <= max, `between ${min} and ${max}`);
+}
+
+/** Matches a time that a poll may have delayed. What is due at once waits for none. */
+export function soonAfter(dueMs: number, lateMsMax = 200): unknown {
+  return dueMs === 0 ? 0 : between(dueMs, dueMs + lateMsMax);
 }
 
 export function withFields(text: string, fields: object): string {

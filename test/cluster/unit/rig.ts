@@ -107,6 +107,15 @@ export class Rig {
     for (let turn = 0; turn < 5; turn++) await sleep(this.clock, 0);
   }
 
+  /** Lets time pass until the condition holds. */
+  async until(condition: () => unknown, limitMs = 10_000): Promise<void> {
+    for (const sinceMs = this.elapsedMs; !(await condition()); ) {
+      const waitedMs = this.elapsedMs - sinceMs;
+      if (waitedMs >= limitMs) throw new Error(`${condition} is still false after ${limitMs} ms`);
+      await this.pass(Math.ceil((waitedMs + 1) / 50));
+    }
+  }
+
   /** How long it takes until the promise resolves. */
   async timed(promise: Promise<unknown>): Promise<number> {
     const sinceMs = this.elapsedMs;
