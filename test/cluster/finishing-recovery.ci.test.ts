@@ -1,8 +1,11 @@
 /** A recovery finishes despite restarts, bucket errors, jumping clocks and jobs that crash the process. */
 import { describe, expect, test } from 'vitest';
+import { text } from '../../src/store/keys/formats.ts';
 import { ClusterWorld, type Replica } from './cluster-world.ts';
 import { add, one } from './steps.ts';
 
+const leaseMs = 3_000;
+const short = { sessionTtlMs: 2_000, cluster: { recover: 'auto', leaseMs } } as const;
 const usual = { cluster: { recover: 'auto' } } as const;
 
 describe('a replica that a liveness probe restarts', () => {
@@ -92,5 +95,71 @@ describe('a jump of the wall clock, as after a suspension', () => {
     });
     expect(await cluster.run(jumping)).toBe(false);
     expect([await add(cluster, all[0]!), cluster.record!.restores]).toEqual([10, 0]);
+  });
+});
+
+describe('after a recovery', () => {
+  const lazy = { ...short, cluster: { ...short.cluster, backupEveryMs: 3_600_000 } };
+
+  test.each(['job', 'schedule'])(
+    'a %s that crashes the only replica uses up its attempts',
+    async (kind) => {
+      const cluster = new ClusterWorld();
+      const attempts: number[] = [];
+      let due: string | undefined;
+      for (let life = 0; life < 4; life++) {
+        const replica = await one(cluster, lazy);
+        const store = replica.store!;
+        const crash = ({ attempt }: { readonly attempt: number }) => {
+          attempts.push(attempt);
+          cluster.kill(replica);
+          return new Promise<void>(() => {});
+        };
+        const queue = store.queue('q', text, { attempts: 2, retryMs: 1 });
+        due ??= new Date(replica.node.clocks.wallMs() + 4_000).toISOString();
+        if (kind === 'schedule') store.schedule('s', due, crash, { attempts: 2 });
+        if (life === 0) {
+          await cluster.pass(500);
+          await cluster.run(store.flush(() => queue.push('bad')));
+        }
+        if (kind === 'job') void queue.work((_, job) => crash(job));
+        await cluster.pass(8_000);
+      }
+      // The first claim precedes any recovery, and is lost.
+      expect([attempts, cluster.running.length]).toEqual([[1, 1, 2], 1]);
+    },
+  );
+
+  test('claims wait for the bucket for one lease, also once the coordinator is replaced', async () => {
+    const options = { ...lazy, cluster: { ...lazy.cluster, leaseMs: 9_000 } };
+    const cluster = new ClusterWorld();
+    cluster.kill(await one(cluster, options));
+    const first = await one(cluster, options);
+    const client = await one(cluster, { cluster: { role: 'client' } });
+    const queue = client.store!.queue('q');
+    let uploads = 0;
+    cluster.bucket.onRequest = (_, method, key) => {
+      if (method === 'swap' && key.startsWith('archive/')) uploads++;
+      return undefined;
+    };
+    let started = (_isFlushed: boolean): void => {};
+    void queue.work(() => started(uploads > 0));
+    const isFlushed = async () => {
+      await cluster.run(client.store!.flush());
+      uploads = 0;
+      return cluster.run(
+        new Promise((resolve, reject) => {
+          started = resolve;
+          queue.push(1).catch(reject);
+        }),
+      );
+    };
+    expect(await isFlushed()).toBe(true);
+    await one(cluster, options);
+    await cluster.run(cluster.stop(first));
+    await cluster.pass(4_000);
+    expect(await isFlushed()).toBe(true);
+    await cluster.pass(10_000);
+    expect(await isFlushed()).toBe(false);
   });
 });

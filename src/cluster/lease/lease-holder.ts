@@ -48,6 +48,8 @@ export class LeaseHolder {
   #longest = { sessionTtlMs: 0, untilMs: 0 };
   /** When the sessions of the replaced cluster have certainly expired. */
   #holdEndsMs = Number.POSITIVE_INFINITY;
+  /** When workers stop flushing their claims; undefined until that countdown has begun here. */
+  #claimFlushEndsMs: number | undefined;
 
   constructor(init: HolderInit) {
     this.#init = init;
@@ -70,6 +72,7 @@ export class LeaseHolder {
     return {
       forMs: renewal.untilMs - nowMs,
       sessionTtlMs: isHeld ? 0 : renewal.terms.sessionTtlMs,
+      ...(renewal.record.claimFlushMs !== undefined && { flushesClaims: true }),
     };
   }
 
@@ -124,14 +127,24 @@ export class LeaseHolder {
         return recordedTerms(terms, current.lease, sentMs - (steadySinceMs ?? sentMs));
       });
       isRenewed = next !== undefined;
-      return next ?? changed;
+      return next ? { ...next, claimFlushMs: this.#claimFlushMs(found) } : changed;
     }, timeoutMs);
     if (!isRenewed || record === undefined) return record;
     this.#checkPace(member.nowMs() - sentMs);
     const untilMs = fromMs + terms.durationMs * (1 - margin);
     this.#renewal = { record, terms, untilMs, steadySinceMs: steadySinceMs ?? member.nowMs() };
     this.#noteHold(record.sessionHoldMs);
+    if (record.sessionHoldMs === undefined)
+      this.#claimFlushEndsMs ??= member.nowMs() + (record.claimFlushMs ?? 0);
     return record;
+  }
+
+  /** Counts one lease down from the end of the hold, in the record, so that a successor continues. */
+  #claimFlushMs(found: ClusterRecord | undefined): number | undefined {
+    if (found?.sessionHoldMs !== undefined) return this.#durationMs;
+    const endsMs = this.#claimFlushEndsMs ?? Number.POSITIVE_INFINITY;
+    const leftMs = Math.min(found?.claimFlushMs ?? 0, endsMs - this.#init.member.nowMs());
+    return leftMs > 0 ? Math.ceil(leftMs) : undefined;
   }
 
   #noteHold(holdMs: number | undefined): void {

@@ -22,7 +22,7 @@ export class LeaseShare {
   readonly #init: ShareInit;
   readonly #pacer: Pacer;
   readonly #leaseClock: LeaseClock;
-  #share = { untilMs: 0, sessionTtlMs: 0 };
+  #share: Omit<Grant, 'forMs'> & { readonly untilMs: number } = { untilMs: 0, sessionTtlMs: 0 };
   /** The longest session that was granted or renewed here, until that session must have ended. */
   #longest = { sessionTtlMs: 0, untilMs: 0 };
 
@@ -31,6 +31,10 @@ export class LeaseShare {
     this.#pacer = new Pacer(init.clock, init.member.stopped);
     this.#leaseClock = new LeaseClock(init.clock, () => this.wake());
     void this.#run();
+  }
+
+  get flushesClaims(): boolean {
+    return this.#init.member.system.roles?.isLeased === true && this.#share.flushesClaims === true;
   }
 
   /** Call it when the roles may have changed. */
@@ -78,7 +82,7 @@ export class LeaseShare {
       return undefined;
     });
     if (grant === undefined) return retryMs;
-    this.#share = { untilMs: sentMs + grant.forMs, sessionTtlMs: grant.sessionTtlMs };
+    this.#share = { ...grant, untilMs: sentMs + grant.forMs };
     return Math.max(retryMs, grant.forMs / (2 * renewalsPerLease));
   }
 }

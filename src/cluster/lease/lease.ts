@@ -38,6 +38,7 @@ export interface Grant {
   readonly forMs: number;
   /** The longest session that it may grant or renew. */
   readonly sessionTtlMs: number;
+  readonly flushesClaims?: true;
 }
 
 /** The latest renewal of a coordinator. */

@@ -158,6 +158,10 @@ export class Manager implements MemberManager {
     return this.member.own.hasCaughtUp;
   }
 
+  get flushesClaims(): boolean {
+    return this.bucket?.share.flushesClaims === true;
+  }
+
   onStop(listener: () => void): () => void {
     return whenFired([this.member.stopped], listener);
   }

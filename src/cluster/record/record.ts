@@ -136,6 +136,8 @@ export interface ClusterRecord {
   readonly startHoldMs?: number | undefined;
   /** How long sessions of a replaced cluster may outlive its lease. None is granted until then. */
   readonly sessionHoldMs?: number | undefined;
+  /** For how much longer after that hold workers flush their claims. Release 0.5 ignores it. */
+  readonly claimFlushMs?: number | undefined;
 }
 
 /** Whether the record belongs to this Raft cluster, and that has not shut down. */

@@ -64,6 +64,8 @@ export interface MemberManager {
   readonly isNeeded: boolean;
   /** Whether the member has caught up once since it started. */
   readonly hasCaughtUp: boolean;
+  /** Whether the store has just recovered, so that workers must flush their claims. */
+  readonly flushesClaims: boolean;
   /**
    * Why the member must not serve the store now; undefined if it may.
    * @param sessionTtlMs the TTL of the session that the call grants or renews, if any

@@ -5,6 +5,12 @@ import type { Kv, LeaseGranted, LeaseStatus } from '../../kv/api.ts';
 import type { MemberManager } from '../../member/cluster/manager.ts';
 import { untilMembership } from '../../member/cluster/until-membership.ts';
 import type { Member } from '../../member/member.ts';
+import {
+  decodeMessage,
+  encodeResponse,
+  messageKinds,
+  type Status,
+} from '../../primitives/native/protocol.ts';
 import { ownPrefix } from '../key-layout.ts';
 import { aborted } from '../runtime/deadline.ts';
 
@@ -31,10 +37,24 @@ export function gateCalls(kv: Kv, manager: MemberManager): void {
     };
     Object.assign(kv, { [name]: gated });
   };
+  announceClaimFlushes(kv, manager);
   for (const name of calls) gate(name, () => undefined);
   // A renewal's request is only the id, so its TTL is known from the response.
   for (const name of sessionCalls)
     gate<LeaseGranted>(name, ({ ttlSeconds = 0 }) => Math.max(0, ttlSeconds) * 1000);
+}
+
+/** Adds to the store's status what runtime/claim-flushes.ts asks for. */
+function announceClaimFlushes(kv: Kv, manager: MemberManager): void {
+  const { storeRequest } = kv;
+  const amend = (response: Uint8Array): Uint8Array =>
+    manager.flushesClaims
+      ? encodeResponse({ ...decodeMessage<Status>(response).header, flushesClaims: true })
+      : response;
+  kv.storeRequest = (request, options) => {
+    const response = storeRequest(request, options);
+    return request[0] === messageKinds.status ? response.then(amend) : response;
+  };
 }
 
 /**
