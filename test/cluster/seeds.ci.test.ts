@@ -4,11 +4,12 @@ import { sized } from '../soak/sized.ts';
 import { runRandomDeploys } from './random-deploys.ts';
 import { runRandomRecoveries } from './random-recoveries.ts';
 
-const seeds = Array.from({ length: sized({ short: 8, full: 15 }) }, (_, at) => at + 1);
+const seedsMin = sized({ short: 8, full: 15 });
+const seedsMax = 60;
 
 test('the cluster keeps its guarantees under random deploys and faults, including a lack of space', async () => {
   const alarms = new Set<string>();
-  for (const seed of seeds) {
+  for (let seed = 1; seed <= (alarms.size < 2 ? seedsMax : seedsMin); seed++) {
     const summary = await runRandomDeploys(seed);
     expect(summary.acknowledged).toBeGreaterThan(0);
     for (const cause of summary.alarms) alarms.add(cause);
