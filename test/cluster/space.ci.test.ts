@@ -180,3 +180,19 @@ test('during an outage, running replicas stay ready, a deploy waits, and an evic
   cluster.bucket.cutOff.clear();
   expect(await cluster.run((await cluster.run(next.opened)).get('key'))).toBe('kept');
 });
+
+test("a dead replica's lock and a key's TTL end, although the members that timed them are replaced", async () => {
+  const cluster = new ClusterWorld();
+  const [holder] = await cluster.scaleUp(3);
+  await cluster.run(holder!.store!.put('key', 'value', { ttlMs: 8_000 }));
+  await cluster.run(new Promise((held) => void holder!.store!.lock('l', () => new Promise(held))));
+  cluster.kill(holder!);
+  await deploy(cluster, {});
+  const store = cluster.running[0]!.store!;
+  expect(
+    await cluster.run(
+      store.lock('l', () => store.get('key')),
+      10_000,
+    ),
+  ).toBeUndefined();
+});
