@@ -68,6 +68,10 @@ function plainObjects(open: () => Promise<Bucket>): void {
       await (at % 2 ? bucket.put(key, bytesOf(key)) : bucket.swap(key, bytesOf(key), undefined));
     for (const prefix of ['', 'a', 'a/', 'a/b', 'a/b/', 'a/b/c', 'a/c', 'a/c/', 'x/'])
       expect(await bucket.list(prefix)).toEqual(keys.filter((key) => key.startsWith(prefix)));
+    for (const startAfter of ['A', 'a.b', 'a/', 'a/b/c', 'a/~', 'b']) {
+      const range = keys.filter((key) => key > startAfter).slice(0, 3);
+      expect(await bucket.list('', { startAfter, keysMax: 3 })).toEqual(range);
+    }
   });
 }
 

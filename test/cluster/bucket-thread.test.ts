@@ -75,12 +75,18 @@ it('rejects a custom bucket that lacks methods, and an invalid S3 client', async
 });
 
 it.each(['client', 'credentials'])(
-  'signs each request with fresh credentials from the `%s` option',
+  'signs with fresh credentials from the `%s` option, and with the last ones while it is silent',
   async (option) => {
     const mock = await startMockS3();
     onTestFinished(() => mock.close());
     let calls = 0;
-    const credentials = async () => ({ accessKeyId: `id${++calls}`, secretAccessKey: 'dummy' });
+    let isSilent = false;
+    const credentials = async () => {
+      if (isSilent) await new Promise(() => {});
+      // The first ones have expired, so that the second request waits on a busy machine too.
+      const expiration = new Date(++calls === 1 ? 1 : Date.now() + 3_600_000);
+      return { accessKeyId: `id${calls}`, secretAccessKey: 'dummy', expiration };
+    };
     const region = 'eu-west-1';
     const endpoint = async () => new URL(mock.endpoint);
     const client = { config: { credentials, endpoint, region: async () => region } };
@@ -88,8 +94,11 @@ it.each(['client', 'credentials'])(
       option === 'client' ? { client } : { credentials, region, endpoint: mock.endpoint };
     const bucket = await acrossThreads({ url: 's3://test', ...given });
     for (const key of ['a', 'b']) await bucket.put(key, bytesOf(key));
+    isSilent = true;
+    await bucket.get('a');
     expect(mock.requests.map(({ headers }) => headers.authorization)).toEqual([
       expect.stringMatching(/=id1\/\d+\/eu-west-1\//),
+      expect.stringMatching(/=id2\//),
       expect.stringMatching(/=id2\/\d+\/eu-west-1\//),
     ]);
   },

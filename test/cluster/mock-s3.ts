@@ -72,6 +72,12 @@ function handle(mock: MockS3, request: MockRequest & { body: Buffer }, response:
     return s3Error(403, 'AccessDenied')(response);
   if (headers['x-amz-content-sha256'] !== createHash('sha256').update(body).digest('hex'))
     return s3Error(400, 'XAmzContentSHA256Mismatch')(response);
+  // As with Object Lock.
+  if (
+    method === 'PUT' &&
+    headers['content-md5'] !== createHash('md5').update(body).digest('base64')
+  )
+    return s3Error(400, 'InvalidRequest')(response);
   const url = new URL(request.url, mock.endpoint);
   const [, bucket, ...names] = url.pathname.split('/').map(decodeURIComponent);
   if (bucket !== 'test') return s3Error(404, 'NoSuchBucket')(response);
@@ -96,10 +102,13 @@ function handle(mock: MockS3, request: MockRequest & { body: Buffer }, response:
 function listing(mock: MockS3, query: URLSearchParams): string {
   // Like real tokens, these need escaping in both XML and URLs.
   const mark = '+/=& ';
-  const after = query.get('continuation-token')?.slice(mark.length) ?? '';
+  const after =
+    query.get('continuation-token')?.slice(mark.length) ?? query.get('start-after') ?? '';
   const prefix = query.get('prefix') ?? '';
   const keys = [...mock.objects.keys()].filter((key) => key.startsWith(prefix) && key > after);
-  const page = keys.sort().slice(0, mock.pageSize);
+  const page = keys
+    .sort()
+    .slice(0, Math.min(mock.pageSize, Number(query.get('max-keys') ?? Infinity)));
   const isTruncated = page.length < keys.length;
   return [
     '<?xml version="1.0"?>\n<ListBucketResult xmlns="http://s3.amazonaws.com/doc/2006-03-01/">',

@@ -257,3 +257,21 @@ it('lists past an empty page, and follows the next token instead of the echoed o
   expect(await bucket.list('')).toEqual(['k']);
   expect(mock.requests[1]!.url).toMatch(/continuation-token=next$/);
 });
+
+it("signs with the store's time after one rejection, whenever the clocks drift apart", async () => {
+  const { mock, bucket } = await open();
+  for (const aheadMs of [3_600_000, -3_600_000, 0]) {
+    const checkTime: Fault = (response, serve, { headers }) => {
+      const signed = String(headers['x-amz-date']).replace(
+        /(....)(..)(..)T(..)(..)/,
+        '$1-$2-$3T$4:$5:',
+      );
+      response.setHeader('date', new Date(Date.now() + aheadMs).toUTCString());
+      if (Math.abs(Date.now() + aheadMs - Date.parse(signed)) < 900_000) serve();
+      else s3Error(403, 'RequestTimeTooSkewed')(response);
+    };
+    mock.faults.push(checkTime, checkTime, checkTime);
+    await bucket.put('k', x);
+    expect([await textAt(bucket, 'k'), mock.requests.splice(0).length]).toEqual(['x', 3]);
+  }
+});

@@ -133,14 +133,17 @@ export class BucketAccess {
   }
 
   async #enforcesConditions(key: string, signal: CancelSignal | undefined): Promise<boolean> {
-    const swap = (content: number, expected: string | undefined) =>
-      this.#retried(signal, async (bucket, options, isRetry) => {
-        const version = await bucket.swap(key, Uint8Array.of(content), expected, options);
-        if (version !== undefined || !isRetry) return version;
-        // An earlier attempt may have taken effect.
-        const found = await bucket.get(key, options);
-        return found?.bytes[0] === content ? found.version : undefined;
+    const swap = async (content: number, expected: string | undefined) => {
+      let attempts = 0;
+      const version = await this.#retried(signal, (bucket, options) => {
+        attempts++;
+        return bucket.swap(key, Uint8Array.of(content), expected, options);
       });
+      if (version !== undefined || attempts === 1) return version;
+      // An earlier attempt may have taken effect.
+      const found = await this.#retried(signal, (bucket, options) => bucket.get(key, options));
+      return found?.bytes[0] === content ? found.version : undefined;
+    };
     const first = await swap(1, undefined);
     return (
       first !== undefined &&
@@ -153,14 +156,14 @@ export class BucketAccess {
   /** Repeats a request that fails quickly, as a throttled one does. */
   async #retried<Value>(
     signal: CancelSignal | undefined,
-    send: (bucket: Bucket, options: BucketRequestOptions, isRetry: boolean) => Promise<Value>,
+    send: (bucket: Bucket, options: BucketRequestOptions) => Promise<Value>,
   ): Promise<Value> {
     const { clock } = this.ports;
     const { pausesMs, withinMs } = this.#isCommand ? commandRetries : probeRetries;
     const untilMs = clock.monotonicMs() + withinMs;
     for (let attempt = 0; ; attempt++) {
       try {
-        return await this.#attempt(signal, (bucket, options) => send(bucket, options, attempt > 0));
+        return await this.#attempt(signal, send);
       } catch (error) {
         const delayMs = pausesMs[attempt];
         const mayPass = (error as QuorateError).code === 'bucket-failed';

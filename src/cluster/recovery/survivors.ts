@@ -38,8 +38,10 @@ export async function findSurvivors(
   const unreachable: string[] = [];
   const rejecting: string[] = [];
   const probe = async ({ name, address }: Endpoint): Promise<void> => {
-    const connection = new ClusterConnection(ports, access, clusterId, [{ name, address }]);
+    let connection: ClusterConnection | undefined;
     try {
+      // A damaged record may have an invalid address.
+      connection = new ClusterConnection(ports, access, clusterId, [{ name, address }]);
       survivors.push({ name, address, clusterId, position: await connection.position(limits) });
     } catch (error) {
       const { cause = error } = Object(error);
@@ -47,7 +49,7 @@ export async function findSurvivors(
       if (error instanceof QuorateError && ['wrong-secret', 'tls-failed'].includes(error.code))
         rejecting.push(name);
     } finally {
-      await connection.client.close();
+      await connection?.client.close();
     }
   };
   await Promise.all(members.map(probe));

@@ -273,10 +273,25 @@ export async function readIdentity({ disk }: Pick<Ports, 'disk'>, path: string):
 
 /** @throws QuorateError `identity-damaged` */
 export async function readRemembered({ disk }: Pick<Ports, 'disk'>): Promise<Remembered> {
-  const bytes = await unlessMissing<Uint8Array>((done) =>
-    disk.readWhole(epochPath, 2 * markerBytesMax, done),
-  );
-  return bytes === undefined ? {} : decode<Remembered>(epochPath, bytes);
+  const read = async <Content>(path: string): Promise<Partial<Content>> => {
+    const bytes = await unlessMissing<Uint8Array>((done) =>
+      disk.readWhole(path, 2 * markerBytesMax, done),
+    );
+    return bytes === undefined ? {} : decode<Content>(path, bytes);
+  };
+  const remembered = await read<Remembered>(epochPath);
+  // An older release notes only the epoch that it has sealed.
+  const {
+    storeId,
+    claimsAfter: epoch = 0,
+    archive = '',
+    sealedTerm,
+  } = await read<Marker>(markerPath);
+  if (storeId === undefined || sealedTerm === undefined || epoch <= (remembered.seen?.epoch ?? 0))
+    return remembered;
+  const { clusterId } = await readIdentity({ disk }, 'the data directory');
+  const restores = remembered.seen?.restores ?? 0;
+  return { ...remembered, seen: { storeId, epoch, clusterId, archive, restores } };
 }
 
 function decode<Content>(path: string, bytes: Uint8Array): Content {
