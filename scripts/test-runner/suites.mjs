@@ -1,7 +1,7 @@
 /** The test suites. Each has a name and a function that runs it and returns its results. */
 import { existsSync, mkdirSync, mkdtempSync, readFileSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
-import { delimiter, dirname, join } from 'node:path';
+import { delimiter, dirname, join, resolve } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { builtPath, programs } from '../programs.mjs';
 import { compilerEnvironment, compilerFlags } from '../set-up/compiler.mjs';
@@ -41,7 +41,7 @@ const soakLimitMs = (minutes) => Math.min((20 * minutes + 60) * minuteMs, 2 ** 3
 
 const reporterPath = fileURLToPath(new URL('./vitest-reporter.mjs', import.meta.url));
 
-const raftScripts = join('..', 'shared', 'raft-suite');
+const raftScripts = process.env.QUORATE_RAFT_SUITE || join('..', 'shared', 'raft-suite');
 
 /**
  * The suites that `options` selects, in run order, fastest first.
@@ -194,7 +194,7 @@ export function resultOfVitest(suite, resultsPath, ending) {
 /** @returns {Promise<SuiteResult>} */
 async function runRaftSuite() {
   const suite = 'raft-suite';
-  if (!existsSync(join(root, raftScripts))) {
+  if (!existsSync(resolve(root, raftScripts))) {
     const skip = { test: 'all scripts', reason: `${raftScripts} is not there` };
     return { suite, passed: 0, failures: [], skips: [skip] };
   }

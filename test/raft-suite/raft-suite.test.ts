@@ -1,15 +1,19 @@
 /** Runs the conformance suite from a folder next to the repository, with one test per script. */
 import { existsSync, readFileSync } from 'node:fs';
-import { fileURLToPath } from 'node:url';
+import { resolve } from 'node:path';
 import { describe, expect, it } from 'vitest';
 import { scriptsIn } from './find-scripts.ts';
 import { runScript } from './run-script.ts';
 
-const folder = fileURLToPath(new URL('../../../shared/raft-suite', import.meta.url));
+const folder = resolve(
+  import.meta.dirname,
+  '../..',
+  process.env.QUORATE_RAFT_SUITE || '../shared/raft-suite',
+);
 
 describe('the conformance suite', () => {
   if (!existsSync(folder)) {
-    const reason = 'there is no ../shared/raft-suite beside the repository';
+    const reason = 'QUORATE_RAFT_SUITE names no checkout of etcd-io/raft';
     it(reason, (context) => context.skip(reason));
     return;
   }
