@@ -38,7 +38,9 @@ function Summary({ status }: { readonly status: ManagedStatus }) {
         values={{
           [text.failuresTolerated]: numberText(failuresTolerated),
           [text.voters]: numberText(count('voter')),
-          [text.standbys]: numberText(count('standby')),
+          [text.standbys]: numberText(
+            roles.filter((each) => each.role === 'standby' && each.responding).length,
+          ),
           [text.replicaRole.joining]: count('joining') || undefined,
           [text.replicaRole.leaving]: count('leaving') || undefined,
           [text.clients]: numberText(clients),
