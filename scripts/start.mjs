@@ -9,10 +9,14 @@ import { counters, raftKv } from './start/systems.mjs';
 import { runTrio } from './start/trio.mjs';
 
 /**
- * The programs by name. The first is the default for `npm start`.
+ * The programs by name.
  * @type {Map<string, { does: string, start: (folder?: string) => Promise<void> }>}
  */
 const starts = new Map([
+  [
+    'demo',
+    { does: 'a shop on three replicas, with its console (the default)', start: orReport(runShop) },
+  ],
   ['server', { does: 'a three-member etcd v3-compatible cluster', start: orReport(runServers) }],
   [
     'kv-rest',
@@ -57,10 +61,10 @@ const starts = new Map([
 ]);
 
 const list = [...starts].map(([name, { does }]) => `  ${name.padEnd(10)} ${does}`).join('\n');
-const { data, name, help } = argumentsOrExit();
+const { data, port, name, help } = argumentsOrExit();
 const chosen = starts.get(name);
 if (help || chosen === undefined) {
-  const text = `npm start [-- NAME [--data DIR]], where NAME is one of:\n${list}`;
+  const text = `npm start [-- --port N], or npm start -- NAME [--data DIR], where NAME is one of:\n${list}`;
   if (help) console.log(text);
   else console.error(`There is no program "${name}".\n${text}`);
   process.exitCode = help ? 0 : 1;
@@ -85,6 +89,12 @@ function orReport(run) {
   };
 }
 
+async function runShop() {
+  // Imported late: it needs packages that a fresh clone has only just installed.
+  const { runDemo } = await import('./demo/run.mjs');
+  await runDemo(port === undefined ? undefined : Number(port));
+}
+
 /** Traces an election, replication and a leader change on three Raft cores. */
 async function playTimeline() {
   const timeline = await import(pathToFileURL(builtPath(programs.timeline)).href);
@@ -92,11 +102,19 @@ async function playTimeline() {
 }
 
 function argumentsOrExit() {
-  const options = /** @type {const} */ ({ data: { type: 'string' }, help: { type: 'boolean' } });
+  const options = /** @type {const} */ ({
+    data: { type: 'string' },
+    port: { type: 'string' },
+    help: { type: 'boolean' },
+  });
   try {
     const { values, positionals } = parseArgs({ options, allowPositionals: true });
-    const [defaultName = ''] = starts.keys();
-    return { data: values.data, help: values.help ?? false, name: positionals[0] ?? defaultName };
+    const { data, port, help = false } = values;
+    // The demo keeps no data, so `--data` alone means the server.
+    const [name = data === undefined ? 'demo' : 'server'] = positionals;
+    if ((name === 'demo' ? data : port) !== undefined)
+      throw new Error('only the demo takes --port, and only the other programs take --data');
+    return { data, port, help, name };
   } catch (error) {
     console.error(error instanceof Error ? error.message : error);
     return process.exit(1);

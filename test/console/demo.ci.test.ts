@@ -11,7 +11,7 @@ import { browserPages } from './browser.ts';
 const pages = browserPages();
 
 async function openDemo() {
-  const demo = new Program('the demo', 'scripts/demo.mjs', ['--port', '0'], 'Ctrl-C');
+  const demo = new Program('the demo', 'scripts/start.mjs', ['--port', '0'], 'Ctrl-C');
   onTestFinished(async () => void (await demo.end('SIGTERM')));
   await demo.ready();
   const url = /Shop: +(\S+)/.exec(demo.log)![1]!;

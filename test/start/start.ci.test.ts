@@ -132,7 +132,7 @@ describe('npm start', () => {
   });
 });
 
-test('npm start without arguments runs a three-member etcd-compatible server', async (context) => {
+test('npm start with only --data runs a three-member etcd-compatible server', async (context) => {
   skipOnWindows(context, 'signals');
   const folder = mkdtempSync(path.join(tmpdir(), 'quorate-start-'));
   const started = new Started(['--data', folder]);
