@@ -1,7 +1,8 @@
 /** `quorate/express-rate-limit`: rate limits shared by all instances of a service. */
 import { checkOptions } from './base/known-options.ts';
 import { NodeCrypto } from './platform/crypto/node-crypto.ts';
-import { callOptionsOf } from './store/adapters/options.ts';
+import { LocalHits, type LocalLimit, notLocal } from './store/adapters/local-hits.ts';
+import { callOptionsOf, isLocal } from './store/adapters/options.ts';
 import { fittedName } from './store/key-layout.ts';
 import type { CallOptions } from './store/runtime/options.ts';
 import type { Store } from './store/store.ts';
@@ -12,6 +13,11 @@ export interface RateLimitStoreOptions {
   readonly prefix?: string;
   /** How long each store call may take, for example without a quorum. Default: the store's `timeoutMs`. */
   readonly timeoutMs?: number;
+  /**
+   * Decides in this process, as `store.limiter()` does, and may admit slightly more than the limit.
+   * It excludes refunds, resets and a function as `limit`. Default false.
+   */
+  readonly local?: boolean;
 }
 
 /** A client's hit count and the time at which it resets. */
@@ -42,20 +48,25 @@ export class RateLimitStore {
   readonly localKeys = false;
   readonly #store: Store;
   readonly #call: CallOptions;
+  readonly #local: LocalHits | undefined;
+  #settings: object = {};
   #windowMs = windowMsDefault;
 
   /** @param store the backing store, which the caller must close */
   constructor(store: Store, options: RateLimitStoreOptions = {}) {
-    checkOptions(options, { prefix: true, timeoutMs: true }, store?.core?.isStrict);
+    checkOptions(options, { prefix: true, timeoutMs: true, local: true }, store?.core?.isStrict);
     const { prefix = 'rate/' } = options;
     this.#store = store;
     this.#call = callOptionsOf(options);
     this.prefix = prefix;
+    if (isLocal(options, store)) this.#local = new LocalHits(store, prefix, new NodeCrypto());
   }
 
   /** Called by the library with its options. */
-  init({ windowMs }: { readonly windowMs: number }): void {
-    this.#windowMs = windowMs;
+  init(settings: { readonly windowMs: number }): void {
+    this.#windowMs = settings.windowMs;
+    this.#settings = settings;
+    this.#local?.limiter(this.#localLimit());
   }
 
   /** Returns a client's hit count without incrementing it. */
@@ -70,11 +81,13 @@ export class RateLimitStore {
 
   /** Undoes one hit, for requests that should not count. */
   async decrement(key: string): Promise<void> {
+    if (this.#local) throw notLocal('decrement()');
     await this.#count(key, -1);
   }
 
   /** Resets a client's hit count. */
   resetKey(key: string): Promise<void> {
+    if (this.#local) return Promise.reject(notLocal('resetKey()'));
     return this.#store.resetLimit(this.#nameOf(key), this.#call);
   }
 
@@ -86,8 +99,23 @@ export class RateLimitStore {
     return fittedName(this.prefix + key, new NodeCrypto());
   }
 
+  /** The library only logs an error from `init()`, so each request checks again. */
+  #localLimit(): LocalLimit {
+    const { limit, skipFailedRequests, skipSuccessfulRequests } = Object(this.#settings);
+    if (skipFailedRequests) throw notLocal('`skipFailedRequests`');
+    if (skipSuccessfulRequests) throw notLocal('`skipSuccessfulRequests`');
+    // Releases before 7 call it `max`.
+    const points = Number(limit ?? Object(this.#settings).max);
+    if (Number.isNaN(points)) throw notLocal('a `limit` that is not a number');
+    return { points, windowMs: Number(this.#windowMs) };
+  }
+
   /** The library applies the limit itself, so hits above it must be counted too. */
   async #count(key: string, cost: number): Promise<ClientHits> {
+    if (this.#local) {
+      const { hits, resetAt } = await this.#local.add(key, this.#localLimit(), cost);
+      return { totalHits: hits, resetTime: resetAt };
+    }
     const limit = { ...this.#call, points: Number.POSITIVE_INFINITY, perMs: this.#windowMs, cost };
     const { used, resetAt } = await this.#store.limit(this.#nameOf(key), limit);
     return { totalHits: used, resetTime: resetAt };

@@ -1,7 +1,22 @@
 /** `quorate/express-session`: sessions shared by all instances of a service. */
-import { checkOptions } from './base/known-options.ts';
+import { checkOptions, wrongValue } from './base/known-options.ts';
+import { NodeCrypto } from './platform/crypto/node-crypto.ts';
 import { callOptionsOf } from './store/adapters/options.ts';
-import { TtlMap } from './store/adapters/ttl-map.ts';
+import {
+  type ExpressLibrary,
+  type FastifyLibrary,
+  wrapExpress,
+  wrapFastify,
+} from './store/adapters/sessions/frameworks.ts';
+import { LocalSessions } from './store/adapters/sessions/local-sessions.ts';
+import {
+  type SessionContent,
+  type Sessions,
+  StoredSessions,
+} from './store/adapters/sessions/stored-sessions.ts';
+import type { TtlMap } from './store/adapters/ttl-map.ts';
+import { checkInteger, checkNumber, durationMsMax } from './store/check-number.ts';
+import { bytesMaxDefault, checkStaleMs } from './store/local/options.ts';
 import type { Store } from './store/store.ts';
 
 /** Options of {@link sessionStore}. */
@@ -14,10 +29,20 @@ export interface SessionStoreOptions {
   readonly ttlMs?: number;
 }
 
-/** The session fields that the store reads. */
-export interface SessionContent {
-  readonly cookie?: { readonly expires?: Date | string | null | undefined };
+/** The options that {@link localSessions} takes besides those of the library. */
+export interface LocalSessionOptions extends SessionStoreOptions {
+  /**
+   * The longest that a change from outside the browser, such as a revocation, may stay unseen. Pages load
+   * for this long in an outage. From 5,000, or 0 to set stamps but read every session from the store.
+   */
+  readonly staleMs: number;
+  /** The memory for this process's copy. Sessions beyond it are read from the store. Default 32 MiB. */
+  readonly bytesMax?: number;
+  /** How long each store call may take. Default 3,000, or the store's `timeoutMs` if that is less. */
+  readonly timeoutMs?: number;
 }
+
+export type { SessionContent } from './store/adapters/sessions/stored-sessions.ts';
 
 type Answer<Value> = (error: unknown, value?: Value) => void;
 
@@ -33,6 +58,8 @@ export interface SessionMethods {
 }
 
 const dayMs = 86_400_000;
+const prefixDefault = 'sessions/';
+const localTimeoutMs = 3_000;
 
 /**
  * Creates a store for express-session. Pass in the library, because stores must extend its class.
@@ -71,38 +98,119 @@ export function sessionStore(
   options: SessionStoreOptions = {},
 ): object {
   checkOptions(options, { prefix: true, timeoutMs: true, ttlMs: true }, store?.core?.isStrict);
-  const { prefix = 'sessions/', ttlMs = dayMs } = options;
-  const sessions = new TtlMap<SessionContent>(store, prefix, callOptionsOf(options));
-  const timeOf = ({ cookie }: SessionContent): number => {
-    const expires = cookie?.expires ?? undefined;
-    return expires === undefined ? ttlMs : new Date(expires).getTime() - Date.now();
-  };
+  const { prefix = prefixDefault, ttlMs = dayMs } = options;
+  return storeOf(
+    library,
+    new StoredSessions(store, { prefix, ttlMs, call: callOptionsOf(options) }),
+  );
+}
+
+/**
+ * Creates express-session's middleware, reading sessions from a copy in this process. A second cookie
+ * ensures that a browser sees the changes of its earlier requests on every instance. Other changes show
+ * within `staleMs`, normally within milliseconds.
+ *
+ * @param store the backing store, which the caller must close
+ * @throws QuorateError `invalid-config`
+ *
+ * @example
+ * ```ts
+ * import session from 'express-session';
+ * import { localSessions } from 'quorate/express-session';
+ * import { memoryStore } from 'quorate/store';
+ *
+ * const sessions = localSessions(session, memoryStore(), {
+ *   secret: 'keyboard cat',
+ *   resave: false,
+ *   saveUninitialized: false,
+ *   staleMs: 60_000,
+ * });
+ * ```
+ */
+export function localSessions<Options, Middleware>(
+  library: ((options?: Options) => Middleware) & { readonly Store: object },
+  store: Store,
+  options: Omit<NoInfer<Options>, 'store'> & LocalSessionOptions,
+): Middleware;
+/** Creates a plugin to register in place of `@fastify/session`. */
+export function localSessions<Instance, Options>(
+  library: ((fastify: Instance, options: Options, done: () => void) => unknown) & {
+    readonly Store: object;
+  },
+  store: Store,
+  options: Omit<NoInfer<Options>, 'store'> & LocalSessionOptions,
+): (fastify: Instance, options: object, done: (error?: Error) => void) => void;
+/** Fastify marks its plugins with a symbol. */
+export function localSessions(
+  library: { readonly Store: object },
+  store: Store,
+  given: LocalSessionOptions,
+): unknown {
+  if (typeof library !== 'function' || typeof Object(library).Store !== 'function')
+    throw wrongValue(
+      'library',
+      library,
+      'the default export of express-session or @fastify/session',
+    );
+  if (typeof store?.keyspace !== 'function') throw wrongValue('store', store, 'an open store');
+  checkStaleMs(given?.staleMs);
+  const {
+    prefix = prefixDefault,
+    ttlMs = dayMs,
+    timeoutMs = Math.min(localTimeoutMs, store.core.client.timeoutMs),
+    bytesMax = bytesMaxDefault,
+    staleMs,
+    ...others
+  } = given;
+  if (Object(others).store !== undefined)
+    throw wrongValue(
+      'the option store',
+      Object(others).store,
+      'left out: localSessions() provides it',
+    );
+  checkNumber('ttlMs', ttlMs, { min: 1, max: durationMsMax });
+  checkInteger('bytesMax', bytesMax, 1);
+  const call = callOptionsOf({ timeoutMs });
+  const sessions = new LocalSessions(store, { prefix, ttlMs, call, staleMs, bytesMax });
+  const options = { ...others, store: storeOf(library, sessions) };
+  const wrapping = { sessions, options, crypto: new NodeCrypto() };
+  return Object.hasOwn(library, Symbol.for('plugin-meta'))
+    ? wrapFastify(library as FastifyLibrary, wrapping)
+    : wrapExpress(library as ExpressLibrary, wrapping);
+}
+
+interface LibraryStore {
+  createSession?(request: unknown, loaded: SessionContent): SessionContent;
+}
+
+function storeOf(library: { readonly Store: object }, sessions: Sessions): object {
   const methods: SessionMethods = {
     get: (id, answer) =>
       settle(
         sessions.get(id).then((found) => found ?? null),
         answer,
       ),
-    set: (id, session, answer) => settle(sessions.put(id, session, timeOf(session)), answer),
-    // Only the cookie has changed: the library has reset its expiry.
-    touch: (id, session, answer) => {
-      const { cookie } = session;
-      const touched = sessions.touch(id, timeOf(session), (before) =>
-        cookie === undefined ? before : { ...before, cookie },
-      );
-      settle(touched, answer);
-    },
-    destroy: (id, answer) => settle(sessions.delete(id).then(nothing), answer),
-    all: (answer) => settle(allOf(sessions), answer),
+    set: (id, session, answer) => settle(sessions.set(id, session), answer),
+    touch: (id, session, answer) => settle(sessions.touch(id, session), answer),
+    destroy: (id, answer) => settle(sessions.destroy(id).then(nothing), answer),
+    all: (answer) => settle(allOf(sessions.map), answer),
     length: (answer) =>
       settle(
-        allOf(sessions).then((all) => Object.keys(all).length),
+        allOf(sessions.map).then((all) => Object.keys(all).length),
         answer,
       ),
     clear: (answer) => settle(sessions.clear(), answer),
   };
   // The library's base class provides all other methods.
-  return Object.assign(new (library.Store as new () => object)(), methods);
+  const base = new (library.Store as new () => LibraryStore)();
+  const { createSession } = base;
+  if (createSession !== undefined)
+    base.createSession = (request, loaded) => {
+      const session = createSession.call(base, request, loaded);
+      sessions.adopt(loaded, session);
+      return session;
+    };
+  return Object.assign(base, methods);
 }
 
 async function allOf(sessions: TtlMap<SessionContent>): Promise<Record<string, SessionContent>> {

@@ -3,6 +3,8 @@ import { checkOptions } from './base/known-options.ts';
 import { NodeCrypto } from './platform/crypto/node-crypto.ts';
 import type { HitCount } from './primitives/hit-count.ts';
 import { HitCounts, type Penalty } from './store/adapters/hit-counts.ts';
+import { LocalHits, notLocal } from './store/adapters/local-hits.ts';
+import { isLocal } from './store/adapters/options.ts';
 import type { Store } from './store/store.ts';
 
 /** Options of {@link rateLimitStore}. */
@@ -11,6 +13,11 @@ export interface FastifyStoreOptions {
   readonly prefix?: string;
   /** How long each store call may take, for example without a quorum. Default: the store's `timeoutMs`. */
   readonly timeoutMs?: number;
+  /**
+   * Decides in this process, as `store.limiter()` does, and may admit slightly more than the limit.
+   * It excludes refunds, `ban`, `continueExceeding`, `exponentialBackoff` and a function as `timeWindow`. Default false.
+   */
+  readonly local?: boolean;
 }
 
 /** Receives a client's hit count, and the milliseconds until it resets. */
@@ -28,6 +35,7 @@ export interface FastifyStore {
 interface LimiterOptions {
   readonly continueExceeding?: boolean;
   readonly exponentialBackoff?: boolean;
+  readonly ban?: number;
   readonly max?: unknown;
   readonly timeWindow?: unknown;
   readonly routeInfo?: { readonly method?: string | readonly string[]; readonly url?: string };
@@ -53,8 +61,10 @@ export function rateLimitStore(
 ): new (
   pluginOptions: object,
 ) => FastifyStore {
-  checkOptions(options, { prefix: true, timeoutMs: true }, store?.core?.isStrict);
-  const counts = new HitCounts(store, options.prefix ?? 'fastify/', options, new NodeCrypto());
+  checkOptions(options, { prefix: true, timeoutMs: true, local: true }, store?.core?.isStrict);
+  const prefix = options.prefix ?? 'fastify/';
+  if (isLocal(options, store)) return localStore(new LocalHits(store, prefix, new NodeCrypto()));
+  const counts = new HitCounts(store, prefix, options, new NodeCrypto());
   return class Limiter implements FastifyStore {
     readonly #scope: string;
     readonly #penalizes: Penalty['on'] | undefined;
@@ -82,6 +92,44 @@ export function rateLimitStore(
 
     child(routeOptions: object): FastifyStore {
       return new Limiter(routeOptions);
+    }
+  };
+}
+
+function localStore(counts: LocalHits): new (pluginOptions: object) => FastifyStore {
+  return class LocalLimiter implements FastifyStore {
+    readonly #scope: string;
+    readonly #windowMs: number;
+
+    constructor(limiter: LimiterOptions) {
+      if (limiter.continueExceeding) throw notLocal('`continueExceeding`');
+      if (limiter.exponentialBackoff) throw notLocal('`exponentialBackoff`');
+      // Denied requests are not counted.
+      if (Number(limiter.ban) > 0) throw notLocal('`ban`');
+      if (typeof limiter.timeWindow === 'function') throw notLocal('a function as `timeWindow`');
+      this.#scope = scopeOf(limiter);
+      this.#windowMs = Number(limiter.timeWindow);
+    }
+
+    incr(key: string, callback: HitsCallback, windowMs: number, max: number): void {
+      settle(this.#add(key, windowMs, Number(max), 1), callback);
+    }
+
+    read(key: string, callback: HitsCallback, windowMs = this.#windowMs): void {
+      settle(this.#add(key, windowMs, 0, 0), callback);
+    }
+
+    decr(_key: string, callback: HitsCallback): void {
+      callback(notLocal('refunds'));
+    }
+
+    child(routeOptions: object): FastifyStore {
+      return new LocalLimiter(routeOptions);
+    }
+
+    async #add(key: string, windowMs: number, points: number, cost: number): Promise<HitCount> {
+      const { hits, leftMs } = await counts.add(this.#scope + key, { points, windowMs }, cost);
+      return [hits, leftMs];
     }
   };
 }

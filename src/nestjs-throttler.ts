@@ -2,6 +2,8 @@
 import { checkOptions } from './base/known-options.ts';
 import { NodeCrypto } from './platform/crypto/node-crypto.ts';
 import { HitCounts } from './store/adapters/hit-counts.ts';
+import { LocalHits, notLocal } from './store/adapters/local-hits.ts';
+import { isLocal } from './store/adapters/options.ts';
 import type { Store } from './store/store.ts';
 
 /** Options of {@link ThrottlerStore}. */
@@ -10,6 +12,11 @@ export interface ThrottlerStoreOptions {
   readonly prefix?: string;
   /** How long each store call may take, for example without a quorum. Default: the store's `timeoutMs`. */
   readonly timeoutMs?: number;
+  /**
+   * Decides in this process, as `store.limiter()` does, and may admit slightly more than the limit.
+   * It excludes `blockDuration` and version 5 of the library: a client is blocked until its window ends. Default false.
+   */
+  readonly local?: boolean;
 }
 
 /** A client's state, as `@nestjs/throttler` expects it. Times are in seconds. */
@@ -37,31 +44,46 @@ export interface ThrottlerRecord {
  */
 export class ThrottlerStore {
   readonly #counts: HitCounts;
+  readonly #local: LocalHits | undefined;
 
   /** @param store the backing store, which the caller must close */
   constructor(store: Store, options: ThrottlerStoreOptions = {}) {
-    checkOptions(options, { prefix: true, timeoutMs: true }, store?.core?.isStrict);
-    this.#counts = new HitCounts(store, options.prefix ?? 'throttler/', options, new NodeCrypto());
+    checkOptions(options, { prefix: true, timeoutMs: true, local: true }, store?.core?.isStrict);
+    const prefix = options.prefix ?? 'throttler/';
+    this.#counts = new HitCounts(store, prefix, options, new NodeCrypto());
+    if (isLocal(options, store)) this.#local = new LocalHits(store, prefix, new NodeCrypto());
   }
 
   /** Counts a request. Called by the library; version 5 passes only `key` and `ttlMs`. */
   async increment(
     key: string,
     ttlMs: number,
-    ...[limit = Number.POSITIVE_INFINITY, blockMs = 0, throttler = 'default']: [
+    ...[limit, blockMs = 0, throttler = 'default']: [
       limit?: number,
       blockMs?: number,
       throttler?: string,
     ]
   ): Promise<ThrottlerRecord> {
     // Limits often come from environment variables, and the library passes those on as text.
-    const points = Number(limit);
+    const points = limit === undefined ? Number.POSITIVE_INFINITY : Number(limit);
+    const windowMs = Number(ttlMs);
+    if (this.#local) {
+      if (limit === undefined) throw notLocal('@nestjs/throttler 5, which passes no limit');
+      // Without a `blockDuration`, the library passes the window's length.
+      if (Number(blockMs) > 0 && Number(blockMs) !== windowMs) throw notLocal('`blockDuration`');
+      const { hits, leftMs } = await this.#local.add(`${throttler}/${key}`, { points, windowMs });
+      return recordOf(hits, leftMs, points);
+    }
     const [totalHits, leftMs] = (await this.#counts.run('add', `${throttler}/${key}`, {
-      windowMs: Number(ttlMs),
+      windowMs,
       penalty: { points, blockMs: Number(blockMs), on: 'first' },
     }))!;
-    const timeToExpire = Math.ceil(leftMs / 1000);
-    const isBlocked = totalHits > points;
-    return { totalHits, timeToExpire, isBlocked, timeToBlockExpire: isBlocked ? timeToExpire : 0 };
+    return recordOf(totalHits, leftMs, points);
   }
+}
+
+function recordOf(totalHits: number, leftMs: number, points: number): ThrottlerRecord {
+  const timeToExpire = Math.ceil(leftMs / 1000);
+  const isBlocked = totalHits > points;
+  return { totalHits, timeToExpire, isBlocked, timeToBlockExpire: isBlocked ? timeToExpire : 0 };
 }

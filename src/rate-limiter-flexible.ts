@@ -3,6 +3,8 @@ import { wrongValue } from './base/known-options.ts';
 import { NodeCrypto } from './platform/crypto/node-crypto.ts';
 import type { HitCount } from './primitives/hit-count.ts';
 import { HitCounts } from './store/adapters/hit-counts.ts';
+import { LocalHits, notLocal } from './store/adapters/local-hits.ts';
+import { isLocal } from './store/adapters/options.ts';
 import { durationMsMax } from './store/check-number.ts';
 import type { Store } from './store/store.ts';
 
@@ -24,7 +26,21 @@ export type FlexibleOptions<Library extends FlexibleLibrary> = Omit<
 > & {
   /** How long each store call may take, for example without a quorum. Default: the store's `timeoutMs`. */
   readonly timeoutMs?: number;
+  /**
+   * Decides in this process, as `store.limiter()` does, and may admit slightly more than the limit.
+   * It excludes blocks, penalties, rewards, `set()`, `delete()` and a `duration` of 0. Default false.
+   */
+  readonly local?: boolean;
 };
+
+/** The options as the library has normalized them. */
+interface Settings {
+  readonly points: number;
+  readonly duration: number;
+  readonly keyPrefix: string;
+  readonly blockDuration: number;
+  readonly inMemoryBlockOnConsumed: number;
+}
 
 /**
  * Creates a limiter with the methods and options of `RateLimiterRedis`, such as `blockDuration` and
@@ -42,7 +58,7 @@ export function rateLimiter<Library extends FlexibleLibrary>(
   if (typeof library?.RateLimiterRedis !== 'function')
     throw wrongValue('library', library, 'the exports of rate-limiter-flexible');
   // The library exports no base class for stores, but its own stores extend one.
-  const StoreLimiter: new (options: object) => { readonly points: number } = Object.getPrototypeOf(
+  const StoreLimiter: new (options: object) => Settings = Object.getPrototypeOf(
     library.RateLimiterRedis,
   );
   const counts = new HitCounts(store, 'flexible/', options, new NodeCrypto());
@@ -72,5 +88,34 @@ export function rateLimiter<Library extends FlexibleLibrary>(
       return new library.RateLimiterRes(remaining, msBeforeNext, consumed, isFirst);
     }
   }
-  return new RateLimiterQuorate(options) as InstanceType<Library['RateLimiterRedis']>;
+  const limiter = new RateLimiterQuorate(options);
+  if (isLocal(options, store)) Object.assign(limiter, localMethods(store, limiter));
+  return limiter as InstanceType<Library['RateLimiterRedis']>;
+}
+
+function localMethods(store: Store, settings: Settings): object {
+  if (settings.blockDuration > 0) throw notLocal('`blockDuration`');
+  if (!(settings.duration > 0)) throw notLocal('a `duration` of 0');
+  // Denied calls are not counted.
+  if (settings.inMemoryBlockOnConsumed > settings.points + 1)
+    throw notLocal('an `inMemoryBlockOnConsumed` above `points` + 1');
+  const counts = new LocalHits(store, `flexible/${settings.keyPrefix}`, new NodeCrypto());
+  const add = async (key: string, cost: number | string, windowMs: number): Promise<HitCount> => {
+    const limit = { points: Math.max(0, settings.points), windowMs };
+    const { hits, leftMs } = await counts.add(key, limit, Number(cost));
+    return [hits, leftMs];
+  };
+  // The public methods are replaced, because an `insuranceLimiter` would hide the errors of inner ones.
+  const unsupported = ['penalty', 'reward', 'block', 'set', 'delete'].map((name) => [
+    name,
+    () => Promise.reject(notLocal(`${name}()`)),
+  ]);
+  return {
+    ...Object.fromEntries(unsupported),
+    _upsert: add,
+    _get: async (key: string) => {
+      const count = await add(key, 0, settings.duration * 1000);
+      return count[0] === 0 ? null : count;
+    },
+  };
 }

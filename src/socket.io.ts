@@ -1,7 +1,9 @@
-/** `quorate/socket.io`: a Socket.IO cluster adapter on a store's topic. */
+/** `quorate/socket.io`: a Socket.IO cluster adapter on a store's topic or channel. */
+import { QuorateError } from './base/errors.ts';
 import { checkOptions, type NamesOf, wrongValue } from './base/known-options.ts';
 import { nodeSealedBoxes } from './platform/crypto/node-sealed-box.ts';
 import { timerDelayMsMax } from './ports/clock.ts';
+import { checkFlag } from './store/adapters/options.ts';
 import { QuorateAdapter } from './store/adapters/socket-io/adapter.ts';
 import { type AnyEvents, Emitter, type EventMap } from './store/adapters/socket-io/emitter.ts';
 import { Router } from './store/adapters/socket-io/router.ts';
@@ -16,6 +18,11 @@ export type { AnyEvents, Emitter, EventMap } from './store/adapters/socket-io/em
 export interface AdapterOptions {
   /** Servers with the same topic form one cluster. Default `socket.io`. */
   readonly topic?: string;
+  /**
+   * With false, events use a channel: they reach no disk or bucket, and a failover can lose some. That
+   * excludes connection state recovery, and servers that differ in it form separate clusters. Default true.
+   */
+  readonly durable?: boolean;
   /** Retention of the topic, whose entries are batches of events. Default 100,000, one hour and 32 MiB. */
   readonly keep?: Retention;
   /** Where sessions are stored for connection state recovery. Default `<topic>/session/`. */
@@ -36,6 +43,7 @@ export type AdapterFactory = <Adapter>(nsp: {
 
 const optionNames: NamesOf<AdapterOptions> = {
   topic: true,
+  durable: true,
   keep: 'object',
   sessionKeyPrefix: true,
   timeoutMs: true,
@@ -82,12 +90,17 @@ export function createAdapter(store: Store, options: AdapterOptions = {}): Adapt
   };
   // Socket.IO calls it with `new`, so it cannot be an arrow function.
   return function adapterFor(nsp) {
+    if (options.durable === false && Object(nsp).server?.opts?.connectionStateRecovery) {
+      const text =
+        '`connectionStateRecovery` replays stored events, but `durable: false` stores none: remove one of the two';
+      throw new QuorateError('invalid-config', text, { details: { setting: 'durable' } });
+    }
     return new QuorateAdapter(nsp, init) as typeof nsp.adapter;
   };
 }
 
-/** Options of `createEmitter()`. Use the servers' `topic` and `keep`. */
-export type EmitterOptions = Pick<AdapterOptions, 'topic' | 'keep' | 'timeoutMs'>;
+/** Options of `createEmitter()`. Use the servers' `topic`, `durable` and `keep`. */
+export type EmitterOptions = Pick<AdapterOptions, 'topic' | 'durable' | 'keep' | 'timeoutMs'>;
 
 /**
  * Sends to the clients of the servers that use `createAdapter()`, from a script or a worker. It
@@ -116,7 +129,9 @@ function routerOf(store: Store, options: EmitterOptions, heartbeatTimeout: numbe
   if (typeof store?.topic !== 'function') throw wrongValue('store', store, 'an open store');
   const { topic = topicDefault, timeoutMs = timeoutMsDefault } = options;
   checkNumber('timeoutMs', timeoutMs, { min: 1 });
+  checkFlag('durable', options.durable, store);
   const keep = { count: keptBatchesDefault, ...options.keep };
-  const messages = store.topic(topic, bytes, { keep });
+  const messages =
+    options.durable === false ? store.channel(topic, bytes) : store.topic(topic, bytes, { keep });
   return new Router(store.core, messages, { timeoutMs, heartbeatTimeout });
 }

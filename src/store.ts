@@ -67,6 +67,12 @@ export type {
 } from './ports/bucket.ts';
 export type { ItemState } from './primitives/queue/lifecycle.ts';
 export type { StoreMember } from './store/backends/backend.ts';
+export type {
+  Channel,
+  ChannelMessage,
+  ChannelSubscribeOptions,
+  ChannelSubscription,
+} from './store/channels/channel.ts';
 export type { ConnectMembersOptions, ConnectStoreOptions } from './store/connect.ts';
 export type { Counter } from './store/counters/counter.ts';
 export type { LimitAnswer, LimitOptions, QuotaOptions } from './store/counters/limit.ts';
@@ -106,6 +112,8 @@ export type { KeyRange } from './store/keys/ranges.ts';
 export type { Setting, SettingOptions } from './store/keys/setting.ts';
 export type { Transaction } from './store/keys/transaction.ts';
 export type { EventOptions, LifetimeOptions, Writes } from './store/keys/write-buffer.ts';
+export type { Cache, CacheOptions, GetOrSetOptions, Invalidation } from './store/local/cache.ts';
+export type { Limiter, LimiterOptions, TakeOptions } from './store/local/limiter.ts';
 export type { Held, LockOptions, SemaphoreOptions } from './store/locks/lock.ts';
 export type { OnceOptions, Run } from './store/locks/once.ts';
 export type { MemoryStore, MemoryStoreOptions } from './store/memory.ts';

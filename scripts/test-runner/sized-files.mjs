@@ -23,6 +23,7 @@ export const sizedFiles = [
   'test/store/recovery/leader-crashes.ci.test.ts',
   'test/store/simulation/backend-faults.ci.test.ts',
   'test/store/simulation/embedded-world.ci.test.ts',
+  'test/store/simulation/local-world.ci.test.ts',
   'test/store/simulation/scenarios.ci.test.ts',
   'test/store/workflows/random-programs.ci.test.ts',
 ];

@@ -10,6 +10,8 @@
  * | `quorate/setting/NAME` | the value, as its format writes it |
  * | `quorate/counter/NAME` | the number, in digits |
  * | `quorate/limit/NAME` | the points that are used, and when the window ends |
+ * | `quorate/limit/NAME%!PERMS:KEY` | the same for the points that a limiter's processes have reported |
+ * | `quorate/cache/NAME` | the cache's latest invalidation |
  * | `quorate/schedule/NAME` | the job's progress; `quorate/schedule-lead/NAME/…` as for locks |
  * | `quorate/schedule-run/NAME/TIME` | the result of the run for that time; the last 100 |
  * | `quorate/schedule-request/NAME` | empty; exists while a manual run waits to start |
@@ -53,6 +55,7 @@ export type NamedKind =
   | 'schedule-lead'
   | 'schedule-request'
   | 'schedule-run'
+  | 'cache'
   | 'counter'
   | 'limit'
   | 'queue'

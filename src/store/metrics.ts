@@ -2,6 +2,7 @@
 import { Counter, Gauge, type Registry } from '../member/monitoring/prometheus.ts';
 import { nextSlice } from '../ports/sleep.ts';
 import { LiveRegistry } from './backends/live-registry.ts';
+import { addLocalMetrics } from './local/metrics.ts';
 import { allQueues } from './queues/item-info.ts';
 import type { Core } from './runtime/core.ts';
 import type { CallOptions } from './runtime/options.ts';
@@ -77,6 +78,7 @@ export function storeRegistry(core: Core): Registry {
     ([queue, count]) => [[{ queue }, count]],
   );
 
+  addLocalMetrics(core, registry);
   return registry;
 }
 

@@ -10,6 +10,7 @@ import { hasCluster } from '../cluster/has-cluster.ts';
 import type { SessionFile } from '../ports/session-file.ts';
 import type { Backend, Served, StoreMember } from './backends/backend.ts';
 import { backupOf } from './backup.ts';
+import { Channel } from './channels/channel.ts';
 import { checkNumber, durationMsMax } from './check-number.ts';
 import { closeRemoved, closeStore, drainMsOf, graceMsDefault } from './closing.ts';
 import { Counter } from './counters/counter.ts';
@@ -27,6 +28,8 @@ import { keyBytes, namedKey } from './key-layout.ts';
 import { type Format, type FormatLike, type Json, json, text } from './keys/formats.ts';
 import { Keyspace } from './keys/keyspace.ts';
 import { Setting, type SettingOptions } from './keys/setting.ts';
+import { Cache, type CacheOptions } from './local/cache.ts';
+import { Limiter, type LimiterOptions } from './local/limiter.ts';
 import { lead } from './locks/lead.ts';
 import { type Held, type SemaphoreOptions, withLock } from './locks/lock.ts';
 import { type OnceOptions, once, type Run } from './locks/once.ts';
@@ -270,6 +273,71 @@ export class Store extends Keyspace<string> {
   /** Resets a rate limit, for example after a successful login. */
   resetLimit(key: string, options: CallOptions = {}): Promise<void> {
     return reset(this.#core, key, options);
+  }
+
+  /**
+   * A rate limit that decides in this process and keeps working in an outage. Each further process can
+   * admit `slack` points too many, so use `limit()` for logins and billing.
+   *
+   * @throws QuorateError `invalid-config`, `invalid-name`
+   *
+   * @example
+   * ```ts
+   * import { memoryStore } from 'quorate/store';
+   *
+   * const api = memoryStore().limiter('api', { points: 100, perMs: 60_000 });
+   * const { allowed, retryAfterMs } = await api.take('203.0.113.7');
+   * if (!allowed) console.log(`try again in ${retryAfterMs} ms`);
+   * ```
+   */
+  limiter(name: string, options: LimiterOptions): Limiter {
+    return new Limiter(this.#core, name, options);
+  }
+
+  /**
+   * A cache in this process's memory, whose invalidations reach all processes. It stays open until the
+   * store closes, so use a few fixed names.
+   *
+   * @param format a schema, or `text`, `json()`, `bytes`
+   * @throws QuorateError `invalid-config`, `invalid-name`
+   *
+   * @example
+   * ```ts
+   * import { json, memoryStore } from 'quorate/store';
+   *
+   * const prices = memoryStore().cache('prices', json<number>(), { ttlMs: 600_000, staleMs: 60_000 });
+   * await prices.getOrSet('tea', async () => 4, { tags: ['drinks'] });
+   * await prices.invalidate({ tags: ['drinks'] });
+   * ```
+   */
+  cache<Value, Given = Value>(
+    name: string,
+    format: FormatLike<Value, Given>,
+    options: CacheOptions,
+  ): Cache<Value, Given> {
+    return new Cache(this.#core, name, format, options);
+  }
+
+  /**
+   * Pub/sub without storage. Unlike a topic's messages, a channel's can be lost.
+   *
+   * @param format a schema, or `text`, `json()`, `bytes`. Default `json()`.
+   *
+   * @example
+   * ```ts
+   * import { memoryStore, text } from 'quorate/store';
+   *
+   * const typing = memoryStore().channel('typing', text);
+   * const messages = typing.subscribe();
+   * await typing.publish('ada');
+   * console.log((await messages.next()).value); // { value: 'ada' }
+   * ```
+   */
+  channel<Value = Json, Given = Value>(
+    name: string,
+    format: FormatLike<Value, Given> = json<Value>() as Format<Value, never>,
+  ): Channel<Value, Given> {
+    return new Channel(this.#core, name, format);
   }
 
   /**

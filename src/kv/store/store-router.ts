@@ -6,17 +6,20 @@ import { stringifyJson } from '../../base/json.ts';
 import type { Member } from '../../member/member.ts';
 import type { Clock } from '../../ports/clock.ts';
 import type { Logger } from '../../ports/logger.ts';
+import type { Random } from '../../ports/random.ts';
 import type { AppliedBatch } from '../../primitives/native/batch-runner.ts';
 import { spaceLevels } from '../../primitives/native/machine-view.ts';
 import {
   encodeMessage,
   encodeResponse,
+  isForChannels,
   isLongPoll,
   messageKinds,
 } from '../../primitives/native/protocol.ts';
 import type { StoreCommand } from '../../primitives/native/store-machine.ts';
 import { emptyBytes } from '../../raft/entry.ts';
 import type { CallOptions } from '../api.ts';
+import { ChannelRouter } from '../channels/channel-router.ts';
 import type { Housekeeping } from '../housekeeping.ts';
 import type { KvMachine } from '../machine.ts';
 import { leaderRequestKinds, type Proposer } from '../proposer.ts';
@@ -33,6 +36,7 @@ export interface StoreRouterInit {
   readonly proposer: Proposer;
   readonly housekeeping: Housekeeping;
   readonly clock: Clock;
+  readonly random: Random;
   readonly logger: Logger;
   readonly requestBytesMax: number;
   readonly anchor: ClockAnchor;
@@ -46,6 +50,7 @@ export class StoreRouter {
   readonly #init: StoreRouterInit;
   readonly #service: StoreService;
   readonly #census: UsageCensus;
+  readonly #channels: ChannelRouter;
   readonly #groupCommit: GroupCommit;
   readonly #downtime: Downtime;
   readonly #stopListening: () => void;
@@ -61,6 +66,10 @@ export class StoreRouter {
     const { member, machine, proposer, clock, logger, requestBytesMax } = init;
     this.#init = init;
     this.#census = new UsageCensus(machine, clock, () => proposer.closed || member.isClosing);
+    this.#channels = new ChannelRouter({
+      ...init,
+      forward: (request, options) => this.#forward(request, options),
+    });
     this.#groupCommit = new GroupCommit(clock);
     this.#downtime = this.#newDowntime();
     this.#service = new StoreService({
@@ -94,6 +103,7 @@ export class StoreRouter {
       this.#leaderChanged = new CancelController();
       changed.fire(undefined);
       this.#service.leadershipChanged();
+      this.#channels.reset();
       this.#downtime.leaderChanged();
     });
   }
@@ -106,6 +116,7 @@ export class StoreRouter {
   storeRequest(request: Uint8Array, options: CallOptions = {}): Promise<Uint8Array> {
     if (request[0] === messageKinds.queries) return this.#service.handle(request, options);
     if (request[0] === messageKinds.usage) return this.#usage(options);
+    if (isForChannels(request)) return this.#channels.request(request, options);
     return this.#init.proposer.leadership.isLeader
       ? this.#lead(request, options)
       : this.#forward(request, options);
@@ -114,6 +125,7 @@ export class StoreRouter {
   close(): void {
     this.#stopListening();
     this.#service.close();
+    this.#channels.reset();
     void this.#downtime.close();
   }
 
@@ -128,7 +140,10 @@ export class StoreRouter {
     const { caller, request } = decodeForwarded(payload);
     // A follower of release 0.4 forwards small reads too. An empty response makes it read locally.
     if (request[0] === messageKinds.queries) return Promise.resolve(emptyBytes);
-    return this.#lead(request, { caller, signal: undefined, timeoutMs: undefined });
+    const options = { caller, signal: undefined, timeoutMs: undefined };
+    return isForChannels(request)
+      ? this.#channels.lead(request, options)
+      : this.#lead(request, options);
   }
 
   async #lead(request: Uint8Array, options: CallOptions): Promise<Uint8Array> {
@@ -224,7 +239,8 @@ export class StoreRouter {
     } catch (error) {
       if (!(error instanceof QuorateError)) throw error;
       const { code, message } = error;
-      const writes = request[0] === messageKinds.commands;
+      const writes =
+        request[0] === messageKinds.commands || request[0] === messageKinds.channelSend;
       const isStatusRequest =
         request[0] === messageKinds.status || request[0] === messageKinds.finalize;
       // A leader of release 0.2 does not know the call.

@@ -18,13 +18,23 @@ export const messageKinds = {
   poll: 5,
   /** Many waits in one long poll (see wait-protocol.ts). Needs release 0.4. */
   waits: 6,
+  /** See kv/channels/protocol.ts. They need every member to run release 0.6. */
+  channelSend: 7,
+  channelPoll: 8,
   /** What uses the space. Members before release 0.6 reject it. */
   usage: 9,
 } as const;
 
 /** Whether the member may hold this request until it has something to report. */
 export function isLongPoll(request: Uint8Array): boolean {
-  return request[0] === messageKinds.poll || request[0] === messageKinds.waits;
+  const kind = request[0];
+  return (
+    kind === messageKinds.poll || kind === messageKinds.waits || kind === messageKinds.channelPoll
+  );
+}
+
+export function isForChannels(request: Uint8Array): boolean {
+  return request[0] === messageKinds.channelSend || request[0] === messageKinds.channelPoll;
 }
 
 /**

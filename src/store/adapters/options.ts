@@ -1,6 +1,23 @@
 /** The options that all adapters share. */
+import { wrongValue } from '../../base/known-options.ts';
+import { warnOnce } from '../../base/warnings.ts';
 import { checkNumber } from '../check-number.ts';
 import type { CallOptions } from '../runtime/options.ts';
+import type { Store } from '../store.ts';
+
+/** Earlier releases ignored the option, so a value such as `'false'` only warns, unless the store is strict. */
+export function checkFlag(name: string, value: unknown, store: Store): void {
+  if (typeof (value ?? false) === 'boolean') return;
+  const error = wrongValue(name, value, 'true or false');
+  if (store?.core?.isStrict) throw error;
+  warnOnce(`an option is ignored, because ${error.message}`);
+}
+
+/** Whether a rate-limit adapter counts in this process. */
+export function isLocal({ local }: { readonly local?: unknown }, store: Store): boolean {
+  checkFlag('local', local, store);
+  return local === true;
+}
 
 /** @throws QuorateError `invalid-config` */
 export function callOptionsOf({ timeoutMs }: Pick<CallOptions, 'timeoutMs'>): CallOptions {

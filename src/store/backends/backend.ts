@@ -60,6 +60,8 @@ export interface WatchReceiver {
 /** An active watch. */
 export interface BackendWatch {
   resume(): void;
+  /** Reports the current revision now, if that costs no request. */
+  progress?(): void;
   /** Stops the watch. The receiver gets no further calls. */
   close(): void;
 }
@@ -171,6 +173,8 @@ export abstract class Backend {
   readonly logger: Logger;
   /** How long a long poll may wait on this transport. */
   readonly pollMs: number = 4_000;
+  /** Whether time passes only when a test advances it. */
+  readonly hasManualClock: boolean = false;
 
   constructor({ clock, random, logger }: BackendPorts) {
     this.clock = clock;

@@ -101,6 +101,7 @@ export class KvBackend extends Backend {
     }
     return {
       resume: watch.resume,
+      progress: watch.progress,
       close: () => {
         stop();
         watch.close();

@@ -8,7 +8,7 @@ import { onlyReads } from '../../mvcc/check-request.ts';
 import type { RangeRequest, TxnRequest, TxnResponse } from '../../mvcc/request.ts';
 import type { Cancel } from '../../ports/callbacks.ts';
 import type { Sha256 } from '../../ports/crypto.ts';
-import { isLongPoll } from '../../primitives/native/protocol.ts';
+import { isForChannels, isLongPoll } from '../../primitives/native/protocol.ts';
 import { nativeRequired } from '../../primitives/view.ts';
 import {
   type AttemptLimits,
@@ -26,6 +26,7 @@ import type { MemoryCluster } from './memory-cluster.ts';
 
 export class MemoryBackend extends Backend {
   override readonly pollMs = 86_400_000;
+  override readonly hasManualClock = true;
   readonly #createSha256: (() => Promise<Sha256>) | undefined;
   readonly #memory: MemoryCluster;
   readonly #watches = new Set<(error: QuorateError) => void>();
@@ -76,13 +77,14 @@ export class MemoryBackend extends Backend {
 
   async native(request: Uint8Array, limits: AttemptLimits): Promise<Uint8Array> {
     this.checkConnected();
-    if (!isLongPoll(request)) return this.#memory.service.handle(request, {});
+    const service = isForChannels(request) ? this.#memory.channels : this.#memory.service;
+    if (!isLongPoll(request)) return service.handle(request, {});
     const signal = new CancelController();
     const end = (): void => signal.fire(undefined);
     const unlisten = whenFired([limits.signal], end);
     this.#watches.add(end);
     try {
-      return await this.#memory.service.handle(request, { signal });
+      return await service.handle(request, { signal });
     } finally {
       unlisten();
       this.#watches.delete(end);
@@ -112,7 +114,7 @@ export class MemoryBackend extends Backend {
       this.#watches.delete(end);
       watch.close();
     };
-    return { resume: () => watch.resume(), close };
+    return { resume: () => watch.resume(), progress: watch.progress, close };
   }
 
   /** Simulates a network partition: while false, requests and watches fail with `unreachable`. */

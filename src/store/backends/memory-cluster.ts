@@ -4,6 +4,7 @@
  */
 import { allFeatures, type Features, hasRelease } from '../../base/features.ts';
 import { SeededRandom } from '../../base/seeded-random.ts';
+import { ChannelHub } from '../../kv/channels/hub.ts';
 import { type Command, encodeCommand } from '../../kv/command.ts';
 import { KvMachine, type KvMachineOptions } from '../../kv/machine.ts';
 import { StoreService } from '../../kv/store/store-service.ts';
@@ -23,6 +24,7 @@ export class MemoryCluster {
   readonly logger: Logger;
   readonly machine: KvMachine;
   readonly hub: WatchHub;
+  readonly channels: ChannelHub;
   readonly service: StoreService;
   /** Tests remove features to apply commands as an older release does. */
   features: Features = allFeatures;
@@ -57,6 +59,12 @@ export class MemoryCluster {
       if (events.length > 0) this.hub.applied(revision, events);
       else this.hub.reached(revision);
       if (command.type === 'lease-grant') this.renew(command.id);
+    });
+    this.channels = new ChannelHub({
+      machine,
+      clock,
+      random: new SeededRandom(2),
+      waitMsMax: Number.POSITIVE_INFINITY,
     });
     this.service = new StoreService({
       machine,

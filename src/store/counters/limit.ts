@@ -63,7 +63,7 @@ export function limit(
     checkOptions(options, hasLength ? limitOptionNames : quotaOptionNames, core.isStrict);
     return hasLength || (options as QuotaOptions).resetAt === undefined
       ? take(core, key, options as LimitOptions)
-      : takeUntil(core, key, options as QuotaOptions);
+      : takeUntil(core, () => limitKey(key), options as QuotaOptions);
   });
 }
 
@@ -81,7 +81,11 @@ class QuotaReceiver extends FieldReceiver<readonly [allowed: boolean, used: numb
 }
 
 /** Not async: with its frame, a pending call would use more heap than `pendingBytesMax` counts for it. */
-function takeUntil(core: Core, key: string, options: QuotaOptions): Promise<LimitAnswer> {
+export function takeUntil(
+  core: Core,
+  recordKey: () => string,
+  options: QuotaOptions,
+): Promise<LimitAnswer> {
   const { points, cost = 1 } = options;
   const resetAtMs = timeMsOf(options.resetAt);
   if (!(points >= 0) || !Number.isSafeInteger(resetAtMs) || !Number.isFinite(cost)) {
@@ -94,7 +98,7 @@ function takeUntil(core: Core, key: string, options: QuotaOptions): Promise<Limi
     throw new QuorateError('out-of-range', text);
   }
   const args = [
-    limitKey(key),
+    recordKey(),
     Math.min(points, Number.MAX_VALUE),
     resetAtMs,
     msUntil(core, resetAtMs),

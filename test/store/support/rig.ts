@@ -4,7 +4,11 @@
  */
 import { expect } from 'vitest';
 import { type ErrorCode, QuorateError } from '../../../src/base/errors.ts';
-import { decodeMessage, type WireCall } from '../../../src/primitives/native/protocol.ts';
+import {
+  decodeMessage,
+  isForChannels,
+  type WireCall,
+} from '../../../src/primitives/native/protocol.ts';
 import { scanRows } from '../../../src/primitives/records/record-table.ts';
 import type { Backend, BackendCall, CallHandlers } from '../../../src/store/backends/backend.ts';
 import type { StoreOptions } from '../../../src/store/store.ts';
@@ -93,6 +97,7 @@ export function rig(
 }
 
 function rulesIn(request: Uint8Array): string[] {
+  if (isForChannels(request)) return ['channels'];
   type Header = { calls?: WireCall[]; added?: [number, WireCall][] };
   const { calls, added } = decodeMessage<Header>(request).header;
   if (added !== undefined) return ['waits', ...added.map(([, [name]]) => name)];

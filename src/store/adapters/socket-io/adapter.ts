@@ -231,6 +231,7 @@ export class QuorateAdapter extends ClusterAdapterWithHeartbeat implements Route
   override async fetchSockets(opts: BroadcastOptions): Promise<unknown[]> {
     if (opts.flags?.local) return Adapter.prototype.fetchSockets.call(this, opts);
     await this.#router.bus.sync();
+    if (!this.#router.bus.isDurable) await this.#discovering;
     // Socket.IO 4.5 passes no flags, which the base class needs.
     return super.fetchSockets({ ...opts, flags: opts.flags ?? {} });
   }

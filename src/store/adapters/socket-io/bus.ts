@@ -36,7 +36,7 @@ export interface PastBatch {
   readonly followsGap: boolean;
 }
 
-interface BusOwner extends BusListener {
+export interface BusOwner extends BusListener {
   recalled(batch: PastBatch): void;
   /** The store closed before it had confirmed a batch with the application's messages. */
   dropped(error: unknown): void;
@@ -59,19 +59,23 @@ interface Batch {
   error?: unknown;
 }
 
-const batchBytesMax = 64 * 1024;
+export const batchBytesMax = 64 * 1024;
 const pendingBytesMax = 256 * 2 ** 20;
 const historyBatches = 1_000;
 const resubscribeMs = 1_000;
 /** The timeout is counted in ticks, so that a blocked event loop is not taken for an outage. */
 const timeoutTicks = 8;
-const housekeeping: ReadonlySet<MessageType> = new Set([
+export const housekeeping: ReadonlySet<MessageType> = new Set([
   MessageType.INITIAL_HEARTBEAT,
   MessageType.HEARTBEAT,
   MessageType.ADAPTER_CLOSE,
 ]);
 
+/** What the adapter needs from a topic or a channel. */
+export type MessageBus = Pick<Bus, keyof Bus>;
+
 export class Bus {
+  readonly isDurable: boolean = true;
   /** The topic offset up to which messages have been delivered on this instance. */
   offset = 0;
   /** Like `offset`, but without a batch whose delivery is in progress. */
@@ -361,7 +365,7 @@ export class Bus {
   }
 }
 
-function handled(reported: Promise<void>): Promise<void> {
+export function handled(reported: Promise<void>): Promise<void> {
   reported.catch(() => {});
   return reported;
 }

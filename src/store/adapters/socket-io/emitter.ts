@@ -1,7 +1,7 @@
 /** Sends to the clients of a Socket.IO cluster from a process that has no server. */
 import { MessageType } from 'socket.io-adapter';
 import { QuorateError } from '../../../base/errors.ts';
-import type { Bus, BusMessage } from './bus.ts';
+import type { BusMessage, MessageBus } from './bus.ts';
 import { anonymousUid } from './discovery.ts';
 
 /** Maps each event name to the signature of its listener. */
@@ -25,14 +25,18 @@ const reservedEvents =
 
 /**
  * Selects sockets and sends to them, with the methods of a Socket.IO server. Each promise resolves
- * when a majority has stored the message. A failure is also logged, so a promise may be ignored.
+ * when a majority has stored the message, or with `durable: false`, when it is sent.
+ * A failure is also logged, so a promise may be ignored.
  */
 export class Emitter<Events extends EventMap<Events> = AnyEvents> {
-  readonly #bus: Bus;
+  readonly #bus: MessageBus;
   readonly #selection: Selection;
 
   /** Use `createEmitter()`. @internal */
-  constructor(bus: Bus, selection: Selection = { nsp: '/', rooms: [], except: [], flags: {} }) {
+  constructor(
+    bus: MessageBus,
+    selection: Selection = { nsp: '/', rooms: [], except: [], flags: {} },
+  ) {
     this.#bus = bus;
     this.#selection = selection;
   }

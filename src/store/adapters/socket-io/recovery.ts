@@ -4,7 +4,7 @@
  */
 import { MessageType, type Session } from 'socket.io-adapter';
 import type { Keyspace } from '../../keys/keyspace.ts';
-import type { Bus, BusMessage } from './bus.ts';
+import type { BusMessage, MessageBus } from './bus.ts';
 import { encode, pack, unpack } from './codec.ts';
 import {
   type Connection,
@@ -22,7 +22,7 @@ export interface Packet {
 }
 
 export interface RecoveryInit {
-  readonly bus: Bus;
+  readonly bus: MessageBus;
   readonly progress: SocketProgress;
   readonly sessions: Keyspace<Uint8Array>;
   readonly timeoutMs: number;

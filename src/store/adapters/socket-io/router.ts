@@ -1,9 +1,11 @@
 /** Routes the bus's messages and failures to the adapters of this instance's namespaces. */
 import { MessageType } from 'socket.io-adapter';
 import { QuorateError } from '../../../base/errors.ts';
+import { Channel } from '../../channels/channel.ts';
 import type { Core } from '../../runtime/core.ts';
 import type { Topic } from '../../topics/topic.ts';
-import { Bus, type BusListener, type BusMessage, type PastBatch } from './bus.ts';
+import { Bus, type BusListener, type BusMessage, type MessageBus, type PastBatch } from './bus.ts';
+import { ChannelBus } from './channel-bus.ts';
 import { anonymousUid, Discovery } from './discovery.ts';
 import { Presence } from './presence.ts';
 import { SocketProgress } from './resume-points.ts';
@@ -23,7 +25,7 @@ interface Peer {
 }
 
 export class Router implements BusListener {
-  readonly bus: Bus;
+  readonly bus: MessageBus;
   readonly discovery: Discovery;
   readonly progress = new SocketProgress(() => this.bus.deliveredUpTo);
   readonly #core: Core;
@@ -37,16 +39,20 @@ export class Router implements BusListener {
 
   constructor(
     core: Core,
-    topic: Topic<Uint8Array>,
+    topic: Topic<Uint8Array> | Channel<Uint8Array>,
     options: { readonly timeoutMs: number; readonly heartbeatTimeout: number },
   ) {
     this.#core = core;
     this.#heartbeatTimeoutMs = options.heartbeatTimeout;
-    this.#topic = topic.name;
+    // Servers on a channel cannot answer those on the topic of the same name.
+    this.#topic = topic instanceof Channel ? `${topic.name}/channel` : topic.name;
     this.discovery = new Discovery(core.clock, options.heartbeatTimeout, () =>
       this.#awaitsServer(),
     );
-    this.bus = new Bus(core, topic, options.timeoutMs, this);
+    this.bus =
+      topic instanceof Channel
+        ? new ChannelBus(core, topic, options.timeoutMs, this)
+        : new Bus(core, topic, options.timeoutMs, this);
   }
 
   add(nsp: string, adapter: RoutedAdapter): void {
@@ -175,6 +181,9 @@ export class Router implements BusListener {
     // A presence key outlives a crashed server by the session's TTL, so use one only if that
     // detects the crash no later than heartbeats would.
     const holdsKey = this.#core.sessionTtlMs <= this.#heartbeatTimeoutMs;
+    // With neither keys nor history, only waiting reveals the other servers.
+    if (!holdsKey && !this.bus.isDurable)
+      this.recalled({ messages: [], sentMs: this.#core.clock.wallMs(), followsGap: true });
     return new Presence(this.#core, this.#topic, holdsKey, {
       acquired: () => this.#forEach((adapter) => adapter.greet()),
       changed: () => this.discovery.recheck(),

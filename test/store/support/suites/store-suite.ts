@@ -8,6 +8,7 @@ import { bytes, type ItemRun, json, type Store, text } from '../../../../src/sto
 import { patienceMs, until } from '../../../processes/waiting.ts';
 import { featureSuite } from './feature-suite.ts';
 import type { Instances, OpenInstances } from './instances.ts';
+import { localSuite } from './local-suite.ts';
 import { ownInstancesSuite } from './worker-control-suite.ts';
 import { writesSuite } from './writes-suite.ts';
 
@@ -377,5 +378,7 @@ export function storeSuite(
         return leaders.length === 1 && members.every(({ reachable, voter }) => reachable && voter);
       });
     });
+
+    localSuite(() => instances, isNative);
   });
 }

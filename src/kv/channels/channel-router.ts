@@ -1,0 +1,71 @@
+/** Runs the channel hub while this member leads, and otherwise forwards its requests. */
+import { QuorateError } from '../../base/errors.ts';
+import type { Member } from '../../member/member.ts';
+import { messageKinds } from '../../primitives/native/protocol.ts';
+import type { CallOptions } from '../api.ts';
+import type { Proposer } from '../proposer.ts';
+import { ChannelHub, type HubHost } from './hub.ts';
+import { encodePacket, inFlightBytesMax, statuses } from './protocol.ts';
+
+export interface ChannelRouterInit extends Omit<HubHost, 'waitMsMax'> {
+  readonly member: Member;
+  readonly proposer: Proposer;
+  forward(request: Uint8Array, options: CallOptions): Promise<Uint8Array>;
+}
+
+export class ChannelRouter {
+  readonly #init: ChannelRouterInit;
+  readonly #hub: ChannelHub;
+  #confirmedMs = Number.NEGATIVE_INFINITY;
+  #forwardedBytes = 0;
+
+  constructor(init: ChannelRouterInit) {
+    this.#init = init;
+    this.#hub = new ChannelHub({ ...init, waitMsMax: 5_000 });
+  }
+
+  async request(request: Uint8Array, options: CallOptions): Promise<Uint8Array> {
+    const { proposer, forward } = this.#init;
+    if (proposer.leadership.isLeader) return this.lead(request, options);
+    if (request[0] === messageKinds.channelPoll) return forward(request, options);
+    if (this.#hasOlderMembers()) return encodePacket({ type: statuses.olderMembers });
+    if (this.#forwardedBytes >= inFlightBytesMax)
+      throw new QuorateError('too-many-requests', 'too many channel messages are in flight');
+    this.#forwardedBytes += request.length;
+    try {
+      return await forward(request, options);
+    } finally {
+      this.#forwardedBytes -= request.length;
+    }
+  }
+
+  async lead(request: Uint8Array, options: CallOptions): Promise<Uint8Array> {
+    const { proposer, clock } = this.#init;
+    if (request[0] === messageKinds.channelSend) {
+      if (this.#hasOlderMembers()) return encodePacket({ type: statuses.olderMembers });
+      // A deposed leader would accept messages that the subscribers of its successor miss without a gap.
+      while (clock.monotonicMs() - this.#confirmedMs > proposer.electionTimeoutMs / 2) {
+        const askedMs = clock.monotonicMs();
+        await proposer.readIndex(options);
+        this.#confirmedMs = askedMs;
+        if (clock.monotonicMs() - askedMs < proposer.electionTimeoutMs) break;
+      }
+    }
+    if (!proposer.leadership.isLeader || proposer.closed)
+      throw new QuorateError('no-leader', 'no leader is ready to serve channels');
+    return this.#hub.handle(request, options);
+  }
+
+  /** Call it when the leader changes or the service closes. */
+  reset(): void {
+    this.#confirmedMs = Number.NEGATIVE_INFINITY;
+    this.#hub.endAll();
+  }
+
+  /** Channels store nothing, so they need not wait until the release is active. */
+  #hasOlderMembers(): boolean {
+    const { member } = this.#init;
+    if (member.isClosing || member.engine.knows('release-0.6')) return false;
+    return member.engine.peers.anyLacks(member.engine.cluster.participants, 'release-0.6');
+  }
+}

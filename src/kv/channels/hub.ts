@@ -1,0 +1,269 @@
+/**
+ * Passes channel messages between stores, in the leader's memory. Within a session, a batch is applied
+ * once and a page is sent once. Whatever cannot be accounted for ends the session, and its store then
+ * subscribes again and reports a gap.
+ */
+import { whenFired } from '../../base/cancel-signal.ts';
+import { QuorateError } from '../../base/errors.ts';
+import { hasCode } from '../../base/has-code.ts';
+import { ownFields } from '../../base/prototypes.ts';
+import type { Cancel } from '../../ports/callbacks.ts';
+import type { Clock } from '../../ports/clock.ts';
+import type { Random } from '../../ports/random.ts';
+import { after } from '../../ports/sleep.ts';
+import { toBytes } from '../../primitives/byte-string.ts';
+import { messageKinds } from '../../primitives/native/protocol.ts';
+import type { CallOptions } from '../api.ts';
+import type { KvMachine } from '../machine.ts';
+import { EntryQueue } from './entry-queue.ts';
+import {
+  anyChannel,
+  decodePacket,
+  type Entry,
+  encodePacket,
+  entryKinds,
+  inFlightBytesMax,
+  marker,
+  messageBytesMax,
+  type Packet,
+  queueBytesMax,
+  sizeOf,
+  statuses,
+  subscriptionsMax,
+} from './protocol.ts';
+
+export interface HubHost {
+  readonly machine: KvMachine;
+  readonly clock: Clock;
+  readonly random: Random;
+  readonly waitMsMax: number;
+}
+
+type Caller = CallOptions['caller'];
+
+class Session {
+  readonly id: string;
+  readonly channels = new Set<string>();
+  readonly queue = new EntryQueue();
+  caller: Caller;
+  sequence = 0;
+  /** The outcome of the last batch, for a repeated send. */
+  denied: readonly Entry[] = [];
+  pages = 0;
+  dropped = 0;
+  respond: ((response: Uint8Array) => void) | undefined;
+  /** Returns the last page's share of the bytes in flight. */
+  acknowledge: (() => void) | undefined;
+  cancelExpiry: Cancel | undefined;
+
+  constructor(id: string) {
+    this.id = id;
+  }
+}
+
+const sessionsMax = 10_000;
+const idleMsMax = 30_000;
+const heldBytesMax = 128 * 2 ** 20;
+/** A page that is not acknowledged by then has left the link, and waits for a stalled store. */
+const inFlightMsMax = 1_000;
+
+const unknownSession = (): Uint8Array => encodePacket({ type: statuses.unknownSession });
+
+export class ChannelHub {
+  readonly #host: HubHost;
+  readonly #sessions = new Map<string, Session>();
+  readonly #subscribers = new Map<string, Set<Session>>();
+  /** Sessions with a poll and entries, in the order in which they are served. */
+  readonly #due = new Set<Session>();
+  #inFlightBytes = 0;
+  #heldBytes = 0;
+
+  constructor(host: HubHost) {
+    this.#host = host;
+  }
+
+  async handle(request: Uint8Array, options: CallOptions): Promise<Uint8Array> {
+    const { caller, signal } = ownFields(options);
+    const { machine, clock, waitMsMax } = this.#host;
+    machine.rules.checkUser(caller);
+    const packet = decodePacket(request);
+    const session = packet.session === '' ? this.#open(caller) : this.#sessions.get(packet.session);
+    if (session === undefined || session.caller?.user !== caller?.user) return unknownSession();
+    session.caller = caller;
+    const isPoll = packet.type === messageKinds.channelPoll;
+    const waitMs = Math.min(packet.waitMs, waitMsMax);
+    if (isPoll || session.respond === undefined) {
+      session.cancelExpiry?.();
+      session.cancelExpiry = after(clock, waitMs + idleMsMax, () => this.#end(session));
+    }
+    const response = isPoll
+      ? this.#poll(session, packet.count, waitMs, signal)
+      : this.#send(session, packet);
+    this.#serve();
+    return response;
+  }
+
+  endAll(): void {
+    for (const session of this.#sessions.values()) this.#end(session);
+  }
+
+  #open(caller: Caller): Session {
+    if (this.#sessions.size >= sessionsMax)
+      throw new QuorateError('too-many-requests', `${sessionsMax} stores already use channels`);
+    const session = new Session(
+      [0, 1, 2].map(() => this.#host.random.uint32().toString(36)).join(),
+    );
+    session.caller = caller;
+    this.#sessions.set(session.id, session);
+    return session;
+  }
+
+  #end(session: Session): void {
+    if (!this.#sessions.delete(session.id)) return;
+    for (const channel of session.channels) this.#unsubscribe(session, channel);
+    this.#heldBytes -= session.queue.bytes;
+    session.cancelExpiry?.();
+    session.acknowledge?.();
+    session.respond?.(unknownSession());
+  }
+
+  #send(session: Session, { count, entries }: Packet): Uint8Array {
+    if (
+      entries.some(
+        ({ kind, body }) => kind > entryKinds.unsubscribe || body.length > messageBytesMax,
+      )
+    )
+      throw new QuorateError('malformed-message', 'a channel entry is unknown or too large');
+    if (count > session.sequence) {
+      const denied = entries.flatMap((entry, at) =>
+        this.#apply(session, entry) ? [] : [marker(entryKinds.denied, entry.channel, at)],
+      );
+      session.sequence = count;
+      session.denied = denied;
+      // Subscriptions cannot be dropped like messages.
+      if (session.channels.size > 2 * subscriptionsMax || session.queue.bytes > 4 * queueBytesMax)
+        this.#end(session);
+    }
+    return encodePacket({ session: session.id, entries: session.denied });
+  }
+
+  /** @returns false if the caller lacks access */
+  #apply(from: Session, entry: Entry): boolean {
+    const { kind, channel } = entry;
+    if (kind === entryKinds.unsubscribe) this.#unsubscribe(from, channel);
+    else if (kind === entryKinds.subscribe) {
+      if (!this.#may(from, 'read', channel)) return false;
+      from.channels.add(channel);
+      this.#subscribers.set(
+        channel,
+        (this.#subscribers.get(channel) ?? new Set<Session>()).add(from),
+      );
+      this.#enqueue(from, entry);
+    } else {
+      const isAny = kind === entryKinds.gap && channel === anyChannel;
+      for (const name of isAny ? this.#subscribers.keys() : [channel]) {
+        if (this.#may(from, 'write', name))
+          for (const to of this.#subscribers.get(name) ?? [])
+            this.#enqueue(to, isAny ? marker(kind, name) : entry);
+        else if (!isAny) return false;
+      }
+    }
+    return true;
+  }
+
+  #unsubscribe(session: Session, channel: string): void {
+    session.channels.delete(channel);
+    const sessions = this.#subscribers.get(channel);
+    if (sessions?.delete(session) && sessions.size === 0) this.#subscribers.delete(channel);
+  }
+
+  #enqueue(session: Session, entry: Entry): void {
+    const { queue } = session;
+    const before = queue.bytes;
+    // Once the hub is full, a store still gets its equal share, so that stalled ones cannot starve it.
+    const hasSpace =
+      this.#heldBytes + sizeOf(entry) <= heldBytesMax ||
+      before < heldBytesMax / this.#sessions.size;
+    const isDropped = entry.kind === entryKinds.message && !(hasSpace && queue.fits(entry));
+    if (isDropped) session.dropped++;
+    if (isDropped || entry.kind === entryKinds.gap) queue.pushGap(entry.channel);
+    else queue.push(entry);
+    this.#heldBytes += queue.bytes - before;
+    if (session.respond !== undefined) this.#due.add(session);
+  }
+
+  #poll(session: Session, received: number, waitMs: number, signal: CallOptions['signal']) {
+    if (received !== session.pages) {
+      this.#end(session);
+      return unknownSession();
+    }
+    const endWait = (): void => session.respond?.(encodePacket({}));
+    endWait();
+    session.acknowledge?.();
+    if (signal?.aborted) return encodePacket({});
+    return new Promise<Uint8Array>((resolve) => {
+      const cancel = after(this.#host.clock, waitMs, endWait);
+      const unlisten = whenFired([signal], endWait);
+      session.respond = (response) => {
+        cancel();
+        unlisten();
+        session.respond = undefined;
+        this.#due.delete(session);
+        resolve(response);
+      };
+      if (!session.queue.isEmpty) this.#due.add(session);
+    });
+  }
+
+  #serve(): void {
+    for (const session of this.#due) {
+      if (this.#inFlightBytes >= inFlightBytesMax) return;
+      const before = session.queue.bytes;
+      const entries = session.queue.take();
+      const bytes = before - session.queue.bytes;
+      this.#heldBytes -= bytes;
+      if (!this.#mayStillRead(session, entries)) {
+        this.#end(session);
+        continue;
+      }
+      this.#inFlightBytes += bytes;
+      const cancel = this.#host.clock.after(inFlightMsMax, () => {
+        session.acknowledge!();
+        this.#serve();
+      });
+      session.acknowledge = () => {
+        cancel();
+        session.acknowledge = undefined;
+        this.#inFlightBytes -= bytes;
+      };
+      session.pages++;
+      session.respond!(encodePacket({ count: session.dropped, entries }));
+      session.dropped = 0;
+    }
+  }
+
+  #mayStillRead(session: Session, entries: readonly Entry[]): boolean {
+    try {
+      return entries.every(
+        ({ kind, channel }) => kind !== entryKinds.message || this.#may(session, 'read', channel),
+      );
+    } catch (error) {
+      // The token has become invalid. The store gets that error when it opens its next session.
+      if (error instanceof QuorateError) return false;
+      throw error;
+    }
+  }
+
+  #may({ caller }: Session, access: 'read' | 'write', channel: string): boolean {
+    const { rules } = this.#host.machine;
+    if (!rules.enabled) return true;
+    const name = `quorate/channel/${channel}`;
+    try {
+      rules.checkRange(caller, access, { key: toBytes(`${name}/`), rangeEnd: toBytes(`${name}0`) });
+      return true;
+    } catch (error) {
+      if (hasCode(error, 'access-denied')) return false;
+      throw error;
+    }
+  }
+}

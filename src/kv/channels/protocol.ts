@@ -1,0 +1,99 @@
+/**
+ * The messages between a store and the leader's channel hub. None is ever logged. A store has one session,
+ * with at most one `channelSend` and one `channelPoll` in flight, and each direction is a stream of entries.
+ */
+import { ByteReader, ByteWriter } from '../../base/binary.ts';
+import { ownFields } from '../../base/prototypes.ts';
+
+export const entryKinds = {
+  message: 0,
+  /** Messages of the channel were dropped here. */
+  gap: 1,
+  /** The hub echoes it, which marks where the subscription starts. */
+  subscribe: 2,
+  unsubscribe: 3,
+  /** In the response to a send: the caller lacks access for the entry at the index `id`. */
+  denied: 4,
+} as const;
+
+export const statuses = { ok: 0, unknownSession: 1, olderMembers: 2 } as const;
+
+export interface Entry {
+  readonly kind: number;
+  /** The escaped name. */
+  readonly channel: string;
+  /** With `subscribe`, the subscriber. */
+  readonly id: number;
+  readonly body: Uint8Array;
+}
+
+export interface Packet {
+  /** A request's message kind, or a response's status. */
+  readonly type: number;
+  /** A send without one opens a session. */
+  readonly session: string;
+  /** A send's sequence number, the pages received before a poll, or the messages dropped before a page. */
+  readonly count: number;
+  readonly waitMs: number;
+  readonly entries: readonly Entry[];
+}
+
+export const messageBytesMax = 2 ** 20;
+/** The cap of each queue: at the publisher, at the hub for each store, and at each subscriber. */
+export const queueBytesMax = 16 * 2 ** 20;
+/** The cap in each direction of a link between members, so that Raft never queues behind more. */
+export const inFlightBytesMax = 2 * 2 ** 20;
+export const subscriptionsMax = 100_000;
+/** As the channel of a gap: there were too many to name. */
+export const anyChannel = '';
+
+const noBody = new Uint8Array();
+
+export const marker = (kind: number, channel: string, id = 0): Entry => ({
+  kind,
+  channel,
+  id,
+  body: noBody,
+});
+
+/** Includes the entry's own objects, so that a cap also bounds empty messages. */
+export const sizeOf = ({ channel, body }: Entry): number => 256 + channel.length + body.length;
+
+export function encodePacket(packet: Partial<Packet>): Uint8Array {
+  const {
+    type = statuses.ok,
+    session = '',
+    count = 0,
+    waitMs = 0,
+    entries = [],
+  } = ownFields(packet);
+  const bytes = entries.reduce(
+    (sum, each) => sum + 12 + each.channel.length + each.body.length,
+    48,
+  );
+  const writer = ByteWriter.pooled(bytes).byte(type).text(session).number(count).number(waitMs);
+  writer.number(entries.length);
+  for (const { kind, channel, id, body } of entries)
+    writer.byte(kind).text(channel).number(id).bytes(body);
+  return writer.finish();
+}
+
+/** @throws QuorateError `malformed-message` */
+export function decodePacket(bytes: Uint8Array): Packet {
+  const reader = new ByteReader(bytes);
+  const packet = {
+    type: reader.byte(),
+    session: reader.text(),
+    count: reader.number(),
+    waitMs: reader.number(),
+    entries: reader.list(4, () => ({
+      kind: reader.byte(),
+      channel: reader.text(),
+      id: reader.number(),
+      // A queued view would retain the whole packet.
+      body: new Uint8Array(reader.bytes()),
+    })),
+  };
+  reader.end();
+  return packet;
+}

@@ -1,0 +1,183 @@
+/**
+ * Sessions that are read from the local copy if it matches the browser's stamp, and otherwise from the
+ * store. A loaded session is saved only while it exists, so a stale read cannot revive it.
+ */
+import { hasCode } from '../../runtime/failures.ts';
+import type { RetryingClient } from '../../runtime/retrying-client.ts';
+import type { Store } from '../../store.ts';
+import { type Found, type Seen, TtlMap } from '../ttl-map.ts';
+import { Mirror, type MirrorSettings } from './mirror.ts';
+import { contentsOf, type Stamper } from './stamp.ts';
+import {
+  lifetimeMs,
+  type SessionContent,
+  type SessionSettings,
+  type Sessions,
+  withCookieOf,
+} from './stored-sessions.ts';
+
+/** One request. */
+export interface Visit {
+  /** The stamp that the browser sent. */
+  readonly stamp: string | undefined;
+  readonly stamper: Stamper;
+  loaded?: SessionContent | undefined;
+  /** What the stamp has been found to stand for. */
+  matched?: { readonly id: string; readonly contents: string };
+}
+
+/** What a session object was read as, or last saved as. */
+interface Basis {
+  readonly id: string;
+  readonly contents: string;
+  /** The mirror's count of writes at that time. */
+  readonly writes: number;
+  /** Undefined until a save has succeeded. */
+  seen: Seen | undefined;
+  wasStored: boolean;
+}
+
+/** Further extensions are left to later requests, which bounds them in an outage. */
+const extensionsMax = 1_000;
+
+export class LocalSessions implements Sessions {
+  readonly map: TtlMap<SessionContent>;
+  /** The libraries pass no request to `get`, but call it synchronously. Other reads are exact. */
+  entering: Visit | undefined;
+  readonly #client: RetryingClient;
+  readonly #ttlMs: number;
+  readonly #mirror: Mirror;
+  readonly #bases = new WeakMap<SessionContent, Basis>();
+  readonly #extending = new Set<string>();
+  readonly #extended = new WeakSet<Seen>();
+
+  constructor(store: Store, settings: SessionSettings & MirrorSettings) {
+    this.map = new TtlMap(store, settings.prefix, settings.call);
+    this.#client = store.core.client;
+    this.#ttlMs = settings.ttlMs;
+    this.#mirror = new Mirror(store.core, settings);
+  }
+
+  async get(id: string): Promise<SessionContent | undefined> {
+    const visit = this.entering;
+    this.entering = undefined;
+    const { writes } = this.#mirror;
+    const local = visit && this.#readLocally(id, visit);
+    if (visit) this.#mirror[local ? 'hits' : 'misses']++;
+    const found = local ?? (await this.map.read(id));
+    if (!found?.value) return undefined;
+    const { value, seen } = found;
+    const contents = visit?.matched?.contents ?? contentsOf(value);
+    this.#bases.set(value, { id, contents, writes, seen, wasStored: true });
+    if (visit) visit.loaded = value;
+    return value;
+  }
+
+  adopt(loaded: SessionContent, session: SessionContent): void {
+    const basis = this.#bases.get(loaded);
+    if (basis !== undefined && !this.#bases.has(session)) this.#bases.set(session, basis);
+  }
+
+  async set(id: string, session: SessionContent): Promise<void> {
+    const contents = contentsOf(session);
+    // With `resave`, and by default in Fastify, every request saves.
+    if (this.#extendIfUnchanged(id, session, contents)) return;
+    const ttlMs = lifetimeMs(session, this.#ttlMs);
+    return this.#save(id, session, contents, async (basis) => {
+      basis.seen = await this.map.write(id, session, ttlMs, { mustExist: basis.wasStored });
+      basis.wasStored = true;
+      return basis.seen?.revision;
+    });
+  }
+
+  async touch(id: string, session: SessionContent): Promise<void> {
+    const contents = contentsOf(session);
+    if (this.#extendIfUnchanged(id, session, contents)) return;
+    const ttlMs = lifetimeMs(session, this.#ttlMs);
+    const before = this.#basisOf(id, session);
+    const how = { seen: before?.seen, isForced: before && before.contents !== contents };
+    return this.#save(id, session, contents, () =>
+      this.map.touch(id, ttlMs, withCookieOf(session), how),
+    );
+  }
+
+  destroy(id: string): Promise<void> {
+    return this.#mirror.bypass(id, this.map.delete(id));
+  }
+
+  clear(): Promise<void> {
+    return this.#mirror.bypass(undefined, this.map.clear());
+  }
+
+  /**
+   * The stamp for a response's headers: empty to clear it, or undefined to leave it. An unchanged one is
+   * not repeated, because a slow response would replace the stamp of a later change.
+   */
+  stampFor(visit: Visit, session: SessionContent | null | undefined): string | undefined {
+    const basis = session ? this.#bases.get(session) : undefined;
+    if (!session || !basis || this.#mirror.lastWrite(basis.id) > basis.writes)
+      return visit.stamp === undefined && visit.loaded === undefined ? undefined : '';
+    const { id, seen } = basis;
+    let contents: string;
+    try {
+      contents = contentsOf(session);
+    } catch {
+      // The save reports that the session is not JSON, and its error page needs headers too.
+      return '';
+    }
+    const isMatched = visit.matched?.id === id && visit.matched.contents === contents;
+    const stamp = isMatched ? visit.stamp : visit.stamper(id, contents);
+    // The stamp's expiry follows that of the stored session.
+    const isExtended = seen && this.map.needsTouch(seen, lifetimeMs(session, this.#ttlMs));
+    return stamp !== visit.stamp || isExtended ? stamp : undefined;
+  }
+
+  #readLocally(id: string, visit: Visit): Found<SessionContent> | undefined {
+    const copy = visit.stamp ? this.#mirror.get(id) : undefined;
+    const found = copy && this.map.parse(id, copy.text, copy.revision);
+    if (!found?.value) return undefined;
+    const contents = contentsOf(found.value);
+    if (visit.stamper(id, contents) !== visit.stamp) return undefined;
+    visit.matched = { id, contents };
+    return found;
+  }
+
+  #basisOf(id: string, session: SessionContent): Basis | undefined {
+    const basis = this.#bases.get(session);
+    return basis?.id === id ? basis : undefined;
+  }
+
+  #save(
+    id: string,
+    session: SessionContent,
+    contents: string,
+    write: (basis: Basis) => Promise<unknown>,
+  ) {
+    const wasStored = this.#basisOf(id, session)?.wasStored === true;
+    const basis = { id, contents, wasStored, seen: undefined, writes: this.#mirror.writes + 1 };
+    this.#bases.set(session, basis);
+    return this.#mirror.bypass(id, write(basis));
+  }
+
+  /** No response waits for an extension, and the copy stays in use, so pages load in an outage. */
+  #extendIfUnchanged(id: string, session: SessionContent, contents: string): boolean {
+    const basis = this.#basisOf(id, session);
+    const ttlMs = lifetimeMs(session, this.#ttlMs);
+    if (basis?.seen === undefined || basis.contents !== contents || !(ttlMs > 0)) return false;
+    const extending = this.#extending;
+    const { seen } = basis;
+    if (!this.map.needsTouch(seen, ttlMs)) return true;
+    if (extending.has(id) || extending.size >= extensionsMax) return true;
+    extending.add(id);
+    // An object that outlives its request, as for a WebSocket, has an old revision after one extension.
+    const isReused = this.#extended.has(seen);
+    this.#extended.add(seen);
+    this.map
+      .touch(id, ttlMs, withCookieOf(session), isReused ? {} : { seen })
+      .catch((error: unknown) =>
+        this.#client.report({ action: 'extend a session' }, error, hasCode(error, 'closing')),
+      )
+      .finally(() => extending.delete(id));
+    return true;
+  }
+}

@@ -1,0 +1,138 @@
+/** This process's copy of the stored sessions. Only the feed fills it, so a slow read cannot put old data back. */
+import { LRUCache } from 'lru-cache';
+import { joinBytes } from '../../../base/join-bytes.ts';
+import { rangeRequest } from '../../../mvcc/make-request.ts';
+import type { KeyValue } from '../../../mvcc/request.ts';
+import { nextSlice } from '../../../ports/sleep.ts';
+import { keyBytes, keyText } from '../../key-layout.ts';
+import { Pager } from '../../keys/pager.ts';
+import { Ranges } from '../../keys/ranges.ts';
+import { Feed } from '../../local/feed.ts';
+import { localStateOf } from '../../local/local-state.ts';
+import type { Core } from '../../runtime/core.ts';
+
+export interface MirrorSettings {
+  readonly prefix: string;
+  readonly staleMs: number;
+  readonly bytesMax: number;
+}
+
+interface Copy {
+  readonly text: string;
+  readonly revision: number;
+}
+
+/** A write by this process. The copy is bypassed until it has reached the revision, or is proven later. */
+interface OwnWrite {
+  readonly number: number;
+  revision: number;
+  settledMs: number;
+}
+
+const entryBytes = 200;
+const keysPerPage = 500;
+const ownWritesMax = 10_000;
+
+export class Mirror {
+  readonly kind = 'sessions';
+  readonly name: string;
+  readonly feed: Feed;
+  hits = 0;
+  misses = 0;
+  /** How many writes this process has started. */
+  writes = 0;
+  readonly #core: Core;
+  readonly #ranges: Ranges;
+  readonly #copies: LRUCache<string, Copy>;
+  readonly #ownWrites = new LRUCache<string, OwnWrite>({ max: ownWritesMax });
+  #ownClear: OwnWrite | undefined;
+
+  constructor(core: Core, { prefix, staleMs, bytesMax }: MirrorSettings) {
+    this.name = prefix;
+    this.#core = core;
+    this.#ranges = new Ranges({ prefix: keyBytes(prefix), own: false });
+    this.#copies = new LRUCache({ maxSize: bytesMax });
+    const action = 'follow the sessions';
+    this.feed = new Feed(core.client, {
+      range: this.#ranges.range({}),
+      isSingleKey: false,
+      staleMs,
+      action,
+      reset: ({ revision }) => this.#load(revision),
+      apply: ({ type, kv }) =>
+        type === 'put' ? this.#put(kv) : this.#copies.delete(this.#ranges.name(kv.key)),
+    });
+    localStateOf(core).copies.push(this);
+    if (staleMs > 0) void core.client.persist({ action }, () => this.#start());
+  }
+
+  get bytes(): number {
+    return this.#copies.calculatedSize;
+  }
+
+  /** Undefined unless the copy is proven and has this process's writes. */
+  get(id: string): Copy | undefined {
+    const isUsable =
+      this.feed.isFresh() && this.#has(this.#ownWrites.peek(id)) && this.#has(this.#ownClear);
+    return isUsable ? this.#copies.get(id) : undefined;
+  }
+
+  /** The value of `writes` at this process's last write of the session. */
+  lastWrite(id: string): number {
+    return Math.max(this.#ownWrites.peek(id)?.number ?? 0, this.#ownClear?.number ?? 0);
+  }
+
+  /**
+   * @param id undefined for all sessions
+   * @param writing may resolve to the write's revision
+   */
+  async bypass(id: string | undefined, writing: Promise<unknown>): Promise<void> {
+    const never = Number.POSITIVE_INFINITY;
+    const write = { number: ++this.writes, revision: never, settledMs: never };
+    if (id === undefined) this.#ownClear = write;
+    else this.#ownWrites.set(id, write);
+    try {
+      const revision = await writing;
+      if (typeof revision === 'number') write.revision = revision;
+    } finally {
+      write.settledMs = this.#core.clock.monotonicMs();
+    }
+  }
+
+  #has(write: OwnWrite | undefined): boolean {
+    const { applied, provenAt } = this.feed;
+    return !write || applied >= write.revision || provenAt!.monotonicMs > write.settledMs;
+  }
+
+  async #start(): Promise<void> {
+    const { client, executor, logger } = this.#core;
+    const status = await client.retry({}, (limits) => executor.cluster.status(limits));
+    if (status !== undefined) return this.feed.start();
+    const text =
+      'every session is read from the store, because plain etcd cannot prove a local copy current';
+    logger.warn({ prefix: this.name }, text);
+  }
+
+  async #load(revision: number): Promise<void> {
+    const { client, clock } = this.#core;
+    const pager = new Pager(keysPerPage);
+    let { key, rangeEnd: end } = this.#ranges.range({});
+    this.#copies.clear();
+    for (let bytes = 0; bytes < this.#copies.maxSize; await nextSlice(clock)) {
+      const { kvs, more } = await pager.read(keysPerPage, (limit) =>
+        client.range(rangeRequest(key, { end, limit, revision })),
+      );
+      for (const kv of kvs) bytes += this.#put(kv);
+      if (!more || kvs.length === 0) return;
+      key = joinBytes([kvs.at(-1)!.key, Uint8Array.of(0)]);
+    }
+  }
+
+  #put({ key, value, modRevision }: KeyValue): number {
+    const text = keyText(value);
+    // One character beyond ASCII can double the size of the whole string.
+    const size = entryBytes + key.length + text.length * (text.length === value.length ? 1 : 2);
+    this.#copies.set(this.#ranges.name(key), { text, revision: modRevision }, { size });
+    return size;
+  }
+}

@@ -1,0 +1,84 @@
+/** The sessions in the store, read and written exactly. */
+import type { CallOptions } from '../../runtime/options.ts';
+import type { Store } from '../../store.ts';
+import { type Seen, TtlMap } from '../ttl-map.ts';
+
+/** The session fields that the store reads. */
+export interface SessionContent {
+  readonly cookie?: { readonly expires?: Date | string | null | undefined };
+}
+
+/** What a library's store is built on. */
+export interface Sessions {
+  readonly map: TtlMap<SessionContent>;
+  get(id: string): Promise<SessionContent | undefined>;
+  /** The library has made its own object from the result of `get`. */
+  adopt(loaded: SessionContent, session: SessionContent): void;
+  set(id: string, session: SessionContent): Promise<void>;
+  touch(id: string, session: SessionContent): Promise<void>;
+  destroy(id: string): Promise<unknown>;
+  clear(): Promise<void>;
+}
+
+export interface SessionSettings {
+  readonly prefix: string;
+  readonly ttlMs: number;
+  readonly call: CallOptions;
+}
+
+export function lifetimeMs({ cookie }: SessionContent, ttlMs: number): number {
+  const expires = cookie?.expires ?? undefined;
+  return expires === undefined ? ttlMs : new Date(expires).getTime() - Date.now();
+}
+
+/** A touch changes only the cookie, whose expiry the library has reset. */
+export const withCookieOf =
+  ({ cookie }: SessionContent) =>
+  (before: SessionContent): SessionContent =>
+    cookie === undefined ? before : { ...before, cookie };
+
+export class StoredSessions implements Sessions {
+  readonly map: TtlMap<SessionContent>;
+  readonly #ttlMs: number;
+  /** What each request last read or wrote, so that its touch needs no read. */
+  readonly #seen = new WeakMap<SessionContent, Seen | undefined>();
+
+  constructor(store: Store, { prefix, ttlMs, call }: SessionSettings) {
+    this.map = new TtlMap(store, prefix, call);
+    this.#ttlMs = ttlMs;
+  }
+
+  async get(id: string): Promise<SessionContent | undefined> {
+    const found = await this.map.read(id);
+    if (found !== undefined) this.#remember(found.value, found.seen);
+    return found?.value;
+  }
+
+  adopt(loaded: SessionContent, session: SessionContent): void {
+    this.#remember(session, this.#seen.get(loaded));
+  }
+
+  async set(id: string, session: SessionContent): Promise<void> {
+    this.#seen.delete(session);
+    this.#remember(session, await this.map.write(id, session, lifetimeMs(session, this.#ttlMs)));
+  }
+
+  touch(id: string, session: SessionContent): Promise<void> {
+    const seen = this.#seen.get(session);
+    // A caller that keeps the object, as for a WebSocket, reads again for its next touch.
+    this.#seen.delete(session);
+    return this.map.touch(id, lifetimeMs(session, this.#ttlMs), withCookieOf(session), { seen });
+  }
+
+  destroy(id: string): Promise<unknown> {
+    return this.map.delete(id);
+  }
+
+  clear(): Promise<void> {
+    return this.map.clear();
+  }
+
+  #remember(session: SessionContent, seen: Seen | undefined): void {
+    if (typeof session === 'object' && session !== null) this.#seen.set(session, seen);
+  }
+}

@@ -1,0 +1,208 @@
+/**
+ * One process's counts in one window of a limiter.
+ *
+ * Of all the store's totals that justified an admission, take the newest. With that process's debt, it
+ * fits `points`. Every other process relied on an older total, so at most its slack is missing. That needs
+ * three rules: no key is evicted, points in flight count as owed, and no point is reported twice.
+ */
+import { after } from '../../ports/sleep.ts';
+import { limitPrefix } from '../../primitives/record-keys.ts';
+import { type LimitAnswer, takeUntil } from '../counters/limit.ts';
+import { wireName } from '../key-layout.ts';
+import type { Core } from '../runtime/core.ts';
+import { mayBeApplied } from '../runtime/failures.ts';
+import { ownText } from './own-text.ts';
+
+export interface Policy {
+  readonly points: number;
+  readonly slack: number;
+  readonly waitMs: number;
+  readonly keysMax: number;
+  readonly allowsLate: boolean;
+}
+
+export interface LimiterStats {
+  inFlight: number;
+  reports: number;
+  late: number;
+  overflows: number;
+}
+
+interface Count {
+  /** The store's last total. */
+  known: number;
+  /** Admitted, but not in `known`. Negative while reserved points are unused. */
+  owed: number;
+  report: 'none' | 'in-flight' | 'late';
+  /** After a rejected report, no other is sent before this time. */
+  retryAtMs: number;
+  waiters: Set<Waiter> | undefined;
+}
+
+interface Waiter {
+  readonly cost: number;
+  readonly policy: Policy;
+  settle(verdict: Verdict): void;
+}
+
+type Verdict = 'admit' | 'deny' | 'unknown';
+
+/** Few enough that a lock's request never queues behind more than one batch. */
+export const reportsInFlightMax = 512;
+const retryMs = 1_000;
+
+function verdictOf({ known, owed }: Count, cost: number, { points, slack }: Policy): Verdict {
+  if (known + owed + cost > points) return 'deny';
+  return owed <= 0 || owed + cost <= slack ? 'admit' : 'unknown';
+}
+
+export class LimitWindow {
+  readonly endsMs: number;
+  readonly #core: Core;
+  readonly #name: string;
+  readonly #prefix: string;
+  readonly #stats: LimiterStats;
+  readonly #counts = new Map<string, Count>();
+
+  constructor(
+    core: Core,
+    { name, perMs, endsMs }: { name: string; perMs: number; endsMs: number },
+    stats: LimiterStats,
+  ) {
+    this.endsMs = endsMs;
+    this.#core = core;
+    this.#name = name;
+    // No escaped name contains `%!`, so these keys meet none of `limit()`.
+    this.#prefix = `${limitPrefix}${wireName(name)}%!${perMs}:`;
+    this.#stats = stats;
+  }
+
+  take(key: string, cost: number, policy: Policy): LimitAnswer | Promise<LimitAnswer> {
+    const known = this.#counts.get(key);
+    if (known === undefined) wireName(key);
+    const count = known ?? { known: 0, owed: 0, report: 'none', retryAtMs: 0, waiters: undefined };
+    if (cost === 0) return this.#apply(count, cost, policy, 'admit');
+    const verdict = verdictOf(count, cost, policy);
+    if (verdict === 'deny') return this.#apply(count, cost, policy, verdict);
+    if (known === undefined) {
+      if (this.#counts.size >= policy.keysMax) {
+        this.#stats.overflows++;
+        return this.#apply(count, cost, policy, 'unknown');
+      }
+      this.#counts.set(ownText(key), count);
+    }
+    const mustWait = verdict === 'unknown' || count.waiters !== undefined;
+    const answer =
+      mustWait && count.report !== 'late' && policy.waitMs > 0
+        ? this.#wait(count, cost, policy)
+        : this.#apply(count, cost, policy, verdict);
+    if (count.report === 'none') this.#reportIfDue(key, count, policy, mustWait);
+    return answer;
+  }
+
+  #apply(count: Count, cost: number, policy: Policy, verdict: Verdict): LimitAnswer {
+    const allowed = verdict === 'unknown' ? policy.allowsLate : verdict === 'admit';
+    if (allowed) count.owed += cost;
+    const used = count.known + count.owed;
+    const leftMs = allowed ? 0 : Math.max(1, Math.ceil(this.endsMs - this.#core.clock.wallMs()));
+    return {
+      allowed,
+      used,
+      remaining: Math.max(0, policy.points - used),
+      resetAt: new Date(this.endsMs),
+      retryAfterMs: leftMs,
+    };
+  }
+
+  #wait(count: Count, cost: number, policy: Policy): Promise<LimitAnswer> {
+    return new Promise((resolve) => {
+      const settle = (verdict: Verdict): void => {
+        cancel();
+        count.waiters!.delete(waiter);
+        if (count.waiters!.size === 0) count.waiters = undefined;
+        resolve(this.#apply(count, cost, policy, verdict));
+      };
+      const cancel = after(this.#core.clock, policy.waitMs, () =>
+        settle(verdictOf(count, cost, policy)),
+      );
+      const waiter = { cost, policy, settle };
+      count.waiters ??= new Set();
+      count.waiters.add(waiter);
+    });
+  }
+
+  /** Decides the waiting calls in order. */
+  #release(count: Count, which: 'all' | 'decided'): void {
+    for (const { cost, policy, settle } of count.waiters ?? []) {
+      const verdict = verdictOf(count, cost, policy);
+      if (verdict === 'unknown' && which === 'decided') return;
+      settle(verdict);
+    }
+  }
+
+  #reportIfDue(key: string, count: Count, policy: Policy, isNeeded: boolean): void {
+    if (!isNeeded && (count.owed <= 0 || count.owed < policy.slack / 2)) return;
+    const isFull = this.#stats.inFlight >= reportsInFlightMax;
+    if (isFull && isNeeded) this.#stats.overflows++;
+    if (isFull || this.#core.clock.monotonicMs() < count.retryAtMs) this.#release(count, 'all');
+    else void this.#report(key, count, policy);
+  }
+
+  async #report(key: string, count: Count, policy: Policy): Promise<void> {
+    const core = this.#core;
+    const stats = this.#stats;
+    const { owed } = count;
+    const { cost, points } = reportOf(count);
+    const markLate = (): void => {
+      if (count.report !== 'late') stats.late++;
+      count.report = 'late';
+      this.#release(count, 'all');
+    };
+    const cancel = after(core.clock, policy.waitMs, markLate);
+    count.report = 'in-flight';
+    stats.inFlight++;
+    stats.reports++;
+    try {
+      const timeoutMs = Math.max(0, this.endsMs - core.clock.wallMs()) + policy.waitMs + 1;
+      const quota = { cost, points, timeoutMs, resetAt: new Date(this.endsMs) };
+      const { allowed, used } = await core.pendingBytes.guard('plain', () =>
+        takeUntil(core, () => this.#prefix + wireName(key), quota),
+      );
+      if (allowed) acknowledge(count, cost);
+      // A restore can lower the store's total.
+      count.known = Math.max(count.known, used);
+    } catch (error) {
+      markLate();
+      count.retryAtMs = core.clock.monotonicMs() + retryMs;
+      // These points must not be sent again. Only `allow` can afford that the store may lack them.
+      if (mayBeApplied(error) && policy.allowsLate) acknowledge(count, owed);
+      else if (mayBeApplied(error)) count.retryAtMs = Number.POSITIVE_INFINITY;
+      const task = { action: "report a limiter's points", fields: { limiter: this.#name } };
+      if (!core.client.closed.aborted) core.client.report(task, error);
+    }
+    cancel();
+    stats.inFlight--;
+    count.report = 'none';
+    this.#release(count, 'decided');
+    this.#reportIfDue(key, count, policy, count.waiters !== undefined);
+  }
+}
+
+function acknowledge(count: Count, points: number): void {
+  count.known += points;
+  count.owed -= points;
+}
+
+/**
+ * A report also reserves the points of the waiting calls, if all still fit in the store. Otherwise a burst
+ * would need a round trip for each slack, and outlast `waitMs` although every report is on time.
+ */
+function reportOf({ known, owed, waiters }: Count): { cost: number; points: number } {
+  let report = { cost: owed, points: Number.POSITIVE_INFINITY };
+  for (const waiter of waiters ?? []) {
+    const cost = report.cost + waiter.cost;
+    const points = Math.min(report.points, waiter.policy.points);
+    if (known + cost <= points) report = { cost, points };
+  }
+  return report;
+}

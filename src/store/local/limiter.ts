@@ -1,0 +1,94 @@
+/** A rate limit that each process decides by itself, within a stated error. */
+import { QuorateError } from '../../base/errors.ts';
+import { checkOptions, type NamesOf } from '../../base/known-options.ts';
+import { checkInteger, checkNumber, durationMsMax } from '../check-number.ts';
+import type { LimitAnswer } from '../counters/limit.ts';
+import { wireName } from '../key-layout.ts';
+import type { Core } from '../runtime/core.ts';
+import { storeClosed } from '../runtime/deadline.ts';
+import { noOptions } from '../runtime/options.ts';
+import type { Policy } from './limit-window.ts';
+import { type LocalState, localStateOf } from './local-state.ts';
+import { checkGiven } from './options.ts';
+
+/** Options of `limiter()`. Use the same ones in every process. */
+export interface LimiterOptions {
+  /** The points allowed for each key in one window. */
+  readonly points: number;
+  /** The window's length. Windows start at its multiples on the wall clock. */
+  readonly perMs: number;
+  /** The points per key that a process may admit before the store knows them. Default: a tenth of `points`. */
+  readonly slack?: number | undefined;
+  /** The longest that a call waits for the store. Default 250. */
+  readonly waitMs?: number | undefined;
+  /** The decision when the store is late, or there are too many keys or reports. Default `allow`. */
+  readonly whenLate?: 'allow' | 'deny' | undefined;
+  /** The most keys that a process counts in one window. Default 100,000. */
+  readonly keysMax?: number | undefined;
+}
+
+/** Options of `take()`. */
+export interface TakeOptions {
+  /** The points to take. 0 only reads this process's estimate. Default 1. */
+  readonly cost?: number | undefined;
+}
+
+const optionNames: NamesOf<LimiterOptions> = {
+  points: true,
+  perMs: true,
+  slack: true,
+  waitMs: true,
+  whenLate: ['allow', 'deny'],
+  keysMax: true,
+};
+const takeOptionNames: NamesOf<TakeOptions> = { cost: true };
+/** The capacity of a `Map`. */
+const keysLimit = 2 ** 24;
+
+/**
+ * While reports are on time, N processes admit at most `points + (N − 1) × max(slack, largest cost)` per
+ * key and window, and deny no key that has points left.
+ */
+export class Limiter {
+  /** The name given to `store.limiter()`. */
+  readonly name: string;
+  readonly #core: Core;
+  readonly #state: LocalState;
+  readonly #perMs: number;
+  readonly #policy: Policy;
+
+  /** Use `Store.limiter`. */
+  constructor(core: Core, name: string, options: LimiterOptions) {
+    wireName(name);
+    checkOptions(options, optionNames, core.isStrict);
+    const { points, perMs, slack = points / 10, waitMs = 250, keysMax = 100_000 } = options;
+    checkGiven({ points, perMs });
+    checkNumber('points', points);
+    checkInteger('perMs', perMs, 1, durationMsMax);
+    checkNumber('slack', slack);
+    checkNumber('waitMs', waitMs, { max: durationMsMax });
+    checkInteger('keysMax', keysMax, 1, keysLimit);
+    this.name = name;
+    this.#core = core;
+    this.#state = localStateOf(core);
+    this.#perMs = perMs;
+    this.#policy = { points, slack, waitMs, keysMax, allowsLate: options.whenLate !== 'deny' };
+  }
+
+  /**
+   * Takes points from a key. It resolves within `waitMs`, also in an outage. `remaining` is an upper
+   * estimate, because it lacks the latest points of other processes.
+   *
+   * @throws QuorateError `out-of-range`, `invalid-name`, `closing`
+   */
+  async take(key: string, options: TakeOptions = noOptions): Promise<LimitAnswer> {
+    checkOptions(options, takeOptionNames, this.#core.isStrict);
+    const { cost = 1 } = options;
+    if (!Number.isFinite(cost) || cost < 0) {
+      const text = `a limiter needs a finite cost of 0 or more, not ${cost}: use limit() for refunds`;
+      throw new QuorateError('out-of-range', text);
+    }
+    if (this.#core.client.closed.aborted) throw storeClosed();
+    return this.#state.window(this.name, this.#perMs).take(key, cost, this.#policy);
+  }
+}

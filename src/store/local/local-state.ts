@@ -1,0 +1,59 @@
+/** What a store's limiters, caches and session copies hold in this process. Handles of one name share it. */
+import type { Core } from '../runtime/core.ts';
+import type { CachedValues } from './cached-values.ts';
+import type { Feed } from './feed.ts';
+import { type LimiterStats, LimitWindow } from './limit-window.ts';
+
+/** A cache or a copy of the sessions, as the metrics see it. */
+export interface LocalCopy {
+  readonly kind: 'cache' | 'sessions';
+  readonly name: string;
+  readonly hits: number;
+  readonly misses: number;
+  readonly bytes: number;
+  readonly feed: Feed;
+}
+
+const sweepEveryMs = 10_000;
+const states = new WeakMap<Core, LocalState>();
+
+export function localStateOf(core: Core): LocalState {
+  if (!states.has(core)) states.set(core, new LocalState(core));
+  return states.get(core)!;
+}
+
+export class LocalState {
+  readonly limiters = new Map<string, LimiterStats>();
+  readonly caches = new Map<string, CachedValues>();
+  readonly copies: LocalCopy[] = [];
+  readonly #core: Core;
+  readonly #windows = new Map<string, LimitWindow>();
+  #sweptMs = 0;
+
+  constructor(core: Core) {
+    this.#core = core;
+  }
+
+  /** A limiter's current window. */
+  window(name: string, perMs: number): LimitWindow {
+    const id = `${perMs} ${name}`;
+    const nowMs = this.#core.clock.wallMs();
+    const known = this.#windows.get(id);
+    // A small backward step of the clock must not reopen the previous window with empty counts.
+    if (known && nowMs < known.endsMs && nowMs >= known.endsMs - 2 * perMs) return known;
+    this.#sweep(nowMs);
+    const stats = this.limiters.get(name) ?? { inFlight: 0, reports: 0, late: 0, overflows: 0 };
+    this.limiters.set(name, stats);
+    const endsMs = (Math.floor(nowMs / perMs) + 1) * perMs;
+    const window = new LimitWindow(this.#core, { name, perMs, endsMs }, stats);
+    this.#windows.set(id, window);
+    return window;
+  }
+
+  /** Frees the counts of limiters that are no longer called. */
+  #sweep(nowMs: number): void {
+    if (Math.abs(nowMs - this.#sweptMs) < sweepEveryMs) return;
+    this.#sweptMs = nowMs;
+    for (const [id, { endsMs }] of this.#windows) if (endsMs <= nowMs) this.#windows.delete(id);
+  }
+}

@@ -1,0 +1,176 @@
+/** The local limiter: its bound, its writes, and what it does when the store is late. */
+import { expect, it } from 'vitest';
+import { RateLimitStore } from '../../../src/express-rate-limit.ts';
+import { rateLimitStore } from '../../../src/fastify-rate-limit.ts';
+import { ThrottlerStore } from '../../../src/nestjs-throttler.ts';
+import { reportsInFlightMax } from '../../../src/store/local/limit-window.ts';
+import type { Limiter, LimiterOptions } from '../../../src/store.ts';
+import { failing, forever, losingReply, numbers, rejects, rig } from '../support/rig.ts';
+import { metric } from '../support/session-rig.ts';
+
+const report = 'limit-until';
+
+function setUp(given: Partial<LimiterOptions> = {}) {
+  const t = rig();
+  const options = { points: 100, perMs: 60_000, ...given };
+  return { ...t, options, api: t.store.limiter('api', options) };
+}
+
+async function burst(limiter: Limiter, count: number, cost = 1): Promise<number> {
+  const answers = await Promise.all(numbers(count).map(() => limiter.take('k', { cost })));
+  return answers.filter(({ allowed }) => allowed).length;
+}
+
+it('writes nothing below half the slack, on a timer or for a denial', async () => {
+  const t = setUp();
+  await t.within(30_000, burst(t.api, 4));
+  expect(await t.api.take('k', { cost: 97 })).toMatchObject({
+    allowed: false,
+    remaining: 96,
+    retryAfterMs: 30_000,
+  });
+  await t.within(0, t.api.take('k', { cost: 0 }));
+  expect(t.sent(report)).toBe(0);
+  await t.within(0, t.api.take('k'));
+  expect(t.sent(report)).toBe(1);
+});
+
+it('shares counts between handles, and starts again only with the next window', async () => {
+  const t = setUp({ points: 3 });
+  expect(await burst(t.api, 5)).toBe(3);
+  expect(await burst(t.store.limiter('api', t.options), 5)).toBe(0);
+  expect(await burst(t.store.limiter('api', { points: 3, perMs: 30_000 }), 5)).toBe(3);
+  await t.pass(60_000);
+  expect(await burst(t.api, 5)).toBe(3);
+  const nowMs = t.cluster.clock.wallMs();
+  t.cluster.clock.wallMs = () => nowMs - 10;
+  expect(await burst(t.api, 5)).toBe(0);
+});
+
+it.each([1, 7])(
+  'decides a burst of cost %i within waitMs, however small the slack',
+  async (cost) => {
+    const t = setUp({ slack: 1 });
+    t.inject(report, (send) => t.sleep(100).then(send), 1_000);
+    expect(await t.within(200, burst(t.api, 300, cost))).toBe(Math.floor(100 / cost));
+    expect(await burst(t.other.limiter('api', t.options), 300, cost)).toBe(1);
+  },
+);
+
+it.each([
+  ['allow', 100],
+  ['deny', 10],
+] as const)(
+  'with whenLate %s, admits %i in an outage and waits only once',
+  async (whenLate, admitted) => {
+    const t = setUp({ whenLate, waitMs: 40 });
+    t.cluster.setConnected(t.store, false);
+    expect((await t.within(40, burst(t.api, 20))) + (await burst(t.api, 200))).toBe(admitted);
+    expect(await metric(t.store, 'limiter_late_reports_total')).toBe(1);
+    t.cluster.setConnected(t.store, true);
+    await t.pass(2_000);
+    expect(await burst(t.other.limiter('api', t.options), 200)).toBe(Math.max(10, 100 - admitted));
+  },
+);
+
+it.each([losingReply, failing('no-space')])(
+  'counts each point once after failure %#',
+  async (fault) => {
+    const t = setUp({ whenLate: 'deny' });
+    t.inject(report, fault);
+    await t.within(2_000, burst(t.api, 5));
+    expect(await burst(t.api, 200)).toBe(95);
+  },
+);
+
+it.each(['allow', 'deny'] as const)(
+  '%s decides beyond keysMax, and no key is evicted',
+  async (whenLate) => {
+    const t = setUp({ whenLate, keysMax: 1, points: 1 });
+    await t.api.take('k');
+    for (const key of numbers(10))
+      expect((await t.api.take(`${key}`)).allowed).toBe(whenLate === 'allow');
+    expect(await burst(t.api, 1)).toBe(0);
+    expect(await metric(t.store, 'limiter_reports_total')).toBe(1);
+    expect(await metric(t.store, 'limiter_overflows_total')).toBe(10);
+  },
+);
+
+it('caps the reports in flight, and does not wait beyond that', async () => {
+  const t = setUp({ points: 5, whenLate: 'deny' });
+  t.inject(report, forever, 1_000);
+  await Promise.all(numbers(2_000).map((key) => t.api.take(`${key}`)));
+  expect(await burst(t.api, 3)).toBe(1);
+  expect(await metric(t.store, 'limiter_reports_total')).toBe(reportsInFlightMax);
+});
+
+it('rejects invalid arguments, and calls after close', async () => {
+  const t = setUp();
+  for (const wrong of [
+    { points: undefined },
+    { perMs: 0 },
+    { slack: -1 },
+    { waitMs: Number.NaN },
+    { whenLate: 'wait' },
+    { keysMax: 0 },
+  ])
+    await rejects(
+      () => t.store.limiter('x', { ...t.options, ...wrong } as never),
+      'invalid-config',
+      ...Object.keys(wrong),
+    );
+  await rejects(t.api.take('k', { cost: -1 }), 'out-of-range', 'refunds');
+  await rejects(t.api.take(undefined as never), 'invalid-name');
+  await t.within(0, t.store.close());
+  await rejects(t.api.take('k'), 'closing');
+});
+
+it('express-rate-limit counts any key locally, and rejects what needs exact counts', async () => {
+  const t = rig();
+  const open = (settings: object) => {
+    const hits = new RateLimitStore(t.store, { local: true });
+    return { hits, init: () => hits.init({ windowMs: 1_000, ...{ limit: 2, ...settings } }) };
+  };
+  const { hits, init } = open({});
+  init();
+  for (const key of ['', 'x'.repeat(5_000)])
+    for (const totalHits of [1, 2, 3, 3])
+      expect(await hits.increment(key)).toMatchObject({ totalHits });
+  await rejects(hits.decrement('k'), 'invalid-config', 'decrement');
+  await rejects(hits.resetKey('k'), 'invalid-config', 'resetKey');
+  for (const wrong of [
+    { limit: () => 1 },
+    { skipFailedRequests: true },
+    { skipSuccessfulRequests: true },
+  ]) {
+    const other = open(wrong);
+    await rejects(other.init, 'invalid-config', ...Object.keys(wrong));
+    await rejects(other.hits.increment('k'), 'invalid-config');
+  }
+});
+
+it("Fastify's and Nest's adapters reject what needs exact counts", async () => {
+  const { store } = rig();
+  const Local = rateLimitStore(store, { local: true });
+  for (const wrong of [
+    { ban: 2 },
+    { continueExceeding: true },
+    { exponentialBackoff: true },
+    { timeWindow: () => 1 },
+  ])
+    await rejects(() => new Local({}).child(wrong), 'invalid-config', ...Object.keys(wrong));
+  await rejects(new Promise((_, reject) => new Local({}).decr('k', reject)), 'invalid-config');
+  const nest = new ThrottlerStore(store, { local: true });
+  for (const isBlocked of [false, true])
+    expect(await nest.increment('k', 5_000, 1, 5_000)).toMatchObject({
+      isBlocked,
+      timeToExpire: 5,
+    });
+  await rejects(nest.increment('k', 5_000, 1, 9_000), 'invalid-config', 'blockDuration');
+  await rejects(nest.increment('k', 5_000), 'invalid-config', 'throttler 5');
+  await rejects(
+    Promise.all(numbers(70).map((at) => nest.increment('k', at + 1, 1))),
+    'invalid-config',
+    'window lengths',
+  );
+});

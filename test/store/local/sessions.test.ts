@@ -1,0 +1,167 @@
+/** Local sessions in Express, with an instance whose copy stops following the store. */
+import session from 'express-session';
+import { expect, it } from 'vitest';
+import { sessionStore } from '../../../src/express-session.ts';
+import { failing, override, rejects, rig } from '../support/rig.ts';
+import {
+  localSite,
+  metric,
+  type SiteOptions,
+  sessionOptions,
+  site,
+  Visitor,
+} from '../support/session-rig.ts';
+import { all } from '../support/virtual-cluster.ts';
+
+async function setUp(options: SiteOptions = {}) {
+  const t = rig();
+  const { backend } = t.store.core.client;
+  const watch = backend.watch.bind(backend);
+  let isFrozen = false;
+  override(backend, {
+    watch: (range, receiver) =>
+      watch(range, { ...receiver, received: (...args) => isFrozen || receiver.received(...args) }),
+  });
+  const [a, b] = [await localSite(t.store, options), await localSite(t.other, options)];
+  const ada = new Visitor();
+  await ada.get(b, 'add');
+  await t.pass(1_000);
+  const freeze = (): void => {
+    isFrozen = true;
+  };
+  return { ...t, a, b, ada, freeze, stored: () => all(t.other.entries()) };
+}
+
+it.each([{}, { resave: true }, { rolling: true, cookie: { maxAge: 100_000 } }])(
+  'serves pages until staleMs in an outage, with %j',
+  async (options) => {
+    const t = await setUp(options);
+    t.cluster.setConnected(t.store, false);
+    await t.pass(59_999);
+    expect([await t.ada.get(t.a), await t.ada.get(t.a), t.sent('get')]).toEqual([1, 1, 0]);
+    await t.pass(1);
+    t.cluster.setConnected(t.store, true);
+    t.inject('get', failing('access-denied'));
+    const page = t.ada.get(t.a);
+    await expect.poll(() => metric(t.store, 'local_misses_total'), { timeout: 60_000 }).toBe(1);
+    await t.pass(2_000);
+    expect(await page).toBe('access-denied');
+  },
+);
+
+it.each([
+  ['add', 2],
+  ['save', 2],
+  ['stream', 2],
+  ['destroy', 0],
+  ['revoke', 0],
+  ['clear', 0],
+])('a browser sees its own %s on an instance that lags', async (action, count) => {
+  const t = await setUp();
+  t.freeze();
+  await t.ada.get(t.b, action);
+  expect(t.ada.jar.has('connect.sid.stamp')).toBe(count > 0);
+  expect(await t.ada.get(t.a)).toBe(count);
+});
+
+it("a browser sees a change of only the cookie's lifetime", async () => {
+  const t = await setUp({ cookie: { maxAge: 8_900_000 } });
+  t.freeze();
+  await t.ada.get(t.b, 'remember');
+  expect(await t.ada.get(t.a, 'lifetime')).toBe(9_000);
+});
+
+it.each(['destroy', 'regenerate'])(
+  'a stale read revives no session after %s, and ends with staleMs',
+  async (action) => {
+    const t = await setUp({ ttlMs: 100_000 });
+    const [{ key } = { key: '' }] = await t.stored();
+    const copied = new Visitor(t.ada);
+    t.freeze();
+    await t.ada.get(t.b, action);
+    await t.pass(10_000);
+    expect(await copied.get(t.a)).toBe(1);
+    if (action === 'destroy') expect(await copied.get(t.a, 'add')).toBe(2);
+    await t.pass(50_000);
+    expect([await t.other.get(key), await copied.get(t.a)]).toEqual([undefined, 0]);
+  },
+);
+
+it("bypasses the copy after this instance's own write, and for reload()", async () => {
+  const t = await setUp();
+  const copies = [new Visitor(t.ada), new Visitor(t.ada)];
+  t.freeze();
+  await t.ada.get(t.b, 'add');
+  expect(await copies[0]!.get(t.a, 'reload')).toBe(2);
+  await t.ada.get(t.a, 'destroy');
+  expect(await copies[1]!.get(t.a)).toBe(0);
+});
+
+it("gives the stamp the cookie's attributes, and sends it only when it changes", async () => {
+  const t = await setUp({
+    name: 'id',
+    cookie: { sameSite: 'strict', domain: 'example.test', maxAge: 100_000 },
+  });
+  const [id, stamp] = t.ada.received.map((line) => line.replace(/=.*?;/, ';'));
+  expect(stamp).toBe(id!.replace('id', 'id.stamp'));
+  for (const visitor of [t.ada, new Visitor()]) {
+    await visitor.get(t.a);
+    expect(visitor.received).toEqual([]);
+  }
+  expect((await setUp({ cookie: { secure: true } })).ada.received).toEqual([]);
+});
+
+it('extends a session without a read, and lets the copy expire', async () => {
+  const t = await setUp({ ttlMs: 10_000 });
+  for (const _ of [1, 2, 3]) {
+    await t.pass(8_000);
+    expect([await t.ada.get(t.a), t.sent('get')]).toEqual([1, 0]);
+  }
+  await t.pass(0);
+  t.freeze();
+  await t.pass(10_000);
+  expect(await t.ada.get(t.a)).toBe(0);
+});
+
+it.each([
+  [{}, 1],
+  [{ staleMs: 0 }, 3],
+  [{ bytesMax: 10 }, 3],
+])("with %j, reads sessionStore()'s session %i times for three pages", async (options, reads) => {
+  const t = rig();
+  const ada = new Visitor();
+  const prefix = 'web/';
+  await ada.get(
+    await site(session({ ...sessionOptions, store: sessionStore(session, t.other, { prefix }) })),
+    'add',
+  );
+  const url = await localSite(t.store, { ...options, prefix, secret: ['new', 'test'] });
+  await t.pass(0);
+  for (const _ of [1, 2, 3]) expect(await ada.get(url)).toBe(1);
+  expect(t.sent('get')).toBe(reads);
+});
+
+it('the ordinary adapter reads once per request, and its touch overwrites no later change', async () => {
+  const t = rig();
+  const url = await site(
+    session({ ...sessionOptions, store: sessionStore(session, t.store, { ttlMs: 10_000 }) }),
+  );
+  const ada = new Visitor();
+  await ada.get(url, 'add');
+  await ada.get(url, 'save');
+  await t.pass(5_000);
+  t.inject('write', (send) => t.other.deleteAll().then(send));
+  await ada.get(url);
+  expect([t.sent('get'), t.sent('write'), await all(t.other.entries())]).toEqual([2, 3, []]);
+});
+
+it.each([{ staleMs: undefined }, { staleMs: 1 / 0 }, { store: {} }, { bytesMax: -1 }])(
+  'rejects %o',
+  async (wrong) => {
+    await rejects(
+      () => localSite(rig().store, wrong as never),
+      'invalid-config',
+      ...Object.keys(wrong),
+    );
+  },
+);

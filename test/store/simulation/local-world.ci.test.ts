@@ -1,0 +1,124 @@
+/** The local calls keep their promises under simulated faults, and each checker catches a planted bug. */
+import { afterEach, expect, it, vi } from 'vitest';
+import { LocalSessions } from '../../../src/store/adapters/sessions/local-sessions.ts';
+import { TtlMap } from '../../../src/store/adapters/ttl-map.ts';
+import { Subscriber } from '../../../src/store/channels/subscriber.ts';
+import { bytes } from '../../../src/store/keys/formats.ts';
+import { CachedValues } from '../../../src/store/local/cached-values.ts';
+import { Feed } from '../../../src/store/local/feed.ts';
+import { LimitWindow, type Policy } from '../../../src/store/local/limit-window.ts';
+import { ClusterWorld } from '../../cluster/cluster-world.ts';
+import { sized } from '../../soak/sized.ts';
+import { faultKinds, LocalWorld } from '../support/simulation/local-world.ts';
+
+afterEach(() => void vi.restoreAllMocks());
+
+const seeds = Array.from({ length: sized({ short: 3, full: 60 }) }, (_, at) => at + 1);
+
+it.each(seeds)('seed %i breaks no promise', async (seed) => {
+  const faults = [0, 3].map((step) => faultKinds[(seed + step) % faultKinds.length]!);
+  // With six replicas, one is a client.
+  expect(await new LocalWorld(seed).run(faults, seed % 4 === 3 ? 6 : 3)).toEqual({});
+});
+
+function changePolicy(change: Partial<Policy>): void {
+  const { take } = LimitWindow.prototype;
+  vi.spyOn(LimitWindow.prototype, 'take').mockImplementation(function (
+    this: LimitWindow,
+    key,
+    cost,
+    policy,
+  ) {
+    return take.call(this, key, cost, { ...policy, ...change });
+  });
+}
+
+const bugs = {
+  'limiter bound': () => changePolicy({ slack: 30 }),
+  'no early denial': () => changePolicy({ points: 25 }),
+  waitMs: () => changePolicy({ waitMs: 1_000 }),
+  'cache staleMs': () =>
+    vi.spyOn(Feed.prototype, 'isFresh').mockImplementation(function (this: Feed) {
+      return this.provenAt !== undefined;
+    }),
+  'session staleMs': (): unknown => bugs['cache staleMs'](),
+  'cache never waits': () => {
+    const { load } = CachedValues.prototype;
+    vi.spyOn(CachedValues.prototype, 'load').mockImplementation(async function (
+      this: CachedValues,
+      ...args
+    ) {
+      await this.invalidate({ keys: [], tags: [] }, {});
+      return load.apply(this, args);
+    });
+  },
+  'own changes': () => {
+    const { stampFor } = LocalSessions.prototype;
+    vi.spyOn(LocalSessions.prototype, 'stampFor').mockImplementation(function (
+      this: LocalSessions,
+      visit,
+      session,
+    ) {
+      return visit.matched ? undefined : stampFor.call(this, visit, session);
+    });
+  },
+  'no revival': () => {
+    const { write } = TtlMap.prototype;
+    vi.spyOn(TtlMap.prototype, 'write').mockImplementation(function (
+      this: TtlMap<unknown>,
+      key,
+      value,
+      ttlMs,
+    ) {
+      return write.call(this, key, value, ttlMs);
+    });
+  },
+  'once and in order': () => {
+    const { push } = Subscriber.prototype;
+    vi.spyOn(Subscriber.prototype, 'push').mockImplementation(function (this: Subscriber, entry) {
+      return push.call(this, entry) + (entry.id === 20 ? push.call(this, entry) : 0);
+    });
+  },
+  'gaps are reported': () => vi.spyOn(Subscriber.prototype, 'pushGap').mockReturnValue(),
+  'subscriptions resume': () =>
+    vi.spyOn(Subscriber.prototype, 'interrupt').mockImplementation(function (this: Subscriber) {
+      this.stop(undefined);
+    }),
+};
+
+// The bugs of one run are in different parts.
+it.each<(keyof typeof bugs)[]>([
+  ['limiter bound', 'cache staleMs', 'session staleMs', 'gaps are reported'],
+  ['no early denial', 'own changes', 'once and in order'],
+  ['waitMs', 'cache never waits', 'no revival', 'subscriptions resume'],
+])('catches planted bugs in "%s" and others', async (...promises) => {
+  for (const promise of promises) bugs[promise]();
+  const missed = new Set<string>(promises);
+  for (let seed = 1; seed <= 10 && missed.size > 0; seed++)
+    for (const found of Object.keys(await new LocalWorld(seed).run(['partition'])))
+      missed.delete(found);
+  expect([...missed]).toEqual([]);
+});
+
+it('a flood of messages causes no election, and reaches no log or bucket', async () => {
+  const cluster = new ClusterWorld();
+  const replicas = await cluster.scaleUp(3);
+  await cluster.pass(10_000);
+  const { kv } = replicas[0]!.backend!.served!;
+  const position = async () => {
+    const { raftIndex, raftTerm } = await cluster.run(kv.status());
+    return { raftIndex, raftTerm };
+  };
+  const before = await position();
+  const body = Buffer.alloc(500_000, 'flood ');
+  let gaps = 0;
+  const channels = replicas.map(({ store }) => store!.channel('c', bytes));
+  await cluster.run(channels[1]!.subscribe({ onGap: () => gaps++ }).ready);
+  await cluster.run(
+    Promise.all(channels.flatMap((each) => Array.from({ length: 40 }, () => each.publish(body)))),
+  );
+  await cluster.pass(3_000);
+  expect([await position(), gaps > 0]).toEqual([before, true]);
+  for (const object of cluster.bucket.memory.objects.values())
+    expect(Buffer.from(object.bytes).includes('flood')).toBe(false);
+});
