@@ -90,6 +90,8 @@ export interface BackupNews {
   readonly backupProblem?: string | undefined;
   /** The key that it uploads with, for a member that steps in. Empty for none, absent if undecided. */
   readonly uploadKeyId?: string | undefined;
+  /** As in {@link Report}. */
+  readonly isLogBlocked?: true;
 }
 
 export type RolesRequest =
@@ -123,6 +125,10 @@ export interface Report extends Place {
   /** Its option of that name, and its wall clock. Absent before release 0.6. */
   readonly rollbackWindowMs?: number | undefined;
   readonly wallMs?: number | undefined;
+  /** The space on its disk. Only the member of a store reports it, from release 0.6 on. */
+  readonly disk?: 'full' | 'tight' | 'roomy' | undefined;
+  /** Its log has no room for any entry, not even for the one that would take its vote. */
+  readonly isLogBlocked?: true;
   /** Identifies its encryption keys. Null until it has derived them. */
   readonly keyIds?: readonly string[] | null | undefined;
   /** Its latest request to the bucket has failed, or none has ended. Absent in release 0.4. */
@@ -164,6 +170,8 @@ export interface Verdict {
    * and its data stays on their volumes.
    */
   readonly mayStop?: boolean;
+  /** The size of the coordinator's copy of the store. Absent before release 0.6. */
+  readonly storeBytes?: number | undefined;
   /** In response to `lease`. Absent if the coordinator doesn't hold the lease. */
   readonly grant?: Grant | undefined;
 }

@@ -138,6 +138,11 @@ export class Housekeeping {
     );
   }
 
+  /** As last measured. */
+  get space(): { readonly usedBytes: number; readonly isDiskFull: boolean } {
+    return { usedBytes: this.#usedBytes, isDiskFull: this.#volume.isFull };
+  }
+
   close(): void {
     this.#closed = true;
     this.#stop();

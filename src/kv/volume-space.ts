@@ -17,6 +17,11 @@ const SAVE_UNTIL_BYTES = 1024 * MIB;
 /** The space gained by deleting the log's ballast file while the log is in space-saving mode. */
 const RESERVE_BYTES = 12 * MIB;
 
+/** A volume with less free space is full. */
+export function freeBytesMin({ totalBytes }: Pick<Space, 'totalBytes'>): number {
+  return Math.min(FREE_BYTES_MIN, totalBytes * FREE_FRACTION_MIN);
+}
+
 export class VolumeSpace {
   /** Infinity until the first measurement. */
   freeBytes = Number.POSITIVE_INFINITY;
@@ -31,7 +36,7 @@ export class VolumeSpace {
   /** @param unusedBytes free pages inside the store's file */
   update({ freeBytes, totalBytes }: Space, unusedBytes: number): void {
     this.freeBytes = freeBytes;
-    this.#bytesMin = Math.min(FREE_BYTES_MIN, totalBytes * FREE_FRACTION_MIN);
+    this.#bytesMin = freeBytesMin({ totalBytes });
     // Count only half of the free pages: they may be fragmented, and copy-on-write always needs
     // some.
     this.#reusableBytes = Math.max(0, unusedBytes - this.#bytesMin) / 2;

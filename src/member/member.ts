@@ -604,6 +604,8 @@ export class Member implements TypedGroupHost {
       command: bytes,
       timeMs: this.wallMs(),
       requiredTerm: 0,
+      // A full member must be able to give its vote away.
+      makesRoom: command.type === 'assign-voters',
       deadlineMs,
     } as const;
     return this.requests.ask(

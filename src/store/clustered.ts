@@ -95,6 +95,7 @@ class Clustered {
     const { kv } = local.served!;
     return {
       isRecoverable: () => this.#isRecoverable(kv),
+      space: () => partsOf(kv).housekeeping.space,
       longestSessionMs: () => longestSessionMs(kv),
       activateNativeCommands: () => activateNativeCommands(kv),
       endRestoredSessions: () => endRestoredSessions(kv),

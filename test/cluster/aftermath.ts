@@ -8,6 +8,9 @@ export async function checkAftermath(cluster: ClusterWorld, start: () => Replica
   const old = cluster.running;
   const heir = start();
   const store = await cluster.run(heir.opened);
+  // A run can end before it has deleted these, because a member measures its size only at intervals.
+  await cluster.run(store.deleteAll({ prefix: 'filler/', ...patient }));
+  await cluster.pass(500);
   for (const replica of old) await cluster.run(cluster.stop(replica));
   const untilMs = cluster.world.nowMs + 30_000;
   while (!(await cluster.run(store.health())).ok && cluster.world.nowMs < untilMs)

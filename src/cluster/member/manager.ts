@@ -35,6 +35,7 @@ import { isLeaving, type PhaseEvent, type Stage } from '../replica/phase.ts';
 import { Coordinator } from '../roles/coordinator.ts';
 import { lookForProbe } from '../startup/bucket-check.ts';
 import { depart } from './departure.ts';
+import { DiskWatch, type StoreSpace } from './disk-watch.ts';
 import { MemberBucket, type MemberOrigin } from './member-bucket.ts';
 import { MemberControl } from './member-control.ts';
 import { registerMetrics } from './metrics.ts';
@@ -62,9 +63,10 @@ export interface ManagerInit extends MemberOrigin {
   onRecord(record: ClusterRecord): void;
 }
 
-/** What the lease needs to know about the store on a member. */
+/** What the cluster needs to know about the store on a member. */
 export interface ManagedStore {
   isRecoverable(): boolean;
+  space(): StoreSpace;
   /** The longest TTL of its current sessions. */
   longestSessionMs(): Promise<number>;
 }
@@ -78,6 +80,7 @@ export class Manager implements MemberManager {
   /** Undefined without a bucket. */
   readonly bucket: MemberBucket | undefined;
   readonly readiness: Readiness;
+  readonly disk: DiskWatch;
   readonly #init: ManagerInit;
   readonly #pacer: Pacer;
   readonly #firstGroups: readonly GroupId[];
@@ -101,6 +104,7 @@ export class Manager implements MemberManager {
         ...init,
         member,
         records,
+        isBlocked: (id) => this.disk.isBlocked(id),
         isLeaving: () => this.isLeaving,
         wake: () => this.#pacer.wake(),
         longestSessionMs: async () => {
@@ -111,6 +115,7 @@ export class Manager implements MemberManager {
         requestGrant: async (sessionTtlMs) =>
           (await this.#consult({ type: 'lease', sessionTtlMs })).grant,
       });
+    this.disk = new DiskWatch(ports.disk, member, () => this.#store?.space());
     this.readiness = new Readiness({
       clock: ports.clock,
       member,
@@ -179,6 +184,7 @@ export class Manager implements MemberManager {
     switch (request.type) {
       case 'report':
         this.#backupProblem = request.backupProblem;
+        this.disk.notePeer(this.member.leader, request.isLogBlocked === true);
         this.bucket?.followKey(request.uploadKeyId);
         return encodeJson(this.#report(request.confirm));
       case 'position':
@@ -330,7 +336,9 @@ export class Manager implements MemberManager {
     member.search.step();
     this.#coordinator = member.leads ? (this.#coordinator ?? this.#newCoordinator()) : undefined;
     const isBusy = !member.isFrozen && this.#coordinator?.step(blockedMs) === true;
-    bucket?.step(this.#coordinator?.view);
+    const view = this.#coordinator?.view;
+    bucket?.step(view);
+    if (!this.#init.mustStay) this.disk.step(view);
     return isBusy;
   }
 
@@ -347,6 +355,7 @@ export class Manager implements MemberManager {
       backupAgeMs: () => bucket?.archiver?.lagMs ?? member.nowMs() - sinceMs,
       backupFailure: () => (bucket?.archiver ?? bucket?.keeper)?.failure,
       uploadKeyId: () => bucket?.uploadKeyId,
+      storeBytes: () => this.#store?.space().usedBytes,
       report: (confirm) => this.#report(confirm),
       wake: () => this.#pacer.wake(),
     });
@@ -364,6 +373,8 @@ export class Manager implements MemberManager {
       confirmed: confirm === undefined ? [] : member.adoptedBy(confirm),
       isCaughtUp: member.own.isCaughtUp,
       isFaulty: member.own.isFaulty,
+      disk: this.disk.state,
+      ...(member.own.isLogBlocked && { isLogBlocked: true }),
       mustStay,
       leaving: !isLeaving(phase) ? 'no' : nowMs >= this.#urgentAtMs ? 'urgent' : 'yes',
       isRetiring: phase.isRetiring,

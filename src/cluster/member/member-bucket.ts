@@ -16,7 +16,7 @@ import type { CoordinatorRequest } from '../messages.ts';
 import type { ClusterSettings } from '../options.ts';
 import type { ClusterRecord, RecordRepository } from '../record/record.ts';
 import type { Claim } from '../record/record-changes.ts';
-import { RecordKeeper } from '../record/record-keeper.ts';
+import { type KeeperInit, RecordKeeper } from '../record/record-keeper.ts';
 import type { ReplicaDirectory } from '../replica/directory.ts';
 import { messageOf, Notices, notLeftWarning } from '../replica/notices.ts';
 import type { RoleView } from '../roles/role-plan.ts';
@@ -34,7 +34,7 @@ export interface MemberOrigin {
   readonly claimed?: { readonly claim: Claim; readonly before: ClusterRecord } | undefined;
 }
 
-export interface MemberBucketInit extends MemberOrigin {
+export interface MemberBucketInit extends MemberOrigin, Pick<KeeperInit, 'isBlocked'> {
   readonly ports: Ports;
   readonly member: MemberControl;
   readonly settings: ClusterSettings;

@@ -61,8 +61,16 @@ export class OwnState {
    * Whether this member has a quarantined group or is low on disk space, and so should not vote.
    */
   get isFaulty(): boolean {
-    const { quarantines, log } = this.#member.engine;
-    return quarantines.length > 0 || log.space !== 'enough';
+    return this.#member.engine.quarantines.length > 0 || this.isLogFull;
+  }
+
+  get isLogFull(): boolean {
+    return this.#member.engine.log.space !== 'enough';
+  }
+
+  /** Whether the log has used up its reserve too. */
+  get isLogBlocked(): boolean {
+    return this.#member.engine.log.space === 'full';
   }
 
   async position(): Promise<Position> {

@@ -23,7 +23,7 @@ import {
 import { takenOver } from './record-changes.ts';
 import { isWrongBucket } from './record-guard.ts';
 import { relayRoutes } from './record-relay.ts';
-import { failedPartner } from './takeover.ts';
+import { failedPartner, type PartnerView } from './takeover.ts';
 
 export interface KeeperInit {
   readonly member: MemberControl;
@@ -36,6 +36,8 @@ export interface KeeperInit {
   lacksBackup(): boolean;
   /** False while its bucket may be a copy, through which both of two voters could take over. */
   mayTakeOver(): boolean;
+  /** Whether that member responds, but cannot store anything. */
+  isBlocked?(id: MemberId): boolean;
   /** Whether this member uploads the backup, and that can be restored, however far it lags. */
   isBackedUp(): boolean;
   /** Called with each record that names this member's cluster. */
@@ -156,9 +158,7 @@ export class RecordKeeper {
     const before = this.#partner;
     const isNamed = record?.pair !== undefined || record?.sole !== undefined;
     this.#partner =
-      isNamed && this.#init.mayTakeOver()
-        ? failedPartner(member.partnerView(settings.failAfterMs), record)
-        : undefined;
+      isNamed && this.#init.mayTakeOver() ? failedPartner(this.#partnerView, record) : undefined;
     // Reread the record if the leader is gone: it may have just enabled two-voter takeover there.
     if (this.#partner !== before || (this.#hadLeader && !member.hasLeader)) this.wake();
     this.#hadLeader = member.hasLeader;
@@ -169,6 +169,12 @@ export class RecordKeeper {
       settings.recovers ? record?.lease?.durationMs : undefined,
     );
     this.#noQuorum.waiting(`the cluster has no quorum${member.obstacle}. ${advice}`);
+  }
+
+  get #partnerView(): PartnerView {
+    const { settings, isBlocked } = this.#init;
+    const view = this.#member.partnerView(settings.failAfterMs);
+    return { ...view, hasFailed: (id) => view.hasFailed(id) || isBlocked?.(id) === true };
   }
 
   async #run(): Promise<void> {

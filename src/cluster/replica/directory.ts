@@ -17,7 +17,7 @@ import {
   identityBytesMax,
   identityPath,
 } from '../../engine/log/identity.ts';
-import { reservePath } from '../../engine/log/reserve.ts';
+import { isFull, reservePath } from '../../engine/log/reserve.ts';
 import { isSegmentFile, logDirectory } from '../../engine/log/segment-format.ts';
 import { decodeVotes, slotBytes, votePath } from '../../engine/log/vote-format.ts';
 import { isSnapshotFile } from '../../engine/snapshots/snapshot-format.ts';
@@ -92,6 +92,8 @@ export class ReplicaDirectory {
   readonly #lock: DirectoryLock;
   /** Writes of the marker must not overlap. */
   #writing: Promise<unknown> = Promise.resolve();
+  /** The mark of an obsolete member, while the disk has no room for it. */
+  #unwritten: Marker | undefined;
 
   private constructor(ports: DirectoryPorts, lock: DirectoryLock) {
     this.#ports = ports;
@@ -114,7 +116,8 @@ export class ReplicaDirectory {
   async read(): Promise<LocalState> {
     await this.#writing;
     const marked = await this.#readFile(markerPath, markerBytesMax);
-    const marker = marked === undefined ? {} : decode<Marker>(markerPath, marked);
+    const marker =
+      this.#unwritten ?? (marked === undefined ? {} : decode<Marker>(markerPath, marked));
     const bytes = await this.#readFile(identityPath, identityBytesMax);
     const identity = bytes === undefined || marker.isObsolete ? undefined : decodeIdentity(bytes);
     const { sealedTerm, ...rest } = marker;
@@ -139,8 +142,18 @@ export class ReplicaDirectory {
     return Math.max(...terms);
   }
 
-  mark(marker: Marker): Promise<unknown> {
-    return this.#write(markerPath, marker);
+  async mark(marker: Marker): Promise<void> {
+    await this.#write(markerPath, marker);
+    this.#unwritten = undefined;
+  }
+
+  /** On a full disk, the mark lasts as long as this process. A later one hears of the removal again. */
+  async markObsolete(storeId: string | undefined): Promise<void> {
+    const marker = { storeId, isObsolete: true };
+    await this.mark(marker).catch((error: unknown) => {
+      if (!isDiskFull(error)) throw error;
+      this.#unwritten = marker;
+    });
   }
 
   /** It has a file of its own, because older releases drop unknown fields of the marker. */
@@ -177,8 +190,13 @@ export class ReplicaDirectory {
     // Take the member's lock too: a process without `cluster` may be using the directory.
     const lock = await settled<DirectoryLock>((done) => disk.lock('', done));
     try {
-      await this.mark({ storeId, isObsolete: true });
+      await this.markObsolete(storeId);
       if (await this.#wasReplaced(record)) await this.#setAside();
+      if (this.#unwritten !== undefined) {
+        // Without the mark, only a missing identity keeps a half-deleted member from being opened.
+        await this.#removeFile(identityPath);
+        await settled<null>((done) => disk.syncDirectory('', done));
+      }
       for (const path of memberFiles) await this.#removeFile(path);
       for (const [path, isOwn] of memberFolders) {
         const names = await unlessMissing<readonly string[]>((done) => disk.list(path, done));
@@ -188,6 +206,7 @@ export class ReplicaDirectory {
       }
       for (const path of storeFolders) await settled<null>((done) => stores.remove(path, done));
       await settled<null>((done) => disk.syncDirectory('', done));
+      if (this.#unwritten !== undefined) await this.mark(this.#unwritten);
     } finally {
       await settled<null>((done) => lock.release(done));
     }
@@ -245,6 +264,10 @@ export class ReplicaDirectory {
     if (stats === undefined || stats.kind === 'directory') return;
     await settled<null>((done) => disk.remove(path, done));
   }
+}
+
+export function isDiskFull(error: unknown): boolean {
+  return error instanceof QuorateError && isFull(error);
 }
 
 /**

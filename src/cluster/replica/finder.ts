@@ -56,7 +56,7 @@ export class Finder {
   /** The members that the coordinator named last. */
   reported: readonly Endpoint[] = [];
   readonly #init: FinderInit;
-  readonly #isProven: () => boolean;
+  readonly #mayOffer: () => boolean;
   #resolved: readonly Endpoint[] = [];
   #applicationId: string;
   #restsUntilMs = 0;
@@ -64,10 +64,10 @@ export class Finder {
   /** Settles when `holdReservation` has ended for the previous attempt to join. Never rejects. */
   #holding: Promise<void> = Promise.resolve();
 
-  /** @param isProven whether the replica has proven its configuration, and so may offer to join */
-  constructor(init: FinderInit, isProven = () => true) {
+  /** @param mayOffer whether the replica is fit to join: it has proven its configuration, and has room */
+  constructor(init: FinderInit, mayOffer = () => true) {
     this.#init = init;
-    this.#isProven = isProven;
+    this.#mayOffer = mayOffer;
     this.#applicationId = this.#randomId();
   }
 
@@ -194,7 +194,7 @@ export class Finder {
       zone: settings.zone,
       host: settings.host,
       names: this.names,
-      joins: !this.#isProven()
+      joins: !this.#mayOffer()
         ? 'never'
         : onConnection === undefined
           ? 'always'

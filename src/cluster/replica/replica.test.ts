@@ -233,7 +233,7 @@ test('a client that cannot join rests, and ends after a restore', async (rig) =>
     hasServed: true,
     respond,
   });
-  vi.spyOn(directory, 'discard').mockImplementation(rejecting('disk-full'));
+  vi.spyOn(directory, 'discard').mockImplementation(rejecting('disk-failed'));
   rig.clock.after(1_000, () => rig.store({ clusterId: 8, restores: 1 }));
   await fails(replica.nextMember(), 'cluster-restored');
   expect(onConnection).toHaveBeenNthCalledWith(1, expect.anything());

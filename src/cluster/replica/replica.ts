@@ -16,13 +16,8 @@ import { Manager } from '../member/manager.ts';
 import type { MemberOrigin } from '../member/member-bucket.ts';
 import type { MemberControl } from '../member/member-control.ts';
 import type { Verdict } from '../messages.ts';
-import {
-  type ClusterRecord,
-  isRunning,
-  type RecordChange,
-  type RecordRepository,
-} from '../record/record.ts';
-import { type Claim, claimed, claimState } from '../record/record-changes.ts';
+import { type ClusterRecord, isRunning, type RecordRepository } from '../record/record.ts';
+import type { Claim } from '../record/record-changes.ts';
 import { type FollowerInit, RecordFollower } from '../record/record-follower.ts';
 import { foreignRecordError } from '../record/record-keeper.ts';
 import { AutoRecovery } from '../recovery/auto-recovery.ts';
@@ -35,16 +30,18 @@ import {
   prepareBootstrap,
   prepareRestore,
 } from '../startup/claim.ts';
+import { announceClaim } from '../startup/pending-claim.ts';
 import { SealedWatch } from '../startup/sealed-watch.ts';
 import { divergedError, isTransient, noVerdict, waitReason } from '../startup/start-errors.ts';
 import { directoryState, nextStart } from '../startup/start-plan.ts';
 import { configuredEndpoints } from './addresses.ts';
-import type { LocalState, Marker } from './directory.ts';
+import { isDiskFull, type LocalState, type Marker } from './directory.ts';
 import { Finder } from './finder.ts';
 import { type History, restoredError } from './history.ts';
 import type { Lifecycle } from './lifecycle.ts';
 import { downAdvice, messageOf, Notices, notLeftWarning, shellWord } from './notices.ts';
 import { openOwnMember } from './open-own-member.ts';
+import { RoomWait } from './room-wait.ts';
 
 export interface ReplicaInit extends FollowerInit {
   readonly tuning: Tuning;
@@ -55,6 +52,8 @@ export interface ReplicaInit extends FollowerInit {
 export interface ManagedMember {
   readonly member: Member;
   readonly manager: Manager;
+  /** It has just joined, with an empty directory. */
+  readonly hasJoined?: true;
 }
 
 const noDirectory: LocalState = { marker: {}, identity: undefined, hasData: false };
@@ -66,6 +65,7 @@ export class ClusterReplica {
   readonly #follower: RecordFollower;
   readonly #sealed: SealedWatch;
   readonly #admission: Admission;
+  readonly #room: RoomWait;
   readonly #startedMs: number;
   readonly #closed = new CancelController();
   #hasBootstrapRequest = false;
@@ -80,7 +80,8 @@ export class ClusterReplica {
 
   constructor(init: ReplicaInit) {
     this.#init = init;
-    this.#finder = new Finder(init, () => this.#admission.isProven);
+    this.#finder = new Finder(init, () => this.#admission.isProven && this.#room.mayJoin);
+    this.#room = new RoomWait(init.ports, init.logger);
     this.#notices = new Notices(init.ports.clock, init.logger, 2_000);
     this.#admission = new Admission(init, this.#finder);
     this.#follower = new RecordFollower(init, this.#finder);
@@ -136,7 +137,8 @@ export class ClusterReplica {
             { err: error },
             'this replica could not become a member, and stays a client',
           );
-          finder.rest();
+          if (isDiskFull(error)) this.#room.begin();
+          else finder.rest();
         } else this.#wait(messageOf(error));
       }
       await sleep(ports.clock, waitMs, [stop]);
@@ -153,6 +155,12 @@ export class ClusterReplica {
     else if (records.access.isHealthy)
       await this.#admission.checkMember(records.latest, member.name, this.#running!.peers);
     if (!this.#admission.hasMoved) await directory!.writeBucket(records.access.opened.location);
+  }
+
+  /** Gives up a member that has run out of space while it joined, and so has never voted. */
+  async abandon({ manager }: ManagedMember): Promise<void> {
+    this.#room.begin();
+    await this.#init.directory!.markObsolete(manager.bucket?.keeper.storeId);
   }
 
   /** Closes the connection as a client, which a member that has caught up no longer needs. */
@@ -355,6 +363,7 @@ export class ClusterReplica {
     onConnection?.(this.#finder.connection);
     if (isReady && onConnection !== undefined && !stop.aborted) life.send('client-ready');
     if (name === undefined) {
+      await this.#room.check(verdict.storeBytes, () => directory!.discard(storeId, record));
       if (!isReady && !this.#follower.hasServed)
         return this.#wait(`this replica is not ready: ${pending}`);
       this.#notices.reset();
@@ -367,7 +376,7 @@ export class ClusterReplica {
       await directory!.discard(storeId, record);
       await directory!.mark({ storeId });
       const member = await this.#open(name, clusterId, joining);
-      return this.#manage(member, { storeId });
+      return { ...this.#manage(member, { storeId }), hasJoined: true };
     } finally {
       joining.fire(undefined);
     }
@@ -405,15 +414,8 @@ export class ClusterReplica {
     const member = await this.#open(identity.name, identity.clusterId);
     try {
       const holder = { id: member.id, name: identity.name, address: member.advertise };
-      const change: RecordChange = (found) => claimed(found, claim, holder, seen?.claim?.clusterId);
-      // If only the response was lost, the record shows the claim.
-      const before = await records!.update(change, stop).catch(async (error: unknown) => {
-        const found = await records!.read(stop);
-        if (found?.claim?.address !== holder.address) throw error;
-        return found;
-      });
-      const isHeld = before?.state === 'running' || before?.claim?.clusterId === claim.clusterId;
-      if (isHeld && claimState(before, claim) === 'open') {
+      const before = await announceClaim(records!, { claim, holder, seen }, stop);
+      if (before !== undefined) {
         const { lacksBackup } = marker;
         return this.#manage(member, {
           storeId: claim.storeId,
@@ -459,6 +461,7 @@ export class ClusterReplica {
     this.#unopened = noDirectory;
     this.#use(control.clusterId);
     this.#running = control;
+    this.#room.end();
     // Keep the client connection's addresses current: the application uses it until the member
     // catches up.
     member.onMembership(() => this.#finder.connection?.use(control.peers));
@@ -466,7 +469,8 @@ export class ClusterReplica {
     member.addCleanup(async () => {
       // What becomes of a directory that lost its claim is decided at the next start.
       if (!member.wasRemoved || bucket?.isConfirmed === false) return;
-      await directory.mark({ storeId: bucket?.keeper.storeId, isObsolete: true });
+      if (manager.disk.isFull && !this.#init.stop.aborted) this.#room.begin();
+      await directory.markObsolete(bucket?.keeper.storeId);
     });
     return { member, manager };
   }

@@ -5,6 +5,7 @@ import type { Tuning } from '../../member/startup-options.ts';
 import type { ManagedStore } from '../member/manager.ts';
 import type { ClusterMemberOptions } from '../options.ts';
 import type { ClusterConnection } from './cluster-connection.ts';
+import { isDiskFull } from './directory.ts';
 import type { KnownHistory } from './history.ts';
 import { Lifecycle } from './lifecycle.ts';
 import { type ClusterPorts, openReplica } from './open-replica.ts';
@@ -64,6 +65,7 @@ export class StoreReplica {
       const { member } = managed;
       if (stop.aborted) return member.close();
       this.#member = member;
+      const isPromoted = this.life.phase.isOpen && managed.hasJoined === true;
       await this.#start(managed).catch(async (error: unknown) => {
         // If the member stopped by itself, its own error is more specific.
         if (member.isClosing) return;
@@ -73,8 +75,11 @@ export class StoreReplica {
       const error = await member.closed;
       this.#member = undefined;
       onMemberClosed();
-      if (error !== null && !member.wasRemoved) throw error;
-      if (error !== null) member.logger.info({ reason: error.message }, 'no longer a member');
+      if (error === null) continue;
+      if (isPromoted && !managed.manager.hasCaughtUp && isDiskFull(error))
+        await this.#replica.abandon(managed);
+      else if (!member.wasRemoved) throw error;
+      member.logger.info({ reason: error.message }, 'no longer a member');
     }
   }
 

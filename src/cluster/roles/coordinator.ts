@@ -39,6 +39,7 @@ import {
   type RoleView,
   unreadiness,
 } from './role-plan.ts';
+import { retireCrowded } from './room.ts';
 
 export interface CoordinatorHost {
   readonly member: MemberControl;
@@ -49,6 +50,7 @@ export interface CoordinatorHost {
   /** The last failure of an upload, if any. */
   backupFailure(): unknown;
   uploadKeyId(): string | undefined;
+  storeBytes?(): number | undefined;
   report(confirm: number | undefined): Report;
   /** Asks for the next {@link Coordinator.step} soon. */
   wake(): void;
@@ -81,7 +83,11 @@ export class Coordinator {
     this.#sinceMs = host.member.nowMs();
     this.#window = new RollbackWindow({ ...host, candidates: () => this.#applicants.candidates });
     this.#watch = new MemberWatch({
-      backupNews: () => ({ backupProblem: this.backupProblem, uploadKeyId: host.uploadKeyId() }),
+      backupNews: () => ({
+        backupProblem: this.backupProblem,
+        uploadKeyId: host.uploadKeyId(),
+        ...(host.member.own.isLogBlocked && { isLogBlocked: true }),
+      }),
       member: host.member,
       failAfterMs: host.settings.failAfterMs,
       ownReport: (confirm) => host.report(confirm),
@@ -123,7 +129,7 @@ export class Coordinator {
   get view(): RoleView {
     const { member, settings } = this.#host;
     const { roles = { revision: 0 }, nextMemberId } = member.system;
-    const members = this.#watch.members(roles.voters ?? member.voters);
+    const members = retireCrowded(this.#watch.members(roles.voters ?? member.voters));
     const keeper = this.#awaitsBuckets(roles, members) ? undefined : this.#host.keeper;
     const leadsMs = member.nowMs() - this.#sinceMs;
     // A new coordinator knows the client replicas only once they have had time to announce
@@ -194,6 +200,7 @@ export class Coordinator {
       admittedAs: applicant?.admittedAs,
       pending: objection ?? (applicant && this.#pending(view, applicant.sinceMs)),
       released: released.map(({ id }) => id),
+      storeBytes: this.#host.storeBytes?.(),
       mayStop: view.bucket === 'none' && isEnding(view),
     };
   }

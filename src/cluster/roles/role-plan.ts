@@ -8,6 +8,7 @@ import type { ClusterRecord } from '../record/record.ts';
 import { names, type Release, recordState } from '../record/record-changes.ts';
 import type { Watched } from './member-watch.ts';
 import { chooseVoters, surplusMembers } from './plan.ts';
+import { dismissible } from './room.ts';
 
 /** Everything that one decision depends on. */
 export interface RoleView {
@@ -213,7 +214,7 @@ export function needsRelay({ members }: Pick<RoleView, 'members'>): boolean {
   return members.every(({ state, report }) => state === 'silent' || report?.isBucketFailing);
 }
 
-/** The next member to remove: one that is leaving, long dead or not needed. */
+/** The next member to remove: one that is leaving, full, long dead or not needed. */
 function unwanted(view: RoleView): Watched | undefined {
   const { members, limits, roles, record } = view;
   const others = members.filter(({ id, isVoter }) => !isVoter && id !== view.self);
@@ -226,6 +227,7 @@ function unwanted(view: RoleView): Watched | undefined {
   const mayWait = !awaitsLease && silent.length <= silentMembersMax;
   return (
     others.find(({ report }) => report !== undefined && report.leaving !== 'no') ??
+    dismissible(members).find((each) => others.includes(each) && !isOnlyRelay(each.id)) ??
     silent.find(({ silentMs }) => silentMs >= limits.forgetAfterMs || !mayWait) ??
     others.find(({ id, report }) => surplus.includes(id) && report?.mustStay === false)
   );

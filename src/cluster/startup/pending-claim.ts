@@ -2,13 +2,51 @@
  * A member's claim to the next epoch. While it is provisional, the member serves nothing and the record
  * stays sealed, so a crash costs nothing. It is confirmed as the last step before the member serves.
  */
+
+import type { CancelSignal } from '../../base/cancel-signal.ts';
 import { QuorateError } from '../../base/errors.ts';
 import type { LeaseHolder } from '../lease/lease-holder.ts';
 import type { MemberControl } from '../member/member-control.ts';
-import type { ClusterRecord } from '../record/record.ts';
-import { type Claim, claimState, confirmed, named, withdrawn } from '../record/record-changes.ts';
+import type {
+  ClusterRecord,
+  RecordChange,
+  RecordedMember,
+  RecordRepository,
+} from '../record/record.ts';
+import {
+  type Claim,
+  claimed,
+  claimState,
+  confirmed,
+  named,
+  withdrawn,
+} from '../record/record-changes.ts';
 import type { RecordKeeper } from '../record/record-keeper.ts';
 import type { RoleView } from '../roles/role-plan.ts';
+
+interface Announcement {
+  readonly claim: Claim;
+  readonly holder: RecordedMember;
+  /** The record from which the replica has decided to claim. */
+  readonly seen: ClusterRecord | undefined;
+}
+
+/** Resolves to the record on which the claim is held; to undefined if another replica was first. */
+export async function announceClaim(
+  records: RecordRepository,
+  { claim, holder, seen }: Announcement,
+  stop: CancelSignal,
+): Promise<ClusterRecord | undefined> {
+  const change: RecordChange = (found) => claimed(found, claim, holder, seen?.claim?.clusterId);
+  // If only the response was lost, the record shows the claim.
+  const record = await records.update(change, stop).catch(async (error: unknown) => {
+    const found = await records.read(stop);
+    if (found?.claim?.address !== holder.address) throw error;
+    return found;
+  });
+  const isHeld = record?.state === 'running' || record?.claim?.clusterId === claim.clusterId;
+  return isHeld && claimState(record, claim) === 'open' ? record : undefined;
+}
 
 export interface PendingClaimInit {
   readonly member: MemberControl;
