@@ -15,12 +15,13 @@ import {
   operateServers,
 } from './operator/operator.ts';
 import { nodeRandom } from './platform/crypto/node-random.ts';
+import { sha256Hex } from './platform/crypto/text-hash.ts';
 import { sessionFile } from './platform/files/session-file.ts';
 import { NodeHttp } from './platform/http/node-http.ts';
 import { jsonLogger } from './platform/logging/json-logger.ts';
 import { NodeClock } from './platform/node-clock.ts';
 import { NodeCompression } from './platform/node-compression.ts';
-import { AsyncLocalStorage } from './platform/process/async-context.ts';
+import { AsyncLocalStorage, bindContext } from './platform/process/async-context.ts';
 import { runCommand } from './platform/process/child-command.ts';
 import { afterRealMs, nextTurn } from './platform/process/next-turn.ts';
 import { heapLimitBytes, hostName, isUnderPm2 } from './platform/process/process-info.ts';
@@ -33,6 +34,7 @@ import {
   connectMembersOn,
   connectStoreOn,
 } from './store/connect.ts';
+import { idHash } from './store/items/derived-ids.ts';
 import type { Held } from './store/locks/lock.ts';
 import { MemoryStore, type MemoryStoreOptions } from './store/memory.ts';
 import {
@@ -125,10 +127,9 @@ export type {
 export type { ErrorDetails } from './store/queues/error-details.ts';
 export type { FailedItem, ItemInfo, QueueInfo, StepInfo } from './store/queues/item-info.ts';
 export type { ListOptions, Queue } from './store/queues/queue.ts';
-export type { HookRun, QueueWorkOptions } from './store/queues/work-options.ts';
+export type { AttemptInfo, HookRun, QueueWorkOptions } from './store/queues/work-options.ts';
 export type {
   AnyEvents,
-  RaceLosses,
   RaceOutcome,
   Workflow,
   WorkflowOptions,
@@ -149,12 +150,15 @@ export type {
   TopicOptions,
 } from './store/topics/topic.ts';
 export type { MapOptions } from './store/workflows/map.ts';
+export type { RaceLoser, RaceLosses } from './store/workflows/race-losses.ts';
 export type { StepOptions } from './store/workflows/step-policy.ts';
 
 // These assignments must stay in this module: with `sideEffects: false`, bundlers drop a module
 // that is imported only for its effects.
 lockScopes.storage = new AsyncLocalStorage();
 callContexts.storage = new AsyncLocalStorage();
+callContexts.bind = bindContext;
+idHash.sha256Hex = sha256Hex;
 pendingBytesDefault.max = Math.floor(heapLimitBytes() * 0.9);
 
 /** With `strict: true` or `cluster`, option warnings are errors, and `once()` is typed as JSON. */

@@ -36,12 +36,14 @@ export function itemJson({ value, ...item }: Item) {
 
 export function itemTable(items: readonly Item[]): string {
   if (items.length === 0) return 'No items.';
+  const hasNames = items.some(({ name }) => name !== undefined);
   return table([
-    ['ID', 'ATTEMPTS', 'ADDED', 'PAYLOAD', 'ERROR'],
+    ['ID', ...(hasNames ? ['NAME'] : []), 'ATTEMPTS', 'ADDED', 'PAYLOAD', 'ERROR'],
     ...items
       .map(itemJson)
-      .map(({ id, attempts, pushedAt, payload, error }) => [
+      .map(({ id, name, attempts, pushedAt, payload, error }) => [
         id,
+        ...(hasNames ? [preview(name)] : []),
         String(attempts),
         pushedAt?.toISOString() ?? '-',
         preview(payload),
@@ -54,7 +56,9 @@ export function itemText(item: Item): string {
   const { payload, encoding } = itemJson(item);
   const fields = Object.entries({
     ID: item.id,
-    State: item.state,
+    Name: item.name,
+    State: item.awaitsCode ? `${item.state}, for newer code` : item.state,
+    Version: item.version,
     Attempts: item.attempts,
     Priority: item.priority,
     Group: item.group,

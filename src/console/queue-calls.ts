@@ -22,7 +22,7 @@ import { isFinished } from '../primitives/queue/queue-state.ts';
 import { labelOf, type Step } from '../primitives/queue/step-record.ts';
 import { nameOfWire, wireName } from '../store/key-layout.ts';
 import { bytes } from '../store/keys/formats.ts';
-import { attemptsOf, parentsOf, refOf } from '../store/queues/item-links.ts';
+import { attemptsOf, labelsOf, parentsOf, refOf } from '../store/queues/item-links.ts';
 import { Queue } from '../store/queues/queue.ts';
 import type { Reply } from '../store/runtime/calls.ts';
 import type { Core } from '../store/runtime/core.ts';
@@ -72,7 +72,7 @@ export const queueCalls: DataCalls = {
         reply,
         previewLength,
       );
-      return { id, state, attempts, payload, error, pushedMs };
+      return { id, state, attempts, payload, error, pushedMs, ...labelsOf(item) };
     });
     return { items, next: reply.value.cursor };
   }),
@@ -147,6 +147,7 @@ function detailsOf(
   );
   return {
     id: nameOfWire(item.id),
+    ...labelsOf(item),
     state: item.state,
     attempts: item.attempts,
     payload: truncate(payload?.text, lengthMax),
@@ -183,7 +184,7 @@ function detailsOf(
     pushedMs: wallMs(item.pushedMs),
     startedMs: wallMs(item.startedMs),
     finishedMs: isFinished(item.state) ? wallMs(item.sinceMs) : undefined,
-    dueMs: item.state === 'running' ? undefined : wallMs(item.timerMs),
+    dueMs: item.state === 'running' || item.isSetAside ? undefined : wallMs(item.timerMs),
     nowMs,
   };
 }

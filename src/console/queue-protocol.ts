@@ -12,6 +12,7 @@ export interface Paged<Item> {
 export interface QueueSummary extends Pick<QueueState, 'counts' | 'totals' | 'settings'> {
   readonly name: string;
   readonly oldestAgeMs: number;
+  readonly awaitingCode?: number;
   /**
    * Whether the cluster runs the store's own commands (see `quorate finalize`) instead of etcd
    * transactions. If not, only failed items can be listed and there are no totals.
@@ -22,6 +23,9 @@ export interface QueueSummary extends Pick<QueueState, 'counts' | 'totals' | 'se
 /** A row of the item list. Its texts are truncated. */
 export interface ItemSummary {
   readonly id: string;
+  readonly name?: string;
+  readonly version?: number;
+  readonly awaitsCode?: true;
   readonly state: ItemState;
   readonly attempts: number;
   readonly payload: string | undefined;

@@ -6,7 +6,14 @@ import type { Release } from '../base/features.ts';
 import { clearExpiry } from './key-expiry.ts';
 import { checkEvents, deliverEvent, eventShape } from './queue/events.ts';
 import { authorizeQueue } from './queue/open-queue.ts';
-import { checkPush, featureOfPush, push, pushShape, rejectDuplicates } from './queue/push.ts';
+import {
+  checkPush,
+  featureOfPush,
+  featureOfTraits,
+  push,
+  pushShape,
+  rejectDuplicates,
+} from './queue/push.ts';
 import { rejectRecordKey } from './record-keys.ts';
 import * as is from './shape.ts';
 import { appendMessage, authorizeTopic, messageShape } from './topic.ts';
@@ -29,6 +36,7 @@ export type Changes = is.Infer<typeof changesShape>;
 
 /** The cluster feature that these changes require, for the `needs` of a store operation. */
 export function featureOfChanges(changes: Changes | undefined): Release | undefined {
+  if (featureOfTraits(changes?.pushes) !== undefined) return 'release-0.6';
   if ((changes?.ttls ?? changes?.messages ?? changes?.events) !== undefined) return 'release-0.4';
   return changes?.pushes?.some(featureOfPush) ? 'release-0.4' : undefined;
 }

@@ -51,6 +51,12 @@ export function storeRegistry(core: Core): Registry {
     ['queue'],
     ({ name, oldestAgeMs }) => [[{ queue: name }, oldestAgeMs / 1000]],
   );
+  ofQueues(
+    'queue_items_awaiting_code',
+    'Items that wait for a worker with a higher version, or with a patch.',
+    ['queue'],
+    ({ name, awaitingCode = 0 }) => [[{ queue: name }, awaitingCode]],
+  );
   const ofFailures = source(core, registry, async () => [...core.failedAttempts]);
   ofFailures(
     'queue_failed_attempts_total',

@@ -78,7 +78,11 @@ export function tracePush<T>(queue: string, push: () => Promise<T>): Promise<T> 
 export function startItemSpan(
   queue: string,
   id: string,
-  grant: { readonly attempt: number; readonly trace?: string | undefined },
+  grant: {
+    readonly attempt: number;
+    readonly name?: string | undefined;
+    readonly trace?: string | undefined;
+  },
 ): OpenSpan | undefined {
   const sdk = registeredSdk();
   if (sdk === undefined) return undefined;
@@ -86,6 +90,7 @@ export function startItemSpan(
     ...messaging('process', queue),
     'messaging.message.id': id,
     'quorate.attempt': grant.attempt,
+    ...(grant.name !== undefined && { 'quorate.item.name': grant.name }),
   };
   const parent = storedContext(sdk, new URLSearchParams(grant.trace));
   const pusher = guarded(() => (parent.getValue(spanKey) as Span | undefined)?.spanContext());

@@ -1,5 +1,6 @@
 /** Checks this repository against the rules in test/tidy/rules/, which HACKING.md explains. */
 
+import { readFileSync } from 'node:fs';
 import { fileURLToPath } from 'node:url';
 import { expect, it } from 'vitest';
 import { programs } from '../../scripts/programs.mjs';
@@ -56,4 +57,16 @@ it.each([
   ['the exports of entry points are documented', entryPointsAreDocumented],
 ])('the repository satisfies the rule: %s', (_, rule) => {
   expect(rule(project).join('\n')).toBe('');
+});
+
+it('queues build on workflows, and both on items; only the runner knows the promise tracker', () => {
+  const importers = (folder: string, pattern: RegExp) =>
+    [...project.files.keys()].filter(
+      (path) => path.startsWith(folder) && pattern.test(readFileSync(`${root}/${path}`, 'utf8')),
+    );
+  expect(importers('src/store/workflows/', /from '.*\/queues\//)).toEqual([]);
+  expect(importers('src/store/items/', /from '.*\/(queues|workflows)\//)).toEqual([]);
+  expect(importers('src/store/', /from '.*\/native-promises\//)).toEqual([
+    'src/store/workflows/step-runner.ts',
+  ]);
 });

@@ -25,7 +25,9 @@ import {
   whenFinished,
 } from '../queue/inspect.ts';
 import { readJournal } from '../queue/journal-reads.ts';
+import { reportLostClaim } from '../queue/lost-claims.ts';
 import { cancelItem, configureQueue, discardItem, purgeItems, retryItem } from '../queue/manage.ts';
+import { deferRun, whenLaneReady } from '../queue/newer-code.ts';
 import { pushItem } from '../queue/push-item.ts';
 import { RecordLayout } from '../queue/record-layout.ts';
 import { completeRun, continueRun } from '../queue/run-endings.ts';
@@ -77,7 +79,7 @@ const rules: readonly (readonly AnyRule[])[] = [
   [recordStep, suspendItem, resumeItem, sendEvent, readSteps],
   [checkWorkflows, startStep, recordResult, failStep, stopStep, invokeChild, whenStepEnds],
   [decideRace, recordPatch, markReruns, postponeStep, readJournal, completeRun, continueRun],
-  [reportStopping, whenStopped],
+  [reportStopping, whenStopped, deferRun, whenLaneReady, reportLostClaim],
   [publish, lastOffset, readTopic, followTopic],
 ];
 

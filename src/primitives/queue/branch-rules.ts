@@ -20,6 +20,7 @@ import {
   type StoredEvent,
 } from './journal.ts';
 import { claimRefShape } from './lifecycle.ts';
+import { noteCall } from './newer-code.ts';
 import { openNativeQueue } from './open-queue.ts';
 import type { RecordItem } from './queue-state.ts';
 import type { RecordLayout } from './record-layout.ts';
@@ -42,6 +43,7 @@ const feature = 'workflows';
 const since = 'release-0.5';
 /** Each can cost a page of the journal, and the cancellation of a child. */
 export const losersPerCall = 64;
+export const failedBranchesSizeMax = 384 * 1024;
 
 const markerFields = (kind: StepRef['kind']) => ({
   queue: is.name,
@@ -164,6 +166,7 @@ export const recordPatch = rule({
     journal.steps.push(step);
     journal.markers = (journal.markers ?? 0) + 1;
     layout.renew(item);
+    noteCall(layout, item);
     pageOut(layout, item, journal);
     return copyOf(step);
   },
@@ -180,13 +183,20 @@ export const markReruns = rule({
     deadlines: is.list(is.object({ step: stepRefShape, lostTo: is.count })),
     /** The item has another attempt, which should run them again as a retry would. */
     rewinds: is.optional(is.flag),
+    /** The branches of maps that have failed, even if the handler caught that. */
+    branches: is.optional(
+      (paths): paths is readonly string[] =>
+        is.list(is.text)(paths) && paths.join().length <= failedBranchesSizeMax,
+    ),
   }),
+  needs: ({ branches }) => branches && 'release-0.6',
   isEssential: () => true,
-  run(view, { queue, claim, orders, deadlines, rewinds }): null {
+  run(view, { queue, claim, orders, deadlines, rewinds, branches }): null {
     const layout = openNativeQueue(view, 'write', queue, feature);
     const item = requireClaim(layout, claim);
     markDeadlines(layout, item, deadlines);
     editJournal(layout, item).reruns = orders.slice(0, 2 * journalLimits(view).steps);
+    if (branches !== undefined) editJournal(layout, item).failedBranches = [...branches];
     if (rewinds) rewind(layout, item, undefined);
     return null;
   },

@@ -17,10 +17,10 @@ import {
   journalLimits,
   openSteps,
   type Step,
-  wakeHandler,
 } from './journal.ts';
 import type { ParentLink, RecordItem } from './queue-state.ts';
 import { stoppedChannel } from './stopping.ts';
+import { wakeHandler } from './wake-ups.ts';
 
 type Outcome = Pick<RecordItem, 'id' | 'state' | 'result' | 'failure' | 'error'>;
 
@@ -141,7 +141,7 @@ export function takeOutcome(items: Items, parent: RecordItem, step: Step, child:
   const journal = editStep(items, parent, step, (failure ?? result)?.length);
   step.failure = failure;
   endStep(journal, step, items.view.nowMs, result);
-  wakeHandler(items, parent, journal);
+  wakeHandler(items, parent, journal, step);
 }
 
 function failureOf(

@@ -51,6 +51,10 @@ export function addClaim(
     queue.workers.push({ lease, running: 1 });
     sessions(view).add(`${lease}/${name}`);
   }
+  if (policy.version !== undefined) {
+    const own = worker ?? queue.workers.at(-1)!;
+    own.version = Math.max(own.version ?? 0, policy.version);
+  }
   queue.untimed ??= { sinceMs: view.nowMs, timerMs: undefined };
   view.timers.arm(queue.untimed, view.nowMs + policy.visibilityMs, timerKinds.claims, name);
 }

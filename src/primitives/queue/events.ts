@@ -15,10 +15,10 @@ import {
   journalOf,
   type StoredEvent,
   touchStep,
-  wakeHandler,
 } from './journal.ts';
 import { openNativeQueue } from './open-queue.ts';
 import type { RecordItem } from './queue-state.ts';
+import { wakeHandler } from './wake-ups.ts';
 
 export const eventFields = {
   queue: is.name,
@@ -98,6 +98,6 @@ export function offerEvent(
   if (wait === undefined) return false;
   touchStep(items, item, wait, name.length + value.length);
   endWait(journal, wait, items.view.nowMs, event);
-  wakeHandler(items, item, journal);
+  wakeHandler(items, item, journal, wait);
   return true;
 }

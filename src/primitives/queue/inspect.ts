@@ -19,6 +19,8 @@ import { isAttached, type SavedOutcome, savedOutcome } from './tickets.ts';
 export interface Stats extends Pick<QueueState, 'counts' | 'totals' | 'settings'> {
   /** How long the oldest waiting item has been due. */
   readonly oldestAgeMs: number;
+  /** How many items wait for newer code. Absent if none do. */
+  readonly awaitingCode?: number;
 }
 
 /** An item with the index of its attached payload. */
@@ -49,10 +51,11 @@ export const queueStats = rule({
     authorizeQueue(view, 'read', queue);
     if (!view.native) return statsOfKeys(view, `${queuePrefix}${queue}/`);
     const layout = RecordLayout.of(view, queue);
-    const { counts, totals, settings } = layout.state;
+    const { counts, totals, settings, lanes = [], deferred = 0 } = layout.state;
+    const awaitingCode = lanes.reduce((sum, { count }) => sum + count, deferred);
     const [oldest] = layout.entries('waiting', 1);
     const oldestAgeMs = oldest === undefined ? 0 : Math.max(0, view.nowMs - leadingNumber(oldest));
-    return { counts, totals, settings, oldestAgeMs };
+    return { counts, totals, settings, oldestAgeMs, ...(awaitingCode > 0 && { awaitingCode }) };
   },
 });
 

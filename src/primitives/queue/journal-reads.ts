@@ -1,7 +1,7 @@
 /** Reads a journal in parts, so that no response blocks the event loop for long. */
 import * as is from '../shape.ts';
 import { rule } from '../view.ts';
-import { journalOf, readPage, type Step, stepCount } from './journal.ts';
+import { type Journal, journalOf, readPage, type Step, stepCount } from './journal.ts';
 import { openNativeQueue } from './open-queue.ts';
 import type { Recorded } from './steps.ts';
 import { requireClaim } from './work.ts';
@@ -18,6 +18,8 @@ export interface JournalPart extends Recorded {
   /** The last `order` that the handler had when it last suspended, unless that may have been early. */
   readonly seen?: number | undefined;
   readonly passed?: number | undefined;
+  /** The latest execution that ended with its session. */
+  readonly lost?: Journal['lost'] | undefined;
 }
 
 /** Steps can change between the parts. The `ended` and `version` of the first say how far all are read. */
@@ -60,6 +62,7 @@ export const readJournal = rule({
       lingerMs,
       ended,
       hasCrashed: lost?.isSettled === false,
+      lost,
       version,
       epoch,
       count: stepCount(journal),

@@ -15,7 +15,15 @@ import { resultLengthMax } from './item-texts.ts';
 import { hashOf, JournalIndex } from './journal-index.ts';
 import type { ItemState } from './lifecycle.ts';
 import { journalKey, type QueueState, queueKey, type RecordItem } from './queue-state.ts';
-import { addSize, isMarker, keyOf, type Step, type StepRef, sizeOfStep } from './step-record.ts';
+import {
+  addSize,
+  isMarker,
+  keyOf,
+  type Step,
+  type StepRef,
+  sizeOfStep,
+  type WakeBatch,
+} from './step-record.ts';
 
 export type { Step, StepRef } from './step-record.ts';
 
@@ -82,6 +90,8 @@ export interface Journal {
     | undefined;
   /** The `order` of each race, and of each failed step in a branch, that a retry runs again. */
   reruns?: number[] | undefined;
+  /** The branches of maps that had failed when the item did. */
+  failedBranches?: readonly string[] | undefined;
   /** The last `order` before a retry removed steps. The handler had gone on from all outcomes up to it. */
   passed?: number;
   /** For a child that has continued as new: the checksum of its first payload, and that `generation`. */
@@ -93,9 +103,11 @@ export interface Journal {
   /**
    * The latest run that crashed (lost its session). `isSettled`: the item has made progress since.
    */
-  lost?: { readonly token: number; isSettled: boolean; isExcused?: boolean };
+  lost?: { readonly token: number; isSettled: boolean; isExcused?: boolean; hasSurvived?: boolean };
   /** When the item wakes, if it is suspended until a failed step's next attempt. */
   backoffMs?: number | undefined;
+  /** Set by the latest suspension. */
+  batch?: WakeBatch | undefined;
 }
 
 /** The part of `RecordLayout` that this module needs. Importing the class would create a cycle. */
@@ -327,14 +339,6 @@ export function closeStep(journal: Journal, step: Step, atMs: number): void {
   step.endedMs = atMs;
 }
 
-/** Notifies the handler of a step that ended outside its worker, as by an event or a child item. */
-export function wakeHandler(items: Items, item: RecordItem, { backoffMs }: Journal): void {
-  const backsOff =
-    item.state === 'delayed' && backoffMs !== undefined && backoffMs === item.timerMs;
-  if (item.state === 'sleeping' || backsOff) items.wake(item);
-  else if (item.state === 'running') items.view.notify(stepsChannel(items.name, item.id));
-}
-
 /**
  * Moves steps from the journal's main record to pages, once they fill one. The journal must
  * be open for a change.
@@ -428,9 +432,9 @@ export function deleteJournal(items: Items, item: RecordItem): void {
 }
 
 /** A failure that the store itself reports, in the form in which workers record theirs. */
-export function failureText(message: string, code?: string): string {
+export function failureText(message: string, code?: string, isFatal?: true): string {
   const name = code === undefined ? 'Error' : 'QuorateError';
-  return stringifyJson({ name, message: clipText(message, 2_000), fields: { code } });
+  return stringifyJson({ name, message: clipText(message, 2_000), fields: { code }, isFatal });
 }
 
 function deletePages(items: Items, item: RecordItem): void {

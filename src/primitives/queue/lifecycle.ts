@@ -3,9 +3,12 @@
  * dead-lettered. Both storage layouts follow these rules; they differ only in where items are
  * stored.
  */
+
+import type { Release } from '../../base/features.ts';
 import type { ByteString } from '../byte-string.ts';
 import * as is from '../shape.ts';
 import { storedError } from './item-texts.ts';
+import { backoffShape, type Traits, versionShape } from './item-traits.ts';
 
 export const itemStates = [
   'waiting',
@@ -25,15 +28,26 @@ export const policyShape = is.object({
   retryMs: is.duration,
   visibilityMs: is.duration,
   isWorkflow: is.optional(is.flag),
+  /** The version of the worker's code. */
+  version: is.optional(versionShape),
+  /** How many crashes of an item use no attempt. */
+  crashes: is.optional(is.count),
+  backoff: is.optional(backoffShape),
 });
 export type RetryPolicy = is.Infer<typeof policyShape>;
 
-export interface Item {
+export function featureOfPolicy({ version, crashes, backoff }: RetryPolicy): Release | undefined {
+  return (version ?? crashes ?? backoff) === undefined ? undefined : 'release-0.6';
+}
+
+export interface Item extends Traits {
   readonly id: ByteString;
   /** Attempts that have started. */
   attempts: number;
   /** Consecutive attempts that ended because the worker's session was lost, as in a crash. */
   crashes?: number | undefined;
+  /** The crashes that used no attempt. */
+  forgiven?: number | undefined;
   error?: string | undefined;
   stack?: string | undefined;
   /** JSON: the error's name, `code`, `cause` and `errors`. */
@@ -57,7 +71,8 @@ export interface Grant {
   readonly details?: GrantDetails;
 }
 
-export interface GrantDetails {
+export interface GrantDetails extends Readonly<Traits> {
+  readonly cuts?: number | undefined;
   readonly attempt: number;
   readonly attemptsMax?: number | undefined;
   /** The index of the attached payload. */
@@ -148,6 +163,7 @@ export interface Failure {
 
 export const crashMessage = 'the worker process died or lost its session while running this item';
 export const timeoutDetails = '{"name":"QuorateError","code":"timeout"}';
+export const mismatchDetails = '{"name":"QuorateError","code":"workflow-mismatch"}';
 export const backoffMsMax = 3_600_000;
 
 /** An item that was running during a crash may have caused it, so each crash isolates it further. */
@@ -195,7 +211,8 @@ export function failAttempt(
     layout.fail(item);
     return true;
   }
-  layout.requeue(item, backoffMsOf(policy.retryMs, item.attempts, jitter));
+  const { retryMs = policy.retryMs, backoff = policy.backoff } = item;
+  layout.requeue(item, backoffMsOf(retryMs, backoff === 'fixed' ? 1 : item.attempts, jitter));
   return false;
 }
 
@@ -209,6 +226,18 @@ export function backoffMsOf(retryMs: number, attempts: number, jitter = 0): numb
 export function noteCrash(item: Item): void {
   item.crashes = (item.crashes ?? 0) + 1;
   setFailure(item, { error: crashMessage });
+}
+
+/** Whether the next crash of an item or step uses no attempt. */
+export function mayForgive({ forgiven = 0 }: Pick<Item, 'forgiven'>, crashes = 0): boolean {
+  return forgiven < crashes;
+}
+
+/** Counts a crash as forgiven, if it may be. */
+export function forgive(subject: Pick<Item, 'forgiven'>, crashes: number | undefined): boolean {
+  if (!mayForgive(subject, crashes)) return false;
+  subject.forgiven = (subject.forgiven ?? 0) + 1;
+  return true;
 }
 
 /** Gives an attempt back, because a shutdown, postponement or suspension must not use one up. */

@@ -19,6 +19,7 @@ const itemShape = is.object(itemFields);
 export const configureQueue = rule({
   name: 'queue-configure',
   args: is.object({ queue: is.name, settings: settingsShape, holding: is.optional(fenceShape) }),
+  needs: ({ settings }) => (settings.versionTimeoutMs === undefined ? undefined : 'release-0.6'),
   // Pushes that were already accepted depend on it.
   isEssential: () => true,
   run(view, { queue, settings, holding }): null {

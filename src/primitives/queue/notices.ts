@@ -6,6 +6,7 @@
 import type { ByteString } from '../byte-string.ts';
 import { decodeRecord, encodeRecord } from '../records/record-codec.ts';
 import { timerKinds } from '../records/timers.ts';
+import { incarnationOf } from './incarnation.ts';
 import { storedError, storedInstance } from './item-texts.ts';
 import { type Items, stepsOf } from './journal.ts';
 import type { NewItem, RecordItem } from './queue-state.ts';
@@ -76,7 +77,9 @@ export function addNotice(
   view.charge(notice.length);
   // Include the item's id, unless it is very long, because the notice's id appears in logs.
   const id = `${records.increment('#tokens')}:${item.id.length > 1_000 ? '' : item.id}`;
-  notices.insert({ id, trace: item.trace }, notice, holdNotice(owner, item, id));
+  const own = view.has('release-0.6') ? incarnationOf(item.id, item) : undefined;
+  const incarnation = own && `${own}-${item.retries ?? 0}`;
+  notices.insert({ id, trace: item.trace, incarnation }, notice, holdNotice(owner, item, id));
   const subscription = records.edit<Subscription>(subscriptionKey(name));
   timers.arm(subscription, nowMs + noticeKeptMs, timerKinds.notices, name);
 }

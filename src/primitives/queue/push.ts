@@ -5,6 +5,7 @@ import { toText } from '../byte-string.ts';
 import { queuePrefix } from '../record-keys.ts';
 import * as is from '../shape.ts';
 import { native, type View } from '../view.ts';
+import { traitFields, traitsOf } from './item-traits.ts';
 import { KeyLayout } from './key-layout.ts';
 import type { QueueLayout } from './lifecycle.ts';
 import { hasOwnRetention, isFinished, type NewItem, type RecordItem } from './queue-state.ts';
@@ -23,18 +24,23 @@ export const pushShape = is.object({
   group: is.optional(is.name),
   trace: is.optional(is.text),
   /** By default, a push of a known id does nothing. */
-  ifExists: is.optional(is.oneOf(['replace', 'throw'])),
+  ifExists: is.optional(is.oneOf(['replace', 'replace-finished', 'throw'])),
   attemptsMax: is.optional(is.between(1, Number.MAX_SAFE_INTEGER)),
+  ...traitFields,
 });
 export type Push = is.Infer<typeof pushShape>;
 
-export function featureOfPush({ ifExists, attemptsMax }: Push): Release | undefined {
+export function featureOfPush(item: Push): Release | undefined {
+  const { ifExists, attemptsMax } = item;
+  if (ifExists === 'replace-finished' || traitsOf(item) !== undefined) return 'release-0.6';
   return ifExists === undefined && attemptsMax === undefined ? undefined : 'release-0.4';
 }
 
 export function checkPush(view: View, item: Push): void {
   const { queue, id, chosen, priority, group, ifExists, attemptsMax } = item;
   if (view.checksAccess) view.authorize('write', `${queuePrefix}${queue}/waiting/${id}`);
+  if (!view.native)
+    for (const name of Object.keys(traitsOf(item) ?? {})) native(view, `the option \`${name}\``);
   if (ifExists !== undefined) native(view, 'the push option `ifExists`');
   if (attemptsMax !== undefined) native(view, 'the push option `attempts`');
   if (chosen) native(view, 'the push option `id`');
@@ -76,7 +82,11 @@ export function push(view: View, item: Push, body: Uint8Array): void {
   )
     dropUnclaimed(view, item.queue, item.id);
   if (known === undefined) layout.insert(item, body, item.delayMs ?? 0);
-  else if (item.ifExists === 'replace') replace(layout, known, item, body, item.delayMs ?? 0);
+  else if (
+    item.ifExists === 'replace' ||
+    (item.ifExists === 'replace-finished' && isFinished(known.state))
+  )
+    replace(layout, known, item, body, item.delayMs ?? 0);
 }
 
 /**
@@ -123,4 +133,9 @@ function replace(
 function isInProgress({ state, hasSteps, startedMs }: RecordItem): boolean {
   if (state === 'running' || state === 'sleeping') return true;
   return !isFinished(state) && hasSteps === true && startedMs !== undefined;
+}
+
+/** For the commands that are newer than every other option of a push. */
+export function featureOfTraits(pushes: readonly Push[] | undefined): Release | undefined {
+  return pushes?.some((each) => featureOfPush(each) === 'release-0.6') ? 'release-0.6' : undefined;
 }

@@ -6,6 +6,7 @@ import { isolateShallow } from '../../base/prototypes.ts';
 import { type ByteString, sortable, sortableLength } from '../byte-string.ts';
 import * as is from '../shape.ts';
 import { storedError, storedTrace } from './item-texts.ts';
+import { type Traits, traitsOf } from './item-traits.ts';
 import type { Item, ItemState, RetryPolicy } from './lifecycle.ts';
 
 const retentionShape = is.object({ count: is.count, ageMs: is.duration, bytes: is.count });
@@ -19,6 +20,7 @@ export const settingsShape = is.object({
   keepCompleted: is.optional(retentionShape),
   keepFailed: is.optional(retentionShape),
   paused: is.optional(is.flag),
+  versionTimeoutMs: is.optional(is.duration),
 });
 export type QueueSettings = is.Infer<typeof settingsShape>;
 
@@ -65,6 +67,22 @@ export interface QueueState {
    * reused.
    */
   cancelledTokens?: number[];
+  /** The versions that a worker was too old for. See `newer-code.ts`. */
+  lanes?: Lane[] | undefined;
+  /** How many items have `deferredMs`. */
+  deferred?: number | undefined;
+  /** When the queue was last resumed while items waited for newer code. */
+  resumedMs?: number;
+  /** An item has been deleted by its own `keepCompleted` or `keepFailed`. */
+  hasDropped?: boolean;
+}
+
+export interface Lane {
+  readonly version: number;
+  /** How many items of this version are set aside. */
+  count: number;
+  /** No worker that can run them has claimed since. */
+  sinceMs: number;
 }
 
 /** A session that has running items in a queue. */
@@ -76,6 +94,8 @@ export interface QueueWorker {
    * invalid. A flag would not do: a lease id can be granted again.
    */
   lostToken?: number;
+  /** The highest version that it has claimed with. */
+  version?: number;
   /** The session was running suspects when it ended. */
   hadSuspects?: boolean;
   /** The trial beside which no other item of the queue has started. */
@@ -118,6 +138,8 @@ export interface Claim {
   graceMs?: number;
   graceEndsMs?: number;
   trial?: Trial | undefined;
+  /** Its worker has lost the session, and is still alive. */
+  hasSurvived?: boolean;
 }
 
 export interface RecordItem extends Item {
@@ -176,6 +198,15 @@ export interface RecordItem extends Item {
   stop?: { readonly token: number; ending?: 'returned' | 'stopped' | 'unknown' } | undefined;
   /** Set if it was pushed as a replacement. It is part of its steps' idempotency keys. */
   generation?: string | undefined;
+  /** How often it was retried, and how often that had `from`, which makes what follows new work. */
+  retries?: number;
+  cuts?: number;
+  /** It waits in the lane of its version, because a worker was too old for it. */
+  isSetAside?: boolean | undefined;
+  /** Since when workers have put it back, because their code lacks a patch that it took. */
+  deferredMs?: number | undefined;
+  /** The latest claim that ended with its session. */
+  lostToken?: number | undefined;
 }
 
 /** A step of another item that waits for this one. */
@@ -187,18 +218,21 @@ export interface ParentLink {
   readonly isOwner: boolean;
 }
 
-export type NewItem = Pick<RecordItem, 'id' | 'priority' | 'group' | 'trace' | 'attemptsMax'> & {
-  readonly ifExists?: 'replace' | 'throw' | undefined;
-};
+export type NewItem = Pick<RecordItem, 'id' | 'priority' | 'group' | 'trace' | 'attemptsMax'> &
+  Readonly<Traits> & {
+    readonly chosen?: boolean | undefined;
+    readonly ifExists?: 'replace' | 'replace-finished' | 'throw' | undefined;
+  };
 
 /** Sets the fields that most items get later too, so that V8 sees one shape. */
 function initItem(
   this: { -readonly [Field in keyof RecordItem]: RecordItem[Field] },
-  { id, priority, group, trace, attemptsMax, ifExists }: NewItem,
+  push: NewItem,
   sequence: number,
   pushedMs: number,
   bytes: number,
 ): void {
+  const { id, priority, group, trace, attemptsMax, ifExists, incarnation } = push;
   isolateShallow(this);
   this.id = id;
   this.attempts = 0;
@@ -220,7 +254,9 @@ function initItem(
   this.hasSteps = undefined;
   this.tickets = undefined;
   if (attemptsMax !== undefined) this.attemptsMax = attemptsMax;
-  if (ifExists === 'replace') this.generation = `${pushedMs.toString(36)}-${sequence.toString(36)}`;
+  Object.assign(this, traitsOf(push));
+  if (ifExists === 'replace' || ifExists === 'replace-finished')
+    this.generation = incarnation ?? `${pushedMs.toString(36)}-${sequence.toString(36)}`;
 }
 initItem.prototype = Object.prototype;
 
@@ -244,13 +280,23 @@ export function weightOf({ bytes, trace, error }: RecordItem): number {
  * Whether retention is configured. Only then can an item be removed as soon as it finishes. Once
  * true, it stays true, because settings are never unset.
  */
-export function hasOwnRetention({ settings }: Readonly<QueueState>): boolean {
-  return settings.keepCompleted !== undefined || settings.keepFailed !== undefined;
+export function hasOwnRetention({ settings, hasDropped = false }: Readonly<QueueState>): boolean {
+  return hasDropped || settings.keepCompleted !== undefined || settings.keepFailed !== undefined;
 }
 
 /** When the visibility timeout of a running item ends. */
 export function timeoutOf({ timerMs, sinceMs, claim }: RecordItem): number {
   return timerMs ?? (claim!.renewedMs ?? sinceMs) + claim!.policy.visibilityMs;
+}
+
+export function setDeferred(
+  queue: QueueState,
+  item: RecordItem,
+  sinceMs: number | undefined,
+): void {
+  const change = Number(sinceMs !== undefined) - Number(item.deferredMs !== undefined);
+  queue.deferred = (queue.deferred ?? 0) + change || undefined;
+  item.deferredMs = sinceMs;
 }
 
 export function workerOf(queue: Readonly<QueueState>, lease: string): QueueWorker | undefined {

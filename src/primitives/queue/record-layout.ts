@@ -2,13 +2,13 @@
  * Queue items as records with indexes, inside the state machine. Every state change goes through
  * `move`, which keeps counts, indexes, timers and claims consistent.
  */
-import { type ByteString, leadingNumber, sortable } from '../byte-string.ts';
+import type { ByteString } from '../byte-string.ts';
 import { SortedSet } from '../records/sorted-set.ts';
 import { timerKinds } from '../records/timers.ts';
-import { durationMsMax } from '../shape.ts';
 import type { NativeView } from '../view.ts';
 import { onItemFinished, onItemRemoved } from './child-links.ts';
 import { addClaim, isLost, nextToken, removeClaim, takeUntimed } from './claims.ts';
+import { newIncarnation } from './incarnation.ts';
 import { cachedFinishedMax, type ItemTable, itemTables } from './item-table.ts';
 import { storedInstance } from './item-texts.ts';
 import { deleteJournal } from './journal.ts';
@@ -21,15 +21,13 @@ import {
   type QueueLayout,
   setFailure,
 } from './lifecycle.ts';
-import { addNotice, noticeQueueOf, ownerOf, subscriptionKey } from './notices.ts';
+import { addNotice, noticeQueueOf, subscriptionKey } from './notices.ts';
 import {
   type Claim,
-  defaultRetention,
   emptyQueue,
   entryOf,
   type FinishedState,
   finishedStates,
-  hasOwnRetention,
   idOfEntry,
   isFinished,
   type NewItem,
@@ -39,18 +37,21 @@ import {
   type QueueWorker,
   queueKey,
   type RecordItem,
+  setDeferred,
   timeoutOf,
   weightOf,
   workerOf,
 } from './queue-state.ts';
+import { armQueue, setTimer } from './queue-timers.ts';
+import { applyRetention, retain } from './retention.ts';
 import { scanRunning, startScan } from './running-scan.ts';
 import { isFresh, StartOrder } from './start-order.ts';
 import { countStart, throttledUntil } from './start-rate.ts';
 import { beginStopping } from './stopping.ts';
 import { takeSuccessor } from './successors.ts';
-import { keepUnclaimed, mergeTickets, saveOutcome } from './tickets.ts';
+import { mergeTickets, saveOutcome } from './tickets.ts';
+import { lanesChannel } from './version-lanes.ts';
 
-const purgedAtOnce = 500;
 const cancelledTokensMax = 32;
 
 /** The names of all queues. */
@@ -107,6 +108,10 @@ export class RecordLayout implements QueueLayout<RecordItem> {
     return (reverse ? all.reverse() : all).slice(0, limit);
   }
 
+  oldest(state: FinishedState): string | undefined {
+    return this.#index(state).first();
+  }
+
   /** The index of the items in a state. Plain waiting items (see `isFresh`) have their own. */
   #index(state: ItemState): SortedSet {
     let index = this.#indexes.get(state);
@@ -160,6 +165,7 @@ export class RecordLayout implements QueueLayout<RecordItem> {
   configure(settings: QueueSettings): void {
     const queue = this.#edit();
     const limitBefore = queue.settings.groupConcurrency;
+    if (queue.settings.paused && (queue.lanes ?? queue.deferred)) queue.resumedMs = this.view.nowMs;
     queue.settings = { ...queue.settings, ...settings };
     if (queue.settings.groupConcurrency !== limitBefore) {
       this.#order.refreshRetrying(queue);
@@ -178,7 +184,7 @@ export class RecordLayout implements QueueLayout<RecordItem> {
   onGroupScanTimer(from: string): void {
     if (from !== this.state.groupScan) return;
     this.#refreshGroups(this.#edit(), from);
-    this.view.notify(this.#channels.ready);
+    this.#notifyReady(this.state);
   }
 
   /** The id must not be in use. */
@@ -186,26 +192,33 @@ export class RecordLayout implements QueueLayout<RecordItem> {
     const queue = this.#edit();
     const item = new PlainItem(push, ++queue.sequence, this.view.nowMs, body.length);
     if (delayMs > 0) item.state = 'delayed';
+    if ((push.chosen || item.generation) && this.view.has('release-0.6'))
+      item.incarnation ??= newIncarnation(item.pushedMs, item.sequence);
     this.#tables.waiting.add(item, body, true);
     this.#tables.waiting.noteBacklog(item, queue.counts[item.state]);
     this.#enter(queue, item, delayMs > 0 ? delayMs : undefined);
     return item;
   }
 
-  next(): RecordItem | undefined {
-    const suspect = this.firstSuspect();
-    return suspect !== undefined && this.mayStart(suspect) ? suspect : this.nextRegular();
+  next({ policy: { version } }: ClaimRequest): RecordItem | undefined {
+    const suspect = this.firstSuspect(false, version);
+    return suspect !== undefined && this.mayStart(suspect) ? suspect : this.nextRegular(version);
   }
 
   /** The item that should start next, leaving out those that were running during a crash. */
-  nextRegular(): RecordItem | undefined {
+  nextRegular(version = 0): RecordItem | undefined {
     const queue = this.state;
-    const id = this.#hasRoom(queue) ? this.#order.nextId(queue) : undefined;
+    const id = this.#hasRoom(queue) ? this.#order.nextId(queue, version) : undefined;
     return id === undefined ? undefined : this.get('waiting', id);
   }
 
-  firstSuspect(skipsFullGroups = false): RecordItem | undefined {
-    return this.#order.firstSuspect(this.state, (id) => this.get('waiting', id), skipsFullGroups);
+  firstSuspect(skipsFullGroups = false, version = 0): RecordItem | undefined {
+    return this.#order.firstSuspect(
+      this.state,
+      (id) => this.get('waiting', id),
+      skipsFullGroups,
+      version,
+    );
   }
 
   mayStart(suspect: RecordItem): boolean {
@@ -254,13 +267,13 @@ export class RecordLayout implements QueueLayout<RecordItem> {
     // cheaper.
     if (item.timerMs === undefined && this.view.has('release-0.4'))
       item.claim!.renewedMs = this.view.nowMs;
-    else this.#setTimer(item, item.claim!.policy.visibilityMs);
+    else setTimer(this, item, item.claim!.policy.visibilityMs);
   }
 
   /** Sets the timeout of a running item. */
   timeOutIn(item: RecordItem, timeoutMs: number): void {
     this.touch(item);
-    this.#setTimer(item, timeoutMs);
+    setTimer(this, item, timeoutMs);
   }
 
   /** The entry of a session that has running items. */
@@ -332,8 +345,9 @@ export class RecordLayout implements QueueLayout<RecordItem> {
   remove(item: RecordItem): void {
     const queue = this.#edit();
     this.#leave(queue, item);
+    if (item.deferredMs !== undefined) setDeferred(queue, item, undefined);
     if (!isFinished(item.state)) {
-      this.#setTimer(item);
+      setTimer(this, item);
       this.#order.refresh(queue, item.group);
     } else if (item.tickets !== undefined) saveOutcome(this.view, this.name, item);
     onItemRemoved(this, item);
@@ -351,10 +365,12 @@ export class RecordLayout implements QueueLayout<RecordItem> {
       queue.cancelledTokens = tokens.slice(-cancelledTokensMax);
     }
     if (state === 'cancelled' && item.claim) beginStopping(this, item);
+    if (item.deferredMs !== undefined && (item.claim || isFinished(state)))
+      setDeferred(queue, item, undefined);
     const body = isFinished(item.state) || isFinished(state) ? from.body(item.id) : undefined;
     this.#leave(queue, item);
     // Delete the timer before the sequence number changes, because the timer's key includes it.
-    if (takesNewTurn) this.#setTimer(item);
+    if (takesNewTurn) setTimer(this, item);
     if (takesNewTurn || isFinished(item.state)) item.sequence = ++queue.sequence;
     if (isFinished(item.state) || isFinished(state)) {
       // Draining a queue must free space in a full store. Failed items still need their payload.
@@ -368,6 +384,14 @@ export class RecordLayout implements QueueLayout<RecordItem> {
     item.sinceMs = nowMs;
     this.#enter(queue, item, timeoutMs);
     if (isFinished(state)) this.#finish(queue, item, state, body);
+  }
+
+  /** Changes what decides the index of a waiting item, which keeps its place. */
+  reindex(item: RecordItem, fields: Partial<RecordItem>, timeoutMs?: number): void {
+    const queue = this.#edit();
+    this.touch(item);
+    this.#leave(queue, item);
+    this.#enter(queue, Object.assign(item, fields), timeoutMs);
   }
 
   /** The follow-up work when an item reaches a final state. It may delete the item. */
@@ -391,10 +415,8 @@ export class RecordLayout implements QueueLayout<RecordItem> {
       this.remove(item);
       this.insert(next, next.body, Math.max(0, next.dueMs - view.nowMs)).tickets = next.tickets;
     }
-    this.#purge(queue, state);
-    const isUnclaimed = queue.counts[state] === 0 && next === undefined && !item.tickets;
-    if (isUnclaimed && view.has('release-0.4') && ownerOf(name) === name && hasOwnRetention(queue))
-      keepUnclaimed(view, name, item);
+    if (next === undefined) retain(this, queue, item, state);
+    else applyRetention(this, queue, state);
   }
 
   onTimer(): void {
@@ -414,9 +436,9 @@ export class RecordLayout implements QueueLayout<RecordItem> {
   }
 
   #maintain(queue: QueueState): void {
-    for (const state of finishedStates) this.#purge(queue, state);
+    for (const state of finishedStates) applyRetention(this, queue, state);
     this.#wakeAfterThrottle(queue);
-    this.view.notify(this.#channels.ready);
+    this.#notifyReady(queue);
   }
 
   #enter(queue: QueueState, item: RecordItem, timeoutMs: number | undefined): void {
@@ -426,8 +448,8 @@ export class RecordLayout implements QueueLayout<RecordItem> {
     if (!isFresh(item)) this.#index(state).add(entryOf(item));
     this.#order.count(queue, item, 1);
     this.#order.refresh(queue, item.group);
-    if (timeoutMs !== undefined || item.timerMs !== undefined) this.#setTimer(item, timeoutMs);
-    this.view.notify(this.#channels.ready);
+    if (timeoutMs !== undefined || item.timerMs !== undefined) setTimer(this, item, timeoutMs);
+    this.#notifyReady(queue);
   }
 
   #leave(queue: QueueState, item: RecordItem): void {
@@ -436,6 +458,7 @@ export class RecordLayout implements QueueLayout<RecordItem> {
     if (!isFresh(item)) this.#index(state).delete(entryOf(item));
     this.#order.count(queue, item, -1);
     if (item.isSuspect) item.isSuspect = undefined;
+    if (item.isSetAside) item.isSetAside = undefined;
     if (isFinished(state)) queue.retainedBytes[state] -= item.bytes;
     if (claim === undefined) return;
     item.claim = undefined;
@@ -443,49 +466,14 @@ export class RecordLayout implements QueueLayout<RecordItem> {
     if (claim.key !== undefined) this.view.records.delete(claim.key);
   }
 
-  #setTimer(item: RecordItem, timeoutMs = Number.POSITIVE_INFINITY): void {
-    const { timers, nowMs } = this.view;
-    const subject = `${this.name}/${item.id}`;
-    // With this feature, items due in the same millisecond wake in push order, not id order.
-    const isOrdered = this.view.has('release-0.4');
-    if (item.timerMs !== undefined) {
-      timers.delete(item.timerMs, timerKinds.item, subject);
-      if (isOrdered)
-        timers.delete(item.timerMs, timerKinds.dueItem, sortable(item.sequence) + subject);
-    }
-    item.timerMs = timeoutMs <= durationMsMax ? nowMs + timeoutMs : undefined;
-    if (item.timerMs === undefined) return;
-    if (!isOrdered || item.state === 'running') timers.add(item.timerMs, timerKinds.item, subject);
-    else timers.add(item.timerMs, timerKinds.dueItem, sortable(item.sequence) + subject);
-  }
-
-  /** Removes finished items beyond the retention. By default, failed items are kept forever. */
-  #purge(queue: QueueState, state: FinishedState): void {
-    const { keepFailed, keepCompleted = defaultRetention } = queue.settings;
-    const keep = state === 'failed' ? keepFailed : keepCompleted;
-    if (keep === undefined) return;
-    const { nowMs } = this.view;
-    // With the default retention, keep an item 1 ms longer, so it is readable exactly a day later.
-    const inclusiveMs = keep === defaultRetention && this.view.has('release-0.4') ? 1 : 0;
-    for (let left = purgedAtOnce; queue.counts[state] > 0; left--) {
-      if (left === 0) return this.#arm(queue, nowMs + 1);
-      const oldest = this.#index(state).first()!;
-      const endsMs = leadingNumber(oldest) + keep.ageMs + inclusiveMs;
-      const fits = queue.counts[state] <= keep.count && queue.retainedBytes[state] <= keep.bytes;
-      if (fits && endsMs > nowMs) return this.#arm(queue, Math.max(endsMs, nowMs + 1_000));
-      // One removal is always allowed, so that retention keeps up with the items that finish.
-      if (left < purgedAtOnce && this.view.isOverBudget) return this.#arm(queue, nowMs + 1);
-      this.removeEntry(state, oldest);
-    }
+  #notifyReady({ lanes }: Readonly<QueueState>): void {
+    this.view.notify(this.#channels.ready);
+    if (lanes !== undefined) this.view.notify(lanesChannel(this.name));
   }
 
   #wakeAfterThrottle(queue: QueueState): void {
     const untilMs = throttledUntil(queue, this.view.nowMs);
-    if (untilMs !== undefined) this.#arm(queue, untilMs);
-  }
-
-  #arm(queue: QueueState, atMs: number): void {
-    this.view.timers.arm(queue, atMs, timerKinds.queue, this.name);
+    if (untilMs !== undefined) armQueue(this, queue, untilMs);
   }
 
   #edit(): QueueState {

@@ -1,5 +1,5 @@
 /** Tells an operator in advance that `retry()` would only replay what a failed item has recorded. */
-import { crashMessage, timeoutDetails } from './lifecycle.ts';
+import { crashMessage, mismatchDetails, timeoutDetails } from './lifecycle.ts';
 import type { RecordItem } from './queue-state.ts';
 import type { RecordLayout } from './record-layout.ts';
 import { planRewind } from './rewind.ts';
@@ -15,6 +15,7 @@ export function retryRunsNoStep(
   if (item.state !== 'failed' || !item.hasSteps || !layout.view.has('release-0.4')) return false;
   // A step that a crash or a timeout cut off has no record, nor has a plain queue's step that threw.
   if (item.error === crashMessage || item.errorDetails === timeoutDetails) return false;
+  if (item.errorDetails === mismatchDetails) return false;
   const { steps, kept, removed } = planRewind(layout, item, undefined);
   const { failedStep } = item;
   if (

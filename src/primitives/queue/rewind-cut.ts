@@ -11,11 +11,13 @@ export interface Cut {
  * The latest step, race or map named `from`. If several branches share that name, the latest in each of
  * those that failed, or in all if none did.
  * @param reruns the `order` of each failure in a branch that the handler did not catch
+ * @param reported the branches that the worker saw fail; undefined before release 0.6
  */
 export function cutsOf(
   steps: readonly Step[],
   from: string,
   reruns: readonly number[] = [],
+  reported?: readonly string[],
 ): Cut[] {
   const calls = callsNamed(steps, from);
   const latest = calls.at(-1);
@@ -28,12 +30,86 @@ export function cutsOf(
   const failed = new Set(
     steps.flatMap(({ order, branch }) => (orders.has(order) ? branchesAround(branch) : [])),
   );
-  const failedGroups = new Set([...failed].map(groupOf));
-  const inFailed = peers.filter(({ branch }) =>
-    branchesAround(branch).every((each) => failed.has(each) || !failedGroups.has(groupOf(each))),
+  const preferFailed = (cuts: Cut[]): Cut[] => {
+    const inFailed = within(cuts, failed);
+    return inFailed.length > 0 ? inFailed : cuts;
+  };
+  // A label selects its branch, whatever has failed.
+  if (reported === undefined || from.startsWith(group)) return preferFailed(peers);
+  const inMaps = failedInMaps(steps, group, [...reported, ...failed], peers);
+  const cuts = within(peers, inMaps);
+  const chosen = within(cuts, new Set([...failed, ...inMaps]));
+  // In a race, prefer the branch that threw. Each failed branch of a map still needs a cut.
+  const covered = new Set(chosen.flatMap(({ branch }) => branchesAround(branch)));
+  const others = cuts.filter(
+    ({ branch }) =>
+      chosen.length === 0 ||
+      branchesAround(branch).some((each) => inMaps.has(each) && !covered.has(each)),
   );
-  return inFailed.length > 0 ? inFailed : peers;
+  return [...chosen, ...others, ...earlyFailures(steps, group, inMaps, cuts)];
 }
+
+/** The cuts outside the branches that did not fail although a sibling did. */
+function within(cuts: readonly Cut[], failed: ReadonlySet<string>): Cut[] {
+  const groups = new Set([...failed].map(groupOf));
+  return cuts.filter(({ branch }) =>
+    branchesAround(branch).every((each) => failed.has(each) || !groups.has(groupOf(each))),
+  );
+}
+
+/** The failed branches of the maps in a group. Unless some are known, failed steps show them. */
+function failedInMaps(
+  steps: readonly Step[],
+  group: string,
+  known: readonly string[],
+  peers: readonly Cut[],
+): Set<string> {
+  const races = new Set(steps.filter(({ kind }) => kind === 'race').map(groupPath));
+  const isOfMap = (branch: string): boolean =>
+    branch.startsWith(group) && !races.has(groupOf(branch));
+  let failed = known.filter(isOfMap);
+  if (failed.length === 0) {
+    const latest = new Map(steps.map((step) => [step.branch, step])).values();
+    failed = [...peers.map(({ at }) => steps[at]!), ...latest]
+      .filter(hasFailed)
+      .flatMap(({ branch }) => branchesAround(branch))
+      .filter(isOfMap);
+  }
+  // A branch that caught the failure of its own map counts only if no sibling has failed.
+  const groups = new Set(failed.map(groupOf));
+  const around = failed
+    .flatMap(branchesAround)
+    .filter((each) => isOfMap(each) && !groups.has(groupOf(each)));
+  return new Set([...failed, ...around]);
+}
+
+/** A branch that failed before the named call repeats the step that it ended with, if that failed. */
+function earlyFailures(
+  steps: readonly Step[],
+  group: string,
+  failed: ReadonlySet<string>,
+  cuts: readonly Cut[],
+): Cut[] {
+  const latest = new Map<string, number>();
+  let end = 0;
+  for (const [at, { branch }] of steps.entries()) {
+    if (branch?.startsWith(group)) end = at + 1;
+    for (const each of branchesAround(branch)) latest.set(each, at);
+  }
+  const cut = new Set(cuts.map(({ branch }) => branch));
+  const outer = new Set(
+    [...cut, ...failed].flatMap((branch) => branchesAround(branch).slice(0, -1)),
+  );
+  const early = [...failed].flatMap((branch) => {
+    if (outer.has(branch) || branchesAround(branch).some((each) => cut.has(each))) return [];
+    const at = latest.get(branch);
+    return { at: at !== undefined && hasFailed(steps[at]!) ? at : end, branch };
+  });
+  return within(early, failed);
+}
+
+const hasFailed = ({ failure, order }: Step): boolean =>
+  failure !== undefined && order !== undefined;
 
 /** The steps at or after a cut, except those in the other branches of its maps. */
 export function stepsFrom(steps: readonly Step[], cuts: readonly Cut[]): Step[] {
@@ -50,6 +126,37 @@ export function stepsFrom(steps: readonly Step[], cuts: readonly Cut[]): Step[] 
       first = firstIn.get(each) ?? (maps.has(groupOf(each)) ? steps.length : first);
     return at >= first;
   });
+}
+
+/**
+ * Adds the sleeps and waits that raced a cut, unless a step that stays has followed them. They are recorded
+ * before their rival starts, and one that has ended would beat it again at once.
+ */
+export function withRivals(
+  steps: readonly Step[],
+  cuts: readonly Cut[],
+  removed: readonly Step[],
+): Step[] {
+  const later = new Set(removed);
+  const own = new Set(cuts.flatMap(({ branch }) => branchesAround(branch)));
+  const around = new Set([...own].map(groupOf));
+  const races = new Set(
+    removed
+      .filter(({ kind }) => kind === 'race')
+      .map(groupPath)
+      .filter((path) => around.has(path)),
+  );
+  const followed = new Set<string>();
+  for (const step of races.size === 0 ? [] : steps.toReversed()) {
+    const rival = branchesAround(step.branch).find(
+      (each) => races.has(groupOf(each)) && !own.has(each),
+    );
+    if (rival === undefined || later.has(step) || step.kind === 'patch' || followed.has(rival))
+      continue;
+    if (step.kind === 'sleep' || step.kind === 'wait') later.add(step);
+    else followed.add(rival);
+  }
+  return [...later];
 }
 
 /** In recorded order. A race or map begins with its first step, and a map has no record of its own. */

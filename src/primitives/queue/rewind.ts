@@ -13,7 +13,7 @@ import {
 } from './journal.ts';
 import { type Item, setFailure } from './lifecycle.ts';
 import type { RecordItem } from './queue-state.ts';
-import { cutsOf, stepsFrom } from './rewind-cut.ts';
+import { cutsOf, stepsFrom, withRivals } from './rewind-cut.ts';
 import { addSize, groupPath, type Step } from './step-record.ts';
 
 /** @throws QuorateError `invalid-name` */
@@ -30,6 +30,10 @@ export function checkRewind(items: Items, item: RecordItem, from: string | undef
 export function rewind(items: Items, item: RecordItem, from: string | undefined): void {
   const { steps, kept, removed, cutSteps } = planRewind(items, item, from);
   item.failedStep = undefined;
+  if (items.view.has('release-0.6')) {
+    item.retries = (item.retries ?? 0) + 1;
+    if (cutSteps.length > 0) item.cuts = (item.cuts ?? 0) + 1;
+  }
   const journal = journalOf(items, item);
   if (journal === undefined) return;
   if (removed.length > 0) {
@@ -44,6 +48,7 @@ export function rewind(items: Items, item: RecordItem, from: string | undefined)
       suspended: undefined,
       reruns: undefined,
     });
+  if (journal.failedBranches !== undefined) editJournal(items, item).failedBranches = undefined;
   cancelChildren(items, item, cutSteps, true);
 }
 
@@ -65,8 +70,11 @@ export function planRewind(
   // A queue that is not a workflow records no failed steps. If `from` names the step that failed,
   // nothing was recorded after it, so nothing is cut.
   const isUnrecorded = from === failedStep && !steps.some(({ failure }) => failure !== undefined);
-  const cuts = isUnrecorded || from === undefined ? [] : cutsOf(steps, from, journal.reruns);
-  const cutSteps = stepsFrom(steps, cuts);
+  const failed = items.view.has('release-0.6') ? (journal.failedBranches ?? []) : undefined;
+  const cuts =
+    isUnrecorded || from === undefined ? [] : cutsOf(steps, from, journal.reruns, failed);
+  const following = stepsFrom(steps, cuts);
+  const cutSteps = failed === undefined ? following : withRivals(steps, cuts, following);
   const [named, later] = [new Set(cuts.map(({ at }) => steps[at])), new Set(cutSteps)];
   const cutOrders = new Set(cutSteps.map(({ order }) => order));
   const isReopened = (step: Step): boolean =>
@@ -134,5 +142,6 @@ function forgetEvents(journal: Journal, removed: readonly Step[]): void {
 /** Gives a failed item all its attempts again, in either layout. */
 export function resetAttempts(item: Item): void {
   item.attempts = 0;
+  if (item.forgiven !== undefined) item.forgiven = undefined;
   setFailure(item);
 }

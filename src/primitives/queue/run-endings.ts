@@ -4,6 +4,7 @@ import { applyChanges, changesShape } from '../changes.ts';
 import * as is from '../shape.ts';
 import { requireBlobs, rule } from '../view.ts';
 import { checkLength, resultLengthMax } from './item-texts.ts';
+import { traitFields, traitsOf } from './item-traits.ts';
 import {
   addEventSize,
   editJournal,
@@ -15,7 +16,9 @@ import {
   stepsOf,
 } from './journal.ts';
 import { claimRefShape } from './lifecycle.ts';
+import { noteCall } from './newer-code.ts';
 import { openNativeQueue } from './open-queue.ts';
+import { featureOfTraits } from './push.ts';
 import type { RecordItem } from './queue-state.ts';
 import type { RecordLayout } from './record-layout.ts';
 import { holdsEvent, type Step, stepRefShape } from './step-record.ts';
@@ -48,6 +51,7 @@ export const completeRun = rule({
   name: 'run-complete',
   since,
   args: is.object({ ...endingFields, result: is.optional(is.text) }),
+  needs: ({ changes }) => featureOfTraits(changes?.pushes),
   isEssential: () => true,
   run(view, args, blobs): boolean | Unconsumed {
     const { queue, claim, result, changes } = args;
@@ -71,7 +75,9 @@ export const completeRun = rule({
 export const continueRun = rule({
   name: 'run-continue',
   since,
-  args: endingShape,
+  args: is.object({ ...endingFields, incarnation: traitFields.incarnation }),
+  needs: ({ changes, incarnation }) =>
+    incarnation === undefined ? featureOfTraits(changes?.pushes) : 'release-0.6',
   isEssential: () => true,
   run(view, args, blobs): boolean {
     const { queue, claim, changes } = args;
@@ -85,8 +91,18 @@ export const continueRun = rule({
     const { sent = [], lingerMs } = journalOf(layout, item) ?? {};
     const origin = originOf(layout, item);
     const { id, priority, group, trace, attemptsMax } = item;
+    noteCall(layout, item);
     layout.remove(item);
-    const pushed = { id, priority, group, trace, attemptsMax, ifExists: 'replace' } as const;
+    const traits = { ...traitsOf(item), incarnation: args.incarnation };
+    const pushed = {
+      id,
+      priority,
+      group,
+      trace,
+      attemptsMax,
+      ...traits,
+      ifExists: 'replace',
+    } as const;
     const next = layout.insert(pushed, blobs.at(-1)!, 0);
     for (const field of [
       'tickets',

@@ -13,8 +13,9 @@ import { SortedSet } from '../records/sorted-set.ts';
 import type { NativeView } from '../view.ts';
 import { entryOf, idOfEntry, type QueueState, type RecordItem } from './queue-state.ts';
 import { turnsKey } from './suspect-turns.ts';
+import { firstUnder, type LaneGroup, VersionLanes } from './version-lanes.ts';
 
-interface Group {
+interface Group extends LaneGroup {
   running: number;
   /**
    * Items that have started and wait for a retry. With a `groupConcurrency` of 1 they block the
@@ -25,7 +26,7 @@ interface Group {
    * The group's items that wait to run again after a crash. Together they reserve one of its slots.
    */
   suspects?: number;
-  turn: number;
+
   /** The group's entry in the round-robin index (`#rotation`), while it may start an item. */
   entry?: string | undefined;
 }
@@ -54,7 +55,8 @@ export function isFresh(item: RecordItem): boolean {
     sinceMs === pushedMs &&
     group === undefined &&
     !priority &&
-    !item.isSuspect
+    !item.isSuspect &&
+    !item.isSetAside
   );
 }
 
@@ -72,7 +74,7 @@ export class StartOrder {
    * group.
    */
   readonly #rotation: SortedSet;
-  /** The groups that have items waiting to run again, after a failure or a crash. */
+  /** The groups that have items waiting to run again, after a failure or a crash, or for newer code. */
   readonly #retrying: SortedSet;
   /**
    * Items waiting to run again after a crash. Entries: priority, sequence, id. Since release 0.5
@@ -80,6 +82,7 @@ export class StartOrder {
    */
   readonly #suspects: SortedSet;
   readonly #turnsKey: ByteString;
+  readonly #lanes: VersionLanes;
   readonly #view: NativeView;
   /** The group used last. Reusing its key saves building and hashing a string per access. */
   #last: { readonly name: ByteString; readonly key: ByteString } | undefined;
@@ -95,6 +98,7 @@ export class StartOrder {
     this.#retrying = new SortedSet(records, `#retrying/${queue}`);
     this.#suspects = new SortedSet(records, `#suspects/${queue}`);
     this.#turnsKey = turnsKey(queue);
+    this.#lanes = new VersionLanes(records, queue);
   }
 
   /** @param skipsFullGroups prefers one of the next few suspects if the first one's group is full */
@@ -102,19 +106,29 @@ export class StartOrder {
     queue: Readonly<QueueState>,
     load: (id: ByteString) => RecordItem | undefined,
     skipsFullGroups: boolean,
+    version: number,
   ): RecordItem | undefined {
-    const entry = this.#isAllFresh(queue) ? undefined : this.#suspects.first();
+    const [entry] = this.#isAllFresh(queue) ? [] : this.#firstSuspects(queue, version, 1);
     if (entry === undefined) return undefined;
     const itemOf = (each: string) =>
       load(each.slice(each.startsWith(rankMark) ? 1 + 3 * sortableLength : 2 * sortableLength));
     const first = itemOf(entry);
     if (!skipsFullGroups || this.admitsSuspect(queue, first?.group)) return first;
-    for (const each of this.#suspects.slice(entry, skippedSuspectsMax)) {
+    for (const each of this.#firstSuspects(queue, version, 1 + skippedSuspectsMax).slice(1)) {
       const item = itemOf(each);
       if (this.admitsSuspect(queue, item?.group)) return item;
       if (this.#view.isOverBudget) break;
     }
     return first;
+  }
+
+  #firstSuspects(queue: Readonly<QueueState>, version: number, limit: number): string[] {
+    const entries = this.#suspects.slice('', limit);
+    if (queue.lanes === undefined) return entries;
+    return entries
+      .concat(this.#lanes.firstSuspects(queue, version, limit))
+      .sort()
+      .slice(0, limit);
   }
 
   /**
@@ -126,34 +140,56 @@ export class StartOrder {
     return this.#records.get<Group>(this.#groupPrefix + name)!.running < settings.groupConcurrency;
   }
 
-  nextId(queue: Readonly<QueueState>): ByteString | undefined {
+  /** @param version the highest lane to consider */
+  nextId(queue: Readonly<QueueState>, version: number): ByteString | undefined {
     if (this.#isAllFresh(queue))
       return queue.counts.waiting === 0 ? undefined : idOfEntry(this.fresh.first()!);
-    const name = this.#rotation.first()?.slice(2 * sortableLength);
-    if (name === undefined) return undefined;
+    let next = this.#head();
+    if (queue.lanes !== undefined)
+      for (const head of this.#lanes.heads(queue, version))
+        if (next === undefined || head < next) next = head;
+    return next?.slice(3 * sortableLength);
+  }
+
+  /** The next item outside the lanes, as its priority, turn, sequence and id. */
+  #head(): string | undefined {
+    const turn = this.#rotation.first();
+    if (turn === undefined) return undefined;
+    const name = turn.slice(2 * sortableLength);
     const ready = this.#firstReady(name);
     const fresh = name === '' ? this.fresh.first() : undefined;
     const isFreshFirst =
       fresh !== undefined &&
       (ready === undefined || noPriority + fresh.slice(sortableLength) < ready);
-    return (isFreshFirst ? fresh : ready!).slice(2 * sortableLength);
+    return (
+      turn.slice(0, 2 * sortableLength) + (isFreshFirst ? fresh : ready!).slice(sortableLength)
+    );
   }
 
   /** Records that an item enters (1) or leaves (-1) its state. Follow it with `refresh`. */
   count(queue: QueueState, item: RecordItem, change: 1 | -1): void {
     const { state, group: name = '', priority = 0 } = item;
+    if (item.isSetAside)
+      queue.lanes!.find(({ version }) => version === item.version)!.count += change;
     if (isFresh(item)) {
       if (change === 1) this.fresh.add(entryOf(item));
       else this.fresh.delete(entryOf(item));
     } else if (item.isSuspect) {
       const rank = item.suspicion === undefined ? '' : rankMark + sortable(item.suspicion.rank);
       const entry = rank + sortable(priority + priorityMax) + sortable(item.sequence) + item.id;
-      if (change === 1) this.#suspects.add(entry);
-      else this.#suspects.delete(entry);
-      if (this.#suspects.isEmpty) this.#records.delete(this.#turnsKey);
+      const [index, lane] = item.isSetAside
+        ? [this.#lanes.suspects, sortable(item.version!)]
+        : [this.#suspects, ''];
+      if (change === 1) index.add(lane + entry);
+      else index.delete(lane + entry);
+      if (this.#suspects.isEmpty && (queue.lanes === undefined || this.#lanes.suspects.isEmpty))
+        this.#records.delete(this.#turnsKey);
       const group = this.#edit(queue, name);
       group.suspects = (group.suspects ?? 0) + change;
       this.#noteRetrying(name, group);
+    } else if (item.isSetAside) {
+      const place = sortable(priority + priorityMax) + sortable(item.sequence) + item.id;
+      this.#lanes.count(name, this.#edit(queue, name), item.version!, place, change);
     } else if (state === 'waiting') {
       const entry = `${name}/${sortable(priority + priorityMax)}${sortable(item.sequence)}${item.id}`;
       const isScattered = name !== '' && this.#view.has('release-0.4');
@@ -171,8 +207,8 @@ export class StartOrder {
     }
   }
 
-  #noteRetrying(name: ByteString, { retrying, suspects = 0 }: Group): void {
-    if (retrying + suspects > 0) this.#retrying.add(name);
+  #noteRetrying(name: ByteString, { retrying, suspects = 0, lanes }: Group): void {
+    if (retrying + suspects > 0 || lanes !== undefined) this.#retrying.add(name);
     else this.#retrying.delete(name);
   }
 
@@ -189,8 +225,14 @@ export class StartOrder {
     const limit = name === '' ? undefined : queue.settings.groupConcurrency;
     const reserved = group.suspects ? 1 : 0;
     const used = group.running + reserved + (limit === 1 ? group.retrying : 0);
+    const hasRoom = limit === undefined || used < limit;
+    if (group.lanes !== undefined) {
+      this.#lanes.refresh(name, group, hasRoom);
+      this.#noteRetrying(name, group);
+    }
+    const isBehindLane = limit === 1 && group.lanes !== undefined;
     const entry =
-      priority !== undefined && (limit === undefined || used < limit)
+      priority !== undefined && hasRoom && !isBehindLane
         ? priority + sortable(group.turn) + name
         : undefined;
     if (entry !== group.entry) {
@@ -198,7 +240,11 @@ export class StartOrder {
       if (group.entry !== undefined) this.#rotation.delete(group.entry);
       group.entry = entry;
     }
-    if (priority === undefined && group.running + group.retrying + reserved === 0) {
+    if (
+      priority === undefined &&
+      group.running + group.retrying + reserved === 0 &&
+      group.lanes === undefined
+    ) {
       this.#records.delete(this.#groupPrefix + name);
       queue.groups--;
     }
@@ -224,9 +270,7 @@ export class StartOrder {
 
   /** The group's first entry in `#ready`, with the group prefix removed. */
   #firstReady(name: ByteString): string | undefined {
-    const prefix = `${name}/`;
-    const entry = this.#ready.first(prefix);
-    return entry?.startsWith(prefix) ? entry.slice(prefix.length) : undefined;
+    return firstUnder(this.#ready, `${name}/`);
   }
 
   #edit(queue: QueueState, name: ByteString): Group {

@@ -31,3 +31,9 @@ export function countStart({ settings, starts }: QueueState, nowMs: number): voi
     last.count++;
   }
 }
+
+/** Takes back a start that did no work. */
+export function refundStart({ starts }: QueueState, atMs: number): void {
+  const bucket = starts.find(({ firstMs, lastMs }) => firstMs <= atMs && atMs <= lastMs);
+  if (bucket !== undefined && bucket.count > 0) bucket.count--;
+}

@@ -41,6 +41,8 @@ export interface Step extends StepRef {
   failure?: string | undefined;
   /** Attempts that failed or crashed. */
   failures?: number | undefined;
+  /** The crashes that used no attempt. */
+  forgiven?: number | undefined;
   /** The `order` of the latest failed step that the handler had caught when it called this step. */
   caught?: number | undefined;
   /** The `order` of the step whose outcome made this one unneeded, so that it ended as failed. */
@@ -163,3 +165,10 @@ export const isMarker = ({ kind }: StepRef): boolean => kind === 'race' || kind 
 export function refOf({ kind, name, occurrence, branch }: StepRef): StepRef {
   return { kind, name, occurrence, branch };
 }
+
+/** Outcomes inside `map` wake a run only once their `order` reaches `ended`, or `delayMs` after the first. */
+export const wakeBatchShape = is.object({ map: is.text, ended: is.count, delayMs: is.duration });
+export type WakeBatch = is.Infer<typeof wakeBatchShape>;
+
+export const isInside = ({ branch }: StepRef, group: string): boolean =>
+  branch?.startsWith(`${group}/`) === true;

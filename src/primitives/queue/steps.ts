@@ -24,10 +24,11 @@ import {
   stepsChannel,
   stepsOf,
   touchStep,
-  wakeHandler,
 } from './journal.ts';
 import { claimRefShape, refundAttempt } from './lifecycle.ts';
+import { noteCall } from './newer-code.ts';
 import { openNativeQueue } from './open-queue.ts';
+import { featureOfTraits } from './push.ts';
 import type { RecordItem } from './queue-state.ts';
 import type { RecordLayout } from './record-layout.ts';
 import {
@@ -39,8 +40,10 @@ import {
   type StepRef,
   sizeOfRef,
   stepRefShape,
+  wakeBatchShape,
 } from './step-record.ts';
 import { clearSuspicion } from './suspect-claims.ts';
+import { wakeHandler, wakeMsForUnseen } from './wake-ups.ts';
 import { endStopping } from './wind-down.ts';
 import { requireClaim } from './work.ts';
 
@@ -86,6 +89,7 @@ export const recordStep = rule({
   name: 'step',
   args: recordShape,
   needs({ step, caught, supersedes, changes, rivals }) {
+    if (featureOfTraits(changes?.pushes) !== undefined) return 'release-0.6';
     if (rivals !== undefined) return 'release-0.5';
     return featureOfRef(step) ?? featureOfChanges(changes) ?? ifGiven(caught, supersedes);
   },
@@ -158,6 +162,7 @@ function record(
   if (known !== undefined) touchStep(layout, item, known, size);
   layout.renew(item);
   noteProgress(journal, args.caught);
+  noteCall(layout, item);
   if (ref.kind === 'step') {
     const step: Step = known ?? newStep(ref, nowMs - (durationMs ?? 0));
     if (featureOfRef(ref) !== undefined) Object.assign(step, ref);
@@ -211,10 +216,11 @@ export const suspendItem = rule({
         seen: is.count,
         wakeMs: is.optional(is.count),
         backsOff: is.flag,
+        batch: is.optional(wakeBatchShape),
       }),
     ),
   }),
-  needs: ({ until }) => (until === undefined ? undefined : 'release-0.5'),
+  needs: ({ until }) => until && (until.batch === undefined ? 'release-0.5' : 'release-0.6'),
   isEssential: () => true,
   run(view, { queue, claim, pending, until }): null {
     const layout = openNativeQueue(view, 'write', queue, feature);
@@ -223,9 +229,11 @@ export const suspendItem = rule({
     const journal = editJournal(layout, item);
     let wakeMs = until?.wakeMs ?? Number.POSITIVE_INFINITY;
     let backsOff = until?.backsOff ?? false;
+    if (journal.batch !== until?.batch) journal.batch = until?.batch && { ...until.batch };
     if (until !== undefined) {
       const { token } = claim;
-      if (journal.ended > until.seen) wakeMs = 0;
+      if (journal.ended > until.seen)
+        wakeMs = Math.min(wakeMs, wakeMsForUnseen(layout, item, journal, until.seen));
       journal.epoch ??= token;
       journal.suspended = { token, startedMs: item.startedMs!, seen: until.seen };
     }

@@ -5,6 +5,7 @@
 import type { ByteString } from '../byte-string.ts';
 import type { NativeView } from '../view.ts';
 import { storedTrace } from './item-texts.ts';
+import { traitsOf } from './item-traits.ts';
 import type { NewItem, RecordItem } from './queue-state.ts';
 
 export interface Successor extends NewItem, Pick<RecordItem, 'tickets'> {
@@ -21,10 +22,11 @@ export function setSuccessor(
   view: NativeView,
   queue: ByteString,
   item: RecordItem,
-  { id, priority, group, trace, attemptsMax, ifExists }: NewItem,
+  push: NewItem,
   body: Uint8Array,
   delayMs: number,
 ): void {
+  const { id, priority, group, trace, attemptsMax, ifExists } = push;
   const tickets = editSuccessor(view, queue, item)?.tickets;
   const dueMs = view.nowMs + delayMs;
   const successor = {
@@ -36,6 +38,7 @@ export function setSuccessor(
     ifExists,
     dueMs,
     tickets,
+    ...traitsOf(push),
   };
   view.records.set<Successor>(keyOf(queue, id), successor, body.slice());
   item.hasSuccessor = true;

@@ -1,5 +1,6 @@
 /** Which item a claim gets while suspects (items that were running during a crash) wait or run. */
 import { type ClaimRequest, hasAttemptsLeft, isolationOf, refundAttempt } from './lifecycle.ts';
+import { isTooNew } from './newer-code.ts';
 import { type RecordItem, workerOf } from './queue-state.ts';
 import type { RecordLayout } from './record-layout.ts';
 import { takeTurn } from './suspect-turns.ts';
@@ -32,8 +33,8 @@ export function chooseItem(
 ): Choice {
   const { view, name, state } = layout;
   const { lease, policy, longRunning } = request;
-  const suspect = layout.firstSuspect(longRunning !== undefined);
-  const regular = { item: layout.nextRegular() };
+  const suspect = layout.firstSuspect(longRunning !== undefined, policy.version);
+  const regular = { item: layout.nextRegular(policy.version) };
   const worker = workerOf(state, lease);
   if (isIsolated(view, worker)) {
     outlook.suspects = 1;
@@ -41,7 +42,8 @@ export function chooseItem(
     return { item: undefined };
   }
   if (suspect === undefined || state.settings.paused) return regular;
-  if (!hasAttemptsLeft(suspect, policy)) return { item: suspect };
+  if (isTooNew(regular.item, policy)) return regular;
+  if (isTooNew(suspect, policy) || !hasAttemptsLeft(suspect, policy)) return { item: suspect };
   // Release 0.4 runs every suspect alone, and its workers enforce that themselves.
   const terms = longRunning === undefined ? undefined : termsOf(suspect, policy, view.nowMs);
   outlook.suspects = terms === undefined ? isolationOf(suspect) : 1;

@@ -2,7 +2,7 @@
  * Shares a queue's workers between regular items and suspects (items that were running during a
  * crash) that must run alone. At most half of the workers, and at least one, serve suspects or drain
  * (finish their other items) to do so. After running a suspect, a worker prefers regular items for
- * as long as the suspect took.
+ * as long as the suspect took. A worker with nothing else to do always serves them.
  */
 import type { ByteString } from '../byte-string.ts';
 import type { NativeView } from '../view.ts';
@@ -80,7 +80,8 @@ export function takeTurn(
   const total = new Set([...busy, ...turns.participants.map((each) => each.lease)]).size;
   const free = Math.max(1, Math.floor(total / 2)) - isolated.length;
   const rests = nowMs < (self.restsUntilMs ?? 0);
-  if (isIdle && mayStart && free > 0 && !(rests && hasRegular)) {
+  const isSpare = !hasRegular && view.has('release-0.6');
+  if (isIdle && mayStart && (free > 0 || isSpare) && !(rests && hasRegular)) {
     self.drainingSinceMs = undefined;
     self.isolatedSinceMs = nowMs;
     return 'suspect';

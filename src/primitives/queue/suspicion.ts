@@ -4,7 +4,7 @@
  * alone, and a crash uses it up only if it stayed alone: an item that crashes its process cannot
  * dead-letter a neighbour. The stored layout must stay compatible.
  */
-import { hasAttemptsLeft, type RetryPolicy, refundAttempt } from './lifecycle.ts';
+import { hasAttemptsLeft, mayForgive, type RetryPolicy, refundAttempt } from './lifecycle.ts';
 import type { RecordItem, Suspicion } from './queue-state.ts';
 
 /** The conditions under which a suspect runs. */
@@ -48,6 +48,7 @@ export function termsOf(item: RecordItem, policy: RetryPolicy, nowMs: number): T
 
 function mustRunAlone(item: RecordItem, policy: RetryPolicy): boolean {
   if (item.suspicion?.isStepsLast) return true;
+  if (mayForgive(item, policy.crashes)) return false;
   // A workflow's first crash used no attempt, so it says nothing about how close the item is to failing.
   if (policy.isWorkflow && item.crashes === 1) return false;
   return item.attempts + 1 >= (item.attemptsMax ?? policy.attempts);
@@ -70,7 +71,8 @@ export function suspect(item: RecordItem, company: Company, nowMs: number): bool
   }
   const isExcused = company.hadCompany && excuses <= excusesMax;
   // With one attempt, a plain handler must not run twice.
-  const mayRepeat = policy.isWorkflow || (item.attemptsMax ?? policy.attempts) > 1;
+  const mayRepeat =
+    policy.isWorkflow || Boolean(policy.crashes) || (item.attemptsMax ?? policy.attempts) > 1;
   if (isExcused && mayRepeat && !hasAttemptsLeft(item, policy)) refundAttempt(item);
   setSuspicion(item, policy, { limit, overruns, excuses });
   return isExcused;

@@ -189,7 +189,7 @@ function releaseNotice(layout: RecordLayout, stopping: Stopping, late: readonly 
   const bytes = layout.view.isFull ? trimmed(whole) : whole;
   layout.view.charge(bytes.length);
   notices.remove(notice);
-  notices.insert({ id: notice.id, trace: notice.trace }, bytes, 0);
+  notices.insert({ id: notice.id, trace: notice.trace, incarnation: notice.incarnation }, bytes, 0);
 }
 
 /** Adds the steps to the item's journal, as far as they fit. */

@@ -14,13 +14,17 @@ import {
   resultLengthMax,
   storedError,
 } from './item-texts.ts';
+import { traitsOf } from './item-traits.ts';
 import { editJournal, failureSizeMax, type Journal } from './journal.ts';
 import { KeyLayout } from './key-layout.ts';
 import {
   type ClaimRef,
+  type ClaimRequest,
   claimRefShape,
   claimShape,
   failAttempt,
+  featureOfPolicy,
+  forgive,
   type Grant,
   hasAttemptsLeft,
   type Item,
@@ -29,11 +33,14 @@ import {
   mayCrashAgain,
   noteCrash,
   policyShape,
+  type QueueLayout,
   refundAttempt,
   rerunLimit,
   timeoutDetails,
   timeoutMessage,
 } from './lifecycle.ts';
+import { acquit } from './lost-claims.ts';
+import { isTooNew, noteVersion, setAside } from './newer-code.ts';
 import { openNativeQueue, openQueue } from './open-queue.ts';
 import { yieldToSuccessor } from './push.ts';
 import { type RecordItem, timeoutOf, workerOf } from './queue-state.ts';
@@ -47,7 +54,11 @@ import { endStopping } from './wind-down.ts';
 export interface Claimed extends Outlook {
   grants: Grant[];
   /** Items that had no attempt left, for the worker to log. */
-  readonly failed: { readonly id: ByteString; readonly error: string | undefined }[];
+  readonly failed: {
+    readonly id: ByteString;
+    readonly error: string | undefined;
+    readonly isTooNew?: true;
+  }[];
   /**
    * The level of `isolations` that the granted item needs or, without grants, the next item.
    */
@@ -61,15 +72,19 @@ export interface Claimed extends Outlook {
   nextDueMs?: number | undefined;
   /** Record layout: the number of cancellations so far. */
   cancelled?: number;
+  /** How many items this worker was too old for, and the last of them. */
+  setAside?: { readonly count: number; readonly id: ByteString; readonly version: number };
 }
 
 /** A claim takes one item of any size, or several up to this size. */
 const claimBytesMax = 512 * 1024;
+const setAsideMax = 128;
 
 export const claimItems = rule({
   name: 'claim',
   args: claimShape,
   needs({ policy, takesTurns, longRunning, graceMs }) {
+    if (featureOfPolicy(policy) !== undefined) return 'release-0.6';
     if ((longRunning ?? graceMs) !== undefined) return 'release-0.5';
     return (policy.isWorkflow ?? takesTurns) === undefined ? undefined : 'release-0.4';
   },
@@ -78,13 +93,11 @@ export const claimItems = rule({
     const layout = openQueue(view, request.queue);
     view.requireLease(request.lease);
     if (view.native) noteWorker(view, request.lease, request.queue);
+    if (layout instanceof RecordLayout && request.policy.version)
+      noteVersion(layout, request.policy.version);
     const claimed: Claimed = { grants: [], failed: [], isolation: isolations.none, drained: false };
     for (let taken = 0, bytes = 0, room = request.max; taken < request.max; taken++) {
-      const { item, terms }: { item: Item | undefined; terms?: Terms } =
-        request.takesTurns && layout instanceof RecordLayout
-          ? chooseItem(layout, request, claimed, claimed.grants.length === 0)
-          : { item: layout.next(request) };
-      claimed.drained = item === undefined;
+      const { item, terms } = nextFor(layout, request, claimed);
       if (item === undefined) break;
       bytes += layout.sizeOf(item);
       if (taken > 0 && bytes > claimBytesMax) break;
@@ -129,18 +142,50 @@ export const claimItems = rule({
     const grants = claimed.grants.map(({ id, token }): Grant => {
       const item = layout.claimed({ id, token });
       if (item === undefined) return { id, token };
-      const { attempts: attempt, attemptsMax, hasSteps, trace, generation } = item;
+      const { attempts: attempt, attemptsMax, hasSteps, trace, generation, cuts } = item;
       const blob = view.attach(layout.bodyOf(item)!);
       const leftMs = timeoutOf(item) - view.nowMs;
       return {
         id,
         token,
-        details: { attempt, attemptsMax, blob, leftMs, hasSteps, trace, generation },
+        details: {
+          attempt,
+          attemptsMax,
+          blob,
+          leftMs,
+          hasSteps,
+          trace,
+          generation,
+          cuts,
+          ...traitsOf(item),
+        },
       };
     });
     return { ...claimed, grants, cancelled: layout.state.totals.cancelled };
   },
 });
+
+/** The next item that the worker's code can run. Those before it are set aside, a limited number per claim. */
+function nextFor(
+  layout: QueueLayout,
+  request: ClaimRequest,
+  claimed: Claimed,
+): { item: Item | undefined; terms?: Terms } {
+  for (;;) {
+    const choice =
+      request.takesTurns && layout instanceof RecordLayout
+        ? chooseItem(layout, request, claimed, claimed.grants.length === 0)
+        : { item: layout.next(request) };
+    claimed.drained = choice.item === undefined;
+    if (!isTooNew(choice.item, request.policy) || !(layout instanceof RecordLayout)) return choice;
+    const item = choice.item as RecordItem;
+    const count = (claimed.setAside?.count ?? 0) + 1;
+    if (setAside(layout, item)) claimed.setAside = { count, id: item.id, version: item.version! };
+    else claimed.failed.push({ id: item.id, error: item.error, isTooNew: true });
+    if (count + claimed.failed.length >= setAsideMax || layout.view.isOverBudget)
+      return { item: undefined };
+  }
+}
 
 /** Completes an item and commits the handler's writes. Returns false if the claim has ended. */
 export const completeItem = rule({
@@ -185,6 +230,7 @@ export const failItem = rule({
     deadlines: is.optional(is.list(deadlineShape)),
   }),
   needs({ policy, step, failure, deadlines, errorDetails }) {
+    if (featureOfPolicy(policy) !== undefined) return 'release-0.6';
     const added = policy.isWorkflow ?? step ?? failure ?? deadlines ?? errorDetails;
     return added === undefined ? undefined : 'release-0.4';
   },
@@ -308,6 +354,8 @@ export function onItemTimer(view: NativeView, subject: ByteString): void {
   const item = layout.get('waiting', view.has('release-0.4') ? id.join('/') : id[0]!)!;
   // Release 0.3 could overwrite an item with another of the same id, which left its timer behind.
   if (item === undefined && view.has('release-0.4')) return;
+  // The next claim decides whether it has waited too long.
+  if (item.isSetAside) return layout.reindex(item, {});
   if (item.claim === undefined) return layout.wake(item);
   if (isLost(layout.state, item.claim)) return requeueLost(layout, item);
   const leftMs = overtimeMs(view, item);
@@ -343,13 +391,17 @@ export function onLostScanTimer(layout: RecordLayout, from: ScanPosition): void 
 function requeueLost(layout: RecordLayout, item: RecordItem): void {
   const { view } = layout;
   const claim = item.claim!;
+  const { attempts } = item;
   const lost = claim.policy.isWorkflow ? noteLostRun(layout, item) : undefined;
+  if (item.attempts === attempts && forgive(item, claim.policy.crashes)) refundAttempt(item);
   noteCrash(item);
   if (view.has('release-0.5')) {
     const company = companyOf(view, workerOf(layout.state, claim.lease)!, claim);
     if (suspect(item, company, view.nowMs) && lost !== undefined) lost.isExcused = true;
   }
   layout.requeue(item, 0);
+  if (view.has('release-0.6')) item.lostToken = claim.token;
+  if (claim.hasSurvived) acquit(layout, item);
 }
 
 /**

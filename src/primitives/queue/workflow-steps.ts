@@ -5,7 +5,9 @@ import { toText } from '../byte-string.ts';
 import * as is from '../shape.ts';
 import { native, requireBlobs, rule } from '../view.ts';
 import { cancelChildren, linksOf, parentsMax, takeOutcome } from './child-links.ts';
+import { incarnationOf } from './incarnation.ts';
 import { checkLength, storedInstance } from './item-texts.ts';
+import { backoffShape } from './item-traits.ts';
 import {
   checkRoom,
   editStep,
@@ -16,9 +18,10 @@ import {
   type Journal,
   pageOut,
 } from './journal.ts';
-import { backoffMsOf, claimRefShape, crashMessage } from './lifecycle.ts';
+import { backoffMsOf, claimRefShape, crashMessage, forgive, mayForgive } from './lifecycle.ts';
+import { noteCall } from './newer-code.ts';
 import { authorizeQueue, openNativeQueue } from './open-queue.ts';
-import { checkPush, pushShape } from './push.ts';
+import { checkPush, featureOfTraits, pushShape } from './push.ts';
 import { isFinished, type RecordItem } from './queue-state.ts';
 import type { RecordLayout } from './record-layout.ts';
 import { startChild } from './start-child.ts';
@@ -73,10 +76,11 @@ export const startStep = rule({
      * record.
      */
     isSuspect: is.optional(is.flag),
+    crashes: is.optional(is.count),
   }),
-  needs: ({ step }) => featureOfRef(step),
+  needs: ({ step, crashes }) => (crashes !== undefined ? 'release-0.6' : featureOfRef(step)),
   isEssential: () => true,
-  run(view, { queue, claim, step: ref, caught, attempts, isSuspect }): Step {
+  run(view, { queue, claim, step: ref, caught, attempts, isSuspect, crashes }): Step {
     const layout = openNativeQueue(view, 'write', queue, feature);
     const item = requireClaim(layout, claim);
     const known = findStep(layout, item, ref);
@@ -93,13 +97,21 @@ export const startStep = rule({
         : step.token !== undefined && step.token === journal.lost?.token;
     if (step.branch !== undefined && (step.token ?? claim.token) !== claim.token)
       step.effect = 'unknown';
-    const isExcused = journal.lost?.isExcused && attempts > 1 && step.failures === attempts - 1;
-    if (hasCrashed && isExcused) step.token = undefined;
+    const mayRepeat = attempts > 1 || Boolean(crashes);
+    const isLast = (): boolean =>
+      (step.failures ?? 0) + 1 === attempts && !mayForgive(step, crashes);
+    const isExcused = journal.lost?.isExcused && mayRepeat && isLast();
+    if (hasCrashed && (isExcused || forgive(step, crashes))) step.token = undefined;
     else if (hasCrashed) countFailure(layout, item, step, failureText(crashMessage));
     if (step.failure !== undefined && step.failures! >= attempts) {
       step.retryAtMs = undefined;
       endStep(journal, step, view.nowMs, undefined);
-    } else if (hasCrashed && step.failures! + 1 === attempts && leavesToRunAlone(layout, item))
+    } else if (
+      hasCrashed &&
+      isLast() &&
+      !journal.lost?.hasSurvived &&
+      leavesToRunAlone(layout, item)
+    )
       step.retryAtMs = view.nowMs;
     else if ((step.retryAtMs ?? 0) <= view.nowMs) {
       step.retryAtMs = undefined;
@@ -122,10 +134,14 @@ export const failStep = rule({
     /** Absent if the failure is final. */
     retryMs: is.optional(is.duration),
     jitter: is.optional(is.finite),
-    /** The attempt timed out, so its work may still have been done. */
+    backoff: is.optional(backoffShape),
+    /** The attempt timed out or was aborted, so its work may still have been done. */
     isCutOff: is.optional(is.flag),
   }),
-  needs: ({ step, isCutOff }) => (isCutOff === undefined ? featureOfRef(step) : 'release-0.5'),
+  needs({ step, isCutOff, backoff }) {
+    if (backoff !== undefined) return 'release-0.6';
+    return isCutOff === undefined ? featureOfRef(step) : 'release-0.5';
+  },
   isEssential: () => true,
   run(view, args): Step {
     const { queue, claim, step: ref, attempt, failure, retryMs } = args;
@@ -143,7 +159,10 @@ export const failStep = rule({
     countFailure(layout, item, step, failure);
     if (args.isCutOff) step.effect = 'unknown';
     if (retryMs === undefined) endStep(journal, step, view.nowMs, undefined);
-    else step.retryAtMs = view.nowMs + backoffMsOf(retryMs, step.failures!, args.jitter);
+    else
+      step.retryAtMs =
+        view.nowMs +
+        backoffMsOf(retryMs, args.backoff === 'fixed' ? 1 : step.failures!, args.jitter);
     pageOut(layout, item, journal);
     return copyOf(step);
   },
@@ -206,7 +225,7 @@ export const invokeChild = rule({
   name: 'invoke',
   since: 'release-0.4',
   args: is.object({ ...stepFields, child: pushShape }),
-  needs: ({ step }) => featureOfRef(step),
+  needs: ({ step, child }) => featureOfTraits([child]) ?? featureOfRef(step),
   isEssential: () => true,
   run(view, { queue, claim, step: ref, caught, child: given }, blobs): Step {
     const layout = openNativeQueue(view, 'write', queue, feature);
@@ -244,10 +263,19 @@ export const invokeChild = rule({
       takeOutcome(layout, item, step, { id, state: 'completed', result: late.result });
       return copyOf(step);
     }
+    const incarnation =
+      !given.chosen && view.has('release-0.6') ? incarnationOf(given.id, given) : undefined;
+    const isDerived = incarnation !== undefined;
     const request = {
-      item: { ...given, id },
+      // A child that keeps its earlier id and is pushed again must not derive its earlier ids too.
+      item: {
+        ...given,
+        id,
+        ...(isDerived && (child || id !== given.id) && { incarnation }),
+      },
       body: blobs[0]!,
-      isRerun,
+      // An item with a derived id can only come from this call, in a history that is gone.
+      isRerun: isRerun || isDerived,
       isCut: earlier?.isCut === true,
     };
     const isOwner = startChild(children, child, request);
@@ -279,6 +307,7 @@ export function openStep(
   step.by = item.by && storedInstance(item.by);
   if (caught !== undefined) step.caught = caught;
   noteProgress(journal, caught);
+  noteCall(layout, item);
   layout.renew(item);
   return journal;
 }

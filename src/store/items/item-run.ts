@@ -18,12 +18,16 @@ export interface StepRun {
   readonly signal: AbortSignal;
   /** Committed together with the step's result. */
   readonly writes: Writes<string>;
+  /** Drops this attempt's outcome and `writes`, and runs the step again after `delayMs`. It uses no attempt. */
+  postpone(delayMs: number): void;
 }
 
 /** What a queue handler receives besides the payload. */
 export interface ItemRun extends Run {
   /** The id that `push()` returned. It is the same on every attempt. */
   readonly id: string;
+  /** The `name` that the item was pushed with. */
+  readonly name?: string | undefined;
   /** 1 for the first attempt. */
   readonly attempt: number;
   /**
@@ -32,7 +36,7 @@ export interface ItemRun extends Run {
    */
   progress(value?: unknown): Promise<void>;
   /**
-   * When the handler returns, runs the item again after `delayMs`. Inside a step, it does that for the step.
+   * When the handler returns, runs the item again after `delayMs`. Inside a step, prefer the step's own.
    * It uses no attempt and drops `writes`.
    */
   postpone(delayMs: number): void;

@@ -3,7 +3,14 @@
 import { QuorateError } from '../../base/errors.ts';
 import { checkOptions, type NamesOf, wrongValue } from '../../base/known-options.ts';
 import { warnOnce } from '../../base/warnings.ts';
+import {
+  backoffShape,
+  itemNameLengthMax,
+  traitFields,
+  versionMax,
+} from '../../primitives/queue/item-traits.ts';
 import { backoffMsMax, type RetryPolicy } from '../../primitives/queue/lifecycle.ts';
+import type { Push } from '../../primitives/queue/push.ts';
 import { defaultRetention, type QueueSettings } from '../../primitives/queue/queue-state.ts';
 import { priorityMax } from '../../primitives/queue/start-order.ts';
 import {
@@ -28,6 +35,17 @@ export interface QueueOptions {
   readonly attempts?: number;
   /** The backoff before the first retry. It doubles each time, up to an hour. Default 1,000. */
   readonly retryMs?: number;
+  /** Whether the backoff doubles each time, or stays at `retryMs`. Default `exponential`. */
+  readonly backoff?: 'fixed' | 'exponential';
+  /** How many crashes or lost sessions of an item are forgiven before they use attempts. Default 0. */
+  readonly crashes?: number;
+  /**
+   * The version of this code, an integer. An item carries the highest one that pushed it or recorded a
+   * call in it, and no worker with a lower one starts it. Default 0.
+   */
+  readonly version?: number;
+  /** How long an item waits for a worker with its version or patches before it fails. May be Infinity. Default one day. */
+  readonly versionTimeoutMs?: number;
   /** Shortens each backoff by a random share of up to this much, from 0 to 1. Default 0. */
   readonly jitter?: number;
   /**
@@ -57,9 +75,20 @@ export interface ItemOptions {
   readonly id?: string;
   /**
    * What happens if the id is in use. `replace` replaces a waiting or finished item, and queues one
-   * successor behind a running one. `throw` rejects with `item-exists`. Default `ignore`.
+   * successor behind a running one. `replace-finished` replaces only a finished one.
+   * `throw` rejects with `item-exists`. Default `ignore`.
    */
-  readonly ifExists?: 'ignore' | 'replace' | 'throw';
+  readonly ifExists?: 'ignore' | 'replace' | 'replace-finished' | 'throw';
+  /** The kind of job, up to 256 characters, for the handler, logs and the console. Default: none. */
+  readonly name?: string;
+  /** This item's first backoff. Default: the worker's `retryMs`. */
+  readonly retryMs?: number;
+  /** Whether this item's backoff doubles. Default: the worker's `backoff`. */
+  readonly backoff?: 'fixed' | 'exponential';
+  /** With false, the item is deleted when it completes or is cancelled. Default: the queue's retention. */
+  readonly keepCompleted?: boolean;
+  /** With false, the item is deleted when it fails. Default: the queue's retention. */
+  readonly keepFailed?: boolean;
   /** How often this item is started before it is dead-lettered. Default: the worker's `attempts`. */
   readonly attempts?: number;
   /** An integer; lower numbers start first. Default 0. */
@@ -88,6 +117,10 @@ export const queueOptionNames: NamesOf<QueueOptions> = {
   attempts: true,
   retryMs: true,
   jitter: true,
+  backoff: true,
+  crashes: true,
+  version: true,
+  versionTimeoutMs: true,
   abandonAfterMs: true,
   concurrency: true,
   groupConcurrency: true,
@@ -103,11 +136,18 @@ export const itemOptionNames: NamesOf<ItemOptions> = {
   id: true,
   priority: true,
   group: true,
+  name: true,
+  retryMs: true,
+  backoff: true,
+  keepCompleted: true,
+  keepFailed: true,
 };
 export const pushOptionNames: NamesOf<PushOptions> = { ...writeOptionNames, ...itemOptionNames };
 
 export interface QueueConfig {
   readonly policy: RetryPolicy;
+  /** The part of the policy that needs release 0.6. See `policyOf`. */
+  readonly newerPolicy: Pick<RetryPolicy, 'version' | 'crashes' | 'backoff'>;
   readonly jitter: number;
   readonly abandonAfterMs: number;
   /** Undefined if the options contain nothing to store. */
@@ -150,12 +190,20 @@ export function queueConfigOf(
     keepFailed: leniently('keepFailed', options.keepFailed, (name, keep) =>
       retentionOf(name, numbersOf(keep), unlimited),
     ),
+    versionTimeoutMs: leniently('versionTimeoutMs', options.versionTimeoutMs, (name, ms) =>
+      Math.max(1, wireDuration(durationOf(name, ms))),
+    ),
   }).filter(([, value]) => value);
   return {
     policy: {
       visibilityMs: wireDuration(visibilityMs),
       attempts: wireCount(attempts),
       retryMs: wireDuration(retryMs),
+    },
+    newerPolicy: {
+      version: leniently('version', options.version, versionOf) || undefined,
+      crashes: leniently('crashes', options.crashes, crashesOf) || undefined,
+      backoff: leniently('backoff', options.backoff, backoffOf) === 'fixed' ? 'fixed' : undefined,
     },
     jitter: leniently('jitter', options.jitter, shareOf) ?? 0,
     abandonAfterMs: leniently('abandonAfterMs', options.abandonAfterMs, durationOf) ?? 60_000,
@@ -221,7 +269,7 @@ export function lenientReader(queue: string): OptionReader {
       if (!(error instanceof QuorateError)) throw error;
       // Leave the value out of the warning: it may differ on every push, and each text is logged
       // once.
-      const text = `invalid option \`${name}\` of queue ${JSON.stringify(queue)} is ignored: it must be ${expected[name]}`;
+      const text = `invalid option \`${name}\` of queue ${JSON.stringify(queue)} is ignored: it must be ${(convert as unknown) === keepOf ? 'true or false' : expected[name]}`;
       warnOnce(text);
       return undefined;
     }
@@ -233,7 +281,16 @@ const expected: Readonly<Record<string, string>> = {
   group: 'a string of 1 to 1,024 bytes',
   priority: `an integer from -${priorityMax} to ${priorityMax}`,
   runAt: 'a valid Date or a time in milliseconds',
-  ifExists: 'ignore, replace or throw',
+  ifExists: 'ignore, replace, replace-finished or throw',
+  name: `a string of 1 to ${itemNameLengthMax} characters`,
+  retryMs: 'a number from 0',
+  backoff: 'fixed or exponential',
+  crashes: 'an integer from 0, or Infinity',
+  version: `an integer from 0 to ${versionMax}`,
+  versionTimeoutMs: 'a number from 0, or Infinity',
+  onStarted: 'a function',
+  onCompleted: 'a function',
+  onAttemptFailed: 'a function',
   attempts: 'an integer from 1, or Infinity',
   onFailed: 'a function',
   onCancelled: 'a function',
@@ -298,10 +355,43 @@ export function timeOf(name: string, given: Date | number, nowMs: number): numbe
 }
 
 /** Undefined stands for the default. */
-export function ifExistsOf(name: string, given: string): 'replace' | 'throw' | undefined {
-  if (given === 'replace' || given === 'throw') return given;
+export function ifExistsOf(name: string, given: string): Push['ifExists'] {
+  if (given === 'replace-finished' || given === 'replace' || given === 'throw') return given;
   if (given === 'ignore') return undefined;
   throw wrongValue(name, given, expected.ifExists!);
+}
+
+function versionOf(name: string, given: number): number {
+  const version = numberOf(given);
+  checkInteger(name, version, 0, versionMax);
+  return version;
+}
+
+export function crashesOf(name: string, given: number): number {
+  const crashes = numberOf(given);
+  if (crashes !== Number.POSITIVE_INFINITY) checkInteger(name, crashes, 0);
+  return wireCount(crashes);
+}
+
+export function backoffOf(name: string, given: string): 'fixed' | 'exponential' {
+  if (backoffShape(given)) return given;
+  throw wrongValue(name, given, expected.backoff!);
+}
+
+export function itemNameOf(name: string, given: string): string {
+  if (given !== '' && traitFields.name(given)) return given;
+  throw wrongValue(name, given, expected.name!);
+}
+
+export function retryMsOf(_: string, given: number): number {
+  checkRetryMs(numberOf(given));
+  return wireDuration(numberOf(given));
+}
+
+/** Undefined stands for the queue's retention. */
+export function keepOf(name: string, given: boolean): false | undefined {
+  if (typeof given !== 'boolean') throw wrongValue(name, given, 'true or false');
+  return given ? undefined : false;
 }
 
 export function functionOf<Given>(name: string, given: Given): Given {

@@ -1,9 +1,10 @@
 /** What the parts of one queue object share. */
 import type { ByteString } from '../../primitives/byte-string.ts';
+import type { RetryPolicy } from '../../primitives/queue/lifecycle.ts';
 import type { Format } from '../keys/formats.ts';
 import type { Core } from '../runtime/core.ts';
 import { hasCode } from '../runtime/failures.ts';
-
+import { mayUse } from './level.ts';
 import type { QueueConfig } from './options.ts';
 
 /** What a workflow has beyond the settings of a queue. */
@@ -25,4 +26,18 @@ export interface QueueContext<Value = unknown> extends QueueConfig {
 /** Whether to drop an option that the backend lacks, with a warning. */
 export function mayIgnore(core: Core, error: unknown): boolean {
   return hasCode(error, 'native-store-required') && !core.isStrict;
+}
+
+/** The whole policy, as far as the cluster can store it. */
+export function policyOf({ core, name, policy, newerPolicy }: QueueContext): RetryPolicy {
+  const { version, crashes, backoff } = newerPolicy;
+  if ((version ?? crashes ?? backoff) === undefined) return policy;
+  const usable = <Value>(option: string, value: Value) =>
+    value !== undefined && mayUse(core, name, option) ? value : undefined;
+  return {
+    ...policy,
+    version,
+    crashes: usable('crashes', crashes),
+    backoff: usable('backoff', backoff),
+  };
 }

@@ -13,6 +13,7 @@ import type { ItemEvent } from '../../primitives/queue/events.ts';
 import type { Push } from '../../primitives/queue/push.ts';
 import type { TopicMessage } from '../../primitives/topic.ts';
 import { durationMsMax, wholeSeconds } from '../check-number.ts';
+import { DerivedIds, type Origin } from '../items/derived-ids.ts';
 import type { ItemOptions } from '../items/options.ts';
 import type { Key } from '../key-layout.ts';
 import { hasFeature } from '../runtime/active-features.ts';
@@ -102,6 +103,9 @@ const envelopeBytes = 2_048;
 export class WriteBuffer {
   /** Called for each write, to detect those that will be lost. */
   onWrite: (() => void) | undefined;
+  /** The work that is pushing, if it can run again after a recovery. */
+  origin: (() => Origin | undefined) | undefined;
+  #ids: DerivedIds | undefined;
   readonly #core: Core;
   readonly #spareOperations: number;
   readonly #hold: Hold | undefined;
@@ -146,7 +150,7 @@ export class WriteBuffer {
       },
       delete: (key) => this.#set(ranges.written(key), undefined),
       push: (queue, value, options = {}) => {
-        const prepared = queue.prepare(value, options);
+        const prepared = this.#derive(queue.prepare(value, options));
         this.#append(this.#pushes, prepared, stringifyJson(prepared.push).length);
         // An item has an id and options besides its value, so it counts twice.
         this.#hold?.add(writeBytes);
@@ -198,6 +202,12 @@ export class WriteBuffer {
     this.#ttls.clear();
     for (const list of [this.#pushes, this.#messages, this.#events]) list.length = 0;
     this.#bytes = envelopeBytes;
+  }
+
+  #derive(prepared: PreparedPush): PreparedPush {
+    if (this.origin === undefined) return prepared;
+    this.#ids ??= new DerivedIds();
+    return this.#ids.apply(this.origin(), prepared);
   }
 
   /** Releases up to 0.3 ignored any third argument, so an invalid one only warns. */

@@ -2,16 +2,18 @@
 import type { CancelSignal } from '../../base/cancel-signal.ts';
 import { toText } from '../../primitives/byte-string.ts';
 import { resultLengthMax } from '../../primitives/queue/item-texts.ts';
-import { checkNumber, durationMsMax, wireDuration } from '../check-number.ts';
 import type { ItemRun } from '../items/item-run.ts';
 import type { QueueContext } from '../items/queue-context.ts';
 import { jsonText } from '../keys/formats.ts';
 import { WriteBuffer } from '../keys/write-buffer.ts';
 import { LazySignal, withSignal } from '../runtime/lazy-signal.ts';
 import { warnAbout } from '../workflows/misuse.ts';
+import { postponeMsOf } from '../workflows/pause-times.ts';
 import { addCalls } from '../workflows/run-calls.ts';
 import type { StepHost } from '../workflows/step-host.ts';
+import { originOf } from '../workflows/step-host.ts';
 import { StepRunner } from '../workflows/step-runner.ts';
+import type { AttemptInfo } from './work-options.ts';
 
 const slowToStopMs = 4_000;
 /** Stored in place of a result that is too large or not JSON. */
@@ -24,12 +26,21 @@ export class Handling<Host extends StepHost & Pick<ItemRun, 'progress'>> {
   /** Created by the first durable call, or for an item that has steps. */
   steps: StepRunner | undefined;
   postponeMs: number | undefined;
+  /** The decoded payload. */
+  value: unknown;
   #hasReturned = false;
   #run: { attempt: number; fencingToken: number } | undefined;
 
   constructor(host: Host) {
     this.host = host;
     this.writes = new WriteBuffer(host.context.core, 2);
+    this.writes.origin = () =>
+      originOf(this.host, `writes/${this.steps?.context.branch.path ?? ''}`);
+  }
+
+  get info(): AttemptInfo {
+    const { id, attempt, details } = this.host;
+    return { id, name: details.name, value: this.value, attempt };
   }
 
   runner(): StepRunner {
@@ -48,14 +59,17 @@ export class Handling<Host extends StepHost & Pick<ItemRun, 'progress'>> {
     const { id, attempt, claim, context } = this.host;
     const run = {
       id,
+      name: this.host.details.name,
       attempt,
       key: claim.key === undefined ? key : toText(claim.key),
       fencingToken: claim.token,
       writes: this.writes.root(),
       progress: (value: unknown) => this.host.progress(value),
       postpone: (delayMs: number) => {
-        checkNumber('delayMs', delayMs ?? Number.NaN, { max: durationMsMax });
-        (this.steps?.context.step ?? this).postponeMs = Math.max(1, wireDuration(delayMs));
+        const postponeMs = postponeMsOf(delayMs);
+        const step = this.steps?.context.step;
+        this.steps?.callbacks.postpone(step, postponeMs);
+        if (step === undefined) this.postponeMs = postponeMs;
       },
     };
     addCalls(run, context, () => this.runner());

@@ -5,7 +5,6 @@ import { QuorateError } from '../../base/errors.ts';
 import { has } from '../../base/prototypes.ts';
 import { toText } from '../../primitives/byte-string.ts';
 import { tooLarge } from '../../primitives/native/protocol.ts';
-import type { Deadline } from '../../primitives/queue/deadlines.ts';
 import { progressLengthMax } from '../../primitives/queue/item-texts.ts';
 import {
   type ClaimRef,
@@ -15,11 +14,11 @@ import {
 } from '../../primitives/queue/lifecycle.ts';
 import { resumeItem, suspendItem } from '../../primitives/queue/steps.ts';
 import type { Ending } from '../../primitives/queue/wind-down.ts';
-import { failItem, releaseItem, reportProgress } from '../../primitives/queue/work.ts';
+import { releaseItem, reportProgress } from '../../primitives/queue/work.ts';
 import { queuePrefix } from '../../primitives/record-keys.ts';
-import { describeFailure } from '../items/failure-text.ts';
 import { type ItemRun, isPermanent } from '../items/item-run.ts';
 import type { QueueContext } from '../items/queue-context.ts';
+import { policyOf } from '../items/queue-context.ts';
 import { nameOfWire } from '../key-layout.ts';
 import { decoded, jsonText } from '../keys/formats.ts';
 import type { EncodedWrites } from '../keys/write-buffer.ts';
@@ -31,20 +30,17 @@ import { reportCancelled } from '../workflows/cancelled-run.ts';
 import type { KeptRuns } from '../workflows/kept-runs.ts';
 import { lostHint } from '../workflows/lost-promises.ts';
 import { warnAbout, warnAboutOwnPush } from '../workflows/misuse.ts';
-import { recordFailure } from '../workflows/recorded-failure.ts';
-import {
-  complete,
-  continueAsNew,
-  isRecordedFailure,
-  prepareFailure,
-  prepareNextAttempt,
-} from '../workflows/run-reports.ts';
+import { MissingPatch } from '../workflows/patch-check.ts';
+import { complete, continueAsNew } from '../workflows/run-reports.ts';
 import type { StepHost, Suspension } from '../workflows/step-host.ts';
 import type { StepRunner } from '../workflows/step-runner.ts';
+import { batched } from '../workflows/wake-batches.ts';
 import { ClaimExtension } from './claim-extension.ts';
 import { ClaimTimer } from './claim-timer.ts';
-import { encodeDetails } from './error-details.ts';
+import { isFinalFailure, reportFailure } from './failure-report.ts';
 import { Handling, isStuck, resultNotKept, resultOf } from './handling.ts';
+import type { OldCode } from './old-code.ts';
+import type { Listeners } from './work-options.ts';
 
 export type ItemHandler<Value> = (value: Value, run: ItemRun) => unknown;
 
@@ -59,6 +55,8 @@ export interface AttemptOwner {
   /** Whether the worker has used half of its `drainMs`. */
   isDrainEnding(): boolean;
   readonly abandonAfterMs: number;
+  readonly listeners: Listeners;
+  readonly oldCode: OldCode;
   readonly keptRuns: KeptRuns<Handling<ItemAttempt>>;
   /** The handler has settled, is suspended or was abandoned. */
   handlerEnded(): void;
@@ -87,7 +85,7 @@ export class ItemAttempt implements StepHost {
   /** From then on, the last attempt of an item that has crashed no longer waits for this one. */
   longFromMs = 0;
   readonly #owner: AttemptOwner;
-  readonly #details: GrantDetails;
+  readonly details: GrantDetails;
   readonly #span: OpenSpan | undefined;
   #handling: Handling<ItemAttempt>;
   #timer: ClaimTimer | undefined;
@@ -106,7 +104,7 @@ export class ItemAttempt implements StepHost {
     this.session = session;
     this.claim = claim;
     this.id = nameOfWire(claim.id);
-    this.#details = details;
+    this.details = details;
     this.#handling = new Handling(this);
     this.#span = startItemSpan(owner.context.name, this.id, details);
   }
@@ -116,21 +114,17 @@ export class ItemAttempt implements StepHost {
   }
 
   get attempt(): number {
-    return this.#details.attempt;
+    return this.details.attempt;
   }
 
   get policy(): RetryPolicy {
-    const { policy } = this.context;
-    const { attemptsMax } = this.#details;
-    return attemptsMax === undefined ? policy : { ...policy, attempts: attemptsMax };
+    const policy = policyOf(this.context);
+    const { attemptsMax, retryMs = policy.retryMs, backoff = policy.backoff } = this.details;
+    return { ...policy, attempts: attemptsMax ?? policy.attempts, retryMs, backoff };
   }
 
   get isDrainEnding(): boolean {
     return this.#owner.isDrainEnding();
-  }
-
-  get generation(): string | undefined {
-    return this.#details.generation;
   }
 
   /** Whether no outcome (completion, failure or release) has been chosen for this attempt yet. */
@@ -154,8 +148,10 @@ export class ItemAttempt implements StepHost {
       if (keptRuns.has(this.id) && (await keptRuns.resume(this, (kept) => this.#adopt(kept))))
         return;
       const value = await decoded(format, key, body);
-      if (this.#details.hasSteps) await handling.runner().load();
+      handling.value = value;
+      if (this.details.hasSteps) await handling.runner().load();
       if (this.#mayStart()) {
+        this.#owner.listeners.onStarted?.(handling.info);
         const handle = () => handler(value, handling.createRun(key));
         const result = await (this.#span ? this.#span.enter(handle) : handle());
         const writes = handling.writes.size === 0 ? undefined : await handling.writes.encode();
@@ -176,6 +172,7 @@ export class ItemAttempt implements StepHost {
     if (!this.#mayStart()) return false;
     this.#handling = kept;
     kept.moveTo(this);
+    this.#owner.listeners.onStarted?.(kept.info);
     return true;
   }
 
@@ -183,12 +180,15 @@ export class ItemAttempt implements StepHost {
   async #settle(outcome: Outcome | undefined): Promise<void> {
     const { postponeMs, steps } = this.#handling;
     const isSuspended = steps?.state.isSuspended === true;
+    if (outcome !== undefined && postponeMs === undefined)
+      steps?.patches.checkEnd(steps.root, outcome);
     if (outcome !== undefined && has(outcome, 'error')) {
       const { error } = outcome;
       if (isSuspended) return steps.state.threwLate(error);
-      const isLast = this.#details.attempt >= this.policy.attempts || this.#isPermanent(error);
+      const isLast = isFinalFailure(this, { err: error, steps, isFatal: this.#isFatal });
       if (steps !== undefined) await steps.state.settled(isLast ? 'failed' : 'threw');
-      this.#endHandler('stopped');
+      // What rejects after its signal has fired may have had its effect.
+      this.#endHandler(this.aborted ? 'unknown' : 'stopped');
       return void this.#decide(() => this.#interruptedOrFailed(error));
     }
     const isDone = outcome !== undefined && postponeMs === undefined;
@@ -209,7 +209,7 @@ export class ItemAttempt implements StepHost {
   /** Starts the timer of the visibility timeout, unless the handler was quick enough to need none. */
   watchTimeout(elapsedMs: number): void {
     if (this.undecided && this.#timer === undefined)
-      this.#armTimeout(this.#details.leftMs - elapsedMs);
+      this.#armTimeout(this.details.leftMs - elapsedMs);
   }
 
   abort(reason: unknown): void {
@@ -218,7 +218,7 @@ export class ItemAttempt implements StepHost {
     this.#steps?.state.abort();
     if (this.#ending !== undefined || this.#stopped !== undefined) return;
     this.#stopped = new CancelController();
-    void isStuck(this.context, this.#owner.abandonAfterMs, this.#fields, this.#stopped).then(
+    void isStuck(this.context, this.#owner.abandonAfterMs, this.logFields, this.#stopped).then(
       (is) => {
         if (!is) return;
         this.#endHandler('unknown');
@@ -234,7 +234,7 @@ export class ItemAttempt implements StepHost {
       : new QuorateError('lock-lost', `this worker no longer holds item "${this.id}"`);
     if (!cancelled) {
       this.context.core.logger.warn(
-        this.#fields,
+        this.logFields,
         'a running queue item passed its visibility timeout or was lost with the session',
       );
     }
@@ -268,7 +268,7 @@ export class ItemAttempt implements StepHost {
     const renew = () => core.executor.run(reportProgress, { queue, claim: this.claim });
     this.#steps.commands.request('renew the claim of a running step', renew).then(
       () => this.renewed(),
-      (err: unknown) => core.logger.warn({ ...this.#fields, err }, 'could not renew a claim'),
+      (err: unknown) => core.logger.warn({ ...this.logFields, err }, 'could not renew a claim'),
     );
   }
 
@@ -303,12 +303,14 @@ export class ItemAttempt implements StepHost {
     });
   }
 
-  suspend(suspension: Suspension): void {
+  suspend(wanted: Suspension): void {
     const { core, queue } = this.context;
     const steps = this.#steps!;
     this.#endHandler('stopped');
-    if (steps.state.keptEpoch !== undefined)
+    const isCrowded =
+      steps.state.keptEpoch !== undefined &&
       this.#owner.keptRuns.add(this.id, steps, this.#handling);
+    const suspension = isCrowded ? batched(steps, wanted) : wanted;
     void this.#decide(() =>
       core.client.persist(this.#task('suspend a queue item'), () =>
         core.executor.run(suspendItem, { queue, claim: this.claim, ...suspension }),
@@ -344,7 +346,10 @@ export class ItemAttempt implements StepHost {
     sent.catch((err: unknown) => {
       if (hasCode(err, 'lock-lost')) this.lose(err.details.cancelled === true);
       else if (this.undecided)
-        core.logger.warn({ ...this.#fields, err }, 'could not report the progress of a queue item');
+        core.logger.warn(
+          { ...this.logFields, err },
+          'could not report the progress of a queue item',
+        );
     });
     return sent;
   }
@@ -389,7 +394,7 @@ export class ItemAttempt implements StepHost {
   async #complete(
     returned: Returned,
     isLate = false,
-    result = resultOf(this.context, this.#fields, returned.result),
+    result = resultOf(this.context, this.logFields, returned.result),
   ): Promise<boolean> {
     const { writes } = returned;
     const { core, queue } = this.context;
@@ -400,15 +405,16 @@ export class ItemAttempt implements StepHost {
       isRejection(error) && (writes !== undefined || !hasCode(error, 'access-denied'));
     try {
       const isCompleted = await core.client.supervise(
-        { action: 'complete a queue item', fields: this.#fields, isFinal },
+        { action: 'complete a queue item', fields: this.logFields, isFinal },
         () => {
           attempts++;
           return complete(this, this.#steps, args, writes?.blobs);
         },
       );
+      if (isCompleted) this.#owner.listeners.onCompleted?.(this.#handling.info, returned.result);
       if (isCompleted || attempts > 1 || isLate) return isCompleted;
       core.logger.warn(
-        this.#fields,
+        this.logFields,
         'a queue handler finished after its claim had ended; its result and writes were discarded',
       );
     } catch (error) {
@@ -422,58 +428,30 @@ export class ItemAttempt implements StepHost {
   }
 
   #interruptedOrFailed(err: unknown): Promise<unknown> {
+    if (this.#isFatal && err instanceof MissingPatch)
+      return this.#owner.oldCode
+        .putBack(this, err, this.#steps!.records.frontier)
+        .then((error) => error && this.#fail(error));
     if (!this.#owner.stopping || isPermanent(err)) return this.#fail(err);
     this.context.core.logger.info(
-      { ...this.#fields, err },
+      { ...this.logFields, err },
       'a queue item was interrupted by a shutdown and will run again',
     );
     return this.#release(0);
   }
 
-  #isPermanent(err: unknown): boolean {
-    if (this.#isFatal && hasCode(err, 'workflow-mismatch')) return true;
-    if (isRecordedFailure(this.#steps, err)) return true;
-    return isPermanent(err) || hasCode(err, 'step-limit');
-  }
-
-  #fail(err: unknown): Promise<unknown> {
-    const { core, queue, policy, jitter, name } = this.context;
-    if (!this.session.alive && !isPermanent(err)) {
-      // The session's lease now expires, and the store handles the item as after any crash.
-      core.logger.warn({ ...this.#fields, err }, 'a lost session interrupted a queue item');
-      return Promise.resolve(this.#span?.fail(err));
-    }
-    const step = this.#steps?.throwerOf(err)?.ref.name;
-    const isRecorded = isRecordedFailure(this.#steps, err);
-    const permanent = this.#isPermanent(err);
-    const fields = { ...this.#fields, ...(step !== undefined && { step }), err };
-    const isFinal = permanent || this.#details.attempt >= this.policy.attempts;
-    if (isFinal) core.logger.error(fields, 'a queue item failed and was dead-lettered');
-    else core.logger.warn(fields, 'a queue item failed and will be retried');
+  async #fail(err: unknown): Promise<void> {
+    const failed = { err, steps: this.#steps, isFatal: this.#isFatal };
     this.#span?.fail(err);
-    if (!isRecorded) core.failedAttempts.set(name, (core.failedAttempts.get(name) ?? 0) + 1);
-    const args = {
-      queue,
-      claim: this.claim,
-      policy,
-      ...describeFailure(err),
-      errorDetails:
-        core.executor.cluster.isNative && core.executor.cluster.has('release-0.4')
-          ? encodeDetails(err)
-          : undefined,
-      ...(core.executor.cluster.has('release-0.4') && {
-        step,
-        failure: recordFailure(err, this.#isFatal),
-      }),
-      permanent,
-      jitter: jitter * core.client.backend.random.fraction(),
-    };
-    const record = (deadlines?: Deadline[]) =>
-      core.client.persist(this.#task('record a failed attempt'), () =>
-        core.executor.run(failItem, { ...args, deadlines }),
+    // The session's lease now expires, and the store handles the item as after any crash.
+    if (!this.session.alive && !isPermanent(err))
+      return this.context.core.logger.warn(
+        { ...this.logFields, err },
+        'a lost session interrupted a queue item',
       );
-    if (this.#steps === undefined) return record();
-    return (isFinal ? prepareFailure : prepareNextAttempt)(this.#steps, err).then(record);
+    await reportFailure(this, failed);
+    const isFinal = isFinalFailure(this, failed);
+    this.#owner.listeners.onAttemptFailed?.({ ...this.#handling.info, isFinal }, err);
   }
 
   #release(delayMs: number): Promise<unknown> {
@@ -484,10 +462,12 @@ export class ItemAttempt implements StepHost {
   }
 
   #task(action: string) {
-    return { action, fields: this.#fields };
+    return { action, fields: this.logFields };
   }
 
-  get #fields(): Record<string, unknown> {
-    return { queue: this.context.name, id: this.id, attempt: this.#details.attempt };
+  get logFields(): Record<string, unknown> {
+    const { attempt, name } = this.details;
+    // Loggers use `name` for themselves.
+    return { queue: this.context.name, id: this.id, attempt, ...(name && { itemName: name }) };
   }
 }

@@ -14,7 +14,7 @@ import type { Core } from '../runtime/core.ts';
 import type { CallOptions } from '../runtime/options.ts';
 import { failureMessage } from '../workflows/recorded-failure.ts';
 import { decodeDetails, type ErrorDetails } from './error-details.ts';
-import { attemptsOf, parentsOf, refOf } from './item-links.ts';
+import { attemptsOf, labelsOf, parentsOf, refOf } from './item-links.ts';
 
 /** A dead-lettered item. */
 export interface FailedItem<Value> extends ErrorDetails {
@@ -53,6 +53,12 @@ export interface StepInfo {
 /** An item in any state. Its dates are derived from cluster time and this process's clock. */
 export interface ItemInfo<Value> extends ErrorDetails {
   readonly id: string;
+  /** The `name` that it was pushed with. */
+  readonly name?: string;
+  /** The lowest `version` of a worker that may start it. Absent for 0. */
+  readonly version?: number;
+  /** Set while it waits, because a worker's code was too old for it. */
+  readonly awaitsCode?: true;
   readonly state: ItemState;
   /** Undefined if the payload does not match the queue's format, or was dropped in a full store. */
   readonly value: Value | undefined;
@@ -96,6 +102,8 @@ export interface QueueInfo {
   /** How long the oldest waiting item has been due. */
   readonly oldestAgeMs: number;
   readonly paused: boolean;
+  /** How many items wait for newer code. Absent if none do. */
+  readonly awaitingCode?: number;
 }
 
 export async function queueInfo(
@@ -103,10 +111,18 @@ export async function queueInfo(
   queue: string,
   options: CallOptions,
 ): Promise<QueueInfo> {
-  const { counts, totals, oldestAgeMs, settings } = (await executor.run(queueStats, queue, options))
-    .value;
+  const { counts, totals, oldestAgeMs, settings, awaitingCode } = (
+    await executor.run(queueStats, queue, options)
+  ).value;
   const paused = settings.paused === true;
-  return ordinary({ name: nameOfWire(queue), counts, totals, oldestAgeMs, paused });
+  return ordinary({
+    name: nameOfWire(queue),
+    counts,
+    totals,
+    oldestAgeMs,
+    paused,
+    ...(awaitingCode && { awaitingCode }),
+  });
 }
 
 export async function allQueues(core: Core, options: CallOptions): Promise<QueueInfo[]> {
@@ -143,6 +159,7 @@ export async function itemInfo<Value>(
         });
   return {
     id: nameOfWire(item.id),
+    ...labelsOf(item),
     state,
     value,
     attempts,
@@ -178,7 +195,7 @@ export async function itemInfo<Value>(
     pushedAt: dateOf(item.pushedMs),
     startedAt: dateOf(item.startedMs),
     finishedAt: isFinished(state) ? dateOf(item.sinceMs) : undefined,
-    dueAt: state === 'running' ? undefined : dateOf(item.timerMs),
+    dueAt: state === 'running' || item.isSetAside ? undefined : dateOf(item.timerMs),
   };
 }
 

@@ -24,3 +24,12 @@ export function attemptsOf({ kind, failures = 0, failure, order, child }: Step):
   if (kind !== 'step' || child !== undefined) return 0;
   return failures + Number(order !== undefined && failure === undefined);
 }
+
+/** Only those that the item has. */
+export function labelsOf({ name, version, isSetAside, deferredMs }: Described) {
+  return {
+    ...(name !== undefined && { name }),
+    ...(version !== undefined && { version }),
+    ...((isSetAside || deferredMs !== undefined) && { awaitsCode: true as const }),
+  };
+}

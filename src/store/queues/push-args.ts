@@ -1,16 +1,22 @@
 /** Turns the options of one item into its id and the arguments of its push. */
 import { getter } from '../../base/prototypes.ts';
+import type { Traits } from '../../primitives/queue/item-traits.ts';
 import { checkNumber, durationMsMax, wireDuration } from '../check-number.ts';
+import { hasLevel, mayUse } from '../items/level.ts';
 import {
+  backoffOf,
   type ItemOptions,
   idText,
   ifExistsOf,
+  itemNameOf,
+  keepOf,
   lenientReader,
   limitOf,
   nameOf,
   numberOf,
   type OptionReader,
   priorityOf,
+  retryMsOf,
   timeOf,
   warnUnsupported,
 } from '../items/options.ts';
@@ -22,7 +28,7 @@ import { activeTrace } from '../tracing.ts';
 
 /** Do not copy `push` before it is sent: `runAt` and `attempts` make some of its fields getters. */
 export function describePush(
-  { core, name, queue }: QueueContext,
+  { core, name, queue, newerPolicy: { version } }: QueueContext,
   options: ItemOptions,
   read: OptionReader,
 ): Omit<PreparedPush, 'body'> {
@@ -59,7 +65,31 @@ export function describePush(
     defineGetter(push, 'delayMs', () => wireDuration(delayNow()) || undefined);
   if (attemptsMax !== undefined && !core.isStrict)
     defineGetter(push, 'attemptsMax', () => (takesAttempts(core, name) ? attemptsMax : undefined));
+  if (version !== undefined) Object.assign(push, { version });
+  const { retryMs, backoff, keepCompleted, keepFailed } = options;
+  if ((options.name ?? retryMs ?? backoff ?? keepCompleted ?? keepFailed) !== undefined)
+    addTraits(core, name, push, {
+      name: readNew('name', options.name, itemNameOf),
+      retryMs: readNew('retryMs', retryMs, retryMsOf),
+      backoff: readNew('backoff', backoff, backoffOf),
+      keepCompleted: readNew('keepCompleted', keepCompleted, keepOf),
+      keepFailed: readNew('keepFailed', keepFailed, keepOf),
+    });
   return { id, push };
+}
+
+/** Without `strict`, release 0.5 ignored these with a warning. That goes on until they can be stored. */
+function addTraits(core: Core, queue: string, push: object, traits: Traits): void {
+  const { cluster } = core.executor;
+  for (const [name, value] of Object.entries(traits)) {
+    if (value === undefined) continue;
+    if (hasLevel(core) || (core.isStrict && name !== 'name'))
+      Object.assign(push, { [name]: value });
+    else
+      defineGetter(push, name, () =>
+        cluster.mode === undefined || mayUse(core, queue, name) ? value : undefined,
+      );
+  }
 }
 
 function defineGetter(target: object, name: string, get: () => unknown): void {

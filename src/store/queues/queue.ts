@@ -78,6 +78,7 @@ import {
   type QueueInfo,
   queueInfo,
 } from './item-info.ts';
+import { listenersOf } from './listeners.ts';
 import { warnAboutRunningId } from './own-push.ts';
 import { PendingPush } from './pending-push.ts';
 import { purgeQueue } from './purge.ts';
@@ -209,6 +210,7 @@ export class Queue<Value, Given = Value> {
     const abandonAfterMs =
       read('abandonAfterMs', options.abandonAfterMs, durationOf) ?? this.#context.abandonAfterMs;
     const hooks = hooksOf(options, read);
+    const listeners = listenersOf(this.#context, options, read);
     const { quit, stop, isDrainEnding, dispose } = workerSignals(core, signal, drainMs);
     const shared = {
       concurrency: Math.floor(concurrency),
@@ -217,7 +219,7 @@ export class Queue<Value, Given = Value> {
       stop,
       isDrainEnding,
     };
-    const worker = new Worker(this.#context, work as ItemHandler<unknown>, shared);
+    const worker = new Worker(this.#context, work as ItemHandler<unknown>, shared, listeners);
     try {
       if (!this.#settings.areStored || hooks.length > 0) {
         const isFinal = (error: unknown): boolean =>

@@ -3,6 +3,7 @@ import type { ByteString } from '../../primitives/byte-string.ts';
 import { configureQueue } from '../../primitives/queue/manage.ts';
 import { checkWorkflows } from '../../primitives/queue/workflow-steps.ts';
 import type { Rule } from '../../primitives/view.ts';
+import { requireLevel } from '../items/level.ts';
 import { warnNotNative } from '../items/options.ts';
 import { mayIgnore, type QueueContext } from '../items/queue-context.ts';
 import type { Reply } from '../runtime/calls.ts';
@@ -38,7 +39,8 @@ export class StoredSettings {
 
   constructor(context: QueueContext) {
     this.#context = context;
-    this.areStored = context.settings === undefined && !context.workflow;
+    this.areStored =
+      context.settings === undefined && !context.workflow && !optionNeedingLevel(context);
   }
 
   store(limits: Limits): Promise<void> {
@@ -111,6 +113,8 @@ export class StoredSettings {
 
   async #send(limits: Limits): Promise<void> {
     const { core, name, queue, settings, areSettingsConverted, workflow } = this.#context;
+    const option = optionNeedingLevel(this.#context);
+    if (option !== undefined) await requireLevel(core, name, option, limits);
     if (workflow) await core.executor.run(checkWorkflows, queue, limits);
     if (settings === undefined) return;
     try {
@@ -120,6 +124,12 @@ export class StoredSettings {
       warnNotNative(name, Object.keys(settings));
     }
   }
+}
+
+function optionNeedingLevel({ core, newerPolicy, settings }: QueueContext): string | undefined {
+  if (newerPolicy.version !== undefined) return 'version';
+  if (settings?.versionTimeoutMs !== undefined) return 'versionTimeoutMs';
+  return core.isStrict && newerPolicy.backoff !== undefined ? 'backoff' : undefined;
 }
 
 function proceed(dependent: Dependent): void {

@@ -8,6 +8,21 @@ export type HookRun = Pick<ItemRun, 'attempt' | 'signal' | 'writes'>;
 
 export type ItemHook<Value> = (item: ItemInfo<Value>, run: HookRun) => unknown;
 
+/** An attempt at an item, as the listeners of `work()` receive it. */
+export interface AttemptInfo<Value = unknown> {
+  readonly id: string;
+  readonly name: string | undefined;
+  /** Undefined if the payload does not match the queue's format. */
+  readonly value: Value | undefined;
+  readonly attempt: number;
+}
+
+export type Listeners = {
+  readonly [Name in 'onStarted' | 'onCompleted' | 'onAttemptFailed']?:
+    | QueueWorkOptions[Name]
+    | undefined;
+};
+
 /** Options of `work()`. */
 export interface QueueWorkOptions<Value = unknown> {
   /** The most handlers that this worker runs at once, up to 10,000. Default 1. */
@@ -25,6 +40,15 @@ export interface QueueWorkOptions<Value = unknown> {
   onFailed?(item: ItemInfo<Value>, run: HookRun): unknown;
   /** The same for each cancelled item. Default: none. */
   onCancelled?(item: ItemInfo<Value>, run: HookRun): unknown;
+  /** Called in this process when this worker starts or resumes an item. Its errors are only logged. Default: none. */
+  onStarted?(item: AttemptInfo<Value>): unknown;
+  /** The same once an item's completion has committed. Default: none. */
+  onCompleted?(item: AttemptInfo<Value>, result: unknown): unknown;
+  /** The same when the handler has thrown or timed out. `isFinal`: no attempt is left. Default: none. */
+  onAttemptFailed?(
+    item: AttemptInfo<Value> & { readonly isFinal: boolean },
+    error: unknown,
+  ): unknown;
 }
 
 export const workOptionNames: NamesOf<QueueWorkOptions> = {
@@ -34,4 +58,7 @@ export const workOptionNames: NamesOf<QueueWorkOptions> = {
   abandonAfterMs: true,
   onFailed: true,
   onCancelled: true,
+  onStarted: true,
+  onCompleted: true,
+  onAttemptFailed: true,
 };

@@ -5,6 +5,8 @@
 
 import { CancelController, whenFired } from '../../base/cancel-signal.ts';
 import { isolations } from '../../primitives/queue/lifecycle.ts';
+import { reportLostClaim } from '../../primitives/queue/lost-claims.ts';
+import { whenLaneReady } from '../../primitives/queue/newer-code.ts';
 import { isolationMs, strictMs } from '../../primitives/queue/suspicion.ts';
 import {
   type Claimed,
@@ -12,8 +14,11 @@ import {
   whenReady,
   whenRegularReady,
 } from '../../primitives/queue/work.ts';
+import type { Rule } from '../../primitives/view.ts';
 import { wireDuration } from '../check-number.ts';
+import { hasLevel } from '../items/level.ts';
 import type { QueueContext } from '../items/queue-context.ts';
+import { policyOf } from '../items/queue-context.ts';
 import { nameOfWire } from '../key-layout.ts';
 import type { Reply } from '../runtime/calls.ts';
 import type { Session } from '../runtime/session.ts';
@@ -21,6 +26,8 @@ import { KeptRuns } from '../workflows/kept-runs.ts';
 import { CancelWatch } from './cancel-watch.ts';
 import { type AttemptOwner, ItemAttempt, type ItemHandler } from './item-attempt.ts';
 import { KeyScan } from './key-scan.ts';
+import { expiredText, OldCode } from './old-code.ts';
+import type { Listeners } from './work-options.ts';
 import type { WorkerSignals } from './worker-signals.ts';
 
 export interface WorkerOptions extends WorkerSignals {
@@ -41,6 +48,8 @@ export class Worker implements AttemptOwner {
   readonly abandonAfterMs: number;
   readonly isDrainEnding: () => boolean;
   readonly keptRuns: AttemptOwner['keptRuns'] = new KeptRuns();
+  readonly listeners: Listeners;
+  readonly oldCode: OldCode;
   readonly #concurrency: number;
   readonly #quit: CancelController;
   readonly #stop: CancelController;
@@ -66,7 +75,10 @@ export class Worker implements AttemptOwner {
     context: QueueContext,
     handler: ItemHandler<unknown>,
     { concurrency, abandonAfterMs, quit, stop, isDrainEnding }: WorkerOptions,
+    listeners: Listeners = {},
   ) {
+    this.listeners = listeners;
+    this.oldCode = new OldCode(context);
     this.context = context;
     this.handler = handler;
     this.#concurrency = concurrency;
@@ -141,7 +153,7 @@ export class Worker implements AttemptOwner {
   }
 
   async #round(): Promise<void> {
-    const { core, queue } = this.context;
+    const { core } = this.context;
     const session =
       core.sessions.live ??
       (await core.client.retry({ signal: this.#quit }, () => core.sessions.current()));
@@ -168,8 +180,34 @@ export class Worker implements AttemptOwner {
     } else if (suspects !== undefined && isolation === isolations.none) return;
     else if (this.#needed > this.#offer()) await this.#nextChange(isolationPollMs);
     else if (drained && reply.value.cancelled === undefined) await this.#scan.whenReady(reply);
-    else if (drained)
-      while ((await core.executor.poll(whenReady, queue, this.#quit)).value === null);
+    else if (drained) await this.#whenReady();
+  }
+
+  async #whenReady(): Promise<void> {
+    const {
+      core,
+      queue,
+      newerPolicy: { version },
+    } = this.context;
+    const until = async <Args>(
+      rule: Rule<Args, true | null>,
+      args: Args,
+      signal: CancelController,
+    ) => {
+      while ((await core.executor.poll(rule, args, signal)).value === null);
+    };
+    if (version === undefined) return until(whenReady, queue, this.#quit);
+    const ended = new CancelController();
+    const unlisten = whenFired([this.#quit], (reason) => ended.fire(reason));
+    try {
+      await Promise.race([
+        until(whenReady, queue, ended),
+        until(whenLaneReady, { queue, version }, ended),
+      ]);
+    } finally {
+      unlisten();
+      ended.fire(undefined);
+    }
   }
 
   #takesTurns(): boolean {
@@ -184,7 +222,7 @@ export class Worker implements AttemptOwner {
   #mayLackFeatures(): boolean {
     const { clock, executor } = this.context.core;
     if (!executor.cluster.isNative) return executor.cluster.mode === undefined;
-    return !executor.cluster.has('release-0.5') && clock.monotonicMs() >= this.#featureCheckAtMs;
+    return !executor.cluster.has('release-0.6') && clock.monotonicMs() >= this.#featureCheckAtMs;
   }
 
   async #checkFeatures(): Promise<void> {
@@ -222,7 +260,8 @@ export class Worker implements AttemptOwner {
    * A claim request has no timeout: items granted after the caller stopped waiting would be stuck.
    */
   async #claim(session: Session, isolation: number): Promise<Reply<Claimed>> {
-    const { core, queue, policy, workflow } = this.context;
+    const { core, queue, workflow } = this.context;
+    const policy = policyOf(this.context);
     const fromMs = this.#scan.fromMs();
     const isCurrent = this.#takesTurns() && core.executor.cluster.has('release-0.5');
     const args = {
@@ -235,7 +274,8 @@ export class Worker implements AttemptOwner {
       takesTurns: this.#takesTurns() || undefined,
       longRunning: isCurrent ? this.#longRunning(session) : undefined,
       // A new leader restarts the TTL of every session, so one TTL would not be enough.
-      graceMs: isCurrent && workflow ? wireDuration(2 * core.sessionTtlMs) : undefined,
+      graceMs:
+        isCurrent && (workflow || policy.crashes) ? wireDuration(2 * core.sessionTtlMs) : undefined,
       fromMs,
     };
     try {
@@ -265,10 +305,11 @@ export class Worker implements AttemptOwner {
   /** Returns the reply without its payloads, which would stay in memory while the worker is idle. */
   #start(session: Session, { value, revision, blobs, nowMs }: Reply<Claimed>): Reply<Claimed> {
     const { core, name } = this.context;
-    for (const { id, error } of value.failed) {
+    if (value.setAside !== undefined) this.oldCode.noteSetAside(value.setAside);
+    for (const { id, error, isTooNew } of value.failed) {
       core.logger.error(
         { queue: name, id: nameOfWire(id), error },
-        'a queue item has no attempts left and was dead-lettered',
+        isTooNew ? expiredText : 'a queue item has no attempts left and was dead-lettered',
       );
     }
     const isolated = value.isolation > isolations.none ? value.grants.length : 0;
@@ -316,10 +357,27 @@ export class Worker implements AttemptOwner {
   #followSession(session: Session): void {
     this.#session = session;
     this.#unlistenSession = whenFired([session.lost], (reason) => {
-      for (const attempt of this.#attempts) if (attempt.session === session) attempt.abort(reason);
+      for (const attempt of this.#attempts) {
+        if (attempt.session !== session) continue;
+        attempt.abort(reason);
+        if (!session.wasBlocked && !this.quitting) this.#reportLost(attempt);
+      }
       // The store may have been restored to an earlier state.
       this.keptRuns.clear();
       this.#changed();
+    });
+  }
+
+  /** Without a timeout, the report stays ahead of the next claim through an outage. */
+  #reportLost({ id, claim }: ItemAttempt): void {
+    const { core, name, queue } = this.context;
+    if (!hasLevel(core)) return;
+    const limits = { signal: this.#quit, timeoutMs: Number.POSITIVE_INFINITY };
+    core.executor.run(reportLostClaim, { queue, claim }, limits).catch((err: unknown) => {
+      core.logger.debug(
+        { err, queue: name, id },
+        'could not report a lost claim, so its item stays a suspect',
+      );
     });
   }
 

@@ -14,6 +14,7 @@ import type { PushTarget } from '../keys/write-buffer.ts';
 import type { Core } from '../runtime/core.ts';
 import type { CallOptions } from '../runtime/options.ts';
 import type { MapOptions } from '../workflows/map.ts';
+import type { RaceLosses } from '../workflows/race-losses.ts';
 import type { StepOptions } from '../workflows/step-policy.ts';
 import { Queue } from './queue.ts';
 import type { QueueWorkOptions } from './work-options.ts';
@@ -27,14 +28,6 @@ export interface WorkflowOptions extends QueueOptions {
    * logs that, and with `'fail'` the item fails before the call runs. Default: `'warn'`.
    */
   readonly onMismatch?: 'warn' | 'fail';
-}
-
-/** What the losers of a race have done. An error that the race throws has these properties too. */
-export interface RaceLosses {
-  /** The names of their steps and children that succeeded. */
-  readonly succeeded: readonly string[];
-  /** The names of those that were cut off, as by a crash or timeout, and may have had an effect. */
-  readonly unknown: readonly string[];
 }
 
 /** The result of `run.race()`: the key of the branch that settled first, and what it returned. */

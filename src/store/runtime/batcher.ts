@@ -34,7 +34,7 @@ import type { Shape } from '../../primitives/shape.ts';
 import { BatchWork, ItemEstimates } from './batch-work.ts';
 import { CallQueue } from './call-queue.ts';
 import type { PendingCalls, StoreCall } from './calls.ts';
-import type { ClusterMode } from './cluster-mode.ts';
+import { type ClusterMode, levelRemedy } from './cluster-mode.ts';
 import { hasCode, isTransient, mayBeApplied } from './failures.ts';
 import type { RetryingClient } from './retrying-client.ts';
 
@@ -446,7 +446,11 @@ function isTooLarge(error: unknown): boolean {
 }
 
 function upgradeRequired(release: Release): QuorateError {
-  const text = `this call needs the cluster feature "${release}", which is not active: upgrade every member, and keep each online until all have started`;
+  const remedy =
+    release === 'release-0.6'
+      ? levelRemedy
+      : 'upgrade every member, and keep each online until all have started';
+  const text = `this call needs the cluster feature "${release}", which is not active: ${remedy}`;
   return new QuorateError('native-store-required', text, { details: { feature: release } });
 }
 

@@ -32,6 +32,10 @@ const nativeOperationsMax = 20_000;
 /** etcd's default `--max-txn-ops`. The store adds at least two operations of its own. */
 const etcdOperationsMax = 128;
 
+/** What to do about an option that needs the stored formats of release 0.6. */
+export const levelRemedy =
+  'upgrade every member to Quorate 0.6, and then wait for the rollback window to end, run `quorate finalize --release`, or set `rollbackWindowMs: 0`';
+
 export class ClusterMode {
   /** `etcd` also covers members of release 0.2. Undefined before the first response. */
   mode: Status['mode'] | 'etcd' | undefined;

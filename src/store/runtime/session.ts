@@ -20,6 +20,8 @@ const safetyMargin = 0.2;
 const renewalInterval = 0.25;
 /** A new lease of this age could be lost before its first renewal. */
 const staleAfter = 0.6;
+/** A timer that is this late shows a blocked event loop. */
+const blockedAfter = 0.05;
 
 export const leaseGone = 'the session lease expired or was revoked';
 
@@ -31,6 +33,8 @@ export class Session {
   readonly lost = new CancelController();
   /** The session was lost because the cluster no longer has its lease. */
   isLeaseGone = false;
+  /** The session was lost while this process was blocked or paused, perhaps by a handler. */
+  wasBlocked = false;
   readonly receipts: Receipts;
   readonly numbers = new KeyNumbers();
   readonly #client: RetryingClient;
@@ -63,6 +67,8 @@ export class Session {
   /** Stops renewing, and notifies everything that depends on the session. */
   lose(reason: string): void {
     if (this.lost.aborted) return;
+    this.wasBlocked =
+      this.#client.clock.monotonicMs() > this.#reliableUntilMs + this.#ttlMs * blockedAfter;
     this.#client.backend.logger.warn(
       { lease: this.id },
       `session lost, with its locks and claims: ${reason}`,

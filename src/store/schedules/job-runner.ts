@@ -4,6 +4,7 @@
  */
 
 import { backoffAfter } from '../../base/backoff.ts';
+import { hasLevel } from '../items/level.ts';
 import { WriteBuffer } from '../keys/write-buffer.ts';
 import type { HeldLock } from '../locks/lock.ts';
 import type { Core } from '../runtime/core.ts';
@@ -131,6 +132,12 @@ export class JobRunner {
       try {
         signal.throwIfAborted();
         const buffer = new WriteBuffer(this.#core, ownOperations);
+        // Two manual runs can have the same time.
+        if (!running.manual && hasLevel(this.#core))
+          buffer.origin = () => ({
+            timeMs: Math.max(0, Date.parse(time)),
+            path: ['schedule', name, time],
+          });
         await traceScheduledRun(name, running, () =>
           work({ key, signal, fencingToken, writes: buffer.root(), time: new Date(time), attempt }),
         );

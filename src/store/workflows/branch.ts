@@ -55,6 +55,10 @@ export interface Call {
   /** Only for a race or map: how it settles, and what a retry reruns if the handler does not catch that. */
   outcome?(): Outcome;
   reruns?: number[];
+  /** Only for a map: some of its items have no branch yet. */
+  hasUnstarted?: boolean;
+  /** It needs only the store, and its outcome may decide a race: a wait, a patch, or a race without steps. */
+  isDeciding: boolean;
   /** Only for a race: the keys of the waits that no step has followed, outside the branch that ends the run. */
   unread?(leaving: Branch | undefined): string[];
   /** Only for a patch: lets its turn come. */

@@ -7,7 +7,7 @@ import type { Branch, Outcome } from './branch.ts';
 export interface CallContext {
   readonly branch: Branch;
   /** Set inside a step's callback. */
-  readonly step?: { postponeMs?: number };
+  readonly step?: object;
 }
 
 /** The part of AsyncLocalStorage that is used. */
@@ -25,6 +25,8 @@ export interface ContextUser {
 class CallContexts {
   /** Set by the entry point, because this layer cannot import Node's modules. */
   storage: ContextStorage | undefined;
+  /** Ties a callback to the caller's async context, the application's own included. Set like `storage`. */
+  bind = <Args extends unknown[], Result>(callback: (...args: Args) => Result) => callback;
   #users = 0;
 
   get current(): CallContext | undefined {

@@ -4,11 +4,13 @@ import { isMarker, labelOf, type Step } from '../../primitives/queue/step-record
 import type { Call } from './branch.ts';
 import { moveAfterWork, moveOnRecord, moveWhenReady, type Rest } from './call-moves.ts';
 import type { History } from './history.ts';
+import type { PatchCheck } from './patch-check.ts';
 import type { Parts, RunState } from './run-state.ts';
 
 interface Run extends Parts {
   readonly state: RunState;
   readonly history: History;
+  readonly patches: PatchCheck;
   /** Whether a resumed workflow has recorded outcomes left to replay. */
   readonly isReplaying: boolean;
   whenQuiet(): Promise<unknown>;
@@ -49,13 +51,30 @@ export async function drive(run: Run, call: Call): Promise<void> {
 function clearanceFor(run: Run, call: Call, known: Step | undefined): Promise<unknown> | undefined {
   const { ref, branch } = call;
   if (run.link.host.context.workflow === undefined || isMarker(ref)) return undefined;
-  if (known === undefined && run.history.behind(branch) !== undefined) return checkCode(run, call);
+  const mayDiffer =
+    known === undefined && (run.patches.isInDoubt || run.history.behind(branch) !== undefined);
   const startsWork = known === undefined || ref.kind === 'step';
-  return startsWork && run.isReplaying ? run.whenQuiet() : undefined;
+  const replay = mayDiffer
+    ? checkCode(run, call)
+    : startsWork && run.isReplaying
+      ? run.whenQuiet()
+      : undefined;
+  return ref.kind === 'step' && branch.isRacing ? afterStoredEvents(run, call, replay) : replay;
+}
+
+/** Lets the waits of a race go first, because an event that is already stored may end it. */
+async function afterStoredEvents(
+  run: Run,
+  call: Call,
+  earlier: Promise<unknown> | undefined,
+): Promise<void> {
+  await earlier;
+  if (isWanted(call)) await run.open.whenDecided(call);
 }
 
 async function checkCode(run: Run, call: Call): Promise<void> {
   await run.whenQuiet();
+  if (isWanted(call) && run.patches.isInDoubt) await run.patches.checkCall(call.branch);
   if (isWanted(call) && run.state.mayStart) run.history.check(call.branch, labelOf(call.ref));
 }
 

@@ -114,17 +114,27 @@ export class History {
    * @throws QuorateError `workflow-mismatch` with `onMismatch: 'fail'`
    */
   check(branch: Branch, label: string): void {
-    // An execution that had the same outcomes made all its calls before it suspended, and not this one.
-    const isProven = branch.root.position <= (this.#loaded.seen ?? -1);
     for (let path = this.behind(branch); path !== undefined; path = this.behind(branch)) {
       const missed = this.#unreached.get(path)!;
-      if (!isProven && this.#mayLag(missed)) this.#lagging.add(path);
+      if (this.mayLagAt(branch, path)) this.#lagging.add(path);
       else {
         const [step] = missed.values();
         const error = this.report(label, labelOf(step!));
         if (this.#fails) throw error;
       }
     }
+  }
+
+  firstUnreached(path: string): Step | undefined {
+    return this.#unreached.get(path)?.values().next().value;
+  }
+
+  /** Whether a new call of `branch` may only have overtaken the unreached calls at `path`. */
+  mayLagAt(branch: Branch, path: string): boolean {
+    const missed = this.#unreached.get(path);
+    // An execution that had the same outcomes made all its calls before it suspended, and not this one.
+    const isProven = branch.root.position <= (this.#loaded.seen ?? -1);
+    return missed !== undefined && !isProven && this.#mayLag(missed);
   }
 
   /** Logs and counts a mismatch, once per execution. Returns it as an error. */

@@ -28,7 +28,8 @@ export class KeptRuns<Handling> {
     return this.#runs.has(id);
   }
 
-  add(id: string, runner: StepRunner, handling: Handling): void {
+  /** Returns whether memory was short, so that this run or another one must be replayed. */
+  add(id: string, runner: StepRunner, handling: Handling): boolean {
     const { count, size } = runner.records;
     const steps = Math.max(count, runStepsMin);
     this.#take(id)?.runner.state.forget();
@@ -36,10 +37,12 @@ export class KeptRuns<Handling> {
     this.#runs.set(id, { handling, runner, sinceMs: nowMs, steps, size });
     this.#total.steps += steps;
     this.#total.size += size;
+    const wanted = this.#runs.size;
     for (const [oldest, { sinceMs }] of this.#runs) {
-      if (this.#total.steps <= totalMax.steps && this.#total.size <= totalMax.size) return;
+      if (this.#total.steps <= totalMax.steps && this.#total.size <= totalMax.size) break;
       this.#take(nowMs - sinceMs < idleMsMin ? id : oldest)!.runner.state.forget();
     }
+    return this.#runs.size < wanted;
   }
 
   /**

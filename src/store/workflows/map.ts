@@ -7,7 +7,7 @@ import { checkNumber } from '../check-number.ts';
 import { numberOf } from '../items/options.ts';
 import { checkWork } from '../runtime/task-tracker.ts';
 import { Branch, type Call, type Outcome } from './branch.ts';
-import { runBranch } from './call-context.ts';
+import { callContexts, runBranch } from './call-context.ts';
 import type { Plan, StepRunner } from './step-runner.ts';
 
 /** Options of `run.map()`. */
@@ -59,9 +59,13 @@ function runMap(
 
   const ended = (index: number, outcome: Outcome): void => {
     running--;
+    const branch = branches[index]!;
+    runner.patches.checkEnd(branch, outcome);
+    if (has(outcome, 'value')) runner.unfinishedBranches.delete(branch);
+    else runner.unfinishedBranches.set(branch, true);
     if (has(outcome, 'value')) results[index] = outcome.value;
     else {
-      reruns.push(...branches[index]!.uncaught(outcome.error));
+      reruns.push(...branch.uncaught(outcome.error));
       if (index < (failure?.index ?? items.length)) failure = { index, error: outcome.error };
     }
     state.continued();
@@ -69,7 +73,7 @@ function runMap(
   };
   const hasRoom = (): boolean =>
     branches.length < items.length && running < concurrency && call.state === 'branching';
-  const fill = (): void => {
+  const fill = callContexts.bind((): void => {
     hasTurn = false;
     for (let started = 0; state.isRunning && hasRoom(); started++) {
       hasTurn = started === branchesPerTurn;
@@ -77,6 +81,8 @@ function runMap(
       const index = branches.length;
       const branch = new Branch(call, `${path}/${index}`);
       branches.push(branch);
+      runner.unfinishedBranches.set(branch, false);
+      call.hasUnstarted = branches.length < items.length;
       running++;
       runBranch(
         branch,
@@ -88,7 +94,7 @@ function runMap(
     state.maps.delete(call);
     call.order = call.branch.last?.order ?? 0;
     runner.settle(call, failure === undefined ? { value: results } : { error: failure.error });
-  };
+  });
 
   if (call.branch.isRacing) call.branch.groups.push(branches);
   call.reruns = reruns;

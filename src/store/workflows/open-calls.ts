@@ -1,6 +1,7 @@
 /** The calls of a run that have not returned, by state. Nothing here costs more as they get more. */
 
 import { MinHeap } from '../../base/min-heap.ts';
+import type { Clock } from '../../ports/clock.ts';
 import type { Step } from '../../primitives/queue/journal.ts';
 import type { Call, CallState } from './branch.ts';
 
@@ -19,6 +20,15 @@ export class OpenCalls {
   readonly enclosed = new Set<Call>();
   readonly #byKey = new Map<string, Call>();
   readonly #timers = new MinHeap<Call>();
+  /** How many active calls are deciding, and the steps that wait for there to be none. */
+  #deciding = 0;
+  #isReleasing = false;
+  readonly #clock: Clock;
+  readonly #waiting = new Map<Call, () => void>();
+
+  constructor(clock: Clock) {
+    this.#clock = clock;
+  }
 
   get(key: string): Call | undefined {
     return this.#byKey.get(key);
@@ -40,12 +50,36 @@ export class OpenCalls {
     call.state = state;
     call.pending = pending;
     this.#count(call, 1);
+    this.#releaseSteps();
     if (state === 'ended') {
       this.#byKey.delete(call.key);
       call.branch.open.delete(call);
     }
     const dueMs = dueMsOf(pending);
     if (dueMs !== undefined) this.#timers.add(dueMs, call);
+  }
+
+  /** Resolves at the end of a turn in which no call is deciding. The steps keep their order. */
+  whenDecided(step: Call): Promise<void> {
+    return new Promise((resolve) => {
+      this.#waiting.set(step, resolve);
+      this.#releaseSteps();
+    });
+  }
+
+  #releaseSteps(): void {
+    if (this.#waiting.size === 0 || this.#deciding > 0 || this.#isReleasing) return;
+    this.#isReleasing = true;
+    this.#clock.endOfTurn(() => {
+      this.#isReleasing = false;
+      if (this.#deciding === 0) for (const step of this.#waiting.keys()) this.endWait(step);
+    });
+  }
+
+  /** Also for a step that has lost, because its race waits for it. */
+  endWait(step: Call): void {
+    this.#waiting.get(step)?.();
+    this.#waiting.delete(step);
   }
 
   /** When the first parked call is due, in cluster time. */
@@ -69,6 +103,7 @@ export class OpenCalls {
     const { state, pending } = call;
     const method = change > 0 ? 'add' : 'delete';
     if (isActive(state)) this.active += change;
+    if (isActive(state) && call.isDeciding) this.#deciding += change;
     if (state === 'held') this.held[method](call);
     if (state !== 'parked') return;
     this.parked[method](call);

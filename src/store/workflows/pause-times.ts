@@ -1,6 +1,6 @@
 /** Reads how long a sleep or wait lasts. Each function throws `invalid-config`. */
 import { checkOptions, wrongValue } from '../../base/known-options.ts';
-import { checkNumber, wireDuration } from '../check-number.ts';
+import { checkNumber, durationMsMax, wireDuration } from '../check-number.ts';
 
 export function sleepMsOf(durationMs: number): number {
   if (typeof durationMs !== 'number' || Number.isNaN(durationMs))
@@ -25,4 +25,9 @@ export function waitMsOf(
   const { timeoutMs } = options;
   checkNumber('timeoutMs', timeoutMs, { min: Number.NEGATIVE_INFINITY });
   return timeoutMs === undefined ? undefined : sleepMsOf(timeoutMs);
+}
+
+export function postponeMsOf(delayMs: number): number {
+  checkNumber('delayMs', delayMs ?? Number.NaN, { max: durationMsMax });
+  return Math.max(1, wireDuration(delayMs));
 }

@@ -9,23 +9,15 @@ import { has } from '../../base/prototypes.ts';
 import { decideRace, type Loser, losersPerCall } from '../../primitives/queue/branch-rules.ts';
 import { groupPath, keyOf, labelOf, refOf, type Step } from '../../primitives/queue/step-record.ts';
 import { whenStopped } from '../../primitives/queue/wind-down.ts';
-import { isPermanent, PermanentError } from '../items/item-run.ts';
 import { escaped } from '../key-layout.ts';
-import { describeError, hasCode } from '../runtime/failures.ts';
 import { lockScopes } from '../runtime/lock-scopes.ts';
 import { Branch, type Call, type Outcome } from './branch.ts';
 import { runBranch } from './call-context.ts';
 import { markLost } from './lost-promises.ts';
+import { losersOf, lossesOf, withLosses } from './race-losses.ts';
 import { recordFailure, reviveFailure } from './recorded-failure.ts';
 import type { Plan, StepRunner } from './step-runner.ts';
 
-interface Losses {
-  readonly succeeded: readonly string[];
-  readonly unknown: readonly string[];
-}
-
-/** What a race has reported on an error, so that a race around it adds to that. */
-const reported = new WeakMap<object, Losses & { readonly branch: Branch }>();
 const effects = { returned: 'done', stopped: 'none', unknown: 'unknown' } as const;
 
 /** @throws QuorateError `invalid-config`, `invalid-name` */
@@ -68,7 +60,7 @@ class Race {
   }
 
   begin(entries: readonly [string, () => unknown][]): void {
-    const { records, history } = this.#runner;
+    const { records, history, patches } = this.#runner;
     const call = this.#call;
     for (const [key] of entries) {
       const seenAsLoser = (): number | undefined => {
@@ -79,12 +71,19 @@ class Race {
     }
     if (call.branch.isRacing) call.branch.groups.push([...this.#branches.values()]);
     const { winner, seen, failure } = records.get(call.key) ?? {};
-    if (winner !== undefined && !this.#branches.has(winner))
+    if (winner !== undefined && !this.#branches.has(winner)) {
+      if (patches.putBack()) return;
       return this.#runner.reject(history.report(labelOf(call.ref), `${this.#path}/${winner}`));
+    }
     const branches = [...this.#branches.values()];
-    if (winner === undefined)
-      for (const step of records.within(this.#path))
-        if (!branches.some((branch) => isIn(step, branch))) history.skip(call, step);
+    const strays =
+      winner === undefined
+        ? records
+            .within(this.#path)
+            .filter((step) => !branches.some((branch) => isIn(step, branch)))
+        : [];
+    if (strays.length > 0 && patches.putBack()) return;
+    for (const step of strays) history.skip(call, step);
     call.outcome = () => this.#outcome();
     call.unread = (leaving) =>
       this.#unfollowed([...this.#branches.values()].filter((branch) => !leaving?.isWithin(branch)));
@@ -107,7 +106,9 @@ class Race {
     if (call.state !== 'branching' || this.#won !== undefined || (record?.winner ?? key) !== key)
       return;
     runner.state.continued();
+    if (record === undefined) runner.patches.checkEnd(this.#branches.get(key)!, outcome);
     this.#won = { winner: key, seen: record?.seen ?? runner.root.last?.order ?? 0, outcome };
+    call.isDeciding = !runner.records.within(this.#path).some(({ kind }) => kind === 'step');
     runner.open.move(call, 'working');
     // A replay lets the losers go on to where they stopped, which is before the race's own outcome.
     if (record?.order === undefined)
@@ -240,32 +241,17 @@ class Race {
       if (call.branch.open.size === 1) markLost(this.#returned.get(loser));
       this.#runner.hasCutLoser = true;
     }
-    const steps = this.#steps()
-      .filter(({ kind }) => kind === 'step')
-      .sort(
-        (a, b) => (a.order ?? Infinity) - (b.order ?? Infinity) || (keyOf(a) < keyOf(b) ? -1 : 1),
-      );
-    const succeeded = steps.filter(hasSucceeded).map(({ name }) => name);
-    const unknown = steps
-      .filter((step) => step.effect === 'unknown' && !hasSucceeded(step))
-      .map(({ name }) => name);
+    const losers = losersOf(this.#steps(), (step) => this.#runner.callbacks.idOf(step));
     if (has(outcome, 'value'))
-      return { value: { winner, value: outcome.value, succeeded, unknown } };
+      return { value: { winner, value: outcome.value, ...lossesOf(losers) } };
     const branch = this.#branches.get(winner)!;
     call.reruns = [call.order!, ...branch.uncaught(outcome.error)];
-    return { error: withLosses(outcome.error, { succeeded, unknown }, branch) };
+    return { error: withLosses(outcome.error, losers, branch) };
   }
 }
 
 function isIn(step: Step, { path }: Branch): boolean {
   return step.branch === path || step.branch!.startsWith(`${path}/`);
-}
-
-function hasSucceeded({ order, failure, effect }: Step): boolean {
-  if (failure === undefined || effect === 'done') return order !== undefined || effect === 'done';
-  // The work was done, and only its result could not be stored.
-  const error = reviveFailure(failure);
-  return hasCode(error, 'step-limit') || hasCode(error, 'answer-not-kept');
 }
 
 function hasRun(step: Step | undefined, ownToken: number): boolean {
@@ -300,29 +286,4 @@ function unfollowedIn(branch: Branch, hasRun: (call: Call) => boolean, laterAt =
     return group.flatMap((each) => unfollowedIn(each, hasRun, outside));
   });
   return keys.concat(inner);
-}
-
-/** Adds the losses to a thrown value. One that cannot take properties becomes the cause of a new error. */
-function withLosses(thrown: unknown, own: Losses, winner: Branch): object {
-  const isObject = Object(thrown) === thrown && Object.isExtensible(thrown);
-  const error = isObject
-    ? (thrown as object)
-    : new (isPermanent(thrown) ? PermanentError : Error)(describeError(thrown).error, {
-        cause: thrown,
-      });
-  const inner = reported.get(error);
-  const { succeeded = [], unknown = [] } = inner?.branch.isWithin(winner) ? inner : {};
-  const losses = {
-    succeeded: [...succeeded, ...own.succeeded],
-    unknown: [...unknown, ...own.unknown],
-  };
-  reported.set(error, { ...losses, branch: winner });
-  for (const [name, value] of Object.entries(losses))
-    Reflect.defineProperty(error, name, {
-      value,
-      enumerable: true,
-      writable: true,
-      configurable: true,
-    });
-  return error;
 }

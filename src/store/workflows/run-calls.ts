@@ -59,7 +59,7 @@ function planStep(runner: StepRunner, work: StepWork, options: StepOptions | und
   const { workflow, core } = context;
   checkWork(work);
   if (workflow !== undefined) {
-    const policy = stepPolicyOf(link.host.policy, workflow.stepTimeoutMs, options, core.isStrict);
+    const policy = stepPolicyOf(context, link.host.policy, options);
     const { branch } = runner.context;
     // A race must know which losers a crash has cut off, and code that is rolled back that a patch had begun.
     const recordsStart = branch.isRacing || branch.isNewlyPatched;
@@ -94,6 +94,7 @@ function patched(runner: StepRunner, name: string): Promise<unknown> {
   const { records, history, commands } = runner;
   const { branch } = runner.context;
   let isPatched = false;
+  runner.patches.ask(name);
   const plan: Plan = {
     begin(call) {
       const known = records.get(call.key);
@@ -132,8 +133,9 @@ async function continueAsNew(runner: StepRunner, value: unknown): Promise<void> 
         'invalid-config',
         'continueAsNew() was called inside a step: return it from the handler',
       );
-    if (history.behind(context.branch) !== undefined) {
+    if (history.behind(context.branch) !== undefined || runner.patches.isInDoubt) {
       await runner.whenQuiet();
+      if (runner.patches.isInDoubt) await runner.patches.checkCall(context.branch);
       if (!state.isRunning || context.branch.lostAt !== undefined) return;
       history.check(context.branch, 'continueAsNew');
     }

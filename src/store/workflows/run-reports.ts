@@ -1,12 +1,16 @@
 /** What a run with steps tells the store when its attempt ends. */
-import { markReruns } from '../../primitives/queue/branch-rules.ts';
+import { failedBranchesSizeMax, markReruns } from '../../primitives/queue/branch-rules.ts';
 import type { Deadline } from '../../primitives/queue/deadlines.ts';
 import { eventsMax } from '../../primitives/queue/journal.ts';
 import { completeRun, continueRun } from '../../primitives/queue/run-endings.ts';
 import { holdsEvent, refOf } from '../../primitives/queue/step-record.ts';
 import { completeItem } from '../../primitives/queue/work.ts';
+import { derivedId } from '../items/derived-ids.ts';
+import { hasLevel } from '../items/level.ts';
+import { jsonBytes } from '../keys/formats.ts';
 import type { EncodedWrites } from '../keys/write-buffer.ts';
 import type { StepHost } from './step-host.ts';
+import { originOf } from './step-host.ts';
 import type { StepRunner } from './step-runner.ts';
 
 type Completion = Parameters<typeof completeRun.run>[1];
@@ -42,7 +46,14 @@ export async function continueAsNew(
   writes: EncodedWrites | undefined,
 ): Promise<boolean> {
   const { context, claim } = runner.link.host;
-  const args = { queue: context.queue, claim, changes: writes?.changes, ...consumed(runner) };
+  const incarnation = derivedId(originOf(runner.link.host, 'continue'));
+  const args = {
+    queue: context.queue,
+    claim,
+    incarnation,
+    changes: writes?.changes,
+    ...consumed(runner),
+  };
   return (await context.core.executor.run(continueRun, args, {}, [...(writes?.blobs ?? []), body]))
     .value;
 }
@@ -101,16 +112,39 @@ export async function prepareFailure(
   const deadlines = all.filter(({ step }) => step.branch !== undefined);
   const ofOpenMaps = open.all().flatMap(({ reruns = [] }) => reruns);
   const orders = [...root.uncaught(error), ...ofOpenMaps, ...runner.fatalOrders];
+  const failed = failedBranches(runner);
+  const branches = failed.length > 0 && hasLevel(core) ? failed : undefined;
+  if (branches === undefined) for (const order of successesIn(runner, failed)) orders.push(order);
   const changes: Promise<unknown>[] = open.all().flatMap((call) => {
     const cause = rules.causeToStop(call, error, thrower);
     return cause === undefined ? [] : calls.stop(call, cause);
   });
-  if (runner.records.isCurrent && orders.length + deadlines.length > 0) {
-    const mark = () => core.executor.run(markReruns, { queue, claim, orders, deadlines });
+  if (runner.records.isCurrent && (branches || orders.length + deadlines.length > 0)) {
+    const mark = () => core.executor.run(markReruns, { queue, claim, orders, deadlines, branches });
     changes.push(commands.request('record what a retry runs again', mark));
   }
   await Promise.all(changes).catch((err: unknown) =>
     core.logger.warn({ queue: name, id, err }, 'could not stop a step'),
   );
   return plain.length === 0 ? undefined : plain;
+}
+
+/** The branches of maps that threw, made an invalid call or hang, as far as they fit into one command. */
+function failedBranches({ unfinishedBranches }: StepRunner): string[] {
+  let size = 0;
+  return [...unfinishedBranches].flatMap(([{ path, open, lostAt }, hasThrown]) => {
+    if (lostAt !== undefined || (!hasThrown && open.size > 0)) return [];
+    size += jsonBytes(path).length;
+    return size <= failedBranchesSizeMax ? path! : [];
+  });
+}
+
+/** Before release 0.6, only an `order` can mark a branch as failed. That of a success reruns nothing by itself. */
+function successesIn({ records }: StepRunner, paths: readonly string[]): number[] {
+  const left = new Set<string | undefined>(paths);
+  return [...records.all()].flatMap(({ kind, failure, order, branch }) =>
+    kind !== 'race' && failure === undefined && order !== undefined && left.delete(branch)
+      ? order
+      : [],
+  );
 }

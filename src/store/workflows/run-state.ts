@@ -40,6 +40,11 @@ export interface Parts {
 interface Driver {
   hasTurns(): boolean;
   advance(call: Call): void;
+  readonly patches: {
+    readonly wouldSleepThrough: boolean;
+    readonly lagMs: number;
+    putBack(): boolean;
+  };
 }
 
 type Phase =
@@ -115,13 +120,14 @@ export class RunState {
   }
 
   /**
-   * Late in a drain, the next step and all later calls are left to another worker. A step inside a lock
+   * Late in a drain, the next step or patch and all later calls are left to another worker. A step inside a lock
    * still runs, because handing it over would release the lock.
    */
   handsOver({ ref, locks }: Call): boolean {
     const { context, isDrainEnding } = this.#host;
     const isDue = isDrainEnding && context.workflow !== undefined;
-    this.#hasHandedOver ||= isDue && ref.kind === 'step' && locks.length === 0;
+    this.#hasHandedOver ||=
+      isDue && (ref.kind === 'step' || ref.kind === 'patch') && locks.length === 0;
     return this.#hasHandedOver;
   }
 
@@ -253,7 +259,10 @@ export class RunState {
     if (this.#cancelIdle !== undefined || open.parked.size === 0) return;
     const { clock } = this.#host.context.core;
     const idleMs = clock.monotonicMs();
-    const lingerMs = this.#releaseMs === undefined ? (records.header.lingerMs ?? 0) : 0;
+    const { patches } = this.#driver;
+    const lagMs = patches.wouldSleepThrough ? patches.lagMs : 0;
+    const lingerMs =
+      this.#releaseMs === undefined ? Math.max(lagMs, records.header.lingerMs ?? 0) : 0;
     // The handler gets at least the rest of this turn to start another step or to return.
     if (lingerMs > 0) this.#cancelIdle = after(clock, lingerMs, () => this.#suspend(idleMs));
     else {
@@ -269,6 +278,7 @@ export class RunState {
     const { open, records } = this.#parts;
     const host = this.#host;
     if (this.#releaseMs !== undefined) return this.putBack();
+    if (this.#driver.patches.wouldSleepThrough && this.#driver.patches.putBack()) return;
     const until = { seen: records.frontier, wakeMs: open.nextDueMs, backsOff: open.backingOff > 0 };
     const suspension = records.isCurrent
       ? { pending: [], until }

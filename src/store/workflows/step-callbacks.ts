@@ -2,6 +2,7 @@
 import { QuorateError } from '../../base/errors.ts';
 import type { Cancel } from '../../ports/callbacks.ts';
 import { after } from '../../ports/sleep.ts';
+import type { StepRef } from '../../primitives/queue/step-record.ts';
 import type { StepRun } from '../items/item-run.ts';
 import { escaped } from '../key-layout.ts';
 import type { WriteBuffer } from '../keys/write-buffer.ts';
@@ -9,6 +10,7 @@ import { LazySignal, withSignal } from '../runtime/lazy-signal.ts';
 import type { Call } from './branch.ts';
 import { type ContextUser, callContexts } from './call-context.ts';
 import { warnAbout } from './misuse.ts';
+import { postponeMsOf } from './pause-times.ts';
 import type { HostLink } from './step-host.ts';
 import type { StepPolicy } from './step-policy.ts';
 
@@ -21,13 +23,18 @@ export interface Attempt extends ContextUser {
   readonly buffer: WriteBuffer;
   /** Absent on a plain queue. */
   readonly policy: StepPolicy | undefined;
-  /** Set by `run.postpone()`. */
+  /** Set by `postpone()`. */
   postponeMs?: number;
   /** Why the run stopped waiting for the callback, if it did. */
   cutOff?: 'timeout' | 'dismissed';
+  /** Its signal fired while it ran, so it may have had its effect even if it rejects. */
+  wasAborted?: boolean;
 }
 
 interface Running {
+  readonly attempt: Attempt;
+  /** The code that started it has not yielded yet, so no task of the step can be running outside its context. */
+  isStarting: boolean;
   readonly signal: LazySignal;
   stop(why: 'timeout' | 'dismissed', reason: unknown): void;
   renew?: () => void;
@@ -62,13 +69,28 @@ export class StepCallbacks {
   /** Fires the signal of a step whose branch has lost. Its outcome is still awaited. */
   signalLoss(call: Call): void {
     const text = `step "${call.ref.name}" is no longer needed, because its branch lost a race`;
-    this.#running.get(call)?.signal.abort(() => new QuorateError('aborted', text));
+    const running = this.#running.get(call);
+    if (running === undefined) return;
+    running.attempt.wasAborted = true;
+    running.signal.abort(() => new QuorateError('aborted', text));
   }
 
   /** Aborts running steps, by default all, and ignores their outcome. */
   dismiss(why: string, calls: Iterable<Call> = this.#running.keys()): void {
     for (const call of calls)
       this.#running.get(call)?.stop('dismissed', new QuorateError('aborted', why));
+  }
+
+  /** For `run.postpone()`. Unless the async context is that of a running step, any of them may have called it. */
+  postpone(caller: object | undefined, delayMs: number): void {
+    const all = [...this.#running.values()];
+    const own = all.find(({ attempt }) => attempt === caller);
+    const callers = own
+      ? [own]
+      : all.filter(({ isStarting }) => caller !== undefined || !isStarting);
+    if (own === undefined && callers.length > 0)
+      warnAbout(this.#link.host.context, 'strayPostpone');
+    for (const { attempt } of callers) attempt.postponeMs = delayMs;
   }
 
   progressed(): void {
@@ -95,6 +117,8 @@ export class StepCallbacks {
         settler(outcome);
       };
       const running: Running = {
+        attempt,
+        isStarting: true,
         signal,
         stop: (why, reason) => {
           attempt.cutOff = why;
@@ -105,6 +129,9 @@ export class StepCallbacks {
         },
       };
       this.#running.set(call, running);
+      void Promise.resolve().then(() => {
+        running.isStarting = false;
+      });
       if (policy !== undefined) {
         const arm = (): void => {
           cancelTimeout?.();
@@ -121,7 +148,15 @@ export class StepCallbacks {
       }
       this.#onStart();
       try {
-        const given = { id: this.#idOf(call), attempt: attempt.number, writes: buffer.root() };
+        const postpone = (delayMs: number): void => {
+          attempt.postponeMs = postponeMsOf(delayMs);
+        };
+        const given = {
+          id: this.idOf(call.ref),
+          postpone,
+          attempt: attempt.number,
+          writes: buffer.root(),
+        };
         const context = { branch: call.branch, step: attempt };
         const outcome = callContexts.run(attempt, context, () => work(withSignal(given, signal)));
         Promise.resolve(outcome).then(
@@ -134,8 +169,13 @@ export class StepCallbacks {
     });
   }
 
-  #idOf({ ref: { name, occurrence, branch } }: Call): string {
-    const { context, id, generation } = this.#link.host;
+  /** A step's idempotency key. */
+  idOf({ name, occurrence, branch }: StepRef): string {
+    const {
+      context,
+      id,
+      details: { generation },
+    } = this.#link.host;
     this.#idPrefix ??= `${escaped(context.name)}/${escaped(id)}${generation ? `/${generation}` : ''}`;
     return `${this.#idPrefix}/${branch === undefined ? '' : `${branch}/`}${escaped(name)}/${occurrence}`;
   }

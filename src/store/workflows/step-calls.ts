@@ -11,6 +11,7 @@ import {
   stopStep,
 } from '../../primitives/queue/workflow-steps.ts';
 import { wireDuration } from '../check-number.ts';
+import { DerivedIds } from '../items/derived-ids.ts';
 import { isPermanent } from '../items/item-run.ts';
 import { jsonText } from '../keys/formats.ts';
 import { type PreparedPush, WriteBuffer } from '../keys/write-buffer.ts';
@@ -22,8 +23,16 @@ import { recordFailure } from './recorded-failure.ts';
 import type { Attempt, StepCallbacks, StepWork } from './step-callbacks.ts';
 import type { StepCommands } from './step-commands.ts';
 import type { HostLink } from './step-host.ts';
+import { originOf } from './step-host.ts';
 import type { StepPolicy } from './step-policy.ts';
 import type { StepRecords } from './step-records.ts';
+import { mustRunAlone, StepTurns } from './step-turns.ts';
+
+interface Start {
+  /** The step is among the first after a crash. */
+  readonly mayHaveCrashed: boolean;
+  readonly recordsStart: boolean;
+}
 
 /** Its methods resolve to undefined if the call was interrupted or dismissed, or the claim has ended. */
 export class StepCalls {
@@ -37,6 +46,7 @@ export class StepCalls {
   postponeMs = 0;
   /** The handler has returned, so no attempt starts any more. */
   isOver = false;
+  readonly turns = new StepTurns();
   /** The waits that begin in races in this tick. The first command names them all. */
   readonly #rivals: StepRef[] = [];
   readonly #link: HostLink;
@@ -70,33 +80,60 @@ export class StepCalls {
     return traceStep(call.ref, () => this.#execute(attempt, work));
   }
 
-  /**
-   * One attempt of a workflow's step, unless its backoff goes on or a crash has used its last attempt.
-   * @param mayHaveCrashed the step is among the first after a crash
-   */
+  /** One attempt of a workflow's step, unless its backoff goes on or a crash has used its last attempt. */
   async attempt(
     call: Call,
     work: StepWork,
     policy: StepPolicy,
-    { mayHaveCrashed, recordsStart }: { mayHaveCrashed: boolean; recordsStart: boolean },
+    start: Start,
+  ): Promise<Step | undefined> {
+    const records = this.#records;
+    const isSuspect = start.mayHaveCrashed && !start.recordsStart;
+    const turn = this.turns.enter(
+      call,
+      mustRunAlone(records.get(call.key), policy, records.header, isSuspect),
+    );
+    try {
+      if (turn !== undefined) await turn;
+      return turn && this.#isStopped(call)
+        ? undefined
+        : await this.#attempt(call, work, policy, start);
+    } finally {
+      this.turns.leave(call);
+    }
+  }
+
+  #isStopped({ branch }: Call): boolean {
+    return this.isOver || this.#link.host.aborted || branch.lostAt !== undefined;
+  }
+
+  async #attempt(
+    call: Call,
+    work: StepWork,
+    policy: StepPolicy,
+    { mayHaveCrashed, recordsStart }: Start,
   ): Promise<Step | undefined> {
     const { host } = this.#link;
     const { attempts } = policy;
-    const isStopped = () => this.isOver || host.aborted || call.branch.lostAt !== undefined;
+
     const extending = policy.isRenewable ? undefined : host.extendClaim(policy.timeoutMs);
     if (extending !== undefined) {
       await extending;
-      if (isStopped()) return undefined;
+      if (this.#isStopped(call)) return undefined;
     }
     let failures = 0;
     if (recordsStart || mayHaveCrashed || attempts === 1 || this.#records.get(call.key)) {
-      const args = { attempts, isSuspect: mayHaveCrashed && !recordsStart };
+      const args = {
+        attempts,
+        crashes: policy.crashes || undefined,
+        isSuspect: mayHaveCrashed && !recordsStart,
+      };
       const step = await this.#commands.about(call, 'start a step', startStep, args, {
         starts: true,
       });
       if (step?.token !== host.claim.token || step.order !== undefined) return step;
       this.#records.set(step, call.key);
-      if (isStopped()) return undefined;
+      if (this.#isStopped(call)) return undefined;
       failures = step.failures ?? 0;
     }
     const attempt = this.#newAttempt(call, failures + 1, policy);
@@ -137,7 +174,7 @@ export class StepCalls {
    */
   async invoke(call: Call, prepare: () => PreparedPush): Promise<Step | undefined> {
     try {
-      const { push, body } = prepare();
+      const { push, body } = new DerivedIds().apply(originOf(this.#link.host, call.key), prepare());
       const options = { blobs: [await body], starts: true };
       if (call.branch.lostAt !== undefined) return undefined;
       return await this.#commands.about(
@@ -155,23 +192,24 @@ export class StepCalls {
 
   #newAttempt(call: Call, number: number, policy: StepPolicy | undefined): Attempt {
     const buffer = new WriteBuffer(this.#link.host.context.core);
+    buffer.origin = () => originOf(this.#link.host, call.key);
     return { call, number, policy, buffer, usesContext: false };
   }
 
   async #fail(
-    { call, number: attempt, cutOff }: Attempt,
+    { call, number: attempt, cutOff, wasAborted }: Attempt,
     policy: StepPolicy,
     err: unknown,
     startedMs: number,
   ): Promise<Step | undefined> {
-    const { context, id } = this.#link.host;
+    const { context, logFields } = this.#link.host;
     const { core, name, jitter } = context;
     const hasLost = call.branch.lostAt !== undefined;
     // The race ends a loser's step, so that a retry of the race runs it again.
     const isFinal =
       hasCode(err, 'step-limit') || (!hasLost && (attempt >= policy.attempts || isPermanent(err)));
     if (!hasLost || cutOff !== undefined) {
-      const fields = { err, queue: name, id, step: call.ref.name, attempt };
+      const fields = { err, ...logFields, step: call.ref.name, attempt };
       core.logger.warn(
         fields,
         isFinal || hasLost ? 'a step failed' : 'a step failed and will be retried',
@@ -186,9 +224,11 @@ export class StepCalls {
       durationMs,
       retryMs: isFinal ? undefined : policy.retryMs,
       jitter: jitter * core.client.backend.random.fraction(),
-      isCutOff: (cutOff === 'timeout' && call.branch.isRacing) || undefined,
+      backoff: policy.backoff,
+      isCutOff: ((cutOff === 'timeout' || wasAborted) && call.branch.isRacing) || undefined,
     });
-    if (step === undefined) this.#noteLate(call, { durationMs, failure }, cutOff !== undefined);
+    if (step === undefined)
+      this.#noteLate(call, { durationMs, failure }, cutOff !== undefined || wasAborted === true);
     return step;
   }
 
@@ -208,9 +248,10 @@ export class StepCalls {
         core.logger.info({ err, queue: name, id, step: call.ref.name }, 'a step was interrupted');
         this.#noteInterrupted(call);
         const late = { durationMs: elapsedMs(), failure: recordFailure(err) };
-        return void this.#noteLate(call, late, attempt.cutOff !== undefined);
+        return void this.#noteLate(call, late, true);
       }
-      if (attempt.postponeMs === undefined || attempt.cutOff !== undefined) throw err;
+      if (attempt.postponeMs === undefined || attempt.cutOff !== undefined || attempt.wasAborted)
+        throw err;
     }
     if (attempt.postponeMs !== undefined) return this.#postpone(call, attempt.postponeMs);
     const result = value === undefined ? undefined : resultText(call.ref, value);

@@ -12,6 +12,8 @@ const inFlightMax = 128;
 
 type OwnArgs<Args> = Omit<Args, 'queue' | 'claim' | 'step' | 'caught'>;
 
+const outermost = (call: Call): Call => (call.branch.group ? outermost(call.branch.group) : call);
+
 export class StepCommands {
   readonly #link: HostLink;
   /** Cluster time minus this process's monotonic time, as of the latest response. */
@@ -95,8 +97,9 @@ export class StepCommands {
     { blobs, starts = false }: { blobs?: readonly Uint8Array[] | undefined; starts?: boolean } = {},
   ): Promise<Step | undefined> {
     const { context, claim } = this.#link.host;
-    // The store tracks what the handler itself has caught. For branches, see `markReruns`.
-    const caught = call.ref.branch === undefined ? call.caught : undefined;
+    // The store tracks what the handler itself has caught, also before a map, which has no record.
+    // For what branches catch, see `markReruns`.
+    const { caught } = outermost(call);
     const { ref, beside } = call;
     const isNoted =
       beside !== undefined && context.workflow && context.core.executor.cluster.has('release-0.5');

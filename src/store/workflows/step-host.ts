@@ -1,6 +1,11 @@
 /** What durable steps need from the attempt that holds their item. */
-import type { ClaimRef, RetryPolicy } from '../../primitives/queue/lifecycle.ts';
+
+import { incarnationOf } from '../../primitives/queue/incarnation.ts';
+import { dueMsOf } from '../../primitives/queue/key-layout.ts';
+import type { ClaimRef, GrantDetails, RetryPolicy } from '../../primitives/queue/lifecycle.ts';
 import type { suspendItem } from '../../primitives/queue/steps.ts';
+import type { Origin } from '../items/derived-ids.ts';
+import { hasLevel } from '../items/level.ts';
 import type { QueueContext } from '../items/queue-context.ts';
 
 /** What a suspended run waits for. */
@@ -8,7 +13,7 @@ export type Suspension = Pick<Parameters<typeof suspendItem.run>[1], 'pending' |
 
 export interface StepHost {
   readonly context: QueueContext;
-  /** The queue's policy, with the item's own attempts. */
+  /** The queue's policy, with the item's own options. */
   readonly policy: RetryPolicy;
   readonly id: string;
   readonly claim: ClaimRef;
@@ -20,8 +25,8 @@ export interface StepHost {
   readonly scopesBefore: number;
   /** Whether the worker has used half of its `drainMs`. */
   readonly isDrainEnding: boolean;
-  /** Distinguishes the item from those that it has replaced. */
-  readonly generation: string | undefined;
+  readonly details: GrantDetails;
+  readonly logFields: Record<string, unknown>;
   /** Fails the attempt, although the handler has not settled. */
   fail(error: unknown): void;
   /** Ends the attempt, and starts the item again with this payload and no steps. */
@@ -45,4 +50,14 @@ export interface StepHost {
 /** The current attempt of a run. It changes when a run that stayed in memory is claimed again. */
 export interface HostLink {
   host: StepHost;
+}
+
+/** What the pushes at one place in an item's handler derive their ids from, if they can. */
+export function originOf({ context, claim, details }: StepHost, place: string): Origin | undefined {
+  const incarnation = incarnationOf(claim.id, details);
+  if (incarnation === undefined || !hasLevel(context.core)) return undefined;
+  return {
+    timeMs: dueMsOf(incarnation),
+    path: ['item', context.queue, incarnation, details.cuts ?? 0, place],
+  };
 }

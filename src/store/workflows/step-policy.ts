@@ -2,7 +2,9 @@
 import { checkOptions, type NamesOf } from '../../base/known-options.ts';
 import type { RetryPolicy } from '../../primitives/queue/lifecycle.ts';
 import { checkNumber, wireCount, wireDuration } from '../check-number.ts';
-import { checkRetryMs, numberOf } from '../items/options.ts';
+import { mayUse } from '../items/level.ts';
+import { checkRetryMs, crashesOf, lenientReader, numberOf, strictly } from '../items/options.ts';
+import type { QueueContext } from '../items/queue-context.ts';
 
 /** Options of `run.step()` in a workflow. */
 export interface StepOptions {
@@ -10,6 +12,8 @@ export interface StepOptions {
   readonly attempts?: number;
   /** The backoff before the first retry. It doubles each time, up to an hour. Default: the workflow's `retryMs`. */
   readonly retryMs?: number;
+  /** How many crashes or lost sessions are forgiven before they use attempts. Default: the workflow's `crashes`. */
+  readonly crashes?: number;
   /** How long one attempt may take. May be Infinity. Default: the workflow's `timeoutMs`. */
   readonly timeoutMs?: number;
 }
@@ -17,30 +21,42 @@ export interface StepOptions {
 export interface StepPolicy {
   readonly attempts: number;
   readonly retryMs: number;
+  readonly crashes: number;
+  readonly backoff: RetryPolicy['backoff'];
   readonly timeoutMs: number;
   /** Whether progress restarts the timeout. */
   readonly isRenewable: boolean;
 }
 
-const stepOptionNames: NamesOf<StepOptions> = { attempts: true, retryMs: true, timeoutMs: true };
+const stepOptionNames: NamesOf<StepOptions> = {
+  attempts: true,
+  retryMs: true,
+  crashes: true,
+  timeoutMs: true,
+};
 
 /** @throws QuorateError `invalid-config` */
 export function stepPolicyOf(
+  { core, name, workflow }: QueueContext,
   defaults: RetryPolicy,
-  defaultTimeoutMs: number | undefined,
   options: StepOptions = {},
-  isStrict: boolean,
 ): StepPolicy {
+  const { isStrict } = core;
   checkOptions(options, stepOptionNames, isStrict);
-  const [attempts = defaults.attempts, retryMs = defaults.retryMs, timeoutMs = defaultTimeoutMs] = [
-    numberOf(options.attempts),
-    numberOf(options.retryMs),
-    numberOf(options.timeoutMs),
-  ];
+  const [
+    attempts = defaults.attempts,
+    retryMs = defaults.retryMs,
+    timeoutMs = workflow!.stepTimeoutMs,
+  ] = [numberOf(options.attempts), numberOf(options.retryMs), numberOf(options.timeoutMs)];
   checkNumber('attempts', attempts, { min: 1 });
   checkRetryMs(retryMs);
   checkNumber('timeoutMs', timeoutMs, { min: 1 });
+  const crashes =
+    (isStrict ? strictly : lenientReader(name))('crashes', options.crashes, crashesOf) ??
+    defaults.crashes;
   return {
+    crashes: crashes && mayUse(core, name, 'crashes') ? crashes : 0,
+    backoff: defaults.backoff,
     attempts: wireCount(attempts),
     retryMs: wireDuration(retryMs),
     timeoutMs: timeoutMs ?? defaults.visibilityMs,

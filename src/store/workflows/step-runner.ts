@@ -22,6 +22,7 @@ import { warnAbout } from './misuse.ts';
 import { TrackedRules } from './native-promises/tracked-rules.ts';
 import { OpenCalls } from './open-calls.ts';
 import { OutcomeQueue } from './outcome-queue.ts';
+import { PatchCheck } from './patch-check.ts';
 import type { PromiseRules } from './promise-rules.ts';
 import { reviveFailure } from './recorded-failure.ts';
 import { ReplayGate } from './replay-gate.ts';
@@ -53,17 +54,20 @@ export interface Plan {
 export class StepRunner {
   readonly link: HostLink;
   readonly root = new Branch();
-  readonly open = new OpenCalls();
+  readonly open: OpenCalls;
   readonly commands: StepCommands;
   readonly callbacks: StepCallbacks;
   readonly records: StepRecords;
   readonly calls: StepCalls;
   readonly history: History;
+  readonly patches: PatchCheck = new PatchCheck(this);
   readonly rules: PromiseRules;
   readonly state: RunState;
   /** The previous run crashed, and this one is still replaying the steps that it had recorded. */
   mayHaveCrashed = false;
   hasCutLoser = false;
+  /** The branches of maps that have not returned, and whether they have thrown. */
+  readonly unfinishedBranches = new Map<Branch, boolean>();
   /** The `order` of each failure that halted the run. */
   readonly fatalOrders: number[] = [];
   readonly #scopesBefore: number;
@@ -80,6 +84,7 @@ export class StepRunner {
   constructor(host: StepHost) {
     const link = { host };
     this.link = link;
+    this.open = new OpenCalls(host.context.core.clock);
     this.#scopesBefore = host.scopesBefore;
     this.commands = new StepCommands(link);
     this.callbacks = new StepCallbacks(link, () => this.#listen());
@@ -93,6 +98,7 @@ export class StepRunner {
       deliver: (call) => this.#deliver(call),
     });
     this.state = new RunState(this, {
+      patches: this.patches,
       hasTurns: () => this.#outcomes.hasTurns,
       advance: (call) => this.advance(call),
     });
@@ -189,7 +195,8 @@ export class StepRunner {
     let call!: Call;
     const promise = new Promise((resolve, reject) => {
       const [key, isNested, beganAt] = [keyOf(ref), step !== undefined, this.#returned];
-      const { start } = plan;
+      // A later attempt starts from a timer, whose context is that of any other call.
+      const start = ref.kind === 'step' ? callContexts.bind(plan.start) : plan.start;
       const state = 'branching';
       call = {
         ref,
@@ -201,6 +208,7 @@ export class StepRunner {
         isNested,
         beganAt,
         state,
+        isDeciding: kind === 'wait' || kind === 'patch',
         start,
         resolve,
         reject,
@@ -294,7 +302,11 @@ export class StepRunner {
       for (const call of branch.calls) if (call.state !== 'ended') calls.push(call);
     }
     const working = calls.filter(({ state }) => state === 'working');
-    for (const call of working) this.callbacks.signalLoss(call);
+    for (const call of working) {
+      this.callbacks.signalLoss(call);
+      this.calls.turns.endWait(call);
+      this.open.endWait(call);
+    }
     for (const call of calls) if (call.state !== 'working') this.#end(call);
     const release = (): void => {
       for (const call of calls) releaseLocks(call);
@@ -325,7 +337,10 @@ export class StepRunner {
 
   #onRead(step: Step, isNew: boolean): void {
     const call = this.open.get(keyOf(step));
-    if (isNew && call === undefined) this.history.add(step);
+    if (isNew && call === undefined) {
+      this.history.add(step);
+      this.patches.add(step);
+    }
     if (!this.state.isRunning) this.#read ??= [];
     this.#read?.push(step);
     if (this.#read !== undefined || step.order === undefined) return;

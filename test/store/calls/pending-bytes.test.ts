@@ -66,7 +66,14 @@ it('every operation has `isEssential`, or is listed here as safe to reject', () 
   ];
   const reads = ['get', 'counter-get', 'queue-stats', 'queues', 'item', 'items', 'outcomes'];
   const waits = [
-    ...['queue-ready', 'queue-regular-ready', 'queue-finished', 'step-ended', 'children-stopped'],
+    ...[
+      'queue-ready',
+      'queue-lane-ready',
+      'queue-regular-ready',
+      'queue-finished',
+      'step-ended',
+      'children-stopped',
+    ],
     ...['topic-read', 'topic-follow'],
   ];
   const rejectable = [...rulesByName.values()].filter((rule) => rule.isEssential === undefined);

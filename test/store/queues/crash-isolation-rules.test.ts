@@ -60,6 +60,10 @@ describe('after a worker crash, when each interrupted item must be retried on a 
     }
   });
 
+  it('every idle worker takes an interrupted item when no regular items are waiting', () => {
+    expect([...'abc'].map(crashed(0).idle)).toEqual(['s0', 's1', 's2']);
+  });
+
   it('a busy worker gets no new items for 30 s so that it can become idle; if it stays busy, it gets items for 30 s, then none for 60 s', () => {
     const t = crashed();
     const turns = [t.busy('a'), t.busy('b'), t.busy('b')];
@@ -85,6 +89,8 @@ describe('after a worker crash, when each interrupted item must be retried on a 
     'an idle worker stops counting towards the number of workers 10 s after its last claim (idle for %i ms, a new worker gets: %s)',
     (idleMs, expected) => {
       const t = crashed(0);
+      // With this level, idle workers are not limited to half.
+      t.features.delete('release-0.6');
       expect([...'abc'].map(t.idle)).toEqual(['s0', 'none', 'none']);
       t.pass(idleMs);
       expect(t.idle('d')).toBe(expected);

@@ -149,9 +149,9 @@ describe('a last attempt that runs for longer than five minutes', () => {
       await t.pass(4 * minuteMs);
       await t.queue.push('new');
       await t.pass(1_000);
-      expect(t.seen).toEqual(concurrency === 1 ? ['new'] : []);
+      expect(t.seen).toEqual(concurrency === 1 ? ['a', 'b', 'new'] : []);
       await t.pass(minuteMs + 5_000);
-      expect(t.seen).toEqual(['new', 'a', 'b']);
+      expect(t.seen).toEqual(concurrency === 1 ? ['a', 'b', 'new'] : ['new', 'a', 'b']);
     },
   );
 

@@ -38,7 +38,7 @@ it.each<[keyof typeof uses, string, string, unknown[]]>([
   ['push', 'group', name, [true]],
   ['push', 'priority', 'an integer from -2147483647 to 2147483647', [2 ** 31, -(2 ** 31), '1.5']],
   ['push', 'attempts', count, [0]],
-  ['push', 'ifExists', 'ignore, replace or throw', ['update']],
+  ['push', 'ifExists', 'ignore, replace, replace-finished or throw', ['update']],
   [
     'push',
     'runAt',

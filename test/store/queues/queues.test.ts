@@ -172,7 +172,7 @@ describe.each(modes)('in %s mode', (mode) => {
     expect([t.seen, await t.store.get('stale')]).toEqual([['lock-lost', 'lock-lost'], undefined]);
     const error = expect.stringContaining('session');
     expect(await all(t.queue.failed())).toEqual([{ id, value: 1, attempts: 2, error }]);
-    expect(t.logged().filter((fields) => 'id' in fields)).toHaveLength(4);
+    expect(t.logged().filter((fields) => 'id' in fields)).toHaveLength(mode === 'native' ? 3 : 4);
     expect(t.logged()).toContainEqual({ queue: 'q', id, error });
   });
 

@@ -6,7 +6,7 @@ import { expect, it } from 'vitest';
 import { rig } from '../support/rig.ts';
 
 it('a worker does not retry an item when its handler throws a PermanentError from another copy of the package', async () => {
-  const copy = '../../../src/store/queues/item-run.ts?copy';
+  const copy = '../../../src/store/items/item-run.ts?copy';
   const { PermanentError } = await import(copy);
   const t = rig();
   await t.queue.push(0);

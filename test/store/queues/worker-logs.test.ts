@@ -239,6 +239,8 @@ it('a worker logs a warning when it retries an item whose previous worker died, 
   const t = rig('native', { attempts: 2 });
   const lines = linesOf(t);
   await t.queue.push(1, { id: 'a' });
+  void t.remote.work(() => t.cluster.crash(t.other));
+  await t.pass(5_000);
   void t.queue.work(async (_, { signal }) => {
     t.cluster.revokeLeases();
     await whenAborted(signal);

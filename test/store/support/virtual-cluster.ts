@@ -65,6 +65,22 @@ export class VirtualCluster {
     for (const { id } of [...this.memory.machine.model.leases()]) this.memory.revoke(id);
   }
 
+  /** Takes a backup. The returned function restores it, as a recovery does once every store has crashed. */
+  backUp(): () => Promise<void> {
+    const { machine } = this.memory;
+    const chunks = Array.from({ [Symbol.iterator]: () => machine.snapshot() }, (chunk) =>
+      chunk.slice(),
+    );
+    return async () => {
+      this.revokeLeases();
+      const restore = machine.restore();
+      for (const chunk of chunks) restore.chunk(chunk);
+      restore.finish();
+      this.revokeLeases();
+      await this.clock.advance(1);
+    };
+  }
+
   sleep(delayMs: number): Promise<void> {
     return new Promise((resolve) => void this.clock.after(delayMs, resolve));
   }

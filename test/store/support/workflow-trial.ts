@@ -124,23 +124,7 @@ class Trial {
 
   #start(isOld: boolean): Instance {
     const cluster = this.#cluster;
-    const store = cluster.open((backend) => {
-      const native = backend.native.bind(backend);
-      backend.native = async (request, limits) => {
-        await cluster.sleep(1 + this.#below(8));
-        const response = await native(request, limits);
-        await cluster.sleep(1 + this.#below(8));
-        try {
-          backend.checkConnected();
-        } catch {
-          throw new QuorateError('connection-lost', 'the response was lost', {
-            maybeApplied: true,
-          });
-        }
-        return response;
-      };
-      return backend;
-    });
+    const store = openSlow(cluster, () => 1 + this.#below(8));
     const instance = {
       store,
       flow: store.workflow('flow', json<Task>(), options),
@@ -334,4 +318,25 @@ class Trial {
         this.#problems.push(`event ${event} was used ${uses} times`);
     }
   }
+}
+
+/** A store whose requests and responses take time, and so can be lost. */
+export function openSlow(cluster: VirtualCluster, latencyMs: () => number): Store {
+  return cluster.open((backend) => {
+    const native = backend.native.bind(backend);
+    backend.native = async (request, limits) => {
+      await cluster.sleep(latencyMs());
+      const response = await native(request, limits);
+      await cluster.sleep(latencyMs());
+      try {
+        backend.checkConnected();
+      } catch {
+        throw new QuorateError('connection-lost', 'the response was lost', {
+          maybeApplied: true,
+        });
+      }
+      return response;
+    };
+    return backend;
+  });
 }

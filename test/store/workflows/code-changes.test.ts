@@ -198,7 +198,8 @@ describe('a call that a deploy has inserted', () => {
       return run.step('charge', () => t.seen.push('charged again'));
     };
     const t = await deployed(code, { onMismatch: 'fail' }, 'crash');
-    await rejects(t.result(), 'item-failed', '"charge"', 'charge-v2');
+    await t.pass(60_000);
+    expect(await t.flow.get('a')).toMatchObject({ state: 'delayed', awaitsCode: true });
     expect(t.seen).toEqual([]);
   });
 

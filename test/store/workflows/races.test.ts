@@ -28,9 +28,9 @@ describe('a loser', () => {
       {},
     ],
     [
-      'that obeys its signal is not reported',
+      'that rejects after its signal is unknown',
       (run) => run.step('s', ({ signal }) => whenAborted(signal)),
-      {},
+      { unknown: ['s'] },
     ],
     [
       'that ignores its signal is awaited, and starts nothing more',
@@ -62,7 +62,7 @@ describe('a loser', () => {
         run.map('m', [50, 500], (ms) =>
           run.step('s', ({ signal }) => Promise.race([t.sleep(ms), whenAborted(signal)])),
         ),
-      { succeeded: ['s'] },
+      { succeeded: ['s'], unknown: ['s'] },
     ],
   ])('%s', async (_, contender, outcome) => {
     const t = await running(against(contender));
@@ -84,7 +84,7 @@ describe('a loser', () => {
   });
 
   it.each<[string, (signal: AbortSignal, t: Rig) => unknown, object]>([
-    ['obeys its signal', (signal) => whenAborted(signal), {}],
+    ['obeys its signal', (signal) => whenAborted(signal), { unknown: ['c'] }],
     ['finishes anyway', (_, t) => t.sleep(700), { succeeded: ['c'], returnedMs: 700 }],
     ['hangs', forever, { unknown: ['c'], returnedMs: 30_100 }],
   ])('waits for its cancelled child, whose handler %s', async (_, handle, outcome) => {

@@ -62,3 +62,54 @@ it('runs that release 0.4 left asleep, in a native race or waiting for children 
   expect([ran.length, new Set(ran).size]).toEqual([82, 82]);
   expect(await after.metrics()).not.toContain('workflow_mismatches_total{');
 }, 240_000);
+
+/** Each run has a step that is postponed until the upgrade, so both releases report its key. */
+function startKeyed(store: Store, keys: Set<string>, done: string[], isUpgraded: boolean) {
+  const flow = store.workflow<string>('flow');
+  void flow.work(
+    async (kind, run) => {
+      const pay = async () => {
+        await run.step('before', ({ id }) => done.push(id));
+        return run.step('pay', ({ id }) => (keys.add(id) && isUpgraded ? kind : run.postpone(200)));
+      };
+      if (kind === 'asleep')
+        return Promise.all([pay(), run.sleep('nap', 2_000), run.waitFor('go')]).then(
+          ([paid]) => paid,
+        );
+      if (kind === 'race')
+        return (await run.race('r', { pay, late: () => run.sleep('late', dayMs) })).value;
+      if (kind === 'map')
+        return run.map('m', [0, 1], (at) => (at ? pay() : run.invoke('c', flow, 'child')));
+      return kind === 'loop' ? run.continueAsNew('continued') : pay();
+    },
+    { concurrency: 5 },
+  );
+  return flow;
+}
+
+it('runs that release 0.5 left asleep, in a race, in a map or after continueAsNew() finish with the same keys', async (context) => {
+  const checkout = await releasedCheckout(context, 'b235f3d3');
+  const released = await import(pathToFileURL(join(checkout, 'dist/src/store.js')).href);
+  const directory = await temporaryDirectory();
+  onTestFinished(() => directory.remove());
+  const options = { name: 'a', dataDir: directory.path, logger };
+  const [oldKeys, newKeys, done] = [new Set<string>(), new Set<string>(), [] as string[]];
+  const ids = ['asleep', 'race', 'map', 'loop'];
+
+  const before: Store = await released.openStore(options);
+  await startKeyed(before, oldKeys, done, false).pushMany(ids.map((id) => ({ id, value: id })));
+  await until('all runs have reached their payment', () => oldKeys.size === 5);
+  await before.close();
+
+  const after = await openStore(options);
+  onTestFinished(() => after.close());
+  const flow = startKeyed(after, newKeys, done, true);
+  await flow.send('asleep', 'go');
+  expect(await Promise.all(ids.map((id) => flow.result(id)))).toEqual([
+    'asleep',
+    'race',
+    ['child', 'map'],
+    'continued',
+  ]);
+  expect([newKeys, done.length]).toEqual([oldKeys, 5]);
+}, 240_000);

@@ -89,11 +89,13 @@ export function ItemList({
 }
 
 function Preview({
-  item: { id, attempts, pushedMs, payload, error },
+  item: { id, name, awaitsCode, attempts, pushedMs, payload, error },
 }: {
   readonly item: ItemSummary;
 }) {
   const notes = [
+    name,
+    awaitsCode && words.value.awaitsCode,
     attempts > 1 && words.value.attemptCount(attempts),
     pushedMs && timeText(pushedMs),
   ];

@@ -58,6 +58,8 @@ function Details({ item }: { readonly item: ItemDetails }) {
     <>
       <Properties
         values={{
+          [text.itemName]: item.name,
+          [text.codeVersion]: item.version,
           [text.attempts]: item.attempts,
           [text.failedStep]: item.failedStep,
           [text.storedEvents]: item.events.join(', ') || undefined,

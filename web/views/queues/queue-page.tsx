@@ -50,6 +50,7 @@ function Summary({ queue }: { readonly queue: QueueSummary }) {
         <Properties
           values={{
             [text.oldest]: counts.waiting === 0 ? '–' : spanText(oldestAgeMs),
+            [text.awaitsCode]: queue.awaitingCode && numberText(queue.awaitingCode),
             [text.totalCompleted]: native ? numberText(totals.completed) : undefined,
             [text.totalFailed]: native ? numberText(totals.failed) : undefined,
             [text.concurrency]: limitText(concurrency),

@@ -6,7 +6,7 @@ import type { AppliedBatch } from '../../../../src/primitives/native/batch-runne
 import { encodeMessage, messageKinds } from '../../../../src/primitives/native/protocol.ts';
 import { durationMsMax } from '../../../../src/primitives/shape.ts';
 import { malform } from './malform.ts';
-import { runCommands } from './run-commands.ts';
+import { itemTraits, runCommands } from './run-commands.ts';
 
 type Call = [name: string, args: unknown, blobs: number];
 type Maker = () => [args: unknown, blobs?: number];
@@ -103,6 +103,7 @@ export class EntryGenerator {
       ['outcomes', { queue, ids: [id], tickets: this.#newer(() => [this.#ticket()]) }],
       ['queue-regular-ready', queue],
       ['claim-status', held],
+      ['queue-lane-ready', { queue, version: 1 }],
       ['steps', held],
       ['steps', { ...held, after: this.below(3) }],
       ['journal', { queue, id, page: this.below(2) }],
@@ -190,8 +191,9 @@ export class EntryGenerator {
     priority: this.#maybe(() => this.#pick([0, 1, -1, 2 ** 31 - 1])),
     group: this.#maybe(() => this.#pick(['g', 'h'])),
     trace: this.#maybe(this.#text),
-    ifExists: this.#newer(() => this.#pick(['replace', 'replace', 'throw'])),
+    ifExists: this.#newer(() => this.#pick(['replace', 'replace', 'replace-finished', 'throw'])),
     attemptsMax: this.#newer(() => this.#pick([1, 2, 99])),
+    ...this.#newer(() => itemTraits((count) => this.below(count))),
   });
   readonly #changes = () => ({
     puts: this.#maybe(() => [this.#key(), this.#key()]),
@@ -225,6 +227,7 @@ export class EntryGenerator {
     retryMs: this.#duration(),
     visibilityMs: this.#pick([0, 50, 30_000, 30_000, durationMsMax]),
     isWorkflow: this.#newer(() => true),
+    ...this.#newer(() => ({ version: 1 + this.below(2), crashes: this.below(3) })),
   });
   readonly #item = () => ({
     queue: this.#queue(),
@@ -390,6 +393,7 @@ export class EntryGenerator {
             })),
             keepCompleted: this.#maybe(this.#retention),
             keepFailed: this.#maybe(this.#retention),
+            versionTimeoutMs: this.#newer(this.#duration),
             paused: this.#maybe(() => this.#chance(0.2)),
           },
         },

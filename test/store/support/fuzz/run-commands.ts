@@ -27,6 +27,7 @@ export function runCommands(source: Source): [string, () => [unknown, number?]][
   const marker = (kind: string) => ({ ...held(), step: { kind, name: 'r', occurrence: below(2) } });
   const ending = () => ({ ...held(), changes: maybe(changes), seen: below(3), unread: some(step) });
   const loser = () => ({ step: step(), effect: ['done', 'unknown', 'none'][below(5)] });
+  const batch = () => ({ map: 'r/0', ended: below(5), delayMs: duration() });
   const late = () => ({ step: step(), durationMs: 1, [below(2) ? 'result' : 'failure']: text() });
   return [
     [
@@ -53,7 +54,12 @@ export function runCommands(source: Source): [string, () => [unknown, number?]][
         return [[queue, claim.id, claim.token, name, occurrence, duration(), text()]];
       },
     ],
-    ['step-start', () => [{ ...own(), attempts: below(3), isSuspect: below(2) > 0 }]],
+    [
+      'step-start',
+      () => [
+        { ...own(), attempts: below(3), isSuspect: below(2) > 0, crashes: newer(() => below(3)) },
+      ],
+    ],
     [
       'step-fail',
       () => [
@@ -93,6 +99,7 @@ export function runCommands(source: Source): [string, () => [unknown, number?]][
         {
           ...held(),
           rewinds: maybe(() => true),
+          branches: maybe(() => some(() => ['r/0/a', 'r/0/b/m/0/1', text()][below(3)])),
           orders: some(() => below(5)),
           deadlines: some(() => ({ step: step(), lostTo: below(3) })),
         },
@@ -100,10 +107,18 @@ export function runCommands(source: Source): [string, () => [unknown, number?]][
     ],
     [
       'suspend',
-      () => [{ ...held(), pending: [], until: { seen: below(3), backsOff: below(2) > 0 } }],
+      () => [
+        {
+          ...held(),
+          pending: [],
+          until: { seen: below(3), backsOff: below(2) > 0, batch: maybe(batch) },
+        },
+      ],
     ],
     ['run-complete', () => [{ ...ending(), result: text() }, 5]],
-    ['run-continue', () => [ending(), 6]],
+    ['run-continue', () => [{ ...ending(), incarnation: maybe(() => 'i') }, 6]],
+    ['run-defer', () => [{ ...held(), error: text(), jitter: below(3) - 1 }]],
+    ['claim-lost', () => [held()]],
     [
       'stopping',
       () => [
@@ -115,4 +130,13 @@ export function runCommands(source: Source): [string, () => [unknown, number?]][
       ],
     ],
   ];
+}
+
+export function itemTraits(below: Source['below']): object {
+  const others = [
+    { name: 'n', incarnation: 'i' },
+    { retryMs: 5, backoff: 'fixed' },
+    { keepCompleted: false, keepFailed: false },
+  ];
+  return { version: below(4) || undefined, ...others[below(4)] };
 }

@@ -4,11 +4,15 @@
  */
 import { expect } from 'vitest';
 import type { KvMachine } from '../../../../src/kv/machine.ts';
+import { whenLaneReady } from '../../../../src/primitives/queue/newer-code.ts';
 import { whenReady, whenRegularReady } from '../../../../src/primitives/queue/work.ts';
+import type { AnyRule } from '../../../../src/primitives/view.ts';
 
-const waits = [whenReady, whenRegularReady].flatMap((rule) =>
-  ['p', 'q'].map((queue) => ({ rule, queue })),
-);
+const waits = ['p', 'q'].flatMap((queue): { rule: AnyRule; args: unknown }[] => [
+  { rule: whenReady, args: queue },
+  { rule: whenRegularReady, args: queue },
+  { rule: whenLaneReady, args: { queue, version: 2 } },
+]);
 const root = { user: 'root', revision: 1_000 };
 
 /** Returns a function to call after each entry. It fails if idle workers would sleep through it. */
@@ -24,12 +28,12 @@ export function wakeUpCheck({ store, rules }: KvMachine): (at: string) => void {
     if (format === undefined || format.migrating !== undefined) return;
     if ((store.nextTimerMs ?? Number.POSITIVE_INFINITY) <= format.nowMs) return;
     for (const wait of waits) {
-      const { rule, queue } = wait;
+      const { rule, args } = wait;
       const identity = rules.enabled ? root : undefined;
-      const [result] = store.query([[rule.name, queue, 0]], identity, format.nowMs).results;
+      const [result] = store.query([[rule.name, args, 0]], identity, format.nowMs).results;
       if (Array.isArray(result) && result[0] === null) idle.add(wait);
       else if (idle.delete(wait))
-        expect([...notified], `${rule.name} (${at})`).toContain(rule.channel!(queue));
+        expect([...notified], `${rule.name} (${at})`).toContain(rule.channel!(args));
     }
     notified.clear();
   };

@@ -1,0 +1,33 @@
+/** A worker that outlives its session proves that its items did not crash it. Their attempts stay used. */
+import * as is from '../shape.ts';
+import { rule } from '../view.ts';
+import { editJournal, journalOf } from './journal.ts';
+import { claimRefShape } from './lifecycle.ts';
+import { openNativeQueue } from './open-queue.ts';
+import type { RecordItem } from './queue-state.ts';
+import type { RecordLayout } from './record-layout.ts';
+import { clearSuspicion } from './suspect-claims.ts';
+
+/** It can arrive before the session has expired, while the item waits, or once it runs again. */
+export const reportLostClaim = rule({
+  name: 'claim-lost',
+  since: 'release-0.6',
+  args: is.object({ queue: is.name, claim: claimRefShape }),
+  isEssential: () => true,
+  run(view, { queue, claim: { id, token } }): null {
+    const layout = openNativeQueue(view, 'write', queue, 'queue workers');
+    const item = layout.get('waiting', id);
+    if (item?.claim?.token === token) {
+      layout.touch(item);
+      item.claim.hasSurvived = true;
+    } else if (item?.lostToken === token) acquit(layout, item);
+    return null;
+  },
+});
+
+export function acquit(layout: RecordLayout, item: RecordItem): void {
+  if (journalOf(layout, item)?.lost !== undefined)
+    editJournal(layout, item).lost!.hasSurvived = true;
+  if (item.state === 'running') clearSuspicion(layout, item);
+  else if (item.isSuspect) layout.reindex(item, { crashes: undefined, suspicion: undefined });
+}

@@ -1,0 +1,92 @@
+/** What a worker does about the items that its code is too old for. */
+import { QuorateError } from '../../base/errors.ts';
+import {
+  defaultVersionTimeoutMs,
+  deferRun,
+  deferralMs,
+  expiryMessage,
+} from '../../primitives/queue/newer-code.ts';
+import { type Claimed, releaseItem } from '../../primitives/queue/work.ts';
+import { hasLevel } from '../items/level.ts';
+import type { QueueContext } from '../items/queue-context.ts';
+import { nameOfWire } from '../key-layout.ts';
+import type { MissingPatch } from '../workflows/patch-check.ts';
+import type { StepHost } from '../workflows/step-host.ts';
+
+const warnEveryMs = 60_000;
+const rememberedMax = 10_000;
+
+export const expiredText = 'a queue item waited too long for newer code and was dead-lettered';
+
+export class OldCode {
+  readonly #context: QueueContext;
+  /** Until the cluster can store it: since when each run has been put back, at which outcome. */
+  readonly #deferred = new Map<string, { readonly at: number; readonly sinceMs: number }>();
+  #warnedMs = Number.NEGATIVE_INFINITY;
+
+  constructor(context: QueueContext) {
+    this.#context = context;
+  }
+
+  noteSetAside({ id, count, version }: NonNullable<Claimed['setAside']>): void {
+    const own = this.#context.newerPolicy.version ?? 0;
+    this.#log(
+      { id: nameOfWire(id), count, version },
+      `they need version ${version}, and this worker has ${own}`,
+    );
+  }
+
+  /**
+   * Puts a run back. Resolves to an error if the caller must fail it instead.
+   * @param at the `order` of its latest outcome
+   */
+  async putBack(
+    { id, claim }: StepHost,
+    { patch }: MissingPatch,
+    at: number,
+  ): Promise<QuorateError | undefined> {
+    const { core, name, queue } = this.#context;
+    const { client, executor, logger } = core;
+    const task = { action: 'return an item to its queue', fields: { queue: name, id } };
+    const error = expiryMessage(`calls patched("${patch}")`);
+    const jitter = client.backend.random.fraction();
+    this.#log({ id, patch }, `they took the patch "${patch}", which this worker's code lacks`);
+    if (hasLevel(core)) {
+      const reply = await client.persist(task, () =>
+        executor.run(deferRun, { queue, claim, error, jitter }),
+      );
+      if (reply?.value) logger.error({ ...task.fields, error }, expiredText);
+      return undefined;
+    }
+    const waitedMs = this.#waitedMs(id, at);
+    if (waitedMs >= defaultVersionTimeoutMs) {
+      this.#deferred.delete(id);
+      return new QuorateError('workflow-mismatch', error);
+    }
+    const delayMs = deferralMs(waitedMs, this.#deferred.size, jitter);
+    await client.persist(task, () => executor.run(releaseItem, { queue, claim, delayMs }));
+    return undefined;
+  }
+
+  #waitedMs(id: string, at: number): number {
+    const nowMs = this.#context.core.clock.monotonicMs();
+    const known = this.#deferred.get(id);
+    if (known?.at === at) return nowMs - known.sinceMs;
+    // Evicting would restart every backoff in turn, so further runs get the longest one.
+    if (known === undefined && this.#deferred.size >= rememberedMax)
+      return defaultVersionTimeoutMs / 2;
+    this.#deferred.set(id, { at, sinceMs: nowMs });
+    return 0;
+  }
+
+  #log(fields: object, why: string): void {
+    const { core, name } = this.#context;
+    const nowMs = core.clock.monotonicMs();
+    const warns = nowMs - this.#warnedMs >= warnEveryMs;
+    if (warns) this.#warnedMs = nowMs;
+    core.logger[warns ? 'warn' : 'debug'](
+      { queue: name, ...fields },
+      `queue items wait for newer code: ${why}`,
+    );
+  }
+}

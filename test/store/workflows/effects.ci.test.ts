@@ -1,0 +1,57 @@
+/** Random programs against a ledger that honours idempotency keys. See `effect-trial.ts`. */
+import { expect, it, onTestFinished, vi } from 'vitest';
+import { DerivedIds } from '../../../src/store/items/derived-ids.ts';
+import { PatchCheck } from '../../../src/store/workflows/patch-check.ts';
+import { StepCommands } from '../../../src/store/workflows/step-commands.ts';
+import { sized } from '../../soak/sized.ts';
+import { runEffectTrial } from '../support/effect-trial.ts';
+
+it(
+  'every effect happens under one key, or is reported, through deploys, rollbacks, retries and recoveries',
+  async () => {
+    for (let seed = 1; seed <= sized({ short: 100, full: 10_000 }); seed++)
+      expect(await runEffectTrial(seed), `seed ${seed}`).toEqual([]);
+  },
+  sized({ short: 240_000, full: 7_200_000 }),
+);
+
+const { about } = StepCommands.prototype;
+
+it.each([
+  [
+    'old code ignores patches',
+    'in both versions',
+    () => vi.spyOn(PatchCheck.prototype, 'add').mockReturnValue(),
+  ],
+  [
+    'pushes get random ids',
+    'under two keys',
+    () => vi.spyOn(DerivedIds.prototype, 'apply').mockImplementation((_, prepared) => prepared),
+  ],
+  [
+    'an aborted step counts as failed',
+    'is not reported',
+    () =>
+      vi.spyOn(StepCommands.prototype, 'about').mockImplementation(function (
+        this: StepCommands,
+        call,
+        action,
+        rule,
+        own,
+        options,
+      ) {
+        return about.call(this, call, action, rule, { ...own, isCutOff: undefined }, options);
+      }),
+  ],
+])(
+  'control: the programs notice if %s',
+  async (_, problem, inject) => {
+    const spy = inject();
+    onTestFinished(() => spy.mockRestore());
+    let seed = 1;
+    while (seed <= 150 && !(await runEffectTrial(seed)).some((text) => text.includes(problem)))
+      seed++;
+    expect(seed).toBeLessThanOrEqual(150);
+  },
+  240_000,
+);
