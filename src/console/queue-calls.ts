@@ -31,7 +31,13 @@ import type { DataCalls } from './call.ts';
 import { withStore } from './caller-store.ts';
 import type { Fields } from './fields.ts';
 import { shownBytesMax } from './protocol.ts';
-import type { ItemDetails, ItemSummary, Paged, QueueSummary } from './queue-protocol.ts';
+import type {
+  CrashDetails,
+  ItemDetails,
+  ItemSummary,
+  Paged,
+  QueueSummary,
+} from './queue-protocol.ts';
 
 const pageQueues = 50;
 const pageItems = 20;
@@ -182,11 +188,28 @@ function detailsOf(
       result: truncate(step.result, stepResultLength),
     })),
     pushedMs: wallMs(item.pushedMs),
-    startedMs: wallMs(item.startedMs),
+    crashes: crashesOf(item, offsetMs),
+    startedMs: wallMs(firstStartOf(item)),
     finishedMs: isFinished(item.state) ? wallMs(item.sinceMs) : undefined,
     dueMs: item.state === 'running' || item.isSetAside ? undefined : wallMs(item.timerMs),
     nowMs,
   };
+}
+
+/** For an item from before release 0.6, only its steps show an earlier start. */
+function firstStartOf({ firstStartedMs, startedMs, steps = [] }: Described): number | undefined {
+  const knownMs = firstStartedMs ?? startedMs;
+  return knownMs && steps.reduce((min, step) => Math.min(min, step.startedMs), knownMs);
+}
+
+function crashesOf({ lostAttempts = [], steps = [] }: Described, offsetMs: number): CrashDetails[] {
+  const ends = steps.flatMap(({ kind, endedMs }) => (kind === 'step' && endedMs) || []);
+
+  return lostAttempts.map(({ by, startedMs, endedMs }) => {
+    const fromMs = ends.reduce((max, ms) => (ms < endedMs ? Math.max(max, ms) : max), startedMs);
+
+    return { by, startedMs: fromMs + offsetMs, endedMs: endedMs + offsetMs };
+  });
 }
 
 function shownSteps(steps: readonly Step[]): readonly Step[] {

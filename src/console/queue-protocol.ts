@@ -52,10 +52,19 @@ export interface ItemDetails extends ItemSummary {
   readonly events: readonly string[];
   readonly parents: readonly ItemRef[];
   readonly retryRunsNoStep: boolean;
+  /** The latest attempts that a crash or lost session ended, each from its last outcome to the next start. */
+  readonly crashes: readonly CrashDetails[];
+  /** Its first start. */
   readonly startedMs: number | undefined;
   readonly finishedMs: number | undefined;
   readonly dueMs: number | undefined;
   readonly nowMs: number;
+}
+
+export interface CrashDetails {
+  readonly by: string | undefined;
+  readonly startedMs: number;
+  readonly endedMs: number;
 }
 
 export interface ItemRef {

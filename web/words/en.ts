@@ -265,6 +265,8 @@ export const en = {
   attempts: 'Attempts',
   attemptCount: (count: number) => `${count} attempts`,
   priority: 'Priority',
+  crashed: 'Crashed attempt',
+  crashCause: 'The worker died or lost its session.',
   itemName: 'Name',
   codeVersion: 'Code version',
   awaitsCode: 'Waiting for newer code',

@@ -262,6 +262,8 @@ export const zh: Words = {
   attempts: '尝试次数',
   attemptCount: (count) => `已尝试 ${count} 次`,
   priority: '优先级',
+  crashed: '崩溃的尝试',
+  crashCause: '工作进程已退出或会话已丢失。',
   itemName: '名称',
   codeVersion: '代码版本',
   awaitsCode: '等待较新的代码',

@@ -207,6 +207,14 @@ export interface RecordItem extends Item {
   deferredMs?: number | undefined;
   /** The latest claim that ended with its session. */
   lostToken?: number | undefined;
+  /** The latest attempts that ended that way, for the console. Each lasts until the next start. */
+  lostAttempts?: readonly {
+    readonly startedMs: number;
+    endedMs: number;
+    readonly by: string | undefined;
+  }[];
+  /** Set once it has started a second time. */
+  firstStartedMs?: number;
 }
 
 /** A step of another item that waits for this one. */
@@ -297,6 +305,13 @@ export function setDeferred(
   const change = Number(sinceMs !== undefined) - Number(item.deferredMs !== undefined);
   queue.deferred = (queue.deferred ?? 0) + change || undefined;
   item.deferredMs = sinceMs;
+}
+
+/** Call it before an item that has run starts again. */
+export function noteRestart(item: RecordItem, nowMs: number): void {
+  item.firstStartedMs ??= item.startedMs!;
+  const lost = item.lostAttempts?.at(-1);
+  if (lost !== undefined && lost.startedMs === item.startedMs) lost.endedMs = nowMs;
 }
 
 export function workerOf(queue: Readonly<QueueState>, lease: string): QueueWorker | undefined {

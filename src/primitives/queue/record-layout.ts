@@ -31,6 +31,7 @@ import {
   idOfEntry,
   isFinished,
   type NewItem,
+  noteRestart,
   PlainItem,
   type QueueSettings,
   type QueueState,
@@ -249,6 +250,8 @@ export class RecordLayout implements QueueLayout<RecordItem> {
   /** Gives a waiting item to a worker. */
   assign(item: RecordItem, claim: Claim): void {
     this.move(item, 'running');
+    if (item.startedMs !== undefined && this.view.has('release-0.6'))
+      noteRestart(item, this.view.nowMs);
     item.startedMs = this.view.nowMs;
     item.claim = claim;
     addClaim(this.view, this.name, this.#edit(), claim);

@@ -111,6 +111,7 @@ export const continueRun = rule({
       'invokedBy',
       'hasSuccessor',
       'startedMs',
+      'firstStartedMs',
     ] as const)
       if (item[field] !== undefined) Object.assign(next, { [field]: item[field] });
     let first = sent.length;

@@ -39,7 +39,7 @@ import {
   timeoutDetails,
   timeoutMessage,
 } from './lifecycle.ts';
-import { acquit } from './lost-claims.ts';
+import { noteLostClaim } from './lost-claims.ts';
 import { isTooNew, noteVersion, setAside } from './newer-code.ts';
 import { openNativeQueue, openQueue } from './open-queue.ts';
 import { yieldToSuccessor } from './push.ts';
@@ -400,8 +400,7 @@ function requeueLost(layout: RecordLayout, item: RecordItem): void {
     if (suspect(item, company, view.nowMs) && lost !== undefined) lost.isExcused = true;
   }
   layout.requeue(item, 0);
-  if (view.has('release-0.6')) item.lostToken = claim.token;
-  if (claim.hasSurvived) acquit(layout, item);
+  if (view.has('release-0.6')) noteLostClaim(layout, item, claim);
 }
 
 /**

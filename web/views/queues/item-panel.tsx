@@ -86,7 +86,7 @@ function Details({ item }: { readonly item: ItemDetails }) {
         </>
       )}
       <Waits item={item} />
-      {item.steps.length > 0 && <StepTimeline item={item} />}
+      {item.steps.length + item.crashes.length > 0 && <StepTimeline item={item} />}
       {error !== undefined && (
         <>
           <h3>{text.lastError}</h3>

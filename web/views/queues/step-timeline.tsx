@@ -1,9 +1,16 @@
 /** An item's recorded steps, sleeps and waits as a waterfall, and the links to its parents and children. */
-import type { ItemDetails, ItemRef, StepDetails } from '../../../src/console/queue-protocol.ts';
+import type {
+  CrashDetails,
+  ItemDetails,
+  ItemRef,
+  StepDetails,
+} from '../../../src/console/queue-protocol.ts';
 import { linkTo } from '../../state/route.ts';
 import { durationText, timeText, words } from '../../words/words.ts';
 
 const waitsShownMax = 10;
+
+type Row = Pick<StepDetails, 'kind' | 'name' | 'startedMs' | 'attempts'> & Partial<StepDetails>;
 
 export function ItemLink({ item: { queue, id } }: { readonly item: ItemRef }) {
   return <a href={linkTo('queues', { queue, id })}>{`${queue} / ${id}`}</a>;
@@ -41,12 +48,13 @@ export function Waits({ item: { state, steps } }: { readonly item: ItemDetails }
 }
 
 export function StepTimeline({
-  item: { steps, omittedSteps, finishedMs, nowMs },
+  item: { steps: recorded, crashes, omittedSteps, finishedMs, nowMs },
 }: {
   readonly item: ItemDetails;
 }) {
   const text = words.value;
-  const endOf = ({ endedMs, wakeMs = nowMs }: StepDetails): number =>
+  const steps = withCrashes(recorded, crashes);
+  const endOf = ({ endedMs, wakeMs = nowMs }: Row): number =>
     endedMs ?? Math.min(wakeMs, finishedMs ?? nowMs);
   const firstMs = Math.min(...steps.map(({ startedMs }) => startedMs));
   const spanMs = Math.max(1, Math.max(...steps.map(endOf)) - firstMs);
@@ -85,13 +93,29 @@ export function StepTimeline({
   );
 }
 
-function stateOf({ kind, error, endedMs, result, hasLost }: StepDetails): string {
+/** Each crash becomes a row, before the first step that ended after it. */
+function withCrashes(steps: readonly StepDetails[], crashes: readonly CrashDetails[]): Row[] {
+  const rows: Row[] = [...steps];
+  for (const crash of crashes) {
+    const at = rows.findIndex(({ endedMs = Infinity }) => endedMs >= crash.endedMs);
+    rows.splice(at < 0 ? rows.length : at, 0, {
+      ...crash,
+      kind: 'step',
+      name: words.value.crashed,
+      attempts: 0,
+      error: words.value.crashCause,
+    });
+  }
+  return rows;
+}
+
+function stateOf({ kind, error, endedMs, result, hasLost }: Row): string {
   if (hasLost && result === undefined) return 'cancelled';
   if (error !== undefined) return endedMs === undefined ? 'delayed' : 'failed';
   return kind !== 'sleep' && kind !== 'wait' && endedMs !== undefined ? 'completed' : 'sleeping';
 }
 
-function noteOf(step: StepDetails): string {
+function noteOf(step: Row): string {
   const text = words.value;
   const { kind, by, endedMs, wakeMs, result, attempts, winner, hasLost } = step;
   const notes = [
