@@ -1,24 +1,23 @@
 /**
- * The latency that a web service sees, on `quorate/store` and on Redis. Each request takes a rate limit
- * and reads a session. One in ten also saves the session, and one in ten pushes a job that a worker runs.
+ * Three Express instances with express-rate-limit and express-session: on Quorate's local calls, on its exact
+ * ones, and on both Redis setups. A latency runs from a request's arrival to its response's end, and a
+ * wrong response fails the run. It needs Linux and `redis-server`.
  *
- * `npm run bench -- service [--ms N] [--stored N] [--only REGEX] [--synced-only]`. `--ms` is the length of
- * each load, `--stored` first adds that many keys and as many waiting items, and `--only` matches the parts
- * `900`, `catch-up` (with `900`), `90`, `zones` and `failover`. `--synced-only` leaves out default Redis,
- * on which no ratio depends. It needs Linux and `redis-server`.
+ * `npm run bench -- service [--runs N] [--ms N] [--stored N] [--only REGEX] [--synced-only]`. `--ms` is the
+ * length of each load, and `--stored` first adds that many keys and as many waiting items. `--only` matches
+ * the parts `web` and `channels`, which are the default, and `zones`, `catch-up` and `failover`.
  *
  * Quorate runs as the guides recommend, with `cluster` and one schedule. `--fixed` measures fixed members
- * without a thread or a schedule instead. `--against DIR` measures another built checkout instead of this one.
- *
- * With `--runs N`, this checkout, the other one if given, and synced Redis take N turns at 900 requests/s.
- * Only their medians and ranges are printed.
+ * without a thread or a schedule instead. `--against DIR` adds the exact calls of another built checkout.
  */
-import { readFileSync } from 'node:fs';
 import { resolve } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { pathToFileURL } from 'node:url';
+import { Browsers, type Load } from './service/browsers.ts';
+import type { Publishing } from './service/channel-worker.ts';
+import { compare, type Figures, figuresOf } from './service/figures.ts';
 import type { WorkerCommand } from './service/worker.ts';
-import { flags, only } from './store/flags.ts';
+import { flags } from './store/flags.ts';
 import { installLibraries } from './store/libraries.ts';
 import {
   type Processes,
@@ -30,180 +29,182 @@ import {
 } from './store/processes.ts';
 import type { Reply } from './store/protocol.ts';
 
-const durationMs = Number(flags.ms ?? 15_000);
-const stored = Number(flags.stored);
-const ourSetup = flags.fixed ? 'fixed' : 'quorate';
-const build = flags.against && pathToFileURL(resolve(flags.against, 'dist/src/store.js')).href;
-const peerNames = flags['synced-only'] ? (['synced'] as const) : (['synced', 'single'] as const);
-const stealRow = 'steal time, % of a core';
+type Column = Subject & { readonly name: string; readonly isLocal?: boolean };
+
+const runs = Number(flags.runs ?? 5);
+if (!Number.isInteger(runs) || runs < 1)
+  throw new Error(`--runs must be a positive integer, not "${flags.runs}"`);
+const parts = new RegExp(flags.only || 'web|channels');
+const usual: Load = { perSecond: 300, writes: 0.2, durationMs: Number(flags.ms ?? 8_000) };
 const catchUpMsMax = 900_000;
-const worker = new URL('./service/worker.js', import.meta.url);
-
-const traffic =
-  (perSecond: number, durationMs: number, instances = 3) =>
-  (): WorkerCommand => ({
-    kind: 'traffic',
-    perSecond: perSecond / instances,
-    durationMs,
-  });
-
-function warmedUp<Result>(
-  subject: Subject,
-  use: (run: Run<WorkerCommand>, processes: Processes) => Promise<Result>,
-): Promise<Result> {
-  return withProcesses(worker, subject, async (run: Run<WorkerCommand>, processes) => {
-    await run((at) => ({ kind: 'fill', count: Math.floor((stored + at) / 3) }));
-    await run(traffic(1_800, 6_000));
-    return use(run, processes);
-  });
+const contender = flags.fixed ? 'fixed' : 'quorate';
+const ours: Column[] = [
+  { name: 'Local', contender, isLocal: true },
+  { name: 'Exact', contender },
+];
+if (flags.against) {
+  const build = pathToFileURL(resolve(flags.against, 'dist/src/store.js')).href;
+  ours.push({ name: flags.against, contender, build });
 }
+const synced: Column = { name: 'Synced Redis', contender: 'synced' };
+const single: Column = { name: 'Default Redis', contender: 'single' };
+const columns = [...ours, synced, ...(flags['synced-only'] ? [] : [single])];
 
-/** The CPU time that the hypervisor has withheld from this machine. It adds to every latency. */
-function stolenMs(): number {
-  return 10 * Number(readFileSync('/proc/stat', 'utf8').split(/ +/)[8]);
-}
-
-async function figuresOf({ serverCpuMs, residentMib }: Processes, load: () => Promise<Reply[]>) {
-  const [startMs, beforeMs, stolenBeforeMs] = [performance.now(), serverCpuMs(), stolenMs()];
-  const replies = await load();
-  const elapsedMs = performance.now() - startMs;
-  const cpuMs = total(replies, 'cpuMs') + serverCpuMs() - beforeMs;
-  const sorted = replies.flatMap(({ latenciesMs = [] }) => latenciesMs).sort((a, b) => a - b);
+function serviceOf(run: Run<WorkerCommand>, processes: Processes, browsers: Browsers) {
   return {
-    'longest event-loop block, ms': Math.max(...replies.map(({ blockMs = 0 }) => blockMs)),
-    'p99, ms': sorted[Math.floor(sorted.length * 0.99)]!,
-    'median, ms': sorted[sorted.length >> 1]!,
-    'CPU, % of a core': (100 * cpuMs) / elapsedMs,
-    'memory of all, MiB': residentMib(),
-    [stealRow]: (100 * (stolenMs() - stolenBeforeMs)) / elapsedMs,
+    processes,
+    async prepare(): Promise<void> {
+      const { length } = browsers.ports;
+      await run((at) => ({
+        kind: 'fill',
+        count: Math.floor((Number(flags.stored) + at) / length),
+      }));
+      await browsers.warmUp();
+      await browsers.send({ ...usual, durationMs: 1_000 });
+    },
+    async traffic(load: Load, row?: string): Promise<Reply[]> {
+      const recorded = run(() => ({ kind: 'record', durationMs: load.durationMs }), row);
+      return (await Promise.all([recorded, browsers.send(load)]))[0];
+    },
+    /** Takes an instance out of the balancer and the measurement. */
+    async detach(role: 'leader' | 'follower') {
+      const leads = await run(() => ({ kind: 'leads' }));
+      const at = leads.findIndex(({ count }) => count === Number(role === 'leader'));
+      browsers.ports.splice(at, 1);
+      return processes.detach(at);
+    },
   };
 }
 
-type Figures = Awaited<ReturnType<typeof figuresOf>>;
+type Service = ReturnType<typeof serviceOf>;
 
-function measure(subject: Subject, perSecond: number): Promise<Figures> {
-  return warmedUp(subject, (run, processes) =>
-    figuresOf(processes, () => run(traffic(perSecond, durationMs), `${perSecond} requests/s`)),
-  );
-}
-
-/**
- * Pauses a follower while the data is stored, and resumes it when the measurement starts. The other
- * two instances serve all requests, and only they are measured. If the follower is not healthy at the
- * end of the load, the load continues until it is.
- */
-function measureCatchUp(perSecond: number): Promise<{ figures: Figures; tookMs: number }> {
-  return withProcesses(
-    worker,
-    { contender: ourSetup, build },
-    async (run: Run<WorkerCommand>, all) => {
-      const leads = await run(() => ({ kind: 'leads' }));
-      const follower = all.detach(leads.findIndex(({ count }) => !count));
-      follower.kill('SIGSTOP');
-      await run((at) => ({ kind: 'fill', count: Math.floor((stored + at) / 2) }));
-      await run(traffic(1_800, 6_000, 2));
-      follower.kill('SIGCONT');
-      const endsMs = performance.now() + catchUpMsMax;
-      let tookMs = 0;
-      follower.once('message', ({ elapsedMs }: Reply) => {
-        tookMs = elapsedMs;
-      });
-      follower.send({ order: { kind: 'caught-up' } });
-      const figures = await figuresOf(all, async () => {
-        const replies = await run(traffic(perSecond, durationMs, 2), 'catching up');
-        while (tookMs === 0) {
-          if (!follower.connected || performance.now() > endsMs)
-            throw new Error(`the follower exited, or did not catch up within ${catchUpMsMax} ms`);
-          replies.push(...(await run(traffic(perSecond, 5_000, 2))));
-        }
-        return replies;
-      });
-      return { figures, tookMs };
+const onService = (use: (service: Service, name: string) => Promise<Figures>) => (column: Column) =>
+  withProcesses(
+    new URL('./service/worker.js', import.meta.url),
+    column,
+    async (run: Run<WorkerCommand>, processes) => {
+      const ports = await run(() => ({ kind: 'listen', isLocal: column.isLocal === true }));
+      const browsers = new Browsers(ports.map(({ count }) => count));
+      return use(serviceOf(run, processes, browsers), column.name).finally(() =>
+        browsers.agent.destroy(),
+      );
     },
   );
+
+async function web({ prepare, traffic, processes }: Service, name: string): Promise<Figures> {
+  await prepare();
+  const measure = (percent: number) =>
+    figuresOf(`${percent}% writes`, processes, () =>
+      traffic({ ...usual, writes: percent / 100 }, `${name}, ${percent}% writes`),
+    );
+  return { ...(await measure(20)), ...(await measure(2)) };
 }
 
-function printRows(load: string, ours: Figures, peers: readonly Figures[]): void {
-  for (const row of Object.keys(ours) as (keyof Figures)[]) {
-    const cells = [ours, peers[0], peers[1]].map((each) => each?.[row].toFixed(1) ?? '');
-    const ratio = row === stealRow ? '' : (ours[row] / peers[0]![row]).toFixed(2);
-    console.log(`| ${load}: ${[row, ...cells, ratio].join(' | ')} |`);
-  }
+/** Pauses a follower while the data is stored, and measures the other two until it is healthy again. */
+async function catchUp({ prepare, traffic, detach, processes }: Service): Promise<Figures> {
+  const follower = await detach('follower');
+  follower.kill('SIGSTOP');
+  await prepare();
+  follower.kill('SIGCONT');
+  const endsMs = performance.now() + catchUpMsMax;
+  let tookMs = 0;
+  follower.once('message', ({ elapsedMs }: Reply) => {
+    tookMs = elapsedMs;
+  });
+  follower.send({ order: { kind: 'caught-up' } });
+  const figures = await figuresOf('a follower catches up', processes, async () => {
+    const replies = await traffic(usual, 'catching up');
+    while (tookMs === 0) {
+      if (!follower.connected || performance.now() > endsMs)
+        throw new Error(`the follower exited, or did not catch up within ${catchUpMsMax} ms`);
+      replies.push(...(await traffic(usual)));
+    }
+    return replies;
+  });
+  return { ...figures, 'time to catch up, s': tookMs / 1000 };
 }
 
-/** Kills or pauses the leader, and returns the highest request latency on the other instances. */
-function failoverMs(signal: 'SIGKILL' | 'SIGSTOP'): Promise<number> {
-  return warmedUp({ contender: ourSetup, build }, async (run, { detach }) => {
-    const leader = detach((await run(() => ({ kind: 'leads' }))).findIndex(({ count }) => count));
-    const [replies] = await Promise.all([
-      run(traffic(300, 5_000)),
-      sleep(1_000).then(() => leader.kill(signal)),
-    ]);
-    return Math.max(...replies.flatMap(({ latenciesMs = [] }) => latenciesMs));
+async function failover(
+  { prepare, traffic, detach }: Service,
+  signal: NodeJS.Signals,
+): Promise<Figures> {
+  await prepare();
+  const leader = await detach('leader');
+  const [replies] = await Promise.all([
+    traffic({ ...usual, durationMs: 5_000 }),
+    sleep(1_000).then(() => leader.kill(signal)),
+  ]);
+  const longestMs = Math.max(...replies.flatMap(({ latenciesMs = [] }) => latenciesMs));
+  return { [`longest request after ${signal} of the leader, ms`]: longestMs };
+}
+
+function channels(column: Column): Promise<Figures> {
+  const worker = new URL('./service/channel-worker.js', import.meta.url);
+  return withProcesses(worker, column, async (run: Run<Publishing>, processes) => {
+    const durationMs = usual.durationMs / 2;
+    const measure = (rate: number) =>
+      figuresOf(`${rate} messages/s`, processes, async () => {
+        const replies = await run(
+          () => ({ perSecond: rate / 3, durationMs }),
+          `${rate} messages/s`,
+        );
+        const sent = total(replies, 'count');
+        if (replies.every(({ latenciesMs }) => latenciesMs?.length === sent)) return replies;
+        throw new Error(`${column.name} lost some of ${sent} messages`);
+      });
+    await run(() => ({ perSecond: 5_000 / 3, durationMs }));
+    return { ...(await measure(5_000)), ...(await measure(100)) };
   });
 }
 
-async function printParts(): Promise<void> {
-  console.log('| | Quorate | Synced Redis | Default Redis | × synced |\n|---|--:|--:|--:|--:|');
-  const loads = [
-    { part: '900', perSecond: 900, hasZones: false },
-    { part: '90', perSecond: 90, hasZones: false },
-    { part: 'zones', perSecond: 300, hasZones: true },
-  ];
-  for (const { part, perSecond, hasZones } of loads.filter(({ part }) => only.test(part))) {
-    const figures: Figures[] = [];
-    for (const contender of [ourSetup, ...peerNames] as const)
-      figures.push(await measure({ contender, build, hasZones }, perSecond));
-    const [ours, ...peers] = figures;
-    printRows(`${perSecond} requests/s${hasZones ? ', 1 ms added each way' : ''}`, ours!, peers);
-    if (part === '900' && only.test('catch-up')) {
-      const { figures, tookMs } = await measureCatchUp(perSecond);
-      printRows(
-        `900 requests/s, a follower catching up for ${(tookMs / 1000).toFixed(0)} s`,
-        figures,
-        peers,
-      );
-    }
-  }
-  if (only.test('failover')) {
-    const [killed, paused] = [await failoverMs('SIGKILL'), await failoverMs('SIGSTOP')];
-    const text = `${killed.toFixed(0)} ms after kill -9 of the leader, ${paused.toFixed(0)} ms after a pause`;
-    console.log(`\nLongest request: ${text} (${(killed / paused).toFixed(2)} ×)`);
-  }
-}
-
-async function printRuns(count: number): Promise<void> {
-  if (!Number.isInteger(count) || count < 1)
-    throw new Error(`--runs must be a positive integer, not "${flags.runs}"`);
-  const column = (name: string, subject: Subject) => ({ name, subject, runs: [] as Figures[] });
-  const columns = [
-    column('Quorate', { contender: ourSetup }),
-    ...(flags.against ? [column(flags.against, { contender: ourSetup, build })] : []),
-    column('Synced Redis', { contender: 'synced' }),
-  ];
-  for (let round = 0; round < count; round++) {
-    // Reverse every other round, so that a drift of the machine favours none.
-    for (const { subject, runs } of round % 2 === 0 ? columns : columns.toReversed())
-      runs.push(await measure(subject, 900));
-  }
-  const names = columns.map(({ name }) => name);
-  const heads = [...names, ...names.slice(1).map((name) => `× ${name}`)];
-  console.log(`| | ${heads.join(' | ')} |\n|---|${'--:|'.repeat(heads.length)}`);
-  for (const row of Object.keys(columns[0]!.runs[0]!) as (keyof Figures)[]) {
-    const sorted = columns.map(({ runs }) => runs.map((run) => run[row]).sort((a, b) => a - b));
-    const medians = sorted.map((values) => values[count >> 1]!);
-    const cells = sorted.map(
-      (values, at) =>
-        `${medians[at]!.toFixed(1)} (${values[0]!.toFixed(1)}–${values.at(-1)!.toFixed(1)})`,
-    );
-    const ratios = medians
-      .slice(1)
-      .map((theirs) => (row === stealRow ? '' : (medians[0]! / theirs).toFixed(2)));
-    console.log(`| ${[row, ...cells, ...ratios].join(' | ')} |`);
-  }
+function printGoal(
+  kind: 'target' | 'aim',
+  row: string,
+  peer: string,
+  ratio: number,
+  limit: number,
+) {
+  if (Number.isNaN(ratio)) return;
+  console.log(
+    `${kind} ${ratio <= limit ? 'met' : 'MISSED'}: ${row} is ${ratio.toFixed(2)} × ${peer}, at most ${limit}`,
+  );
 }
 
 installLibraries();
-if (flags.runs === undefined) await printParts();
-else await printRuns(Number(flags.runs));
+if (parts.test('web')) {
+  const ratio = await compare(columns, runs, onService(web));
+  for (const load of ['2% writes', '20% writes']) {
+    const median = `${load}: median, ms`;
+    printGoal('target', median, single.name, ratio(median, single.name), 0.7);
+    for (const row of [`${load}: p99, ms`, `${load}: CPU, % of a core`])
+      printGoal(
+        load === '2% writes' ? 'target' : 'aim',
+        row,
+        synced.name,
+        ratio(row, synced.name),
+        1,
+      );
+  }
+}
+if (parts.test('channels')) {
+  const ratio = await compare<Column>([{ name: 'Channel', contender }, single], runs, channels);
+  for (const row of [100, 5_000].map((rate) => `${rate} messages/s: CPU, % of a core`))
+    printGoal('aim', row, single.name, ratio(row, single.name), 2);
+}
+if (parts.test('zones')) {
+  console.log('\nWith 1 ms added each way between the instances:');
+  await compare(
+    columns.map((column) => ({ ...column, hasZones: true })),
+    runs,
+    onService(web),
+  );
+}
+if (parts.test('catch-up')) await compare(ours, runs, onService(catchUp));
+if (parts.test('failover'))
+  for (const signal of ['SIGKILL', 'SIGSTOP'] as const)
+    await compare(
+      ours,
+      runs,
+      onService((service) => failover(service, signal)),
+    );
 for (const profile of profiles) console.log(`\n${profile}`);

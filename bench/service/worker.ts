@@ -1,12 +1,17 @@
-/**
- * One instance of the benchmarked service. Requests arrive at random times, whether or not earlier
- * ones have finished.
- */
+/** One instance of the benchmarked service: Express with a rate limit, sessions and a queue worker. */
+import { once } from 'node:events';
+import { createServer } from 'node:http';
+import type { AddressInfo } from 'node:net';
 import { monitorEventLoopDelay } from 'node:perf_hooks';
 import { setTimeout as sleep } from 'node:timers/promises';
+import express from 'express';
+import { rateLimit } from 'express-rate-limit';
+import session from 'express-session';
+import type * as limitAdapter from '../../src/express-rate-limit.ts';
+import type * as sessionAdapter from '../../src/express-session.ts';
 import {
-  any,
   at,
+  build,
   connection,
   connectQuorate,
   connectRedis,
@@ -17,28 +22,37 @@ import {
 import { type Measured, serve } from '../store/protocol.ts';
 
 export type WorkerCommand =
-  | { readonly kind: 'traffic'; readonly perSecond: number; readonly durationMs: number }
+  | { readonly kind: 'listen'; readonly isLocal: boolean }
+  | { readonly kind: 'record'; readonly durationMs: number }
   | { readonly kind: 'fill'; readonly count: number }
   | { readonly kind: 'leads' }
   | { readonly kind: 'caught-up' };
 
-/**
- * How often the event-loop delay is sampled. Sampling costs CPU, and each sample includes this
- * period.
- */
+/** How often the event-loop delay is sampled. Sampling costs CPU, and each sample includes this period. */
 const resolutionMs = 20;
-const sessionTtlMs = 600_000;
+const sessionOptions = {
+  secret: 'benchmark',
+  resave: false,
+  saveUninitialized: false,
+  cookie: { maxAge: 86_400_000 },
+};
 const workers = 8;
 const fillChunk = 500;
 
 async function onQuorate() {
   const store = await connectQuorate();
+  const entry = (name: string) =>
+    import(new URL(`${name}.js`, build ?? new URL('../../src/', import.meta.url)).href);
+  const { RateLimitStore }: typeof limitAdapter = await entry('express-rate-limit');
+  const { localSessions, sessionStore }: typeof sessionAdapter = await entry('express-session');
   const [queue, backlog] = [store.queue('q'), store.queue('backlog')];
   void queue.work(() => {}, { concurrency: workers });
   return {
-    limit: () => store.limit(`k${any()}`, { points: 1e9, perMs: 60_000 }),
-    get: () => store.get(`s${any()}`),
-    put: () => store.put(`s${any()}`, value, { ttlMs: sessionTtlMs }),
+    limits: (local: boolean) => new RateLimitStore(store, local ? { local } : {}),
+    sessions: (local: boolean) =>
+      local
+        ? localSessions(session, store, { ...sessionOptions, staleMs: 60_000, timeoutMs: 60_000 })
+        : session({ ...sessionOptions, store: sessionStore(session, store) }),
     push: () => queue.push({ value }),
     fill: (keys: string[]) =>
       store.transaction((txn) => {
@@ -53,19 +67,19 @@ async function onQuorate() {
   };
 }
 
-async function onRedis(): Promise<Record<string, (keys: string[]) => Promise<unknown>>> {
+async function onRedis(): Promise<object> {
   const { Queue, Worker } = library('bullmq');
   const redis = await connectRedis();
+  const client = await library('redis').createClient({ socket: connection }).connect();
+  const sendCommand = (...args: string[]) => client.sendCommand(args);
   const [queue, backlog] = ['q', 'backlog'].map((name) => new Queue(name, { connection }));
-  const { RateLimiterRedis } = library('rate-limiter-flexible');
-  const limiter = new RateLimiterRedis({ storeClient: redis, points: 1e9, duration: 60 });
   new Worker('q', async () => {}, { connection, concurrency: workers });
   return {
-    limit: () => limiter.consume(`k${any()}`),
-    get: () => redis.get(`s${any()}`),
-    put: () => redis.set(`s${any()}`, value, 'PX', sessionTtlMs),
+    limits: () => new (library('rate-limit-redis').RedisStore)({ sendCommand }),
+    sessions: () =>
+      session({ ...sessionOptions, store: new (library('connect-redis').RedisStore)({ client }) }),
     push: () => queue.add('job', { value }, { removeOnComplete: 10_000 }),
-    async fill(keys) {
+    async fill(keys: string[]) {
       await redis.mset(keys.flatMap((key) => [key, value]));
       await backlog.addBulk(keys.map(() => ({ name: 'job', data: { value } })));
     },
@@ -76,42 +90,58 @@ const calls = (await (contender === 'quorate' || contender === 'fixed'
   ? onQuorate()
   : onRedis())) as Awaited<ReturnType<typeof onQuorate>>;
 
-async function request(): Promise<number> {
-  const startMs = performance.now();
-  await calls.limit();
-  await calls.get();
-  const share = Math.random();
-  if (share < 0.1) await calls.put();
-  else if (share < 0.2) await calls.push();
-  return performance.now() - startMs;
+/** The requests that have arrived during the current recording. */
+let recording: { pending: number; readonly latenciesMs: number[] } | undefined;
+
+/** @returns the port */
+async function listen(isLocal: boolean): Promise<number> {
+  const limits = rateLimit({
+    limit: 300,
+    windowMs: 60_000,
+    store: calls.limits(isLocal),
+    keyGenerator: ({ headers }) => String(headers.user),
+    validate: false,
+  });
+  const app = express().use(limits).use(calls.sessions(isLocal));
+  app.get('/:action', async (request, response) => {
+    const data: { count?: number } = Object(request.session);
+    if (request.params.action === 'save')
+      Object.assign(data, { value, count: (data.count ?? 0) + 1 });
+    else if (request.params.action === 'push') await calls.push();
+    response.json(data.count ?? 0);
+  });
+  const server = createServer({ keepAliveTimeout: 3_600_000 }, (request, response) => {
+    const [startMs, into] = [performance.now(), recording];
+    if (into !== undefined) {
+      into.pending++;
+      response.on('finish', () => {
+        into.pending--;
+        into.latenciesMs.push(performance.now() - startMs);
+      });
+    }
+    app(request, response);
+  });
+  await once(server.listen(0, '127.0.0.1'), 'listening');
+  return (server.address() as AddressInfo).port;
 }
 
-/** A failed request ends the process, and with it the run. */
-async function traffic(perSecond: number, durationMs: number): Promise<Measured> {
+async function record(durationMs: number): Promise<Measured> {
   const loop = monitorEventLoopDelay({ resolution: resolutionMs });
-  const latenciesMs: number[] = [];
-  const pending = new Set<Promise<unknown>>();
-  const startMs = performance.now();
+  const recorded = { pending: 0, latenciesMs: [] };
+  recording = recorded;
   loop.enable();
-  for (let dueMs = startMs; dueMs < startMs + durationMs; ) {
-    const waitMs = dueMs - performance.now();
-    if (waitMs > 0) await sleep(waitMs);
-    const running: Promise<unknown> = request().then((tookMs) => {
-      latenciesMs.push(tookMs);
-      pending.delete(running);
-    });
-    pending.add(running);
-    dueMs -= (1000 * Math.log(1 - Math.random())) / perSecond;
-  }
-  await Promise.all(pending);
+  await sleep(durationMs);
+  recording = undefined;
+  while (recorded.pending > 0) await sleep(5);
   loop.disable();
-  const elapsedMs = performance.now() - startMs;
+  const { latenciesMs } = recorded;
   const blockMs = loop.max / 1e6 - resolutionMs;
-  return { count: latenciesMs.length, elapsedMs, latenciesMs, blockMs };
+  return { count: latenciesMs.length, elapsedMs: durationMs, latenciesMs, blockMs };
 }
 
 serve(async (command: WorkerCommand): Promise<Measured> => {
-  if (command.kind === 'traffic') return traffic(command.perSecond, command.durationMs);
+  if (command.kind === 'listen') return { count: await listen(command.isLocal), elapsedMs: 0 };
+  if (command.kind === 'record') return record(command.durationMs);
   if (command.kind === 'leads') return { count: Number(await calls.leads()), elapsedMs: 0 };
   if (command.kind === 'caught-up') {
     const startMs = performance.now();

@@ -7,6 +7,9 @@ import { libraries } from './processes.ts';
 const packages = Object.entries({
   bullmq: '5',
   ioredis: '5',
+  redis: '6',
+  'connect-redis': '9',
+  'rate-limit-redis': '6',
   'rate-limiter-flexible': '11',
   '@dbos-inc/dbos-sdk': '4',
   '@socket.io/redis-streams-adapter': '0.3',
