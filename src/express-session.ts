@@ -135,7 +135,7 @@ export function localSessions<Options, Middleware>(
 /** Creates a plugin to register in place of `@fastify/session`. */
 export function localSessions<Instance, Options>(
   library: ((fastify: Instance, options: Options, done: () => void) => unknown) & {
-    readonly Store: object;
+    readonly Store: Readonly<Record<'get' | 'set' | 'destroy', unknown>>;
   },
   store: Store,
   options: Omit<NoInfer<Options>, 'store'> & LocalSessionOptions,

@@ -3,7 +3,7 @@ import express from 'express';
 import { rateLimit } from 'express-rate-limit';
 import session from 'express-session';
 import { RateLimitStore } from 'quorate/express-rate-limit';
-import { sessionStore } from 'quorate/express-session';
+import { localSessions } from 'quorate/express-session';
 import { openStore } from 'quorate/store';
 
 const store = await openStore({
@@ -13,10 +13,17 @@ const store = await openStore({
 });
 
 const app = express();
-app.use(rateLimit({ limit: 100, windowMs: 60_000, store: new RateLimitStore(store) }));
+app.get('/ready', async (_, response) =>
+  response.sendStatus((await store.health()).ready ? 200 : 503),
+);
+// Both answer inside this process, so pages that only read stay up while the store is down.
 app.use(
-  session({
-    store: sessionStore(session, store),
+  rateLimit({ limit: 100, windowMs: 60_000, store: new RateLimitStore(store, { local: true }) }),
+);
+app.use(
+  localSessions(session, store, {
+    // The longest that a revoked session can still be read.
+    staleMs: 60_000,
     secret: process.env.SESSION_SECRET ?? 'for this machine only',
     resave: false,
     saveUninitialized: false,
@@ -26,6 +33,7 @@ app.get('/', (request, response) => {
   request.session.visits = (request.session.visits ?? 0) + 1;
   response.send(`visits: ${request.session.visits}\n`);
 });
+app.get('/visits', (request, response) => response.json(request.session.visits ?? 0));
 
 store.schedule('tidy up', '0 3 * * *', () => console.log('on one instance, each night'));
 

@@ -1,5 +1,8 @@
 /** Fastify: an order gets one receipt, no matter how often or to which instance it is sent. */
+import cookie from '@fastify/cookie';
+import session from '@fastify/session';
 import Fastify from 'fastify';
+import { localSessions } from 'quorate/express-session';
 import { openStore } from 'quorate/store';
 
 const store = await openStore({
@@ -14,23 +17,39 @@ async function chargeAtBank(order, { idempotencyKey }) {
 }
 
 const app = Fastify();
+// The limiter and the sessions answer inside this process, also while the store is down.
+const visitors = store.limiter('visitors', { points: 100, perMs: 60_000 });
 app.addHook('onRequest', async (request, reply) => {
-  const limit = { points: 100, perMs: 60_000 };
-  const { allowed, retryAfterMs } = await store.limit(`ip/${request.ip}`, limit);
+  if (request.url === '/ready') return;
+  const { allowed, retryAfterMs } = await visitors.take(request.ip);
   if (allowed) return;
   reply.header('retry-after', Math.ceil(retryAfterMs / 1000));
   return reply.code(429).send({ error: 'too many requests' });
 });
+await app.register(cookie);
+await app.register(
+  localSessions(session, store, {
+    // The longest that a revoked session can still be read.
+    staleMs: 60_000,
+    secret: process.env.SESSION_SECRET ?? 'a secret for use on this machine only',
+    cookie: { secure: 'auto' },
+    saveUninitialized: false,
+  }),
+);
 app.addHook('onClose', () => store.close());
 
-app.post('/orders/:id/charge', ({ params: { id } }) =>
-  store.once(`charge/${id}`, async () => {
+app.get('/ready', async (_, reply) => reply.code((await store.health()).ready ? 200 : 503).send());
+app.get('/orders/last', async (request) => ({ order: request.session.lastOrder ?? null }));
+app.post('/orders/:id/charge', (request) => {
+  const { id } = request.params;
+  request.session.lastOrder = id;
+  return store.once(`charge/${id}`, async () => {
     // After a crash here the handler runs again. The key lets the bank recognize the repeat.
     await chargeAtBank(id, { idempotencyKey: `charge/${id}` });
     const receipt = await store.counter('receipts').add();
     return { order: id, receipt };
-  }),
-);
+  });
+});
 
 await app.listen({ port: Number(process.env.PORT ?? 3000), host: process.env.HOST ?? '127.0.0.1' });
 console.log(`listening on port ${app.server.address().port}`);

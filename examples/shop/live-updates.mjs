@@ -27,3 +27,16 @@ export function streamTopic(topic) {
     response.end();
   };
 }
+
+/** Streams a channel. A browser that reconnects gets only new messages. */
+export function streamChannel(channel) {
+  return async (_request, response) => {
+    if (response.destroyed) return;
+    const closed = new AbortController();
+    response.on('close', () => closed.abort());
+    response.type('text/event-stream').write('retry: 500\n\n');
+    for await (const { value } of channel.subscribe({ signal: closed.signal }))
+      await new Promise((resolve) => response.write(`data: ${JSON.stringify(value)}\n\n`, resolve));
+    response.end();
+  };
+}

@@ -1,9 +1,13 @@
 /** One instance of the shop. All instances run this file, and together they hold the store. */
 import { fileURLToPath } from 'node:url';
 import express from 'express';
+import { rateLimit } from 'express-rate-limit';
+import session from 'express-session';
 import { consoleListener } from 'quorate/console';
-import { openStore } from 'quorate/store';
-import { streamTopic } from './live-updates.mjs';
+import { RateLimitStore } from 'quorate/express-rate-limit';
+import { localSessions } from 'quorate/express-session';
+import { json, openStore } from 'quorate/store';
+import { streamChannel, streamTopic } from './live-updates.mjs';
 import { fulfilOrder } from './orders.mjs';
 
 const prices = new Map([
@@ -24,6 +28,9 @@ const store = await openStore({
 });
 const orders = store.workflow('orders');
 const updates = store.topic('order-updates');
+// Missing one of these does no harm, so they are not stored.
+const glances = store.channel('glances');
+const reports = store.cache('reports', json(), { ttlMs: 600_000, staleMs: 60_000 });
 const dashboard = consoleListener({
   store,
   // The demo only listens on loopback. In production, check the user's session here.
@@ -34,12 +41,40 @@ const app = express();
 app.use(express.static(fileURLToPath(new URL('public', import.meta.url))));
 app.use('/console', dashboard);
 app.get('/updates', streamTopic(updates));
+app.get('/glances', streamChannel(glances));
+app.get('/ready', async (_, response) =>
+  response.sendStatus((await store.health()).ready ? 200 : 503),
+);
+
+// The rate limit, the sessions and the cache answer inside this process, also during an election.
+app.use(
+  rateLimit({ limit: 1000, windowMs: 60_000, store: new RateLimitStore(store, { local: true }) }),
+);
+app.use(
+  localSessions(session, store, {
+    secret: process.env.SESSION_SECRET ?? 'for this machine only',
+    resave: false,
+    saveUninitialized: false,
+    staleMs: 60_000,
+  }),
+);
+app.get('/summary', async (request, response) => {
+  const sales = await reports.getOrSet(
+    'sales',
+    async ({ signal }) => (await store.get('reports/sales', { signal })) ?? 'none yet',
+  );
+  response.json({ sales, lastProduct: request.session.lastProduct ?? 'none' });
+});
+app.post('/glances', express.json(), async (request, response) => {
+  if (prices.has(request.body?.product)) await glances.publish(request.body.product);
+  response.sendStatus(204);
+});
 app.post('/orders', express.json(), async (request, response) => {
   const { id, product } = request.body ?? {};
   if (typeof id !== 'string' || !/^[\w-]{1,64}$/.test(id) || !prices.has(product)) {
     return response.status(400).json({ error: 'An order needs an id and a known product.' });
   }
-  // The limit holds across all instances.
+  // Unlike the local one, this limit is exact across all instances.
   const limit = await store.limit(`orders/${request.ip}`, { points: 5, perMs: 30_000 });
   if (!limit.allowed) {
     const seconds = Math.ceil(limit.retryAfterMs / 1000);
@@ -48,6 +83,7 @@ app.post('/orders', express.json(), async (request, response) => {
   }
   // The client chooses the id, so repeating a request does not create a second order.
   await orders.push({ product, cents: prices.get(product) }, { id });
+  request.session.lastProduct = product;
   return response.status(202).json({ id });
 });
 
@@ -56,9 +92,10 @@ const server = app.listen(Number(process.env.PORT), '127.0.0.1', (error) => {
   process.send?.(server.address().port);
 });
 
-store.schedule('sales-report', '* * * * *', async ({ writes }) => {
+store.schedule('sales-report', '* * * * *', async () => {
   const { completed } = await orders.counts();
-  writes.put('reports/sales', `${completed} orders shipped`);
+  await store.put('reports/sales', `${completed} orders shipped`);
+  await reports.invalidate({ keys: ['sales'] });
 });
 
 // Closing the store hands unfinished orders to the other instances and ends the worker. It also

@@ -218,3 +218,22 @@ test('a new cluster has no window, and an older member cannot claim its backup',
     code: 'format-too-new',
   });
 });
+
+test('channels reject beside an older member, and work during the window', async (context) => {
+  const { open, deadline } = await platform(context);
+  const old = await open('old');
+  const channel = (await open('new')).channel('c');
+  const messages = channel.subscribe();
+  await expect(channel.publish(1)).rejects.toMatchObject({ code: 'version-mismatch' });
+  await old.close();
+  await deadline();
+  await channel.publish(2);
+  expect((await messages.next()).value).toEqual({ value: 2 });
+  await open('old');
+  await until('the rollback to stop channels', () =>
+    channel.publish(3).then(
+      () => false,
+      ({ code }) => code === 'version-mismatch',
+    ),
+  );
+});

@@ -49,6 +49,12 @@ test('in the demo shop, an order completes and is charged once although the inst
     return page.getByText('Rate limit reached').isVisible();
   });
   await page.getByText('Card declined').first().waitFor();
+  await page.getByText('Your last order: espresso-machine').waitFor();
+  await until('a message on the channel', async () => {
+    for (const name of ['Buy coffee', 'Buy a grinder'])
+      await page.getByRole('button', { name }).hover();
+    return page.getByText('A visitor just looked at').isVisible();
+  });
   await page.goto(url + link);
   await page.getByRole('list', { name: 'Steps' }).getByText('await-courier').waitFor();
 

@@ -5,6 +5,7 @@ import { afterAll, beforeAll, expect, test } from 'vitest';
 import { freePorts } from '../processes/ports.ts';
 import { Program } from '../processes/program.ts';
 import { until } from '../processes/waiting.ts';
+import { Visitor } from '../store/support/session-rig.ts';
 import { NewProject } from './new-project.ts';
 
 const packages = [
@@ -19,6 +20,7 @@ const compilerFlags =
 const project = new NewProject();
 const programs: Program[] = [];
 const nest: string[] = [];
+const local: string[] = [];
 const fastify: string[] = [];
 
 beforeAll(async () => {
@@ -34,13 +36,14 @@ beforeAll(async () => {
     const script = join(project.folder, 'instance.mjs');
     programs.push(new Program(name, script, [JSON.stringify(options)]));
   }
-  const listening = /listening (http\S+) (http\S+)\n/;
+  const listening = /listening (http\S+) (http\S+) (http\S+)\n/;
   for (const program of programs) {
     await until('an instance to listen', () => {
       if (!program.running) throw new Error(`it has ended:\n${program.log}`);
       return listening.test(program.log);
     });
-    const [, nestUrl, fastifyUrl] = listening.exec(program.log)!;
+    const [, nestUrl, fastifyUrl, localUrl] = listening.exec(program.log)!;
+    local.push(localUrl!);
     nest.push(nestUrl!);
     fastify.push(fastifyUrl!);
   }
@@ -77,4 +80,39 @@ test('a Fastify session continues on the other instances', async () => {
   const headers = { cookie: first.headers.get('set-cookie')!.split(';')[0]! };
   for (const at of [1, 2])
     expect(await (await fetch(`${fastify[at]}/visits`, { headers })).json()).toBe(at + 1);
+});
+
+test.each(['/fastify', '/flexible'])(
+  'the local limiter of %s admits ten requests',
+  async (path) => {
+    const statuses: number[] = [];
+    while (statuses.length < 12) statuses.push((await fetch(local[0] + path)).status);
+    expect(statuses).toEqual([...Array(10).fill(200), 429, 429]);
+  },
+);
+
+test('rate-limiter-flexible rejects what a local limiter cannot do', async () => {
+  expect(await new Visitor().get(local[0]!, 'unsupported')).toEqual(
+    Array(4).fill('invalid-config'),
+  );
+});
+
+test("Fastify's local sessions show a browser its changes, and reading writes nothing", async () => {
+  const [a, b, c] = local as [string, string, string];
+  const ada = new Visitor();
+  await ada.get(fastify[0]!, 'visits');
+  for (let count = 2; count <= 20; count++)
+    expect(await ada.get(local[count % 3]!, 'add')).toBe(count);
+  await ada.get(a, 'regenerate');
+  expect(ada.received.map((line) => line.split('=')[0])).toEqual(['sessionId', 'sessionId.stamp']);
+  const revision = await ada.get(c, 'revision');
+  const hits = () => new Visitor().get(b, 'hits');
+  const before = await hits();
+  await until('a local read', async () => {
+    expect(await ada.get(b)).toBe(20);
+    return (await hits()) !== before;
+  });
+  expect(await ada.get(c, 'revision')).toBe(revision);
+  await ada.get(c, 'destroy');
+  expect([ada.jar.has('sessionId.stamp'), await ada.get(b)]).toEqual([false, 0]);
 });

@@ -1,4 +1,4 @@
-/** The shop's page. `/orders` and `/updates` reach an instance; `/demo` is served by `npm run demo`. */
+/** The shop's page. `/demo` is served by `npm run demo`, and all other paths reach an instance. */
 const labels = {
   charging: 'Charge',
   declined: 'Card declined',
@@ -19,7 +19,37 @@ document.querySelector('#operations').addEventListener('submit', (event) => {
   post('demo/operations', { operation: event.submitter.value });
 });
 new EventSource('updates').addEventListener('message', ({ data }) => showUpdate(JSON.parse(data)));
+for (const button of document.querySelectorAll('#products button')) {
+  const body = new Blob([JSON.stringify({ product: button.value })], { type: 'application/json' });
+  button.addEventListener('pointerenter', () => navigator.sendBeacon('glances', body));
+}
+followGlances();
 pollDemo();
+pollSummary();
+
+/** Only while the tab is visible, because a browser opens at most six connections to a host. */
+function followGlances() {
+  const source = document.hidden ? undefined : new EventSource('glances');
+  source?.addEventListener('message', ({ data }) =>
+    setText(document.querySelector('#glance'), `A visitor just looked at: ${JSON.parse(data)}.`),
+  );
+  const restart = () => {
+    source?.close();
+    followGlances();
+  };
+  document.addEventListener('visibilitychange', restart, { once: true });
+}
+
+async function pollSummary() {
+  const summary = document.querySelector('#summary');
+  try {
+    const { sales, lastProduct } = await (await fetch('summary')).json();
+    setText(summary, `Your last order: ${lastProduct}. Sales report: ${sales}.`);
+  } catch (error) {
+    setText(summary, `The summary is not available: ${error.message}`);
+  }
+  setTimeout(pollSummary, 1000);
+}
 
 async function post(path, body, { retries = 0 } = {}) {
   try {
