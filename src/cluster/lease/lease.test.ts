@@ -51,9 +51,14 @@ test('after an outage, the cluster has twelve seconds to renew', () => {
   expect(totalAfter(60_000, 0, 7_000)).toBe(7_000);
 });
 
-test('after a restart, the cluster has two fifths of its lease to renew', () => {
+test('after a restart, the cluster has a third of its lease to renew', () => {
   const totals = [7_000, 29_000].map((savedMs) => watched(undefined, usual, 0, savedMs)!.watchedMs);
-  expect(totals).toEqual([7_000, 18_000]);
+  expect(totals).toEqual([7_000, 20_000]);
+});
+
+test('a restarted replica continues its own recovery at once', () => {
+  const record = withLease(2, { lease: { ...terms, renewals: 2, isRevoked: true } });
+  expect(hasExpired(watched(undefined, record, 0, terms.durationMs)!)).toBe(true);
 });
 
 test.each<[string, ClusterRecord]>([

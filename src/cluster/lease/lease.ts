@@ -89,8 +89,6 @@ export interface LeaseWatch {
 
 /** This many failed reads in a row are an outage. */
 const outageFailures = 3;
-/** The share of the lease that a cluster gets to renew after the watching replica has restarted. */
-const graceShare = 0.4;
 /** A renewal that was sent during an outage may take ten seconds to fail. */
 const outageGraceMsMin = 12_000;
 
@@ -111,8 +109,9 @@ export function watched(
   savedMs = 0,
 ): LeaseWatch | undefined {
   if (record?.lease === undefined || record.state !== 'running') return undefined;
-  const { durationMs } = record.lease;
-  const graceMs = graceShare * durationMs;
+  const { durationMs, isRevoked } = record.lease;
+  // The time of two renewals, unless none can succeed.
+  const graceMs = isRevoked ? 0 : (2 * durationMs) / renewalsPerLease;
   const total = (watchedMs: number) => ({ record, watchedMs, seenMs: nowMs, failures: 0 });
   if (watch === undefined || !hasSameLease(record, watch.record))
     return total(Math.min(savedMs, durationMs - graceMs));

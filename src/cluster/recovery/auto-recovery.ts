@@ -152,9 +152,10 @@ export class AutoRecovery {
 
   /** A revocation cannot be undone, so it must be needed, and the recovery able to succeed. */
   async #mayRevoke(record: ClusterRecord): Promise<boolean> {
-    const { survivors } = await findSurvivors(this.#init, record, { timeoutMs: quorumMsMax });
-    const isRevoked = recordState(record) === 'recovering';
-    if (!isRevoked && survivors.some(({ position }) => position.hasQuorum)) return false;
+    if (recordState(record) !== 'recovering') {
+      const { survivors } = await findSurvivors(this.#init, record, { timeoutMs: quorumMsMax });
+      if (survivors.some(({ position }) => position.hasQuorum)) return false;
+    }
     const source =
       (await findBackup(this.#init, record)) ??
       bestSurvivor((await findSurvivors(this.#init, record)).survivors, undefined);
