@@ -6,6 +6,7 @@
  * - `dns` is the same without a bucket, and with stale DNS.
  * - `hostile` also loses disks at any time. An operator restores if the cluster stays down after that.
  * On all of them, the audit finds nothing, and the target roles are reached once the faults stop.
+ * Objects vanish from every bucket, and the running replicas must repair the backup.
  */
 
 import type { SeededRandom } from '../../src/base/seeded-random.ts';
@@ -14,6 +15,7 @@ import { checkAftermath } from './aftermath.ts';
 import { Audit } from './audit.ts';
 import { ClusterWorld, type Replica } from './cluster-world.ts';
 import { quotaBytes, Shortages } from './shortages.ts';
+import { Vanishing } from './vanishing.ts';
 
 const platforms = ['orderly', 'volumes', 'hostile', 'dns', 'busy'] as const;
 export type Platform = (typeof platforms)[number];
@@ -62,6 +64,7 @@ class Run {
   readonly story: string[] = [];
   readonly #platform: Platform;
   readonly #audit: Audit;
+  readonly #vanishing: Vanishing;
   readonly #shortages: Shortages;
   readonly #random: SeededRandom;
   /** Stopped replicas whose volumes come back. */
@@ -74,6 +77,7 @@ class Run {
     this.#platform = platform;
     this.#audit = new Audit(this.cluster, 400);
     this.#shortages = new Shortages(this.cluster);
+    this.#vanishing = new Vanishing(this.cluster);
     this.#random = this.cluster.world.random;
   }
 
@@ -89,6 +93,8 @@ class Run {
     const { cluster } = this;
     await this.#begin();
     for (let step = 0; step < steps; step++) {
+      const lost = this.#vanishing.strike(this.#platform === 'hostile');
+      if (lost.length > 0) this.#tell(`${lost.length} objects vanish, from ${lost[0]}`);
       await (this.#keepsContract ? this.#orderlyStep() : this.#faultyStep());
       this.#checkAudit();
     }
@@ -98,6 +104,7 @@ class Run {
     const { epoch: epochs = 0, restores = 0 } = cluster.record ?? {};
     const { acknowledged } = this.#audit;
     this.#audit.isOver = true;
+    await this.#vanishing.checkRepaired();
     this.#tell('every replica is replaced');
     await checkAftermath(cluster, () => this.#start());
     return {
@@ -276,7 +283,7 @@ class Run {
     this.#heal();
     cluster.bucket.failureRate = 0;
     this.#shortages.freeDisks();
-    void this.#shortages.freeQuota(() => this.#audit.isOver);
+    void this.#shortages.freeQuota();
     await cluster.until(() =>
       cluster.replicas.every(({ isGone, isStopping }) => isGone || !isStopping),
     );
@@ -295,7 +302,7 @@ class Run {
       throw new Error('the cluster stayed down, although no needed disk was lost');
     if (!cluster.lines.some((line) => line.includes('quorate restore --bucket')))
       throw new Error('nobody printed the command to restore');
-    this.#tell(`restored from: ${(await cluster.run(cluster.restore())).source}`);
+    this.#tell(`restored from: ${(await cluster.run(this.#vanishing.restore())).source}`);
     // Replicas that served data from before the restore must stop, and the platform replaces them.
     await cluster.until(() =>
       cluster.running.every(

@@ -26,9 +26,9 @@ export class Shortages {
     for (const { node } of this.#cluster.replicas) node.volume.capacityBytes = capacityBytes;
   }
 
-  /** Deletes the fillers through every replica, until `isDone`. */
-  async freeQuota(isDone: () => boolean): Promise<void> {
-    while (this.#fillers > 0 && !isDone()) {
+  /** Deletes the fillers through every replica, for the rest of the run: an alarm may come late. */
+  async freeQuota(): Promise<void> {
+    while (this.#fillers > 0) {
       void Promise.allSettled(
         this.#cluster.running.map(({ store }) => store?.deleteAll({ prefix: 'filler/' })),
       );

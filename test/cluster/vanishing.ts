@@ -46,10 +46,14 @@ export class Vanishing {
   }
 
   /** Flushes a write, and requires it in a store that is restored from a copy of the bucket alone. */
-  async checkRestorable(): Promise<void> {
+  async checkRepaired(): Promise<void> {
+    if (this.#lastMs < 0) return;
     const cluster = this.#cluster;
     await cluster.pass(Math.max(0, this.#lastMs + noticedWithinMs - cluster.world.nowMs));
     const store = cluster.running[0]!.store!;
+    // Another fault's alarm may not have ended yet.
+    for (let polls = 0; polls < 60 && !(await cluster.run(store.health())).ok; polls++)
+      await cluster.pass(500);
     await cluster.run(store.flush(() => store.put('last', 'flushed')));
     if ((await restoredValue(cluster, 'last')) !== 'flushed')
       throw new Error('the backup lacks a flushed write');
