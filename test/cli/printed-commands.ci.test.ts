@@ -1,5 +1,5 @@
 /** Runs the sample of `quorate init`, and the commands in the log and the runbook, as they are printed. */
-import { rmSync } from 'node:fs';
+import { cpSync, readdirSync, rmSync } from 'node:fs';
 import { expect, onTestFinished, test } from 'vitest';
 import { type Logger, silentLogger } from '../../src/ports/logger.ts';
 import { openServer, readServerSettings } from '../../src/server.ts';
@@ -151,6 +151,64 @@ test.each([
   expect(await count({ dataDir: shell.path('3'), cluster })).toBe(2);
 });
 
+/** A store with the bucket `b`, whose counter is 1 and whose record has been saved as `first`. */
+async function counted() {
+  const shell = new Shell();
+  const on = (name: string, bucket = 'b') => ({
+    dataDir: shell.path(name),
+    cluster: { bucket: shell.path(bucket) },
+  });
+  const replace = (to: string, from: string): void => {
+    rmSync(shell.path(to), { recursive: true, force: true });
+    cpSync(shell.path(from), shell.path(to), { recursive: true });
+  };
+  const follow = async (options: ClusterStoreOptions): Promise<void> => {
+    const command = printed.logged(await rejection(open(options)));
+    expect(await shell.run(`${command} --yes`), command).toEqual(succeeds);
+  };
+  const record = 'b/cluster.json@versions';
+  await count(on('1'));
+  replace('first', record);
+  return { shell, on, replace, follow, record };
+}
+
+test('the commands for an older record keep every write', async () => {
+  const { on, replace, follow, record } = await counted();
+  await count(on('my data'));
+  replace(record, 'first');
+  await follow(on('my data'));
+  expect(await count(on('my data'))).toBe(3);
+  replace(record, 'first');
+  await follow(on('3'));
+  expect(await count(on('3'))).toBe(4);
+});
+
+test('the commands for an older directory and for another prefix keep every write', async () => {
+  const { on, replace, follow, record } = await counted();
+  await count(on('2'));
+  replace(record, 'first');
+  await follow(on('1'));
+  const store = await open(on('3'));
+  replace('unsealed', '3/cluster/state.json');
+  await store.close();
+  replace('3/cluster/state.json', 'unsealed');
+  await follow(on('3', 'new one'));
+  expect(await count(on('4', 'new one'))).toBe(3);
+});
+
+test('the command for a backup with a gap restores what precedes it', async () => {
+  const { shell, on, follow } = await counted();
+  const log = shell.path(`b/archive/${readdirSync(shell.path('b/archive'))[0]}/log/000000/000`);
+  const before = readdirSync(log);
+  for (let run = 0; run < 2; run++) await count(on('1'));
+  const gap = readdirSync(log)
+    .sort()
+    .find((name) => !before.includes(name));
+  rmSync(`${log}/${gap}`, { recursive: true });
+  await follow(on('2'));
+  expect(await count(on('2'))).toBe(2);
+});
+
 test('the command that a diverged directory gives saves it', async () => {
   const shell = new Shell();
   const [own, cluster] = [
@@ -203,7 +261,9 @@ test('the commands for fixed members work', async () => {
       .replace('CODE', 'no-leader');
     expect(await shell.run(command, env), command).toEqual(succeeds);
   };
+  await run(printed.constant('quorate finalize --release'));
   await run(printed.constant('quorate finalize'));
+  await run(printed.constant('quorate status'));
   for (const part of ['explain', 'help', 'lock', 'members remove'])
     await run(printed.runbook(`quorate ${part}`));
   await Promise.all(stores.map((store) => store.close()));
@@ -243,6 +303,7 @@ test('the commands for servers work', async (context) => {
   await run('etcdctl put key value');
   await run(printed.runbook('etcdctl compact').replace('REVISION', '2'));
   await run(printed.runbook('etcdctl defrag'));
+  await run(printed.runbook('etcdctl alarm disarm'));
   await run('etcdctl snapshot save saved.db');
   await run(printed.constant('quorate snapshot').replace('FILE', 'saved.db'));
 

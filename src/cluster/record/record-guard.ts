@@ -66,7 +66,7 @@ export class RecordGuard {
     return (found) => {
       if (found === undefined && this.#seen === undefined && home !== opened.location)
         throw rejected(
-          `\`cluster.bucket\` is ${opened.location}, which has no store, but ${dataDir} belongs to the store in ${home}: correct it. To move the store, stop every replica and copy it with quorate restore --into. If that bucket is gone, delete cluster/state.json in the directory`,
+          `\`cluster.bucket\` is ${opened.location}, which has no store, but ${dataDir} belongs to the store in ${home}: correct it. To move the store, shut it down cleanly there, use empty directories, and run: quorate restore --bucket ${shellWord(home)} --into ${shellWord(opened.location)}. If the old bucket is gone, delete cluster/state.json in the directory`,
         );
       if (found === undefined || seen === undefined || !isOlder(found, seen)) return;
       const isFork = found.epoch === seen.epoch;
