@@ -32,6 +32,15 @@ export interface Found<Value> {
   readonly seen: Seen;
 }
 
+interface WriteOptions {
+  readonly mustExist?: boolean;
+  /**
+   * The first attempt is conditional on this revision, so that if it times out, it cannot arrive late and
+   * undo newer writes. After a conflict, the caller is still waiting, and the last writer wins.
+   */
+  readonly replaces?: number | undefined;
+}
+
 interface TouchOptions {
   /** Saves the read. */
   readonly seen?: Seen | undefined;
@@ -104,7 +113,7 @@ export class TtlMap<Value> {
     key: string,
     value: Value,
     ttlMs: number,
-    { mustExist = false } = {},
+    { mustExist, replaces }: WriteOptions = {},
   ): Promise<Seen | undefined> {
     if (ttlMs <= 0) return void (await this.#kept.delete(key, this.#call));
     const { executor, pendingBytes } = this.#store.core;
@@ -112,9 +121,15 @@ export class TtlMap<Value> {
     const text = jsonText(kept);
     const at = this.#kept.part().ranges.written(key);
     const args = { changes: putOf(at, { keepMs: ttlMs }), exists: mustExist ? at : undefined };
-    const { value: isWritten, revision } = await pendingBytes.guard('value', () =>
-      executor.run(write, args, this.#call, [encoder.encode(text)]),
-    );
+    const send = (condition: object) =>
+      pendingBytes.guard('value', () =>
+        executor.run(write, { ...args, ...condition }, this.#call, [encoder.encode(text)]),
+      );
+    const first =
+      replaces === undefined
+        ? undefined
+        : await send({ unchanged: [{ key: at, revision: replaces }] });
+    const { value: isWritten, revision } = first?.value ? first : await send({});
     return isWritten ? { key, text, revision, endsMs: kept.endsMs! } : undefined;
   }
 

@@ -87,6 +87,26 @@ it.each(['destroy', 'regenerate'])(
   },
 );
 
+it('a save that has failed cannot arrive late and undo newer ones', async () => {
+  const t = await setUp({ timeoutMs: 100 });
+  t.inject('write', (send) => t.sleep(1_000).then(send));
+  const failed = t.ada.get(t.a, 'save');
+  await expect.poll(() => t.sent('write'), { timeout: 60_000 }).toBe(1);
+  await t.pass(500);
+  expect(await failed).toBe('timeout');
+  for (const count of [2, 3]) expect(await t.ada.get(t.b, 'add')).toBe(count);
+  await t.pass(1_000);
+  expect(await t.ada.get(t.b)).toBe(3);
+});
+
+it('of two overlapping saves, the later one wins', async () => {
+  const t = await setUp();
+  const overlapping = new Visitor(t.ada);
+  t.freeze();
+  for (const _ of [2, 3]) await t.ada.get(t.b, 'add');
+  expect([await overlapping.get(t.a, 'add'), await overlapping.get(t.b)]).toEqual([2, 2]);
+});
+
 it("bypasses the copy after this instance's own write, and for reload()", async () => {
   const t = await setUp();
   const copies = [new Visitor(t.ada), new Visitor(t.ada)];

@@ -35,6 +35,8 @@ interface Basis {
   /** Undefined until a save has succeeded. */
   seen: Seen | undefined;
   wasStored: boolean;
+  hasFailed?: true;
+  saving?: Promise<unknown> | undefined;
 }
 
 /** Further extensions are left to later requests, which bounds them in an outage. */
@@ -83,8 +85,10 @@ export class LocalSessions implements Sessions {
     // With `resave`, and by default in Fastify, every request saves.
     if (this.#extendIfUnchanged(id, session, contents)) return;
     const ttlMs = lifetimeMs(session, this.#ttlMs);
+    const before = this.#basisOf(id, session);
     return this.#save(id, session, contents, async (basis) => {
-      basis.seen = await this.map.write(id, session, ttlMs, { mustExist: basis.wasStored });
+      const how = { mustExist: basis.wasStored, replaces: before?.seen?.revision };
+      basis.seen = await this.map.write(id, session, ttlMs, how);
       basis.wasStored = true;
       return basis.seen?.revision;
     });
@@ -95,6 +99,8 @@ export class LocalSessions implements Sessions {
     if (this.#extendIfUnchanged(id, session, contents)) return;
     const ttlMs = lifetimeMs(session, this.#ttlMs);
     const before = this.#basisOf(id, session);
+    // The response to a failed save must not wait for the store a second time.
+    if (before?.contents === contents && before.hasFailed) return;
     const how = { seen: before?.seen, isForced: before && before.contents !== contents };
     return this.#save(id, session, contents, () =>
       this.map.touch(id, ttlMs, withCookieOf(session), how),
@@ -135,9 +141,11 @@ export class LocalSessions implements Sessions {
   #readLocally(id: string, visit: Visit): Found<SessionContent> | undefined {
     const copy = visit.stamp ? this.#mirror.get(id) : undefined;
     const found = copy && this.map.parse(id, copy.text, copy.revision);
-    if (!found?.value) return undefined;
+    if (!copy || !found?.value) return undefined;
     const contents = contentsOf(found.value);
-    if (visit.stamper(id, contents) !== visit.stamp) return undefined;
+    // Saves an HMAC per request. The stamp differs again only with another secret.
+    if (copy.stamp !== visit.stamp) copy.stamp = visit.stamper(id, contents);
+    if (copy.stamp !== visit.stamp) return undefined;
     visit.matched = { id, contents };
     return found;
   }
@@ -153,10 +161,21 @@ export class LocalSessions implements Sessions {
     contents: string,
     write: (basis: Basis) => Promise<unknown>,
   ) {
-    const wasStored = this.#basisOf(id, session)?.wasStored === true;
-    const basis = { id, contents, wasStored, seen: undefined, writes: this.#mirror.writes + 1 };
+    const before = this.#basisOf(id, session);
+    const wasStored = before?.wasStored === true;
+    const basis: Basis = {
+      id,
+      contents,
+      wasStored,
+      seen: undefined,
+      writes: this.#mirror.writes + 1,
+    };
     this.#bases.set(session, basis);
-    return this.#mirror.bypass(id, write(basis));
+    // A save can take two attempts, and the next one of the same request must not overtake it.
+    const start = () => write(basis);
+    basis.saving = before?.saving?.then(start, start) ?? start();
+    basis.saving.catch(() => (basis.hasFailed = true));
+    return this.#mirror.bypass(id, basis.saving).finally(() => (basis.saving = undefined));
   }
 
   /** No response waits for an extension, and the copy stays in use, so pages load in an outage. */

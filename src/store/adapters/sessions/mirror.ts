@@ -20,6 +20,7 @@ export interface MirrorSettings {
 interface Copy {
   readonly text: string;
   readonly revision: number;
+  stamp: string | undefined;
 }
 
 /** A write by this process. The copy is bypassed until it has reached the revision, or is proven later. */
@@ -29,7 +30,7 @@ interface OwnWrite {
   settledMs: number;
 }
 
-const entryBytes = 200;
+const entryBytes = 260;
 const keysPerPage = 500;
 const ownWritesMax = 10_000;
 
@@ -132,7 +133,11 @@ export class Mirror {
     const text = keyText(value);
     // One character beyond ASCII can double the size of the whole string.
     const size = entryBytes + key.length + text.length * (text.length === value.length ? 1 : 2);
-    this.#copies.set(this.#ranges.name(key), { text, revision: modRevision }, { size });
+    this.#copies.set(
+      this.#ranges.name(key),
+      { text, revision: modRevision, stamp: undefined },
+      { size },
+    );
     return size;
   }
 }
