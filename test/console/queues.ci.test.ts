@@ -1,7 +1,9 @@
 /** Queues and schedules in the console: each action in a browser, and the permissions behind them. */
 import type { Page } from 'playwright-core';
 import { expect, test } from 'vitest';
+import type { ItemDetails } from '../../src/console/queue-protocol.ts';
 import { putRequest } from '../../src/mvcc/make-request.ts';
+import type { Core } from '../../src/store/runtime/core.ts';
 import { until } from '../processes/waiting.ts';
 import { browserPages, confirm, row } from './browser.ts';
 import { deploy, failedQueue, idleJob, markup, sleepingOrder } from './queue-fixtures.ts';
@@ -125,6 +127,28 @@ test('the console shows what a run waits for, sends it an event, links its child
   await list('Steps').getByRole('link', { name: 'ship/ments / s/1' }).click();
   await list('Steps').getByText('2 attempts').waitFor();
   await list('Invoked by').getByRole('link', { name: 'orders / o' }).waitFor();
+});
+
+test("the console shows an item's name, first start and crashed attempt, and what waits for newer code", async () => {
+  const { store, url } = await deploy('embedded');
+  const flow = store.workflow('w');
+  const { sessions, client }: Core = Reflect.get(store, 'core');
+  void flow.work((_, run) =>
+    run.step('s', async ({ attempt }) => {
+      if (attempt === 1)
+        await client.retry({}, (limits) =>
+          client.backend.call('revokeLease', sessions.live!.lease, limits),
+        );
+    }),
+  );
+  await store.workflow('w', undefined, { version: 1 }).push(0);
+  await flow.result(await flow.push(0, { id: 'a', name: markup }));
+  const item = (await call(url, 'queue-item', { queue: 'w', id: 'a' })) as unknown as ItemDetails;
+  expect(item.crashes).toMatchObject([{ by: 'a', startedMs: item.startedMs }]);
+  const page = await pages.open(`${url}#/queues?queue=w&id=a`);
+  await page.getByRole('list', { name: 'Steps' }).getByText('Crashed attempt').waitFor();
+  await page.getByRole('definition').getByText(markup).waitFor();
+  await page.getByRole('term').getByText('Waiting for newer code').waitFor();
 });
 
 test("managing failed queue items in the console does not call finalize(), which would make a store's upgrade irreversible", async () => {

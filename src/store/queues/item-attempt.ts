@@ -120,6 +120,8 @@ export class ItemAttempt implements StepHost {
   get policy(): RetryPolicy {
     const policy = policyOf(this.context);
     const { attemptsMax, retryMs = policy.retryMs, backoff = policy.backoff } = this.details;
+    if (attemptsMax === undefined && retryMs === policy.retryMs && backoff === policy.backoff)
+      return policy;
     return { ...policy, attempts: attemptsMax ?? policy.attempts, retryMs, backoff };
   }
 

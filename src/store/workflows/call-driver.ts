@@ -43,8 +43,11 @@ export async function drive(run: Run, call: Call): Promise<void> {
     isRunning = state.isRunning;
   }
   const move = moveWhenReady(readinessOf(run, call, isPending, isRunning));
-  if (move === 'start' || move === 'stop') return work(run, call, move);
-  run.rest(call, move, known);
+  if (move !== 'start' && move !== 'stop') return run.rest(call, move, known);
+  assert(isWanted(call), 'a call that has lost or ended must start nothing');
+  const step = move === 'start' ? await call.start(call) : undefined;
+  const stops = move === 'stop' || rules.mustStop(call, step);
+  finish(run, call, stops ? await calls.stop(call, call.stoppedBy!) : step);
 }
 
 /** What a call must wait for before it starts anything. */
@@ -91,11 +94,8 @@ function readinessOf(run: Run, call: Call, isPending: boolean, isRunning: boolea
   };
 }
 
-async function work(run: Run, call: Call, move: 'start' | 'stop'): Promise<void> {
-  const { records, rules, calls } = run;
-  assert(isWanted(call), 'a call that has lost or ended must start nothing');
-  let step = move === 'start' ? await call.start(call) : undefined;
-  if (move === 'stop' || rules.mustStop(call, step)) step = await calls.stop(call, call.stoppedBy!);
+function finish(run: Run, call: Call, step: Step | undefined): void {
+  const { records, calls } = run;
   if (step !== undefined) records.set(step, call.key);
   // The store's response can be older than what a read has found meanwhile.
   const record = step && records.get(call.key);

@@ -38,8 +38,8 @@ export class PatchCheck {
   readonly #unasked = new Map<string, number>();
   /** The places of the records after the first such patch. */
   readonly #places = new Map<Step, number>();
-  /** By branch: a patch that is its last record. */
-  readonly #unfollowed = new Map<string, Step>();
+  /** By branch: a patch that is its last record, except perhaps for those of parallel lanes. */
+  readonly #unfollowed = new Map<string, { readonly patch: Step; isLast: boolean }>();
 
   constructor(run: Run) {
     this.#run = run;
@@ -60,11 +60,14 @@ export class PatchCheck {
       if (result !== 'true' || this.#asked.has(name) || !this.#run.link.host.context.workflow)
         return;
       if (!this.#unasked.has(name)) this.#unasked.set(name, this.#places.size);
-      this.#unfollowed.set(branch, step);
+      this.#unfollowed.set(branch, { patch: step, isLast: true });
     } else if (this.#unasked.size > 0) {
       this.#places.set(step, this.#places.size);
-      this.#unfollowed.delete(branch);
-      for (const { parent } of groupsOf(step)) this.#unfollowed.delete(parent);
+      for (const path of [branch, ...groupsOf(step).map(({ parent }) => parent)]) {
+        const entry = this.#unfollowed.get(path);
+        if (step.beside === undefined) this.#unfollowed.delete(path);
+        else if (entry !== undefined) entry.isLast = false;
+      }
     }
   }
 
@@ -127,9 +130,15 @@ export class PatchCheck {
   }
 
   #isUnfollowed(path: string): boolean {
-    const patch = this.#unfollowed.get(path);
+    const { patch, isLast } = this.#unfollowed.get(path) ?? {};
     if (patch === undefined) return false;
-    if (this.#unasked.has(patch.name) && this.#run.commands.nowMs < patch.startedMs + unfollowedMs)
+    // An execution that suspended had recorded the next call of every lane.
+    const { hasCrashed, seen } = this.#run.records.header;
+    if (
+      (isLast || hasCrashed || seen === undefined) &&
+      this.#unasked.has(patch.name) &&
+      this.#run.commands.nowMs < patch.startedMs + unfollowedMs
+    )
       return true;
     this.#unfollowed.delete(path);
     return false;

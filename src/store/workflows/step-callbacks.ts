@@ -40,6 +40,8 @@ interface Running {
   renew?: () => void;
 }
 
+const resolved = Promise.resolve();
+
 export class StepCallbacks {
   readonly #link: HostLink;
   readonly #onStart: () => void;
@@ -129,7 +131,7 @@ export class StepCallbacks {
         },
       };
       this.#running.set(call, running);
-      void Promise.resolve().then(() => {
+      void resolved.then(() => {
         running.isStarting = false;
       });
       if (policy !== undefined) {

@@ -15,6 +15,10 @@ it(
   sized({ short: 240_000, full: 7_200_000 }),
 );
 
+it('the record of a parallel lane does not hide a crash right after a patch', async () => {
+  expect(await runEffectTrial(8_853)).toEqual([]);
+});
+
 const { about } = StepCommands.prototype;
 
 it.each([
