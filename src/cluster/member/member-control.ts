@@ -64,6 +64,11 @@ export class MemberControl {
     return this.#systemReplica.role === 'leader';
   }
 
+  /** Whether `system` includes everything that earlier leaders have committed. */
+  get isSystemCurrent(): boolean {
+    return this.#systemReplica.appliedTerm === this.#systemReplica.raft.core.term;
+  }
+
   /** The system group's current voters, which follow the assigned ones. */
   get voters(): readonly MemberId[] {
     return this.#systemReplica.configuration.voters;

@@ -48,6 +48,7 @@ export function marksInTags(member: MemberControl): WindowMarks {
       return times.length === 0 ? undefined : { sinceMs: Math.max(...times) };
     },
     write(mark) {
+      if (!member.isSystemCurrent) return undefined;
       const value = mark?.sinceMs?.toString();
       // A member that has not registered is about to set its own tags.
       const writes = member.system.members

@@ -173,7 +173,9 @@ export class Cluster {
   #register(): void {
     const known = this.self;
     if (known === undefined || this.#registering || this.#registered) return;
-    const { self: id } = this.#context;
+    const { self: id, system, isManaged } = this.#context;
+    // The upgrade tag may be in the part of the log that is still being replayed.
+    if (isManaged && system.appliedIndex < system.raft.status().commit) return;
     const { incarnation, moves } = this.#presence;
     const tags = withUpgradeTag(this.#presence.tags, known.tags[upgradeTag]);
     const isNew = known.incarnation === undefined;
