@@ -163,3 +163,42 @@ test.each(['a restore', 'a deleted record'])(
     expect(await restoredValue(cluster, 'k')).toBe('old');
   },
 );
+
+const recovering = { cluster: { recover: 'auto', leaseMs: 4_000, failAfterMs: 2_000 } } as const;
+
+test.each(['/log/', '/snapshots/'])(
+  'a survivor with every uploaded write is recovered despite a gap in %s',
+  async (folder) => {
+    const { cluster, objects, keys, write, read, first } = await started(recovering);
+    const others = await cluster.scaleUp(2, recovering);
+    await write('before');
+    const gap = keys(folder).at(-1)!;
+    await write('new');
+    for (const other of others) cluster.kill(other);
+    objects.delete(gap);
+    await cluster.until(() => cluster.record!.recoveries === 1, 12_000);
+    expect(await read(first)).toBe('new');
+  },
+);
+
+test.each(['/log/', '/parts/'])(
+  'with a gap in %s and only a lagging survivor, the cluster keeps its lease and can return',
+  async (folder) => {
+    const { cluster, objects, keys, write, read, first } = await started(recovering);
+    const [second, lagging] = await cluster.scaleUp(2, recovering);
+    await cluster.pass(2_000);
+    cluster.kill(lagging!);
+    await write('before');
+    const gap = keys(folder).at(-1)!;
+    await write('new');
+    for (const each of [first, second!]) cluster.kill(each);
+    objects.delete(gap);
+    cluster.start({}, lagging);
+    await cluster.pass(12_000);
+    expect(cluster.record!.lease!.isRevoked).toBeUndefined();
+    expect(cluster.lines.join('\n')).toMatch(/cannot recover.*is missing/);
+    const again = cluster.start({}, first);
+    await cluster.run(again.opened);
+    expect(await read(again)).toBe('new');
+  },
+);

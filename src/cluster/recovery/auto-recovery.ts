@@ -7,7 +7,7 @@
  */
 import type { CancelSignal } from '../../base/cancel-signal.ts';
 import { hasCode } from '../../base/has-code.ts';
-import { fenceArchive } from '../../member/archive/read-archive.ts';
+import { fenceArchive, readArchive } from '../../member/archive/read-archive.ts';
 import type { Logger } from '../../ports/logger.ts';
 import type { Ports } from '../../ports/ports.ts';
 import { sleep } from '../../ports/sleep.ts';
@@ -23,6 +23,7 @@ import type { ClusterRecord } from '../record/record.ts';
 import { hasSameLease, recordState, revoked } from '../record/record-changes.ts';
 import { messageOf, Notices, restoreAdvice } from '../replica/notices.ts';
 import { findBackup } from './bucket-backup.ts';
+import { survivorCoversGap } from './damaged-backup.ts';
 import { planRestore, type RestoreInit } from './operator-restore.ts';
 import { bestSurvivor, findSurvivors } from './survivors.ts';
 
@@ -156,11 +157,23 @@ export class AutoRecovery {
       const { survivors } = await findSurvivors(this.#init, record, { timeoutMs: quorumMsMax });
       if (survivors.some(({ position }) => position.hasQuorum)) return false;
     }
-    const source =
-      (await findBackup(this.#init, record)) ??
-      bestSurvivor((await findSurvivors(this.#init, record)).survivors, undefined);
-    if (source === undefined) throw new Error('the bucket has no backup');
+    await this.#checkSource(record);
     return true;
+  }
+
+  async #checkSource(record: ClusterRecord): Promise<void> {
+    const init = this.#init;
+    const survivors = async () => (await findSurvivors(init, record)).survivors;
+    try {
+      const backup = await findBackup(init, record, (archive, at) =>
+        readArchive(archive, { ...at, checksParts: true }),
+      );
+      if ((backup ?? bestSurvivor(await survivors(), undefined)) === undefined)
+        throw new Error('the bucket has no backup');
+    } catch (error) {
+      if (!hasCode(error, 'backup-damaged')) throw error;
+      if (!(await survivorCoversGap(init, record, await survivors()))) throw error;
+    }
   }
 
   async #restore(record: ClusterRecord): Promise<void> {

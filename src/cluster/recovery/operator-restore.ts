@@ -34,7 +34,12 @@ import {
   watchBackup,
   withListedBackup,
 } from './bucket-backup.ts';
-import { findSalvage, type Salvage, withSalvageAdvice } from './damaged-backup.ts';
+import {
+  findSalvage,
+  type Salvage,
+  survivorCoversGap,
+  withSalvageAdvice,
+} from './damaged-backup.ts';
 import { checkDirectory, type StoppedReplica } from './directory-source.ts';
 import {
   bestSurvivor,
@@ -278,8 +283,11 @@ async function intactBackup(
       await inspectBackup(backup.state.source, init.ports.crypto.createSha256());
     return backup;
   } catch (error) {
-    // Without the backup, nothing shows that a survivor has every flushed write.
-    if (init.revoked !== undefined) throw error;
+    if (init.revoked !== undefined) {
+      if (hasCode(error, 'backup-damaged') && (await survivorCoversGap(init, record, survivors)))
+        return undefined;
+      throw error;
+    }
     if (init.force && hasCode(error, 'wrong-secret') && isCovered()) return undefined;
     if (!hasCode(error, 'backup-damaged')) throw error;
     const salvage = init.force || isCovered() ? await findSalvage(init, record, error) : undefined;

@@ -4,6 +4,7 @@ import { wrongValue } from '../../base/known-options.ts';
 import type { BackupSource } from '../backup/backup-source.ts';
 import { type Archive, type ArchivedGroup, snapshotsPrefix } from './archive.ts';
 import { archiveSource } from './archive-source.ts';
+import { missingPart } from './archive-view.ts';
 import { Objects } from './objects.ts';
 import { planRestore, type RestorePlan } from './restore-plan.ts';
 import { deleteAllButLast } from './retention.ts';
@@ -22,6 +23,13 @@ export interface ArchivedState {
   readonly timeMs: number;
 }
 
+interface ReadOptions {
+  readonly atMs?: number;
+  readonly signal?: CancelSignal;
+  /** Whether a missing part of the snapshot fails at once, instead of while the source is read. */
+  readonly checksParts?: boolean;
+}
+
 /** The latest time that a `Date` can represent. */
 const timeMsMax = 8.64e15;
 
@@ -34,12 +42,14 @@ const timeMsMax = 8.64e15;
  */
 export async function readArchive(
   archive: Archive,
-  { atMs, signal }: { readonly atMs?: number; readonly signal?: CancelSignal } = {},
+  { atMs, signal, checksParts }: ReadOptions = {},
 ): Promise<ArchivedState | undefined> {
   if (atMs !== undefined && !(Math.abs(atMs) <= timeMsMax))
     throw wrongValue('the time to restore', atMs, 'a Unix time in milliseconds');
   const objects = new Objects(archive, signal);
   const plan = await planRestore(objects, atMs);
+  const missing = checksParts && plan && (await missingPart(objects, plan.snapshot));
+  if (missing) throw objects.corruptError(missing, 'is missing');
   return plan && stateOf(objects, plan);
 }
 

@@ -104,7 +104,8 @@ export async function fenceCluster(objects: Objects, clusterId: number): Promise
   await append(objects, await readHead(objects), (last) => successor({ ...last, clusterId }, 0));
 }
 
-async function readHead(objects: Objects): Promise<SegmentHead> {
+/** The newest segment. */
+export async function readHead(objects: Objects): Promise<SegmentHead> {
   const { last } = await findLogEnd(objects, await newestSnapshot(objects));
   return last === 0 ? emptyHead : readSegment(objects, last);
 }
