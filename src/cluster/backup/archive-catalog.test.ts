@@ -37,9 +37,17 @@ test('ranks archives by restore and log position, whatever their clocks say', as
 });
 
 test('abandoned archives expire, unless they have newer data or an operator has named them', async (rig) => {
-  for (const [id, index] of Object.entries({ x: 5, '1-a': 3, '1-b': 3, '1-c': 9, saved: 3 }))
+  for (const [id, index] of Object.entries({
+    x: 5,
+    '1-a': 3,
+    '1-b': 3,
+    '1-c': 9,
+    '1-d': 9,
+    saved: 3,
+  }))
     await backUpAt(rig, id, index);
   lose(rig, 'archive/1-b/snapshots/');
+  lose(rig, 'archive/1-d/snapshots/');
   const member = { stopped: rig.stop, logger: rig.logger };
   const sweep = new OrphanSweep({ member, records: rig.records, settings: settingsOf() });
   const leftAfter = async (hours: number) => {
@@ -48,6 +56,6 @@ test('abandoned archives expire, unless they have newer data or an operator has 
     await sweep.run(recordOf());
     return archiveIds(rig.records.access);
   };
-  expect(await leftAfter(23)).toHaveLength(5);
-  expect(await leftAfter(36)).toEqual(['1-c', 'saved', 'x']);
+  expect(await leftAfter(23)).toHaveLength(6);
+  expect(await leftAfter(36)).toEqual(['1-c', '1-d', 'saved', 'x']);
 });

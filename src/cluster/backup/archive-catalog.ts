@@ -82,13 +82,16 @@ export async function summarize(
   };
 }
 
-function unreadable(error: unknown): undefined {
+export function unreadable(error: unknown): undefined {
   if (!hasCode(error, 'backup-damaged') && !hasCode(error, 'wrong-secret')) throw error;
   return undefined;
 }
 
 /** Positive if `a` is from a later restore, or further in the log. 0 if they cannot be told apart. */
-export function comparePositions(a: ArchiveSummary, b: ArchiveSummary): number {
+export function comparePositions(
+  a: Pick<ArchiveSummary, 'ends'>,
+  b: Pick<ArchiveSummary, 'ends'>,
+): number {
   let [restores, entries] = [0, 0];
   for (const own of a.ends) {
     const other = b.ends.find(({ name }) => name === own.name) ?? own;

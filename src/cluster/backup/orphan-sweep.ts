@@ -5,10 +5,18 @@
 import { partsPrefix } from '../../member/archive/archive.ts';
 import { Objects } from '../../member/archive/objects.ts';
 import { deleteArchive } from '../../member/archive/read-archive.ts';
+import { readHead } from '../../member/archive/stream-import.ts';
 import type { MemberControl } from '../member/member-control.ts';
 import type { ClusterSettings } from '../options.ts';
 import type { ClusterRecord, RecordRepository } from '../record/record.ts';
-import { type CatalogHost, comparePositions, summarize, unrecordedIds } from './archive-catalog.ts';
+import {
+  type ArchiveSummary,
+  type CatalogHost,
+  comparePositions,
+  summarize,
+  unreadable,
+  unrecordedIds,
+} from './archive-catalog.ts';
 
 interface SweepInit {
   readonly member: Pick<MemberControl, 'stopped' | 'logger'>;
@@ -55,13 +63,18 @@ export class OrphanSweep {
 
 /** When the archive was last written. Infinite unless it is known to have nothing newer than the backup. */
 async function spareSinceMs(host: CatalogHost, record: ClusterRecord, id: string): Promise<number> {
+  const isOlder = async (ends: ArchiveSummary['ends']): Promise<boolean> => {
+    const current = await summarize(host, record.archive);
+    return current !== undefined && comparePositions(current, { ends }) > 0;
+  };
   const found = await summarize(host, id);
-  if (found === undefined) {
-    const objects = new Objects(host.records.access.archive(id, []), host.stop);
-    const [part] = (await objects.page(partsPrefix, partsPrefix, 1)).keys;
-    // A part's key has the time at which its upload began.
-    return Number(part?.split('-')[1] ?? Infinity);
-  }
-  const current = await summarize(host, record.archive);
-  return current !== undefined && comparePositions(current, found) > 0 ? found.lastMs : Infinity;
+  if (found !== undefined) return (await isOlder(found.ends)) ? found.lastMs : Infinity;
+  // Its first upload was interrupted, or it has lost its manifests, which can be put back.
+  const objects = new Objects(host.records.access.archive(id, host.keys), host.stop);
+  const head = await readHead(objects).catch(unreadable);
+  if (head === undefined || (head.snapshot !== '' && !(await isOlder(head.tracks))))
+    return Infinity;
+  const [part] = (await objects.page(partsPrefix, partsPrefix, 1)).keys;
+  // A part's key has the time at which its upload began.
+  return Math.max(head.completeMs, Number(part?.split('-')[1] ?? Infinity));
 }
