@@ -57,6 +57,9 @@ export class Housekeeping {
   #isCompactionWritten = (): boolean => true;
   /** When enough space became free during the current alarm. */
   #freeSinceMs: number | undefined;
+  /** Whether the store has exceeded this quota, and not fallen well below it since. */
+  #wasOverQuota = false;
+  readonly #isEmbedded: boolean;
   /** The alarm change in flight. */
   #raising: Promise<void> | undefined;
   /** Whether an operator raised this member's alarm. If so, it is not cleared automatically. */
@@ -80,6 +83,8 @@ export class Housekeeping {
     /** Infinity for no quota. */
     readonly quotaBytes: number;
     readonly autoCompaction: AutoCompaction;
+    /** Whether no operator disarms an alarm that a full disk or an earlier quota has caused. */
+    readonly isEmbedded?: boolean;
   }) {
     // `member.engine` throws once the member has stopped, which is before this closes.
     const { log } = init.member.engine;
@@ -89,6 +94,7 @@ export class Housekeeping {
     this.#clock = init.clock;
     this.#logger = init.logger;
     this.#disk = init.disk;
+    this.#isEmbedded = init.isEmbedded === true;
     this.#memberId = init.memberId;
     this.#quotaBytes = init.quotaBytes;
     this.#autoCompaction = init.autoCompaction;
@@ -214,8 +220,8 @@ export class Housekeeping {
 
   /** Whether enough space is free to clear the alarm. */
   get #hasSpaceAgain(): boolean {
-    const isUnderQuota = this.#usedBytes <= this.#quotaBytes * (1 - FREE_AGAIN);
-    return isUnderQuota && this.#volume.hasRecovered;
+    const margin = this.#isEmbedded && !this.#wasOverQuota ? 0 : FREE_AGAIN;
+    return this.#usedBytes <= this.#quotaBytes * (1 - margin) && this.#volume.hasRecovered;
   }
 
   /** Raises the NOSPACE alarm without waiting for it. */
@@ -245,6 +251,7 @@ export class Housekeeping {
   #measure(done?: () => void): void {
     const { usedBytes, fileBytes } = this.#machine.model.size();
     this.#usedBytes = usedBytes;
+    this.#wasOverQuota = usedBytes > this.#quotaBytes * (this.#wasOverQuota ? 1 - FREE_AGAIN : 1);
     this.#disk.space((space) => {
       if (space instanceof QuorateError)
         this.#logger.debug({ err: space }, 'could not determine the free disk space');

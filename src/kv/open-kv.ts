@@ -130,6 +130,7 @@ export async function openKv(options: KvOptions): Promise<Kv> {
     memberId: () => cluster.memberId,
     quotaBytes: quotaOf(options.quotaBytes ?? 0),
     autoCompaction: { mode, retention: retentionMs > 0 ? 0 : retention },
+    isEmbedded: options.compactEarly === true,
   });
   const hub = new WatchHub({
     source: watchSource(machine),

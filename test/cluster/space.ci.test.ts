@@ -1,5 +1,5 @@
 /** A store that runs out of space heals, whichever member noticed it, and its replicas stay ready. */
-import { expect, test } from 'vitest';
+import { expect, test, vi } from 'vitest';
 import type { KvParts } from '../../src/kv/service.ts';
 import { spaceUsage } from '../../src/store/space-usage.ts';
 import { ClusterWorld, type Replica, type ReplicaOptions } from './cluster-world.ts';
@@ -195,4 +195,63 @@ test("a dead replica's lock and a key's TTL end, although the members that timed
       10_000,
     ),
   ).toBeUndefined();
+});
+
+test('a restart with a quota that just fits the data ends the alarm', async () => {
+  const cluster = await fullCluster(1);
+  const full = cluster.running[0]!;
+  const { usedBytes } = machineOf(full).model.size();
+  cluster.kill(full);
+  await cluster.run(cluster.start({ quotaBytes: Math.ceil(usedBytes / 0.95) }, full).opened);
+  await cluster.pass(7_000);
+  expect(await put(cluster)).toBe('ok');
+});
+
+test('the alarm of a full disk ends with it, also near the quota', async () => {
+  const cluster = new ClusterWorld();
+  const { volume } = (await cluster.scaleUp(1, { quotaBytes }))[0]!.node;
+  while (machineOf(cluster.running[0]!).model.size().usedBytes < 0.95 * quotaBytes) {
+    await put(cluster, `pages/${cluster.world.nowMs}`, page);
+    await cluster.pass(100);
+  }
+  volume.capacityBytes = 4096;
+  await cluster.pass(1_000);
+  expect(await health(cluster)).toMatchObject({ status: 'no-space' });
+  volume.capacityBytes = 2 ** 30;
+  await cluster.pass(7_000);
+  expect(machineOf(cluster.running[0]!).model.size().usedBytes).toBeGreaterThan(0.9 * quotaBytes);
+  expect(await put(cluster)).toBe('ok');
+});
+
+test('health() warns near the quota while churn keeps the compaction busy', async () => {
+  const cluster = new ClusterWorld();
+  await cluster.scaleUp(1, { quotaBytes });
+  await fill(cluster, 0.7);
+  for (let at = 0; at < 100; at++) {
+    if (at >= 40 && at < 54) await put(cluster, `more/${at}`, page);
+    expect(await put(cluster, 'churn', page)).toBe('ok');
+    await cluster.pass(100);
+  }
+  expect((await health(cluster)).warning).toMatch(/^live data uses 8\d%/);
+});
+
+test('history is compacted early while the log accepts only what frees space', async () => {
+  const cluster = new ClusterWorld();
+  const [replica] = await cluster.scaleUp(1, { historyMs: 30_000 });
+  for (let at = 0; at < 20; at++) await put(cluster, 'churn', page);
+  await cluster.pass(500);
+  await put(cluster);
+  vi.spyOn(replica!.member!.engine.log, 'space', 'get').mockReturnValue('reserve');
+  await cluster.pass(4_000);
+  replica!.node.volume.capacityBytes = 4096;
+  await cluster.pass(3_000);
+  expect(machineOf(replica!).model.compactRevision).toBeGreaterThan(20);
+});
+
+test('a dead member is removed although the members that saw it die are replaced', async () => {
+  const cluster = new ClusterWorld();
+  const options = { cluster: { forgetAfterMs: 6_000 } };
+  cluster.kill((await cluster.scaleUp(3, options))[0]!);
+  await deploy(cluster, options);
+  expect(await cluster.run(cluster.running[0]!.store!.members())).toHaveLength(2);
 });

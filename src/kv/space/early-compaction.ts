@@ -32,9 +32,7 @@ export class EarlyCompaction {
    */
   step(model: History, { usedBytes, limitBytes }: Fill): number | 'spare' | 'unknown' {
     const { revision, compactRevision } = model;
-    if (this.#scan.after !== compactRevision)
-      this.#scan = { after: compactRevision, next: compactRevision + 1, bytes: 0 };
-    const scan = this.#scan;
+    const scan = this.#scanOf(model);
     const wanted = Math.max(gainMin.ofRoom * (limitBytes - usedBytes), gainMin.ofUsed * usedBytes);
     if (scan.bytes < wanted) this.#measure(model, wanted);
     if (scan.bytes < wanted) return scan.next > revision ? 'spare' : 'unknown';
@@ -47,8 +45,20 @@ export class EarlyCompaction {
     return this.#scan.bytes;
   }
 
+  /** Measures one more slice. Returns the size of the whole history once that is known. */
+  measureAll(model: History): number | undefined {
+    this.#measure(model, Number.POSITIVE_INFINITY);
+    return this.#scan.next > model.revision ? this.#scan.bytes : undefined;
+  }
+
+  #scanOf({ compactRevision }: History) {
+    if (this.#scan.after !== compactRevision)
+      this.#scan = { after: compactRevision, next: compactRevision + 1, bytes: 0 };
+    return this.#scan;
+  }
+
   #measure(model: History, wanted: number): void {
-    const scan = this.#scan;
+    const scan = this.#scanOf(model);
     const { events, next } = model.history({ from: scan.next, to: model.revision, ...slice });
     scan.next = next;
     for (const { type, kv, prevKv } of events) {

@@ -42,6 +42,8 @@ const warnEveryMs = 60_000;
 export class StoreUpkeep {
   readonly #init: UpkeepInit;
   readonly #early = new EarlyCompaction();
+  /** Has its own position, because that of `#early` decides how much history goes. */
+  readonly #gauge = new EarlyCompaction();
   #cancel: Cancel;
   #earlyAtMs = 0;
   #warnsAtMs = 0;
@@ -117,15 +119,18 @@ export class StoreUpkeep {
   }
 
   #expiry(): Chore | undefined {
-    const { machine, retentionMs, clusterTimeMs, logger } = this.#init;
+    const { member, machine, retentionMs, clusterTimeMs, logger } = this.#init;
     if (!(retentionMs > 0 && retentionMs < Number.POSITIVE_INFINITY)) return undefined;
     const next = nextExpiry(readMarks(machine.cluster), machine.model, {
       nowMs: clusterTimeMs(),
       retentionMs,
     });
     if (next === undefined) return undefined;
-    if (typeof next !== 'number')
+    if (typeof next !== 'number') {
+      // A log on its reserve rejects marks, and retrying them would starve the early compaction.
+      if (member.engine.log.space !== 'enough') return undefined;
       return { command: { type: 'cluster', command: marksCommand(next) } };
+    }
     return {
       command: { type: 'compact', revision: next },
       done: () => logger.info({ revision: next }, 'history was compacted'),
@@ -139,7 +144,14 @@ export class StoreUpkeep {
     this.#liveBytes = Math.min(this.#liveBytes, usedBytes);
     if (usedBytes === 0 || usedBytes < nearlyFull * fill.limitBytes) return undefined;
     const nowMs = clock.monotonicMs();
-    if (nowMs < this.#earlyAtMs || !housekeeping.isSettled) return undefined;
+    if (!housekeeping.isSettled) return undefined;
+    if (nowMs < this.#earlyAtMs) {
+      // Under constant churn, history is never spared, so measure between two compactions.
+      const historyBytes = this.#gauge.measureAll(machine.model);
+      if (historyBytes === undefined) return 'measuring';
+      this.#liveBytes = usedBytes - historyBytes;
+      return undefined;
+    }
     const revision = this.#early.step(machine.model, fill);
     if (revision === 'unknown') return 'measuring';
     if (revision === 'spare') {
