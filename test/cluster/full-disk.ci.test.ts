@@ -152,3 +152,13 @@ test.each(['directory', 'log', 'store'])(
     expect([await cluster.roles(), client.error]).toEqual(['2+0+1', undefined]);
   },
 );
+
+test('disks without a free byte do not flood the log', async () => {
+  const { cluster, all } = await started(3);
+  cluster.lines.length = 0;
+  for (const replica of all) resize(replica, 4096);
+  void Promise.allSettled([writeMebibyte(all[0]!)]);
+  await cluster.pass(5_000);
+  expect(cluster.lines.join()).toContain('creating a snapshot failed');
+  expect(cluster.lines.length).toBeLessThan(20);
+});

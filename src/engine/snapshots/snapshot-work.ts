@@ -40,6 +40,8 @@ export class SnapshotWork {
   readonly making = new Map<Replica, Making>();
   /** Groups whose snapshot just failed. They are not retried before the next tick. */
   readonly #failing = new Set<GroupId>();
+  /** The error code since each replica's last good snapshot. A full disk fails every attempt. */
+  readonly #loggedFailures = new WeakMap<Replica, string>();
   readonly #sends = new Map<string, SnapshotSend>();
   readonly #catchingUp: CatchingUp;
   readonly #retention: SharedRetention;
@@ -364,10 +366,13 @@ export class SnapshotWork {
     const { group, index } = writer.metadata;
     if (error !== null) {
       this.#failing.add(group);
-      this.#context.logLine('warn', { group, index, err: error }, 'creating a snapshot failed');
+      if (this.#loggedFailures.get(replica) !== error.code)
+        this.#context.logLine('warn', { group, index, err: error }, 'creating a snapshot failed');
+      this.#loggedFailures.set(replica, error.code);
       // Nothing depends on this file, but after a failed sync the disk's contents are unknown.
       if (error.code === 'disk-sync-failed') this.#context.stop(error);
     } else if (current) {
+      this.#loggedFailures.delete(replica);
       this.#made(writer.metadata);
     } else if (this.#context.log.group(group) === undefined) {
       // The group was removed while the file still had its temporary name.
