@@ -36,6 +36,13 @@ let store;
 const opening = new AbortController();
 const stopping = Promise.race([once(process, 'SIGTERM'), once(process, 'SIGINT')]);
 void stopping.then(() => store ?? opening.abort());
+// Listen first: opening may wait for a recovery, and a liveness probe must not interrupt that.
+const server = createServer(async (request, response) => {
+  if (request.url === '/livez') return response.end();
+  if (store === undefined) return response.writeHead(503).end();
+  if (request.url !== '/readyz') return response.end('your application');
+  response.writeHead((await store.health()).ready ? 200 : 503).end();
+}).listen(env.PORT);
 store = await openStore({
   dataDir: env.STORE_DATA_DIR,
   secret: env.STORE_SECRET,${isPlaced ? '\n  advertise: env.POD_IP,' : ''}
@@ -46,10 +53,6 @@ store = await openStore({
   historyMs: 300_000,
   signal: opening.signal,
 }).catch((error) => (opening.signal.aborted ? process.exit(0) : Promise.reject(error)));
-const server = createServer(async (request, response) => {
-  if (request.url !== '/readyz') return response.end('your application');
-  response.writeHead((await store.health()).ready ? 200 : 503).end();
-}).listen(env.PORT);
 
 // A store that has closed by itself stays closed, so exit and let the platform restart the process.
 const exitCode = await Promise.race([stopping.then(() => 0), store.closed.then(() => 1)]);
@@ -188,7 +191,7 @@ ${spread.join('\n')}
 ${environment(app)}
           ports:
             - { name: http, containerPort: ${port} }
-          # No liveness or startup probe: a restart only delays a replica that waits for a quorum or for the lease to end.
+          # Point any liveness or startup probe at /livez: a restart only delays a replica that waits for a quorum or for the lease to end.
           readinessProbe:
             httpGet: { path: /readyz, port: http }
             periodSeconds: 2

@@ -68,7 +68,9 @@ test("the printed Deployment's pods survive a deploy, and the logged restore com
         ({ ok }) => ok,
         () => false,
       );
-    return { pod, ready: () => until('a ready pod', isReady) };
+    const statusOf = async (path: string) =>
+      (await fetch(`http://127.0.0.1:${PORT}${path}`)).status;
+    return { pod, statusOf, ready: () => until('a ready pod', isReady) };
   };
   const first = await start();
   await first.ready();
@@ -83,6 +85,7 @@ test("the printed Deployment's pods survive a deploy, and the logged restore com
   const advice = ({ log }: Program) =>
     /"(the cluster(?:[^"\\]|\\.)*run: (?:[^"\\]|\\.)*)"/.exec(log)?.[1];
   await until('the advice', () => [stopped, waiting].every(({ pod }) => advice(pod)));
+  expect(await Promise.all(['/livez', '/readyz'].map(waiting.statusOf))).toEqual([200, 503]);
   expect(await down).toEqual({ code: 1, text: expect.stringContaining('restore would lose') });
   expect(await stopped.pod.end('SIGTERM'), 'a signal inside openStore').toBe(0);
   const [dryRun, confirmed] = [/restore --bucket \S+$/, '" --yes'].map((each) =>
