@@ -20,7 +20,7 @@ function compile(examples: readonly Example[]): string {
       extends: '../../tsconfig.json',
       // Unused variables are fine in an example.
       compilerOptions: { noUnusedLocals: false, noUnusedParameters: false, rootDir: '../..' },
-      include: ['*.ts'],
+      include: ['*.ts', '../../types/on-headers.d.ts'],
     };
     writeFileSync(join(folder, 'tsconfig.json'), JSON.stringify(settings));
     for (const [index, { code }] of examples.entries()) {
