@@ -48,7 +48,9 @@ interface Waiter {
 type Verdict = 'admit' | 'deny' | 'unknown';
 
 /** Few enough that a lock's request never queues behind more than one batch. */
-export const reportsInFlightMax = 512;
+export const reportsInFlightMax = 128;
+/** The bound needs no report that no call waits for, so a flood of new keys gets only these few. */
+const earlyReportsMax = 16;
 const retryMs = 1_000;
 
 function verdictOf({ known, owed }: Count, cost: number, { points, slack }: Policy): Verdict {
@@ -142,7 +144,7 @@ export class LimitWindow {
 
   #reportIfDue(key: string, count: Count, policy: Policy, isNeeded: boolean): void {
     if (!isNeeded && (count.owed <= 0 || count.owed < policy.slack / 2)) return;
-    const isFull = this.#stats.inFlight >= reportsInFlightMax;
+    const isFull = this.#stats.inFlight >= (isNeeded ? reportsInFlightMax : earlyReportsMax);
     if (isFull && isNeeded) this.#stats.overflows++;
     if (isFull || this.#core.clock.monotonicMs() < count.retryAtMs) this.#release(count, 'all');
     else void this.#report(key, count, policy);

@@ -96,10 +96,18 @@ it.each(['allow', 'deny'] as const)(
   },
 );
 
+it('a flood of keys sends few reports, and leaves room for the keys that need one', async () => {
+  const t = setUp({ points: 5, whenLate: 'deny' });
+  t.inject(report, (send) => t.sleep(50).then(send), 1_000);
+  await Promise.all(numbers(2_000).map((key) => t.api.take(`${key}`)));
+  expect(await metric(t.store, 'limiter_reports_total')).toBeLessThanOrEqual(32);
+  expect(await t.within(250, burst(t.api, 9))).toBe(5);
+});
+
 it('caps the reports in flight, and does not wait beyond that', async () => {
   const t = setUp({ points: 5, whenLate: 'deny' });
   t.inject(report, forever, 1_000);
-  await Promise.all(numbers(2_000).map((key) => t.api.take(`${key}`)));
+  await t.within(250, Promise.all(numbers(2_000).map((at) => t.api.take(`${at >> 1}`))));
   expect(await burst(t.api, 3)).toBe(1);
   expect(await metric(t.store, 'limiter_reports_total')).toBe(reportsInFlightMax);
 });
