@@ -33,7 +33,7 @@ export interface SessionStoreOptions {
 export interface LocalSessionOptions extends SessionStoreOptions {
   /**
    * The longest that a change from outside the browser, such as a revocation, may stay unseen. Pages load
-   * for this long in an outage. From 5,000, or 0 to set stamps but read every session from the store.
+   * for this long in an outage. 0 sets stamps, but reads every session from the store.
    */
   readonly staleMs: number;
   /** The memory for this process's copy. Sessions beyond it are read from the store. Default 32 MiB. */
@@ -186,12 +186,12 @@ interface LibraryStore {
 function storeOf(library: { readonly Store: object }, sessions: Sessions): object {
   const methods: SessionMethods = {
     get: (id, answer) =>
-      settle(
-        sessions.get(id).then((found) => found ?? null),
-        answer,
-      ),
+      answerSoonest(() => {
+        const read = sessions.get(id);
+        return read instanceof Promise ? read.then((found) => found ?? null) : read;
+      }, answer),
     set: (id, session, answer) => settle(sessions.set(id, session), answer),
-    touch: (id, session, answer) => settle(sessions.touch(id, session), answer),
+    touch: (id, session, answer) => answerSoonest(() => sessions.touch(id, session), answer),
     destroy: (id, answer) => settle(sessions.destroy(id).then(nothing), answer),
     all: (answer) => settle(allOf(sessions.map), answer),
     length: (answer) =>
@@ -220,6 +220,21 @@ async function allOf(sessions: TtlMap<SessionContent>): Promise<Record<string, S
 }
 
 function nothing(): void {}
+
+/** express-session splits a response in two unless its `touch` is answered synchronously. */
+function answerSoonest<Value>(
+  call: () => Value | Promise<Value>,
+  answer: Answer<Value> = nothing,
+): void {
+  let result: Value | Promise<Value>;
+  try {
+    result = call();
+  } catch (error) {
+    result = Promise.reject(error);
+  }
+  if (result instanceof Promise) settle(result, answer);
+  else answer(null, result);
+}
 
 /** Passes the result to a callback. An error that the callback throws is not passed back to it. */
 function settle<Value>(promise: Promise<Value>, answer: Answer<never> | Answer<Value> = nothing) {

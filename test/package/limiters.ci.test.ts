@@ -116,3 +116,13 @@ test("Fastify's local sessions show a browser its changes, and reading writes no
   await ada.get(c, 'destroy');
   expect([ada.jar.has('sessionId.stamp'), await ada.get(b)]).toEqual([false, 0]);
 });
+
+test.each(['reload', 'decrypt'])(
+  'a session revoked after its %s in Fastify stays revoked',
+  async (action) => {
+    const ada = new Visitor();
+    const counts: unknown[] = [];
+    for (const step of ['add', action, 'read']) counts.push(await ada.get(local[0]!, step));
+    expect(counts).toEqual([1, 2, 0]);
+  },
+);

@@ -32,15 +32,6 @@ export interface Found<Value> {
   readonly seen: Seen;
 }
 
-interface WriteOptions {
-  readonly mustExist?: boolean;
-  /**
-   * The first attempt is conditional on this revision, so that if it times out, it cannot arrive late and
-   * undo newer writes. After a conflict, the caller is still waiting, and the last writer wins.
-   */
-  readonly replaces?: number | undefined;
-}
-
 interface TouchOptions {
   /** Saves the read. */
   readonly seen?: Seen | undefined;
@@ -108,28 +99,29 @@ export class TtlMap<Value> {
     return { value, seen: { key, text, revision, endsMs } };
   }
 
-  /** Like `put`, with what `touch` needs. Undefined if nothing is stored. */
+  /**
+   * Like `put`, with what `touch` needs. Undefined if nothing is stored.
+   *
+   * @param replaces the revision that the value must still have
+   */
   async write(
     key: string,
     value: Value,
     ttlMs: number,
-    { mustExist, replaces }: WriteOptions = {},
+    replaces?: number,
   ): Promise<Seen | undefined> {
     if (ttlMs <= 0) return void (await this.#kept.delete(key, this.#call));
     const { executor, pendingBytes } = this.#store.core;
     const kept = this.#ending(value, ttlMs);
     const text = jsonText(kept);
     const at = this.#kept.part().ranges.written(key);
-    const args = { changes: putOf(at, { keepMs: ttlMs }), exists: mustExist ? at : undefined };
-    const send = (condition: object) =>
-      pendingBytes.guard('value', () =>
-        executor.run(write, { ...args, ...condition }, this.#call, [encoder.encode(text)]),
-      );
-    const first =
-      replaces === undefined
-        ? undefined
-        : await send({ unchanged: [{ key: at, revision: replaces }] });
-    const { value: isWritten, revision } = first?.value ? first : await send({});
+    const args = {
+      changes: putOf(at, { keepMs: ttlMs }),
+      ...(replaces !== undefined && { unchanged: [{ key: at, revision: replaces }] }),
+    };
+    const { value: isWritten, revision } = await pendingBytes.guard('value', () =>
+      executor.run(write, args, this.#call, [encoder.encode(text)]),
+    );
     return isWritten ? { key, text, revision, endsMs: kept.endsMs! } : undefined;
   }
 

@@ -199,7 +199,7 @@ export class SwitchingBackend extends Backend {
       }
     };
     start();
-    return { resume: () => inner?.resume(), close };
+    return { resume: () => inner?.resume(), progress: () => inner?.progress?.(), close };
   }
 
   override renewInBackground(id: bigint, intervalMs: number): BackgroundRenewal {

@@ -14,7 +14,7 @@ import { bytesMaxDefault, checkGiven, checkStaleMs } from './options.ts';
 export interface CacheOptions {
   /** How long a value is used. Only this covers a process that crashes before it invalidates. */
   readonly ttlMs: number;
-  /** The longest that another process's invalidation may stay unseen. From 5,000, or 0 to cache nothing. */
+  /** The longest that another process's invalidation may stay unseen. 0 caches nothing. */
   readonly staleMs: number;
   /** The memory for values, keys and tags in each process. Default 32 MiB. */
   readonly bytesMax?: number | undefined;

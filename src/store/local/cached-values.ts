@@ -18,6 +18,8 @@ interface Cached extends Instant {
 
 interface Load {
   readonly startedAt: Instant;
+  /** After this time, it may never return, so the next caller starts another. */
+  readonly patienceMs: number;
   readonly tags: Set<string>;
   readonly abort: AbortController;
   readonly result: Loaded;
@@ -27,6 +29,7 @@ interface Load {
 /** The heap that an entry and each of its tags need besides their contents. */
 const entryBytes = 450;
 const tagBytes = 250;
+const patienceMsMin = 5_000;
 
 export class CachedValues {
   readonly kind = 'cache';
@@ -83,11 +86,8 @@ export class CachedValues {
     signal: AbortSignal | undefined,
     loader: (signal: AbortSignal) => Loaded,
   ): Loaded {
-    const { clock, client } = this.#core;
-    const running = this.#loads.get(key);
-    // An older load may have missed an invalidation, or may never return.
-    const joins = running && msSince(clock, running.startedAt) < this.settings.staleMs;
-    const load = joins ? running : this.#start(key, loader);
+    const { client } = this.#core;
+    const load = this.#joinOrStart(key, loader);
     for (const tag of tags) load.tags.add(tag);
     load.callers++;
     return new Promise((resolve, reject) => {
@@ -107,7 +107,18 @@ export class CachedValues {
     return this.#invalidations.send(which, options);
   }
 
-  #start(key: string, loader: (signal: AbortSignal) => Loaded): Load {
+  #joinOrStart(key: string, loader: (signal: AbortSignal) => Loaded): Load {
+    const { staleMs } = this.settings;
+    const running = this.#loads.get(key);
+    if (!running) return this.#start(key, loader, Math.max(staleMs, patienceMsMin));
+    const ageMs = msSince(this.#core.clock, running.startedAt);
+    // Without the doubling, a slow load of a busy key would always be replaced before it is kept.
+    if (ageMs >= running.patienceMs) return this.#start(key, loader, 2 * running.patienceMs);
+    const isCurrent = ageMs < staleMs || this.feed.isFresh();
+    return isCurrent ? running : this.#start(key, loader, running.patienceMs);
+  }
+
+  #start(key: string, loader: (signal: AbortSignal) => Loaded, patienceMs: number): Load {
     const abort = new AbortController();
     const startedAt = instantOf(this.#core.clock);
     const result = loader(abort.signal).then(
@@ -120,7 +131,7 @@ export class CachedValues {
         throw error;
       },
     );
-    const load: Load = { startedAt, tags: new Set(), abort, result, callers: 0 };
+    const load: Load = { startedAt, patienceMs, tags: new Set(), abort, result, callers: 0 };
     if (this.settings.staleMs > 0) this.#loads.set(key, load);
     return load;
   }

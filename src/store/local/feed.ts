@@ -48,7 +48,8 @@ export interface FeedInit {
   apply(event: KeyEvent): void;
 }
 
-const probeEveryMs = 500;
+/** Ten probes per `staleMs`, within these limits, leave most of it for an outage. */
+const probeEveryMs = { min: 50, max: 1_000 };
 const probeMsMax = 2_000;
 const unprovenMax = 64;
 
@@ -162,8 +163,8 @@ export class Feed {
       this.#unproven.push(probe);
       // Without a watch, the history is unverified, so its revisions may mean other changes.
       if (this.#watch === undefined) continue;
-      this.#watch.progress?.();
       this.#prove();
+      if (this.#unproven.length > 0) this.#watch.progress?.();
     }
   }
 
@@ -172,7 +173,9 @@ export class Feed {
     // A test that skips days would otherwise spend minutes on probes.
     const isSkipping = backend.hasManualClock && ++this.#probesSinceUse > 100;
     this.#used = isSkipping ? new CancelController() : undefined;
-    return sleep(clock, isSkipping ? this.#init.staleMs / 2 : probeEveryMs, [signal, this.#used]);
+    const { staleMs } = this.#init;
+    const restMs = isSkipping ? staleMs / 2 : Math.min(staleMs / 10, probeEveryMs.max);
+    return sleep(clock, Math.max(restMs, probeEveryMs.min), [signal, this.#used]);
   }
 
   async #probe(signal: CancelSignal): Promise<Probe> {

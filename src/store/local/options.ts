@@ -3,8 +3,6 @@ import { wrongValue } from '../../base/known-options.ts';
 import { durationMsMax } from '../check-number.ts';
 
 export const bytesMaxDefault = 32 * 2 ** 20;
-/** A healthy proof can be two seconds old, because watches report progress once a second. */
-const staleMsMin = 5_000;
 
 /** @throws QuorateError `invalid-config` if one of these numbers is missing */
 export function checkGiven(required: Readonly<Record<string, number>>): void {
@@ -14,8 +12,8 @@ export function checkGiven(required: Readonly<Record<string, number>>): void {
 
 /** @throws QuorateError `invalid-config` */
 export function checkStaleMs(staleMs: number): void {
-  if (staleMs === 0) return;
-  if (typeof staleMs === 'number' && staleMs >= staleMsMin && staleMs <= durationMsMax) return;
-  const wanted = `the longest that a change may stay unseen: a finite number from ${staleMsMin}, or 0 for no local copy`;
+  if (typeof staleMs === 'number' && staleMs >= 0 && staleMs <= durationMsMax) return;
+  const wanted =
+    'the longest that a change may stay unseen: a finite number of milliseconds, or 0 for no local copy';
   throw wrongValue('staleMs', staleMs, wanted);
 }

@@ -135,6 +135,30 @@ it('aborts a load once all callers have left, and stops joining one that hangs',
   expect(loading.aborted).toBe(true);
 });
 
+it.each([100, 500, 2_000])('hits with a staleMs of %i, and keeps that bound', async (staleMs) => {
+  const t = setUp({ staleMs });
+  for (const _ of numbers(30)) expect(await t.within(70, t.get())).toBe(1);
+  t.cluster.setConnected(t.store, false);
+  await t.pass(staleMs);
+  expect(await t.get()).toBe(2);
+});
+
+it.each([
+  [500, 2_000, 1],
+  [5_000, 8_000, 2],
+])(
+  'with a staleMs of %i, keeps a busy key that takes %i ms to load',
+  async (staleMs, loadMs, expected) => {
+    const t = setUp({ staleMs });
+    let loads = 0;
+    for (const _ of numbers(30)) {
+      t.cache.getOrSet('k', () => t.sleep(loadMs).then(() => ++loads)).catch(() => {});
+      await t.pass(1_000);
+    }
+    expect(loads).toBe(expected);
+  },
+);
+
 it('evicts the least recently used value, and caches nothing with staleMs 0', async () => {
   const t = setUp({ bytesMax: 3_000 });
   for (const at of numbers(20)) expect([await t.get(), await t.get(`${at}`)]).toEqual([1, at + 2]);
@@ -148,7 +172,7 @@ it('rejects arguments that would leave values stale', async () => {
   for (const wrong of [
     { ttlMs: undefined },
     { staleMs: undefined },
-    { staleMs: 100 },
+    { staleMs: -1 },
     { bytesMax: 0 },
   ])
     await rejects(

@@ -1,8 +1,9 @@
 /** Local sessions in Express, with an instance whose copy stops following the store. */
 import session from 'express-session';
 import { expect, it } from 'vitest';
-import { sessionStore } from '../../../src/express-session.ts';
-import { failing, override, rejects, rig } from '../support/rig.ts';
+import { localSessions, sessionStore } from '../../../src/express-session.ts';
+import { LocalSessions } from '../../../src/store/adapters/sessions/local-sessions.ts';
+import { failing, numbers, override, rejects, rig } from '../support/rig.ts';
 import {
   localSite,
   metric,
@@ -97,6 +98,63 @@ it('a save that has failed cannot arrive late and undo newer ones', async () => 
   for (const count of [2, 3]) expect(await t.ada.get(t.b, 'add')).toBe(count);
   await t.pass(1_000);
   expect(await t.ada.get(t.b)).toBe(3);
+});
+
+it('neither can its retry after a conflict', async () => {
+  const t = await setUp({ timeoutMs: 100 });
+  const overlapping = new Visitor(t.ada);
+  t.freeze();
+  for (const _ of [2, 3]) await t.ada.get(t.b, 'add');
+  t.inject('write', (send) => send());
+  t.inject('write', (send) => t.sleep(1_000).then(send));
+  const failed = overlapping.get(t.a, 'save');
+  await expect.poll(() => t.sent('write'), { timeout: 60_000 }).toBe(2);
+  await t.pass(500);
+  expect([await failed, await t.ada.get(t.b, 'add')]).toEqual(['timeout', 4]);
+  await t.pass(1_000);
+  expect(await t.ada.get(t.b)).toBe(4);
+});
+
+/** Sessions without a library, of which one is stored. */
+async function bare() {
+  const t = rig();
+  const settings = { prefix: 's/', ttlMs: 1, call: {}, staleMs: 0, bytesMax: 1 };
+  const sessions = new LocalSessions(t.store, settings);
+  const cookie = { originalMaxAge: 900_000, expires: new Date(Date.now() + 900_000) };
+  await sessions.set('id', { cookie });
+  return { ...t, sessions, load: async () => Object(await sessions.get('id')) };
+}
+
+it.each([1, 50])('50 overlapping saves of %i values take a few attempts', async (values) => {
+  const t = await bare();
+  const loaded = await Promise.all(numbers(50).map(t.load));
+  await Promise.all(
+    loaded.map((each, at) => t.sessions.set('id', Object.assign(each, { count: at % values }))),
+  );
+  expect(t.requests.flat().filter((name) => name === 'write').length).toBeLessThan(200);
+  expect(await t.load()).toHaveProperty('count');
+});
+
+it('reports a failure to shorten a session', async () => {
+  const t = await bare();
+  const loaded = await t.load();
+  loaded.cookie.expires = new Date(Date.now() + 100_000);
+  t.inject('write', failing('access-denied'));
+  await rejects(t.sessions.set('id', loaded), 'access-denied');
+});
+
+it('serves a reading request without yielding, so that its response is written once', async () => {
+  const t = rig();
+  const sessions = localSessions(session, t.store, { ...sessionOptions, staleMs: 500 });
+  const ended: boolean[] = [];
+  const url = await site((request, response, next) => {
+    sessions(request, response, next);
+    ended.push(response.writableEnded);
+  });
+  const ada = new Visitor();
+  await ada.get(url, 'add');
+  await t.pass(1_000);
+  expect([await ada.get(url), ended]).toEqual([1, [false, true]]);
 });
 
 it('of two overlapping saves, the later one wins', async () => {

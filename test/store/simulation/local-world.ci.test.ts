@@ -3,10 +3,11 @@ import { afterEach, expect, it, vi } from 'vitest';
 import { LocalSessions } from '../../../src/store/adapters/sessions/local-sessions.ts';
 import { TtlMap } from '../../../src/store/adapters/ttl-map.ts';
 import { Subscriber } from '../../../src/store/channels/subscriber.ts';
-import { bytes } from '../../../src/store/keys/formats.ts';
+import { bytes, text } from '../../../src/store/keys/formats.ts';
 import { CachedValues } from '../../../src/store/local/cached-values.ts';
 import { Feed } from '../../../src/store/local/feed.ts';
 import { LimitWindow, type Policy } from '../../../src/store/local/limit-window.ts';
+import { localStateOf } from '../../../src/store/local/local-state.ts';
 import { ClusterWorld } from '../../cluster/cluster-world.ts';
 import { sized } from '../../soak/sized.ts';
 import { faultKinds, LocalWorld } from '../support/simulation/local-world.ts';
@@ -121,4 +122,40 @@ it('a flood of messages causes no election, and reaches no log or bucket', async
   expect([await position(), gaps > 0]).toEqual([before, true]);
   for (const object of cluster.bucket.memory.objects.values())
     expect(Buffer.from(object.bytes).includes('flood')).toBe(false);
+});
+
+it('sessions are read locally with a short staleMs, and through a bucket outage that stops the store', async () => {
+  const cluster = new ClusterWorld();
+  const store = (await cluster.scaleUp(3, { cluster: { recover: 'auto' } }))[1]!.store!;
+  await cluster.pass(10_000);
+  const settings = { prefix: 's/', ttlMs: 900_000, call: { timeoutMs: 300 }, bytesMax: 2 ** 20 };
+  const short = new LocalSessions(store, { ...settings, staleMs: 500 });
+  const long = new LocalSessions(store, { ...settings, staleMs: 60_000 });
+  const cache = store.cache('c', text, { ttlMs: 900_000, staleMs: 60_000 });
+  const limiter = store.limiter('api', { points: 100, perMs: 60_000 });
+  const page = async (sessions: LocalSessions, loaded = 'new'): Promise<unknown> => {
+    sessions.entering = { stamp: 'same', stamper: () => 'same' };
+    await sessions.touch('id', (await sessions.get('id'))!);
+    return (await limiter.take('k')).allowed && cache.getOrSet('k', () => loaded);
+  };
+  const shown = (sessions: LocalSessions) => cluster.run(page(sessions).catch(({ code }) => code));
+  await cluster.run(long.set('id', {}));
+  for (let round = 0; round < 20; round++) {
+    await cluster.run(store.put('other', ''));
+    await cluster.pass(100);
+    await cluster.run(page(short, 'old'));
+  }
+  expect(localStateOf(store.core).copies[0]).toMatchObject({ hits: 20, misses: 0 });
+
+  cluster.bucket.cutOff.add('*');
+  for (let round = 0; round < 11; round++) {
+    await cluster.pass(5_000);
+    expect(await shown(long)).toBe('old');
+  }
+  expect(await shown(short)).toBe('timeout');
+  await cluster.pass(60_000);
+  expect(await shown(long)).toBe('timeout');
+  cluster.bucket.cutOff.clear();
+  await cluster.until(() => localStateOf(store.core).copies.every(({ feed }) => feed.isFresh()));
+  expect(await shown(long)).toBe('old');
 });

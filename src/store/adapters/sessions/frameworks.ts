@@ -36,6 +36,7 @@ interface Fastify {
     name: 'onRequest',
     hook: (request: Request, reply: { raw: Response }, next: Next) => void,
   ): void;
+  decryptSession(id: string, request: Request, ...rest: unknown[]): void;
   serializeCookie(name: string, value: string, attributes: object): string;
 }
 
@@ -99,8 +100,16 @@ export function wrapFastify(library: FastifyLibrary, { sessions, crypto, options
       stamper = stamperOf(crypto, Object(options.secret).sign?.('stamp') ?? options.secret);
       fastify.addHook('onRequest', (request, _reply, next) => {
         entered(sessions, visits.get(request)!, request);
+        followReloads(sessions, stamper, request);
         next();
       });
+      const { decryptSession } = fastify;
+      fastify.decryptSession = (id, request, ...rest) => {
+        const next = rest.pop() as Next;
+        reread(sessions, { stamp: undefined, stamper }, request, next, (read) =>
+          decryptSession(id, request, ...rest, read),
+        );
+      };
       done();
     });
   };
@@ -108,6 +117,42 @@ export function wrapFastify(library: FastifyLibrary, { sessions, crypto, options
   for (const symbol of Object.getOwnPropertySymbols(library))
     Reflect.set(plugin, symbol, Reflect.get(library, symbol));
   return plugin;
+}
+
+/** Fastify makes a new object for each read. Unless that is known as stored, its save could revive the session. */
+function reread(
+  sessions: LocalSessions,
+  visit: Visit,
+  request: Request,
+  next: Next,
+  read: (done: Next) => void,
+): void {
+  sessions.entering = visit;
+  try {
+    read((error) => {
+      entered(sessions, visit, request);
+      followReloads(sessions, visit.stamper, request);
+      next(error);
+    });
+  } finally {
+    sessions.entering = undefined;
+  }
+}
+
+function followReloads(sessions: LocalSessions, stamper: Stamper, request: Request): void {
+  const { session } = request;
+  if (!session?.cookie) return;
+  const { reload } = Object.getPrototypeOf(session);
+  const value = (next?: Next): unknown => {
+    if (!next)
+      return new Promise<void>((resolve, reject) =>
+        value((error) => (error ? reject(error) : resolve())),
+      );
+    // If the session is gone, Fastify keeps its id, which must stay revoked.
+    const visit = { stamp: undefined, stamper, loaded: session };
+    return reread(sessions, visit, request, next, (done) => reload.call(session, done));
+  };
+  Object.defineProperty(session, 'reload', { value, configurable: true, writable: true });
 }
 
 function enter(

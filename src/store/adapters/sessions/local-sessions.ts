@@ -42,6 +42,8 @@ interface Basis {
 /** Further extensions are left to later requests, which bounds them in an outage. */
 const extensionsMax = 1_000;
 
+const dataOf = ({ cookie: _, ...data }: SessionContent): string => contentsOf(data);
+
 export class LocalSessions implements Sessions {
   readonly map: TtlMap<SessionContent>;
   /** The libraries pass no request to `get`, but call it synchronously. Other reads are exact. */
@@ -60,19 +62,20 @@ export class LocalSessions implements Sessions {
     this.#mirror = new Mirror(store.core, settings);
   }
 
-  async get(id: string): Promise<SessionContent | undefined> {
+  get(id: string): SessionContent | Promise<SessionContent | undefined> {
     const visit = this.entering;
     this.entering = undefined;
     const { writes } = this.#mirror;
+    const loaded = ({ value, seen }: Found<SessionContent>): SessionContent => {
+      const contents = visit?.matched?.contents ?? contentsOf(value);
+      this.#bases.set(value, { id, contents, writes, seen, wasStored: true });
+      if (visit) visit.loaded = value;
+      return value;
+    };
     const local = visit && this.#readLocally(id, visit);
     if (visit) this.#mirror[local ? 'hits' : 'misses']++;
-    const found = local ?? (await this.map.read(id));
-    if (!found?.value) return undefined;
-    const { value, seen } = found;
-    const contents = visit?.matched?.contents ?? contentsOf(value);
-    this.#bases.set(value, { id, contents, writes, seen, wasStored: true });
-    if (visit) visit.loaded = value;
-    return value;
+    if (local) return loaded(local);
+    return this.map.read(id).then((found) => (found?.value ? loaded(found) : undefined));
   }
 
   adopt(loaded: SessionContent, session: SessionContent): void {
@@ -82,25 +85,29 @@ export class LocalSessions implements Sessions {
 
   async set(id: string, session: SessionContent): Promise<void> {
     const contents = contentsOf(session);
-    // With `resave`, and by default in Fastify, every request saves.
-    if (this.#extendIfUnchanged(id, session, contents)) return;
-    const ttlMs = lifetimeMs(session, this.#ttlMs);
     const before = this.#basisOf(id, session);
+    // With `resave`, and by default in Fastify, every request saves.
+    if (before?.seen && before.contents === contents) return this.touch(id, session, contents);
+    const ttlMs = lifetimeMs(session, this.#ttlMs);
     return this.#save(id, session, contents, async (basis) => {
-      const how = { mustExist: basis.wasStored, replaces: before?.seen?.revision };
-      basis.seen = await this.map.write(id, session, ttlMs, how);
+      basis.seen = await (basis.wasStored && ttlMs > 0
+        ? this.#replace(id, session, ttlMs, before?.seen)
+        : this.map.write(id, session, ttlMs));
       basis.wasStored = true;
       return basis.seen?.revision;
     });
   }
 
-  async touch(id: string, session: SessionContent): Promise<void> {
-    const contents = contentsOf(session);
-    if (this.#extendIfUnchanged(id, session, contents)) return;
+  touch(
+    id: string,
+    session: SessionContent,
+    contents = contentsOf(session),
+  ): Promise<void> | undefined {
+    if (this.#extendIfUnchanged(id, session, contents)) return undefined;
     const ttlMs = lifetimeMs(session, this.#ttlMs);
     const before = this.#basisOf(id, session);
     // The response to a failed save must not wait for the store a second time.
-    if (before?.contents === contents && before.hasFailed) return;
+    if (before?.contents === contents && before.hasFailed) return undefined;
     const how = { seen: before?.seen, isForced: before && before.contents !== contents };
     return this.#save(id, session, contents, () =>
       this.map.touch(id, ttlMs, withCookieOf(session), how),
@@ -171,11 +178,30 @@ export class LocalSessions implements Sessions {
       writes: this.#mirror.writes + 1,
     };
     this.#bases.set(session, basis);
-    // A save can take two attempts, and the next one of the same request must not overtake it.
+    // A save can take several attempts, and the next one of the same request must not overtake it.
     const start = () => write(basis);
     basis.saving = before?.saving?.then(start, start) ?? start();
     basis.saving.catch(() => (basis.hasFailed = true));
     return this.#mirror.bypass(id, basis.saving).finally(() => (basis.saving = undefined));
+  }
+
+  /**
+   * Each attempt is conditional on a revision, so that it neither revives a session nor, after a timeout,
+   * undoes newer saves. Undefined if the session is gone, or an overlapping save has won.
+   */
+  async #replace(id: string, session: SessionContent, ttlMs: number, known: Seen | undefined) {
+    let written = known && (await this.map.write(id, session, ttlMs, known.revision));
+    let previous: string | undefined;
+    for (let reads = 1; written === undefined; reads++) {
+      const found = await this.map.read(id);
+      if (!found?.value) return undefined;
+      const data = dataOf(found.value);
+      // A save that was sent after this one began may count as the later one. That ends a long contest.
+      if (reads > 2 && (data !== previous || data === dataOf(session))) return undefined;
+      previous = data;
+      written = await this.map.write(id, session, ttlMs, found.seen.revision);
+    }
+    return written;
   }
 
   /** No response waits for an extension, and the copy stays in use, so pages load in an outage. */
@@ -185,7 +211,8 @@ export class LocalSessions implements Sessions {
     if (basis?.seen === undefined || basis.contents !== contents || !(ttlMs > 0)) return false;
     const extending = this.#extending;
     const { seen } = basis;
-    if (!this.map.needsTouch(seen, ttlMs)) return true;
+    const need = this.map.needsTouch(seen, ttlMs);
+    if (need !== 'extend') return need === undefined;
     if (extending.has(id) || extending.size >= extensionsMax) return true;
     extending.add(id);
     // An object that outlives its request, as for a WebSocket, has an old revision after one extension.

@@ -8,14 +8,14 @@ export interface SessionContent {
   readonly cookie?: { readonly expires?: Date | string | null | undefined };
 }
 
-/** What a library's store is built on. */
+/** What a library's store is built on. A result that needs no call to the store is not a promise. */
 export interface Sessions {
   readonly map: TtlMap<SessionContent>;
-  get(id: string): Promise<SessionContent | undefined>;
+  get(id: string): SessionContent | Promise<SessionContent | undefined>;
   /** The library has made its own object from the result of `get`. */
   adopt(loaded: SessionContent, session: SessionContent): void;
   set(id: string, session: SessionContent): Promise<void>;
-  touch(id: string, session: SessionContent): Promise<void>;
+  touch(id: string, session: SessionContent): Promise<void> | undefined;
   destroy(id: string): Promise<unknown>;
   clear(): Promise<void>;
 }
