@@ -54,7 +54,9 @@ export function proxyWatches(channel: MainChannel): Backend['watch'] {
       const state = watches.get(id);
       if (state === undefined) return;
       state.batches++;
-      if (state.receiver.received(events, revision)) acknowledge(id);
+      const hasCapacity = state.receiver.received(events, revision);
+      // Each acknowledgement wakes the worker.
+      if (hasCapacity && state.batches >= unacknowledgedMax / 2) acknowledge(id);
     },
     watchQuiet: ({ id, revision }) => watches.get(id)?.receiver.quiet?.(revision),
     watchServedBy: ({ id, clusterId, mayHaveRestarted }) =>
