@@ -19,7 +19,7 @@ import {
 } from '../primitives/queue/inspect.ts';
 import { itemStates } from '../primitives/queue/lifecycle.ts';
 import { isFinished } from '../primitives/queue/queue-state.ts';
-import { labelOf, type Step } from '../primitives/queue/step-record.ts';
+import { isBypass, labelOf, type Step } from '../primitives/queue/step-record.ts';
 import { nameOfWire, wireName } from '../store/key-layout.ts';
 import { bytes } from '../store/keys/formats.ts';
 import { attemptsOf, labelsOf, parentsOf, refOf } from '../store/queues/item-links.ts';
@@ -138,7 +138,7 @@ function detailsOf(
   const wallMs = (clusterMs: number | undefined) =>
     clusterMs === undefined ? undefined : clusterMs + offsetMs;
   const payload = item.blob === undefined ? undefined : payloadOf(reply.blobs[item.blob]!);
-  const { steps = [] } = item;
+  const steps = (item.steps ?? []).filter((step) => !isBypass(step));
   const shown = shownSteps(steps);
   // As `from`, a bare name selects the latest step of that name in any branch.
   const latest = new Map(

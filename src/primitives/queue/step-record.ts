@@ -162,6 +162,11 @@ export function isRewound({ child, effect, endedMs, token, failures }: Step): bo
 
 export const isMarker = ({ kind }: StepRef): boolean => kind === 'race' || kind === 'patch';
 
+/** A patch is asked once per branch. Its second record says that code went on without asking. */
+export const bypassOf = (name: string): StepRef => ({ kind: 'patch', name, occurrence: 1 });
+export const isBypass = ({ kind, occurrence }: StepRef): boolean =>
+  kind === 'patch' && occurrence > 0;
+
 export function refOf({ kind, name, occurrence, branch }: StepRef): StepRef {
   return { kind, name, occurrence, branch };
 }

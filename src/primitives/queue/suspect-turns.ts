@@ -2,7 +2,7 @@
  * Shares a queue's workers between regular items and suspects (items that were running during a
  * crash) that must run alone. At most half of the workers, and at least one, serve suspects or drain
  * (finish their other items) to do so. After running a suspect, a worker prefers regular items for
- * as long as the suspect took. A worker with nothing else to do always serves them.
+ * as long as the suspect took. While no regular items arrive, every idle worker serves them.
  */
 import type { ByteString } from '../byte-string.ts';
 import type { NativeView } from '../view.ts';
@@ -31,6 +31,8 @@ interface Turns {
    * time doubles after each such timeout, so that a wait eventually succeeds.
    */
   drainMs: number;
+  /** Until then, the other half of the workers stays free for regular items. */
+  reservedUntilMs?: number;
 }
 
 export interface TurnRequest {
@@ -52,6 +54,8 @@ const drainMsMax = 86_400_000;
  */
 const reservationMs = 3_000;
 const presenceMs = 10_000;
+/** How long workers stay free for regular items: at first, and after the latest one. */
+const reserveMs = { first: 5_000, renewed: 30_000 };
 
 export const turnsKey = (queue: ByteString): ByteString => `#turns/${queue}`;
 
@@ -80,7 +84,11 @@ export function takeTurn(
   const total = new Set([...busy, ...turns.participants.map((each) => each.lease)]).size;
   const free = Math.max(1, Math.floor(total / 2)) - isolated.length;
   const rests = nowMs < (self.restsUntilMs ?? 0);
-  const isSpare = !hasRegular && view.has('release-0.6');
+  if (view.has('release-0.6'))
+    turns.reservedUntilMs = hasRegular
+      ? nowMs + reserveMs.renewed
+      : (turns.reservedUntilMs ?? nowMs + reserveMs.first);
+  const isSpare = nowMs >= (turns.reservedUntilMs ?? Number.POSITIVE_INFINITY);
   if (isIdle && mayStart && (free > 0 || isSpare) && !(rests && hasRegular)) {
     self.drainingSinceMs = undefined;
     self.isolatedSinceMs = nowMs;

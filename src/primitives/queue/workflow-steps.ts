@@ -172,9 +172,15 @@ export const failStep = rule({
 export const postponeStep = rule({
   name: 'step-postpone',
   since: 'release-0.5',
-  args: is.object({ ...stepFields, delayMs: is.duration }),
+  args: is.object({
+    ...stepFields,
+    delayMs: is.duration,
+    /** Another step may have asked for this, so the attempt may have done its work. */
+    isDoubtful: is.optional(is.flag),
+  }),
+  needs: ({ isDoubtful }) => (isDoubtful === undefined ? undefined : 'release-0.6'),
   isEssential: () => true,
-  run(view, { queue, claim, step: ref, caught, delayMs }): Step {
+  run(view, { queue, claim, step: ref, caught, delayMs, isDoubtful }): Step {
     const layout = openNativeQueue(view, 'write', queue, feature);
     const item = requireClaim(layout, claim);
     const known = findStep(layout, item, ref);
@@ -185,6 +191,7 @@ export const postponeStep = rule({
     const journal = openStep(layout, item, step, known, caught);
     step.token = undefined;
     step.retryAtMs = view.nowMs + delayMs;
+    if (isDoubtful) step.effect = 'unknown';
     pageOut(layout, item, journal);
     return copyOf(step);
   },

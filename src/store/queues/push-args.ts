@@ -78,7 +78,7 @@ export function describePush(
   return { id, push };
 }
 
-/** Without `strict`, release 0.5 ignored these with a warning. That goes on until they can be stored. */
+/** Only `name` is harmless to drop. Without `strict`, plain etcd drops all of them, as release 0.5 did. */
 function addTraits(core: Core, queue: string, push: object, traits: Traits): void {
   const { cluster } = core.executor;
   for (const [name, value] of Object.entries(traits)) {
@@ -87,7 +87,11 @@ function addTraits(core: Core, queue: string, push: object, traits: Traits): voi
       Object.assign(push, { [name]: value });
     else
       defineGetter(push, name, () =>
-        cluster.mode === undefined || mayUse(core, queue, name) ? value : undefined,
+        cluster.mode === undefined ||
+        (cluster.isNative && name !== 'name') ||
+        mayUse(core, queue, name)
+          ? value
+          : undefined,
       );
   }
 }

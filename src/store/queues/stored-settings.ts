@@ -114,7 +114,13 @@ export class StoredSettings {
   async #send(limits: Limits): Promise<void> {
     const { core, name, queue, settings, areSettingsConverted, workflow } = this.#context;
     const option = optionNeedingLevel(this.#context);
-    if (option !== undefined) await requireLevel(core, name, option, limits);
+    try {
+      if (option !== undefined) await requireLevel(core, name, option, limits);
+    } catch (error) {
+      // On plain etcd, the worker warns that it has no effect.
+      if (option !== 'backoff' || core.executor.cluster.isNative || !mayIgnore(core, error))
+        throw error;
+    }
     if (workflow) await core.executor.run(checkWorkflows, queue, limits);
     if (settings === undefined) return;
     try {
@@ -126,10 +132,10 @@ export class StoredSettings {
   }
 }
 
-function optionNeedingLevel({ core, newerPolicy, settings }: QueueContext): string | undefined {
+function optionNeedingLevel({ newerPolicy, settings }: QueueContext): string | undefined {
   if (newerPolicy.version !== undefined) return 'version';
   if (settings?.versionTimeoutMs !== undefined) return 'versionTimeoutMs';
-  return core.isStrict && newerPolicy.backoff !== undefined ? 'backoff' : undefined;
+  return newerPolicy.backoff !== undefined ? 'backoff' : undefined;
 }
 
 function proceed(dependent: Dependent): void {

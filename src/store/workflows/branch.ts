@@ -30,6 +30,8 @@ export interface Call {
   /** See `StepRef`. */
   beside?: number | undefined;
   promise?: Promise<unknown>;
+  /** Belongs to the `PromiseRules`. A map of theirs would keep every ended call and its closure alive. */
+  tracking?: object;
   /** The `order` of its outcome, once that has had its turn. */
   order?: number;
   /** The `order` of the latest failure that its branch had caught when it made this call. */
@@ -95,8 +97,6 @@ export class Branch {
   readonly failures: Failure[] = [];
   /** The `order` of the latest failure after which it made another call. */
   caught = 0;
-  /** A patch was true, and no step has followed it yet. */
-  isNewlyPatched = false;
   usesContext = false;
   /** The latest outcome that it or a descendant has had. */
   last: Step | undefined;

@@ -1,6 +1,7 @@
 /** Takes a working call to its next rest: it gathers the facts for `call-moves.ts`, waits, and does the work. */
 import { assert } from '../../base/assert.ts';
 import { isMarker, labelOf, type Step } from '../../primitives/queue/step-record.ts';
+import { hasLevel } from '../items/level.ts';
 import type { Call } from './branch.ts';
 import { moveAfterWork, moveOnRecord, moveWhenReady, type Rest } from './call-moves.ts';
 import type { History } from './history.ts';
@@ -62,7 +63,11 @@ function clearanceFor(run: Run, call: Call, known: Step | undefined): Promise<un
     : startsWork && run.isReplaying
       ? run.whenQuiet()
       : undefined;
-  return ref.kind === 'step' && branch.isRacing ? afterStoredEvents(run, call, replay) : replay;
+  if (!branch.isRacing) return replay;
+  // Before release 0.6, a retry from a step restarts only the sleeps that were recorded after it.
+  const followsSteps =
+    ref.kind === 'sleep' && known === undefined && !hasLevel(run.link.host.context.core);
+  return ref.kind === 'step' || followsSteps ? afterStoredEvents(run, call, replay) : replay;
 }
 
 /** Lets the waits of a race go first, because an event that is already stored may end it. */

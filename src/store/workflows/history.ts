@@ -23,6 +23,8 @@ const rankOf = ({ order, endedMs }: Step): number =>
   order ?? (endedMs === undefined ? Number.POSITIVE_INFINITY : 0);
 
 export class History {
+  /** Code without one of this code's patches has made calls, so a mismatch may repeat their work. */
+  isBypassed = false;
   readonly #link: HostLink;
   readonly #records: StepRecords;
   /** By branch, and then by a step's key. A race or map is listed by its path, with its latest step. */
@@ -40,7 +42,7 @@ export class History {
   }
 
   get #fails(): boolean {
-    return this.#link.host.context.workflow?.onMismatch === 'fail';
+    return this.isBypassed || this.#link.host.context.workflow?.onMismatch === 'fail';
   }
 
   get isEmpty(): boolean {

@@ -1,10 +1,12 @@
 /**
  * Notices code that is older than its run: the run took a patch that this execution has not asked about,
  * and the execution leaves its history. Code that has only dropped the guard follows the history.
+ * At the end of the history the two look alike, so they record that they went on, for the guarded code.
  */
 import { has } from '../../base/prototypes.ts';
 import { endOfTurn } from '../../ports/sleep.ts';
-import { groupsOf, type Step } from '../../primitives/queue/step-record.ts';
+import { recordPatch } from '../../primitives/queue/branch-rules.ts';
+import { bypassOf, groupsOf, isBypass, type Step } from '../../primitives/queue/step-record.ts';
 import type { Branch } from './branch.ts';
 import type { History } from './history.ts';
 import type { Parts, RunState } from './run-state.ts';
@@ -28,11 +30,14 @@ export class MissingPatch {
 /** How long a parallel lane, as of a `Promise.all` or behind a lock, gets to reach its recorded calls. */
 const lagMsMax = 5_000;
 const lagPollMs = 50;
-/** If no call has followed a patch, no code can mismatch. The run is left to code that asks for this long. */
+/** If no call has followed a patch, no code can mismatch. Code that asks is preferred for this long. */
 const unfollowedMs = 60_000;
 
 export class PatchCheck {
+  /** A patch has been true in this execution. */
+  hasTaken = false;
   readonly #run: Run;
+  readonly #bypassed = new Set<string>();
   readonly #asked = new Set<string>();
   /** By name, oldest first, with the place among the records. */
   readonly #unasked = new Map<string, number>();
@@ -40,13 +45,19 @@ export class PatchCheck {
   readonly #places = new Map<Step, number>();
   /** By branch: a patch that is its last record, except perhaps for those of parallel lanes. */
   readonly #unfollowed = new Map<string, { readonly patch: Step; isLast: boolean }>();
+  #noting: Promise<void> | undefined;
 
   constructor(run: Run) {
     this.#run = run;
   }
 
   get isInDoubt(): boolean {
-    return this.#unasked.size > 0 && (!this.#run.history.isEmpty || this.#unfollowed.size > 0);
+    if (this.#unasked.size === 0) return false;
+    return !this.#run.history.isEmpty || this.#unfollowed.size > 0 || this.#unnoted.length > 0;
+  }
+
+  get #unnoted(): string[] {
+    return [...this.#unasked.keys()].filter((name) => !this.#bypassed.has(name));
   }
 
   get lagMs(): number {
@@ -56,7 +67,10 @@ export class PatchCheck {
   /** Call it for each record of another execution, in order. */
   add(step: Step): void {
     const { kind, name, result, branch = '' } = step;
-    if (kind === 'patch') {
+    if (isBypass(step)) {
+      this.#bypassed.add(name);
+      this.#run.history.isBypassed ||= this.#asked.has(name);
+    } else if (kind === 'patch') {
       if (result !== 'true' || this.#asked.has(name) || !this.#run.link.host.context.workflow)
         return;
       if (!this.#unasked.has(name)) this.#unasked.set(name, this.#places.size);
@@ -74,6 +88,7 @@ export class PatchCheck {
   ask(name: string): void {
     this.#asked.add(name);
     this.#unasked.delete(name);
+    this.#run.history.isBypassed ||= this.#bypassed.has(name);
   }
 
   /** Call it for a mismatch. Returns whether the run is put back. */
@@ -97,9 +112,28 @@ export class PatchCheck {
     if (isBehind() && paths.some((path) => history.mayLagAt(branch, path)))
       for (let leftMs = this.lagMs; leftMs > 0 && isBehind(); leftMs -= lagPollMs)
         await client.rest(lagPollMs, state.over);
-    if (isBehind()) this.putBack();
+    if (isBehind()) return void this.putBack();
     // The new calls of other branches are checked before any of them starts.
-    else await endOfTurn(clock);
+    await endOfTurn(clock);
+    if (!state.mayStart) return;
+    this.#noting ??= this.#noteBypasses().finally(() => {
+      this.#noting = undefined;
+    });
+    await this.#noting;
+  }
+
+  async #noteBypasses(): Promise<void> {
+    const { commands, records, link } = this.#run;
+    const { context, claim } = link.host;
+    for (const name of this.#unnoted) {
+      const args = { queue: context.queue, claim, step: bypassOf(name), isPatched: false };
+      const reply = await commands.change('record a patch', () =>
+        context.core.executor.run(recordPatch, args),
+      );
+      if (reply === undefined) return;
+      records.set(reply.value);
+      this.#bypassed.add(name);
+    }
   }
 
   /** Call it when the code of a branch, or the handler, has settled. */
@@ -133,8 +167,11 @@ export class PatchCheck {
     const { patch, isLast } = this.#unfollowed.get(path) ?? {};
     if (patch === undefined) return false;
     // An execution that suspended had recorded the next call of every lane.
-    const { hasCrashed, seen } = this.#run.records.header;
+    const { hasCrashed, seen, passed, ended } = this.#run.records.header;
+    // A retry keeps the patches, which even guarded code may reach only after new calls.
+    const isRetried = passed === ended && !hasCrashed;
     if (
+      !isRetried &&
       (isLast || hasCrashed || seen === undefined) &&
       this.#unasked.has(patch.name) &&
       this.#run.commands.nowMs < patch.startedMs + unfollowedMs

@@ -61,9 +61,8 @@ function planStep(runner: StepRunner, work: StepWork, options: StepOptions | und
   if (workflow !== undefined) {
     const policy = stepPolicyOf(context, link.host.policy, options);
     const { branch } = runner.context;
-    // A race must know which losers a crash has cut off, and code that is rolled back that a patch had begun.
-    const recordsStart = branch.isRacing || branch.isNewlyPatched;
-    branch.isNewlyPatched = false;
+    // A race must know which losers a crash has cut off, and older code which steps a patch has led to.
+    const recordsStart = branch.isRacing || runner.patches.hasTaken;
     return { start: (call) => calls.attempt(call, work, policy, { mayHaveCrashed, recordsStart }) };
   }
   if (options !== undefined && core.isStrict)
@@ -100,7 +99,7 @@ function patched(runner: StepRunner, name: string): Promise<unknown> {
       const known = records.get(call.key);
       const hasLost = branch.lostAt !== undefined;
       isPatched = known ? known.result === 'true' : !hasLost && !history.hasPassed(branch);
-      branch.isNewlyPatched ||= isPatched;
+      runner.patches.hasTaken ||= isPatched;
       call.onRecorded = runner.reserveTurn(call, () => {
         if (call.state === 'queued' && branch.closedAfterLock === undefined)
           runner.settle(call, { value: isPatched });

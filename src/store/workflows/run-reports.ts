@@ -1,12 +1,13 @@
 /** What a run with steps tells the store when its attempt ends. */
 import { failedBranchesSizeMax, markReruns } from '../../primitives/queue/branch-rules.ts';
-import type { Deadline } from '../../primitives/queue/deadlines.ts';
+import { type Deadline, deadlinesMax } from '../../primitives/queue/deadlines.ts';
 import { eventsMax } from '../../primitives/queue/journal.ts';
 import { completeRun, continueRun } from '../../primitives/queue/run-endings.ts';
-import { holdsEvent, refOf } from '../../primitives/queue/step-record.ts';
+import { groupPath, holdsEvent, refOf } from '../../primitives/queue/step-record.ts';
 import { completeItem } from '../../primitives/queue/work.ts';
 import { derivedId } from '../items/derived-ids.ts';
 import { hasLevel } from '../items/level.ts';
+import { escaped } from '../key-layout.ts';
 import { jsonBytes } from '../keys/formats.ts';
 import type { EncodedWrites } from '../keys/write-buffer.ts';
 import type { StepHost } from './step-host.ts';
@@ -107,7 +108,7 @@ export async function prepareFailure(
   const { core, queue, name, workflow } = context;
   if (workflow === undefined) return undefined;
   const thrower = runner.throwerOf(error);
-  const all = rules.deadlines(thrower);
+  const all = [...(hasLevel(core) ? [] : winningTimeouts(runner)), ...rules.deadlines(thrower)];
   const plain = all.filter(({ step }) => step.branch === undefined);
   const deadlines = all.filter(({ step }) => step.branch !== undefined);
   const ofOpenMaps = open.all().flatMap(({ reruns = [] }) => reruns);
@@ -127,6 +128,20 @@ export async function prepareFailure(
     core.logger.warn({ queue: name, id, err }, 'could not stop a step'),
   );
   return plain.length === 0 ? undefined : plain;
+}
+
+/** Before release 0.6, a retry that reopens a race restarts the wait that won it by timing out only if told to. */
+function winningTimeouts({ records }: StepRunner): Deadline[] {
+  const deadlines = [...records.all()].flatMap((race) => {
+    if (race.winner === undefined || race.order === undefined) return [];
+    const path = groupPath(race);
+    const own = `${path}/${escaped(race.winner)}/`;
+    const last = records.within(path).findLast(({ branch }) => `${branch}/`.startsWith(own));
+    return last?.kind === 'wait' && last.result === undefined
+      ? { step: refOf(last), lostTo: race.order }
+      : [];
+  });
+  return deadlines.slice(-deadlinesMax);
 }
 
 /** The branches of maps that threw, made an invalid call or hang, as far as they fit into one command. */

@@ -25,6 +25,8 @@ export interface Attempt extends ContextUser {
   readonly policy: StepPolicy | undefined;
   /** Set by `postpone()`. */
   postponeMs?: number;
+  /** That may have been meant for another step. */
+  isDoubtful?: boolean;
   /** Why the run stopped waiting for the callback, if it did. */
   cutOff?: 'timeout' | 'dismissed';
   /** Its signal fired while it ran, so it may have had its effect even if it rejects. */
@@ -33,6 +35,8 @@ export interface Attempt extends ContextUser {
 
 interface Running {
   readonly attempt: Attempt;
+  /** Counts the starts of a run's callbacks. */
+  readonly number: number;
   /** The code that started it has not yielded yet, so no task of the step can be running outside its context. */
   isStarting: boolean;
   readonly signal: LazySignal;
@@ -45,6 +49,9 @@ const resolved = Promise.resolve();
 export class StepCallbacks {
   readonly #link: HostLink;
   readonly #onStart: () => void;
+  /** The running steps in whose context `run.postpone()` was called, with the latest `number` by then. */
+  readonly #postponing = new Map<Running, number>();
+  #started = 0;
   readonly #running = new Map<Call, Running>();
   /** Includes the signals of ended steps, which may have opened something that outlives them. */
   readonly #signals: LazySignal[] = [];
@@ -92,7 +99,25 @@ export class StepCallbacks {
       : all.filter(({ isStarting }) => caller !== undefined || !isStarting);
     if (own === undefined && callers.length > 0)
       warnAbout(this.#link.host.context, 'strayPostpone');
-    for (const { attempt } of callers) attempt.postponeMs = delayMs;
+    for (const { attempt } of callers) {
+      attempt.postponeMs = delayMs;
+      attempt.isDoubtful ||= own === undefined;
+    }
+    if (own !== undefined && !own.isStarting) this.#postponing.set(own, this.#started);
+  }
+
+  /**
+   * A step that postpones itself ends there. If it outlasts one that was running at the time, a limiter
+   * may have lent its context to that one.
+   */
+  #checkBystander({ attempt, number }: Running): void {
+    for (const [lender, started] of this.#postponing) {
+      if (number > started || attempt.postponeMs !== undefined) continue;
+      attempt.postponeMs = lender.attempt.postponeMs!;
+      attempt.isDoubtful = true;
+      lender.attempt.isDoubtful = true;
+      warnAbout(this.#link.host.context, 'strayPostpone');
+    }
   }
 
   progressed(): void {
@@ -116,10 +141,16 @@ export class StepCallbacks {
         if (attempt.cutOff === undefined)
           buffer.onWrite = () => warnAbout(host.context, 'lateStepWrites');
         if (this.#running.get(call) === running) this.#running.delete(call);
-        settler(outcome);
+        this.#postponing.delete(running);
+        if (this.#postponing.size === 0 || settler === reject) return settler(outcome);
+        clock.endOfTurn(() => {
+          this.#checkBystander(running);
+          settler(outcome);
+        });
       };
       const running: Running = {
         attempt,
+        number: ++this.#started,
         isStarting: true,
         signal,
         stop: (why, reason) => {

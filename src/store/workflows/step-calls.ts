@@ -13,6 +13,7 @@ import {
 import { wireDuration } from '../check-number.ts';
 import { DerivedIds } from '../items/derived-ids.ts';
 import { isPermanent } from '../items/item-run.ts';
+import { hasLevel } from '../items/level.ts';
 import { jsonText } from '../keys/formats.ts';
 import { type PreparedPush, WriteBuffer } from '../keys/write-buffer.ts';
 import { hasCode } from '../runtime/failures.ts';
@@ -253,7 +254,8 @@ export class StepCalls {
       if (attempt.postponeMs === undefined || attempt.cutOff !== undefined || attempt.wasAborted)
         throw err;
     }
-    if (attempt.postponeMs !== undefined) return this.#postpone(call, attempt.postponeMs);
+    if (attempt.postponeMs !== undefined)
+      return this.#postpone(call, attempt.postponeMs, attempt.isDoubtful);
     const result = value === undefined ? undefined : resultText(call.ref, value);
     const writes = buffer.size === 0 ? undefined : await buffer.encode();
     if (writes !== undefined) warnAboutOwnPush(context, claim, writes);
@@ -273,9 +275,11 @@ export class StepCalls {
     return step;
   }
 
-  async #postpone(call: Call, delayMs: number): Promise<Step | undefined> {
+  async #postpone(call: Call, delayMs: number, mayBeDone = false): Promise<Step | undefined> {
+    const isDoubtful =
+      (mayBeDone && call.branch.isRacing && hasLevel(this.#link.host.context.core)) || undefined;
     if (this.#records.isCurrent)
-      return this.#commands.about(call, 'postpone a step', postponeStep, { delayMs });
+      return this.#commands.about(call, 'postpone a step', postponeStep, { delayMs, isDoubtful });
     this.postponeMs = Math.max(this.postponeMs, delayMs);
     return undefined;
   }

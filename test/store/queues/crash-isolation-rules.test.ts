@@ -60,8 +60,15 @@ describe('after a worker crash, when each interrupted item must be retried on a 
     }
   });
 
-  it('every idle worker takes an interrupted item when no regular items are waiting', () => {
-    expect([...'abc'].map(crashed(0).idle)).toEqual(['s0', 's1', 's2']);
+  it('every idle worker takes an interrupted item once regular items have stopped arriving', () => {
+    const [quiet, busy] = [crashed(0), crashed(1)];
+    expect([quiet.idle('a'), busy.idle('a'), busy.idle('b')]).toEqual(['s0', 's0', 'r0']);
+    quiet.pass(5_000);
+    expect([...'bc'].map(quiet.idle)).toEqual(['s1', 's2']);
+    busy.pass(29_999);
+    expect(busy.idle('c')).toBe('none');
+    busy.pass(1);
+    expect(busy.idle('c')).toBe('s1');
   });
 
   it('a busy worker gets no new items for 30 s so that it can become idle; if it stays busy, it gets items for 30 s, then none for 60 s', () => {

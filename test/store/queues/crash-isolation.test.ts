@@ -41,17 +41,15 @@ it.each([
   [2, 1],
   [5, 2],
 ])(
-  'at least half of %i workers take waiting items while the others each retry one crash-interrupted item',
+  'at least half of %i workers stay free for new items while the others each retry one crash-interrupted item',
   async (workers, isolated) => {
     const t = await afterCrash(6);
-    await t.queue.pushMany(numbers(50).map((value) => ({ value })));
     for (const _ of numbers(workers)) t.work(10, () => 20_000);
     await t.pass(3_000);
-    expect([t.started(true).length, t.started(false).length]).toEqual([
-      isolated,
-      10 * (workers - isolated),
-    ]);
-    await t.pass(200_000);
+    await t.queue.pushMany(numbers(10).map((value) => ({ value })));
+    await t.pass(100);
+    expect([t.started(true).length, t.started(false).length]).toEqual([isolated, 10]);
+    await t.pass(130_000);
     expect([await t.queue.size(), t.sharedWithSuspect]).toEqual([0, []]);
     expect(t.records().filter((key) => /^#(turns|suspects|group|retrying)/.test(key))).toEqual([]);
   },
@@ -113,7 +111,7 @@ it('a worker neither repeats its claim nor retries crash-interrupted items while
 it('one of two workers stays free for new items after a crash, even when both workers started before the cluster gained that feature', async () => {
   const t = rig();
   const { memory } = t.cluster;
-
+  const { features } = memory;
   memory.features = featuresBefore('release-0.4');
   await t.queue.pushMany(numbers(3).map((value) => ({ value })));
   const doomed = t.cluster.open();
@@ -123,7 +121,7 @@ it('one of two workers stays free for new items after a crash, even when both wo
   for (const store of [t.store, t.other])
     void store.queue('q', json(), options).work((value) => t.seen.push(value) && forever());
   await t.pass(10_000);
-  memory.features = featuresBefore('release-0.6');
+  memory.features = features;
   t.cluster.crash(doomed);
   await t.pass(6_000);
   await t.queue.push('new');

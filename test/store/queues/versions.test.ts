@@ -115,30 +115,37 @@ it('a child that expires enters no catch of its parent, whose retry runs it', as
   expect([await t.within(100, flow.result(id)), t.seen]).toEqual(['new', ['workflow-mismatch']]);
 });
 
-it('during the rollback window, harmless options warn, and others are rejected with the remedy', async () => {
-  forgetWarnings();
-  const t = rig('native', { crashes: 1 }, { strict: true });
-  t.cluster.memory.features = featuresBefore('release-0.6');
-  void t.queue.work((_, { name }) => name ?? 'unnamed');
-  expect(await t.within(10, t.queue.result(await t.queue.push(0, { name: 'n' })))).toBe('unnamed');
-  expect(t.cluster.lines.map(({ text }) => /`(\w+)`/.exec(text)![1]).sort()).toEqual([
-    'crashes',
-    'name',
-  ]);
-  const newer = t.store.queue('q', json(), { version: 1 });
-  for (const call of [
-    () => newer.push(0),
-    () => newer.work(fail),
-    () => t.store.transaction((tx) => tx.push(newer, 0)),
-    () => t.queue.push(0, { retryMs: 5 }),
-    () => t.queue.push(0, { id: 'a', ifExists: 'replace-finished' }),
-  ])
-    await rejects(
-      call,
-      'native-store-required',
-      'quorate finalize --release',
-      'rollbackWindowMs: 0',
+it.each([true, false])(
+  'during the rollback window, harmless options warn, and others are rejected with the remedy (strict: %s)',
+  async (strict) => {
+    forgetWarnings();
+    const t = rig('native', { crashes: 1 }, { strict });
+    t.cluster.memory.features = featuresBefore('release-0.6');
+    void t.queue.work((_, { name }) => name ?? 'unnamed');
+    expect(await t.within(10, t.queue.result(await t.queue.push(0, { name: 'n' })))).toBe(
+      'unnamed',
     );
-  t.cluster.memory.features = allFeatures;
-  expect(await newer.get(await newer.push(0))).toMatchObject({ version: 1 });
-});
+    expect(t.cluster.lines.map(({ text }) => /`(\w+)`/.exec(text)![1]).sort()).toEqual([
+      'crashes',
+      'name',
+    ]);
+    const newer = t.store.queue('q', json(), { version: 1 });
+    for (const call of [
+      () => newer.push(0),
+      () => newer.work(fail),
+      () => t.store.transaction((tx) => tx.push(newer, 0)),
+      () => t.queue.push(0, { retryMs: 5 }),
+      () => t.queue.push(0, { keepCompleted: false }),
+      () => t.store.queue('q', json(), { backoff: 'fixed' }).work(fail),
+      () => t.queue.push(0, { id: 'a', ifExists: 'replace-finished' }),
+    ])
+      await rejects(
+        call,
+        'native-store-required',
+        'quorate finalize --release',
+        'rollbackWindowMs: 0',
+      );
+    t.cluster.memory.features = allFeatures;
+    expect(await newer.get(await newer.push(0))).toMatchObject({ version: 1 });
+  },
+);

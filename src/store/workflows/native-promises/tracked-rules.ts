@@ -30,7 +30,6 @@ export class TrackedRules implements PromiseRules {
   readonly #branches = new Map<Branch, { tracker: RaceTracker; named: Map<string, Contender> }>();
   /** The sleeps and waits whose time counts from their start. */
   readonly #timers: Contender[] = [];
-  readonly #contenders = new Map<Call, Contender>();
 
   /** @param restart continues a held or parked call */
   constructor(
@@ -61,7 +60,7 @@ export class TrackedRules implements PromiseRules {
     const contender = (ref.kind === 'patch' ? new RaceTracker() : tracker).begin(ref);
     if (role === 'step') named.set(ref.name, contender);
     if (role === 'timer') this.#timers.push(contender);
-    this.#contenders.set(call, contender);
+    call.tracking = contender;
     track(promise, contender);
   }
 
@@ -190,7 +189,7 @@ export class TrackedRules implements PromiseRules {
   }
 
   #contenderOf(call: Call): Contender {
-    return this.#contenders.get(call)!;
+    return call.tracking as Contender;
   }
 
   #of(branch: Branch): { tracker: RaceTracker; named: Map<string, Contender> } {
