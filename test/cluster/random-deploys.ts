@@ -43,7 +43,9 @@ export async function runRandomDeploys(
 ): Promise<RunSummary> {
   const run = new Run(seed, platform);
   try {
-    return await run.play();
+    const summary = await run.play();
+    await run.replaceAll();
+    return summary;
   } catch (cause) {
     const story = [...run.story, ...run.cluster.lines.slice(-12)].join('\n');
     throw new Error(`seed ${seed} (${platform}): ${(cause as Error).message}\n${story}`, { cause });
@@ -105,8 +107,6 @@ class Run {
     const { acknowledged } = this.#audit;
     this.#audit.isOver = true;
     await this.#vanishing.checkRepaired();
-    this.#tell('every replica is replaced');
-    await checkAftermath(cluster, () => this.#start());
     return {
       platform: this.#platform,
       acknowledged,
@@ -117,6 +117,11 @@ class Run {
       ),
       digest: cluster.world.digest,
     };
+  }
+
+  async replaceAll(): Promise<void> {
+    this.#tell('every replica is replaced');
+    await checkAftermath(this.cluster, () => this.#start());
   }
 
   async #begin(): Promise<void> {

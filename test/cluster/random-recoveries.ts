@@ -24,8 +24,10 @@ export async function runRandomRecoveries(seed: number, mustReturn = true): Prom
     await run.play().catch((error: unknown) => {
       if (mustReturn) throw error;
     });
+    const recoveries = run.cluster.record?.recoveries ?? 0;
+    if (mustReturn && run.violations.length === 0) await run.replaceAll();
     if (run.violations.length > 0) throw new Error(run.violations[0]);
-    return run.cluster.record?.recoveries ?? 0;
+    return recoveries;
   } catch (cause) {
     const story = [...run.story, ...run.cluster.lines.slice(-12)].join('\n');
     throw new Error(`seed ${seed} (auto): ${(cause as Error).message}\n${story}`, { cause });
@@ -88,7 +90,10 @@ class Run {
     const values = await cluster.run(Promise.all(keys.map((key) => store.get(key, patient))));
     const lost = keys.filter((_, at) => values[at] === undefined);
     if (lost.length > 0) this.violations.push(`the flushed writes ${lost} are lost`);
-    if (this.violations.length === 0) await checkAftermath(cluster, () => this.#start());
+  }
+
+  replaceAll(): Promise<void> {
+    return checkAftermath(this.cluster, () => this.#start());
   }
 
   #fault(action: string): void {

@@ -19,9 +19,9 @@ export const clusterBugs: readonly PlantedBug[] = [
     'serve after losing the claim',
     8,
     {
-      module: 'cluster/replica/replica',
-      find: "if (isHeld && claimState(before, claim) === 'open')",
-      replace: 'if (true)',
+      module: 'cluster/startup/pending-claim',
+      find: "isHeld && claimState(record, claim) === 'open'",
+      replace: 'true',
     },
     {
       module: 'cluster/startup/pending-claim',
@@ -48,13 +48,13 @@ export const clusterBugs: readonly PlantedBug[] = [
   }),
   recoveryBug('serve without the lease', 11, {
     module: 'cluster/lease/lease-share',
-    find: 'if (nowMs >= this.#share.untilMs)',
+    find: 'if (this.#leaseClock.nowMs() >= this.#share.untilMs)',
     replace: 'if (this.#share.untilMs === 0)',
   }),
   recoveryBug('count the lease five times as long as the record says', 27, {
     module: 'cluster/lease/lease-holder',
-    find: 'const untilMs = sentMs + terms.durationMs',
-    replace: 'const untilMs = sentMs + 5 * terms.durationMs',
+    find: 'const untilMs = fromMs + terms.durationMs',
+    replace: 'const untilMs = fromMs + 5 * terms.durationMs',
   }),
   recoveryBug('grant locks while the earlier sessions may be alive', 28, {
     module: 'cluster/lease/lease-holder',

@@ -54,7 +54,7 @@ it.each([21_843, 21_846])('a header of %i three-byte characters arrives whole', 
 
 it('only polls and waits are long polls', () => {
   const held = Object.entries(messageKinds).filter(([, kind]) => isLongPoll(Uint8Array.of(kind)));
-  expect(held.map(([name]) => name)).toEqual(['poll', 'waits']);
+  expect(held.map(([name]) => name)).toEqual(['poll', 'waits', 'channelPoll']);
 });
 
 it('one request removes at most 500 waits, whose ids must be numbers', () => {
