@@ -15,6 +15,8 @@ import { jsonLogger } from './platform/logging/json-logger.ts';
 import { NodeStreams } from './platform/net/node-streams.ts';
 import { NodeClock } from './platform/node-clock.ts';
 import { checkEnforceable } from './platform/tls/tls-options.ts';
+import { warnAboutLinkTls } from './ports/access-fields.ts';
+import { type WithAnyLogger, withAdaptedLogger } from './ports/application-logger.ts';
 import { settled } from './ports/settled.ts';
 
 export { type ErrorCode, QuorateError } from './base/errors.ts';
@@ -118,8 +120,10 @@ export async function readAccess(
  * ```
  */
 export function connect<Machines extends ClientMachines = Record<never, never>>(
-  options: ConnectOptions<Machines>,
+  given: WithAnyLogger<ConnectOptions<Machines>>,
 ): ConnectedClient<Machines> {
+  const options = withAdaptedLogger<ConnectOptions<Machines>>(given);
+  warnAboutLinkTls(options.tls);
   if (options.tls?.credentials) checkEnforceable(options.tls.credentials);
   const ports = {
     clock: new NodeClock(),

@@ -16,6 +16,7 @@ import { NodeStreams } from './platform/net/node-streams.ts';
 import { NodeClock } from './platform/node-clock.ts';
 import { hostName, runtimeInfo } from './platform/process/process-info.ts';
 import { re2Patterns } from './platform/re2-patterns.ts';
+import { type WithAnyLogger, withAdaptedLogger } from './ports/application-logger.ts';
 import type { Logger } from './ports/logger.ts';
 import { lanSettings } from './swim/presets.ts';
 
@@ -104,8 +105,10 @@ const valuesNames: NamesOf<ValuesConfig> = {
  * await gossip.leave();
  * ```
  */
-export function openGossip(options: OpenGossipOptions = {}): Promise<Gossip> {
-  const { logger = jsonLogger({ level: 'warn' }), ...config } = readGossipOptions(options);
+export function openGossip(options: WithAnyLogger<OpenGossipOptions> = {}): Promise<Gossip> {
+  const { logger = jsonLogger({ level: 'warn' }), ...config } = readGossipOptions(
+    withAdaptedLogger<OpenGossipOptions>(options),
+  );
   const host = {
     clock: new NodeClock(),
     random: nodeRandom(),

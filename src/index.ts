@@ -36,6 +36,7 @@ import { holdsMember, readSmallFile } from './platform/files/data-directory.ts';
 import { makeDirectoryAtomically } from './platform/files/snapshot-file.ts';
 import { temporaryDirectory } from './platform/files/temporary-directory.ts';
 import { nodePorts } from './platform/node-ports.ts';
+import { type WithAnyLogger, withAdaptedLogger } from './ports/application-logger.ts';
 
 export { type ErrorCode, QuorateError } from './base/errors.ts';
 export type { Feature, Features } from './base/features.ts';
@@ -141,7 +142,7 @@ export type { Stream, StreamEvents } from './ports/streams.ts';
  * @throws QuorateError `bucket-rejected`, `insecure-listener`, `wrong-cluster`, `backup-damaged`, and
  *   the errors of a member without `cluster`
  */
-export function openMember(options: ClusterMemberOptions): Promise<Member>;
+export function openMember(options: WithAnyLogger<ClusterMemberOptions>): Promise<Member>;
 /**
  * Starts a cluster member. It recovers from its data directory, or bootstraps or joins a cluster if
  * the directory is empty, and runs until it is closed or removed.
@@ -164,9 +165,12 @@ export function openMember(options: ClusterMemberOptions): Promise<Member>;
  * await member.close();
  * ```
  */
-export function openMember(options: MemberOptions): Promise<Member>;
+export function openMember(options: WithAnyLogger<MemberOptions>): Promise<Member>;
 /** Both signatures start the same member. */
-export async function openMember(given: MemberOptions | ClusterMemberOptions): Promise<Member> {
+export async function openMember(
+  stated: WithAnyLogger<MemberOptions | ClusterMemberOptions>,
+): Promise<Member> {
+  const given = withAdaptedLogger<MemberOptions | ClusterMemberOptions>(stated);
   if (hasCluster(given)) return openClusterMember(given);
   const isExisting = typeof given?.dataDir === 'string' && (await holdsMember(given.dataDir));
   const options = readMemberOptions(given, isExisting);

@@ -31,6 +31,7 @@ import { nodePorts } from './platform/node-ports.ts';
 import { processStats } from './platform/process/process-info.ts';
 import { notifyServiceManager } from './platform/process/service-manager.ts';
 import { clientCertificate, peerCertificate } from './platform/tls/automatic-tls.ts';
+import { type WithAnyLogger, withAdaptedLogger } from './ports/application-logger.ts';
 import type { Logger } from './ports/logger.ts';
 import { settled } from './ports/settled.ts';
 import { openServerOn, type Server, type ServerPorts } from './server/open-server.ts';
@@ -110,9 +111,11 @@ export function readServerSettings(
  */
 export async function openServer(
   settings: ServerSettings,
-  options: OpenServerOptions = {},
+  given: WithAnyLogger<OpenServerOptions> = {},
 ): Promise<Server> {
-  options = readOptions(options, serverOptionNames, ['logger']);
+  const options = readOptions(withAdaptedLogger<OpenServerOptions>(given), serverOptionNames, [
+    'logger',
+  ]);
   settings = readSettingsObject(settings, 'server');
   if (isEtcdDirectory(settings.dataDir)) {
     throw new QuorateError(

@@ -26,6 +26,8 @@ import { runCommand } from './platform/process/child-command.ts';
 import { afterRealMs, nextTurn } from './platform/process/next-turn.ts';
 import { heapLimitBytes, hostName, isUnderPm2 } from './platform/process/process-info.ts';
 import { checkEnforceable } from './platform/tls/tls-options.ts';
+import { warnAboutServerAccess } from './ports/access-fields.ts';
+import { type WithAnyLogger, withAdaptedLogger } from './ports/application-logger.ts';
 import type { Logger } from './ports/logger.ts';
 import type { Backend } from './store/backends/backend.ts';
 import {
@@ -59,6 +61,7 @@ export type { ManagedStatus } from './member/cluster/manager.ts';
 export type { ClusterHealth } from './operator/health.ts';
 export type { OperatedMember, Operation } from './operator/operation.ts';
 export type { OperatedServers, Operator } from './operator/operator.ts';
+export type { TextLogger, WithAnyLogger } from './ports/application-logger.ts';
 export type {
   Bucket,
   BucketCredentials,
@@ -164,8 +167,8 @@ pendingBytesDefault.max = Math.floor(heapLimitBytes() * 0.9);
 /** With `strict: true` or `cluster`, option warnings are errors, and `once()` is typed as JSON. */
 export function openStore(
   options:
-    | ((OpenStoreOptions | SharedStoreOptions) & { readonly strict: true })
-    | (ClusterStoreOptions & { readonly strict?: true }),
+    | (WithAnyLogger<OpenStoreOptions | SharedStoreOptions> & { readonly strict: true })
+    | (WithAnyLogger<ClusterStoreOptions> & { readonly strict?: true }),
 ): Promise<StrictStore>;
 /**
  * Opens an embedded store: this process becomes a cluster member and keeps a replica on its disk.
@@ -186,15 +189,17 @@ export function openStore(
  * ```
  */
 export function openStore(
-  options: OpenStoreOptions | SharedStoreOptions | ClusterStoreOptions,
+  options: WithAnyLogger<OpenStoreOptions | SharedStoreOptions | ClusterStoreOptions>,
 ): Promise<Store>;
 /** Both signatures create the same store. */
 export async function openStore(
-  stated: OpenStoreOptions | SharedStoreOptions | ClusterStoreOptions,
+  stated: WithAnyLogger<OpenStoreOptions | SharedStoreOptions | ClusterStoreOptions>,
 ): Promise<Store> {
   // Loaded on demand: programs that only connect do not need the member's code.
   const { checkMemberOptions } = await import('./member/check-options.ts');
-  const given = withClusterDefaults(stated);
+  const given = withClusterDefaults(
+    withAdaptedLogger<OpenStoreOptions | SharedStoreOptions | ClusterStoreOptions>(stated),
+  );
   checkMemberOptions(given, openStoreOptionNames, given?.strict === true);
   // Under PM2, wait for the directory lock: `pm2 reload` starts the new process before stopping the
   // old.
@@ -279,7 +284,7 @@ async function openShared(options: OpenStoreOptions, needsLastClose: boolean): P
 
 /** With `strict: true`, option warnings are errors, and `once()` is typed as JSON. */
 export function connectStore(
-  options: (ConnectStoreOptions | ConnectMembersOptions) & { readonly strict: true },
+  options: WithAnyLogger<ConnectStoreOptions | ConnectMembersOptions> & { readonly strict: true },
 ): StrictStore;
 /**
  * Creates a client of a remote store: an etcd v3 cluster (including `quorate serve`), or instances
@@ -298,13 +303,19 @@ export function connectStore(
  * await store.close();
  * ```
  */
-export function connectStore(options: ConnectStoreOptions | ConnectMembersOptions): Store;
+export function connectStore(
+  options: WithAnyLogger<ConnectStoreOptions | ConnectMembersOptions>,
+): Store;
 /** Both signatures create the same store. */
-export function connectStore(options: ConnectStoreOptions | ConnectMembersOptions): Store {
+export function connectStore(
+  given: WithAnyLogger<ConnectStoreOptions | ConnectMembersOptions>,
+): Store {
+  const options = withAdaptedLogger<ConnectStoreOptions | ConnectMembersOptions>(given);
   if (typeof options !== 'object' || options === null)
     throw notOptions(options, { endpoints: true, client: true, name: true });
   if (has(options, 'tls') && options.tls) checkEnforceable(options.tls);
   const ports = portsWith(options.logger);
+  warnAboutServerAccess(options);
   const named = { name: hostName(), ...options };
   return has(named, 'client') ? connectMembersOn(ports, named) : connectStoreOn(ports, named);
 }
@@ -347,9 +358,13 @@ export interface OperatedEmbedded extends StoreOptions {
  * ```
  */
 export function connectOperator(
-  options: (OperatedServers | OperatedEmbedded) & { readonly logger?: Logger },
+  given: WithAnyLogger<(OperatedServers | OperatedEmbedded) & { readonly logger?: Logger }>,
 ): Operator {
+  const options = withAdaptedLogger<
+    (OperatedServers | OperatedEmbedded) & { readonly logger?: Logger }
+  >(given);
   checkOptions(options, { ...operatorOptionNames, logger: true });
+  warnAboutServerAccess(options);
   const ports = portsWith(options.logger);
   if (has(options, 'tls') && options.tls) checkEnforceable(options.tls);
   const known = { ...options, instance: hostName() };
@@ -376,7 +391,7 @@ export function runHolding(
 
 /** With `strict: true`, option warnings are errors, and `once()` is typed as JSON. */
 export function memoryStore(
-  options: MemoryStoreOptions & { readonly strict: true },
+  options: WithAnyLogger<MemoryStoreOptions> & { readonly strict: true },
 ): StrictStore<MemoryStore>;
 /**
  * Creates an in-memory store for tests, with the same semantics, no latency and a virtual clock.
@@ -392,9 +407,10 @@ export function memoryStore(
  * console.log(await other.get('code')); // undefined
  * ```
  */
-export function memoryStore(options?: MemoryStoreOptions): MemoryStore;
+export function memoryStore(options?: WithAnyLogger<MemoryStoreOptions>): MemoryStore;
 /** Both signatures create the same store. */
-export function memoryStore(options: MemoryStoreOptions = {}): MemoryStore {
+export function memoryStore(given: WithAnyLogger<MemoryStoreOptions> = {}): MemoryStore {
+  const options = withAdaptedLogger<MemoryStoreOptions>(given);
   return MemoryStore.open(options, { nextTurn, afterRealMs }, async () => {
     const { NodeCrypto } = await import('./platform/crypto/node-crypto.ts');
     return new NodeCrypto().createSha256();

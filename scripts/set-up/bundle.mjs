@@ -125,8 +125,10 @@ export async function bundleCommonJs(root, into) {
     comments: { jsdoc: false, annotation: false },
   });
   await bundle.close();
+  // With `module: node16`, TypeScript reports this import of an ES module, but reads its types.
+  const allowed = '// @ts-ignore\n';
   for (const name of entries) {
-    writeFileSync(join(into, `${name}.d.cts`), `export * from '../src/${name}.js';\n`);
+    writeFileSync(join(into, `${name}.d.cts`), `${allowed}export * from '../src/${name}.js';\n`);
   }
 }
 

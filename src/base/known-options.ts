@@ -186,6 +186,15 @@ export function warnUnknown(name: string, options: Given, known: OptionTable): v
   warnOnce(describeUnknown(name, known).warning, loggerOf(options, known));
 }
 
+/** For an object whose fields a release left unchecked: an unknown one only warns, even with `strict`. */
+export function warnUnknownFields(owner: string, given: unknown, names: readonly string[]): void {
+  if (!isObject(given)) return;
+  for (const name of Object.keys(given as Given)) {
+    if (names.includes(name) || (given as Given)[name] === undefined) continue;
+    warnOnce(`unknown field \`${name}\` of ${owner} is ignored: ${hint(name, names)}`);
+  }
+}
+
 /** The `logger` option, if the call has one. */
 export function loggerOf({ logger }: Given, known: OptionTable): WarningLogger | undefined {
   return has(known, 'logger') && kinds.logger!.is(logger) ? (logger as WarningLogger) : undefined;

@@ -103,7 +103,8 @@ export const errorRemedies: Readonly<
   'out-of-range': fixRequest,
   'invalid-input': fixRequest,
   'unknown-command': 'Check the name, and that all members run a version that has it.',
-  'unsupported-value': 'Pass plain data: objects, arrays, Map, Set, bigint, Date, bytes.',
+  'unsupported-value':
+    'Give the store what its format takes: JSON, text or bytes. Only state machines also take Map, Set, bigint and Date.',
   'value-too-large': 'Split the value, or store it elsewhere and replicate a reference to it.',
   'read-only': 'Change the state in a command.',
   'plain-state-too-large': 'Move growing data into a `map()`, `list()` or `set()`.',

@@ -4,12 +4,18 @@
  */
 
 import { QuorateError } from '../base/errors.ts';
-import { checkOptions, type NamesOf, wrongValue } from '../base/known-options.ts';
+import {
+  checkOptions,
+  type NamesOf,
+  warnUnknownFields,
+  wrongValue,
+} from '../base/known-options.ts';
 import { readOptions } from '../base/lenient-options.ts';
 import { warnOnce } from '../base/warnings.ts';
 import { logSettings } from '../engine/log/settings.ts';
 import { isWildcard, parseAddress } from '../engine/peers/address.ts';
 import { engineDefaults } from '../engine/settings.ts';
+import { warnAboutLinkTls } from '../ports/access-fields.ts';
 import {
   type MemberOptions,
   type MemberSettings,
@@ -28,6 +34,7 @@ export function checkMemberOptions(
   isStrict = false,
 ): void {
   checkOptions(options, known, isStrict);
+  warnAboutFields(options);
   checkPeers(options.name, options.peers);
   checkJoin(options.join);
   const { settings = {} } = options;
@@ -63,6 +70,7 @@ export function readMemberOptions<Options extends Partial<MemberOptions>>(
     },
     Object.getPrototypeOf(read),
   );
+  warnAboutFields(options);
   const tickMs = options.tickMs ?? options.settings?.tickMs ?? 0;
   if (tickMs < 0) throw wrongValue('tickMs', tickMs, '0 or more');
   try {
@@ -75,6 +83,13 @@ export function readMemberOptions<Options extends Partial<MemberOptions>>(
     warnOnce(text, options.logger ?? undefined);
   }
   return options;
+}
+
+function warnAboutFields({ tls, peers, deadMembers }: Partial<MemberOptions>): void {
+  warnAboutLinkTls(tls);
+  warnUnknownFields('`deadMembers`', deadMembers, ['afterMs', 'decide']);
+  for (const peer of Array.isArray(peers) ? peers : [])
+    warnUnknownFields('a peer', peer, ['name', 'address']);
 }
 
 function readSettings(given: MemberSettings): MemberSettings {

@@ -1,5 +1,5 @@
 /** How long queues keep finished items and topics keep messages. */
-import { checkOptionsStrictly } from '../base/known-options.ts';
+import { checkOptionsStrictly, wrongValue } from '../base/known-options.ts';
 import { checkNumber, wireCount, wireDuration } from './check-number.ts';
 
 /** The oldest entries are removed once any of these limits is exceeded. Each may be Infinity. */
@@ -18,6 +18,8 @@ export function retentionOf(
   given: Retention,
   defaults: Required<Retention>,
 ): Required<Retention> {
+  if (typeof given !== 'object')
+    throw wrongValue(name, given, 'an object such as { count, ageMs, bytes }');
   checkOptionsStrictly(given, { count: true, ageMs: true, bytes: true });
   for (const [field, value] of Object.entries(given)) checkNumber(`${name}.${field}`, value);
   const { count = defaults.count, ageMs = defaults.ageMs, bytes = defaults.bytes } = given;

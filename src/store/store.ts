@@ -5,6 +5,7 @@
  */
 
 import type { Registry } from 'prom-client';
+import type { QuorateError } from '../base/errors.ts';
 import { checkOptions, type NamesOf, wrongValue } from '../base/known-options.ts';
 import { hasCluster } from '../cluster/has-cluster.ts';
 import type { SessionFile } from '../ports/session-file.ts';
@@ -92,6 +93,7 @@ export class Store extends Keyspace<string> {
   readonly #core: Core;
   readonly #closed: Promise<void>;
   #closing: Promise<void> | undefined;
+  #stoppedBy: QuorateError | undefined;
   #registry: Registry | undefined;
   #flushes: Flushes | undefined;
 
@@ -114,6 +116,7 @@ export class Store extends Keyspace<string> {
     });
     backend.onEnd((error) => {
       if (this.#closing !== undefined) return void core.tasks.shortenDrain(0);
+      this.#stoppedBy = error;
       backend.logger.error({ err: error }, 'closing the store because its member has stopped');
       if (error.code === 'removed-member') this.#closing = closeRemoved(core);
       else void this.close({ graceMs: 0 });
@@ -564,6 +567,11 @@ export class Store extends Keyspace<string> {
   /** Returns the current time on the store's clock, which is virtual for `memoryStore()`. */
   now(): Date {
     return new Date(this.#core.client.clock.wallMs());
+  }
+
+  /** Set if the store has closed by itself. @internal */
+  get stoppedBy(): QuorateError | undefined {
+    return this.#stoppedBy;
   }
 
   /** Settles when the store has closed, after `close()` or because its member stopped. */

@@ -18,10 +18,10 @@ afterAll(() => project.remove());
 const timeoutMs = 600_000;
 
 /**
- * reloads.soak.test.ts runs the PM2 example, and demo.ci.test.ts the shop. Next.js and Nest take far
- * longer to install and build than the other frameworks. limiters.ci.test.ts runs Nest in CI.
+ * reloads.soak.test.ts runs the PM2 example, and demo.ci.test.ts the shop. Next.js takes far
+ * longer to install and build than the other frameworks. nestjs.ci.test.ts runs Nest.
  */
-const leftOut = sized({ short: ['pm2', 'shop', 'next', 'nest'], full: ['pm2', 'shop'] });
+const leftOut = sized({ short: ['pm2', 'shop', 'next', 'nest'], full: ['pm2', 'shop', 'nest'] });
 
 /** Install the dependencies once for all examples. */
 beforeAll(() => {
@@ -95,26 +95,6 @@ test('the Fastify example charges each order once', { timeout: timeoutMs }, () =
     expect(await charge(8)).toBe('{"order":"8","receipt":2}');
   }),
 );
-
-if (!leftOut.includes('nest')) {
-  test(
-    'the Nest example serves requests, and exits despite an open console stream',
-    { timeout: timeoutMs },
-    () =>
-      running('nest', [join('dist', 'main.js')], async (url) => {
-        expect(await textOf(url)).toBe('reports: 1\n');
-        // This stream stays open, so the application only exits if it closes the console.
-        const init = {
-          method: 'POST',
-          headers: { 'content-type': 'application/json' },
-          body: '{}',
-        };
-        const live = await fetch(`${url}console/api/live`, init);
-        expect(live.status).toBe(200);
-        live.text().catch(() => {});
-      }),
-  );
-}
 
 if (!leftOut.includes('next')) {
   test('the Next example counts visits across requests', { timeout: timeoutMs }, () => {

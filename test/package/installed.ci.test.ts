@@ -24,8 +24,12 @@ import { RuntimeProcesses, type Started } from './runtime-processes.ts';
 const external = ['--external:lmdb', '--external:prom-client'];
 /** The oldest supported compiler, and the module settings to test. */
 const typescript = 'typescript@5.4.5';
-const forNode = ['nodenext', 'nodenext'];
-const settings = sized({ short: [forNode], full: [forNode, ['esnext', 'bundler']] });
+const settings = [
+  ['commonjs', 'node10', ['ts']],
+  ['node16', 'node16', ['cts', 'mts']],
+  ['nodenext', 'nodenext', ['cts', 'mts']],
+  ['esnext', 'bundler', ['mts']],
+] as const;
 
 /** Converts an example to CommonJS, where `await` needs an enclosing function. */
 function asCommonJs(code: string): string {
@@ -97,16 +101,17 @@ function testWithTools(project: NewProject): void {
 
   it.each(settings)(
     'has types that the oldest supported TypeScript accepts with module %s',
-    (module, moduleResolution) => {
+    (module, moduleResolution, extensions) => {
       const uses = entryPoints().map(
         (entryPoint, at) => `import * as d${at} from '${entryPoint}'; console.log(d${at});`,
       );
-      writeFileSync(join(project.folder, 'entry-points.mts'), uses.join('\n'));
+      const files = extensions.map((extension) => `entry-points.${extension}`);
+      for (const file of files) writeFileSync(join(project.folder, file), uses.join('\n'));
       const how = ['--module', module, '--moduleResolution', moduleResolution, '--types', 'node'];
       const strict = ['--strict', '--noEmit', '--target', 'es2022', '--skipLibCheck', 'false'];
       const tsc = project.tool('typescript', 'bin', 'tsc');
       // The compiler's own declarations are large, and not under test.
-      const args = ['entry-points.mts', '--skipDefaultLibCheck', ...strict, ...how];
+      const args = [...files, '--skipDefaultLibCheck', ...strict, ...how];
       project.run(process.execPath, [tsc, ...args]);
     },
   );

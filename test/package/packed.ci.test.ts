@@ -41,7 +41,7 @@ describe('the package', () => {
   it('has types that agree with its code (attw)', () => {
     const attw = tool('@arethetypeswrong', 'cli', 'dist', 'index.js');
     const preload = new URL('./programs/attw-preload.mjs', import.meta.url).href;
-    run(process.execPath, ['--import', preload, attw, tarball, '--profile', 'esm-only']);
+    run(process.execPath, ['--import', preload, attw, tarball]);
   });
 
   it('contains the sources for its source maps, and no tests', () => {

@@ -48,6 +48,7 @@ export const mayImport: Readonly<Record<string, readonly string[]>> = {
   cluster: [...services, 'client'],
   store: [...services, 'etcd', 'client', 'cluster'],
   operator: [...services, 'etcd', 'client', 'store'],
+  nestjs: [...cores, 'store', 'platform'],
   // The format of recordings, which replay code also reads in a browser.
   recording: ['base'],
   sim,
@@ -68,6 +69,7 @@ export const mayImport: Readonly<Record<string, readonly string[]>> = {
     'store',
     'operator',
     'gossip',
+    'nestjs',
     'platform',
     'entry-points',
   ],

@@ -1,9 +1,6 @@
 /** Lets an operator's command use a role or profile, through the AWS SDK that the application has. */
-import { createRequire } from 'node:module';
-import path from 'node:path';
 import type { Bucket, BucketOptions } from '../../ports/bucket.ts';
-import { packageRequire } from '../package-require.ts';
-import { systemCode } from '../system-errors.ts';
+import { applicationPackage } from '../application-package.ts';
 import { ambientRegion } from './s3-settings.ts';
 
 type Spec = string | BucketOptions | Bucket;
@@ -17,8 +14,7 @@ export async function withApplicationSdk(
   const given: BucketOptions = typeof spec === 'string' ? { url: spec } : Object(spec);
   if (!/^\s*s3:/i.test(given.url) || given.credentials || given.client) return spec;
   if (env.AWS_ACCESS_KEY_ID?.trim() || env.AWS_SECRET_ACCESS_KEY?.trim()) return spec;
-  const requires = [createRequire(path.join(directory, 'package.json')), packageRequire()];
-  const load = (name: string) => requires.find((each) => canResolve(each, name))?.(name);
+  const load = (name: string) => applicationPackage(name, directory);
   const s3 = load('@aws-sdk/client-s3');
   if (s3 !== undefined) {
     // The SDK has no default region, and the application may set its own in code.
@@ -30,13 +26,4 @@ export async function withApplicationSdk(
     load('@aws-sdk/credential-providers')?.fromNodeProviderChain ??
     load('@aws-sdk/credential-provider-node')?.defaultProvider;
   return provider === undefined ? spec : { ...given, credentials: provider() };
-}
-
-function canResolve({ resolve }: NodeJS.Require, name: string): boolean {
-  try {
-    return resolve(name) !== '';
-  } catch (error) {
-    if (systemCode(error) === 'MODULE_NOT_FOUND') return false;
-    throw error;
-  }
 }

@@ -1,7 +1,12 @@
 /** The options of queues, items and workers, and their translation into command arguments. */
 
 import { QuorateError } from '../../base/errors.ts';
-import { checkOptions, type NamesOf, wrongValue } from '../../base/known-options.ts';
+import {
+  checkOptions,
+  type NamesOf,
+  warnUnknownFields,
+  wrongValue,
+} from '../../base/known-options.ts';
 import { warnOnce } from '../../base/warnings.ts';
 import {
   backoffShape,
@@ -417,6 +422,7 @@ type Rate = { readonly [Name in 'points' | 'perMs' | 'max' | 'duration']?: numbe
 function rateOf(name: string, given: Rate | number): QueueSettings['rateLimit'] {
   if (numberOf(given as number) === Number.POSITIVE_INFINITY)
     return { points: Number.MAX_SAFE_INTEGER, perMs: 1 };
+  warnUnknownFields(`\`${name}\``, given, ['points', 'perMs', 'max', 'duration']);
   const { max = 0, duration = 0, points = max, perMs = duration } = given as Rate;
   checkNumber(name, numberOf(perMs), { min: 1 });
   return { points: limitOf(name, points), perMs: wireDuration(numberOf(perMs)) };

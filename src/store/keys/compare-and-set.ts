@@ -1,6 +1,8 @@
 /** A conditional write of one key. Values are compared here, and revisions in the store. */
-import { checkOptions } from '../../base/known-options.ts';
+
+import { checkOptions, warnUnknownFields } from '../../base/known-options.ts';
 import { has } from '../../base/prototypes.ts';
+import { warnOnce } from '../../base/warnings.ts';
 import { write } from '../../primitives/keys.ts';
 import type { Key } from '../key-layout.ts';
 import type { Core } from '../runtime/core.ts';
@@ -8,13 +10,17 @@ import { type CallOptions, fenceOf } from '../runtime/options.ts';
 import { encodeCounted } from './formats.ts';
 import { sameKindCopy } from './own-bytes.ts';
 import type { Parted } from './part.ts';
-import { type PutOptions, putOf, putOptionNames } from './put-options.ts';
+import { lifetimeBounds, type PutOptions, putOf, putOptionNames } from './put-options.ts';
 import { sameValue } from './same-value.ts';
 
 /**
  * The new value of a key and its expected current state. `undefined` means that the key is absent.
  */
-export type CompareAndSet<Value, Given> = { readonly value: Given | undefined } & (
+export type CompareAndSet<Value, Given> = {
+  readonly value: Given | undefined;
+  /** The same as the option `ttlMs`, which takes precedence. Default: none. */
+  readonly ttlMs?: number | undefined;
+} & (
   | { readonly expected: Value | undefined }
   /** The `revision` of an entry; 0 or undefined: there must be no such key. */
   | { readonly revision: number | undefined }
@@ -22,6 +28,21 @@ export type CompareAndSet<Value, Given> = { readonly value: Given | undefined } 
 
 interface Keys<Value, Given> extends Parted<Value, Given> {
   entry(key: Key, options: CallOptions): Promise<{ value: Value; revision: number } | undefined>;
+}
+
+const changeNames = ['expected', 'revision', 'value', 'ttlMs'];
+
+/** Releases up to 0.5 ignored a `ttlMs` beside the value, so an invalid one only warns. */
+function lifetimeOf(given: unknown, options: PutOptions): PutOptions {
+  if (given === undefined || given === null || options.ttlMs !== undefined) return options;
+  const ttlMs = typeof given === 'string' ? Number(given) : given;
+  const { min, max } = lifetimeBounds;
+  if (typeof ttlMs === 'number' && ttlMs >= min && ttlMs <= max)
+    return { ttlMs, keepMs: options.keepMs };
+  warnOnce(
+    `invalid \`ttlMs\` of compareAndSet() is ignored: it must be a number from ${min} to ${max}`,
+  );
+  return options;
 }
 
 /** Returns whether the key was in the expected state, and so was written. */
@@ -33,6 +54,7 @@ export async function compareAndSet<Value, Given>(
   options: PutOptions,
 ): Promise<boolean> {
   checkOptions(options, putOptionNames, core.isStrict);
+  warnUnknownFields('the second argument of compareAndSet()', change, changeNames);
   const { ranges, format } = keys.part();
   const at = ranges.written(key);
   const { value } = change;
@@ -44,7 +66,8 @@ export async function compareAndSet<Value, Given>(
     // The caller may reuse its buffer before the comparison.
     const expected = given instanceof Uint8Array ? sameKindCopy(given) : given;
     const bytes = value === undefined ? undefined : await encodeCounted(format, value, hold);
-    const changes = bytes === undefined ? { deletes: [at] } : putOf(at, options);
+    const changes =
+      bytes === undefined ? { deletes: [at] } : putOf(at, lifetimeOf(change.ttlMs, options));
     const endsMs = clock.monotonicMs() + (options.timeoutMs ?? client.timeoutMs);
     const limits = (): CallOptions => ({
       signal: options.signal,

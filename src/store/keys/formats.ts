@@ -9,6 +9,7 @@ import { type ByteString, toText } from '../../primitives/byte-string.ts';
 import { isWellFormed, strictText } from '../key-layout.ts';
 import type { Hold } from '../runtime/held-bytes.ts';
 import type { Json, Jsonified } from './jsonified.ts';
+import { warnAboutLostCollections } from './lost-collections.ts';
 import { ownBytes } from './own-bytes.ts';
 
 /** Encodes and decodes values. Both methods may throw or return a promise. */
@@ -234,7 +235,10 @@ export function jsonText(value: unknown): string {
   } catch (error) {
     cause = error;
   }
-  if (written !== undefined) return written;
+  if (written !== undefined) {
+    warnAboutLostCollections(value, written);
+    return written;
+  }
   throw new QuorateError(
     'unsupported-value',
     `cannot store this ${typeof value} as JSON${cause instanceof Error ? `: ${cause.message}` : ''}`,

@@ -21,7 +21,7 @@ export const putOptionNames: NamesOf<PutOptions> = {
   ttlMs: true,
   keepMs: true,
 };
-const lifetimeBounds = { min: 1, max: durationMsMax };
+export const lifetimeBounds = { min: 1, max: durationMsMax };
 
 /** Validates a put's lifetime, and returns its changes. */
 export function putOf(key: ByteString, { ttlMs, keepMs }: PutOptions): Changes {

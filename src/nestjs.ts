@@ -1,0 +1,217 @@
+/** `quorate/nestjs`: a NestJS module for the store, its queues and their workers. */
+import { checkOptions, notOptions, wrongValue } from './base/known-options.ts';
+import { has } from './base/prototypes.ts';
+import { Lifecycle, type ShutdownOptions } from './nestjs/lifecycle.ts';
+import { type Class, type Injection, type Modules, nest } from './nestjs/nest.ts';
+import {
+  getQueueToken,
+  type RegisterQueueOptions,
+  registeredQueue,
+  registrationsToken,
+} from './nestjs/queues.ts';
+import { checkNumber } from './store/check-number.ts';
+import {
+  type ClusterStoreOptions,
+  type ConnectMembersOptions,
+  type ConnectStoreOptions,
+  connectStore,
+  type OpenStoreOptions,
+  openStore,
+  type SharedStoreOptions,
+  type Store,
+  type StrictStore,
+  type WithAnyLogger,
+} from './store.ts';
+
+export type { ShutdownOptions } from './nestjs/lifecycle.ts';
+export {
+  OnWorkerEvent,
+  Processor,
+  type ProcessorOptions,
+  type WorkerEvent,
+  WorkerHost,
+} from './nestjs/processors.ts';
+export { getQueueToken, type RegisterQueueOptions } from './nestjs/queues.ts';
+
+/** A store for the module to use and to close. */
+export interface GivenStore {
+  /** An open store, such as `memoryStore()`. */
+  readonly store: Store | StrictStore;
+}
+
+/** The options of `openStore()` or `connectStore()`, or a store. `logger` defaults to Nest's. */
+export type QuorateModuleOptions = ShutdownOptions &
+  (
+    | WithAnyLogger<
+        | OpenStoreOptions
+        | SharedStoreOptions
+        | ClusterStoreOptions
+        | ConnectStoreOptions
+        | ConnectMembersOptions
+      >
+    | GivenStore
+  );
+
+/** A provider for `useClass` or `useExisting`. */
+export interface QuorateOptionsFactory {
+  createQuorateOptions(): QuorateModuleOptions | Promise<QuorateModuleOptions>;
+}
+
+/** Options of `forRootAsync()`. It needs one of `useFactory`, `useClass` and `useExisting`. */
+export interface QuorateModuleAsyncOptions {
+  /** The modules that export what is injected. Default: none. */
+  readonly imports?: readonly unknown[];
+  /** The tokens of the factory's arguments. Default: none. */
+  readonly inject?: readonly unknown[];
+  /** Returns the options. Default: none. */
+  readonly useFactory?: (
+    ...injected: never[]
+  ) => QuorateModuleOptions | Promise<QuorateModuleOptions>;
+  /** A class to create and ask for the options. Default: none. */
+  readonly useClass?: new (
+    ...injected: never[]
+  ) => QuorateOptionsFactory;
+  /** The token of a provider to ask for the options. Default: none. */
+  readonly useExisting?: unknown;
+}
+
+/** A dynamic module, for `imports`. */
+export interface QuorateDynamicModule {
+  readonly module: new () => object;
+}
+
+const optionsToken = 'QuorateOptions';
+const storeToken = 'QuorateStore';
+const asyncOptionNames = {
+  imports: 'list',
+  inject: 'list',
+  useFactory: 'function',
+  useClass: 'function',
+  useExisting: true,
+};
+
+/** The injection token of the store, for `app.get()`, `inject` and `overrideProvider()`. */
+export function getStoreToken(): string {
+  return storeToken;
+}
+
+/** Injects the store. */
+export function InjectStore(): Injection {
+  return nest('common').Inject(storeToken);
+}
+
+/** Injects a queue or workflow that this module has registered or imported. */
+export function InjectQueue(name: string): Injection {
+  return nest('common').Inject(getQueueToken(name));
+}
+
+class QuorateStoreModule {}
+class QuorateWorkersModule {}
+
+// biome-ignore lint/complexity/noStaticOnlyClass: Nest identifies a module by its class.
+/** Import `forRoot()` or `forRootAsync()` once, and `registerQueue()` wherever a queue is injected. */
+export class QuorateModule {
+  /** Opens the store for all modules, and runs their processors. */
+  static forRoot(options: QuorateModuleOptions): QuorateDynamicModule {
+    return QuorateModule.forRootAsync({ useFactory: () => options });
+  }
+
+  /** Like `forRoot()`, with options from other providers. @throws QuorateError `invalid-config` */
+  static forRootAsync(options: QuorateModuleAsyncOptions): QuorateDynamicModule {
+    checkOptions(options, asyncOptionNames, true);
+    const workers = hooksProvider(QuorateWorkersModule, -1, (lifecycle) => ({
+      onApplicationBootstrap: () => lifecycle.start(),
+      onModuleDestroy: () => lifecycle.drain(),
+    }));
+    const module = {
+      module: QuorateStoreModule,
+      global: true,
+      imports: [...(options.imports ?? []), { module: QuorateWorkersModule, providers: [workers] }],
+      providers: [
+        ...optionsProviders(options),
+        { provide: storeToken, inject: [optionsToken], useFactory: storeOf },
+        {
+          provide: Lifecycle,
+          inject: [storeToken, nest('core').ModulesContainer, optionsToken],
+          useFactory: (...args: ConstructorParameters<typeof Lifecycle>) => new Lifecycle(...args),
+        },
+        hooksProvider(QuorateStoreModule, Infinity, (lifecycle) => ({
+          onApplicationShutdown: () => lifecycle.close(),
+        })),
+      ],
+      exports: [storeToken, Lifecycle],
+    };
+    return module;
+  }
+
+  /** Provides queues and workflows to the importing module. */
+  static registerQueue(...queues: RegisterQueueOptions[]): QuorateDynamicModule {
+    const handles = queues.map(({ name }) => ({
+      provide: getQueueToken(name),
+      inject: [storeToken, nest('core').ModulesContainer],
+      useFactory: (store: Store, modules: Modules) => registeredQueue(store, modules, name),
+    }));
+    const module = {
+      module: QuorateModule,
+      providers: [{ provide: registrationsToken, useValue: queues }, ...handles],
+      exports: handles.map((each) => each.provide),
+    };
+    return module;
+  }
+}
+
+/**
+ * Nest has no hook before `onModuleDestroy`, and calls that on the root module first. So the workers'
+ * module takes a place before the root, and the store's one behind every other.
+ */
+function hooksProvider(host: Class, distance: number, hooks: (lifecycle: Lifecycle) => object) {
+  const useFactory = (lifecycle: Lifecycle, modules: Modules): object => {
+    const hosts = [...modules.values()].filter((each) => each.metatype === host);
+    if (hosts.length > 1)
+      throw wrongValue('the number of imports of QuorateModule.forRoot()', hosts.length, '1');
+    hosts[0]!.distance = distance;
+    return hooks(lifecycle);
+  };
+  return {
+    provide: 'QuorateHooks',
+    inject: [Lifecycle, nest('core').ModulesContainer],
+    useFactory,
+  };
+}
+
+function optionsProviders({
+  useFactory,
+  inject = [],
+  useClass,
+  useExisting,
+}: QuorateModuleAsyncOptions): object[] {
+  if (useFactory) return [{ provide: optionsToken, inject, useFactory }];
+  const source = useClass ?? useExisting;
+  if (!source)
+    throw wrongValue(
+      'useFactory',
+      useFactory,
+      'a function, unless `useClass` or `useExisting` is set',
+    );
+  const ask = (factory: QuorateOptionsFactory) => factory.createQuorateOptions();
+  return [
+    ...(useClass ? [useClass] : []),
+    { provide: optionsToken, inject: [source], useFactory: ask },
+  ];
+}
+
+function storeOf(options: QuorateModuleOptions): GivenStore['store'] | Promise<Store> {
+  if (typeof options !== 'object' || options === null)
+    throw notOptions(options, { dataDir: true, cluster: true });
+  const { drainMs, graceMs, onStopped, ...rest } = options;
+  checkNumber('drainMs', drainMs);
+  checkNumber('graceMs', graceMs);
+  checkOptions({ onStopped }, { onStopped: 'function' });
+  const { store, ...given } = rest as Partial<GivenStore> & OpenStoreOptions;
+  if (store !== undefined) return store;
+  const logged = { ...given, logger: given.logger ?? new (nest('common').Logger)('Quorate') };
+  const isRemote: boolean = ['endpoints', 'client'].some(
+    (name) => has(given, name) && Reflect.get(given, name) !== undefined,
+  );
+  return isRemote ? connectStore(logged as never) : openStore(logged);
+}

@@ -1,0 +1,97 @@
+/** Starts an application's workers, drains them, and closes its store. */
+
+import { CancelController } from '../base/cancel-signal.ts';
+import type { QuorateError } from '../base/errors.ts';
+import { NodeClock } from '../platform/node-clock.ts';
+import { endOfTurn, sleep } from '../ports/sleep.ts';
+import { graceMsDefault } from '../store/closing.ts';
+import type { Store } from '../store/store.ts';
+import type { Modules } from './nest.ts';
+import { findProcessors } from './processors.ts';
+import { registeredQueue } from './queues.ts';
+
+/** How the module shuts down. */
+export interface ShutdownOptions {
+  /** How long running work may go on at shutdown before it is signalled. Default 10,000. */
+  readonly drainMs?: number;
+  /** How long to wait for handlers after their signal. Default 5,000. */
+  readonly graceMs?: number;
+  /** Called if the store has closed by itself, as after a restore. Default: exits with code 1, for the platform to restart the process. */
+  readonly onStopped?: (error: QuorateError) => void;
+}
+
+export class Lifecycle {
+  readonly #store: Store;
+  readonly #modules: Modules;
+  readonly #drainMs: number;
+  #graceMs: number;
+  /** Not the store's clock, which stands still in `memoryStore()`. */
+  readonly #clock = new NodeClock();
+  readonly #stop = new AbortController();
+  #workers: readonly { readonly ended: Promise<void>; readonly drainMs: number }[] = [];
+
+  constructor(store: Store, modules: Modules, options: ShutdownOptions) {
+    const {
+      drainMs = 10_000,
+      graceMs = graceMsDefault,
+      onStopped = () => process.exit(1),
+    } = options;
+    this.#store = store;
+    this.#modules = modules;
+    this.#drainMs = drainMs;
+    this.#graceMs = graceMs;
+    void store.closed.then(() => {
+      if (store.stoppedBy !== undefined && !this.#stop.signal.aborted) onStopped(store.stoppedBy);
+    });
+  }
+
+  /** @throws QuorateError `invalid-config` */
+  async start(): Promise<void> {
+    const store = this.#store;
+    const planned = findProcessors(this.#modules).map((processor) => ({
+      ...processor,
+      queue: registeredQueue(store, this.#modules, processor.name),
+    }));
+    const failures: unknown[] = [];
+    this.#workers = planned.map(({ name, queue, handler, options }) => {
+      const drainMs = options.drainMs ?? this.#drainMs;
+      const ended = queue
+        .work(handler, { ...options, drainMs, signal: this.#stop.signal })
+        .catch((err: unknown) => {
+          failures.push(err);
+          store.core.logger.error({ err, queue: name }, 'a processor has stopped');
+        });
+      return { ended, drainMs };
+    });
+    // `work()` rejects invalid options at once.
+    await endOfTurn(this.#clock);
+    if (failures.length === 0) return;
+    await this.drain();
+    throw failures[0];
+  }
+
+  /** The store stays open, for the requests that the HTTP server is still serving. */
+  async drain(): Promise<void> {
+    if (this.#stop.signal.aborted) return;
+    this.#stop.abort();
+    const { tasks, logger } = this.#store.core;
+    const drainMs = Math.max(this.#drainMs, ...this.#workers.map((each) => each.drainMs));
+    const drained = new CancelController();
+    // Schedules, and workers that the application has started itself, use providers too.
+    void Promise.allSettled([
+      tasks.drain(drainMs),
+      ...this.#workers.map((each) => each.ended),
+    ]).then(() => drained.fire(undefined));
+    await sleep(this.#clock, drainMs + this.#graceMs, [drained]);
+    if (drained.aborted) return;
+    logger.warn(
+      { drainMs, graceMs: this.#graceMs },
+      'shutting down although handlers still run: raise `drainMs`, or stop at `run.signal`',
+    );
+    this.#graceMs = 0;
+  }
+
+  close(): Promise<void> {
+    return this.#store.close({ graceMs: this.#graceMs });
+  }
+}

@@ -1,0 +1,52 @@
+/** The parts of Nest that the module uses. Nest is an optional peer, so it is loaded on first use. */
+import { QuorateError } from '../base/errors.ts';
+import { peerPackage } from '../platform/application-package.ts';
+
+export type Class = new (...args: never[]) => object;
+
+/** A decorator of a constructor's parameter or of a property. */
+export type Injection = PropertyDecorator & ParameterDecorator;
+
+/** Nest's record of a provider. */
+export interface Wrapper {
+  readonly token: unknown;
+  readonly metatype: unknown;
+  readonly instance: unknown;
+  readonly inject?: unknown;
+  readonly isAlias: boolean;
+  readonly isTransient: boolean;
+  isDependencyTreeStatic(): boolean;
+}
+
+export interface Module {
+  readonly metatype: unknown;
+  readonly providers: ReadonlyMap<unknown, Wrapper>;
+  /** Modules start in descending order of this number, and stop in ascending order. */
+  distance: number;
+}
+
+export type Modules = ReadonlyMap<string, Module>;
+
+export interface ModuleRef {
+  registerRequestByContextId(request: unknown, context: object): void;
+  resolve(token: unknown, context: object): Promise<unknown>;
+}
+
+interface Packages {
+  readonly common: {
+    Inject(token: string): Injection;
+    readonly Logger: new (context: string) => { log(message: string): void };
+  };
+  readonly core: {
+    readonly ModulesContainer: Class;
+    readonly ModuleRef: Class;
+    readonly ContextIdFactory: { create(): object };
+  };
+}
+
+/** @throws QuorateError `invalid-config` */
+export function nest<Name extends keyof Packages>(name: Name): Packages[Name] {
+  const found = peerPackage(`@nestjs/${name}`);
+  if (found !== undefined) return found as Packages[Name];
+  throw new QuorateError('invalid-config', `quorate/nestjs needs @nestjs/${name}: install it`);
+}

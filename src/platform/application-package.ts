@@ -1,0 +1,27 @@
+/** Loads packages that the application has installed, and Quorate does not depend on. */
+import { createRequire } from 'node:module';
+import path from 'node:path';
+import { packageRequire } from './package-require.ts';
+import { systemCode } from './system-errors.ts';
+
+/** Looks in the working directory, beside the main script, and beside Quorate. Undefined if it is missing. */
+export function applicationPackage(name: string, directory = process.cwd()) {
+  const files = [path.join(directory, 'package.json'), ...process.argv.slice(1, 2)];
+  const requires = [...files.map((file) => createRequire(path.resolve(file))), packageRequire()];
+  return requires.find((each) => canResolve(each, name))?.(name);
+}
+
+/** A peer is beside Quorate, unless Quorate is linked into the project. */
+export function peerPackage(name: string): unknown {
+  const own = packageRequire();
+  return canResolve(own, name) ? own(name) : applicationPackage(name);
+}
+
+function canResolve({ resolve }: NodeJS.Require, name: string): boolean {
+  try {
+    return resolve(name) !== '';
+  } catch (error) {
+    if (systemCode(error) === 'MODULE_NOT_FOUND') return false;
+    throw error;
+  }
+}

@@ -1,0 +1,94 @@
+/** The Nest example and the module's lifecycle, installed from the tarball into a CommonJS project. */
+import { cpSync, readFileSync, writeFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { afterAll, beforeAll, describe, expect, onTestFinished, test } from 'vitest';
+import { restoreCluster } from '../../src/cluster.ts';
+import { Program } from '../processes/program.ts';
+import { until } from '../processes/waiting.ts';
+import { sized } from '../soak/sized.ts';
+import { NewProject, runMsMax } from './new-project.ts';
+
+const example = join(import.meta.dirname, '../../examples/nest');
+const pinned: string = JSON.parse(readFileSync(join(example, 'package.json'), 'utf8')).dependencies[
+  '@nestjs/core'
+];
+
+describe.each(sized({ short: [pinned], full: [pinned, '11'] }))(
+  'Nest %s',
+  { timeout: runMsMax },
+  (version) => {
+    const project = new NewProject();
+    const cwd = project.folder;
+    afterAll(() => project.remove());
+    beforeAll(() => {
+      cpSync(example, cwd, { recursive: true });
+      const nest = ['common', 'core', 'platform-express', 'testing'].map(
+        (name) => `@nestjs/${name}@${version}`,
+      );
+      project.npm(
+        'install',
+        '--no-audit',
+        '--no-fund',
+        '--prefer-offline',
+        '--ignore-scripts',
+        project.tarball(),
+        ...nest,
+      );
+      cpSync(
+        join(import.meta.dirname, 'programs/nest-lifecycle.mts.txt'),
+        join(cwd, 'lifecycle.mts'),
+      );
+    }, runMsMax);
+
+    test('the example compiles, and finishes its jobs through a kill and SIGTERM', async () => {
+      project.npm('run', 'prestart');
+      const env = { PORT: '0', HOST: '127.0.0.1', CONSOLE: 'read' };
+      const app = new Program('nest', join(cwd, 'dist/main.js'), [], 'listening on port', {
+        cwd,
+        env,
+      });
+      onTestFinished(async () => void (await app.end('SIGKILL')));
+      const url = () => `http://127.0.0.1:${app.log.match(/(?<=listening on port )\d+/g)!.at(-1)}/`;
+      const startJob = async (): Promise<string> => {
+        const id = await (await fetch(url(), { method: 'POST' })).text();
+        await until('the job to start', () => app.log.includes(`writing ${id}`));
+        return id;
+      };
+      await app.ready();
+      await startJob();
+      await app.end('SIGKILL');
+      await app.restart();
+      await until(
+        'the job to finish',
+        async () => (await (await fetch(url())).text()) === 'reports: 1\n',
+      );
+
+      // This stream stays open, so the application only exits if it closes the console.
+      const headers = { 'content-type': 'application/json' };
+      const live = await fetch(`${url()}console/api/live`, { method: 'POST', headers, body: '{}' });
+      expect(live.status).toBe(200);
+      live.text().catch(() => {});
+      const id = await startJob();
+      await app.end('SIGTERM');
+      expect(app.log).toContain(`finished ${id}`);
+      expect(app.log).toContain('[Quorate]');
+      expect(await restoreCluster({ bucket: join(cwd, 'bucket'), dryRun: true })).toMatchObject({
+        source: 'sealed',
+      });
+    });
+
+    test('ES modules with memoryStore() start and stop in order, as the manual shows', () => {
+      const page = readFileSync(join(example, '../../docs/nestjs.md'), 'utf8');
+      writeFileSync(
+        join(cwd, 'manual.mts'),
+        page.match(/(?<=```typescript\n).*?(?=```)/gs)!.join(''),
+      );
+      const flags =
+        '--ignoreConfig --strict --skipLibCheck --experimentalDecorators --emitDecoratorMetadata --module nodenext --target es2022 --types node';
+      const tsc = join(import.meta.dirname, '../../node_modules/typescript/bin/tsc');
+      project.run(process.execPath, [tsc, 'lifecycle.mts', 'manual.mts', ...flags.split(' ')]);
+      expect(project.run(process.execPath, ['lifecycle.mjs'])).toContain('passed');
+      expect(project.run(process.execPath, ['manual.mjs'])).toContain('sending welcome to');
+    });
+  },
+);

@@ -1,0 +1,69 @@
+/** Fields, values and loggers that ported programs pass. */
+import { beforeEach, expect, onTestFinished, test, vi } from 'vitest';
+import { forgetWarnings } from '../../../src/base/warnings.ts';
+import { connectStore, json, memoryStore, type TextLogger } from '../../../src/store.ts';
+
+beforeEach(forgetWarnings);
+
+function open(options: { logger?: TextLogger } = {}) {
+  const spy = vi.spyOn(process, 'emitWarning').mockImplementation(() => {});
+  const store = memoryStore({ strict: true, ...options });
+  onTestFinished(() => store.close().finally(() => spy.mockRestore()));
+  return { store, warnings: () => spy.mock.calls.map(([text]) => String(text)) };
+}
+const containing = (...texts: string[]) => texts.map((text) => expect.stringContaining(text));
+
+test('a TTL beside the value applies, unless it is invalid or the options have one', async () => {
+  const { store, warnings } = open();
+  const change = { expected: undefined, value: 'v', ttlMs: 1_000 };
+  await store.compareAndSet('a', change);
+  await store.compareAndSet('b', change, { ttlMs: 60_000 });
+  await store.compareAndSet('c', { ...change, ttlMs: -1 });
+  await store.advance(10_000);
+  expect(await Promise.all(['a', 'b', 'c'].map((key) => store.get(key)))).toEqual([
+    undefined,
+    'v',
+    'v',
+  ]);
+  expect(warnings()).toEqual(containing('invalid `ttlMs`'));
+});
+
+test('unknown fields only warn, even in a strict store', async () => {
+  const { store, warnings } = open();
+  expect(await store.compareAndSet('a', { expected: undefined, value: 'v', ttl: 1 } as never)).toBe(
+    true,
+  );
+  store.queue('q', json(), { rateLimit: { points: 1, perMs: 1, groupKey: 'a' } as never });
+  await connectStore({
+    endpoints: ['https://127.0.0.1:1'],
+    tls: { ca: 'x' } as never,
+    strict: true,
+  }).close();
+  expect(warnings()).toEqual(
+    containing('did you mean `ttlMs`', '`groupKey` of `rateLimit`', '`ca` of `tls`'),
+  );
+});
+
+test('a Map or Set that JSON empties warns once', async () => {
+  const { store, warnings } = open();
+  const queue = store.queue<unknown>('q');
+  await queue.push([{}, Object.assign(new Set([1]), { toJSON: () => [1] })]);
+  expect(warnings()).toEqual([]);
+  for (const value of [new Map([[1, 2]]), { a: [new Set([1])] }, new Set([2])])
+    await queue.push(value);
+  expect(warnings()).toEqual(containing('a Map', 'a Set'));
+});
+
+test.each([
+  ['Nest', ['log', 'warn', 'error', 'debug', 'verbose']],
+  ['console', ['log', 'info', 'warn', 'error', 'debug']],
+  ['winston', ['log', 'info', 'warn', 'error', 'debug', 'child', 'add']],
+])('a logger like %s gets the message and the error in its first argument', (_, methods) => {
+  const lines: string[] = [];
+  const write = (first: unknown) => lines.push(JSON.stringify(first));
+  const { store } = open({
+    logger: Object.fromEntries(methods.map((name) => [name, write])) as never,
+  });
+  store.core.logger.child({ queue: 'mail' }).info({ err: new Error('no route') }, 'it failed');
+  for (const text of ['mail', 'no route', 'it failed']) expect(lines.at(-1)).toContain(text);
+});
