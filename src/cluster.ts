@@ -23,7 +23,8 @@ import { directoryBackup } from './member/backup/directory-backup.ts';
 import type { LinkTls } from './member/drivers/link-driver.ts';
 import { withApplicationSdk } from './platform/bucket/application-sdk.ts';
 import { nodePorts } from './platform/node-ports.ts';
-import type { Bucket, BucketOptions, BucketUse } from './ports/bucket.ts';
+import type { Bucket } from './ports/application-bucket.ts';
+import type { BucketOptions, BucketUse } from './ports/bucket.ts';
 import { silentLogger } from './ports/logger.ts';
 
 export type { ClusterRestore } from './cluster/recovery/operator-restore.ts';

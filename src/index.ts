@@ -126,12 +126,10 @@ export type { RequestOptions } from './member/requests.ts';
 export type { TestCluster, TestClusterOptions } from './member/test-cluster.ts';
 export type {
   Bucket,
-  BucketCredentials,
   BucketListOptions,
-  BucketObject,
-  BucketOptions,
   BucketRequestOptions,
-} from './ports/bucket.ts';
+} from './ports/application-bucket.ts';
+export type { BucketCredentials, BucketObject, BucketOptions } from './ports/bucket.ts';
 export type { Logger } from './ports/logger.ts';
 export type { Stream, StreamEvents } from './ports/streams.ts';
 

@@ -61,15 +61,13 @@ export type { ManagedStatus } from './member/cluster/manager.ts';
 export type { ClusterHealth } from './operator/health.ts';
 export type { OperatedMember, Operation } from './operator/operation.ts';
 export type { OperatedServers, Operator } from './operator/operator.ts';
-export type { TextLogger, WithAnyLogger } from './ports/application-logger.ts';
 export type {
   Bucket,
-  BucketCredentials,
   BucketListOptions,
-  BucketObject,
-  BucketOptions,
   BucketRequestOptions,
-} from './ports/bucket.ts';
+} from './ports/application-bucket.ts';
+export type { TextLogger, WithAnyLogger } from './ports/application-logger.ts';
+export type { BucketCredentials, BucketObject, BucketOptions } from './ports/bucket.ts';
 export type { ItemState } from './primitives/queue/lifecycle.ts';
 export type { StoreMember } from './store/backends/backend.ts';
 export type {

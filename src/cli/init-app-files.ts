@@ -2,6 +2,7 @@
  * The files that `quorate init --app` writes, for an application that opens its store with the
  * `cluster` option.
  */
+import { cloudOf } from '../ports/cloud-client.ts';
 import { disruptionBudget, installSteps, spreadConstraint } from './init-fragments.ts';
 
 /** Describes the application to deploy. */
@@ -9,7 +10,7 @@ export interface App {
   readonly name: string;
   readonly replicas: number;
   readonly image: string | undefined;
-  /** An `s3://` URL. Without it, Compose uses a shared volume. */
+  /** A URL. Without it, Compose uses a shared volume. */
   readonly bucket: string | undefined;
   /** The application's HTTP port. */
   readonly port: number;
@@ -79,12 +80,7 @@ volumes:
   # Holds the backup. docker compose down --volumes deletes the store.
   bucket: {}`
       : `      STORE_BUCKET: "${bucket}"
-      AWS_ACCESS_KEY_ID: ${required('AWS_ACCESS_KEY_ID')}
-      AWS_SECRET_ACCESS_KEY: ${required('AWS_SECRET_ACCESS_KEY')}
-      # Passed on if they are set. The endpoint is for stores other than AWS.
-      AWS_SESSION_TOKEN:
-      AWS_REGION:
-      AWS_ENDPOINT_URL:`;
+${composeCredentials(bucket)}`;
   return `# Identical replicas of your application on one machine. For an image, see quorate init dockerfile --app.
 # Once: echo "STORE_SECRET=$(openssl rand -hex 32)" >> .env
 # Then: docker compose up --build --wait
@@ -123,10 +119,11 @@ function required(variable: string): string {
 /** A Deployment with its Service and disruption budget. `bucket` must be set. */
 export function appKubernetesFile(app: App): string {
   const { name, script } = app;
+  const { advice, asked } = credentialsOf(app.bucket);
+  const literals = asked.map((key) => ` --from-literal=${key}=…`).join('');
   return `# Identical replicas of your application, for Kubernetes 1.30 or newer. For an image, see quorate init dockerfile --app.
-# Create the Secret first. For a store other than AWS, add AWS_ENDPOINT_URL to it.
-# kubectl create secret generic ${name}-store --from-literal=STORE_SECRET="$(openssl rand -hex 32)" \\
-#     --from-literal=AWS_ACCESS_KEY_ID=… --from-literal=AWS_SECRET_ACCESS_KEY=… --from-literal=AWS_REGION=…
+# Create the Secret first. ${advice}
+# kubectl create secret generic ${name}-store --from-literal=STORE_SECRET="$(openssl rand -hex 32)"${literals && ` \\\n#    ${literals}`}
 # The replicas connect to each other by pod IP, on ports that they choose. A NetworkPolicy must allow that.
 #
 ${codeComment(script, 'downward-api')}
@@ -205,16 +202,13 @@ ${environment(app)}
 function environment({ name, port, bucket }: App): string {
   const secret = (key: string, more = ''): string => `            - name: ${key}
               valueFrom: { secretKeyRef: { name: ${name}-store, key: ${key}${more} } }`;
+  const { needed, optional } = credentialsOf(bucket);
   const field = (variable: string, path: string): string => `            - name: ${variable}
               valueFrom: { fieldRef: { fieldPath: "${path}" } }`;
   return `            - { name: PORT, value: "${port}" }
             - { name: STORE_DATA_DIR, value: ${dataDir} }
             - { name: STORE_BUCKET, value: "${bucket}" }
-${secret('STORE_SECRET')}
-${secret('AWS_ACCESS_KEY_ID')}
-${secret('AWS_SECRET_ACCESS_KEY')}
-${secret('AWS_REGION', ', optional: true')}
-${secret('AWS_ENDPOINT_URL', ', optional: true')}
+${[...['STORE_SECRET', ...needed].map((key) => secret(key)), ...optional.map((key) => secret(key, ', optional: true'))].join('\n')}
 ${field('POD_IP', 'status.podIP')}
 ${field('NODE_NAME', 'spec.nodeName')}
             # Empty unless Kubernetes copies the node's zone label to pods. Voters are then spread over nodes only.
@@ -232,4 +226,41 @@ RUN mkdir ${bucketDir} && chown 1000:1000 ${bucketDir}
 USER 1000:1000
 # ${commandComment}
 CMD ["node", "${script}"]`;
+}
+
+/** The variables of a bucket's credentials. The instructions show those in `asked`. */
+function credentialsOf(
+  bucket: string | undefined,
+): Record<'needed' | 'optional' | 'asked', string[]> & { advice: string } {
+  const cloud = cloudOf(bucket);
+  if (cloud === 'gs') {
+    const advice =
+      'The application needs @google-cloud/storage, and a service account that may use the bucket.';
+    return { needed: [], optional: ['GOOGLE_APPLICATION_CREDENTIALS'], asked: [], advice };
+  }
+  if (cloud === 'azblob') {
+    const asked = ['AZURE_STORAGE_ACCOUNT', 'AZURE_STORAGE_KEY'];
+    const advice = 'With a managed identity and @azure/identity, leave out the key.';
+    return { needed: [], optional: [...asked, 'AZURE_STORAGE_CONNECTION_STRING'], asked, advice };
+  }
+  const needed = ['AWS_ACCESS_KEY_ID', 'AWS_SECRET_ACCESS_KEY'];
+  const advice = 'For a store other than AWS, add AWS_ENDPOINT_URL to it.';
+  return {
+    needed,
+    optional: ['AWS_REGION', 'AWS_ENDPOINT_URL'],
+    asked: [...needed, 'AWS_REGION'],
+    advice,
+  };
+}
+
+function composeCredentials(bucket: string): string {
+  const { advice, optional } = credentialsOf(bucket);
+  if (cloudOf(bucket))
+    return [`      # ${advice}`, ...optional.map((key) => `      ${key}:`)].join('\n');
+  return `      AWS_ACCESS_KEY_ID: ${required('AWS_ACCESS_KEY_ID')}
+      AWS_SECRET_ACCESS_KEY: ${required('AWS_SECRET_ACCESS_KEY')}
+      # Passed on if they are set. The endpoint is for stores other than AWS.
+      AWS_SESSION_TOKEN:
+      AWS_REGION:
+      AWS_ENDPOINT_URL:`;
 }

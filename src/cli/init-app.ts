@@ -32,9 +32,9 @@ export function appFile(kind: string, flags: AppFlags): string {
   checkRange('replicas', replicas, replicasMax);
   checkRange('port', port, 65_535);
   // The URL is left out of the message, because it may contain credentials.
-  if (bucket !== undefined && !/^s3:\/\/[\w.-]+(\/[\w./-]*)?$/.test(bucket))
+  if (bucket !== undefined && !/^(s3|gs|azblob):\/\/[\w.-]+(\/[\w./-]*)?$/.test(bucket))
     throw invalid(
-      '--bucket must be s3://BUCKET/PREFIX, in letters, digits and the characters ._-/',
+      '--bucket must be s3://BUCKET/PREFIX, in letters, digits and the characters ._-/. It may also start with gs:// or azblob://',
     );
   if (!/^[\w./][\w./@-]*$/.test(script))
     throw invalid(`invalid --script "${printable(script)}": use a path such as dist/server.js`);

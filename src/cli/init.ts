@@ -29,7 +29,7 @@ export const initUsage = `quorate init compose|kubernetes|systemd|dockerfile   g
 
   --app                  deploy your application, which opens its store with the cluster option, instead of
                          servers: compose, kubernetes (a Deployment) or dockerfile. The name defaults to app.
-  --bucket s3://BUCKET/PREFIX    with --app: required for kubernetes (compose: a shared volume)
+  --bucket s3://BUCKET/PREFIX    with --app: required for kubernetes (compose: a shared volume); also gs:// and azblob://
   --replicas 3           with --app: number of replicas
   --port 3000            with --app: its HTTP port
   --script server.js     with --app: its main file

@@ -7,7 +7,7 @@ import { type ParsedFlags, parseFlags } from './flags.ts';
 
 export const restoreBucketUsage = `quorate restore --bucket URL [--yes]   recover a cluster that has a bucket
 
-  --bucket URL           the replicas' cluster.bucket; S3 settings come from the AWS_* variables or the application's AWS SDK
+  --bucket URL           the replicas' cluster.bucket: s3://, gs://, azblob:// or a path; credentials come from the environment or the application's SDK
   --s3-endpoint URL, --s3-region NAME, --s3-style path|host   override those settings for --bucket
   --yes                  restore; without it, the command only says what would be lost
   --at TIME              restore the backup as of an ISO 8601 time with a zone, such as 2026-12-24T18:00:00Z

@@ -4,13 +4,14 @@ import { checkOptions, type NamesOf, wrongValue } from '../base/known-options.ts
 import { parseAddress } from '../engine/peers/address.ts';
 import { engineDefaults } from '../engine/settings.ts';
 import type { MemberOptions } from '../member/options.ts';
-import type { Bucket, BucketOptions } from '../ports/bucket.ts';
+import type { Bucket } from '../ports/application-bucket.ts';
+import type { BucketOptions } from '../ports/bucket.ts';
 import { timerDelayMsMax } from '../ports/clock.ts';
 
 /** How identical replicas find each other and share the work. Set `bucket`, `dns` or both. */
 export interface ClusterOptions {
   /**
-   * Holds the cluster's record and continuous backup: `s3://BUCKET/PREFIX`, a directory that all
+   * Holds the cluster's record and continuous backup: an `s3://`, `gs://` or `azblob://` URL, a directory that all
    * replicas share, the settings of an S3-compatible store, or your own implementation. Default: none.
    */
   readonly bucket?: string | BucketOptions | Bucket | undefined;

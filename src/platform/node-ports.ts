@@ -19,7 +19,10 @@ import { NodeClock } from './node-clock.ts';
 export interface NodePorts extends Ports {
   readonly hostName: string;
   setAside(files: readonly string[]): Promise<string>;
-  openBucket(bucket: string | BucketOptions | Bucket, use?: BucketUse): Promise<OpenedBucket>;
+  openBucket(
+    bucket: string | BucketOptions | Bucket<AbortSignal>,
+    use?: BucketUse,
+  ): Promise<OpenedBucket>;
 }
 
 /**

@@ -1,4 +1,4 @@
-/** Object storage with conditional writes: an S3-compatible bucket or a shared directory. */
+/** Object storage with conditional writes: a cloud bucket or a shared directory. */
 import type { CancelSignal } from '../base/cancel-signal.ts';
 
 /** An object's content and version. */
@@ -9,34 +9,28 @@ export interface BucketObject {
 }
 
 /** Options of every bucket request. */
-export interface BucketRequestOptions {
+export interface BucketRequestOptions<Signal = CancelSignal> {
   /** Ends the request early. Default: none. */
-  readonly signal?: CancelSignal | undefined;
+  readonly signal?: Signal | undefined;
 }
 
 /**
  * A range of a listing. A bucket either applies both fields, which keeps a long retention cheap, or
  * ignores both.
  */
-export interface BucketListOptions extends BucketRequestOptions {
+export interface BucketListOptions<Signal = CancelSignal> extends BucketRequestOptions<Signal> {
   /** Only keys that sort after this text are needed. Default: all. */
   readonly startAfter?: string | undefined;
-  /** Only the first so many of those are needed. Default: all. */
+  /** Only the lowest so many of those are needed. Default: all. */
   readonly keysMax?: number | undefined;
 }
 
-/**
- * The storage behind `cluster.bucket`. Keys are relative paths of ASCII letters, digits, `-`, `_`,
- * `.` and `/`. Objects are at most 16 MiB. Reads and lists must reflect every completed write.
- *
- * Each method makes one attempt, and rejects if it fails. A write that rejects may still take
- * effect, even later. A failure must never be reported as a missing object or an empty list.
- */
-export interface Bucket {
+/** The port. `application-bucket.ts` has its contract, which PostgreSQL's asynchronous failover breaks. */
+export interface Bucket<Signal = CancelSignal> {
   /** Resolves to undefined only if the object does not exist. */
-  get(key: string, options?: BucketRequestOptions): Promise<BucketObject | undefined>;
+  get(key: string, options?: BucketRequestOptions<Signal>): Promise<BucketObject | undefined>;
   /** Creates or overwrites an object. Never used on a key that `swap` writes. */
-  put(key: string, bytes: Uint8Array, options?: BucketRequestOptions): Promise<void>;
+  put(key: string, bytes: Uint8Array, options?: BucketRequestOptions<Signal>): Promise<void>;
   /**
    * Writes an object atomically if it has the `expected` version, or, for undefined, if it does not
    * exist. Resolves to the new version, or to undefined if the condition does not hold.
@@ -45,12 +39,12 @@ export interface Bucket {
     key: string,
     bytes: Uint8Array,
     expected: string | undefined,
-    options?: BucketRequestOptions,
+    options?: BucketRequestOptions<Signal>,
   ): Promise<string | undefined>;
-  /** All keys that start with `prefix`, in ascending order. */
-  list(prefix: string, options?: BucketListOptions): Promise<readonly string[]>;
+  /** All keys that start with `prefix`. The application's bucket may use any order, and the others ascend. */
+  list(prefix: string, options?: BucketListOptions<Signal>): Promise<readonly string[]>;
   /** Succeeds if the object does not exist. */
-  delete(key: string, options?: BucketRequestOptions): Promise<void>;
+  delete(key: string, options?: BucketRequestOptions<Signal>): Promise<void>;
 }
 
 export const bucketMethods = ['get', 'put', 'swap', 'list', 'delete'] as const;
@@ -63,9 +57,9 @@ export interface BucketCredentials {
   readonly sessionToken?: string | undefined;
 }
 
-/** The settings of an S3-compatible store. */
+/** The settings of a bucket. Google Cloud Storage and Azure take only `url` and `client`. */
 export interface BucketOptions {
-  /** `s3://BUCKET/PREFIX`. Each store needs its own prefix. */
+  /** `s3://BUCKET/PREFIX`, `gs://BUCKET/PREFIX` or `azblob://CONTAINER/PREFIX`. Each store needs its own prefix. */
   readonly url: string;
   /** The URL of a store other than AWS. Default: `AWS_ENDPOINT_URL_S3` or `AWS_ENDPOINT_URL`. */
   readonly endpoint?: string | undefined;
@@ -82,7 +76,10 @@ export interface BucketOptions {
    * `AWS_SECRET_ACCESS_KEY` and `AWS_SESSION_TOKEN`.
    */
   readonly credentials?: BucketCredentials | (() => Promise<BucketCredentials>) | undefined;
-  /** An `S3Client` of the AWS SDK, which supplies the credentials, region and endpoint. Default: none. */
+  /**
+   * Supplies the credentials and the endpoint: AWS's `S3Client`, Google's `Storage`, or Azure's
+   * `BlobServiceClient` or `ContainerClient`. Default: none.
+   */
   readonly client?: object | undefined;
 }
 

@@ -1,8 +1,11 @@
 /** The S3 bucket against a mock server, and how its settings are resolved. */
+
 import { afterEach, beforeEach, expect, it, onTestFinished, vi } from 'vitest';
+import { CancelController } from '../../src/base/cancel-signal.ts';
 import { openBucket } from '../../src/platform/bucket/open-bucket.ts';
 import { s3Settings } from '../../src/platform/bucket/s3-settings.ts';
 import type { BucketOptions } from '../../src/ports/bucket.ts';
+import type { BucketListOptions } from '../../src/store.ts';
 import { bucketSuite, bytesOf, textAt } from './bucket-suite.ts';
 import { MemoryBucket } from './memory-bucket.ts';
 import { type Fault, s3Error, startMockS3 } from './mock-s3.ts';
@@ -81,7 +84,7 @@ it.each<[Partial<BucketOptions>, Record<string, string>, string]>([
 });
 
 it.each<[unknown, string]>([
-  ['gs://b/p', 'starts with "gs:"'],
+  ['gcs://b/p', 'starts with "gcs:"'],
   ['https://id:dummy-secret@host/b', 'starts with "https:"'],
   ['"s3://b/p"', 'use s3://BUCKET/PREFIX'],
   ['s3//b/p', 'use s3://BUCKET/PREFIX'],
@@ -111,9 +114,16 @@ it.each<[unknown, string]>([
   await expect(opening).rejects.toMatchObject({ code: 'invalid-config', message });
 });
 
-it('uses a Bucket object from the application unchanged', async () => {
-  const own = new MemoryBucket();
-  expect((await openBucket(own)).bucket).toBe(own);
+it('sorts the listings of a custom Bucket, and gives it a signal that fetch accepts', async () => {
+  const signal = new CancelController();
+  const list = async (_: string, options?: BucketListOptions) => {
+    const request = new Request('http://127.0.0.1/', { signal: options!.signal! });
+    signal.fire('enough');
+    expect(request.signal.reason).toBe('enough');
+    return ['b', 'B', 'a'];
+  };
+  const { bucket } = await openBucket(Object.assign(new MemoryBucket(), { list }));
+  expect(await bucket.list('', { signal })).toEqual(['B', 'a', 'b']);
 });
 
 it('asks for credentials on every request, and survives a failure to get them', async () => {

@@ -12,6 +12,7 @@ import type { MemberControl } from '../member/member-control.ts';
 import type { ClusterSettings } from '../options.ts';
 import { Pacer, withTimeout } from '../pacer.ts';
 import type { ReplicaDirectory } from '../replica/directory.ts';
+import { Isolation } from '../replica/isolation.ts';
 import { downAdvice, messageOf, Notices } from '../replica/notices.ts';
 import {
   type ClusterRecord,
@@ -63,6 +64,7 @@ export class RecordKeeper {
   readonly #pacer: Pacer;
   readonly #outage: Notices;
   readonly #noQuorum: Notices;
+  readonly #isolation: Isolation;
   #isStarted = false;
   /** The member through which the record is used, and since when the own bucket has failed. */
   #relay: { readonly via: MemberId; readonly sinceMs: number } | undefined;
@@ -79,6 +81,7 @@ export class RecordKeeper {
     this.#orphans = new OrphanSweep(init);
     this.#pacer = new Pacer(clock, init.member.stopped);
     this.#outage = new Notices(clock, init.member.logger, 2 * retryMs);
+    this.#isolation = new Isolation(clock);
     this.#noQuorum = new Notices(clock, init.member.logger, 3 * init.settings.failAfterMs);
   }
 
@@ -168,7 +171,9 @@ export class RecordKeeper {
       this.records.access.opened,
       settings.recovers ? record?.lease?.durationMs : undefined,
     );
-    this.#noQuorum.waiting(`the cluster has no quorum${member.obstacle}. ${advice}`);
+    const isAlone = !member.system.members.some(({ id }) => id !== member.id && member.isUp(id));
+    const isolation = isAlone ? this.#isolation.explain(this.records.latest) : undefined;
+    this.#noQuorum.waiting(isolation ?? `the cluster has no quorum${member.obstacle}. ${advice}`);
   }
 
   get #partnerView(): PartnerView {

@@ -27,7 +27,10 @@ export interface ClusterPorts extends Ports {
   readonly hostName?: string;
   readonly setAside?: SetAside;
   /** @throws QuorateError `invalid-config` */
-  openBucket?(bucket: string | BucketOptions | Bucket, use: BucketUse): Promise<OpenedBucket>;
+  openBucket?(
+    bucket: string | BucketOptions | Bucket<AbortSignal>,
+    use: BucketUse,
+  ): Promise<OpenedBucket>;
 }
 
 /** @throws QuorateError `invalid-config`, `insecure-listener`, `directory-locked`, a bucket's errors */

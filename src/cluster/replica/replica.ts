@@ -6,6 +6,7 @@
  * the backup only if the record is `sealed`: after a clean shutdown, a restore or an automatic
  * recovery. start-plan.ts decides.
  */
+
 import { CancelController, type CancelSignal } from '../../base/cancel-signal.ts';
 import { QuorateError } from '../../base/errors.ts';
 import type { Identity } from '../../engine/log/identity.ts';
@@ -38,6 +39,7 @@ import { configuredEndpoints } from './addresses.ts';
 import { isDiskFull, type LocalState, type Marker } from './directory.ts';
 import { Finder } from './finder.ts';
 import { type History, restoredError } from './history.ts';
+import { Isolation } from './isolation.ts';
 import type { Lifecycle } from './lifecycle.ts';
 import { downAdvice, messageOf, Notices, notLeftWarning, shellWord } from './notices.ts';
 import { openOwnMember } from './open-own-member.ts';
@@ -62,6 +64,7 @@ export class ClusterReplica {
   readonly #init: ReplicaInit;
   readonly #finder: Finder;
   readonly #notices: Notices;
+  readonly #isolation: Isolation;
   readonly #follower: RecordFollower;
   readonly #sealed: SealedWatch;
   readonly #admission: Admission;
@@ -82,6 +85,7 @@ export class ClusterReplica {
     this.#init = init;
     this.#finder = new Finder(init, () => this.#admission.isProven && this.#room.mayJoin);
     this.#room = new RoomWait(init.ports, init.logger);
+    this.#isolation = new Isolation(init.ports.clock);
     this.#notices = new Notices(init.ports.clock, init.logger, 2_000);
     this.#admission = new Admission(init, this.#finder);
     this.#follower = new RecordFollower(init, this.#finder);
@@ -285,7 +289,8 @@ export class ClusterReplica {
         if (typeof verdict !== 'string') return this.#follow(verdict, action.record);
         const advice = downAdvice(opened, settings.recovers ? lease?.durationMs : undefined);
         return this.#wait(
-          `the cluster of epoch ${epoch} was not sealed, and does not respond (${verdict}). ${advice}`,
+          this.#isolation.explain(record, verdict) ??
+            `the cluster of epoch ${epoch} was not sealed, and does not respond (${verdict}). ${advice}`,
         );
       }
     }

@@ -3,7 +3,7 @@ import type { Bucket, BucketOptions } from '../../ports/bucket.ts';
 import { applicationPackage } from '../application-package.ts';
 import { ambientRegion } from './s3-settings.ts';
 
-type Spec = string | BucketOptions | Bucket;
+type Spec = string | BucketOptions | Bucket<AbortSignal>;
 
 /** Adds the SDK to an S3 bucket, unless that or the environment has credentials, or there is no SDK. */
 export async function withApplicationSdk(

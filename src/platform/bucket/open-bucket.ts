@@ -1,9 +1,11 @@
 /** Opens the bucket that `cluster.bucket` describes. */
+
 import { existsSync, statSync } from 'node:fs';
 import path from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { QuorateError } from '../../base/errors.ts';
 import { wrongValue } from '../../base/known-options.ts';
+import { adaptBucket } from '../../ports/application-bucket.ts';
 import {
   type Bucket,
   type BucketOptions,
@@ -11,6 +13,7 @@ import {
   bucketMethods,
   type OpenedBucket,
 } from '../../ports/bucket.ts';
+import { cloudOf } from '../../ports/cloud-client.ts';
 import { DirectoryBucket } from './directory-bucket.ts';
 import { invalidBucket, s3Settings } from './s3-settings.ts';
 
@@ -18,18 +21,18 @@ import { invalidBucket, s3Settings } from './s3-settings.ts';
 const memberFolders = ['log', 'snapshots', 'store', 'stores'];
 
 /**
- * Creates a directory if it is missing. Sends no request to an S3-compatible store.
+ * Creates a directory if it is missing. Sends no request to a remote store.
  * @param dataDir the member's directory, whose own folders cannot hold a bucket
  * @throws QuorateError `invalid-config`, `file-not-found`, `bucket-failed`, `bucket-rejected`
  */
 export async function openBucket(
-  spec: string | BucketOptions | Bucket,
+  spec: string | BucketOptions | Bucket<AbortSignal>,
   dataDir?: string,
   use: BucketUse = {},
 ): Promise<OpenedBucket> {
   if (typeof spec === 'string') {
     const text = spec.trim();
-    if (/^s3:/i.test(text)) return openS3({ url: text });
+    if (/^s3:/i.test(text) || cloudOf(text)) return openRemote({ url: text });
     const location = pathOf(text);
     checkBareName(text, location, use);
     if (use.mustExist && !existsSync(location))
@@ -42,12 +45,14 @@ export async function openBucket(
   if (typeof spec !== 'object' || spec === null)
     throw wrongValue('cluster.bucket', spec, 'a URL, a path, the settings of a store or a Bucket');
   const missing = bucketMethods.filter((name) => typeof Reflect.get(spec, name) !== 'function');
-  if (missing.length === bucketMethods.length) return openS3(spec as BucketOptions);
-  if (missing.length === 0) return { bucket: spec as Bucket, location: 'BUCKET' };
+  if (missing.length === bucketMethods.length) return openRemote(spec as BucketOptions);
+  if (missing.length === 0) return { bucket: adaptBucket(spec as Bucket), location: 'BUCKET' };
   throw invalidBucket(`\`cluster.bucket\` lacks these methods of a Bucket: ${missing.join(', ')}`);
 }
 
-async function openS3(options: BucketOptions): Promise<OpenedBucket> {
+async function openRemote(options: BucketOptions): Promise<OpenedBucket> {
+  const cloud = cloudOf(options.url);
+  if (cloud) return (await import('./open-cloud.ts')).openCloud(cloud, options, process.env);
   const settings = await s3Settings(options, process.env);
   const { S3Bucket } = await import('./s3-bucket.ts');
   const { location, flags } = settings;
@@ -65,10 +70,10 @@ function pathOf(text: string): string {
     }
   }
   // One letter is a Windows drive.
-  const scheme = /^[a-z][a-z0-9+.-]+:|^[^/]*:(?=\/\/)|^s3(?=\/\/)/i.exec(text)?.[0];
+  const scheme = /^[a-z][a-z0-9+.-]+:|^[^/]*:(?=\/\/)|^(?:s3|gs|azblob)(?=\/\/)/i.exec(text)?.[0];
   if (scheme !== undefined && !/^[a-z]:$/i.test(scheme)) {
     throw invalidBucket(
-      `\`cluster.bucket\` starts with ${JSON.stringify(scheme)}: use s3://BUCKET/PREFIX or a directory. For another S3-compatible store, also set \`endpoint\` or AWS_ENDPOINT_URL_S3`,
+      `\`cluster.bucket\` starts with ${JSON.stringify(scheme)}: use s3://BUCKET/PREFIX, gs://BUCKET/PREFIX, azblob://CONTAINER/PREFIX or a directory. For another S3-compatible store, also set \`endpoint\` or AWS_ENDPOINT_URL_S3`,
     );
   }
   if (text === '' || /^~(?:[\\/]|$)/.test(text))

@@ -9,8 +9,9 @@ import type {
 } from '../../ports/bucket.ts';
 import { untilAborted } from '../../ports/until-aborted.ts';
 import { systemCode } from '../system-errors.ts';
+import { encode, type HttpRequest, type HttpResponse, reasonOf } from './bucket-http.ts';
 import { checkKey, isKeySegment } from './keys.ts';
-import { S3Http, type S3Request, type S3Response } from './s3-http.ts';
+import { S3Http } from './s3-http.ts';
 import { adviceFor, isTransient, parseError, parseList } from './s3-responses.ts';
 import type { S3Settings } from './s3-settings.ts';
 
@@ -24,7 +25,7 @@ const hostStyleAdvice =
 type Condition = { readonly 'if-match': string } | { readonly 'if-none-match': '*' };
 
 /** An S3 response, with a function that builds the error to throw if it is unexpected. */
-interface Reply extends S3Response {
+interface Reply extends HttpResponse {
   /** S3's error code, or the empty string. */
   readonly code: string;
   unexpected(): QuorateError;
@@ -149,7 +150,7 @@ export class S3Bucket implements Bucket {
     return etag;
   }
 
-  #send(doing: string, request: S3Request): Promise<Reply> {
+  #send(doing: string, request: HttpRequest): Promise<Reply> {
     const { location, base } = this.#settings;
     const failed = `${doing} in ${location} at ${new URL(base).origin} failed`;
     return untilAborted(request.signal, async () => {
@@ -174,7 +175,7 @@ export class S3Bucket implements Bucket {
     });
   }
 
-  #errorOf(failed: string, response: S3Response, secrets: readonly unknown[]): QuorateError {
+  #errorOf(failed: string, response: HttpResponse, secrets: readonly unknown[]): QuorateError {
     const { status } = response;
     const error = parseError(response);
     const isForeign = error.code === '';
@@ -200,17 +201,4 @@ export class S3Bucket implements Bucket {
 
 function isMissing({ status, code }: Reply): boolean {
   return status === 404 && code === 'NoSuchKey';
-}
-
-/** URL-encodes as request signing does, so that the store sees the text that was signed. */
-function encode(text: string): string {
-  const escaped = (character: string) => `%${character.charCodeAt(0).toString(16).toUpperCase()}`;
-  return encodeURIComponent(text).replace(/[!'()*]/g, escaped);
-}
-
-/**
- * Falls back to the error code, because a failure to connect to several addresses has no message.
- */
-function reasonOf(cause: unknown): string {
-  return Object(cause).message || systemCode(cause) || String(cause);
 }

@@ -1,5 +1,5 @@
 /** Reads S3's lists and errors. Their few XML elements have no nesting or attributes that matter. */
-import type { S3Response } from './s3-http.ts';
+import type { HttpResponse } from './bucket-http.ts';
 
 const entities: Readonly<Record<string, string>> = {
   amp: '&',
@@ -9,7 +9,7 @@ const entities: Readonly<Record<string, string>> = {
   apos: "'",
 };
 
-function textsOf(xml: string, element: string): string[] {
+export function textsOf(xml: string, element: string): string[] {
   return [...xml.matchAll(new RegExp(`<${element}>([^<]*)</${element}>`, 'g'))].map(([, text]) =>
     text!.replace(
       /&(?:#x([0-9a-f]+)|#(\d+)|(amp|lt|gt|quot|apos));/gi,
@@ -50,7 +50,7 @@ export interface S3Error {
 
 const errorBytesMax = 65_536;
 
-export function parseError({ body, headers }: S3Response): S3Error {
+export function parseError({ body, headers }: HttpResponse): S3Error {
   const text = new TextDecoder().decode(body.subarray(0, errorBytesMax));
   const xml = /<Error[\s>]/.test(text) ? text : '';
   return {

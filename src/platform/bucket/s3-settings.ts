@@ -58,12 +58,13 @@ export async function s3Settings(options: BucketOptions, env: Environment): Prom
   };
 }
 
-function parseUrl(url: string): { name: string; folders: string[] } {
-  const [, name = '', path = ''] = /^s3:\/\/([^/]*)(.*)$/is.exec(url) ?? [];
+export function parseUrl(url: string, scheme = 's3'): { name: string; folders: string[] } {
+  const [, name = '', path = ''] = new RegExp(`^${scheme}://([^/]*)(.*)$`, 'is').exec(url) ?? [];
   const folders = path.split('/').filter((folder) => folder !== '');
   if (!/^[a-z0-9][\w.-]*$/i.test(name) || /[?#]/.test(path)) {
+    const settings = scheme === 's3' ? '`endpoint`, `region` and `credentials`' : '`client`';
     throw invalidBucket(
-      'the URL in `cluster.bucket` must have the form s3://BUCKET/PREFIX, without credentials, a port or a query: set `endpoint`, `region` and `credentials` separately',
+      `the URL in \`cluster.bucket\` must have the form ${scheme}://BUCKET/PREFIX, without credentials, a port or a query: set ${settings} separately`,
     );
   }
   if (folders.some((folder) => /^\.\.?$|[\p{Cc}\p{Cs}]/u.test(folder)))
@@ -72,7 +73,7 @@ function parseUrl(url: string): { name: string; folders: string[] } {
 }
 
 /** An empty variable counts as unset. Values from files often end in a line break. */
-function firstText(...values: readonly unknown[]): string | undefined {
+export function firstText(...values: readonly unknown[]): string | undefined {
   return values.map((value) => (typeof value === 'string' ? value.trim() : '')).find(Boolean);
 }
 

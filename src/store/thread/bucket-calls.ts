@@ -6,8 +6,10 @@
 
 import { type CancelSignal, whenFired } from '../../base/cancel-signal.ts';
 import { QuorateError } from '../../base/errors.ts';
+import { adaptBucket } from '../../ports/application-bucket.ts';
 import { type Bucket, type BucketOptions, bucketMethods } from '../../ports/bucket.ts';
 import type { Clock } from '../../ports/clock.ts';
+import { accessSourceOf, cloudOf, isCloudClient } from '../../ports/cloud-client.ts';
 import { endOfTurn } from '../../ports/sleep.ts';
 import { movable } from './cloning.ts';
 import { withLastCredentials } from './last-credentials.ts';
@@ -38,6 +40,8 @@ export function splitBucket(spec: unknown): { cloned: object; hosted: HostedBuck
   const { client, credentials, ...rest } = spec as BucketOptions;
   const hasCredentials = typeof credentials === 'function';
   const hasClient = typeof client === 'object' && client !== null;
+  const cloud = cloudOf(rest.url);
+  const lendsAccess = cloud !== undefined && isCloudClient(cloud, client);
   const config = Object(Object(client).config);
   const settings = clientSettings.filter((name) => config[name] !== undefined);
   return {
@@ -46,18 +50,26 @@ export function splitBucket(spec: unknown): { cloned: object; hosted: HostedBuck
       credentials: hasCredentials ? undefined : plainSetting(credentials),
       client: hasClient ? undefined : client,
     },
-    hosted: { methods, hasCredentials, ...(hasClient ? { clientSettings: settings } : {}) },
+    hosted: {
+      methods,
+      hasCredentials,
+      lendsAccess,
+      ...(hasClient ? { clientSettings: settings } : {}),
+    },
   };
 }
 
 /** Runs on the main thread. */
 export function serveBucket(channel: MainChannel, spec: unknown, clock: Clock): void {
-  const bucket = spec as Bucket;
+  const bucket = adaptBucket(spec as Bucket);
   const options = spec as BucketOptions;
+  const cloud = cloudOf(options.url);
+  const access = cloud && accessSourceOf(cloud, options.client, clock);
   const resolved = async (value: unknown) =>
     plainSetting(typeof value === 'function' ? await value() : value);
   channel.serve({
     bucketCredentials: () => guarded(() => resolved(options.credentials)),
+    bucketAccess: () => guarded(access!),
     bucketSetting: (name) => guarded(() => resolved(Object(options.client).config[name])),
     bucketGet: (key, { signal }) =>
       guarded(async () => {
@@ -97,10 +109,12 @@ export function joinBucket(
     () => channel.call('bucketCredentials', undefined),
     clock,
   );
+  const borrowed = withLastCredentials(() => channel.call('bucketAccess', undefined), clock);
   return {
     ...(cloned as object),
     ...(hosted.hasCredentials ? { credentials } : {}),
     ...(config ? { client: { config: Object.fromEntries(config) } } : {}),
+    ...(hosted.lendsAccess ? { client: { borrowed } } : {}),
   } as BucketOptions;
 }
 

@@ -27,6 +27,8 @@ export interface HostedBucket {
   /** Empty unless the application implements the bucket. */
   readonly methods: readonly (keyof Bucket)[];
   readonly hasCredentials?: boolean;
+  /** Whether `client` is one of Google's or Azure's. */
+  readonly lendsAccess?: boolean;
   readonly clientSettings?: readonly string[];
 }
 
@@ -99,6 +101,7 @@ interface MainApi {
   watchServedBy(input: { id: number; clusterId: bigint; mayHaveRestarted: boolean }): void;
   watchEnded(input: { id: number; error: QuorateError }): void;
   bucketCredentials(input: undefined): unknown;
+  bucketAccess(input: undefined): unknown;
   bucketSetting(name: string): unknown;
   bucketGet(key: string): BucketObject | undefined;
   bucketPut(input: { key: string; bytes: Uint8Array }): void;

@@ -1,0 +1,96 @@
+/** Google's and Azure's buckets on mocks. cloud-emulators.soak.test.ts has the real SDKs. */
+import { join } from 'node:path';
+import { describe, expect, it, onTestFinished, vi } from 'vitest';
+import { parseAllDocuments } from 'yaml';
+import { appFile } from '../../src/cli/init-app.ts';
+import { openBucket } from '../../src/platform/bucket/open-bucket.ts';
+import { temporaryDirectory } from '../../src/platform/files/temporary-directory.ts';
+import { accessSourceOf } from '../../src/ports/cloud-client.ts';
+import { openStore } from '../../src/store.ts';
+import { patientStore } from '../processes/waiting.ts';
+import { bucketSuite, bytesOf } from './bucket-suite.ts';
+import { startMockCloud } from './mock-clouds.ts';
+
+describe.each(['gs', 'azblob'] as const)('%s://', (cloud) => {
+  async function open(changes: object = {}) {
+    const { mock, options } = await startMockCloud(cloud);
+    const { bucket } = await openBucket({ ...options, ...changes });
+    const requests = () => [
+      bucket.get('k'),
+      bucket.list(''),
+      bucket.put('k', bytesOf('')),
+      bucket.swap('k', bytesOf(''), '1'),
+    ];
+    const codes = async () => [
+      ...new Set(await Promise.all(requests().map((each) => each.catch((error) => error.code)))),
+    ];
+    return { mock, bucket, codes };
+  }
+
+  bucketSuite('on a mock', async () => (await open()).bucket);
+
+  it('never takes a failure for a missing object', async () => {
+    expect(await (await open({ url: `${cloud}://missing` })).codes()).toEqual(['bucket-rejected']);
+    const { mock, bucket, codes } = await open();
+    await bucket.put('k', bytesOf(''));
+    for (const status of [200, 401, 404, 429, 503]) {
+      mock.forced = [status, '{}'];
+      expect(await codes()).toEqual(['bucket-failed']);
+    }
+  });
+
+  it('names the role, but not the token, when access is denied', async () => {
+    const { mock, bucket } = await open();
+    mock.token = async () => 'wrong-token';
+    await expect(bucket.get('k')).rejects.toThrow(/Bearer \[hidden\].*the role Storage/);
+  });
+
+  it('rejects settings that it would ignore', async () => {
+    for (const changes of [{ client: {} }, { region: 'x' }, { url: `${cloud}://test?sig=x` }])
+      await expect(open(changes)).rejects.toMatchObject({ code: 'invalid-config' });
+  });
+
+  it('a worker thread backs up while the main thread supplies no token', async () => {
+    const { mock, options } = await startMockCloud(cloud);
+    const folder = await temporaryDirectory();
+    onTestFinished(() => folder.remove());
+    const { token } = mock;
+    const own = {
+      ...patientStore,
+      secret: 'shared',
+      listen: '127.0.0.1:0',
+      cluster: { bucket: options },
+    };
+    for (const count of [1, 2]) {
+      mock.token = token;
+      const store = await openStore({ ...own, dataDir: join(folder.path, `${count}`) });
+      mock.token = () => new Promise(() => {});
+      expect(await store.flush(() => store.counter('n').add()).finally(() => store.close())).toBe(
+        count,
+      );
+    }
+  });
+
+  it.each(['compose', 'kubernetes'])('init %s asks for no AWS key', (kind) => {
+    const text = appFile(kind, { bucket: `${cloud}://test/shop`, image: 'shop' } as never);
+    expect(parseAllDocuments(text).flatMap((each) => each.errors)).toEqual([]);
+    expect(text).not.toContain('AWS');
+  });
+});
+
+it('an Azure token is cached, and outlasts failed renewals until it expires', async () => {
+  let nowMs = 0;
+  const getToken = vi
+    .fn()
+    .mockRejectedValue(new Error('down'))
+    .mockResolvedValueOnce({ token: 'a', expiresOnTimestamp: 3_600_000 });
+  const access = accessSourceOf(
+    'azblob',
+    { url: 'http://127.0.0.1', credential: { getToken } },
+    { wallMs: () => nowMs },
+  )!;
+  for (nowMs of [0, 60_000, 3_400_000, 3_400_001]) expect((await access()).token).toBe('a');
+  expect(getToken).toHaveBeenCalledTimes(2);
+  nowMs = 3_600_000;
+  await expect(access()).rejects.toThrow('down');
+});
