@@ -6,6 +6,7 @@ import { type ChildProcess, spawn } from 'node:child_process';
 import { createRequire } from 'node:module';
 import { networkInterfaces } from 'node:os';
 import { join } from 'node:path';
+import { fileURLToPath } from 'node:url';
 import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vitest';
 import { openBucket } from '../../src/platform/bucket/open-bucket.ts';
 import { NewProject } from '../package/new-project.ts';
@@ -62,9 +63,15 @@ let names = 0;
 
 function replica(url: string, ...more: string[]): Program {
   const args = [url, join(project.folder, `data-${++names}`), ...more];
-  const program = new Program('a replica', 'test/cluster/cloud-replica.mjs', args, undefined, {
-    cwd: tools,
-  });
+  const program = new Program(
+    'a replica',
+    fileURLToPath(new URL('./cloud-replica.mjs', import.meta.url)),
+    args,
+    undefined,
+    {
+      cwd: tools,
+    },
+  );
   onTestFinished(async () => void (await program.end('SIGKILL')));
   return program;
 }
