@@ -153,7 +153,7 @@ export const errorRemedies: Readonly<
     'Keep the process that is still running. Start this one with an empty directory and its own name.',
   'wrong-incarnation': replaceMember,
   'group-open': 'Reuse that group.',
-  closing: 'Send the request to another member.',
+  closing: 'Make no calls after `close()`. A client can send the request to another member.',
   'snapshot-damaged': "Use another snapshot. If a member's own is corrupt, replace that member.",
   'link-damaged': 'Copy the complete link.',
   'recording-damaged': 'Use the unmodified file, or record again.',

@@ -1,5 +1,6 @@
 /** The operator API: cluster status and membership changes, for servers and embedded members. */
 
+import { warnUnknownFields } from '../base/known-options.ts';
 import { readOptions } from '../base/lenient-options.ts';
 import type { Client } from '../client/client.ts';
 import { parseClientUrls } from '../etcd/urls.ts';
@@ -87,7 +88,10 @@ function operator(
       return { ...health, healthy: problems.length === 0, problems, cluster };
     },
     space: () => spaceUsage(backend, { timeoutMs, signal: new AbortController().signal }),
-    add: (address, options) => operation.add(address, options),
+    add: (address, options) => {
+      warnUnknownFields('the options of add()', options, ['learner']);
+      return operation.add(address, options);
+    },
     remove: async (member, options = {}) =>
       operation.remove(member, readOptions(options, { force: true })),
     promote: (member) => operation.promote(member),

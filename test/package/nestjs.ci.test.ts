@@ -75,6 +75,11 @@ describe.each(sized({ short: [pinned], full: [pinned, '11'] }))(
       expect(await restoreCluster({ bucket: join(cwd, 'bucket'), dryRun: true })).toMatchObject({
         source: 'sealed',
       });
+
+      // A restore stops the store, and the platform must then restart the process.
+      await app.restart();
+      await restoreCluster({ bucket: join(cwd, 'bucket'), force: true });
+      expect(await app.ended()).toBe(1);
     });
 
     test('ES modules with memoryStore() start and stop in order, as the manual shows', () => {
