@@ -12,6 +12,7 @@ export const sizedFiles = [
   'test/gossip/interop.ci.test.ts',
   'test/package/examples.ci.test.ts',
   'test/package/installed.ci.test.ts',
+  'test/package/nestjs.ci.test.ts',
   'test/package/node-versions.ci.test.ts',
   'test/package/platforms.ci.test.ts',
   'test/raft-properties/raft-properties.ci.test.ts',

@@ -24,6 +24,7 @@ export const slowFiles = [
   'store/workflows/process-crashes',
   'store/backends/worker-thread',
   'package/examples',
+  'package/nestjs',
 ].map((name) => join(root, 'test', `${name}.ci.test.ts`));
 
 export class SlowestFirst extends BaseSequencer {

@@ -24,12 +24,14 @@ import { RuntimeProcesses, type Started } from './runtime-processes.ts';
 const external = ['--external:lmdb', '--external:prom-client'];
 /** The oldest supported compiler, and the module settings to test. */
 const typescript = 'typescript@5.4.5';
-const settings = [
+const modes = [
   ['commonjs', 'node10', ['ts']],
-  ['node16', 'node16', ['cts', 'mts']],
   ['nodenext', 'nodenext', ['cts', 'mts']],
+  ['node16', 'node16', ['cts', 'mts']],
   ['esnext', 'bundler', ['mts']],
 ] as const;
+// In CI, packed.ci.test.ts also resolves every entry point in every mode.
+const settings = modes.slice(0, sized({ short: 2, full: modes.length }));
 
 /** Converts an example to CommonJS, where `await` needs an enclosing function. */
 function asCommonJs(code: string): string {
