@@ -77,6 +77,7 @@ interface WorkerApi extends Calls {
   metrics(input: undefined): readonly MetricSnapshot[];
   watch(input: { id: number; range: WatchedRange }): void;
   acknowledgeWatch(input: { id: number; batches: number }): void;
+  progressWatch(id: number): void;
   closeWatch(id: number): void;
   startRenewal(input: { id: bigint; intervalMs: number; times: BigInt64Array }): void;
   stopRenewal(id: bigint): void;

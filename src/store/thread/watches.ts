@@ -34,6 +34,7 @@ export function serveWatches(channel: WorkerChannel, backend: Backend): void {
       state.unacknowledged -= batches;
       if (wasPaused && state.unacknowledged < unacknowledgedMax) state.watch?.resume();
     },
+    progressWatch: (id) => watches.get(id)?.watch?.progress?.(),
     closeWatch: (id) => {
       watches.get(id)?.watch?.close();
       watches.delete(id);
@@ -69,6 +70,7 @@ export function proxyWatches(channel: MainChannel): Backend['watch'] {
     channel.call('watch', { id, range }).catch((error) => watches.get(id)?.receiver.ended(error));
     return {
       resume: () => acknowledge(id),
+      progress: () => channel.notify('progressWatch', id),
       close: () => {
         if (watches.delete(id)) channel.notify('closeWatch', id);
       },
