@@ -29,29 +29,29 @@ export const clusterBugs: readonly PlantedBug[] = [
       replace: 'true',
     },
   ),
-  bug('restore a record that was not sealed', 1, {
+  bug('restore a record that was not sealed', 6, {
     module: 'cluster/replica/replica',
     find: 'return this.#wait(`the cluster of epoch',
     replace:
       "await records.update((found) => ({ ...found, state: 'sealed', sealed: { groups: [] } }));\n" +
       'return this.#wait(`the cluster of epoch',
   }),
-  bug('seal without uploading the tail', 34, {
+  bug('seal without uploading the tail', 60, {
     module: 'cluster/member/manager',
     find: 'groups: await archiver.flush(signal),',
     replace: 'groups: [],',
   }),
-  bug('take over without winning the record', 46, {
+  bug('take over without winning the record', 74, {
     module: 'cluster/record/record-keeper',
     find: 'const mayNameSole =',
     replace: 'member.standInFor(evicted);\nconst mayNameSole =',
   }),
-  recoveryBug('serve without the lease', 11, {
+  recoveryBug('serve without the lease', 16, {
     module: 'cluster/lease/lease-share',
     find: 'if (this.#leaseClock.nowMs() >= this.#share.untilMs)',
     replace: 'if (this.#share.untilMs === 0)',
   }),
-  recoveryBug('count the lease five times as long as the record says', 27, {
+  recoveryBug('count the lease five times as long as the record says', 36, {
     module: 'cluster/lease/lease-holder',
     find: 'const untilMs = fromMs + terms.durationMs',
     replace: 'const untilMs = fromMs + 5 * terms.durationMs',
@@ -61,12 +61,12 @@ export const clusterBugs: readonly PlantedBug[] = [
     find: 'const isHeld = renewal.record.sessionHoldMs !== undefined;',
     replace: 'const isHeld = false;',
   }),
-  recoveryBug('flush without waiting for the upload', 11, {
+  recoveryBug('flush without waiting for the upload', 16, {
     module: 'cluster/backup/flusher',
     find: 'await withTimeout(clock, limits, (signal) => archiver.flush(signal, false));',
     replace: 'archiver.flush(stopped, false).catch(() => {});',
   }),
-  recoveryBug('flush without reporting lost writes', 22, {
+  recoveryBug('flush without reporting lost writes', 28, {
     module: 'store/runtime/unflushed-writes',
     find: 'return lost > after;',
     replace: 'return false;',
