@@ -108,7 +108,7 @@ export function InjectQueue(name: string): Injection {
 class QuorateStoreModule {}
 class QuorateWorkersModule {}
 
-// biome-ignore lint/complexity/noStaticOnlyClass: Nest identifies a module by its class.
+// biome-ignore-start lint/complexity/noStaticOnlyClass: Nest identifies a module by its class.
 /** Import `forRoot()` or `forRootAsync()` once, and `registerQueue()` wherever a queue is injected. */
 export class QuorateModule {
   /** Opens the store for all modules, and runs their processors. */
@@ -159,6 +159,7 @@ export class QuorateModule {
     return module;
   }
 }
+// biome-ignore-end lint/complexity/noStaticOnlyClass: see above
 
 /**
  * Nest has no hook before `onModuleDestroy`, and calls that on the root module first. So the workers'

@@ -1,6 +1,7 @@
 /** File operations in a directory that other processes and machines change at the same time. */
 import { randomBytes } from 'node:crypto';
 import fs from 'node:fs/promises';
+import { syncHandle } from '../files/sync-handle.ts';
 import { systemCode } from '../system-errors.ts';
 
 /** NFS reports `ESTALE` for what another machine has removed. */
@@ -42,7 +43,7 @@ export async function writePrivateFile(at: string, bytes: Uint8Array): Promise<v
   const file = await fs.open(at, 'wx', 0o600);
   try {
     await file.writeFile(bytes);
-    await file.sync();
+    await syncHandle(file);
   } finally {
     await file.close();
   }
@@ -54,7 +55,7 @@ export async function syncDirectory(at: string): Promise<void> {
   const directory = await unless(missingCodes, fs.open(at, 'r'));
   if (directory === undefined) return;
   try {
-    await unless(['EINVAL', 'ENOTSUP', 'EROFS', 'ESTALE'], directory.sync());
+    await unless(['EINVAL', 'ENOTSUP', 'EROFS', 'ESTALE'], syncHandle(directory));
   } finally {
     await directory.close();
   }

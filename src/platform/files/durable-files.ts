@@ -7,6 +7,7 @@ import { dirname } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { systemProfile } from '../process/system-profile.ts';
 import { systemCode } from '../system-errors.ts';
+import { syncHandle } from './sync-handle.ts';
 
 const retryDelayMs = 50;
 
@@ -59,7 +60,7 @@ export async function retryWhileInUse(
 async function syncPath(path: string, flags: string): Promise<void> {
   const handle = await fs.promises.open(path, flags);
   try {
-    await handle.sync();
+    await syncHandle(handle);
   } finally {
     await handle.close();
   }

@@ -4,6 +4,7 @@
  */
 import fs from 'node:fs';
 import { setTimeout as sleep } from 'node:timers/promises';
+import { syncHandle } from './sync-handle.ts';
 
 /** Freeing a file up to this size at once causes no noticeable stall. */
 export const atOnceBytesMax = 8 * 2 ** 20;
@@ -26,7 +27,7 @@ export async function unlinkGradually(
     if ((await file.stat()).nlink > 0) return;
     for (let size = stats.size - stepBytes; size > 0 && mayPause(); size -= stepBytes) {
       await file.truncate(size);
-      await file.datasync();
+      await syncHandle(file, 'datasync');
       await sleep(pauseMs);
     }
   } finally {

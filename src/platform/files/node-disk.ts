@@ -16,6 +16,7 @@ import { rename, syncDirectory } from './durable-files.ts';
 import { unlinkGradually } from './gradual-unlink.ts';
 import { makeDirectory } from './make-directory.ts';
 import { NodeFile } from './node-file.ts';
+import { syncHandle } from './sync-handle.ts';
 
 const { O_RDONLY, O_RDWR, O_CREAT, O_EXCL } = fs.constants;
 const flagsOf: Readonly<Record<OpenMode, number>> = {
@@ -193,7 +194,7 @@ export class NodeDisk implements Disk {
             { details: { path, wanted: content.length, written: bytesWritten } },
           );
         }
-        await synced({ path, at }, handle.datasync());
+        await synced({ path, at }, syncHandle(handle, 'datasync'));
       } finally {
         await handle.close();
       }

@@ -8,6 +8,7 @@ import { has } from '../../base/prototypes.ts';
 import { isError } from '../../base/type-checks.ts';
 import { diskError } from '../system-errors.ts';
 import { removeTree, renameDurably } from './durable-files.ts';
+import { syncHandle } from './sync-handle.ts';
 
 /** An open file. Reads are synchronous, since an offline command has nothing else to do. */
 export class SnapshotFile {
@@ -93,7 +94,7 @@ export async function writeFileAtomically<T>(
     handle = await fs.promises.open(partial, 'wx', 0o600);
     const open = handle;
     const filled = await fill((bytes) => fs.promises.writeFile(open, bytes));
-    await handle.sync();
+    await syncHandle(handle);
     await handle.close();
     await renameDurably(partial, wanted);
     return filled;
