@@ -25,7 +25,9 @@ describe.each([
   function gitSource(): string {
     const clone = join(tools.folder, 'quorate.git');
     tools.run('git', ['clone', '--quiet', '--bare', '--depth=1', `file://${root}`, clone]);
-    return `git+file://${clone}#${tools.run('git', ['-C', clone, 'rev-parse', 'HEAD']).trim()}`;
+    // Yarn 4 needs a host, which git ignores in a file URL.
+    const host = spec.startsWith('@yarnpkg') ? '127.0.0.1' : '';
+    return `git+file://${host}${clone}#${tools.run('git', ['-C', clone, 'rev-parse', 'HEAD']).trim()}`;
   }
 
   test.for(['tarball', 'git URL'])('installs a %s', (kind, context) => {
@@ -49,6 +51,7 @@ describe.each([
       `pnpm_config_registry=${registry}`,
       `${spec === 'yarn@1' ? 'YARN_REGISTRY' : 'YARN_NPM_REGISTRY_SERVER'}=${registry}`,
       'YARN_ENABLE_TELEMETRY=0',
+      'YARN_APPROVED_GIT_REPOSITORIES=**/quorate.git',
     ];
     project.run('env', [...env, command, 'add', command === 'yarn' ? `quorate@${source}` : source]);
     writeFileSync(join(project.folder, 'main.mjs'), program);

@@ -15,6 +15,8 @@ import {
 } from '../../ports/bucket.ts';
 import { cloudOf } from '../../ports/cloud-client.ts';
 import { DirectoryBucket } from './directory-bucket.ts';
+import { openCloud } from './open-cloud.ts';
+import { S3Bucket } from './s3-bucket.ts';
 import { invalidBucket, s3Settings } from './s3-settings.ts';
 
 /** The folders of a data directory that a replica empties when it rejoins. */
@@ -52,9 +54,8 @@ export async function openBucket(
 
 async function openRemote(options: BucketOptions): Promise<OpenedBucket> {
   const cloud = cloudOf(options.url);
-  if (cloud) return (await import('./open-cloud.ts')).openCloud(cloud, options, process.env);
+  if (cloud) return openCloud(cloud, options, process.env);
   const settings = await s3Settings(options, process.env);
-  const { S3Bucket } = await import('./s3-bucket.ts');
   const { location, flags } = settings;
   return { bucket: new S3Bucket(settings), location, flags: ['--bucket', location, ...flags] };
 }
