@@ -331,6 +331,12 @@ class Run {
       this.#audit.acknowledgedAtMs > sinceMs + 100 && cluster.running.every(({ store }) => store);
     await cluster.until(() => isUp() || cluster.world.nowMs > sinceMs + recoveryMs, 2 * recoveryMs);
     const failed = cluster.running.find(({ error }) => error !== undefined);
+    // A start that met a full disk rejects only after its cleanup, when the disk may have room again.
+    if (failed?.store === undefined && Object(failed?.error).code === 'disk-full') {
+      cluster.kill(failed!);
+      this.#start(failed);
+      return this.#becomesAvailable();
+    }
     if (failed !== undefined) throw new Error(`${failed.name} failed: ${failed.error}`);
     return isUp();
   }
