@@ -60,6 +60,7 @@ const programs = [
  * timer left by another file would fire within the simulation, and end the process.
  */
 const simulating = [
+  'test/docs/recipes.ci.test.ts',
   'test/member/wrong-arguments.test.ts',
   'test/store/backends/clustered-opening.test.ts',
   'test/store/calls/turn-order.test.ts',

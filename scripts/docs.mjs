@@ -12,6 +12,8 @@ import { setUpOrExit } from './set-up.mjs';
 /** TypeDoc needs the compiler API of TypeScript 5, so both are installed apart from the project. */
 const tools = ['typedoc@0.28.20', 'typescript@5.9.3'];
 const cache = join(root, '.cache', 'docs');
+/** The folders of docs/, in reading order. */
+const manualSections = ['Guides', 'Recipes', 'Operations', 'Reference'];
 
 async function loadTypeDoc() {
   const cwd = join(cache, 'tools');
@@ -52,10 +54,11 @@ function linkedPages(page) {
 
 /** @param {string} page */
 function sectionOf(page) {
-  const folder = relative(root, page).split(sep)[0];
+  const folders = relative(root, page).split(sep).slice(0, -1);
+  const [folder] = folders;
   if (folder === 'examples' || folder === 'systems') return 'Examples';
   if (folder === '.cache') return 'Command line';
-  return folder === 'docs' ? 'Guides' : 'Project';
+  return manualSections.find((name) => name.toLowerCase() === folders.at(-1)) ?? 'Project';
 }
 
 await setUpOrExit();
@@ -86,7 +89,7 @@ const app = await Application.bootstrap(
     projectDocuments: documents.map(asGlob),
     headings: { readme: false },
     navigation: { includeGroups: true, includeFolders: false },
-    groupOrder: ['Guides', 'Modules', 'Command line', 'Functions', '*'],
+    groupOrder: [...manualSections, 'Modules', 'Command line', 'Functions', '*'],
     sortEntryPoints: false,
     searchInComments: true,
     searchInDocuments: true,
@@ -109,9 +112,10 @@ function labelPages({ project }) {
     document.frontmatter.group = sectionOf(documents[at] ?? '');
     document.relevanceBoost = 5;
     // TypeDoc leaves code spans out of a heading's anchor, and GitHub does not.
-    for (const [index, part] of document.content.entries()) {
-      const isInHeading = /\n#+ .*$/.test(document.content[index - 1]?.text ?? '');
-      if (isInHeading) part.text = part.text.replaceAll('`', '');
+    let line = '';
+    for (const part of document.content) {
+      if (/^#+ /.test(line)) part.text = part.text.replaceAll('`', '');
+      line = `${line}${part.text}`.split('\n').at(-1) ?? '';
     }
   }
 }

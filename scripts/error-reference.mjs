@@ -1,4 +1,4 @@
-/** Generates the tables of docs/errors.md, with the codes grouped by who has to act on them. */
+/** Generates the tables of docs/reference/errors.md, with the codes grouped by who has to act on them. */
 
 /**
  * @typedef {object} Errors

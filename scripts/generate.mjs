@@ -1,6 +1,6 @@
 /**
  * `npm run generate`: generates TypeScript from the `.proto` files in src/etcd/proto, and the tables
- * in docs/errors.md from the source. The output is committed, so users
+ * in docs/reference/errors.md from the source. The output is committed, so users
  * and `npm test` do not need the generator. Tests check that it is current.
  */
 import { spawnSync } from 'node:child_process';
@@ -30,12 +30,12 @@ export function generate(target) {
   if (run.status !== 0) throw new Error(`buf generate: ${run.stderr || run.error}`);
 }
 
-/** Regenerates the error tables in docs/errors.md. */
+/** Regenerates the error tables in docs/reference/errors.md. */
 async function writeErrorPage() {
   await setUpOrExit();
   const remedies = pathToFileURL(builtPath('src/cli/error-remedies.ts'));
   const reference = errorReference((await import(remedies.href)).documentedErrors);
-  const page = join(root, 'docs', 'errors.md');
+  const page = join(root, 'docs', 'reference', 'errors.md');
   const text = readFileSync(page, 'utf8');
   writeFileSync(
     page,

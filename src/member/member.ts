@@ -453,7 +453,7 @@ export class Member implements TypedGroupHost {
   }
 
   /**
-   * Returns this member's metrics in Prometheus format; docs/monitoring.md lists them.
+   * Returns this member's metrics in Prometheus format; docs/reference/metrics.md lists them.
    * @throws QuorateError `closing`
    */
   metrics(): Promise<string> {

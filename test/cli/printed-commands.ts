@@ -10,7 +10,10 @@ const command = new RegExp(
 );
 
 function runbookCommands(): string[] {
-  const text = readFileSync(join(root, 'docs/runbook.md'), 'utf8').replace(/\\\n +/g, '');
+  const text = readFileSync(join(root, 'docs/operations/runbook.md'), 'utf8').replace(
+    /\\\n +/g,
+    '',
+  );
   const found = text.matchAll(/^ {4,}((?:quorate|etcdctl) .*)|`((?:quorate|etcdctl) [^`]*)`/gm);
   return Array.from(found, ([, block, inline]) => block ?? inline!);
 }

@@ -80,8 +80,8 @@ export class ClusterWorld {
   readonly #hasBucket: boolean;
   #hosts = 0;
 
-  constructor(seed = 1, { hasBucket = true } = {}) {
-    this.world = new World({ seed, trap: true });
+  constructor(seed = 1, { hasBucket = true, trap = true } = {}) {
+    this.world = new World({ seed, trap });
     this.bucket = new SimulatedBucket(this.world);
     this.#hasBucket = hasBucket;
   }

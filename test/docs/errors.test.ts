@@ -6,8 +6,8 @@ import { documentedErrors } from '../../src/cli/error-remedies.ts';
 
 const reference = errorReference(documentedErrors);
 
-it('the generated error reference matches docs/errors.md (npm run generate updates it)', () => {
-  const page = readFileSync(new URL('../../docs/errors.md', import.meta.url), 'utf8');
+it('the generated error reference matches docs/reference/errors.md (npm run generate updates it)', () => {
+  const page = readFileSync(new URL('../../docs/reference/errors.md', import.meta.url), 'utf8');
   expect(page.replaceAll('\r\n', '\n')).toContain(reference);
 });
 

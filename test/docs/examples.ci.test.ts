@@ -45,7 +45,9 @@ function withFixtures(example: string): string {
 }
 
 // The package tests run the getting-started example, from an installed tarball.
-const examples = guideExamples.filter(({ place }) => !place.startsWith('docs/getting-started.md'));
+const examples = guideExamples.filter(
+  ({ place }) => !place.startsWith('docs/guides/getting-started.md'),
+);
 
 it.each(examples)(
   'the example at $place runs and prints its documented output',

@@ -1,10 +1,10 @@
-/** The statements of docs/guarantees.md that the store's own suites do not cover. */
+/** The statements of docs/reference/guarantees.md that the store's own suites do not cover. */
 import { setTimeout } from 'node:timers/promises';
 import { expect, it, onTestFinished } from 'vitest';
 import { temporaryDirectory } from '../../src/platform/files/temporary-directory.ts';
 import { silentLogger as logger } from '../../src/ports/logger.ts';
 import { json, memoryStore, openStore } from '../../src/store.ts';
-import { items, rejects, rig } from '../store/support/rig.ts';
+import { fail, items, rejects, rig } from '../store/support/rig.ts';
 import { all } from '../store/support/virtual-cluster.ts';
 
 it('records the result of a handler that returns during a shutdown', async () => {
@@ -75,4 +75,18 @@ it('limits a request to 6 MiB and pushMany() to 20,000 items', async () => {
   await rejects(store.queue('q').pushMany(items(20_001)), 'too-many-operations');
   await store.queue('q').pushMany(items(20_000));
   expect(await store.queue('q').size()).toBe(20_000);
+});
+
+it("the workflows reference names the second parcel's label by its path", async () => {
+  const { store, seen, pass } = rig();
+  const orders = store.workflow<string[]>('orders', json(), { attempts: 1 });
+  void orders.work((parcels, run) => {
+    const label = (parcel: string) => run.step('label', () => seen.push(parcel));
+    return run.race('delivery', { shipped: () => run.map('parcels', parcels, label).then(fail) });
+  });
+  const id = await orders.push(['books', 'shoes']);
+  await pass(1_000);
+  await orders.retry(id, { from: 'delivery/0/shipped/parcels/0/1/label' });
+  await pass(1_000);
+  expect(seen).toEqual(['books', 'shoes', 'shoes']);
 });

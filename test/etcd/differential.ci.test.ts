@@ -48,7 +48,7 @@ describe('requests to etcd and to Quorate', () => {
     'get the documented, different responses in the case: %s',
     async (name, { request, theirs, ours }) => {
       const table = readFileSync(
-        join(import.meta.dirname, '../../docs/etcd-differences.md'),
+        join(import.meta.dirname, '../../docs/reference/etcd-differences.md'),
         'utf8',
       );
       expect(table).toContain(`| ${name} |`);

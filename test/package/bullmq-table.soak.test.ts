@@ -6,7 +6,7 @@ import { expect, onTestFinished, test } from 'vitest';
 import { until } from '../processes/waiting.ts';
 import { NewProject } from './new-project.ts';
 
-const page = readFileSync(join(import.meta.dirname, '../../docs/redis.md'), 'utf8');
+const page = readFileSync(join(import.meta.dirname, '../../docs/guides/redis.md'), 'utf8');
 const rows = /^\| BullMQ \|.*?(?=\n\n)/ms
   .exec(page)![0]
   .split('\n')

@@ -20,7 +20,7 @@ import { untilFaultTolerant } from './fault-tolerance.ts';
 import { NewProject, runMsMax } from './new-project.ts';
 import { RuntimeProcesses, type Started } from './runtime-processes.ts';
 
-/** The packages that docs/platforms.md says to leave out of a bundle. */
+/** The packages that docs/reference/platforms.md says to leave out of a bundle. */
 const external = ['--external:lmdb', '--external:prom-client'];
 /** The oldest supported compiler, and the module settings to test. */
 const typescript = 'typescript@5.4.5';
@@ -138,7 +138,9 @@ function testWithTools(project: NewProject): void {
 
   // The example uses a topic, which needs Quorate's own store commands, not just the etcd API.
   it('runs the getting-started example as three instances, which continue after one is killed', async () => {
-    const example = guideExamples.find(({ place }) => place.startsWith('docs/getting-started.md'))!;
+    const example = guideExamples.find(({ place }) =>
+      place.startsWith('docs/guides/getting-started.md'),
+    )!;
     writeFileSync(join(project.folder, 'guide.mjs'), await runnable(example.code));
     const processes = new RuntimeProcesses({ command: process.execPath, args: [] }, project.folder);
     onTestFinished(() => processes.close());

@@ -6,7 +6,7 @@ import { NewProject } from './new-project.ts';
 
 const root = join(import.meta.dirname, '../..');
 const settings = /^allowBuilds:.*?(?=```)/ms.exec(
-  readFileSync(join(root, 'docs/platforms.md'), 'utf8'),
+  readFileSync(join(root, 'docs/reference/platforms.md'), 'utf8'),
 )![0];
 const program = `import { openStore } from 'quorate/store';
   const store = await openStore({ dataDir: 'data', cluster: { bucket: './bucket' } });

@@ -83,7 +83,7 @@ describe.each(sized({ short: [pinned], full: [pinned, '11'] }))(
     });
 
     test('ES modules with memoryStore() start and stop in order, as the manual shows', () => {
-      const page = readFileSync(join(example, '../../docs/nestjs.md'), 'utf8');
+      const page = readFileSync(join(example, '../../docs/guides/nestjs.md'), 'utf8');
       writeFileSync(
         join(cwd, 'manual.mts'),
         page.match(/(?<=```typescript\n).*?(?=```)/gs)!.join(''),

@@ -157,7 +157,7 @@ export class TypedGroup<Definition extends AnyDefinition> extends Group<MachineO
   }
 
   /**
-   * Exports the state at one applied index as JSON Lines, without blocking commands. docs/backup.md
+   * Exports the state at one applied index as JSON Lines, without blocking commands. docs/reference/backup.md
    * describes the format.
    * @returns the stream, once the state is captured at its `index`
    * @throws QuorateError as {@link Group.backup}

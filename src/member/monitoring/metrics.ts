@@ -1,6 +1,6 @@
 /**
  * A member's Prometheus metrics. They are collected only on a scrape, so they cost nothing in
- * between. docs/monitoring.md lists them; names and labels are part of the interface.
+ * between. docs/reference/metrics.md lists them; names and labels are part of the interface.
  */
 
 import type { LogStatus } from '../../engine/log/member-log.ts';

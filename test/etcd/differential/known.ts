@@ -1,6 +1,6 @@
 /**
  * The intended differences between Quorate and Debian's etcd 3.4, each with its reason. A test
- * keeps them in sync with the table in docs/etcd-differences.md. The generator avoids requests that
+ * keeps them in sync with the table in docs/reference/etcd-differences.md. The generator avoids requests that
  * would make the two servers' states diverge; those are tested separately.
  */
 import { create } from '@bufbuild/protobuf';

@@ -1,0 +1,176 @@
+/** Runs each recipe's `start()`, as the manual prints it, in a simulated cluster that loses its replica. */
+import { compileFunction } from 'node:vm';
+import { describe, expect, it } from 'vitest';
+import type { Store, Workflow } from '../../src/store.ts';
+import * as library from '../../src/store.ts';
+import { ClusterWorld } from '../cluster/cluster-world.ts';
+import { forever } from '../store/support/rig.ts';
+import { guideExamples, runnable } from './guide-examples.ts';
+
+type Loss = 'crash' | 'recovery';
+type Begin = (id: string) => Promise<string>;
+
+/** Uploads only for `flush()`, so a recovery loses every other write. */
+const options = {
+  sessionTtlMs: 2_000,
+  cluster: { recover: 'auto', leaseMs: 3_000, backupEveryMs: 3_600_000 },
+} as const;
+
+async function deploy<Api>(recipe: string, ...args: unknown[]) {
+  const { code } = guideExamples.find(({ place }) => place.includes(`recipes/${recipe}.md`))!;
+  const body = (await runnable(code.slice(0, code.indexOf('\nconst store ='))))
+    .replace(/^import (.*) from .*/gm, 'const $1 = library;')
+    .replace('export function start', 'return function start');
+  const start: (store: Store, ...args: unknown[]) => Api = compileFunction(body, ['library'])(
+    library,
+  );
+
+  // The cron library calls `new Date()`, although a schedule follows the simulated clock.
+  const world = new ClusterWorld(1, { trap: !code.includes('.schedule(') });
+  let replica = world.start(options);
+  let store = await world.run(replica.opened);
+  const app = {
+    world,
+    api: start(store, ...args),
+    result: (queue: string, id: string) => world.run(store.queue(queue).result(id)),
+    /** After a crash, the next replica has the disk. A recovery has only the bucket. */
+    async lose(loss: Loss, nextArgs = args) {
+      await world.run(store.put('unflushed', 'yes'));
+      world.kill(replica);
+      replica = world.start(options, loss === 'crash' ? replica : undefined);
+      store = await world.run(replica.opened);
+      expect(await world.run(store.get('unflushed'))).toBe(loss === 'crash' ? 'yes' : undefined);
+      app.api = start(store, ...nextArgs);
+    },
+  };
+  return app;
+}
+
+/** Another system, which applies each key once. The first call for `hangsAt` takes effect, but never returns. */
+function external(hangsAt: unknown) {
+  const byKey = new Map<string, unknown>();
+  const calls: unknown[] = [];
+  return {
+    calls,
+    effects: () => [...byKey.values()],
+    hasHung: () => calls.includes(hangsAt),
+    async call(effect: unknown, key: string) {
+      const hangs = effect === hangsAt && !calls.includes(effect);
+      calls.push(effect);
+      if (!byKey.has(key)) byKey.set(key, effect);
+      if (hangs) await forever();
+    },
+  };
+}
+
+describe.each<Loss>(['crash', 'recovery'])('through a %s', (loss) => {
+  it.each(['before', 'after'])(
+    'the outbox sends a row once, if cut off %s its delete',
+    async (when) => {
+      const mail = external('ada');
+      const database = external('delete');
+      let rows = [{ id: '1', value: 'ada' }];
+      const remove = async () => {
+        if (when === 'after') rows = [];
+        await database.call('delete', '1');
+        rows = [];
+      };
+      const app = await deploy('outbox', { read: async () => rows, remove }, mail.call);
+      await app.world.until(() => database.hasHung() && mail.hasHung());
+      await app.lose(loss);
+      await app.result('mails', '1');
+      await app.world.until(() => rows.length === 0);
+      expect([mail.calls.length, mail.effects()]).toEqual([2, ['ada']]);
+    },
+  );
+
+  it.each(['charge', 'ship', 'refund'])(
+    'the saga has one outcome, if cut off in %s',
+    async (step) => {
+      const { call, hasHung, effects } = external(step);
+      const app = await deploy<Begin>('saga', {
+        charge: (_: string, key: string) => call('charge', key),
+        refund: (_: string, key: string) => call('refund', key),
+        ship(_: string, key: string) {
+          // Shipping would succeed after the loss.
+          if (step === 'refund' && !hasHung()) throw new library.PermanentError('no such address');
+          return call('ship', key);
+        },
+      });
+      await app.world.run(app.api('42'));
+      await app.world.until(hasHung);
+      await app.lose(loss);
+      expect([await app.result('orders', '42'), ...effects()]).toEqual(
+        step === 'refund' ? ['refunded', 'charge', 'refund'] : ['shipped', 'charge', 'ship'],
+      );
+    },
+  );
+
+  it.each(['approved', 'expired'])(
+    'an approval stays %s, and another still expires',
+    async (outcome) => {
+      const { call, hasHung, effects } = external(`taxi ${outcome}`);
+      type Api = Record<'submit' | 'decide', (id: string, value: unknown) => Promise<unknown>>;
+      const app = await deploy<Api>('approval', call);
+      await app.world.run(app.api.submit('yacht', 20_000));
+      await app.world.run(app.api.submit('taxi', 15_000));
+      if (outcome === 'approved') await app.world.run(app.api.decide('taxi', outcome));
+      await app.world.until(hasHung);
+      await app.lose(loss);
+      await app.world.run(app.api.decide('taxi', 'rejected'));
+      expect(await app.result('expenses', 'taxi')).toBe(outcome);
+      expect(await app.result('expenses', 'yacht')).toBe('expired');
+      expect(effects()).toHaveLength(4);
+    },
+  );
+
+  it('the long loop copies each page under one key', async () => {
+    const { call, calls, hasHung, effects } = external(3);
+    const copy = (page: number, key: string) => call(page, key).then(() => page < 4);
+    const app = await deploy<Begin>('long-loop', copy);
+    await app.world.run(app.api('a'));
+    await app.world.until(hasHung);
+    await app.lose(loss);
+    expect([await app.result('imports', 'a'), effects()]).toEqual([4, [1, 2, 3, 4]]);
+    expect(calls.filter((page) => page === 2)).toHaveLength(loss === 'crash' ? 1 : 2);
+  });
+});
+
+it('debounced edits run once through a crash, and again if the run is cut off', async () => {
+  const { call, calls } = external('home');
+  const app = await deploy<Begin>('debounce', call);
+  for (let edit = 0; edit < 3; edit++) await app.world.run(app.api('home'));
+  await app.lose('crash');
+  await app.world.pass(10_000);
+  expect(calls).toHaveLength(1);
+  await app.lose('crash');
+  await app.result('reindex', 'home');
+  expect(calls).toHaveLength(2);
+});
+
+it('a Retry-After holds through a crash', async () => {
+  const timesMs: number[] = [];
+  const headers = new Map([['retry-after', '30']]);
+  const app = await deploy<Workflow<string>>('retry-after', async (): Promise<object> => {
+    const ok = timesMs.push(app.world.world.nowMs) > 1;
+    return { ok, status: ok ? 201 : 429, headers };
+  });
+  const id = await app.world.run(app.api.push('ada'));
+  await app.world.pass(1_000);
+  await app.lose('crash');
+  expect(await app.result('contacts', id)).toBe(201);
+  expect(timesMs[1]! - timesMs[0]!).toBeGreaterThanOrEqual(30_000);
+});
+
+it('runs stay on their path when each deploy of a changed workflow is a crash', async () => {
+  const app = await deploy<Workflow<null>>('changing-a-workflow', 0);
+  for (const [id, next] of Object.entries({ a: 1, b: 0, c: 2, d: 2 })) {
+    await app.world.run(app.api.push(null, { id }));
+    await app.world.pass(5_000);
+    await app.lose('crash', [next]);
+  }
+  for (const id of 'abcd') {
+    await app.world.run(app.api.send(id, 'packed', true));
+    expect(await app.result('orders', id)).toBe(`${id}: ${id === 'b' ? 'checked' : 'unchecked'}`);
+  }
+});
