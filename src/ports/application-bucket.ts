@@ -22,13 +22,21 @@ export interface Bucket extends port.Bucket<AbortSignal> {}
 
 /** Sorts listings, and passes real signals, which `fetch` and SDKs require. */
 export function adaptBucket(given: Bucket): port.Bucket {
+  let isOrdered = true;
+  const list: port.Bucket['list'] = async (prefix, options) => {
+    const keysMax = isOrdered ? options?.keysMax : undefined;
+    const listed = [...(await send(options, (own) => given.list(prefix, { ...own, keysMax })))];
+    const sorted = [...listed].sort();
+    isOrdered &&= sorted.every((key, at) => key === listed[at]);
+    // A full page in another order may lack the lowest keys, which would hide part of the backup.
+    return !isOrdered && listed.length === keysMax ? list(prefix, options) : sorted;
+  };
   return {
     get: async (key, options) => (await send(options, (own) => given.get(key, own))) ?? undefined,
     put: (key, bytes, options) => send(options, (own) => given.put(key, bytes, own)),
     swap: async (key, bytes, expected, options) =>
       (await send(options, (own) => given.swap(key, bytes, expected, own))) ?? undefined,
-    list: async (prefix, options) =>
-      [...(await send(options, (own) => given.list(prefix, own)))].sort(),
+    list,
     delete: (key, options) => send(options, (own) => given.delete(key, own)),
   };
 }

@@ -34,11 +34,12 @@ export function accessSourceOf(
   clock: Pick<Clock, 'wallMs'>,
 ): AccessSource | undefined {
   return (
-    Object(client).borrowed ?? (cloud === 'gs' ? googleSource(client) : azureSource(client, clock))
+    Object(client).borrowed ??
+    (cloud === 'gs' ? googleSource(client, clock) : azureSource(client, clock))
   );
 }
 
-function googleSource(client: unknown): AccessSource | undefined {
+function googleSource(client: unknown, clock: Pick<Clock, 'wallMs'>): AccessSource | undefined {
   const storage = Object(Object(client).storage ?? client);
   const { apiEndpoint: endpoint, storageTransport } = storage;
   const auth = (storageTransport ?? storage).authClient;
@@ -46,8 +47,7 @@ function googleSource(client: unknown): AccessSource | undefined {
   // Older versions of the SDK send no credentials to an emulator.
   if (!storageTransport && storage.customEndpoint && !storage.useAuthWithCustomEndpoint)
     return async () => ({ endpoint });
-  return async () => {
-    // The SDK caches both the client and its token.
+  return cached(clock, async () => {
     const source = await auth.getClient();
     const { token } = await source.getAccessToken();
     return {
@@ -56,7 +56,7 @@ function googleSource(client: unknown): AccessSource | undefined {
       expiration: source.credentials?.expiry_date,
       quotaProject: source.quotaProjectId,
     };
-  };
+  });
 }
 
 function azureSource(client: unknown, clock: Pick<Clock, 'wallMs'>): AccessSource | undefined {
@@ -68,14 +68,20 @@ function azureSource(client: unknown, clock: Pick<Clock, 'wallMs'>): AccessSourc
     const sharedKey = accountKey && { account, key: accountKey.toString('base64') };
     return async () => ({ endpoint, sharedKey });
   }
-  // Some credentials start a process for each call.
-  let last: CloudAccess | undefined;
-  let renewal: { readonly access: Promise<CloudAccess>; readonly atMs: number } | undefined;
-  const renew = async (): Promise<CloudAccess> => {
+  return cached(clock, async () => {
     const { token, expiresOnTimestamp } = await credential.getToken([
       'https://storage.azure.com/.default',
     ]);
-    last = { endpoint, token, expiration: expiresOnTimestamp };
+    return { endpoint, token, expiration: expiresOnTimestamp };
+  });
+}
+
+/** Some of Azure's credentials start a process for each call. Google's fail if an early renewal does. */
+function cached(clock: Pick<Clock, 'wallMs'>, source: AccessSource): AccessSource {
+  let last: CloudAccess | undefined;
+  let renewal: { readonly access: Promise<CloudAccess>; readonly atMs: number } | undefined;
+  const renew = async (): Promise<CloudAccess> => {
+    last = await source();
     return last;
   };
   return async () => {

@@ -39,6 +39,20 @@ describe.each(['gs', 'azblob'] as const)('%s://', (cloud) => {
     }
   });
 
+  it('tells a lost race from other responses with status 412', async () => {
+    const { mock, bucket } = await open();
+    const swap = (message: string, code: string) => {
+      mock.forced = [412, JSON.stringify({ error: { message } }), { 'x-ms-error-code': code }];
+      return bucket.swap('k', bytesOf(''), '1');
+    };
+    expect(
+      await swap('One of the pre-conditions did not hold', 'TargetConditionNotMet'),
+    ).toBeUndefined();
+    await expect(swap('Request violates constraint', 'LeaseIdMissing')).rejects.toThrow(
+      /violates|LeaseId/,
+    );
+  });
+
   it('names the role, but not the token, when access is denied', async () => {
     const { mock, bucket } = await open();
     mock.token = async () => 'wrong-token';
@@ -78,19 +92,29 @@ describe.each(['gs', 'azblob'] as const)('%s://', (cloud) => {
   });
 });
 
-it('an Azure token is cached, and outlasts failed renewals until it expires', async () => {
-  let nowMs = 0;
-  const getToken = vi
-    .fn()
-    .mockRejectedValue(new Error('down'))
-    .mockResolvedValueOnce({ token: 'a', expiresOnTimestamp: 3_600_000 });
-  const access = accessSourceOf(
-    'azblob',
-    { url: 'http://127.0.0.1', credential: { getToken } },
-    { wallMs: () => nowMs },
-  )!;
-  for (nowMs of [0, 60_000, 3_400_000, 3_400_001]) expect((await access()).token).toBe('a');
-  expect(getToken).toHaveBeenCalledTimes(2);
-  nowMs = 3_600_000;
-  await expect(access()).rejects.toThrow('down');
-});
+it.each(['gs', 'azblob'] as const)(
+  'a token for %s outlasts failed renewals until it expires',
+  async (cloud) => {
+    let nowMs = 0;
+    const getToken = vi
+      .fn()
+      .mockRejectedValue(new Error('down'))
+      .mockResolvedValueOnce({ token: 'a', expiresOnTimestamp: 3_600_000 });
+    const url = 'http://127.0.0.1';
+    const getClient = async () => ({
+      getAccessToken: getToken,
+      credentials: { expiry_date: 3_600_000 },
+    });
+    const access = accessSourceOf(
+      cloud,
+      cloud === 'gs'
+        ? { apiEndpoint: url, authClient: { getClient } }
+        : { url, credential: { getToken } },
+      { wallMs: () => nowMs },
+    )!;
+    for (nowMs of [0, 60_000, 3_400_000, 3_400_001]) expect((await access()).token).toBe('a');
+    expect(getToken).toHaveBeenCalledTimes(2);
+    nowMs = 3_600_000;
+    await expect(access()).rejects.toThrow('down');
+  },
+);

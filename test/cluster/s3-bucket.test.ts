@@ -126,6 +126,13 @@ it('sorts the listings of a custom Bucket, and gives it a signal that fetch acce
   expect(await bucket.list('', { signal })).toEqual(['B', 'a', 'b']);
 });
 
+it('finds the lowest keys of a custom Bucket that cuts an unordered listing short', async () => {
+  const list = async (_: string, options?: BucketListOptions) =>
+    ['c', 'b', 'a'].slice(0, options?.keysMax);
+  const { bucket } = await openBucket(Object.assign(new MemoryBucket(), { list }));
+  for (const keysMax of [2, 1]) expect((await bucket.list('', { keysMax }))[0]).toBe('a');
+});
+
 it('asks for credentials on every request, and survives a failure to get them', async () => {
   const provider = vi.fn(async () => credentials).mockRejectedValueOnce(new Error('no role'));
   const { bucket } = await open({

@@ -67,7 +67,11 @@ export class AzureBucket implements Bucket {
     const condition = expected === undefined ? { 'if-none-match': '*' } : { 'if-match': expected };
     const reply = await this.#upload(key, bytes, condition, options);
     // Not every 412 is a lost race: a leased blob gives one too.
-    const lost = ['ConditionNotMet', expected === undefined ? 'BlobAlreadyExists' : 'BlobNotFound'];
+    const lost = [
+      'ConditionNotMet',
+      'TargetConditionNotMet',
+      expected === undefined ? 'BlobAlreadyExists' : 'BlobNotFound',
+    ];
     return lost.includes(codeOf(reply)) ? undefined : versionOf(reply, 201);
   }
 

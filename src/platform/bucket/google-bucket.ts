@@ -52,7 +52,7 @@ export class GoogleBucket implements Bucket {
   ): Promise<string | undefined> {
     if (expected !== undefined && !generationPattern.test(expected)) return undefined;
     const reply = await this.#upload(key, bytes, expected ?? '0', options);
-    if (reply.status === 412 || (expected && (await this.#isMissing(key, reply, options))))
+    if (isLostRace(reply) || (expected && (await this.#isMissing(key, reply, options))))
       return undefined;
     return versionOf(reply);
   }
@@ -127,6 +127,13 @@ function dialectOf(objects: string): Dialect {
       return isPage ? { keys, next: nextPageToken || undefined } : undefined;
     },
   };
+}
+
+/** An organization's policy and some kinds of credentials are also rejected with 412. */
+function isLostRace({ status, body }: Reply): boolean {
+  if (status !== 412) return false;
+  const message = jsonOf(body).error?.message;
+  return !message || /condition/i.test(message);
 }
 
 function versionOf(reply: Reply, generation: unknown = jsonOf(reply.body).generation): string {
