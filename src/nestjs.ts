@@ -1,5 +1,5 @@
 /** `quorate/nestjs`: a NestJS module for the store, its queues and their workers. */
-import { checkOptions, notOptions, wrongValue } from './base/known-options.ts';
+import { checkOptions, notOptions, warnUnknownFields, wrongValue } from './base/known-options.ts';
 import { has } from './base/prototypes.ts';
 import { Lifecycle, type ShutdownOptions } from './nestjs/lifecycle.ts';
 import { type Class, type Injection, type Modules, nest } from './nestjs/nest.ts';
@@ -209,7 +209,12 @@ function storeOf(options: QuorateModuleOptions): GivenStore['store'] | Promise<S
   checkNumber('graceMs', graceMs);
   checkOptions({ onStopped }, { onStopped: 'function' });
   const { store, ...given } = rest as Partial<GivenStore> & OpenStoreOptions;
-  if (store !== undefined) return store;
+  if (store !== undefined) {
+    if (typeof store !== 'object' || store === null)
+      throw wrongValue('store', store, 'an open store, such as memoryStore()');
+    warnUnknownFields('forRoot({ store })', given, ['store', 'drainMs', 'graceMs', 'onStopped']);
+    return store;
+  }
   const logged = { ...given, logger: given.logger ?? new (nest('common').Logger)('Quorate') };
   const isRemote: boolean = ['endpoints', 'client'].some(
     (name) => has(given, name) && Reflect.get(given, name) !== undefined,

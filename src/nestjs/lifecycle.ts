@@ -47,6 +47,19 @@ export class Lifecycle {
 
   /** @throws QuorateError `invalid-config` */
   async start(): Promise<void> {
+    try {
+      await this.#startWorkers();
+    } catch (error) {
+      // Nest calls no hook after a failed start, and an open member would stay in its cluster.
+      await this.drain();
+      await this.close().catch((err: unknown) =>
+        this.#store.core.logger.error({ err }, 'could not close the store'),
+      );
+      throw error;
+    }
+  }
+
+  async #startWorkers(): Promise<void> {
     const store = this.#store;
     const planned = findProcessors(this.#modules).map((processor) => ({
       ...processor,
@@ -65,9 +78,7 @@ export class Lifecycle {
     });
     // `work()` rejects invalid options at once.
     await endOfTurn(this.#clock);
-    if (failures.length === 0) return;
-    await this.drain();
-    throw failures[0];
+    if (failures.length > 0) throw failures[0];
   }
 
   /** The store stays open, for the requests that the HTTP server is still serving. */

@@ -35,6 +35,7 @@ export interface ModuleRef {
 interface Packages {
   readonly common: {
     Inject(token: string): Injection;
+    Injectable(options: object): ClassDecorator;
     readonly Logger: new (context: string) => { log(message: string): void };
   };
   readonly core: {

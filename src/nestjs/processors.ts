@@ -1,6 +1,6 @@
 /** The decorators that mark a provider as a worker, and the search for such providers. */
 import { QuorateError } from '../base/errors.ts';
-import { wrongValue } from '../base/known-options.ts';
+import { checkOptions, wrongValue } from '../base/known-options.ts';
 import type { ItemRun } from '../store/items/item-run.ts';
 import type { QueueWorkOptions } from '../store/queues/work-options.ts';
 import type { WorkflowRun } from '../store/queues/workflow.ts';
@@ -33,9 +33,18 @@ type Events = readonly (readonly [WorkerEvent, PropertyKey])[];
 type Call = (...args: unknown[]) => unknown;
 
 /** Makes a provider's `process(value, run)` the handler of a registered queue or workflow. */
-export function Processor(name: string, options: ProcessorOptions = {}): ClassDecorator {
+export function Processor(
+  queue: string | { readonly name: string; readonly scope?: number },
+  options: ProcessorOptions = {},
+): ClassDecorator {
+  const given = typeof queue === 'object' ? queue : { name: queue };
+  checkOptions(given, { name: true, scope: 'number' }, true);
+  const { name, scope } = given;
   if (typeof name !== 'string') throw wrongValue('the name of a queue', name, 'text');
-  return (target) => void Reflect.set(target, processorKey, { name, options });
+  return (target) => {
+    if (scope !== undefined) nest('common').Injectable({ scope })(target);
+    Reflect.set(target, processorKey, { name, options });
+  };
 }
 
 /** Makes a processor's method a listener or hook of its worker. */

@@ -3,6 +3,7 @@ import { QuorateError } from '../base/errors.ts';
 import { stringifyJson } from '../base/json.ts';
 import { wrongValue } from '../base/known-options.ts';
 import type { FormatLike } from '../store/keys/formats.ts';
+import { sameValue } from '../store/keys/same-value.ts';
 import type { Queue } from '../store/queues/queue.ts';
 import type { WorkflowOptions } from '../store/queues/workflow.ts';
 import type { Store } from '../store/store.ts';
@@ -47,14 +48,18 @@ export function registeredQueue(store: Store, modules: Modules, name: string): Q
   for (const [option, value] of registrations.flatMap((each) => Object.entries(each))) {
     const known = merged.get(option);
     if (known === undefined) merged.set(option, value);
-    else if (
-      value !== undefined &&
-      option !== 'format' &&
-      stringifyJson(known) !== stringifyJson(value)
-    )
+    else if (value !== undefined && !(option === 'format' ? isSameFormat : sameValue)(known, value))
       throw invalid(`is registered with two values of \`${option}\`: keep one`);
   }
   const { name: _, format, workflow, ...options } = Object.fromEntries(merged);
   const args = [name, format as FormatLike<unknown> | undefined, options] as const;
   return workflow ? store.workflow(...args) : store.queue(...args);
+}
+
+/** Each `json()` is a new object. Schemas cannot be compared, so they must be identical. */
+function isSameFormat(one: unknown, other: unknown): boolean {
+  return (
+    one === other ||
+    ['encode', 'decode', '~standard'].every((name) => Object(one)[name] === Object(other)[name])
+  );
 }
