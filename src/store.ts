@@ -360,7 +360,7 @@ export function connectOperator(
 ): Operator {
   const options = withAdaptedLogger<
     (OperatedServers | OperatedEmbedded) & { readonly logger?: Logger }
-  >(given);
+  >(given, { takesAny: true });
   checkOptions(options, { ...operatorOptionNames, logger: true });
   warnAboutServerAccess(options);
   const ports = portsWith(options.logger);
@@ -408,7 +408,7 @@ export function memoryStore(
 export function memoryStore(options?: WithAnyLogger<MemoryStoreOptions>): MemoryStore;
 /** Both signatures create the same store. */
 export function memoryStore(given: WithAnyLogger<MemoryStoreOptions> = {}): MemoryStore {
-  const options = withAdaptedLogger<MemoryStoreOptions>(given);
+  const options = withAdaptedLogger<MemoryStoreOptions>(given, { takesAny: true });
   return MemoryStore.open(options, { nextTurn, afterRealMs }, async () => {
     const { NodeCrypto } = await import('./platform/crypto/node-crypto.ts');
     return new NodeCrypto().createSha256();

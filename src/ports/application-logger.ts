@@ -1,5 +1,6 @@
 /** Adapts the loggers that applications have to the pino-style port. */
 import { stringifyJson } from '../base/json.ts';
+import { warnOnce } from '../base/warnings.ts';
 import { type LineLevel, levelledLogger } from './levelled-logger.ts';
 import type { LogFacts, Logger } from './logger.ts';
 
@@ -15,10 +16,22 @@ export type WithAnyLogger<Options> = {
 
 type Methods = Partial<Record<string, (...args: unknown[]) => unknown>>;
 
-/** Returns the options with a pino-style `logger`. A value that is no logger is left to their check. */
-export function withAdaptedLogger<Options>(options: WithAnyLogger<Options>): Options {
+/**
+ * Returns the options with a pino-style `logger`. A value that is no logger is left to their check.
+ * @param takesAny for calls that a release left without that check: the missing methods drop their lines
+ */
+export function withAdaptedLogger<Options>(
+  options: WithAnyLogger<Options>,
+  { takesAny = false } = {},
+): Options {
   const given = Object(options).logger;
-  const logger = typeof given?.warn === 'function' ? adapted(given) : given;
+  const isLogger = typeof given?.warn === 'function';
+  if (takesAny && given && !isLogger)
+    warnOnce(
+      "`logger` has no method warn(), so lines are lost: pass pino, winston, Nest's Logger or console",
+    );
+  if (!isLogger && !takesAny) return options as Options;
+  const logger = given === undefined || given === null ? undefined : adapted(Object(given));
   if (logger === given) return options as Options;
   return Object.setPrototypeOf({ ...options, logger }, Object.getPrototypeOf(options));
 }
@@ -33,7 +46,7 @@ function adapted(given: Methods): Logger | Methods {
       given.log!({ ...withPlainError(fields), level, message });
     });
   }
-  if (has('debug', 'info', 'error', 'child')) return given;
+  if (has('debug', 'info', 'warn', 'error', 'child')) return given;
   const methodOf = (level: LineLevel) =>
     [level, { debug: 'debug', info: 'log', warn: 'warn', error: 'warn' }[level]].find((name) =>
       has(name),
@@ -47,10 +60,11 @@ function adapted(given: Methods): Logger | Methods {
   return levelledLogger('info', (level, fields, message) => write(level, lineOf(fields, message)));
 }
 
-/** JSON leaves out an error's message and stack. */
+/** JSON leaves out an error's message, stack and cause. */
 function withPlainError(fields: LogFacts): LogFacts {
-  const { message, code, stack } = Object(fields.err);
-  return typeof message === 'string' ? { ...fields, err: { message, code, stack } } : fields;
+  const { message, code, stack, cause } = Object(fields.err);
+  if (typeof message !== 'string') return fields;
+  return { ...fields, err: { message, code, stack, cause: cause?.message || cause?.code } };
 }
 
 function lineOf(fields: LogFacts, message: string): string {

@@ -64,6 +64,34 @@ test.each([
   const { store } = open({
     logger: Object.fromEntries(methods.map((name) => [name, write])) as never,
   });
-  store.core.logger.child({ queue: 'mail' }).info({ err: new Error('no route') }, 'it failed');
-  for (const text of ['mail', 'no route', 'it failed']) expect(lines.at(-1)).toContain(text);
+  store.core.logger
+    .child({ queue: 'mail' })
+    .info({ err: new Error('no route', { cause: new Error('refused') }) }, 'it failed');
+  for (const text of ['mail', 'no route', 'refused', 'it failed'])
+    expect(lines.at(-1)).toContain(text);
 });
+
+test('the search for a Map runs no getter again, and reads nothing that a proxy lacks', async () => {
+  const get = vi.fn(() => ({}));
+  const value = new Proxy(Object.defineProperty({}, 'a', { get, enumerable: true }), {
+    get(target, name) {
+      if (typeof name === 'symbol') throw new Error('unknown field');
+      return Reflect.get(target, name);
+    },
+  });
+  await open().store.queue<unknown>('q').push(value);
+  expect(get).toHaveBeenCalledOnce();
+});
+
+test.each([true, false, null, { log() {} }])(
+  'the logger %j does not strand a failed item',
+  async (logger) => {
+    const { store, warnings } = open({ logger: logger as never });
+    const queue = store.queue('q', json(), { attempts: 1 });
+    void queue.work(() => Promise.reject(new Error('bounced')));
+    const id = await queue.push(1);
+    await store.advance(100);
+    expect(await queue.get(id)).toMatchObject({ state: 'failed' });
+    expect(warnings()).toEqual(logger ? containing('`logger`') : []);
+  },
+);
