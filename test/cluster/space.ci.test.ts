@@ -145,6 +145,7 @@ test('a client learns which prefixes, queues and topics use the space', async ()
   const usage = await cluster.run(
     spaceUsage(client!.backend!, { signal: client!.abort.signal, timeoutMs: 5_000 }),
   );
+  expect(usage!.usedBytes).toBeGreaterThan(1_360_000);
   expect(usage).toMatchObject({ isPartial: false, quotaBytes: 2 ** 31 });
   expect(
     usage!.largest

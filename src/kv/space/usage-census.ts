@@ -53,7 +53,6 @@ export class UsageCensus {
     const clock = this.#clock;
     const startMs = clock.monotonicMs();
     this.#checkReadable();
-    const { usedBytes } = this.#machine.model.size();
     if (this.#count === undefined || this.#count.freshUntilMs <= startMs) {
       this.#count = { bytes: new Map(), freshUntilMs: Number.POSITIVE_INFINITY };
       void this.#run(this.#count, startMs);
@@ -62,6 +61,9 @@ export class UsageCensus {
     const isPartial = () => count.freshUntilMs === Number.POSITIVE_INFINITY;
     while (isPartial() && clock.monotonicMs() - startMs < waitMsMax) await sleep(clock, 10);
     if (count.failure !== undefined) throw count.failure;
+    this.#checkReadable();
+    // Cached records count only once the census has written them back.
+    const { usedBytes } = this.#machine.model.size();
     const largest = [...count.bytes]
       .sort((a, b) => b[1] - a[1])
       .slice(0, shownMax)
