@@ -356,9 +356,7 @@ describe('the lease', () => {
     cluster.bucket.cutOff.clear();
     cluster.bucket.failureRate = 0.1;
     await cluster.until(() => cluster.record!.restores === 1, 900_000);
-    expect(cluster.lines).toContainEqual(
-      expect.stringMatching(/^warn .* which delays a recovery/),
-    );
+    expect(cluster.lines).toContainEqual(expect.stringMatching(/^warn .* which delays a recovery/));
   });
 
   test('is missing with a warning while a member lacks the option', async () => {
