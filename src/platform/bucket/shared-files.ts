@@ -1,7 +1,7 @@
 /** File operations in a directory that other processes and machines change at the same time. */
 import { randomBytes } from 'node:crypto';
 import fs from 'node:fs/promises';
-import { syncHandle } from '../files/sync-handle.ts';
+import { syncHandle } from '../files/durable-files.ts';
 import { systemCode } from '../system-errors.ts';
 
 /** NFS reports `ESTALE` for what another machine has removed. */

@@ -5,9 +5,9 @@
 import fs from 'node:fs';
 import { dirname } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
+import { promisify } from 'node:util';
 import { systemProfile } from '../process/system-profile.ts';
 import { systemCode } from '../system-errors.ts';
-import { syncHandle } from './sync-handle.ts';
 
 const retryDelayMs = 50;
 
@@ -64,4 +64,13 @@ async function syncPath(path: string, flags: string): Promise<void> {
   } finally {
     await handle.close();
   }
+}
+
+/** Syncs an open file. Yarn's Plug'n'Play replaces Node's file handles with ones that cannot. */
+export function syncHandle(
+  handle: fs.promises.FileHandle,
+  method: 'sync' | 'datasync' = 'sync',
+): Promise<void> {
+  if (!Object.hasOwn(process.versions, 'pnp')) return handle[method]();
+  return promisify(method === 'sync' ? fs.fsync : fs.fdatasync)(handle.fd);
 }

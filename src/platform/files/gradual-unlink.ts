@@ -4,7 +4,7 @@
  */
 import fs from 'node:fs';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { syncHandle } from './sync-handle.ts';
+import { syncHandle } from './durable-files.ts';
 
 /** Freeing a file up to this size at once causes no noticeable stall. */
 export const atOnceBytesMax = 8 * 2 ** 20;

@@ -12,11 +12,10 @@ import { type SystemProfile, systemProfile } from '../process/system-profile.ts'
 import { diskError, type Place, syncError } from '../system-errors.ts';
 import { foreignFile } from './data-directory.ts';
 import { lockDirectory } from './directory-lock.ts';
-import { rename, syncDirectory } from './durable-files.ts';
+import { rename, syncDirectory, syncHandle } from './durable-files.ts';
 import { unlinkGradually } from './gradual-unlink.ts';
 import { makeDirectory } from './make-directory.ts';
 import { NodeFile } from './node-file.ts';
-import { syncHandle } from './sync-handle.ts';
 
 const { O_RDONLY, O_RDWR, O_CREAT, O_EXCL } = fs.constants;
 const flagsOf: Readonly<Record<OpenMode, number>> = {

@@ -7,8 +7,7 @@ import { QuorateError } from '../../base/errors.ts';
 import { has } from '../../base/prototypes.ts';
 import { isError } from '../../base/type-checks.ts';
 import { diskError } from '../system-errors.ts';
-import { removeTree, renameDurably } from './durable-files.ts';
-import { syncHandle } from './sync-handle.ts';
+import { removeTree, renameDurably, syncHandle } from './durable-files.ts';
 
 /** An open file. Reads are synchronous, since an offline command has nothing else to do. */
 export class SnapshotFile {
