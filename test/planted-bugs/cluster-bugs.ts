@@ -31,10 +31,10 @@ export const clusterBugs: readonly PlantedBug[] = [
   ),
   bug('restore a record that was not sealed', 6, {
     module: 'cluster/replica/replica',
-    find: 'return this.#wait(`the cluster of epoch',
+    find: 'const advice = downAdvice(',
     replace:
       "await records.update((found) => ({ ...found, state: 'sealed', sealed: { groups: [] } }));\n" +
-      'return this.#wait(`the cluster of epoch',
+      'const advice = downAdvice(',
   }),
   bug('seal without uploading the tail', 60, {
     module: 'cluster/member/manager',
