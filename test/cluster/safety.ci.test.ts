@@ -104,7 +104,7 @@ describe('the lease', () => {
     const old = await one(cluster, auto);
     const fresh = cluster.start(auto);
     cluster.world.network.partition([old.name], [fresh.name]);
-    await cluster.until(() => cluster.lines.some((line) => line.includes('was not sealed')));
+    await cluster.until(() => cluster.lines.some((line) => line.includes('reaches no member')));
     // The reads are on their way for two seconds, and the last renewal arrives just before them.
     cluster.bucket.heldUntilMs.set(fresh.name, cluster.world.nowMs + 2_000);
     await cluster.pass(1_400);
