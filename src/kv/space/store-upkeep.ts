@@ -95,6 +95,8 @@ export class StoreUpkeep {
     const present = system.state.members
       .filter(({ id }) => id === member.id || peers.silentMs(id) < goneAfterMs)
       .map(({ id }) => cluster.idOf(id));
+    // Only an operator raises an alarm for no member.
+    present.push(0n);
     const stale = machine.model.alarms.find(
       ({ alarm, memberId }) => alarm === 'no-space' && !present.includes(memberId),
     );
