@@ -18,6 +18,7 @@ import { findSurvivors } from './cluster/recovery/survivors.ts';
 import { isAuthenticated } from './cluster/replica/addresses.ts';
 import { type Access, ClusterConnection } from './cluster/replica/cluster-connection.ts';
 import { readIdentity, readRemembered, requestBootstrap } from './cluster/replica/directory.ts';
+import { directoryReaches } from './member/archive/stopped-log.ts';
 import type { BackupFile } from './member/backup/backup-file.ts';
 import { directoryBackup } from './member/backup/directory-backup.ts';
 import type { LinkTls } from './member/drivers/link-driver.ts';
@@ -214,5 +215,11 @@ async function stoppedReplica(dataDir: string): Promise<RestoreInit['directory']
   const ports = nodePorts({ dataDir });
   const { clusterId } = await readIdentity(ports, dataDir);
   const { seen } = await readRemembered(ports);
-  return { path: dataDir, clusterId, seen, backup: () => directoryBackup(ports, {}) };
+  return {
+    path: dataDir,
+    clusterId,
+    seen,
+    backup: () => directoryBackup(ports, {}),
+    reaches: (ends) => directoryReaches(ports, ends),
+  };
 }

@@ -1,13 +1,17 @@
 /** The continuous backup: what it uploads and when, and that it outlives leaders and clusters. */
+
 import { expect } from 'vitest';
 import { CancelController } from '../../src/base/cancel-signal.ts';
 import { machine } from '../../src/machine/definition.ts';
 import { map } from '../../src/machine/parts.ts';
+import { Objects } from '../../src/member/archive/objects.ts';
 import {
   deleteArchive,
   readArchive,
   writeSnapshot,
 } from '../../src/member/archive/read-archive.ts';
+import { readSegment } from '../../src/member/archive/segment.ts';
+import { directoryReaches } from '../../src/member/archive/stopped-log.ts';
 import { directoryBackup } from '../../src/member/backup/directory-backup.ts';
 import { openBackend } from '../../src/store/open.ts';
 import { storeOn } from '../../src/store/open-options.ts';
@@ -152,6 +156,24 @@ test('stopping the uploader aborts a hanging flush, and it can flush or start ag
   archiver.start();
   await world.until(() => archiver.lagMs === 0);
   expect(await world.restoredEffects()).toHaveLength(2);
+});
+
+test('a stopped member reaches the end of a backup only with the same last command', async (world) => {
+  const a = await world.single();
+  const archiver = world.archiver(a);
+  await archiver.flush(never);
+  await world.write(a, 3);
+  await archiver.flush(never);
+  archiver.stop();
+  await a.member.close();
+  const { tracks } = await readSegment(new Objects(a.archive), world.keys('log/').length);
+  const end = tracks[0]!;
+  expect(await directoryReaches(a.ports, [end])).toBe(true);
+  for (const field of ['index', 'term', 'commandSum'] as const)
+    expect(await directoryReaches(a.ports, [{ ...end, [field]: end[field] + 9 }]), field).toBe(
+      false,
+    );
+  expect(await directoryReaches(a.ports, [{ ...end, name: 'other' }])).toBe(false);
 });
 
 for (const kind of ['running', 'stopped'] as const) {

@@ -62,10 +62,12 @@ test('a volume snapshot neither starts nor is restored over the newer backup, un
   await run('a', undefined, { meanwhile: () => copy('bucket/cluster.json@versions', 'running') });
   rmSync(at('bucket/cluster.json@versions'), { recursive: true });
   copy('running', 'bucket/cluster.json@versions');
-  for (let start = 0; start < 6; start++)
-    await expect(run('snapshot')).rejects.toThrow('older than the backup');
   const older = { ...where, dataDir: at('snapshot') };
-  await expect(restoreCluster(older)).rejects.toMatchObject({ code: 'unsafe-change' });
+  // Each start lengthens the snapshot's log, until it passes the backup's last term and index.
+  for (let start = 0; start < 6; start++) {
+    await expect(run('snapshot')).rejects.toThrow('older than the backup');
+    await expect(restoreCluster(older)).rejects.toMatchObject({ code: 'unsafe-change' });
+  }
   await restoreCluster({ ...where, into: at('drill') });
   expect(await run('b', undefined, { bucket: 'drill' })).toBe('new');
   expect((await restoreCluster({ ...older, force: true })).loss).toContain('discards the newer');

@@ -1,8 +1,8 @@
 /** Checks that a stopped replica's directory is the newest data that a restore could start from. */
+
 import { QuorateError } from '../../base/errors.ts';
-import { entryFields } from '../../engine/backup/contents.ts';
-import { backupFrames } from '../../member/backup/backup-source.ts';
-import { type ArchiveSummary, summarize } from '../backup/archive-catalog.ts';
+import type { LogEnd } from '../../member/archive/stopped-log.ts';
+import { summarize } from '../backup/archive-catalog.ts';
 import { type ClusterRecord, recordKey } from '../record/record.ts';
 import type { SeenEpoch } from '../record/record-guard.ts';
 import type { BackupHost } from './bucket-backup.ts';
@@ -14,6 +14,7 @@ export interface StoppedReplica {
   /** The latest epoch that it has known, if it says so. */
   readonly seen?: SeenEpoch | undefined;
   backup(): AsyncIterable<Uint8Array>;
+  reaches(ends: readonly LogEnd[]): Promise<boolean>;
 }
 
 interface Rivals {
@@ -44,44 +45,22 @@ export async function checkDirectory(
   }
   // A restore since that record has dropped the end of its backup on purpose.
   if (isLater && seen.restores > record.restores) return '';
-  const backup = await summarize(host, record.archive);
-  const has = await logOf(host, directory);
-  const ahead = survivors.find(
-    ({ position }) => position.isComplete && !position.groups.every(has),
-  );
-  const newer = ahead
-    ? `the replica ${ahead.name}`
-    : backup?.ends.every(has) === false && 'the backup';
+  const newer = await newerCopy(host, directory, { record, survivors });
   if (!newer) return '';
   if (host.force) return `This discards the newer data of ${newer}. `;
   const text = `${path} is older than ${newer}, whose newer writes would be lost: restore without that directory, or force the restore`;
   throw new QuorateError('unsafe-change', text);
 }
 
-type End = Omit<ArchiveSummary['ends'][number], 'term'> & { readonly term?: number | undefined };
-
-/** Reads the directory, and resolves to a test of whether it has an entry. */
-async function logOf({ records }: BackupHost, { backup }: StoppedReplica) {
-  const groups = new Map<
-    string,
-    { readonly stateIndex: number; readonly termEnds: Map<number, number> }
-  >();
-  let [entries, termEnds] = [entryFields(0), new Map<number, number>()];
-  for await (const frame of backupFrames(
-    { read: backup },
-    records.access.ports.crypto.createSha256(),
-  )) {
-    if (frame.kind === 'group') {
-      const stateIndex = (frame.head.base ?? frame.head).index;
-      [entries, termEnds] = [entryFields(stateIndex), new Map()];
-      groups.set(frame.head.name, { stateIndex, termEnds });
-    } else if (frame.kind === 'entries')
-      for (const { term, index } of entries.push(frame.content)) termEnds.set(term, index);
+async function newerCopy(
+  host: BackupHost,
+  directory: StoppedReplica,
+  { record, survivors }: Omit<Rivals, 'isRebuilt'>,
+): Promise<string | undefined> {
+  for (const { name, position } of survivors) {
+    if (position.isComplete && !(await directory.reaches(position.groups)))
+      return `the replica ${name}`;
   }
-  return ({ name, index, term }: End): boolean => {
-    const group = groups.get(name);
-    if (group === undefined || index <= group.stateIndex) return group !== undefined;
-    const own = [...group.termEnds].find(([, last]) => last >= index)?.[0];
-    return own !== undefined && own === (term ?? own);
-  };
+  const backup = await summarize(host, record.archive);
+  return backup === undefined || (await directory.reaches(backup.ends)) ? undefined : 'the backup';
 }

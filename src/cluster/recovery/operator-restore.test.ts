@@ -186,7 +186,12 @@ test('a directory must be of the latest cluster', async (rig) => {
   const from = (clusterId: number, isForced = false) =>
     plan(rig, {
       force: isForced,
-      directory: { path: 'old', clusterId, backup: () => backupOf(rig, [{ index: 8 }]) },
+      directory: {
+        path: 'old',
+        clusterId,
+        backup: () => backupOf(rig, [{ index: 8 }]),
+        reaches: async () => true,
+      },
     });
   await fails(from(6, true), 'wrong-cluster: old does not belong');
   expect(await from(7)).toMatchObject({

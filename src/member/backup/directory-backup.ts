@@ -11,30 +11,26 @@ import type { NamesOf } from '../../base/known-options.ts';
 import type { BackupGroupHead, ContentKind } from '../../engine/backup/backup-format.ts';
 import { BackupWriter } from '../../engine/backup/backup-writer.ts';
 import { gatherBytes, writeEntry, writePair } from '../../engine/backup/contents.ts';
-import {
-  decodeFirstView,
-  FIRST_VIEW_BYTES_MAX,
-  FIRST_VIEW_FILE,
-} from '../../engine/cluster/first-view.ts';
-import { type GroupRecord, SystemMachine } from '../../engine/cluster/system-machine.ts';
-import { unwrap } from '../../engine/group/envelope.ts';
+import type { GroupRecord } from '../../engine/cluster/system-machine.ts';
 import { origin } from '../../engine/group/origin.ts';
 import { decodeKeptState, GroupState } from '../../engine/group/state.ts';
 import type { GroupLog } from '../../engine/log/group-log.ts';
-import type { MemberLog } from '../../engine/log/member-log.ts';
-import { type OpenedLog, openLog } from '../../engine/log/opening.ts';
-import { type FoundSnapshots, findSnapshots } from '../../engine/snapshots/snapshot-files.ts';
 import { type SnapshotMetadata, snapshotPath } from '../../engine/snapshots/snapshot-format.ts';
 import { type ReadFrame, SnapshotReader } from '../../engine/snapshots/snapshot-reader.ts';
-import { restoreFile } from '../../engine/snapshots/snapshot-restore.ts';
-import type { DirectoryLock } from '../../ports/disk.ts';
-import type { Ports } from '../../ports/ports.ts';
 import { settled } from '../../ports/settled.ts';
 import type { OrderedStore } from '../../ports/store.ts';
-import type { Entry, Position } from '../../raft/entry.ts';
+import type { Position } from '../../raft/entry.ts';
 import { LayeredStore } from '../../storage/layered-store.ts';
-import { DiskSession } from '../drivers/disk-session.ts';
+import type { DiskSession } from '../drivers/disk-session.ts';
 import { kvStorePath, storePath } from '../groups/group-stores.ts';
+import {
+  catalogue,
+  type DirectoryPorts,
+  entriesFrom,
+  type OpenDirectory,
+  openDirectory,
+  usable,
+} from './stopped-directory.ts';
 
 /** Options of `backupDirectory()`. */
 export interface DirectoryBackupOptions {
@@ -49,16 +45,6 @@ export const directoryBackupOptionNames: NamesOf<DirectoryBackupOptions> = {
   began: 'function',
 };
 
-type DirectoryPorts = Pick<Ports, 'disk' | 'stores' | 'crypto' | 'clock'>;
-
-interface OpenDirectory {
-  readonly ports: DirectoryPorts;
-  readonly session: DiskSession;
-  readonly log: MemberLog;
-  readonly clusterId: number;
-  readonly found: FoundSnapshots;
-}
-
 /**
  * Streams the backup.
  * @throws as documented on `backupDirectory`
@@ -67,31 +53,18 @@ export async function* directoryBackup(
   ports: DirectoryPorts,
   options: DirectoryBackupOptions = {},
 ): AsyncGenerator<Uint8Array, void> {
-  const lock = await settled<DirectoryLock>((then) => ports.disk.lock('', then));
-  const session = new DiskSession(ports.disk);
+  const directory = await openDirectory(ports);
   try {
-    const opened = await session.run<OpenedLog | 'new'>((then) =>
-      openLog(session.requests, {}, then),
-    );
-    if (opened === 'new')
-      throw new QuorateError('not-a-member', 'the directory contains no member data');
-    const { log, identity } = opened;
-    const { clusterId, memberId, name: member } = identity;
-    const found = await session.run<FoundSnapshots>((then) =>
-      findSnapshots(session.requests, clusterId, then),
-    );
-    if (found.corrupt[0] !== undefined) throw found.corrupt[0];
-    const directory = { ports, session, log, clusterId, found };
+    const { clusterId, memberId, name: member } = directory.identity;
     const writer = new BackupWriter(ports.crypto.createSha256());
     yield writer.begin({ clusterId, member, memberId, timeMs: ports.clock.wallMs() });
     for (const record of wanted(await catalogue(directory), options.groups)) {
       yield* group(directory, { record, writer, began: options.began });
     }
     yield writer.end();
-    await session.run<null>((then) => log.close(() => then(null)));
+    await directory.session.run<null>((then) => directory.log.close(() => then(null)));
   } finally {
-    await session.close();
-    await new Promise<void>((resolve) => lock.release(() => resolve()));
+    await directory.release();
   }
 }
 
@@ -104,58 +77,6 @@ function wanted(
     throw new QuorateError('unknown-group', `group ${name} does not exist`);
   }
   return records.filter(({ name }) => names?.includes(name) ?? true);
-}
-
-/** Lists the cluster's groups by replaying the log of the internal group that records them. */
-async function catalogue({ session, log, found }: OpenDirectory): Promise<readonly GroupRecord[]> {
-  const bytes = await session.run<Uint8Array>((then) => {
-    const bytesMax = FIRST_VIEW_BYTES_MAX;
-    session.requests.bytes({ type: 'read-whole', path: FIRST_VIEW_FILE, bytesMax }, then);
-  });
-  const view = decodeFirstView(bytes);
-  if (view instanceof QuorateError) throw view;
-  const machine = new SystemMachine(view.beginning ?? view.state, () => {});
-  const state = new GroupState();
-  const system = log.openGroup(0);
-  const snapshot = usable(system, found.newest.get(0)?.metadata);
-  if (snapshot !== undefined) {
-    await session.run<null>((then) => {
-      const context = { disk: session.requests, wake: () => session.pump() };
-      restoreFile(context, snapshot, { machine, state }, (error) => then(error ?? null));
-    });
-  }
-  const from = snapshot?.index ?? system.firstIndex() - 1;
-  for await (const { type, data, index, term } of entriesFrom(session, system, from)) {
-    if (type !== 'normal' || data.length === 0) continue;
-    const envelope = unwrap(data);
-    if (envelope.kind === 'command') state.apply(machine, envelope, index, term);
-  }
-  return machine.state.groups;
-}
-
-/** Returns the snapshot only if the log continues from it without a gap. */
-function usable(
-  log: GroupLog,
-  metadata: SnapshotMetadata | undefined,
-): SnapshotMetadata | undefined {
-  return metadata !== undefined && metadata.index >= log.firstIndex() - 1 ? metadata : undefined;
-}
-
-/** Lazily reads the entries after an index. */
-async function* entriesFrom(
-  session: DiskSession,
-  log: GroupLog,
-  index: number,
-): AsyncGenerator<Entry, void> {
-  for (let next = Math.max(index + 1, log.firstIndex()); next <= log.lastIndex(); ) {
-    const entries = log.entries(next, log.lastIndex() + 1, gatherBytes);
-    if (entries === undefined) {
-      await session.progress();
-      continue;
-    }
-    yield* entries;
-    next += entries.length;
-  }
 }
 
 interface GroupTaking {
