@@ -1,4 +1,5 @@
 import { defineConfig, type TestProjectInlineConfiguration } from 'vitest/config';
+import { compiledSources } from './scripts/test-runner/compiled-sources.mjs';
 import { constantExports } from './scripts/test-runner/constant-exports.mjs';
 import { portableCache } from './scripts/test-runner/portable-cache.mjs';
 import { sizedFiles } from './scripts/test-runner/sized-files.mjs';
@@ -25,15 +26,15 @@ const ci = `${folders}/**/*.ci.test.ts`;
  */
 const computing = [
   'src/{base,engine,http2,kv,lab,mvcc,primitives,raft,recording,sim,swim}/**/*.test.ts',
-  'src/machine/{json-text,key-tree,value-codec}.test.ts',
+  'src/machine/{json-text,key-tree.ci,value-codec}.test.ts',
   'src/{etcd/convert,server/settings}/**/*.test.ts',
   'test/{engine,member-world,mvcc,raft,raft-properties,raft-suite,sim,transcripts}/**/*.test.ts',
   'test/{store,gossip,kv}/**/{*-world,healing}{,.ci}.test.ts',
   'test/machine/world-upgrade.ci.test.ts',
   'src/{cluster,member/archive}/**/*.test.ts',
   'test/cluster/lifecycle/*.test.ts',
-  'test/cluster/{archive*,directory-takeover,probe,record,stalled-backup,interrupted-starts}.test.ts',
-  'test/cluster/{auto-recovery,closing,coming-back,deploys,edges,failures,finishing-recovery,full-disk,overlaps,restoring,safety,scale,seeds,short-runs,slips,space,starting,stepping-in}.ci.test.ts',
+  'test/cluster/{archive*,directory-takeover,probe,record,stalled-backup}.test.ts',
+  'test/cluster/{auto-recovery,closing,coming-back,deploys,edges,failures,finishing-recovery,full-disk,interrupted-starts,overlaps,restoring,safety,scale,seeds,short-runs,slips,space,starting,stepping-in}.ci.test.ts',
 ];
 /**
  * Tests that open members and servers with real sockets and files. standard-error.test.ts is
@@ -120,6 +121,8 @@ const env = {
  */
 const { QUORATE_TEST_MODULES: modules } = process.env;
 const experimental = modules ? { fsModuleCache: true, fsModuleCachePath: modules } : {};
+/** Where scripts/test.mjs has compiled src/ for this run. Without it, vitest transforms src/. */
+const { QUORATE_TEST_SOURCES: compiled } = process.env;
 
 function project(
   name: string,
@@ -129,7 +132,7 @@ function project(
 }
 
 export default defineConfig({
-  plugins: [constantExports, portableCache],
+  plugins: [constantExports, portableCache, compiled ? compiledSources(compiled) : []],
   test: {
     projects:
       tier === 'soak'
@@ -160,10 +163,10 @@ export default defineConfig({
     sequence: { sequencer: SlowestFirst },
     env,
     experimental,
-    // Let Node load the builds of earlier releases directly, without vitest's transforms.
-    server: { deps: { external: [/\.cache[\\/]released/] } },
-    // Many tests wait for processes and clocks: one worker more than the two cores leaves none idle.
-    maxWorkers: 3,
+    // Let Node load the compiled sources and earlier releases directly, without vitest's transforms.
+    server: { deps: { external: [/\.cache[\\/](released|test-modules-\w+[\\/]compiled)/] } },
+    // More workers than cores, because tests wait for processes and clocks, and the long ones most.
+    maxWorkers: tier === 'ci' ? 4 : 3,
     // Show output only for failing tests.
     silent: 'passed-only',
     // Under scripts/test.mjs, a forgotten `.only` must fail, because it skips the other tests.

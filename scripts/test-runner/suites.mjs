@@ -147,6 +147,8 @@ async function runVitest(suite, { tier, coverage, minutes }, paths, how = {}) {
           QUORATE_TEST_RESULTS: resultsPath,
           QUORATE_TEST_SHARED: folder,
           QUORATE_TEST_MODULES: moduleCache(),
+          // Coverage counts only the modules that vitest loads.
+          QUORATE_TEST_SOURCES: coverage ? '' : await compiledFolder(),
         },
       },
     );
@@ -166,6 +168,15 @@ function moduleCache() {
   const folder = mkdtempSync(join(root, '.cache', 'test-modules-'));
   process.once('exit', () => rmSync(folder, { recursive: true, force: true, maxRetries: 5 }));
   moduleFolder = folder;
+  return folder;
+}
+
+/** Compiles src/ once for all suites of a run. */
+async function compiledFolder() {
+  // Imported late: it needs a package that a fresh clone lacks when this file is loaded.
+  const { compileSources } = await import('./compiled-sources.mjs');
+  const folder = join(moduleCache(), 'compiled');
+  if (!existsSync(folder)) compileSources(folder);
   return folder;
 }
 

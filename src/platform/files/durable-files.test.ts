@@ -4,7 +4,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { afterEach, beforeEach, expect, test, vi } from 'vitest';
-import * as profiles from '../process/system-profile.ts';
+import { useWindowsProfile } from '../../../test/ports/windows-profile.ts';
 import { syncFile } from './durable-files.ts';
 import { makeDirectoryAtomically, writeFileAtomically } from './snapshot-file.ts';
 
@@ -13,8 +13,7 @@ let root: string;
 
 beforeEach(() => {
   root = fs.mkdtempSync(join(tmpdir(), 'quorate-durable-'));
-  const windows = profiles.systemProfile('win32');
-  vi.spyOn(profiles, 'systemProfile').mockReturnValue(windows);
+  useWindowsProfile();
   const { open } = fs.promises;
   vi.spyOn(fs.promises, 'open').mockImplementation(async (path, flags, mode) => {
     const handle = await open(path, flags, mode);

@@ -4,11 +4,11 @@ import os from 'node:os';
 import { join } from 'node:path';
 import { afterEach, beforeEach, expect, test, vi } from 'vitest';
 import { act, ask, failure, untilReal } from '../../../test/ports/harness.ts';
+import { useWindowsProfile } from '../../../test/ports/windows-profile.ts';
 import { expectMode, isWindows } from '../../../test/processes/windows.ts';
 import type { Done } from '../../ports/callbacks.ts';
 import type { OrderedStore, StoreWrite } from '../../ports/store.ts';
 import { NodeStores } from '../files/node-stores.ts';
-import * as profiles from '../process/system-profile.ts';
 
 const world = { until: untilReal };
 const keyOf = (number: number): Uint8Array => Uint8Array.of(1, number >> 8, number);
@@ -182,8 +182,7 @@ test('a crash at any stage of shrinking preserves all writes', async () => {
 
 /** Makes renames of open files fail, as on Windows. The first `busy` renames always fail. */
 function imitateWindows(busy: number): void {
-  const windows = profiles.systemProfile('win32');
-  vi.spyOn(profiles, 'systemProfile').mockReturnValue({ ...windows, renameRetryMsMax: 100 });
+  useWindowsProfile({ renameRetryMsMax: 100 });
   const rename = fs.renameSync;
   let attempts = 0;
   vi.spyOn(fs, 'renameSync').mockImplementation((from, to) => {
