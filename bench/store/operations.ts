@@ -96,20 +96,17 @@ async function swappedThroughput(rows: readonly Row[]): Promise<Map<Row, number[
   });
 }
 
+/** A ratio divides the printed medians. Its range is that of the single rounds. */
 function cellsOf(row: Row, rates: readonly number[][]): string[] {
-  const [other, synced, single] = rates
-    .slice(1)
-    .map((theirs) => theirs.map((rate, round) => rates[0]![round]! / rate)) as [
-    number[],
-    number[],
-    number[],
-  ];
+  const medians = rates.map((each) => Math.round(median(each)));
+  const ratio = (at: number): string => (medians[0]! / medians[at]!).toFixed(2);
+  const synced = rates[2]!.map((rate, round) => rates[0]![round]! / rate);
   return [
     row,
-    ...rates.map((each) => Math.round(median(each)).toLocaleString('en')),
-    median(other).toFixed(2),
-    `${median(synced).toFixed(2)} (${Math.min(...synced).toFixed(2)}–${Math.max(...synced).toFixed(2)})`,
-    median(single).toFixed(2),
+    ...medians.map((rate) => rate.toLocaleString('en')),
+    ratio(1),
+    `${ratio(2)} (${Math.min(...synced).toFixed(2)}–${Math.max(...synced).toFixed(2)})`,
+    ratio(3),
     `${targets[row]}`,
   ];
 }
