@@ -1,3 +1,4 @@
+/** Reads the data directory of a stopped member. */
 import { QuorateError } from '../../base/errors.ts';
 import { gatherBytes } from '../../engine/backup/contents.ts';
 import {
