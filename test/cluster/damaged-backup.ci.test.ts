@@ -181,9 +181,14 @@ test.each(['/log/', '/snapshots/'])(
   },
 );
 
-test.each(['/log/', '/parts/'])(
-  'with a gap in %s and only a lagging survivor, the cluster keeps its lease and can return',
-  async (folder) => {
+test.each([
+  ['missing', '/log/'],
+  ['missing', '/parts/'],
+  ['corrupt', '/log/'],
+  ['corrupt', '/parts/'],
+])(
+  'with a %s object in %s and only a lagging survivor, the cluster keeps its lease and can return',
+  async (harm, folder) => {
     const { cluster, objects, keys, write, read, first } = await started(recovering);
     const [second, lagging] = await cluster.scaleUp(2, recovering);
     await cluster.pass(2_000);
@@ -192,11 +197,12 @@ test.each(['/log/', '/parts/'])(
     const gap = keys(folder).at(-1)!;
     await write('new');
     for (const each of [first, second!]) cluster.kill(each);
-    objects.delete(gap);
+    if (harm === 'missing') objects.delete(gap);
+    else await cluster.bucket.memory.put(gap, Uint8Array.of(1));
     cluster.start({}, lagging);
     await cluster.pass(12_000);
     expect(cluster.record!.lease!.isRevoked).toBeUndefined();
-    expect(cluster.lines.join('\n')).toMatch(/cannot recover.*is missing/);
+    expect(cluster.lines.join('\n')).toMatch(new RegExp(`cannot recover.*${gap}`));
     const again = cluster.start({}, first);
     await cluster.run(again.opened);
     expect(await read(again)).toBe('new');

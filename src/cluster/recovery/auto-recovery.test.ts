@@ -152,16 +152,22 @@ cases<[request: string, delayMs: number]>(
   },
 );
 
-cases<[string]>(
+cases<[string, RecordState]>(
   'a replica that stops during the %s ends quietly',
-  { fence: ['swap archive'], plan: ['get archive/x/parts'] },
-  async (rig, request) => {
+  {
+    verification: ['get archive/x/parts', 'running'],
+    fence: ['swap archive', 'recovering'],
+    plan: ['get archive/x/snapshots', 'recovering'],
+  },
+  async (rig, request, state) => {
     await watching(rig);
-    rig.on(request, () => rig.stop.fire(undefined));
-    expect([await stateAfter(rig, 4_000), rig.lines, rig.timers.size]).toEqual([
-      'recovering',
-      [],
-      0,
-    ]);
+    rig.on(request, () => recordState(rig.records.latest) === state && rig.stop.fire(undefined));
+    expect([await stateAfter(rig, 4_000), rig.lines, rig.timers.size]).toEqual([state, [], 0]);
   },
 );
+
+test('it downloads the snapshot once', async (rig) => {
+  await watching(rig);
+  await expectRecoveryAfter(rig, 3_000);
+  expect(rig.requests.filter((request) => /^get .*parts/.test(request))).toHaveLength(1);
+});

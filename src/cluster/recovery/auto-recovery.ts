@@ -7,7 +7,8 @@
  */
 import type { CancelSignal } from '../../base/cancel-signal.ts';
 import { hasCode } from '../../base/has-code.ts';
-import { fenceArchive, readArchive } from '../../member/archive/read-archive.ts';
+import { type ArchivedState, fenceArchive } from '../../member/archive/read-archive.ts';
+import { inspectBackup } from '../../member/backup/backup-source.ts';
 import type { Logger } from '../../ports/logger.ts';
 import type { Ports } from '../../ports/ports.ts';
 import { sleep } from '../../ports/sleep.ts';
@@ -25,7 +26,7 @@ import { messageOf, Notices, restoreAdvice } from '../replica/notices.ts';
 import { findBackup } from './bucket-backup.ts';
 import { survivorCoversGap } from './damaged-backup.ts';
 import { planRestore, type RestoreInit } from './operator-restore.ts';
-import { bestSurvivor, findSurvivors } from './survivors.ts';
+import { bestSurvivor, findSurvivors, type Survivor } from './survivors.ts';
 
 export interface RecoveryInit extends Pick<RestoreInit, 'records' | 'keys' | 'access'> {
   readonly ports: Ports;
@@ -49,6 +50,8 @@ export class AutoRecovery {
   #watch: LeaseWatch | undefined;
   /** The record with this replica's revocation. */
   #revoked: ClusterRecord | undefined;
+  /** Where the backup ended when it was read in full, before that revocation. */
+  #verified: ArchivedState['groups'] | undefined;
 
   constructor(init: RecoveryInit) {
     this.#init = init;
@@ -153,21 +156,24 @@ export class AutoRecovery {
 
   /** A revocation cannot be undone, so it must be needed, and the recovery able to succeed. */
   async #mayRevoke(record: ClusterRecord): Promise<boolean> {
-    if (recordState(record) !== 'recovering') {
-      const { survivors } = await findSurvivors(this.#init, record, { timeoutMs: quorumMsMax });
-      if (survivors.some(({ position }) => position.hasQuorum)) return false;
-    }
-    await this.#checkSource(record);
+    const { survivors } = await findSurvivors(this.#init, record, { timeoutMs: quorumMsMax });
+    const hasQuorum = survivors.some(({ position }) => position.hasQuorum);
+    if (hasQuorum && recordState(record) !== 'recovering') return false;
+    await this.#checkSource(record, survivors);
     return true;
   }
 
-  async #checkSource(record: ClusterRecord): Promise<void> {
+  /** @param prompt the survivors that have responded at once */
+  async #checkSource(record: ClusterRecord, prompt: readonly Survivor[]): Promise<void> {
     const init = this.#init;
     const survivors = async () => (await findSurvivors(init, record)).survivors;
+    this.#verified = undefined;
     try {
-      const backup = await findBackup(init, record, (archive, at) =>
-        readArchive(archive, { ...at, checksParts: true }),
-      );
+      const backup = await findBackup(init, record);
+      if (backup !== undefined && bestSurvivor(prompt, backup.state) === undefined) {
+        await inspectBackup(backup.state.source, init.ports.crypto.createSha256());
+        this.#verified = backup.state.groups;
+      }
       if ((backup ?? bestSurvivor(await survivors(), undefined)) === undefined)
         throw new Error('the bucket has no backup');
     } catch (error) {
@@ -183,6 +189,7 @@ export class AutoRecovery {
       ...this.#init,
       force: true,
       revoked: record,
+      verified: this.#verified,
     });
     if (stop.aborted) return;
     await apply();

@@ -11,6 +11,7 @@ import { sleep } from '../../ports/sleep.ts';
 import {
   type ArchiveSummary,
   archiveIds,
+  type CatalogHost,
   hasSnapshot,
   laterArchives,
   rankArchives,
@@ -24,9 +25,7 @@ import {
   type Recovery,
 } from '../record/record.ts';
 
-export interface BackupHost {
-  readonly records: RecordRepository;
-  readonly keys: readonly string[];
+export interface BackupHost extends CatalogHost {
   /** Selects the backup as of this wall time. */
   readonly atMs?: number | undefined;
 }
@@ -86,7 +85,7 @@ function succeededBy(record: ClusterRecord, { id, firstMs }: ArchiveSummary): Cl
 
 /** @throws QuorateError `out-of-range` if nothing reaches back to `atMs`, or as `readArchive` */
 export async function findBackup(
-  { records, keys, atMs }: BackupHost,
+  { records, keys, atMs, stop }: BackupHost,
   record: ClusterRecord,
   read = readArchive,
 ): Promise<FoundBackup | undefined> {
@@ -102,7 +101,10 @@ export async function findBackup(
     if (recovery.archive === undefined) continue;
     try {
       const at = recovery.atMs === undefined ? {} : { atMs: recovery.atMs };
-      const state = await read(records.access.archive(recovery.archive, keys), at);
+      const state = await read(records.access.archive(recovery.archive, keys), {
+        ...at,
+        ...(stop && { signal: stop }),
+      });
       if (state !== undefined) return { state, recovery };
     } catch (error) {
       if (!(error instanceof QuorateError) || error.code !== 'out-of-range') throw error;

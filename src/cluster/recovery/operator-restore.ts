@@ -10,6 +10,7 @@ import type { Archive, ArchivedGroup } from '../../member/archive/archive.ts';
 import {
   type ArchivedState,
   deleteArchive,
+  reaches,
   readArchive,
   writeSnapshot,
 } from '../../member/archive/read-archive.ts';
@@ -54,6 +55,8 @@ export interface RestoreInit extends SurvivorHost, BackupHost {
   readonly force?: boolean | undefined;
   /** For an automatic recovery: the record in which the lease was revoked. */
   readonly revoked?: ClusterRecord | undefined;
+  /** A backup that ends here has just been read in full, and need not be verified again. */
+  readonly verified?: readonly ArchivedGroup[] | undefined;
   /** A stopped replica's directory to restore from. */
   readonly directory?: StoppedReplica | undefined;
 }
@@ -279,7 +282,11 @@ async function intactBackup(
     const backup = await findBackup(init, record);
     // Verify the whole backup first: a restore stops the survivors, which may have the last good
     // copy.
-    if (backup !== undefined && !isCovered(backup))
+    if (
+      backup !== undefined &&
+      !isCovered(backup) &&
+      !reaches(init.verified ?? [], backup.state.groups)
+    )
       await inspectBackup(backup.state.source, init.ports.crypto.createSha256());
     return backup;
   } catch (error) {
@@ -311,9 +318,7 @@ async function uploaded(archive: Archive, write: () => Promise<unknown>): Promis
 
 /** Whether the cluster has shut down cleanly, and the backup has all that it had then. */
 export function isSealedWith({ sealed }: ClusterRecord, { groups }: ArchivedState): boolean {
-  const isReached = ({ name, index }: ArchivedGroup) =>
-    groups.some((group) => group.name === name && group.index >= index);
-  return sealed?.groups.every(isReached) === true;
+  return sealed !== undefined && reaches(groups, sealed.groups);
 }
 
 /** @throws QuorateError `backup-damaged` instead of starting an empty store automatically */

@@ -9,7 +9,7 @@ import { bootstrapState } from '../../engine/cluster/initial-state.ts';
 import { revisionsPerRestore } from '../../kv/restore-gap.ts';
 import { bumpRevision } from '../../kv/revision-bump.ts';
 import { placeAnchor } from '../../kv/store/clock-anchor.ts';
-import { readArchive } from '../../member/archive/read-archive.ts';
+import { reaches, readArchive } from '../../member/archive/read-archive.ts';
 import { inspectBackup } from '../../member/backup/backup-source.ts';
 import { restoreMemberOn } from '../../member/backup/restored-directory.ts';
 import { foundRestoredMember } from '../../member/backup/restored-member.ts';
@@ -130,9 +130,7 @@ async function sealedBackup(host: ClaimHost, record: ClusterRecord) {
     readArchive(archive, { signal, ...(atMs === undefined ? {} : { atMs }) }),
     checkNotOutdated(host, record),
   ]);
-  const reaches = ({ name, index }: { readonly name: string; readonly index: number }) =>
-    backup?.groups.some((group) => group.name === name && group.index >= index);
-  if (backup !== undefined && (sealed?.groups ?? []).every(reaches)) return backup;
+  if (backup !== undefined && reaches(backup.groups, sealed?.groups ?? [])) return backup;
   const { opened } = records.access;
   const text = `the backup in ${opened.location} lacks objects that it had when it was sealed: put them back, or accept the loss, and ${runRestore(opened)}`;
   throw new QuorateError('backup-damaged', text);

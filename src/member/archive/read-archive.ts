@@ -4,7 +4,6 @@ import { wrongValue } from '../../base/known-options.ts';
 import type { BackupSource } from '../backup/backup-source.ts';
 import { type Archive, type ArchivedGroup, snapshotsPrefix } from './archive.ts';
 import { archiveSource } from './archive-source.ts';
-import { missingPart } from './archive-view.ts';
 import { Objects } from './objects.ts';
 import { planRestore, type RestorePlan } from './restore-plan.ts';
 import { deleteAllButLast } from './retention.ts';
@@ -26,8 +25,6 @@ export interface ArchivedState {
 interface ReadOptions {
   readonly atMs?: number;
   readonly signal?: CancelSignal;
-  /** Whether a missing part of the snapshot fails at once, instead of while the source is read. */
-  readonly checksParts?: boolean;
 }
 
 /** The latest time that a `Date` can represent. */
@@ -42,14 +39,12 @@ const timeMsMax = 8.64e15;
  */
 export async function readArchive(
   archive: Archive,
-  { atMs, signal, checksParts }: ReadOptions = {},
+  { atMs, signal }: ReadOptions = {},
 ): Promise<ArchivedState | undefined> {
   if (atMs !== undefined && !(Math.abs(atMs) <= timeMsMax))
     throw wrongValue('the time to restore', atMs, 'a Unix time in milliseconds');
   const objects = new Objects(archive, signal);
   const plan = await planRestore(objects, atMs);
-  const missing = checksParts && plan && (await missingPart(objects, plan.snapshot));
-  if (missing) throw objects.corruptError(missing, 'is missing');
   return plan && stateOf(objects, plan);
 }
 
@@ -61,6 +56,16 @@ export async function salvageArchive(
   const objects = new Objects(archive);
   const plan = await planSalvage(objects, atMs);
   return plan && stateOf(objects, plan);
+}
+
+/** Whether each log in `groups` goes at least as far as in `wanted`. */
+export function reaches(
+  groups: readonly ArchivedGroup[],
+  wanted: readonly ArchivedGroup[],
+): boolean {
+  return wanted.every(({ name, index }) =>
+    groups.some((group) => group.name === name && group.index >= index),
+  );
 }
 
 function stateOf(objects: Objects, plan: RestorePlan): ArchivedState {
@@ -103,10 +108,11 @@ export async function deleteArchive(
 ): Promise<void> {
   const objects = new Objects(archive, signal);
   // A whole archive is too large for one listing, so first reduce it to its newest snapshot.
-  for (;;) {
-    const { names, isLast } = await snapshotPage(objects);
+  for (let after: string | undefined; ; ) {
+    const { names, isLast } = await snapshotPage(objects, after);
     await deleteAllButLast(objects, names);
     if (isLast || names.length === 1) break;
+    after = names.at(-2)!.key;
   }
   // Delete the manifests first, so that a partly deleted log is never mistaken for an earlier
   // state.

@@ -16,14 +16,16 @@ import { snapshotPage } from './snapshot-search.ts';
 
 /**
  * @param swept the result of the previous call, from which the sweep resumes
+ * @param after the last key that this sweep has deleted, which some stores go on listing
  * @returns the key of the base, if there is one
  */
 export async function deleteExpired(
   objects: Objects,
   retentionMs: number,
   swept: string | undefined,
+  after?: string,
 ): Promise<string | undefined> {
-  const { names: snapshots, isLast } = await snapshotPage(objects);
+  const { names: snapshots, isLast } = await snapshotPage(objects, after);
   const cutoffMs = objects.archive.ports.clock.wallMs() - retentionMs;
   const base = snapshots.findLast(({ timeMs }) => timeMs <= cutoffMs);
   if (base === undefined) return swept;
@@ -32,7 +34,7 @@ export async function deleteExpired(
   if (oldest.key !== swept) await deleteData(objects, prefixesUpTo(oldest), oldest);
   await deleteAllButLast(objects, snapshots.slice(0, snapshots.indexOf(base) + 1));
   const hasMore = !isLast && base !== oldest && base === snapshots.at(-1);
-  return hasMore ? deleteExpired(objects, retentionMs, base.key) : base.key;
+  return hasMore ? deleteExpired(objects, retentionMs, base.key, snapshots.at(-2)!.key) : base.key;
 }
 
 /**

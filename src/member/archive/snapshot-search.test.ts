@@ -1,4 +1,4 @@
-import { expect } from 'vitest';
+import { expect, vi } from 'vitest';
 import { cases, type Rig, startMs, test } from '../../../test/cluster/unit/rig.ts';
 import type { Bucket } from '../../ports/bucket.ts';
 import { manifestKey, uploadName } from './archive.ts';
@@ -53,4 +53,15 @@ test('expiry and deletion go on beyond one page', async (rig) => {
   expect(rig.keys('')).toEqual(keys.slice(600));
   await deleteArchive(archive);
   expect(rig.keys('')).toEqual([]);
+});
+
+test('expiry and deletion end although the store acknowledges deletions without making them', async (rig) => {
+  for (const key of keysOf(300, 3)) await rig.memory.put(key, Uint8Array.of(1));
+  const deleting = vi.spyOn(rig.memory, 'delete').mockImplementation(async () => {
+    if (deleting.mock.calls.length > 2_000) rig.stop.fire(new Error('it does not end'));
+  });
+  const archive = { ...rig.archive(), bucket: rig.memory };
+  await deleteExpired(new Objects(archive, rig.stop), 0, undefined);
+  expect(deleting).toHaveBeenCalledTimes(299);
+  await deleteArchive(archive, { signal: rig.stop });
 });
