@@ -204,9 +204,14 @@ export async function openStore(
   const waits = given.directoryWaitMs === undefined && isUnderPm2();
   // The cast is safe: if `name` is missing and `share` is off, opening the member rejects that.
   const options = (waits ? { ...given, directoryWaitMs: 60_000 } : given) as OpenStoreOptions;
-  const isManaged = hasCluster(options);
   const { thread = false } = options;
   if (typeof thread !== 'boolean') throw wrongValue('thread', thread, 'true or false');
+  const { openOnFullDisk } = await import('./platform/files/full-disk.ts');
+  return openOnFullDisk(options.dataDir, () => openDirectory(options));
+}
+
+async function openDirectory(options: OpenStoreOptions): Promise<Store> {
+  const isManaged = hasCluster(options);
   if (isShared(options)) return openShared({ ...options, share: true }, isManaged);
   const name = isManaged ? instanceName(options.name) : options.name;
   const store = await storeOn(await openEmbedded(options), { ...options, name });

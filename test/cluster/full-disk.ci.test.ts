@@ -2,7 +2,7 @@
 import { expect, onTestFinished, test, vi } from 'vitest';
 import { QuorateError } from '../../src/base/errors.ts';
 import { Manager } from '../../src/cluster/member/manager.ts';
-import { requestBootstrap } from '../../src/cluster/replica/directory.ts';
+import { ReplicaDirectory, requestBootstrap } from '../../src/cluster/replica/directory.ts';
 import { SYSTEM_GROUP } from '../../src/engine/ids.ts';
 import { ClusterWorld, type Replica } from './cluster-world.ts';
 import { add, one } from './steps.ts';
@@ -161,4 +161,51 @@ test('disks without a free byte do not flood the log', async () => {
   await cluster.pass(5_000);
   expect(cluster.lines.join()).toContain('creating a snapshot failed');
   expect(cluster.lines.length).toBeLessThan(20);
+});
+
+test('a new replica without space for a member fails, and joins at a start with space', async () => {
+  const { cluster, all } = await started(1);
+  const crowded = cluster.start(all[0]!.options);
+  resize(crowded, MIB / 2);
+  await expect(cluster.run(crowded.opened)).rejects.toMatchObject({ code: 'disk-full' });
+  cluster.kill(crowded);
+  resize(crowded, 1024 * MIB);
+  const again = cluster.start({}, crowded);
+  await cluster.run(again.opened);
+  expect(await add(cluster, again)).toBe(2);
+});
+
+test('on a nearly full disk, the log keeps what the backup has yet to upload', async () => {
+  const { cluster, all } = await started(1);
+  const { store, member } = all[0]!;
+  resize(all[0]!, 200 * MIB);
+  await cluster.until(() => member!.engine.log.savesSpace);
+  await cluster.run(store!.flush());
+  const log = member!.engine.log.group(member!.engine.system.state.groups[0]!.id)!;
+  const uploaded = log.lastIndex();
+  const write = async (mebibytes: number) => {
+    for (let at = 0; at < 16 * mebibytes; at++)
+      await cluster.run(store!.put('k', 'x'.repeat(MIB / 16)));
+    await cluster.pass(500);
+  };
+  cluster.bucket.cutOff.add('*');
+  await write(6);
+  expect(log.base.index).toBeLessThanOrEqual(uploaded);
+  await write(14);
+  expect(log.base.index).toBeGreaterThan(uploaded);
+});
+
+test('the last replica seals the backup although its disk has no free byte', async () => {
+  const { cluster, all } = await started(1);
+  const { volume } = all[0]!.node;
+  const { markSealed } = ReplicaDirectory.prototype;
+  const spy = vi.spyOn(ReplicaDirectory.prototype, 'markSealed');
+  onTestFinished(() => spy.mockRestore());
+  spy.mockImplementation(function (this: ReplicaDirectory, marker) {
+    volume.capacityBytes = volume.usedBytes;
+    return markSealed.call(this, marker);
+  });
+  await cluster.run(cluster.stop(all[0]!));
+  expect(cluster.record!.state).toBe('sealed');
+  expect(await add(cluster, await one(cluster))).toBe(2);
 });

@@ -129,7 +129,17 @@ export class ReplicaDirectory {
 
   async markSealed(marker: Marker): Promise<void> {
     const { identity } = await this.read();
-    await this.mark({ ...marker, sealedTerm: identity && (await this.#term(identity)) });
+    const sealed = { ...marker, sealedTerm: identity && (await this.#term(identity)) };
+    // Platforms evict a replica whose disk is full. The last voter can spare these, and a start recreates them.
+    for (const spare of [reservePath, bucketPath]) {
+      try {
+        return await this.mark(sealed);
+      } catch (error) {
+        if (!isDiskFull(error)) throw error;
+        await this.#removeFile(spare);
+      }
+    }
+    await this.mark(sealed);
   }
 
   /** The system group's term. */

@@ -202,18 +202,22 @@ export class GroupLog implements LogStorage, CachedEntries {
 
   /**
    * The compaction point that retains at most `keptEntries` and `keptBytes` before `index`, or
-   * more entries if a backup needs them. All entries up to `index` must be durable.
+   * more entries, and up to `neededBytes`, if a backup needs them. All entries up to `index` must be durable.
    */
   needlessUpTo(
     index: number,
-    { keptEntries, keptBytes }: { readonly keptEntries: number; readonly keptBytes: number },
+    {
+      keptEntries,
+      keptBytes,
+      neededBytes = 0,
+    }: { readonly keptEntries: number; readonly keptBytes: number; readonly neededBytes?: number },
   ): number {
     const needed = Math.max(this.neededAfter, index - neededEntriesMax);
     const least = Math.max(this.base.index, Math.min(index - keptEntries, needed));
     let upTo = index;
     for (let bytes = 0; upTo > least; upTo--) {
       bytes += this.places.lengthBytes(upTo);
-      if (bytes > keptBytes) break;
+      if (bytes > keptBytes && (upTo <= needed || bytes > neededBytes)) break;
     }
     return upTo;
   }

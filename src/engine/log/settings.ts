@@ -11,6 +11,8 @@ const MIB = 2 ** 20;
  * data between flushes.
  */
 export const lowSpaceBytes = 2 * MIB;
+/** What it keeps even then for a backup, which must start again from a snapshot if it misses an entry. */
+export const lowSpaceBackupBytes = 16 * MIB;
 
 /** Options of the write-ahead log. @inline */
 export interface LogOptions {

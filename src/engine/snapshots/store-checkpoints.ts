@@ -16,7 +16,7 @@ import type { Replica } from '../group/replica.ts';
 import { decodeKeptState, encodeKeptState } from '../group/state.ts';
 import type { GroupId } from '../ids.ts';
 import type { GroupLog } from '../log/group-log.ts';
-import { lowSpaceBytes } from '../log/settings.ts';
+import { lowSpaceBackupBytes, lowSpaceBytes } from '../log/settings.ts';
 import type { RestoreTarget } from './snapshot-restore.ts';
 
 /** The callbacks into `SnapshotWork`. */
@@ -192,8 +192,11 @@ export class StoreCheckpoints {
       retained.keptEntries * catchUpFactorMax,
     );
     const { keptBytes } = retained;
+    const neededBytes = Math.min(settings.keptBytes, lowSpaceBackupBytes);
     const upTo =
-      all.space === 'enough' ? log.needlessUpTo(index, { keptEntries, keptBytes }) : index;
+      all.space === 'enough'
+        ? log.needlessUpTo(index, { keptEntries, keptBytes, neededBytes })
+        : index;
     log.compactTo(Math.min(upTo, this.#files.neededFrom(group)));
     if (had && log.ownSnapshot === undefined) this.#files.compacted(group, log.firstIndex());
   }
