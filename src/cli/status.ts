@@ -45,16 +45,19 @@ export function statusCommand(args: readonly string[]): Promise<number> {
 
 /** Members as `status` and `members` show them. */
 export function memberTable(members: readonly OperatedMember[], cluster?: ManagedStatus): string {
+  // Only servers report their size.
+  const sized = (cell: string) =>
+    members.some(({ sizeBytes }) => sizeBytes !== undefined) ? [cell] : [];
   const rows = members.map(({ id, name, role, leader, reachable, addresses, ...fields }) => [
     name === '' ? '-' : name,
     id,
     leader ? 'leader' : (cluster?.roles.find((each) => each.name === name)?.role ?? role),
     role === 'announced' ? 'unstarted' : reachable ? 'online' : 'unreachable',
     addresses.join(),
-    fields.sizeBytes === undefined ? '' : sizeText(fields.sizeBytes),
+    ...sized(fields.sizeBytes === undefined ? '' : sizeText(fields.sizeBytes)),
     fields.problems.join('; '),
   ]);
-  return table([['NAME', 'ID', 'ROLE', 'STATE', 'ADDRESS', 'SIZE', ''], ...rows]);
+  return table([['NAME', 'ID', 'ROLE', 'STATE', 'ADDRESS', ...sized('SIZE'), ''], ...rows]);
 }
 
 function summary(status: ManagedStatus): string {

@@ -6,8 +6,8 @@ import { ClusterWorld, type Replica, type ReplicaOptions } from './cluster-world
 
 const quotaBytes = 2 ** 20;
 const page = 'x'.repeat(10_000);
-const machineOf = ({ backend }: Replica) =>
-  (backend!.served!.kv as unknown as { parts: KvParts }).parts.machine;
+const partsOf = ({ backend }: Replica): KvParts => Reflect.get(backend!.served!.kv, 'parts');
+const machineOf = (replica: Replica) => partsOf(replica).machine;
 const put = (cluster: ClusterWorld, key = 'probe', value = '') =>
   cluster.run(
     cluster.running[0]!.store!.put(key, value).then(
@@ -77,12 +77,7 @@ test('an alarm in the backup ends after a restore', async () => {
 test('the alarm of a dead member ends before the member is removed', async () => {
   const cluster = await fullCluster(3);
   await cluster.pass(1_000);
-  cluster.kill(
-    cluster.running.find(
-      ({ backend }) =>
-        (backend!.served!.kv as unknown as { parts: KvParts }).parts.housekeeping.hasAlarm,
-    )!,
-  );
+  cluster.kill(cluster.running.find((replica) => partsOf(replica).housekeeping.hasAlarm)!);
   await cluster.run(cluster.running[0]!.store!.deleteAll({ prefix: 'pages/' }));
   await cluster.pass(20_000);
   expect(await put(cluster)).toBe('ok');
@@ -255,4 +250,20 @@ test('a dead member is removed although the members that saw it die are replaced
   cluster.kill((await cluster.scaleUp(3, options))[0]!);
   await deploy(cluster, options);
   expect(await cluster.run(cluster.running[0]!.store!.members())).toHaveLength(2);
+});
+
+test('a slow count of the space is repeated once data has been deleted', async () => {
+  const cluster = await fullCluster(1);
+  const replica = cluster.running[0]!;
+  const largest = async () => {
+    const limits = { signal: replica.abort.signal, timeoutMs: 5_000 };
+    return (await cluster.run(spaceUsage(replica.backend!, limits)))!.largest[0]?.name;
+  };
+  // Each record that is written back costs the count a pause.
+  const slow = vi.spyOn(machineOf(replica), 'saveSome').mockReturnValue(true);
+  expect(await largest()).toBe('pages/');
+  slow.mockRestore();
+  await cluster.run(replica.store!.deleteAll({ prefix: 'pages/' }));
+  await cluster.until(() => machineOf(replica).model.size().usedBytes < quotaBytes / 2, 4_000);
+  expect(await largest()).not.toBe('pages/');
 });

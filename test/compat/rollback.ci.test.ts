@@ -143,9 +143,9 @@ test('the deadline survives new replicas and a restore, and then ends the window
   await first.close();
   await restoreCluster({ bucket, secret, force: true });
   const second = await open('new');
-  expect(await cli('status')).toContain(
-    `0.5; a rollback is possible until ${new Date(untilMs).toISOString()}`,
-  );
+  const printed = await cli('status');
+  expect(printed).toMatch(/^NAME.* ADDRESS$/m);
+  expect(printed).toContain(`0.5; a rollback is possible until ${new Date(untilMs).toISOString()}`);
   await second.close();
   await open('new', { rollbackWindowMs: Date.now() - sinceMs + 1_000 });
   await until('the end of the window', async () => (await status())?.release === '0.6');

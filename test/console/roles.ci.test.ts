@@ -67,11 +67,14 @@ test.each([
     const markup = '<img src=x onerror=alert(1)>';
     const voter = await open(markup, 'a');
     const client = await open('second', 'b');
+    await client.put('<b>cache/1', 'x'.repeat(10_000));
     const page = await overviewOf('share' in options ? client : await open('second', 'b'));
     await page.getByText('This replica is a client').waitFor();
     await row(page, markup).getByText('Voter').waitFor();
     await shows(page, 'Clients', '1');
     await shows(page, 'Failures tolerated', '0');
+    await shows(page, 'Release level', '0.6');
+    await page.getByText('Prefix <b>cache/').waitFor();
     await page.getByText('The cluster stops if one more voter fails.').waitFor();
     expect(await page.getByRole('link', { name: 'Access' }).count()).toBe(0);
 

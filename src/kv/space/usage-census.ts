@@ -24,6 +24,8 @@ interface Count {
   readonly bytes: Map<string, number>;
   /** Until when the result is reused; Infinity while counting. */
   freshUntilMs: number;
+  /** The store's size when the count ended. */
+  usedBytes?: number;
   failure?: unknown;
 }
 
@@ -35,6 +37,8 @@ const nameBytesMax = 256;
 const waitMsMax = 700;
 /** Repeated requests spend at most one part in this many on counting. */
 const restFactor = 50;
+/** Unless the store's size has changed by this share, as when an operator frees space. */
+const outdatingChange = 0.1;
 const other = 'other ';
 
 export class UsageCensus {
@@ -53,7 +57,7 @@ export class UsageCensus {
     const clock = this.#clock;
     const startMs = clock.monotonicMs();
     this.#checkReadable();
-    if (this.#count === undefined || this.#count.freshUntilMs <= startMs) {
+    if (this.#count === undefined || this.#isOutdated(this.#count, startMs)) {
       this.#count = { bytes: new Map(), freshUntilMs: Number.POSITIVE_INFINITY };
       void this.#run(this.#count, startMs);
     }
@@ -80,6 +84,12 @@ export class UsageCensus {
     };
   }
 
+  #isOutdated(count: Count, nowMs: number): boolean {
+    const { usedBytes } = this.#machine.model.size();
+    const counted = count.usedBytes ?? usedBytes;
+    return count.freshUntilMs <= nowMs || Math.abs(usedBytes - counted) > outdatingChange * counted;
+  }
+
   async #run(count: Count, startMs: number): Promise<void> {
     try {
       // Under load, some cached records are always unwritten.
@@ -90,6 +100,7 @@ export class UsageCensus {
           await this.#pause();
         }
       }
+      count.usedBytes = this.#machine.model.size().usedBytes;
       count.freshUntilMs = startMs + restFactor * (this.#clock.monotonicMs() - startMs);
     } catch (error) {
       count.failure = error;
