@@ -67,8 +67,14 @@ test('the best survivor is chosen by term before index, and must have the end of
 test('a restore refuses while the backup grows, although no member responds, unless it is forced', async () => {
   const cluster = await started(1, { advertise: 'unknown-host:7400' });
   const [replica] = cluster.running as [Replica];
-  replica.store!.schedule('writes', '* * * * * *', () => {});
-  await expect(cluster.run(cluster.restore())).rejects.toThrow(/backup is still growing/);
+  const writing = async () => {
+    for (let count = 0; count < 10; count++) {
+      await replica.store!.counter('n').add();
+      await cluster.sleep(500);
+    }
+  };
+  const refusing = expect(cluster.restore()).rejects.toThrow(/backup is still growing/);
+  await cluster.run(Promise.all([refusing, writing()]));
   expect(cluster.record).toMatchObject({ state: 'running', restores: 0 });
   expect(await cluster.run(cluster.restore({ force: true }))).toMatchObject({ source: 'backup' });
 });
