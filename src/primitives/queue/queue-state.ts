@@ -99,7 +99,7 @@ export interface QueueWorker {
   /** The session was running suspects when it ended. */
   hadSuspects?: boolean;
   /** The trial beside which no other item of the queue has started. */
-  sole?: (Trial & { readonly token: number }) | undefined;
+  sole?: (Trial & { readonly token: number; readonly isSpare?: true }) | undefined;
 }
 
 /** The run of an item after a crash. See `trials.ts`. */

@@ -38,6 +38,7 @@ export function chooseItem(
   const worker = workerOf(state, lease);
   if (isIsolated(view, worker)) {
     outlook.suspects = 1;
+    if (worker?.sole?.isSpare) return regular;
     outlook.heldBack = regular.item !== undefined;
     return { item: undefined };
   }
@@ -59,11 +60,13 @@ export function chooseItem(
         : (worker?.running ?? 0) <= (terms?.isStrict ? 0 : longRunning),
     mayStart: layout.mayStart(suspect),
     hasRegular: regular.item !== undefined,
+    mayShare: !suspect.suspicion?.excuses,
     isolationMs: terms === undefined ? Number.POSITIVE_INFINITY : isolationMs,
   });
   outlook.heldBack = turn === 'wait';
-  if (turn === 'suspect') return terms === undefined ? { item: suspect } : { item: suspect, terms };
-  return turn === 'regular' ? regular : { item: undefined };
+  if (turn === 'wait') return { item: undefined };
+  if (turn === 'regular') return regular;
+  return { item: suspect, ...(terms && { terms: { ...terms, isSpare: turn === 'spare' } }) };
 }
 
 /** A running item has recorded a step, so it got past the point at which it may have crashed. */

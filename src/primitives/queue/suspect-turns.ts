@@ -2,7 +2,8 @@
  * Shares a queue's workers between regular items and suspects (items that were running during a
  * crash) that must run alone. At most half of the workers, and at least one, serve suspects or drain
  * (finish their other items) to do so. After running a suspect, a worker prefers regular items for
- * as long as the suspect took. While no regular items arrive, every idle worker serves them.
+ * as long as the suspect took. While no regular items arrive, the other idle workers serve
+ * them too, but still take the next regular item.
  */
 import type { ByteString } from '../byte-string.ts';
 import type { NativeView } from '../view.ts';
@@ -42,6 +43,8 @@ export interface TurnRequest {
   /** The limits of the queue and of its group let the first suspect start. */
   readonly mayStart: boolean;
   readonly hasRegular: boolean;
+  /** The first suspect can afford a crash beside a regular item. */
+  readonly mayShare: boolean;
   /** How long a worker that runs a suspect counts as serving it. */
   readonly isolationMs: number;
 }
@@ -61,14 +64,14 @@ export const turnsKey = (queue: ByteString): ByteString => `#turns/${queue}`;
 
 /**
  * Decides what a claim gets: the first suspect (an item retried after a crash), regular items, or
- * nothing for now.
+ * nothing for now. `spare` is that suspect, for a worker beyond the half.
  */
 export function takeTurn(
   view: NativeView,
   name: ByteString,
   { workers }: Readonly<QueueState>,
-  { lease, isIdle, mayStart, hasRegular, isolationMs }: TurnRequest,
-): 'suspect' | 'regular' | 'wait' {
+  { lease, isIdle, mayStart, hasRegular, mayShare, isolationMs }: TurnRequest,
+): 'suspect' | 'spare' | 'regular' | 'wait' {
   const { nowMs } = view;
   const busy = new Set(workers.map((worker) => worker.lease));
   const turns = editTurns(view, name, busy);
@@ -88,11 +91,11 @@ export function takeTurn(
     turns.reservedUntilMs = hasRegular
       ? nowMs + reserveMs.renewed
       : (turns.reservedUntilMs ?? nowMs + reserveMs.first);
-  const isSpare = nowMs >= (turns.reservedUntilMs ?? Number.POSITIVE_INFINITY);
+  const isSpare = mayShare && nowMs >= (turns.reservedUntilMs ?? Number.POSITIVE_INFINITY);
   if (isIdle && mayStart && (free > 0 || isSpare) && !(rests && hasRegular)) {
     self.drainingSinceMs = undefined;
     self.isolatedSinceMs = nowMs;
-    return 'suspect';
+    return free > 0 ? 'suspect' : 'spare';
   }
   if (!rests && free > draining.length) {
     self.drainingSinceMs ??= nowMs;

@@ -12,6 +12,8 @@ export interface Terms {
   readonly limit: number;
   /** Its session runs no other item of the queue. */
   readonly isAlone: boolean;
+  /** Its worker was only idle, so a regular item may join it. That excuses a crash. */
+  readonly isSpare?: boolean;
   /** It has crashed beside long-running items, so it does not start beside them again. */
   readonly isStrict: boolean;
   /** After this time, it restricts no other item. */

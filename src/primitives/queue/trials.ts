@@ -71,7 +71,8 @@ export function beginTrial(
   trials.peak = Math.max(trials.peak, running);
   if (running > 1 || worker.running > 1) for (const each of groups) each.hadCompany = true;
   claim.trial = { group: group.id, isAlone };
-  if (worker.running === 1 || isAlone) worker.sole = { ...claim.trial, token: claim.token };
+  if (worker.running === 1 || isAlone)
+    worker.sole = { ...claim.trial, token: claim.token, ...(terms.isSpare && { isSpare: true }) };
 }
 
 /** Another item of the queue starts beside the worker's sole trial. */

@@ -129,3 +129,29 @@ it('a worker whose event loop was blocked reports nothing, because an item may b
   await t.pass(4_000);
   expect([t.seen, t.sent('claim-lost')]).toEqual([['lost'], 0]);
 });
+
+it('a new item starts beside the last attempt of a spare worker, whose crash then fails neither', async () => {
+  const t = rig();
+  const start = () => {
+    const store = t.cluster.open();
+    const work = (value: unknown) => t.seen.push(value === 'new' ? store : value) && forever();
+    void store
+      .queue('q', json(), { attempts: 2, visibilityMs: Infinity })
+      .work(work, { concurrency: 2 });
+    return store;
+  };
+  await t.queue.pushMany(items(2));
+  const first = start();
+  await t.pass(10);
+  t.cluster.crash(first);
+  const workers = [start(), start()];
+  await t.pass(30_000);
+  expect(t.seen.splice(0)).toEqual([0, 1, 0, 1]);
+  await t.queue.push('new');
+  await t.pass(10);
+  expect(t.seen.length).toBe(1);
+  t.cluster.crash(workers.find((store) => store === t.seen[0])!);
+  start();
+  await t.pass(30_000);
+  expect(await t.queue.counts()).toMatchObject({ failed: 0 });
+});
