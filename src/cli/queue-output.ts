@@ -19,9 +19,10 @@ export function queueTable(queues: readonly QueueRow[]): string {
   const rateTitle = queues[0]!.completedPerSecond === undefined ? '' : 'COMPLETED/S';
   return table([
     ['QUEUE', 'STATUS', ...itemStates.map((state) => state.toUpperCase()), 'OLDEST', rateTitle],
-    ...queues.map(({ name, paused, counts, oldestAgeMs, completedPerSecond }) => [
+    ...queues.map(({ name, paused, counts, oldestAgeMs, completedPerSecond, awaitingCode }) => [
       name,
-      paused ? 'paused' : 'active',
+      (paused ? 'paused' : 'active') +
+        (awaitingCode ? `, ${awaitingCode} waiting for newer code` : ''),
       ...itemStates.map((state) => String(counts[state])),
       counts.waiting === 0 ? '-' : `${Math.round(oldestAgeMs / 1_000)}s`,
       completedPerSecond?.toFixed(1) ?? '',
@@ -37,13 +38,23 @@ export function itemJson({ value, ...item }: Item) {
 export function itemTable(items: readonly Item[]): string {
   if (items.length === 0) return 'No items.';
   const hasNames = items.some(({ name }) => name !== undefined);
+  const hasVersions = items.some(({ version, awaitsCode }) => version ?? awaitsCode);
   return table([
-    ['ID', ...(hasNames ? ['NAME'] : []), 'ATTEMPTS', 'ADDED', 'PAYLOAD', 'ERROR'],
+    [
+      'ID',
+      ...(hasNames ? ['NAME'] : []),
+      ...(hasVersions ? ['VERSION'] : []),
+      'ATTEMPTS',
+      'ADDED',
+      'PAYLOAD',
+      'ERROR',
+    ],
     ...items
       .map(itemJson)
-      .map(({ id, name, attempts, pushedAt, payload, error }) => [
+      .map(({ id, name, version = 0, awaitsCode, attempts, pushedAt, payload, error }) => [
         id,
         ...(hasNames ? [preview(name)] : []),
+        ...(hasVersions ? [`${version}${awaitsCode ? ', waiting for newer code' : ''}`] : []),
         String(attempts),
         pushedAt?.toISOString() ?? '-',
         preview(payload),

@@ -15,13 +15,19 @@ import {
   setFailure,
 } from './lifecycle.ts';
 import { openNativeQueue } from './open-queue.ts';
-import { type QueueState, queueKey, type RecordItem, setDeferred } from './queue-state.ts';
+import {
+  type QueueSettings,
+  type QueueState,
+  queueKey,
+  type RecordItem,
+  setDeferred,
+} from './queue-state.ts';
 import type { RecordLayout } from './record-layout.ts';
 import { refundStart } from './start-rate.ts';
 import { lanesChannel } from './version-lanes.ts';
 import { endStopping } from './wind-down.ts';
 
-export const defaultVersionTimeoutMs = 86_400_000;
+const defaultVersionTimeoutMs = 86_400_000;
 /** An empty lane remembers how long its version has been missing, until there are this many lanes. */
 const rememberedLanesMax = 16;
 const feature = 'the option `version`';
@@ -129,10 +135,20 @@ export const whenLaneReady = rule({
   },
 });
 
+/** Where failing would delete an item, it could not be retried, so it waits on. */
+export function versionTimeoutOf({
+  keepFailed,
+  versionTimeoutMs = defaultVersionTimeoutMs,
+}: QueueSettings = {}): number {
+  const keepsNone =
+    keepFailed && Math.min(keepFailed.count, keepFailed.ageMs, keepFailed.bytes) === 0;
+  return keepsNone ? Number.POSITIVE_INFINITY : versionTimeoutMs;
+}
+
 /** Newer code had no chance while the cluster was down or the queue was paused. */
 function timeLeftMs({ state, view }: RecordLayout, sinceMs: number): number {
   const fromMs = Math.max(sinceMs, state.resumedMs ?? 0, view.downtime?.[1] ?? 0);
-  return fromMs + (state.settings.versionTimeoutMs ?? defaultVersionTimeoutMs) - view.nowMs;
+  return fromMs + versionTimeoutOf(state.settings) - view.nowMs;
 }
 
 /** The failure is fatal for parents too: they must not compensate for work that can still go on. */

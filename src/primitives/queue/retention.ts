@@ -28,13 +28,21 @@ export function retain(
   state: FinishedState,
 ): void {
   const { view, name } = items;
-  const isDropped = (state === 'failed' ? item.keepFailed : item.keepCompleted) === false;
+  const isDropped =
+    state === 'failed'
+      ? item.keepFailed === false && !needsOtherCode(item)
+      : item.keepCompleted === false;
   if (isDropped) queue.hasDropped = true;
   if (isDropped && items.get(state, item.id) === item) items.remove(item);
   applyRetention(items, queue, state);
   const isGone = isDropped || (queue.counts[state] === 0 && hasOwnRetention(queue));
   if (isGone && !item.tickets && view.has('release-0.4') && ownerOf(name) === name)
     keepUnclaimed(view, name, item);
+}
+
+/** The work itself has not failed, and a retry continues it once that code is deployed. */
+function needsOtherCode({ errorDetails }: RecordItem): boolean {
+  return errorDetails?.includes('"code":"workflow-mismatch"') === true;
 }
 
 /** Removes finished items beyond the retention. By default, failed items are kept forever. */

@@ -1,10 +1,10 @@
 /** What a worker does about the items that its code is too old for. */
 import { QuorateError } from '../../base/errors.ts';
 import {
-  defaultVersionTimeoutMs,
   deferRun,
   deferralMs,
   expiryMessage,
+  versionTimeoutOf,
 } from '../../primitives/queue/newer-code.ts';
 import { type Claimed, releaseItem } from '../../primitives/queue/work.ts';
 import { hasLevel } from '../items/level.ts';
@@ -12,16 +12,15 @@ import type { QueueContext } from '../items/queue-context.ts';
 import { nameOfWire } from '../key-layout.ts';
 import type { MissingPatch } from '../workflows/patch-check.ts';
 import type { StepHost } from '../workflows/step-host.ts';
+import { Deferrals } from './deferrals.ts';
 
 const warnEveryMs = 60_000;
-const rememberedMax = 10_000;
 
 export const expiredText = 'a queue item waited too long for newer code and was dead-lettered';
 
 export class OldCode {
   readonly #context: QueueContext;
-  /** Until the cluster can store it: since when each run has been put back, at which outcome. */
-  readonly #deferred = new Map<string, { readonly at: number; readonly sinceMs: number }>();
+  readonly #deferred = new Deferrals();
   #warnedMs = Number.NEGATIVE_INFINITY;
 
   constructor(context: QueueContext) {
@@ -58,25 +57,14 @@ export class OldCode {
       if (reply?.value) logger.error({ ...task.fields, error }, expiredText);
       return undefined;
     }
-    const waitedMs = this.#waitedMs(id, at);
-    if (waitedMs >= defaultVersionTimeoutMs) {
+    const waitedMs = this.#deferred.note(id, at, core.clock.monotonicMs());
+    if (waitedMs >= versionTimeoutOf(this.#context.settings)) {
       this.#deferred.delete(id);
       return new QuorateError('workflow-mismatch', error);
     }
     const delayMs = deferralMs(waitedMs, this.#deferred.size, jitter);
     await client.persist(task, () => executor.run(releaseItem, { queue, claim, delayMs }));
     return undefined;
-  }
-
-  #waitedMs(id: string, at: number): number {
-    const nowMs = this.#context.core.clock.monotonicMs();
-    const known = this.#deferred.get(id);
-    if (known?.at === at) return nowMs - known.sinceMs;
-    // Evicting would restart every backoff in turn, so further runs get the longest one.
-    if (known === undefined && this.#deferred.size >= rememberedMax)
-      return defaultVersionTimeoutMs / 2;
-    this.#deferred.set(id, { at, sinceMs: nowMs });
-    return 0;
   }
 
   #log(fields: object, why: string): void {

@@ -1,9 +1,10 @@
 import { expect, it } from 'vitest';
 import { allFeatures } from '../../../src/base/features.ts';
 import { forgetWarnings } from '../../../src/base/warnings.ts';
+import { itemTable, queueTable } from '../../../src/cli/queue-output.ts';
 import { configureQueue, retryItem } from '../../../src/primitives/queue/manage.ts';
 import { completeItem, whenReady } from '../../../src/primitives/queue/work.ts';
-import { json, type WorkflowRun } from '../../../src/store.ts';
+import { bytes, json, type WorkflowRun } from '../../../src/store.ts';
 import { featuresBefore } from '../../compat/features.ts';
 import { fail, forever, items, numbers, rejects, rig } from '../support/rig.ts';
 import { dayMs, policy, RuleRig } from '../support/rule-rig.ts';
@@ -77,12 +78,15 @@ it('an old worker reports newer items and goes idle, and an idle new worker take
   const t = rig();
   const newer = t.other.queue('q', json(), { version: 1 });
   void t.queue.work(() => 'old');
-  await newer.pushMany(items(300));
+  const [id] = await newer.pushMany(items(300));
   expect(await t.within(10, t.queue.result(await t.queue.push(0)))).toBe('old');
   const claims = t.sent('claim');
   await t.pass(30_000);
   expect([t.sent('claim'), t.logged()]).toMatchObject([claims, [{ queue, version: 1 }]]);
   expect(await t.store.metrics()).toContain('quorate_queue_items_awaiting_code{queue="q"} 300');
+  expect(queueTable(await t.store.queues())).toContain('active, 300 waiting for newer code');
+  const item = await t.store.queue('q', bytes).get(id!);
+  expect(itemTable([item!])).toMatch(/VERSION.*\n.* 1, waiting for newer code/);
   void newer.work(() => 'new', { concurrency: 100 });
   await t.pass(0);
   for (const _ of numbers(3))
@@ -149,3 +153,21 @@ it.each([true, false])(
     expect(await newer.get(await newer.push(0))).toMatchObject({ version: 1 });
   },
 );
+
+it('keepFailed: false deletes neither an expired item nor its parent', async () => {
+  const t = rig('native', { versionTimeoutMs: 5_000 });
+  const [flow, newer] = [t.store.workflow('w'), t.other.queue('q', json(), { version: 1 })];
+  void t.queue.work(() => 'old');
+  void flow.work((_, run) => run.invoke('c', newer, 0, { id: 'c', keepFailed: false }));
+  await flow.push(0, { id: 'a', keepFailed: false });
+  await t.pass(6_000);
+  expect([await newer.retry('c'), await flow.retry('a')]).toEqual([true, true]);
+});
+
+it('in a queue that keeps no failed items, an item waits for its version indefinitely', async () => {
+  const t = rig('native', { versionTimeoutMs: 1_000, keepFailed: { count: 0 } });
+  void t.queue.work(() => 'old');
+  await t.other.queue('q', json(), { version: 1 }).push(0, { id: 'a' });
+  await t.pass(5_000);
+  expect(await t.queue.get('a')).toMatchObject({ awaitsCode: true });
+});

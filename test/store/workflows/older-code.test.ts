@@ -1,4 +1,5 @@
-import { describe, expect, it } from 'vitest';
+import { describe, expect, it, onTestFinished, vi } from 'vitest';
+import { Deferrals } from '../../../src/store/queues/deferrals.ts';
 import { json, type WorkflowOptions, type WorkflowRun } from '../../../src/store.ts';
 import { featuresBefore } from '../../compat/features.ts';
 import { rejects } from '../support/rig.ts';
@@ -105,4 +106,28 @@ it('a patch that no call has followed is left to guarded code for a minute', asy
   await t.pass(59_000);
   expect(t.seen).toEqual([]);
   await t.within(40_000, t.flow.result('a'));
+});
+
+it.each([
+  ['fails after a day', 48, {}, 'failed'],
+  ['starts its day anew after a long absence', 1, {}, 'delayed'],
+  ['waits on if failing would delete it', 48, { keepFailed: { count: 0 } }, 'delayed'],
+])('in the rollback window, the run %s', async (_, visits, options, state) => {
+  const t = await patchedRun(replaced, options, true);
+  // Simulating a whole day would take seconds, so only the worker's count of it skips ahead.
+  let skippedMs = 0;
+  const { note } = Deferrals.prototype;
+  const spy = vi.spyOn(Deferrals.prototype, 'note').mockImplementation(function (
+    this: Deferrals,
+    id,
+    at,
+  ) {
+    const waitedMs = note.call(this, id, at, skippedMs);
+    skippedMs += dayMs / visits;
+    return waitedMs < dayMs ? 0 : waitedMs;
+  });
+  onTestFinished(() => spy.mockRestore());
+  t.deploy(false);
+  await t.pass(2_000 + visits * 1_000);
+  expect([skippedMs > dayMs, (await t.item()).state]).toEqual([true, state]);
 });
