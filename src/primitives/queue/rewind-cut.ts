@@ -1,4 +1,5 @@
 /** Which steps `retry(id, { from })` removes. The branches of a map are independent, so a cut stays in its own. */
+import { hashOf } from './journal-index.ts';
 import { groupPath, groupsOf, labelOf, type Step } from './step-record.ts';
 
 /** The index of the first step to remove, and the branch that made the call: empty for the handler. */
@@ -24,8 +25,7 @@ export function cutsOf(
   const [outermost] = branchesAround(latest?.branch);
   if (outermost === undefined) return calls.slice(-1);
   const group = `${groupOf(outermost)}/`;
-  const inGroup = calls.filter(({ branch }) => branch.startsWith(group));
-  const peers = [...new Map(inGroup.map((call) => [call.branch, call])).values()];
+  const latestCalls = [...new Map(calls.map((call) => [call.branch, call])).values()];
   const orders = new Set<number | undefined>(reruns);
   const failed = new Set(
     steps.flatMap(({ order, branch }) => (orders.has(order) ? branchesAround(branch) : [])),
@@ -34,9 +34,55 @@ export function cutsOf(
     const inFailed = within(cuts, failed);
     return inFailed.length > 0 ? inFailed : cuts;
   };
+  const own = latestCalls.filter(({ branch }) => branch.startsWith(group));
+  if (reported === undefined) return preferFailed(own);
+  const groups = new Set([groupOf(outermost), ...mapsBeside(steps, groupOf(outermost))]);
+  // A cut in no branch, after the last step, keeps the branches of its map that have no cut.
+  const spared = [...groups].map((path) => ({ at: steps.length, branch: `${path}/` }));
   // A label selects its branch, whatever has failed.
-  if (reported === undefined || from.startsWith(group)) return preferFailed(peers);
-  const inMaps = failedInMaps(steps, group, [...reported, ...failed], peers);
+  if (from.startsWith(group)) return [...preferFailed(own), ...spared];
+  const inMaps = failedInMaps(steps, groups, [...reported, ...failed], latestCalls);
+  if (inMaps.size === 0) return preferFailed(own);
+  const troubled = new Set([...inMaps].map(outermostGroupOf));
+  const peers = latestCalls.filter(({ branch }) => troubled.has(outermostGroupOf(branch)));
+  return [...cutsInFailed(steps, troubled, peers, failed, inMaps), ...spared];
+}
+
+/** The handler's other maps that ran at the same time as this group, as in a `Promise.all`. */
+function mapsBeside(steps: readonly Step[], group: string): string[] {
+  const spans = new Map<string, { first: number; last: number; beside: Set<number | undefined> }>();
+  for (const [at, step] of steps.entries()) {
+    const path = outermostGroupOf(step.branch);
+    if (path === '') continue;
+    const span = spans.get(path) ?? { first: at, last: at, beside: new Set() };
+    spans.set(path, span);
+    span.last = at;
+    span.beside.add(step.beside);
+  }
+  for (const step of steps) if (step.kind === 'race') spans.delete(groupPath(step));
+  const own = spans.get(group);
+  if (own === undefined) return [];
+  // Calls that overlap name the oldest of them in `beside`.
+  const oldest = [...spans.keys()].find((path) => path === group || own.beside.has(hashOf(path)))!;
+  const hashes = [group, oldest].map(hashOf);
+  return [...spans]
+    .filter(
+      ([path, { first, last, beside }]) =>
+        path !== group &&
+        (own.beside.has(hashOf(path)) ||
+          hashes.some((hash) => beside.has(hash)) ||
+          (first < own.last && own.first < last)),
+    )
+    .map(([path]) => path);
+}
+
+function cutsInFailed(
+  steps: readonly Step[],
+  scope: ReadonlySet<string>,
+  peers: readonly Cut[],
+  failed: ReadonlySet<string>,
+  inMaps: ReadonlySet<string>,
+): Cut[] {
   const cuts = within(peers, inMaps);
   const chosen = within(cuts, new Set([...failed, ...inMaps]));
   // In a race, prefer the branch that threw. Each failed branch of a map still needs a cut.
@@ -46,7 +92,7 @@ export function cutsOf(
       chosen.length === 0 ||
       branchesAround(branch).some((each) => inMaps.has(each) && !covered.has(each)),
   );
-  return [...chosen, ...others, ...earlyFailures(steps, group, inMaps, cuts)];
+  return [...chosen, ...others, ...earlyFailures(steps, scope, inMaps, cuts)];
 }
 
 /** The cuts outside the branches that did not fail although a sibling did. */
@@ -57,16 +103,16 @@ function within(cuts: readonly Cut[], failed: ReadonlySet<string>): Cut[] {
   );
 }
 
-/** The failed branches of the maps in a group. Unless some are known, failed steps show them. */
+/** The failed branches of the maps in these groups. Unless some are known, failed steps show them. */
 function failedInMaps(
   steps: readonly Step[],
-  group: string,
+  scope: ReadonlySet<string>,
   known: readonly string[],
   peers: readonly Cut[],
 ): Set<string> {
   const races = new Set(steps.filter(({ kind }) => kind === 'race').map(groupPath));
   const isOfMap = (branch: string): boolean =>
-    branch.startsWith(group) && !races.has(groupOf(branch));
+    scope.has(outermostGroupOf(branch)) && !races.has(groupOf(branch));
   let failed = known.filter(isOfMap);
   if (failed.length === 0) {
     const latest = new Map(steps.map((step) => [step.branch, step])).values();
@@ -86,14 +132,14 @@ function failedInMaps(
 /** A branch that failed before the named call repeats the step that it ended with, if that failed. */
 function earlyFailures(
   steps: readonly Step[],
-  group: string,
+  scope: ReadonlySet<string>,
   failed: ReadonlySet<string>,
   cuts: readonly Cut[],
 ): Cut[] {
   const latest = new Map<string, number>();
   let end = 0;
   for (const [at, { branch }] of steps.entries()) {
-    if (branch?.startsWith(group)) end = at + 1;
+    if (scope.has(outermostGroupOf(branch))) end = at + 1;
     for (const each of branchesAround(branch)) latest.set(each, at);
   }
   const cut = new Set(cuts.map(({ branch }) => branch));
@@ -185,3 +231,4 @@ function branchesAround(branch: string | undefined): string[] {
 }
 
 const groupOf = (branch: string): string => branch.slice(0, branch.lastIndexOf('/'));
+const outermostGroupOf = (branch = ''): string => branch.split('/', 2).join('/');

@@ -84,13 +84,17 @@ export function withLosses(thrown: unknown, own: readonly RaceLoser[], winner: B
       });
   const inner = reported.get(error);
   const losers = inner?.branch.isWithin(winner) ? [...inner.losers, ...own] : own;
+  // Release 0.5 left an application's own `losers` alone.
+  const hasOwnLosers =
+    Object.hasOwn(error, 'losers') && Reflect.get(error, 'losers') !== inner?.losers;
   reported.set(error, { losers, branch: winner });
   for (const [name, value] of Object.entries(lossesOf(losers)))
-    Reflect.defineProperty(error, name, {
-      value,
-      enumerable: true,
-      writable: true,
-      configurable: true,
-    });
+    if (name !== 'losers' || !hasOwnLosers)
+      Reflect.defineProperty(error, name, {
+        value,
+        enumerable: true,
+        writable: true,
+        configurable: true,
+      });
   return error;
 }

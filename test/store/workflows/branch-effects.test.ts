@@ -121,6 +121,35 @@ describe.each([false, true])(
   },
 );
 
+it.each([
+  ['send', ['a1']],
+  ['send', ['c1']],
+  ['send', ['a1', 'b2']],
+  ['text', ['a1']],
+])(
+  'retry() from a step spares the maps beside it (their step: %s, failed: %j)',
+  async (name, bad) => {
+    const t = await running(
+      async (run, t) => {
+        const notify = (map: string) =>
+          run.map(map, numbers(3), async (at) => {
+            const send = () => t.seen.push(map + at) && t.now() === 0 && bad.includes(map + at);
+            if (await run.step(map === 'a' ? 'send' : name, send)) await stop();
+          });
+        const outcomes = await Promise.allSettled([...'abc'].map(notify));
+        await run.map('after', [0], () => run.step('report', () => t.seen.push('report')));
+        if (outcomes.some(({ status }) => status === 'rejected')) await stop();
+      },
+      { onMismatch: 'fail' },
+    );
+    await t.pass(10);
+    t.seen.length = 0;
+    await t.flow.retry('a', { from: 'send' });
+    await t.within(10, t.flow.result('a'));
+    expect(t.seen).toEqual([...bad, 'report']);
+  },
+);
+
 it('retry() leaves a failure that the handler had caught before the map that failed', async () => {
   const t = await running(async (run, t) => {
     await run.step('optional', () => t.seen.push(0) && stop()).catch(() => {});
@@ -197,4 +226,10 @@ it('races and maps need nothing from the promise tracker', async () => {
     winner: 'b',
     succeeded: ['s'],
   });
+});
+
+it("a race keeps an error's own `losers`", async () => {
+  const error = Object.assign(new Error('outbid'), { losers: ['bob'] });
+  await running((run) => run.race('r', { a: () => Promise.reject(error) }));
+  expect(error).toMatchObject({ losers: ['bob'], succeeded: [] });
 });
