@@ -2,12 +2,12 @@
  * Tells which branch or step makes a call. Tracking async context slows every promise down before Node
  * 24, so it is enabled only while a step's callback runs, or a run with branches is in memory.
  */
-import type { Branch, Outcome } from './branch.ts';
+import type { Branch, Call, Outcome } from './branch.ts';
 
 export interface CallContext {
   readonly branch: Branch;
   /** Set inside a step's callback. */
-  readonly step?: object;
+  readonly step?: { readonly call: Call };
 }
 
 /** The part of AsyncLocalStorage that is used. */

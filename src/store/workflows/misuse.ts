@@ -18,7 +18,7 @@ const warnings = {
   unawaitedCall:
     'returned before one of its steps, children, races or maps had ended, so that work is lost: await every call, and use run.map() instead of forEach()',
   strayPostpone:
-    "calls run.postpone() where its step is unclear, as behind a limiter, so every step that may have called it runs again: use the step's own postpone()",
+    "calls run.postpone() where its step is unclear, as behind a limiter, so the wrong steps may run again: use the step's own postpone()",
   lockAroundRetry:
     'holds a lock around a step that must be retried, so the lock is released meanwhile: take it inside one step',
   caughtOnQueue: `went on after a step threw. That step is not recorded, and runs again on resume: ${useWorkflow}`,

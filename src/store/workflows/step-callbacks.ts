@@ -8,7 +8,7 @@ import { escaped } from '../key-layout.ts';
 import type { WriteBuffer } from '../keys/write-buffer.ts';
 import { LazySignal, withSignal } from '../runtime/lazy-signal.ts';
 import type { Call } from './branch.ts';
-import { type ContextUser, callContexts } from './call-context.ts';
+import { type CallContext, type ContextUser, callContexts } from './call-context.ts';
 import { warnAbout } from './misuse.ts';
 import { postponeMsOf } from './pause-times.ts';
 import type { HostLink } from './step-host.ts';
@@ -37,8 +37,6 @@ interface Running {
   readonly attempt: Attempt;
   /** Counts the starts of a run's callbacks. */
   readonly number: number;
-  /** The code that started it has not yielded yet, so no task of the step can be running outside its context. */
-  isStarting: boolean;
   readonly signal: LazySignal;
   stop(why: 'timeout' | 'dismissed', reason: unknown): void;
   renew?: () => void;
@@ -49,9 +47,13 @@ const resolved = Promise.resolve();
 export class StepCallbacks {
   readonly #link: HostLink;
   readonly #onStart: () => void;
-  /** The running steps in whose context `run.postpone()` was called, with the latest `number` by then. */
-  readonly #postponing = new Map<Running, number>();
+  /** The `number` of the latest callback, and of the latest whose caller has yielded, so that a limiter can be running its task. */
   #started = 0;
+  #yielded = 0;
+  /** The latest `run.postpone()` that any step up to this `number` may have called. */
+  #stray: { readonly number: number; readonly delayMs: number } | undefined;
+  /** The running steps in whose context it was called, with the latest `number` by then. */
+  readonly #postponing = new Map<Running, number>();
   readonly #running = new Map<Call, Running>();
   /** Includes the signals of ended steps, which may have opened something that outlives them. */
   readonly #signals: LazySignal[] = [];
@@ -91,34 +93,45 @@ export class StepCallbacks {
   }
 
   /** For `run.postpone()`. Unless the async context is that of a running step, any of them may have called it. */
-  postpone(caller: object | undefined, delayMs: number): void {
-    const all = [...this.#running.values()];
-    const own = all.find(({ attempt }) => attempt === caller);
-    const callers = own
-      ? [own]
-      : all.filter(({ isStarting }) => caller !== undefined || !isStarting);
-    if (own === undefined && callers.length > 0)
-      warnAbout(this.#link.host.context, 'strayPostpone');
-    for (const { attempt } of callers) {
-      attempt.postponeMs = delayMs;
-      attempt.isDoubtful ||= own === undefined;
+  postpone(caller: CallContext['step'], delayMs: number): void {
+    const { context } = this.#link.host;
+    const own = caller && this.#running.get(caller.call);
+    if (own === undefined || own.attempt !== caller) {
+      const number = caller === undefined ? this.#yielded : this.#started;
+      this.#stray = { number: Math.max(number, this.#stray?.number ?? 0), delayMs };
+      return;
     }
-    if (own !== undefined && !own.isStarting) this.#postponing.set(own, this.#started);
+    own.attempt.postponeMs = delayMs;
+    if (own.number > this.#yielded || this.#running.size === 1) return;
+    this.#postponing.set(own, this.#started);
+    context.core.clock.endOfTurn(() => {
+      if (this.#postponing.has(own)) warnAbout(context, 'strayPostpone');
+    });
   }
 
   /**
    * A step that postpones itself ends there. If it outlasts one that was running at the time, a limiter
-   * may have lent its context to that one.
+   * may have lent its context to that one. Steps that end later are trusted, or one that only cleans up
+   * after each 429 would make its siblings repeat forever.
    */
   #checkBystander({ attempt, number }: Running): void {
     for (const [lender, started] of this.#postponing) {
-      if (number > started || attempt.postponeMs !== undefined) continue;
-      attempt.postponeMs = lender.attempt.postponeMs!;
-      attempt.isDoubtful = true;
+      if (attempt.postponeMs !== undefined) return;
+      if (number > started) continue;
       lender.attempt.isDoubtful = true;
-      warnAbout(this.#link.host.context, 'strayPostpone');
+      this.#doubt(attempt, lender.attempt.postponeMs!);
     }
   }
+
+  #doubt(attempt: Attempt, delayMs: number): void {
+    attempt.postponeMs ??= delayMs;
+    attempt.isDoubtful = true;
+    warnAbout(this.#link.host.context, 'strayPostpone');
+  }
+
+  readonly #onYield = (): void => {
+    this.#yielded = this.#started;
+  };
 
   progressed(): void {
     for (const { renew } of this.#running.values()) renew?.();
@@ -142,6 +155,8 @@ export class StepCallbacks {
           buffer.onWrite = () => warnAbout(host.context, 'lateStepWrites');
         if (this.#running.get(call) === running) this.#running.delete(call);
         this.#postponing.delete(running);
+        if (this.#stray && running.number <= this.#stray.number)
+          this.#doubt(attempt, this.#stray.delayMs);
         if (this.#postponing.size === 0 || settler === reject) return settler(outcome);
         clock.endOfTurn(() => {
           this.#checkBystander(running);
@@ -151,7 +166,6 @@ export class StepCallbacks {
       const running: Running = {
         attempt,
         number: ++this.#started,
-        isStarting: true,
         signal,
         stop: (why, reason) => {
           attempt.cutOff = why;
@@ -162,9 +176,7 @@ export class StepCallbacks {
         },
       };
       this.#running.set(call, running);
-      void resolved.then(() => {
-        running.isStarting = false;
-      });
+      if (running.number === this.#yielded + 1) void resolved.then(this.#onYield);
       if (policy !== undefined) {
         const arm = (): void => {
           cancelTimeout?.();

@@ -23,8 +23,7 @@ import { warnAboutOwnPush } from './misuse.ts';
 import { recordFailure } from './recorded-failure.ts';
 import type { Attempt, StepCallbacks, StepWork } from './step-callbacks.ts';
 import type { StepCommands } from './step-commands.ts';
-import type { HostLink } from './step-host.ts';
-import { originOf } from './step-host.ts';
+import { type HostLink, originOf } from './step-host.ts';
 import type { StepPolicy } from './step-policy.ts';
 import type { StepRecords } from './step-records.ts';
 import { mustRunAlone, StepTurns } from './step-turns.ts';
@@ -88,17 +87,43 @@ export class StepCalls {
     policy: StepPolicy,
     start: Start,
   ): Promise<Step | undefined> {
+    const { host } = this.#link;
+    const { mayHaveCrashed, recordsStart } = start;
+    const { attempts } = policy;
     const records = this.#records;
-    const isSuspect = start.mayHaveCrashed && !start.recordsStart;
+    const isSuspect = mayHaveCrashed && !recordsStart;
     const turn = this.turns.enter(
       call,
       mustRunAlone(records.get(call.key), policy, records.header, isSuspect),
     );
     try {
-      if (turn !== undefined) await turn;
-      return turn && this.#isStopped(call)
-        ? undefined
-        : await this.#attempt(call, work, policy, start);
+      if (turn !== undefined) {
+        await turn;
+        if (this.#isStopped(call)) return undefined;
+      }
+      const extending = policy.isRenewable ? undefined : host.extendClaim(policy.timeoutMs);
+      if (extending !== undefined) {
+        await extending;
+        if (this.#isStopped(call)) return undefined;
+      }
+      let failures = 0;
+      if (recordsStart || mayHaveCrashed || attempts === 1 || this.#records.get(call.key)) {
+        const args = { attempts, crashes: policy.crashes || undefined, isSuspect };
+        const step = await this.#commands.about(call, 'start a step', startStep, args, {
+          starts: true,
+        });
+        if (step?.token !== host.claim.token || step.order !== undefined) return step;
+        this.#records.set(step, call.key);
+        if (this.#isStopped(call)) return undefined;
+        failures = step.failures ?? 0;
+      }
+      const attempt = this.#newAttempt(call, failures + 1, policy);
+      const startedMs = host.context.core.clock.monotonicMs();
+      try {
+        return await traceStep(call.ref, () => this.#execute(attempt, work));
+      } catch (error) {
+        return await this.#fail(attempt, policy, error, startedMs);
+      }
     } finally {
       this.turns.leave(call);
     }
@@ -106,44 +131,6 @@ export class StepCalls {
 
   #isStopped({ branch }: Call): boolean {
     return this.isOver || this.#link.host.aborted || branch.lostAt !== undefined;
-  }
-
-  async #attempt(
-    call: Call,
-    work: StepWork,
-    policy: StepPolicy,
-    { mayHaveCrashed, recordsStart }: Start,
-  ): Promise<Step | undefined> {
-    const { host } = this.#link;
-    const { attempts } = policy;
-
-    const extending = policy.isRenewable ? undefined : host.extendClaim(policy.timeoutMs);
-    if (extending !== undefined) {
-      await extending;
-      if (this.#isStopped(call)) return undefined;
-    }
-    let failures = 0;
-    if (recordsStart || mayHaveCrashed || attempts === 1 || this.#records.get(call.key)) {
-      const args = {
-        attempts,
-        crashes: policy.crashes || undefined,
-        isSuspect: mayHaveCrashed && !recordsStart,
-      };
-      const step = await this.#commands.about(call, 'start a step', startStep, args, {
-        starts: true,
-      });
-      if (step?.token !== host.claim.token || step.order !== undefined) return step;
-      this.#records.set(step, call.key);
-      if (this.#isStopped(call)) return undefined;
-      failures = step.failures ?? 0;
-    }
-    const attempt = this.#newAttempt(call, failures + 1, policy);
-    const startedMs = host.context.core.clock.monotonicMs();
-    try {
-      return await traceStep(call.ref, () => this.#execute(attempt, work));
-    } catch (error) {
-      return this.#fail(attempt, policy, error, startedMs);
-    }
   }
 
   /** Records a final failure for a step that is no longer needed, and cancels its child. */
@@ -254,8 +241,15 @@ export class StepCalls {
       if (attempt.postponeMs === undefined || attempt.cutOff !== undefined || attempt.wasAborted)
         throw err;
     }
-    if (attempt.postponeMs !== undefined)
-      return this.#postpone(call, attempt.postponeMs, attempt.isDoubtful);
+    if (attempt.postponeMs !== undefined) {
+      // It may only have caught the abort of a request that took effect.
+      if (attempt.wasAborted)
+        throw new QuorateError(
+          'aborted',
+          `step "${call.ref.name}" was postponed after its branch had lost a race`,
+        );
+      return this.#postpone(call, attempt.postponeMs, attempt.isDoubtful || host.aborted);
+    }
     const result = value === undefined ? undefined : resultText(call.ref, value);
     const writes = buffer.size === 0 ? undefined : await buffer.encode();
     if (writes !== undefined) warnAboutOwnPush(context, claim, writes);

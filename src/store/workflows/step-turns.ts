@@ -43,6 +43,7 @@ export class StepTurns {
 
   leave(call: Call): void {
     this.#running.delete(call);
+    if (this.#waiting.size === 0) return;
     for (const [next, { isAlone }] of this.#waiting) {
       if (!this.#admit(next, isAlone)) return;
       this.endWait(next);

@@ -1,5 +1,6 @@
 /** Steps that could be repeated under another key, or skipped, although no record shows it. */
 import { describe, expect, it } from 'vitest';
+import { forgetWarnings } from '../../../src/base/warnings.ts';
 import { json, PermanentError, type WorkflowRun } from '../../../src/store.ts';
 import { featuresBefore } from '../../compat/features.ts';
 import { fail, forever, numbers, rejects, whenAborted } from '../support/rig.ts';
@@ -48,6 +49,18 @@ describe.each([false, true])('rollback window: %s', (isInWindow) => {
     }
     const { code } = await t.item();
     expect([t.seen, code]).toEqual([['old'], 'workflow-mismatch']);
+  });
+
+  it('a loser that postpones itself because its request was aborted is unknown', async () => {
+    const t = await pushed();
+    t.deploy((run) =>
+      run.race('r', {
+        paid: () =>
+          run.step('pay', ({ signal, postpone }) => whenAborted(signal).catch(() => postpone(500))),
+        late: () => run.sleep('late', 50),
+      }),
+    );
+    expect(await t.within(100, t.flow.result('a'))).toMatchObject({ unknown: ['pay'] });
   });
 
   it('guarded code takes a retry from before its patch at once', async () => {
@@ -118,6 +131,22 @@ it("run.postpone() in a running sibling's context does not let its step count as
   });
   await t.within(2_000, t.flow.result('a'));
   expect(t.seen).toEqual(['sent']);
+});
+
+it('a step that goes on after run.postpone() is warned about, and repeats no slower sibling', async () => {
+  forgetWarnings();
+  const t = await running((run, t) =>
+    run.map('m', [10, 100], (ms) =>
+      run.step('send', async () => {
+        await t.sleep(ms);
+        if (t.now() > 10) return t.seen.push(ms);
+        run.postpone(500);
+        return t.sleep(10);
+      }),
+    ),
+  );
+  await t.within(2_000, t.flow.result('a'));
+  expect([t.seen, t.logged().length]).toEqual([[100, 10], 1]);
 });
 
 it('a step that ends with run.postpone() repeats no sibling', async () => {
