@@ -10,8 +10,7 @@ import { LazySignal, withSignal } from '../runtime/lazy-signal.ts';
 import { warnAbout } from '../workflows/misuse.ts';
 import { postponeMsOf } from '../workflows/pause-times.ts';
 import { addCalls } from '../workflows/run-calls.ts';
-import type { StepHost } from '../workflows/step-host.ts';
-import { originOf } from '../workflows/step-host.ts';
+import { originOf, type StepHost } from '../workflows/step-host.ts';
 import { StepRunner } from '../workflows/step-runner.ts';
 import type { AttemptInfo } from './work-options.ts';
 

@@ -17,8 +17,7 @@ import {
 import type { Rule } from '../../primitives/view.ts';
 import { wireDuration } from '../check-number.ts';
 import { hasLevel } from '../items/level.ts';
-import type { QueueContext } from '../items/queue-context.ts';
-import { policyOf } from '../items/queue-context.ts';
+import { policyOf, type QueueContext } from '../items/queue-context.ts';
 import { nameOfWire } from '../key-layout.ts';
 import type { Reply } from '../runtime/calls.ts';
 import type { Session } from '../runtime/session.ts';

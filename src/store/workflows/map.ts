@@ -61,10 +61,11 @@ function runMap(
     running--;
     const branch = branches[index]!;
     runner.patches.checkEnd(branch, outcome);
-    if (has(outcome, 'value')) runner.unfinishedBranches.delete(branch);
-    else runner.unfinishedBranches.set(branch, true);
-    if (has(outcome, 'value')) results[index] = outcome.value;
-    else {
+    if (has(outcome, 'value')) {
+      runner.unfinishedBranches.delete(branch);
+      results[index] = outcome.value;
+    } else {
+      runner.unfinishedBranches.set(branch, true);
       reruns.push(...branch.uncaught(outcome.error));
       if (index < (failure?.index ?? items.length)) failure = { index, error: outcome.error };
     }

@@ -30,7 +30,10 @@ export class MissingPatch {
 /** How long a parallel lane, as of a `Promise.all` or behind a lock, gets to reach its recorded calls. */
 const lagMsMax = 5_000;
 const lagPollMs = 50;
-/** If no call has followed a patch, no code can mismatch. Code that asks is preferred for this long. */
+/**
+ * If no call has followed a patch, no code can mismatch. Code that asks is preferred for this long. Either
+ * path is still safe, because a step after a patch records its start before it runs.
+ */
 const unfollowedMs = 60_000;
 
 export class PatchCheck {
@@ -137,11 +140,16 @@ export class PatchCheck {
   }
 
   /** Call it when the code of a branch, or the handler, has settled. */
-  checkEnd(branch: Branch, outcome: object): void {
+  checkEnd(
+    branch: Branch,
+    outcome:
+      | { readonly error: unknown }
+      | { readonly value: unknown }
+      | { readonly result: unknown },
+  ): void {
     if (!this.isInDoubt || branch.lostAt !== undefined) return;
     // Any code may throw on its way to a patch, or return at its very top.
-    if (has(outcome, 'error') && this.#run.throwerOf(Reflect.get(outcome, 'error')) === undefined)
-      return;
+    if (has(outcome, 'error') && this.#run.throwerOf(outcome.error) === undefined) return;
     if ((branch.parent !== undefined || branch.position > 0) && this.#skips(branch.path ?? ''))
       this.putBack();
   }

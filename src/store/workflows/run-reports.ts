@@ -10,8 +10,7 @@ import { hasLevel } from '../items/level.ts';
 import { escaped } from '../key-layout.ts';
 import { jsonBytes } from '../keys/formats.ts';
 import type { EncodedWrites } from '../keys/write-buffer.ts';
-import type { StepHost } from './step-host.ts';
-import { originOf } from './step-host.ts';
+import { originOf, type StepHost } from './step-host.ts';
 import type { StepRunner } from './step-runner.ts';
 
 type Completion = Parameters<typeof completeRun.run>[1];
