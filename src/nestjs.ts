@@ -1,6 +1,6 @@
 /** `quorate/nestjs`: a NestJS module for the store, its queues and their workers. */
+import { whenFired } from './base/cancel-signal.ts';
 import { checkOptions, notOptions, warnUnknownFields, wrongValue } from './base/known-options.ts';
-import { has } from './base/prototypes.ts';
 import { Lifecycle, type ShutdownOptions } from './nestjs/lifecycle.ts';
 import { type Class, type Injection, type Modules, nest } from './nestjs/nest.ts';
 import {
@@ -9,6 +9,7 @@ import {
   registeredQueue,
   registrationsToken,
 } from './nestjs/queues.ts';
+import { closeStores, tracked } from './nestjs/stores.ts';
 import { checkNumber } from './store/check-number.ts';
 import {
   type ClusterStoreOptions,
@@ -38,6 +39,9 @@ export interface GivenStore {
   /** An open store, such as `memoryStore()`. */
   readonly store: Store | StrictStore;
 }
+
+type Embedded = WithAnyLogger<OpenStoreOptions | SharedStoreOptions | ClusterStoreOptions>;
+type Remote = WithAnyLogger<ConnectStoreOptions | ConnectMembersOptions>;
 
 /** The options of `openStore()` or `connectStore()`, or a store. `logger` defaults to Nest's. */
 export type QuorateModuleOptions = ShutdownOptions &
@@ -106,7 +110,7 @@ export function InjectQueue(name: string): Injection {
 }
 
 class QuorateStoreModule {}
-class QuorateWorkersModule {}
+class QuorateHooksModule {}
 
 // biome-ignore-start lint/complexity/noStaticOnlyClass: Nest identifies a module by its class.
 /** Import `forRoot()` or `forRootAsync()` once, and `registerQueue()` wherever a queue is injected. */
@@ -119,29 +123,33 @@ export class QuorateModule {
   /** Like `forRoot()`, with options from other providers. @throws QuorateError `invalid-config` */
   static forRootAsync(options: QuorateModuleAsyncOptions): QuorateDynamicModule {
     checkOptions(options, asyncOptionNames, true);
-    const workers = hooksProvider(QuorateWorkersModule, -1, (lifecycle) => ({
-      onApplicationBootstrap: () => lifecycle.start(),
-      onModuleDestroy: () => lifecycle.drain(),
-    }));
+    const hooks = hooksProvider(QuorateHooksModule, -1);
     const module = {
       module: QuorateStoreModule,
       global: true,
-      imports: [...(options.imports ?? []), { module: QuorateWorkersModule, providers: [workers] }],
+      imports: [...(options.imports ?? []), { module: QuorateHooksModule, providers: [hooks] }],
       providers: [
         ...optionsProviders(options),
-        { provide: storeToken, inject: [optionsToken], useFactory: storeOf },
+        {
+          provide: storeToken,
+          inject: [optionsToken],
+          useFactory: (given: QuorateModuleOptions) => tracked((cancel) => storeOf(given, cancel)),
+        },
         {
           provide: Lifecycle,
           inject: [storeToken, nest('core').ModulesContainer, optionsToken],
           useFactory: (...args: ConstructorParameters<typeof Lifecycle>) => new Lifecycle(...args),
         },
-        hooksProvider(QuorateStoreModule, Infinity, (lifecycle) => ({
-          onApplicationShutdown: () => lifecycle.close(),
-        })),
+        hooksProvider(QuorateStoreModule, Infinity),
       ],
       exports: [storeToken, Lifecycle],
     };
     return module;
+  }
+
+  /** Closes every store of the module in this process. Call it after a failed start, when Nest calls no hook. */
+  static close(): Promise<void> {
+    return closeStores();
   }
 
   /** Provides queues and workflows to the importing module. */
@@ -162,16 +170,16 @@ export class QuorateModule {
 // biome-ignore-end lint/complexity/noStaticOnlyClass: see above
 
 /**
- * Nest has no hook before `onModuleDestroy`, and calls that on the root module first. So the workers'
- * module takes a place before the root, and the store's one behind every other.
+ * Nest has no hook before `onModuleDestroy`, so one module takes a place before all others, and one
+ * behind them.
  */
-function hooksProvider(host: Class, distance: number, hooks: (lifecycle: Lifecycle) => object) {
+function hooksProvider(host: Class, distance: number) {
   const useFactory = (lifecycle: Lifecycle, modules: Modules): object => {
     const hosts = [...modules.values()].filter((each) => each.metatype === host);
     if (hosts.length > 1)
       throw wrongValue('the number of imports of QuorateModule.forRoot()', hosts.length, '1');
     hosts[0]!.distance = distance;
-    return hooks(lifecycle);
+    return { ...lifecycle.hooks };
   };
   return {
     provide: 'QuorateHooks',
@@ -201,23 +209,34 @@ function optionsProviders({
   ];
 }
 
-function storeOf(options: QuorateModuleOptions): GivenStore['store'] | Promise<Store> {
+async function storeOf(options: QuorateModuleOptions, cancel: AbortController) {
   if (typeof options !== 'object' || options === null)
     throw notOptions(options, { dataDir: true, cluster: true });
-  const { drainMs, graceMs, onStopped, ...rest } = options;
+  const { drainMs, graceMs, onStopped, ...given } = options;
   checkNumber('drainMs', drainMs);
   checkNumber('graceMs', graceMs);
   checkOptions({ onStopped }, { onStopped: 'function' });
-  const { store, ...given } = rest as Partial<GivenStore> & OpenStoreOptions;
-  if (store !== undefined) {
-    if (typeof store !== 'object' || store === null)
+  if (isGiven(given)) {
+    const store = await given.store;
+    if (typeof store?.close !== 'function')
       throw wrongValue('store', store, 'an open store, such as memoryStore()');
     warnUnknownFields('forRoot({ store })', given, ['store', 'drainMs', 'graceMs', 'onStopped']);
     return store;
   }
-  const logged = { ...given, logger: given.logger ?? new (nest('common').Logger)('Quorate') };
-  const isRemote: boolean = ['endpoints', 'client'].some(
-    (name) => has(given, name) && Reflect.get(given, name) !== undefined,
-  );
-  return isRemote ? connectStore(logged as never) : openStore(logged);
+  const logger = given.logger ?? new (nest('common').Logger)('Quorate');
+  return isRemote(given) ? connectStore({ ...given, logger }) : embed({ ...given, logger }, cancel);
+}
+
+function embed(options: Embedded, cancel: AbortController): Promise<Store> {
+  checkOptions({ signal: options.signal }, { signal: 'signal' });
+  const unlisten = whenFired([options.signal ?? undefined], (reason) => cancel.abort(reason));
+  return openStore({ ...options, signal: cancel.signal }).finally(unlisten);
+}
+
+function isGiven(options: object): options is GivenStore {
+  return Reflect.get(options, 'store') !== undefined;
+}
+
+function isRemote(options: Embedded | Remote): options is Remote {
+  return ['endpoints', 'client'].some((name) => Reflect.get(options, name) !== undefined);
 }

@@ -20,10 +20,13 @@ import { ReportsModule } from './reports.ts';
 class AppModule {}
 
 async function main(): Promise<void> {
-  const app = await NestFactory.create(AppModule);
+  const app = await NestFactory.create(AppModule, { abortOnError: false });
   app.enableShutdownHooks();
   await app.listen(Number(process.env.PORT ?? 3000), process.env.HOST ?? '0.0.0.0');
   console.log(`listening on port ${app.getHttpServer().address().port}`);
 }
 
-void main();
+main().catch(async (error) => {
+  await QuorateModule.close(); // Nest calls no hook after a failed start
+  throw error;
+});

@@ -7,7 +7,7 @@ import { endOfTurn, sleep } from '../ports/sleep.ts';
 import { graceMsDefault } from '../store/closing.ts';
 import type { Store } from '../store/store.ts';
 import type { Modules } from './nest.ts';
-import { findProcessors } from './processors.ts';
+import { findProcessors, type ProcessorOptions } from './processors.ts';
 import { registeredQueue } from './queues.ts';
 
 /** How the module shuts down. */
@@ -16,11 +16,17 @@ export interface ShutdownOptions {
   readonly drainMs?: number;
   /** How long to wait for handlers after their signal. Default 5,000. */
   readonly graceMs?: number;
-  /** Called if the store has closed by itself, as after a restore. Default: exits with code 1, for the platform to restart the process. */
+  /** Called if the store has closed by itself, as after a restore, or because a processor cannot run. Default: exits with code 1, for the platform to restart the process. */
   readonly onStopped?: (error: QuorateError) => void;
 }
 
 export class Lifecycle {
+  /** For the first module and the last. Nest 10 stops them in that order, and later versions in reverse. */
+  readonly hooks = {
+    onApplicationBootstrap: onSecondCall(() => this.#start()),
+    onModuleDestroy: () => this.#drain(),
+    onApplicationShutdown: onSecondCall(() => this.#close()),
+  };
   readonly #store: Store;
   readonly #modules: Modules;
   readonly #drainMs: number;
@@ -28,6 +34,10 @@ export class Lifecycle {
   /** Not the store's clock, which stands still in `memoryStore()`. */
   readonly #clock = new NodeClock();
   readonly #stop = new AbortController();
+  readonly #onStopped: (error: QuorateError) => void;
+  /** The listeners that are running. `work()` does not wait for them, but they use providers. */
+  readonly #listeners = new Set<Promise<unknown>>();
+  #draining: Promise<void> | undefined;
   #workers: readonly { readonly ended: Promise<void>; readonly drainMs: number }[] = [];
 
   constructor(store: Store, modules: Modules, options: ShutdownOptions) {
@@ -40,21 +50,19 @@ export class Lifecycle {
     this.#modules = modules;
     this.#drainMs = drainMs;
     this.#graceMs = graceMs;
+    this.#onStopped = onStopped;
     void store.closed.then(() => {
       if (store.stoppedBy !== undefined && !this.#stop.signal.aborted) onStopped(store.stoppedBy);
     });
   }
 
   /** @throws QuorateError `invalid-config` */
-  async start(): Promise<void> {
+  async #start(): Promise<void> {
     try {
       await this.#startWorkers();
     } catch (error) {
       // Nest calls no hook after a failed start, and an open member would stay in its cluster.
-      await this.drain();
-      await this.close().catch((err: unknown) =>
-        this.#store.core.logger.error({ err }, 'could not close the store'),
-      );
+      await this.#giveUp();
       throw error;
     }
   }
@@ -65,34 +73,61 @@ export class Lifecycle {
       ...processor,
       queue: registeredQueue(store, this.#modules, processor.name),
     }));
-    const failures: unknown[] = [];
     this.#workers = planned.map(({ name, queue, handler, options }) => {
       const drainMs = options.drainMs ?? this.#drainMs;
-      const ended = queue
-        .work(handler, { ...options, drainMs, signal: this.#stop.signal })
-        .catch((err: unknown) => {
-          failures.push(err);
-          store.core.logger.error({ err, queue: name }, 'a processor has stopped');
-        });
+      const own = { ...this.#withTrackedListeners(options), drainMs, signal: this.#stop.signal };
+      const ended = queue.work(handler, own).catch((err: unknown) => {
+        store.core.logger.error({ err, queue: name }, 'a processor cannot run');
+        throw err;
+      });
       return { ended, drainMs };
     });
-    // `work()` rejects invalid options at once.
-    await endOfTurn(this.#clock);
-    if (failures.length > 0) throw failures[0];
+    const ended = Promise.all(this.#workers.map((each) => each.ended));
+    // `work()` rejects invalid options at once, and those that the cluster lacks once it responds.
+    await Promise.race([ended, endOfTurn(this.#clock)]);
+    void ended.catch(async (error: QuorateError) => {
+      if (this.#stop.signal.aborted || store.core.tasks.ending.aborted) return;
+      await this.#giveUp();
+      this.#onStopped(error);
+    });
+  }
+
+  #withTrackedListeners(options: ProcessorOptions): ProcessorOptions {
+    const tracked = { ...options };
+    for (const name of ['onStarted', 'onCompleted', 'onAttemptFailed'] as const) {
+      const listener = options[name];
+      if (typeof listener !== 'function') continue;
+      tracked[name] = (...args: unknown[]) => {
+        const call = Promise.resolve(Reflect.apply(listener, options, args));
+        this.#listeners.add(call);
+        return call.finally(() => this.#listeners.delete(call));
+      };
+    }
+    return tracked;
+  }
+
+  async #giveUp(): Promise<void> {
+    await this.#drain();
+    await this.#close().catch((err: unknown) =>
+      this.#store.core.logger.error({ err }, 'could not close the store'),
+    );
   }
 
   /** The store stays open, for the requests that the HTTP server is still serving. */
-  async drain(): Promise<void> {
-    if (this.#stop.signal.aborted) return;
+  #drain(): Promise<void> {
+    this.#draining ??= this.#stopWorkers();
+    return this.#draining;
+  }
+
+  async #stopWorkers(): Promise<void> {
     this.#stop.abort();
     const { tasks, logger } = this.#store.core;
     const drainMs = Math.max(this.#drainMs, ...this.#workers.map((each) => each.drainMs));
     const drained = new CancelController();
     // Schedules, and workers that the application has started itself, use providers too.
-    void Promise.allSettled([
-      tasks.drain(drainMs),
-      ...this.#workers.map((each) => each.ended),
-    ]).then(() => drained.fire(undefined));
+    void Promise.allSettled([tasks.drain(drainMs), ...this.#workers.map((each) => each.ended)])
+      .then(() => Promise.allSettled(this.#listeners))
+      .then(() => drained.fire(undefined));
     await sleep(this.#clock, drainMs + this.#graceMs, [drained]);
     if (drained.aborted) return;
     logger.warn(
@@ -102,7 +137,14 @@ export class Lifecycle {
     this.#graceMs = 0;
   }
 
-  close(): Promise<void> {
+  #close(): Promise<void> {
     return this.#store.close({ graceMs: this.#graceMs });
   }
+}
+
+function onSecondCall(action: () => Promise<void>): () => Promise<void> {
+  let calls = 0;
+  return async () => {
+    if (++calls % 2 === 0) await action();
+  };
 }

@@ -21,7 +21,7 @@ export interface Wrapper {
 export interface Module {
   readonly metatype: unknown;
   readonly providers: ReadonlyMap<unknown, Wrapper>;
-  /** Modules start in descending order of this number, and stop in ascending order. */
+  /** Modules start in descending order of this number, and from Nest 11 on, stop in ascending order. */
   distance: number;
 }
 

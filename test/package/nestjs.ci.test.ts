@@ -13,7 +13,7 @@ const pinned: string = JSON.parse(readFileSync(join(example, 'package.json'), 'u
   '@nestjs/core'
 ];
 
-describe.each(sized({ short: [pinned], full: [pinned, '11'] }))(
+describe.each(sized({ short: [pinned], full: [pinned, '11', '10'] }))(
   'Nest %s',
   { timeout: runMsMax },
   (version) => {
