@@ -235,7 +235,7 @@ function credentialsOf(
   const cloud = cloudOf(bucket);
   if (cloud === 'gs') {
     const advice =
-      'The application needs @google-cloud/storage, and a service account that may use the bucket.';
+      'The application needs @google-cloud/storage, and a service account that may use the bucket. For a key, mount its file, and put the path in GOOGLE_APPLICATION_CREDENTIALS.';
     return { needed: [], optional: ['GOOGLE_APPLICATION_CREDENTIALS'], asked: [], advice };
   }
   if (cloud === 'azblob') {

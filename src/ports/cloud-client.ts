@@ -1,4 +1,5 @@
 /** Borrows the endpoint and credentials of a Google or Azure SDK client, as data that can cross threads. */
+import { QuorateError } from '../base/errors.ts';
 import type { Clock } from './clock.ts';
 
 export type Cloud = 'gs' | 'azblob';
@@ -18,6 +19,9 @@ export interface CloudAccess {
 export type AccessSource = () => Promise<CloudAccess>;
 
 const renewBeforeMs = 300_000;
+/** How the SDKs report credentials that are missing or wrong. Their errors have no codes for that. */
+const misconfigured =
+  /Could not load the default cred|GOOGLE_APPLICATION_CREDENTIALS|ChainedTokenCredential auth|ENOENT|invalid_(grant|client)|unauthorized_client/;
 
 export function cloudOf(url: unknown): Cloud | undefined {
   return /^\s*(gs|azblob):/i.exec(String(url))?.[1]?.toLowerCase() as Cloud | undefined;
@@ -81,7 +85,9 @@ function cached(clock: Pick<Clock, 'wallMs'>, source: AccessSource): AccessSourc
   let last: CloudAccess | undefined;
   let renewal: { readonly access: Promise<CloudAccess>; readonly atMs: number } | undefined;
   const renew = async (): Promise<CloudAccess> => {
-    last = await source();
+    last = await source().catch((error: unknown) => {
+      throw credentialsError(error, last !== undefined);
+    });
     return last;
   };
   return async () => {
@@ -94,4 +100,16 @@ function cached(clock: Pick<Clock, 'wallMs'>, source: AccessSource): AccessSourc
     // A slow or failed renewal matters only once the token has expired.
     return leftMs > 0 ? Promise.race([last!, renewal.access]) : renewal.access;
   };
+}
+
+/** It has no `cause`: an SDK's error holds its request, with the secrets in it. */
+function credentialsError(error: unknown, hasWorked: boolean): QuorateError {
+  const { message, code } = Object(error);
+  const said = String(message || code || error);
+  // Google's message quotes the variable, where people put the private key itself.
+  const text = said.includes('GOOGLE_APPLICATION_CREDENTIALS')
+    ? 'GOOGLE_APPLICATION_CREDENTIALS must be the path of a readable credentials file, and not its content'
+    : said;
+  const isFinal = !hasWorked && misconfigured.test(said);
+  return new QuorateError(isFinal ? 'bucket-rejected' : 'bucket-failed', text);
 }

@@ -59,6 +59,21 @@ describe.each(['gs', 'azblob'] as const)('%s://', (cloud) => {
     await expect(bucket.get('k')).rejects.toThrow(/Bearer \[hidden\].*the role Storage/);
   });
 
+  it.each([
+    ['Could not load the default credentials.', 'bucket-rejected'],
+    ['ChainedTokenCredential authentication failed.', 'bucket-rejected'],
+    ['invalid_grant', 'bucket-rejected'],
+    ['GOOGLE_APPLICATION_CREDENTIALS: no file at {"private_key":"x"}', 'bucket-rejected'],
+    ['connect ETIMEDOUT', 'bucket-failed'],
+  ])('the first token fails with %j: %s', async (message, code) => {
+    const { mock, bucket } = await open();
+    mock.token = () => Promise.reject(new Error(message));
+    await expect(bucket.get('k')).rejects.toMatchObject({
+      code,
+      message: expect.not.stringContaining('private_key'),
+    });
+  });
+
   it('rejects settings that it would ignore', async () => {
     for (const changes of [{ client: {} }, { region: 'x' }, { url: `${cloud}://test?sig=x` }])
       await expect(open(changes)).rejects.toMatchObject({ code: 'invalid-config' });
@@ -98,7 +113,7 @@ it.each(['gs', 'azblob'] as const)(
     let nowMs = 0;
     const getToken = vi
       .fn()
-      .mockRejectedValue(new Error('down'))
+      .mockRejectedValue(new Error('invalid_grant'))
       .mockResolvedValueOnce({ token: 'a', expiresOnTimestamp: 3_600_000 });
     const url = 'http://127.0.0.1';
     const getClient = async () => ({
@@ -115,6 +130,6 @@ it.each(['gs', 'azblob'] as const)(
     for (nowMs of [0, 60_000, 3_400_000, 3_400_001]) expect((await access()).token).toBe('a');
     expect(getToken).toHaveBeenCalledTimes(2);
     nowMs = 3_600_000;
-    await expect(access()).rejects.toThrow('down');
+    await expect(access()).rejects.toMatchObject({ code: 'bucket-failed' });
   },
 );

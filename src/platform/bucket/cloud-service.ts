@@ -1,6 +1,7 @@
 /** What the buckets of Google and Azure share: credentials, coded errors and paging. */
 import { getFips } from 'node:crypto';
 import { QuorateError } from '../../base/errors.ts';
+import { hasCode } from '../../base/has-code.ts';
 import type { BucketListOptions } from '../../ports/bucket.ts';
 import type { AccessSource, CloudAccess } from '../../ports/cloud-client.ts';
 import { untilAborted } from '../../ports/until-aborted.ts';
@@ -71,9 +72,8 @@ export class CloudService {
     return untilAborted(request.signal, async () => {
       const subject = `${doing} in ${this.#settings.location}`;
       const access = await this.#settings.access().catch((cause: unknown) => {
-        // No `cause`: an SDK's error holds its request, with the secrets in it.
         throw new QuorateError(
-          'bucket-failed',
+          hasCode(cause, 'bucket-rejected') ? 'bucket-rejected' : 'bucket-failed',
           `${subject} failed: could not get credentials: ${reasonOf(cause)}`,
         );
       });
