@@ -30,7 +30,7 @@ export function withAdaptedLogger<Options>(
     warnOnce(
       "`logger` has no method warn(), so lines are lost: pass pino, winston, Nest's Logger or console",
     );
-  if (!isLogger && !takesAny) return options as Options;
+  if (!isLogger && !takesAny && given !== null) return options as Options;
   const logger = given === undefined || given === null ? undefined : adapted(Object(given));
   if (logger === given) return options as Options;
   return Object.setPrototypeOf({ ...options, logger }, Object.getPrototypeOf(options));

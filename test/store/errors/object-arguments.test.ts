@@ -5,7 +5,7 @@ import { connectStore, json, memoryStore, type TextLogger } from '../../../src/s
 
 beforeEach(forgetWarnings);
 
-function open(options: { logger?: TextLogger } = {}) {
+function open(options: { logger?: TextLogger; strict?: boolean } = {}) {
   const spy = vi.spyOn(process, 'emitWarning').mockImplementation(() => {});
   const store = memoryStore({ strict: true, ...options });
   onTestFinished(() => store.close().finally(() => spy.mockRestore()));
@@ -69,6 +69,18 @@ test.each([
     .info({ err: new Error('no route', { cause: new Error('refused') }) }, 'it failed');
   for (const text of ['mail', 'no route', 'refused', 'it failed'])
     expect(lines.at(-1)).toContain(text);
+});
+
+test("the advice for an item's retention fits an item", async () => {
+  const { store, warnings } = open({ strict: false });
+  await store.queue('q').push(1, { keepCompleted: { count: 1 } as never });
+  expect(warnings()).toEqual(containing('true or false'));
+});
+
+test('a null logger selects the default', async () => {
+  const store = connectStore({ endpoints: ['http://127.0.0.1:1'], logger: null as never });
+  expect(store.core.logger.error).toBeTypeOf('function');
+  await store.close();
 });
 
 test('the search for a Map runs no getter again, and reads nothing that a proxy lacks', async () => {
