@@ -1,6 +1,11 @@
 /** An in-memory store with a virtual clock, for tests. */
 
-import { checkOptions, type NamesOf, wrongValue } from '../base/known-options.ts';
+import {
+  checkOptions,
+  type NamesOf,
+  warnUnknownFields,
+  wrongValue,
+} from '../base/known-options.ts';
 import type { Sha256 } from '../ports/crypto.ts';
 import type { Logger } from '../ports/logger.ts';
 import { ManualClock, type RealTime } from './backends/manual-clock.ts';
@@ -110,6 +115,7 @@ export class MemoryStore extends Store {
    * first waits for running work, or for `advance()` to pass that time.
    */
   override async close(options: Parameters<Store['close']>[0] = {}): Promise<void> {
+    warnUnknownFields('the options of close()', options, ['drainMs', 'graceMs']);
     const drainMs = drainMsOf(this.core, options ?? {}) ?? 0;
     if (drainMs > 0) await this.core.tasks.drain(drainMs);
     void this.core.tasks.shortenDrain(0);

@@ -44,6 +44,12 @@ test('unknown fields only warn, even in a strict store', async () => {
   );
 });
 
+test('a memory store warns about an option of close() that a real one would reject', async () => {
+  const { store, warnings } = open();
+  await store.close({ drain: 1 } as never);
+  expect(warnings()).toEqual(containing('did you mean `drainMs`'));
+});
+
 test('a Map or Set that JSON empties warns once', async () => {
   const { store, warnings } = open();
   const queue = store.queue<unknown>('q');
