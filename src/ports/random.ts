@@ -7,3 +7,8 @@ export interface Random {
   /** A number in [0, 1). */
   fraction(): number;
 }
+
+/** 96 random bits as text. */
+export function randomId(random: Random): string {
+  return [0, 1, 2].map(() => random.uint32().toString(36)).join('.');
+}

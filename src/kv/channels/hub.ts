@@ -9,7 +9,7 @@ import { hasCode } from '../../base/has-code.ts';
 import { ownFields } from '../../base/prototypes.ts';
 import type { Cancel } from '../../ports/callbacks.ts';
 import type { Clock } from '../../ports/clock.ts';
-import type { Random } from '../../ports/random.ts';
+import { type Random, randomId } from '../../ports/random.ts';
 import { after } from '../../ports/sleep.ts';
 import { toBytes } from '../../primitives/byte-string.ts';
 import { messageKinds } from '../../primitives/native/protocol.ts';
@@ -110,9 +110,7 @@ export class ChannelHub {
   #open(caller: Caller): Session {
     if (this.#sessions.size >= sessionsMax)
       throw new QuorateError('too-many-requests', `${sessionsMax} stores already use channels`);
-    const session = new Session(
-      [0, 1, 2].map(() => this.#host.random.uint32().toString(36)).join(),
-    );
+    const session = new Session(randomId(this.#host.random));
     session.caller = caller;
     this.#sessions.set(session.id, session);
     return session;

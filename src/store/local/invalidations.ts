@@ -1,4 +1,6 @@
 /** Replicates a cache's invalidations. Each overwrites one key, whose history every process follows. */
+
+import { randomId } from '../../ports/random.ts';
 import { fromText } from '../../primitives/byte-string.ts';
 import { putKey } from '../../primitives/keys.ts';
 import * as is from '../../primitives/shape.ts';
@@ -30,7 +32,7 @@ export class Invalidations {
     const { client, clock } = core;
     this.#core = core;
     this.#key = namedKey('cache', name);
-    this.#sender = [0, 1, 2].map(() => client.backend.random.uint32().toString(36)).join('.');
+    this.#sender = randomId(client.backend.random);
     const createdAt = instantOf(clock);
     const createdAfter = client.backend.currentRevision ?? client.seenRevision;
     this.feed = new Feed(client, {

@@ -15,6 +15,7 @@
 import { QuorateError } from '../../base/errors.ts';
 import type { Release } from '../../base/features.ts';
 import { numberJson, stringifyJson } from '../../base/json.ts';
+import { randomId } from '../../ports/random.ts';
 import { endOfTurn } from '../../ports/sleep.ts';
 import {
   batchCallsMax,
@@ -115,7 +116,7 @@ export class Batcher {
     const { random } = init.client.backend;
     this.#init = init;
     this.#writes = kind === 'commands';
-    this.#id = [0, 1, 2].map(() => random.uint32().toString(36)).join('.');
+    this.#id = randomId(random);
   }
 
   add(call: StoreCall): void {

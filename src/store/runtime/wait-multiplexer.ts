@@ -7,7 +7,7 @@ import { ChurnMap, renewed } from '../../base/churn-map.ts';
 import { numberJson } from '../../base/json.ts';
 import type { Cancel } from '../../ports/callbacks.ts';
 import type { Clock } from '../../ports/clock.ts';
-import type { Random } from '../../ports/random.ts';
+import { type Random, randomId } from '../../ports/random.ts';
 import {
   decodeMessage,
   encodeMessage,
@@ -65,7 +65,7 @@ class Session<Position> {
   #confirmed: { readonly sequence: number; readonly position: Position } | undefined;
 
   constructor(random: Random) {
-    this.id = [0, 1, 2].map(() => random.uint32().toString(36)).join('.');
+    this.id = randomId(random);
   }
 
   /**

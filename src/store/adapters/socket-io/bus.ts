@@ -8,6 +8,7 @@ import { MessageType } from 'socket.io-adapter';
 import { CancelController } from '../../../base/cancel-signal.ts';
 import { QuorateError } from '../../../base/errors.ts';
 import type { Cancel } from '../../../ports/callbacks.ts';
+import { randomId } from '../../../ports/random.ts';
 import { after } from '../../../ports/sleep.ts';
 import type { Core } from '../../runtime/core.ts';
 import { timedOut } from '../../runtime/deadline.ts';
@@ -108,7 +109,7 @@ export class Bus {
     this.#listener = listener;
     const decode = (batch: Uint8Array) => this.#decode(batch).messages;
     this.#replays = new Replays({ core, topic, timeoutMs, decode });
-    this.#id = [0, 1, 2].map(() => core.client.backend.random.uint32().toString(36)).join('.');
+    this.#id = randomId(core.client.backend.random);
   }
 
   subscribe(): void {

@@ -3,6 +3,8 @@
  * loop turn form a batch. It is delivered locally without waiting for the store, so only each sender's
  * order holds.
  */
+
+import { randomId } from '../../../ports/random.ts';
 import { waitAtMost } from '../../../ports/sleep.ts';
 import type { Channel } from '../../channels/channel.ts';
 import type { Core } from '../../runtime/core.ts';
@@ -47,7 +49,7 @@ export class ChannelBus implements MessageBus {
     this.#channel = channel;
     this.#timeoutMs = timeoutMs;
     this.#listener = listener;
-    this.#id = [0, 1, 2].map(() => core.client.backend.random.uint32().toString(36)).join('.');
+    this.#id = randomId(core.client.backend.random);
   }
 
   subscribe(): void {
