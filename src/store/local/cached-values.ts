@@ -22,7 +22,10 @@ interface Load {
   readonly patienceMs: number;
   readonly tags: Set<string>;
   readonly abort: AbortController;
-  readonly result: Loaded;
+  /** Undefined until the loader has yielded. */
+  result: Loaded | undefined;
+  /** Gives its callers the value of the load that has replaced it. */
+  resolve?: (bytes: Uint8Array | undefined) => void;
   callers: number;
 }
 
@@ -87,9 +90,12 @@ export class CachedValues {
     loader: (signal: AbortSignal) => Loaded,
   ): Loaded {
     const { client } = this.#core;
-    const load = this.#joinOrStart(key, loader);
+    const running = this.#loads.get(key);
+    const load = this.#joinOrCreate(running);
     for (const tag of tags) load.tags.add(tag);
     load.callers++;
+    load.result ??= this.#start(key, load, loader, running?.resolve);
+    const { result } = load;
     return new Promise((resolve, reject) => {
       const unlisten = whenFired([signal, client.closed], (reason) => {
         const error = signal?.aborted ? aborted(reason) : storeClosed();
@@ -98,7 +104,7 @@ export class CachedValues {
         this.#detach(key, load);
         load.abort.abort(error);
       });
-      load.result.finally(unlisten).then(resolve, reject);
+      result.finally(unlisten).then(resolve, reject);
     });
   }
 
@@ -107,23 +113,37 @@ export class CachedValues {
     return this.#invalidations.send(which, options);
   }
 
-  #joinOrStart(key: string, loader: (signal: AbortSignal) => Loaded): Load {
+  #joinOrCreate(running: Load | undefined): Load {
     const { staleMs } = this.settings;
-    const running = this.#loads.get(key);
-    if (!running) return this.#start(key, loader, Math.max(staleMs, patienceMsMin));
+    if (!running?.result) return this.#create(Math.max(staleMs, patienceMsMin));
     const ageMs = msSince(this.#core.clock, running.startedAt);
     // Without the doubling, a slow load of a busy key would always be replaced before it is kept.
-    if (ageMs >= running.patienceMs) return this.#start(key, loader, 2 * running.patienceMs);
-    const isCurrent = ageMs < staleMs || this.feed.isFresh();
-    return isCurrent ? running : this.#start(key, loader, running.patienceMs);
+    if (ageMs >= running.patienceMs) return this.#create(2 * running.patienceMs);
+    return ageMs < staleMs || this.feed.isFresh() ? running : this.#create(running.patienceMs);
   }
 
-  #start(key: string, loader: (signal: AbortSignal) => Loaded, patienceMs: number): Load {
-    const abort = new AbortController();
+  #create(patienceMs: number): Load {
     const startedAt = instantOf(this.#core.clock);
-    const result = loader(abort.signal).then(
+    const abort = new AbortController();
+    return { startedAt, patienceMs, tags: new Set(), abort, result: undefined, callers: 0 };
+  }
+
+  #start(
+    key: string,
+    load: Load,
+    loader: (signal: AbortSignal) => Loaded,
+    resolveReplaced: Load['resolve'],
+  ): Loaded {
+    // Before the loader runs, because it may invalidate before it first yields.
+    if (this.settings.staleMs > 0) this.#loads.set(key, load);
+    const loading = loader(load.abort.signal);
+    return new Promise<Uint8Array | undefined>((resolve, reject) => {
+      load.resolve = resolve;
+      loading.then(resolve, reject);
+    }).then(
       (bytes) => {
         if (this.#detach(key, load)) this.#keep(ownText(key), bytes, [...load.tags].map(ownText));
+        resolveReplaced?.(bytes);
         return bytes;
       },
       (error: unknown) => {
@@ -131,9 +151,6 @@ export class CachedValues {
         throw error;
       },
     );
-    const load: Load = { startedAt, patienceMs, tags: new Set(), abort, result, callers: 0 };
-    if (this.settings.staleMs > 0) this.#loads.set(key, load);
-    return load;
   }
 
   #detach(key: string, load: Load): boolean {

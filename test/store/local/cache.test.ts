@@ -61,6 +61,15 @@ it.each([{ keys: ['k'] }, { tags: ['t'] }, { keys: ['x'.repeat(300_000)] }])(
   },
 );
 
+it.each([{ keys: ['k'] }, { tags: ['t'] }])(
+  'keeps no load that starts by invalidating %j',
+  async (which) => {
+    const t = setUp();
+    await t.cache.getOrSet('k', () => t.cache.invalidate(which).then(() => 'old'), { tags: ['t'] });
+    expect(await t.cache.getOrSet('k', () => t.get())).toBe(1);
+  },
+);
+
 it('drops what was loaded before its first read if an invalidation came in between', async () => {
   const base = rig();
   base.inject('range', (send) => base.sleep(100).then(send));
@@ -114,7 +123,7 @@ it('is cleared when a restore lowers the revision', async () => {
   expect([await t.get(), await t.get()]).toEqual([2, 2]);
 });
 
-it('aborts a load once all callers have left, and stops joining one that hangs', async () => {
+it('aborts a load once all callers have left, and replaces one that hangs for all its callers', async () => {
   const t = setUp();
   const callers = [new AbortController(), new AbortController()];
   let loading!: AbortSignal;
@@ -128,9 +137,10 @@ it('aborts a load once all callers have left, and stops joining one that hangs',
     await rejects(calls[at]!, 'aborted');
     expect(loading.aborted).toBe(at === 1);
   }
-  const hung = rejects(t.cache.getOrSet('k', load), 'closing');
+  const stuck = Promise.all([t.cache.getOrSet('k', load), t.get()]);
   await t.pass(5_000);
-  expect(await t.get()).toBe(1);
+  expect([await t.get(), await t.within(0, stuck)]).toEqual([1, [1, 1]]);
+  const hung = rejects(t.cache.getOrSet('other', load), 'closing');
   await t.within(0, Promise.all([t.store.close(), hung]));
   expect(loading.aborted).toBe(true);
 });
@@ -176,7 +186,7 @@ it('rejects arguments that would leave values stale', async () => {
     { bytesMax: 0 },
   ])
     await rejects(
-      () => t.store.cache('x', text, { ...t.options, ...wrong } as never),
+      () => t.store.cache('x', text, { ...t.options, ...(wrong as object) }),
       'invalid-config',
       ...Object.keys(wrong),
     );
@@ -186,6 +196,6 @@ it('rejects arguments that would leave values stale', async () => {
     'already open',
   );
   for (const wrong of ['k', ['k'], { key: 'k' }, { keys: 'k' }, { keys: [1] }])
-    await rejects(t.cache.invalidate(wrong as never), 'invalid-config');
-  await rejects(t.cache.getOrSet(1 as never, fail), 'invalid-config', 'key');
+    await rejects(t.cache.invalidate(wrong as object), 'invalid-config');
+  await rejects(Reflect.apply(t.cache.getOrSet, t.cache, [1, fail]), 'invalid-config', 'key');
 });
