@@ -3,7 +3,8 @@
  *
  * Of all the store's totals that justified an admission, take the newest. With that process's debt, it
  * fits `points`. Every other process relied on an older total, so at most its slack is missing. That needs
- * three rules: no key is evicted, points in flight count as owed, and no point is reported twice.
+ * two rules: no key is evicted, and points in flight count as owed. A point that is reported twice can
+ * only cause an early denial.
  */
 import { after } from '../../ports/sleep.ts';
 import { limitPrefix } from '../../primitives/record-keys.ts';
@@ -12,6 +13,7 @@ import { wireName } from '../key-layout.ts';
 import type { Core } from '../runtime/core.ts';
 import { mayBeApplied } from '../runtime/failures.ts';
 import { ownText } from './own-text.ts';
+import type { ReportGate } from './report-gate.ts';
 
 export interface Policy {
   readonly points: number;
@@ -47,10 +49,6 @@ interface Waiter {
 
 type Verdict = 'admit' | 'deny' | 'unknown';
 
-/** Few enough that a lock's request never queues behind more than one batch. */
-export const reportsInFlightMax = 128;
-/** The bound needs no report that no call waits for, so a flood of new keys gets only these few. */
-const earlyReportsMax = 16;
 const retryMs = 1_000;
 
 function verdictOf({ known, owed }: Count, cost: number, { points, slack }: Policy): Verdict {
@@ -59,24 +57,27 @@ function verdictOf({ known, owed }: Count, cost: number, { points, slack }: Poli
 }
 
 export class LimitWindow {
+  readonly name: string;
   readonly endsMs: number;
   readonly #core: Core;
-  readonly #name: string;
   readonly #prefix: string;
   readonly #stats: LimiterStats;
+  readonly #gate: ReportGate;
   readonly #counts = new Map<string, Count>();
 
   constructor(
     core: Core,
     { name, perMs, endsMs }: { name: string; perMs: number; endsMs: number },
     stats: LimiterStats,
+    gate: ReportGate,
   ) {
     this.endsMs = endsMs;
     this.#core = core;
-    this.#name = name;
+    this.name = name;
     // No escaped name contains `%!`, so these keys meet none of `limit()`.
     this.#prefix = `${limitPrefix}${wireName(name)}%!${perMs}:`;
     this.#stats = stats;
+    this.#gate = gate;
   }
 
   take(key: string, cost: number, policy: Policy): LimitAnswer | Promise<LimitAnswer> {
@@ -144,7 +145,8 @@ export class LimitWindow {
 
   #reportIfDue(key: string, count: Count, policy: Policy, isNeeded: boolean): void {
     if (!isNeeded && (count.owed <= 0 || count.owed < policy.slack / 2)) return;
-    const isFull = this.#stats.inFlight >= (isNeeded ? reportsInFlightMax : earlyReportsMax);
+    const needed = count.known === 0 ? 'first' : 'later';
+    const isFull = this.#gate.isFull(isNeeded ? needed : 'early', this.#stats.inFlight);
     if (isFull && isNeeded) this.#stats.overflows++;
     if (isFull || this.#core.clock.monotonicMs() < count.retryAtMs) this.#release(count, 'all');
     else void this.#report(key, count, policy);
@@ -153,8 +155,6 @@ export class LimitWindow {
   async #report(key: string, count: Count, policy: Policy): Promise<void> {
     const core = this.#core;
     const stats = this.#stats;
-    const { owed } = count;
-    const { cost, points } = reportOf(count);
     const markLate = (): void => {
       if (count.report !== 'late') stats.late++;
       count.report = 'late';
@@ -164,6 +164,11 @@ export class LimitWindow {
     count.report = 'in-flight';
     stats.inFlight++;
     stats.reports++;
+    this.#gate.inFlight++;
+    const pause = count.known === 0 ? this.#gate.pause(policy.waitMs) : undefined;
+    if (pause !== undefined) await pause;
+    const { owed } = count;
+    const { cost, points } = reportOf(count);
     try {
       const timeoutMs = Math.max(0, this.endsMs - core.clock.wallMs()) + policy.waitMs + 1;
       const quota = { cost, points, timeoutMs, resetAt: new Date(this.endsMs) };
@@ -176,14 +181,14 @@ export class LimitWindow {
     } catch (error) {
       markLate();
       count.retryAtMs = core.clock.monotonicMs() + retryMs;
-      // These points must not be sent again. Only `allow` can afford that the store may lack them.
+      // The store may have these points. `allow` risks that it lacks them, and `deny` that they count twice.
       if (mayBeApplied(error) && policy.allowsLate) acknowledge(count, owed);
-      else if (mayBeApplied(error)) count.retryAtMs = Number.POSITIVE_INFINITY;
-      const task = { action: "report a limiter's points", fields: { limiter: this.#name } };
+      const task = { action: "report a limiter's points", fields: { limiter: this.name } };
       if (!core.client.closed.aborted) core.client.report(task, error);
     }
     cancel();
     stats.inFlight--;
+    this.#gate.inFlight--;
     count.report = 'none';
     this.#release(count, 'decided');
     this.#reportIfDue(key, count, policy, count.waiters !== undefined);

@@ -3,6 +3,7 @@ import type { Core } from '../runtime/core.ts';
 import type { CachedValues } from './cached-values.ts';
 import type { Feed } from './feed.ts';
 import { type LimiterStats, LimitWindow } from './limit-window.ts';
+import { ReportGate } from './report-gate.ts';
 
 /** A cache or a copy of the sessions, as the metrics see it. */
 export interface LocalCopy {
@@ -15,6 +16,8 @@ export interface LocalCopy {
 }
 
 const sweepEveryMs = 10_000;
+/** Beyond this many names, idle limiters also leave the metrics. */
+const idleNamesMax = 1_000;
 const states = new WeakMap<Core, LocalState>();
 
 export function localStateOf(core: Core): LocalState {
@@ -28,10 +31,12 @@ export class LocalState {
   readonly copies: LocalCopy[] = [];
   readonly #core: Core;
   readonly #windows = new Map<string, LimitWindow>();
+  readonly #gate: ReportGate;
   #sweptMs = 0;
 
   constructor(core: Core) {
     this.#core = core;
+    this.#gate = new ReportGate(core.client);
   }
 
   /** A limiter's current window. */
@@ -45,7 +50,7 @@ export class LocalState {
     const stats = this.limiters.get(name) ?? { inFlight: 0, reports: 0, late: 0, overflows: 0 };
     this.limiters.set(name, stats);
     const endsMs = (Math.floor(nowMs / perMs) + 1) * perMs;
-    const window = new LimitWindow(this.#core, { name, perMs, endsMs }, stats);
+    const window = new LimitWindow(this.#core, { name, perMs, endsMs }, stats, this.#gate);
     this.#windows.set(id, window);
     return window;
   }
@@ -55,5 +60,8 @@ export class LocalState {
     if (Math.abs(nowMs - this.#sweptMs) < sweepEveryMs) return;
     this.#sweptMs = nowMs;
     for (const [id, { endsMs }] of this.#windows) if (endsMs <= nowMs) this.#windows.delete(id);
+    if (this.limiters.size <= idleNamesMax) return;
+    const active = new Set(Array.from(this.#windows.values(), ({ name }) => name));
+    for (const name of this.limiters.keys()) if (!active.has(name)) this.limiters.delete(name);
   }
 }

@@ -3,9 +3,8 @@ import { expect, it } from 'vitest';
 import { RateLimitStore } from '../../../src/express-rate-limit.ts';
 import { rateLimitStore } from '../../../src/fastify-rate-limit.ts';
 import { ThrottlerStore } from '../../../src/nestjs-throttler.ts';
-import { reportsInFlightMax } from '../../../src/store/local/limit-window.ts';
 import type { Limiter, LimiterOptions } from '../../../src/store.ts';
-import { failing, forever, losingReply, numbers, rejects, rig } from '../support/rig.ts';
+import { failing, forever, losingReply, numbers, override, rejects, rig } from '../support/rig.ts';
 import { metric } from '../support/session-rig.ts';
 
 const report = 'limit-until';
@@ -100,7 +99,7 @@ it('a flood of keys sends few reports, and leaves room for the keys that need on
   const t = setUp({ points: 5, whenLate: 'deny' });
   t.inject(report, (send) => t.sleep(50).then(send), 1_000);
   await Promise.all(numbers(2_000).map((key) => t.api.take(`${key}`)));
-  expect(await metric(t.store, 'limiter_reports_total')).toBeLessThanOrEqual(32);
+  expect(await metric(t.store, 'limiter_reports_total')).toBe(16);
   expect(await t.within(250, burst(t.api, 9))).toBe(5);
 });
 
@@ -109,7 +108,54 @@ it('caps the reports in flight, and does not wait beyond that', async () => {
   t.inject(report, forever, 1_000);
   await t.within(250, Promise.all(numbers(2_000).map((at) => t.api.take(`${at >> 1}`))));
   expect(await burst(t.api, 3)).toBe(1);
-  expect(await metric(t.store, 'limiter_reports_total')).toBe(reportsInFlightMax);
+  expect(await metric(t.store, 'limiter_reports_total')).toBe(128);
+});
+
+it('a flood of keys beyond their slack leaves the store idle most of the time', async () => {
+  const t = setUp({ points: 5, whenLate: 'deny' });
+  override(t.store.core.client.backend, { hasManualClock: false });
+  let busyMs = 0;
+  t.inject(
+    report,
+    (send) =>
+      t
+        .sleep(5)
+        .then(() => (busyMs += 5))
+        .then(send),
+    1_000,
+  );
+  await t.within(5, t.api.take('k'));
+  const flood = (step: number) => numbers(60).map((at) => t.api.take(`${step} ${at >> 1}`));
+  const first = Promise.all(flood(-1));
+  let busyKey: Promise<number> | undefined;
+  for (const step of numbers(80)) {
+    flood(step);
+    if (step === 10) busyKey = burst(t.api, 9);
+    await t.pass(5);
+  }
+  expect(busyMs).toBeLessThan(400 / 4);
+  expect([(await first).every(({ allowed }) => allowed), await busyKey]).toEqual([true, 4]);
+});
+
+it('a flood of names sends few reports, and leaves no metrics behind', async () => {
+  const t = setUp({ points: 5 });
+  await t.within(
+    0,
+    Promise.all(numbers(1_001).map((at) => t.store.limiter(`${at}`, t.options).take('k'))),
+  );
+  expect(await metric(t.store, 'limiter_reports_total')).toBe(64);
+  await t.pass(60_000);
+  await t.api.take('k');
+  expect(await metric(t.store, 'limiter_reports_total')).toBe(1);
+});
+
+it("with 'deny', a report whose outcome stays unknown does not block its key", async () => {
+  const t = setUp({ whenLate: 'deny' });
+  t.inject(report, failing('cluster-restored', true));
+  await t.within(2_000, burst(t.api, 5));
+  expect([await metric(t.store, 'limiter_late_reports_total'), await burst(t.api, 200)]).toEqual([
+    1, 95,
+  ]);
 });
 
 it('rejects invalid arguments, and calls after close', async () => {
@@ -123,12 +169,12 @@ it('rejects invalid arguments, and calls after close', async () => {
     { keysMax: 0 },
   ])
     await rejects(
-      () => t.store.limiter('x', { ...t.options, ...wrong } as never),
+      () => t.store.limiter('x', { ...t.options, ...(wrong as object) }),
       'invalid-config',
       ...Object.keys(wrong),
     );
   await rejects(t.api.take('k', { cost: -1 }), 'out-of-range', 'refunds');
-  await rejects(t.api.take(undefined as never), 'invalid-name');
+  await rejects(Reflect.apply(t.api.take, t.api, [undefined]), 'invalid-name');
   await t.within(0, t.store.close());
   await rejects(t.api.take('k'), 'closing');
 });
