@@ -1,9 +1,10 @@
 /** Channels: order, drops and gaps, lost responses, and Socket.IO on top of them. */
 import { Server } from 'socket.io';
-import { expect, it } from 'vitest';
+import { expect, it, vi } from 'vitest';
 import { decodePacket, encodePacket, statuses } from '../../../src/kv/channels/protocol.ts';
 import { messageKinds } from '../../../src/primitives/native/protocol.ts';
 import { createAdapter, createEmitter } from '../../../src/socket.io.ts';
+import { Discovery } from '../../../src/store/adapters/socket-io/discovery.ts';
 import { bytes, json, memoryStore, type Store, text } from '../../../src/store.ts';
 import { failing, losingReply, numbers, rejects } from '../support/rig.ts';
 import { metric } from '../support/session-rig.ts';
@@ -205,4 +206,16 @@ it('Socket.IO rejects connection state recovery with durable: false', async () =
     'invalid-config',
     'durable',
   );
+});
+
+it('after a gap, Socket.IO scans its peers once per message, however many namespaces wait', async () => {
+  const awaitsServer = vi.fn(() => true);
+  const discovery = new Discovery(memoryStore().core.clock, 10_000, awaitsServer);
+  const answered = Promise.all(numbers(100).map((at) => discovery.answered(`/${at}`)));
+  awaitsServer.mockClear();
+  discovery.recheck();
+  awaitsServer.mockReturnValue(false);
+  discovery.recheck();
+  await answered;
+  expect(awaitsServer).toHaveBeenCalledTimes(2);
 });

@@ -43,6 +43,8 @@ export class Discovery {
   }
 
   recheck(): void {
+    // It scans all peers, so ask once instead of for each namespace.
+    if (this.#waiters.size === 0 || this.#awaitsServer()) return;
     for (const check of this.#waiters) check();
   }
 
@@ -58,7 +60,7 @@ export class Discovery {
       };
       const cancel = after(this.#clock, answerMsMax, finish);
       this.#waiters.add(check);
-      check();
+      if (!this.#awaitsServer()) check();
     });
   }
 
@@ -68,6 +70,6 @@ export class Discovery {
       if (peer.untilMs <= nowMs) this.#expected.delete(uid);
       else if (peer.nsp === nsp) return true;
     }
-    return nowMs < this.#incompleteUntilMs || this.#awaitsServer();
+    return nowMs < this.#incompleteUntilMs;
   }
 }
