@@ -1,5 +1,6 @@
 /** `quorate/express-session`: sessions shared by all instances of a service. */
 import { checkOptions, wrongValue } from './base/known-options.ts';
+import { isThenable } from './machine/answer.ts';
 import { NodeCrypto } from './platform/crypto/node-crypto.ts';
 import { callOptionsOf } from './store/adapters/options.ts';
 import {
@@ -181,6 +182,12 @@ export function localSessions(
 
 interface LibraryStore {
   createSession?(request: unknown, loaded: SessionContent): SessionContent;
+  compareAndSet?(
+    id: string,
+    generation: string,
+    session: SessionContent,
+    answer: Answer<never>,
+  ): void;
 }
 
 function storeOf(library: { readonly Store: object }, sessions: Sessions): object {
@@ -188,7 +195,7 @@ function storeOf(library: { readonly Store: object }, sessions: Sessions): objec
     get: (id, answer) =>
       answerSoonest(() => {
         const read = sessions.get(id);
-        return read instanceof Promise ? read.then((found) => found ?? null) : read;
+        return isThenable(read) ? read.then((found) => found ?? null) : read;
       }, answer),
     set: (id, session, answer) => settle(sessions.set(id, session), answer),
     touch: (id, session, answer) => answerSoonest(() => sessions.touch(id, session), answer),
@@ -210,6 +217,9 @@ function storeOf(library: { readonly Store: object }, sessions: Sessions): objec
       sessions.adopt(loaded, session);
       return session;
     };
+  // The one of `@fastify/session` would look for the session in this process's memory.
+  base.compareAndSet = (id, generation, session, answer) =>
+    settle(sessions.set(id, session, generation), answer);
   return Object.assign(base, methods);
 }
 
@@ -232,7 +242,7 @@ function answerSoonest<Value>(
   } catch (error) {
     result = Promise.reject(error);
   }
-  if (result instanceof Promise) settle(result, answer);
+  if (isThenable(result)) settle(result, answer);
   else answer(null, result);
 }
 

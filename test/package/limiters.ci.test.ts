@@ -13,6 +13,7 @@ const packages = [
   ...['@nestjs/throttler@6.8.0', 'reflect-metadata@0.2.2', 'rxjs@7.8.2', 'fastify@5.12.10'],
   ...['@fastify/cookie@11.1.6', '@fastify/rate-limit@11.3.0', '@fastify/session@11.1.3'],
   ...['rate-limiter-flexible@11.7.1', 'typescript@5.9.3', '@types/node@20.19.43'],
+  'newer-session@npm:@fastify/session@11.2.2',
 ];
 const compilerFlags =
   '--strict --skipLibCheck --experimentalDecorators --module nodenext --target es2022';
@@ -20,6 +21,7 @@ const compilerFlags =
 const project = new NewProject();
 const programs: Program[] = [];
 const nest: string[] = [];
+const newer: string[] = [];
 const local: string[] = [];
 const fastify: string[] = [];
 
@@ -36,13 +38,14 @@ beforeAll(async () => {
     const script = join(project.folder, 'instance.mjs');
     programs.push(new Program(name, script, [JSON.stringify(options)]));
   }
-  const listening = /listening (http\S+) (http\S+) (http\S+)\n/;
+  const listening = /listening (http\S+) (http\S+) (http\S+) (http\S+)\n/;
   for (const program of programs) {
     await until('an instance to listen', () => {
       if (!program.running) throw new Error(`it has ended:\n${program.log}`);
       return listening.test(program.log);
     });
-    const [, nestUrl, fastifyUrl, localUrl] = listening.exec(program.log)!;
+    const [, nestUrl, fastifyUrl, localUrl, newerUrl] = listening.exec(program.log)!;
+    newer.push(newerUrl!);
     local.push(localUrl!);
     nest.push(nestUrl!);
     fastify.push(fastifyUrl!);
@@ -124,5 +127,16 @@ test.each(['reload', 'decrypt'])(
     const counts: unknown[] = [];
     for (const step of ['add', action, 'read']) counts.push(await ada.get(local[0]!, step));
     expect(counts).toEqual([1, 2, 0]);
+  },
+);
+
+test.each(['exact', 'local'])(
+  '%s sessions work with the conditional saves of @fastify/session 11.2',
+  async (kind) => {
+    const ada = new Visitor();
+    const counts: unknown[] = [];
+    for (const step of ['add', 'add', 'read', 'regenerate', 'add', 'revoked', 'read'])
+      counts.push(await ada.get(newer[counts.length % 3]!, `${kind}/${step}`));
+    expect(counts).toEqual([1, 2, 2, 2, 3, 4, 0]);
   },
 );

@@ -1,6 +1,7 @@
 /** Local sessions in Express, with an instance whose copy stops following the store. */
+import { promisify } from 'node:util';
 import session from 'express-session';
-import { expect, it } from 'vitest';
+import { expect, it, vi } from 'vitest';
 import { localSessions, sessionStore } from '../../../src/express-session.ts';
 import { LocalSessions } from '../../../src/store/adapters/sessions/local-sessions.ts';
 import { failing, numbers, override, rejects, rig } from '../support/rig.ts';
@@ -135,6 +136,19 @@ it.each([1, 50])('50 overlapping saves of %i values take a few attempts', async 
   expect(await t.load()).toHaveProperty('count');
 });
 
+it("Fastify's regeneration wins against any number of overlapping saves", async () => {
+  const t = await bare();
+  let count = 0;
+  const overlap = () => t.other.put('s/id', JSON.stringify({ value: { count: ++count } }));
+  t.inject('write', (send) => overlap().then(send), 4);
+  const old = await t.load();
+  const renewed = { ...old, __fastifySessionMetadata: { generation: 'new' } };
+  await t.sessions.set('id', renewed, 'id');
+  const late = t.sessions.set('id', Object.assign(old, { count }), 'id');
+  await expect(late).rejects.toMatchObject({ code: 'ENOENT' });
+  expect([count, await t.load()]).toEqual([4, renewed]);
+});
+
 it('reports a failure to shorten a session', async () => {
   const t = await bare();
   const loaded = await t.load();
@@ -155,6 +169,27 @@ it('serves a reading request without yielding, so that its response is written o
   await ada.get(url, 'add');
   await t.pass(1_000);
   expect([await ada.get(url), ended]).toEqual([1, [false, true]]);
+});
+
+it('sends no headers while it saves, because a browser would follow a redirect at once', async () => {
+  const t = rig();
+  const url = await localSite(t.store);
+  t.inject('write', (send) => t.sleep(1_000).then(send));
+  const storedAtHeaders = fetch(`${url}/add`).then(() => all(t.other.entries()));
+  await expect.poll(() => t.sent('write'), { timeout: 60_000 }).toBe(1);
+  // Early headers would arrive before a later request has ended.
+  await new Visitor().get(url);
+  await t.pass(1_000);
+  expect(await storedAtHeaders).toHaveLength(1);
+});
+
+it('the ordinary adapter works where a library has replaced the global Promise', async () => {
+  const sessions = sessionStore(session, rig().store);
+  const get = promisify(sessions.get);
+  vi.stubGlobal('Promise', class extends Promise<unknown> {});
+  const missing = get('id');
+  vi.unstubAllGlobals();
+  expect(await missing).toBeNull();
 });
 
 it('of two overlapping saves, the later one wins', async () => {
@@ -237,7 +272,7 @@ it.each([{ staleMs: undefined }, { staleMs: 1 / 0 }, { store: {} }, { bytesMax: 
   'rejects %o',
   async (wrong) => {
     await rejects(
-      () => localSite(rig().store, wrong as never),
+      () => localSite(rig().store, wrong as object),
       'invalid-config',
       ...Object.keys(wrong),
     );

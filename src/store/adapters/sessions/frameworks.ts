@@ -5,7 +5,12 @@ import type { LocalSessions, Visit } from './local-sessions.ts';
 import { cookieOf, type Stamper, stamperOf } from './stamp.ts';
 
 type Next = (error?: unknown) => void;
-type Response = Parameters<typeof onHeaders>[0];
+/** The stand-in response of a WebSocket's handshake is not a stream. */
+type Response = Parameters<typeof onHeaders>[0] & {
+  readonly writableEnded?: boolean;
+  cork?(): void;
+  uncork?(): void;
+};
 
 interface Cookie {
   readonly expires?: Date | null;
@@ -67,14 +72,12 @@ export function wrapExpress(library: ExpressLibrary, { sessions, crypto, options
       return middleware(request, response, next);
     const stamper = configured ?? stamperOf(crypto, request.secret);
     const visit = enter(stamping, stamper, request, response);
-    try {
+    during(sessions, visit, () =>
       middleware(request, response, (error) => {
         entered(sessions, visit, request);
         next(error);
-      });
-    } finally {
-      sessions.entering = undefined;
-    }
+      }),
+    );
   };
 }
 
@@ -88,12 +91,9 @@ export function wrapFastify(library: FastifyLibrary, { sessions, crypto, options
     const visits = new WeakMap<Request, StampedVisit>();
     let stamper: Stamper;
     fastify.addHook('onRequest', (request, reply, next) => {
-      visits.set(request, enter(stamping, stamper, request, reply.raw));
-      try {
-        next();
-      } finally {
-        sessions.entering = undefined;
-      }
+      const visit = enter(stamping, stamper, request, reply.raw);
+      visits.set(request, visit);
+      during(sessions, visit, next);
     });
     library(fastify, options, (error) => {
       if (error) return done(error);
@@ -127,13 +127,19 @@ function reread(
   next: Next,
   read: (done: Next) => void,
 ): void {
-  sessions.entering = visit;
-  try {
+  during(sessions, visit, () =>
     read((error) => {
       entered(sessions, visit, request);
       followReloads(sessions, visit.stamper, request);
       next(error);
-    });
+    }),
+  );
+}
+
+function during(sessions: LocalSessions, visit: Visit, read: () => void): void {
+  sessions.entering = visit;
+  try {
+    read();
   } finally {
     sessions.entering = undefined;
   }
@@ -166,6 +172,7 @@ function enter(
   onHeaders(response, () => {
     // The path has no session, or the read failed.
     if (visit.cookie === undefined) return;
+    if (request.session) holdWhile(sessions.saving(request.session), response);
     const stamp = sessions.stampFor(visit, request.session);
     if (stamp === undefined) return;
     const cookies = [response.getHeader('set-cookie') ?? []].flat().map(String);
@@ -178,8 +185,18 @@ function enter(
         : (request.session?.cookie?.toJSON?.() ?? visit.cookie.toJSON());
     response.setHeader('Set-Cookie', [...cookies, serialize(stampName, stamp, attributes)]);
   });
-  sessions.entering = visit;
   return visit;
+}
+
+/**
+ * express-session sends the headers while it saves, and a browser follows a redirect at once. That request
+ * would read the old session and bring back its stamp, with which later ones would trust a stale copy.
+ */
+function holdWhile(saving: Promise<unknown> | undefined, response: Response): void {
+  if (saving === undefined) return;
+  const release = () => response.writableEnded || response.uncork?.();
+  response.cork?.();
+  saving.then(release, release);
 }
 
 function entered(sessions: LocalSessions, visit: StampedVisit, { session }: Request): void {

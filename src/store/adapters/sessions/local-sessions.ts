@@ -7,6 +7,7 @@ import type { RetryingClient } from '../../runtime/retrying-client.ts';
 import type { Store } from '../../store.ts';
 import { type Found, type Seen, TtlMap } from '../ttl-map.ts';
 import { Mirror, type MirrorSettings } from './mirror.ts';
+import { replaceSession } from './replace.ts';
 import { contentsOf, type Stamper } from './stamp.ts';
 import {
   lifetimeMs,
@@ -41,8 +42,6 @@ interface Basis {
 
 /** Further extensions are left to later requests, which bounds them in an outage. */
 const extensionsMax = 1_000;
-
-const dataOf = ({ cookie: _, ...data }: SessionContent): string => contentsOf(data);
 
 export class LocalSessions implements Sessions {
   readonly map: TtlMap<SessionContent>;
@@ -83,15 +82,15 @@ export class LocalSessions implements Sessions {
     if (basis !== undefined && !this.#bases.has(session)) this.#bases.set(session, basis);
   }
 
-  async set(id: string, session: SessionContent): Promise<void> {
+  async set(id: string, session: SessionContent, generation?: string): Promise<void> {
     const contents = contentsOf(session);
     const before = this.#basisOf(id, session);
     // With `resave`, and by default in Fastify, every request saves.
     if (before?.seen && before.contents === contents) return this.touch(id, session, contents);
     const ttlMs = lifetimeMs(session, this.#ttlMs);
     return this.#save(id, session, contents, async (basis) => {
-      basis.seen = await (basis.wasStored && ttlMs > 0
-        ? this.#replace(id, session, ttlMs, before?.seen)
+      basis.seen = await (basis.wasStored || generation !== undefined
+        ? replaceSession(this.map, { id, session, ttlMs, generation, known: before?.seen })
         : this.map.write(id, session, ttlMs));
       basis.wasStored = true;
       return basis.seen?.revision;
@@ -120,6 +119,11 @@ export class LocalSessions implements Sessions {
 
   clear(): Promise<void> {
     return this.#mirror.bypass(undefined, this.map.clear());
+  }
+
+  /** The session's save in flight. */
+  saving(session: SessionContent): Promise<unknown> | undefined {
+    return this.#bases.get(session)?.saving;
   }
 
   /**
@@ -183,25 +187,6 @@ export class LocalSessions implements Sessions {
     basis.saving = before?.saving?.then(start, start) ?? start();
     basis.saving.catch(() => (basis.hasFailed = true));
     return this.#mirror.bypass(id, basis.saving).finally(() => (basis.saving = undefined));
-  }
-
-  /**
-   * Each attempt is conditional on a revision, so that it neither revives a session nor, after a timeout,
-   * undoes newer saves. Undefined if the session is gone, or an overlapping save has won.
-   */
-  async #replace(id: string, session: SessionContent, ttlMs: number, known: Seen | undefined) {
-    let written = known && (await this.map.write(id, session, ttlMs, known.revision));
-    let previous: string | undefined;
-    for (let reads = 1; written === undefined; reads++) {
-      const found = await this.map.read(id);
-      if (!found?.value) return undefined;
-      const data = dataOf(found.value);
-      // A save that was sent after this one began may count as the later one. That ends a long contest.
-      if (reads > 2 && (data !== previous || data === dataOf(session))) return undefined;
-      previous = data;
-      written = await this.map.write(id, session, ttlMs, found.seen.revision);
-    }
-    return written;
   }
 
   /** No response waits for an extension, and the copy stays in use, so pages load in an outage. */

@@ -2,7 +2,6 @@
 import { hexOf } from '../../../base/hex.ts';
 import type { Crypto } from '../../../ports/crypto.ts';
 import { jsonText } from '../../keys/formats.ts';
-import type { SessionContent } from './stored-sessions.ts';
 
 export type Stamper = (id: string, contents: string) => string;
 
@@ -10,7 +9,7 @@ const encoder = new TextEncoder();
 const stampBytes = 16;
 
 /** Everything but a rolling expiry. It is the same for a library's object and for its stored JSON. */
-export function contentsOf({ cookie, ...data }: SessionContent): string {
+export function contentsOf({ cookie, ...data }: { readonly cookie?: unknown }): string {
   const { originalMaxAge, expires, path, domain, secure, httpOnly, sameSite } = Object(cookie);
   // express-session derives the age from the clock, so it drifts by milliseconds.
   const lifetime = originalMaxAge ? Math.round(originalMaxAge / 1000) : expires;

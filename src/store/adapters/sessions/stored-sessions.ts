@@ -2,6 +2,7 @@
 import type { CallOptions } from '../../runtime/options.ts';
 import type { Store } from '../../store.ts';
 import { type Seen, TtlMap } from '../ttl-map.ts';
+import { replaceSession } from './replace.ts';
 
 /** The session fields that the store reads. */
 export interface SessionContent {
@@ -14,7 +15,8 @@ export interface Sessions {
   get(id: string): SessionContent | Promise<SessionContent | undefined>;
   /** The library has made its own object from the result of `get`. */
   adopt(loaded: SessionContent, session: SessionContent): void;
-  set(id: string, session: SessionContent): Promise<void>;
+  /** @param generation makes the save conditional, see `replaceSession` */
+  set(id: string, session: SessionContent, generation?: string): Promise<void>;
   touch(id: string, session: SessionContent): Promise<void> | undefined;
   destroy(id: string): Promise<unknown>;
   clear(): Promise<void>;
@@ -58,9 +60,12 @@ export class StoredSessions implements Sessions {
     this.#remember(session, this.#seen.get(loaded));
   }
 
-  async set(id: string, session: SessionContent): Promise<void> {
+  async set(id: string, session: SessionContent, generation?: string): Promise<void> {
     this.#seen.delete(session);
-    this.#remember(session, await this.map.write(id, session, lifetimeMs(session, this.#ttlMs)));
+    const ttlMs = lifetimeMs(session, this.#ttlMs);
+    if (generation !== undefined)
+      await replaceSession(this.map, { id, session, ttlMs, generation });
+    else this.#remember(session, await this.map.write(id, session, ttlMs));
   }
 
   touch(id: string, session: SessionContent): Promise<void> {
