@@ -1,5 +1,6 @@
 /** Local sessions in Express, with an instance whose copy stops following the store. */
 import { promisify } from 'node:util';
+import type { Request, Response } from 'express';
 import session from 'express-session';
 import { expect, it, vi } from 'vitest';
 import { localSessions, sessionStore } from '../../../src/express-session.ts';
@@ -171,17 +172,47 @@ it('serves a reading request without yielding, so that its response is written o
   expect([await ada.get(url), ended]).toEqual([1, [false, true]]);
 });
 
-it('sends no headers while it saves, because a browser would follow a redirect at once', async () => {
-  const t = rig();
-  const url = await localSite(t.store);
-  t.inject('write', (send) => t.sleep(1_000).then(send));
-  const storedAtHeaders = fetch(`${url}/add`).then(() => all(t.other.entries()));
-  await expect.poll(() => t.sent('write'), { timeout: 60_000 }).toBe(1);
-  // Early headers would arrive before a later request has ended.
-  await new Visitor().get(url);
-  await t.pass(1_000);
-  expect(await storedAtHeaders).toHaveLength(1);
-});
+const change = (request: Request) => Object.assign(request.session, { count: 2 });
+
+it.each<[string, (request: Request, response: Response) => unknown, number]>([
+  ['saves', change, 2],
+  ['saves after writeHead()', (request, response) => [change(request), response.writeHead(200)], 2],
+  ['runs save()', (request) => change(request).save(), 2],
+  ['runs destroy()', (request) => request.session.destroy(() => {}), 0],
+  ['unsets the session', (request) => Reflect.set(request, 'session', null), 0],
+])(
+  'sends nothing while it %s, because a browser would follow a redirect at once',
+  async (_, act, count) => {
+    const t = await setUp();
+    const sessions = localSessions(session, t.store, {
+      ...sessionOptions,
+      staleMs: 0,
+      unset: 'destroy',
+    });
+    let whileWriting: unknown;
+    const url = await site((request, response) =>
+      sessions(request, response, () => {
+        t.cluster.setConnected(t.store, false);
+        act(request, response);
+        response.end('"done"');
+        // Node itself corks a response until the next tick.
+        setImmediate(() => {
+          whileWriting = [
+            response.headersSent,
+            response.writableEnded,
+            response.writableCorked > 0,
+          ];
+        });
+      }),
+    );
+    const page = t.ada.get(url);
+    await expect.poll(() => whileWriting, { timeout: 60_000 }).toBeDefined();
+    expect(whileWriting).toEqual([true, false, true]);
+    t.cluster.setConnected(t.store, true);
+    await t.pass(2_000);
+    expect([await page, await t.ada.get(t.b)]).toEqual(['done', count]);
+  },
+);
 
 it('the ordinary adapter works where a library has replaced the global Promise', async () => {
   const sessions = sessionStore(session, rig().store);

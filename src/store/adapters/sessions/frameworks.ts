@@ -1,16 +1,11 @@
 /** Wraps express-session and `@fastify/session`, to read a request's stamp and set its response's. */
 import onHeaders from 'on-headers';
 import type { Crypto } from '../../../ports/crypto.ts';
+import { holdResponse, type Response } from './hold-response.ts';
 import type { LocalSessions, Visit } from './local-sessions.ts';
 import { cookieOf, type Stamper, stamperOf } from './stamp.ts';
 
 type Next = (error?: unknown) => void;
-/** The stand-in response of a WebSocket's handshake is not a stream. */
-type Response = Parameters<typeof onHeaders>[0] & {
-  readonly writableEnded?: boolean;
-  cork?(): void;
-  uncork?(): void;
-};
 
 interface Cookie {
   readonly expires?: Date | null;
@@ -20,6 +15,7 @@ interface Cookie {
 interface Request {
   readonly headers: { readonly cookie?: unknown };
   readonly session?: { readonly cookie?: Cookie } | null;
+  readonly sessionID?: string;
   /** Set by cookie-parser. */
   readonly secret?: unknown;
 }
@@ -72,6 +68,7 @@ export function wrapExpress(library: ExpressLibrary, { sessions, crypto, options
       return middleware(request, response, next);
     const stamper = configured ?? stamperOf(crypto, request.secret);
     const visit = enter(stamping, stamper, request, response);
+    holdResponse(response, () => sessions.writing(request.sessionID, request.session));
     during(sessions, visit, () =>
       middleware(request, response, (error) => {
         entered(sessions, visit, request);
@@ -172,7 +169,6 @@ function enter(
   onHeaders(response, () => {
     // The path has no session, or the read failed.
     if (visit.cookie === undefined) return;
-    if (request.session) holdWhile(sessions.saving(request.session), response);
     const stamp = sessions.stampFor(visit, request.session);
     if (stamp === undefined) return;
     const cookies = [response.getHeader('set-cookie') ?? []].flat().map(String);
@@ -186,17 +182,6 @@ function enter(
     response.setHeader('Set-Cookie', [...cookies, serialize(stampName, stamp, attributes)]);
   });
   return visit;
-}
-
-/**
- * express-session sends the headers while it saves, and a browser follows a redirect at once. That request
- * would read the old session and bring back its stamp, with which later ones would trust a stale copy.
- */
-function holdWhile(saving: Promise<unknown> | undefined, response: Response): void {
-  if (saving === undefined) return;
-  const release = () => response.writableEnded || response.uncork?.();
-  response.cork?.();
-  saving.then(release, release);
 }
 
 function entered(sessions: LocalSessions, visit: StampedVisit, { session }: Request): void {

@@ -2,6 +2,7 @@
  * Sessions that are read from the local copy if it matches the browser's stamp, and otherwise from the
  * store. A loaded session is saved only while it exists, so a stale read cannot revive it.
  */
+import { ChurnMap } from '../../../base/churn-map.ts';
 import { hasCode } from '../../runtime/failures.ts';
 import type { RetryingClient } from '../../runtime/retrying-client.ts';
 import type { Store } from '../../store.ts';
@@ -51,6 +52,7 @@ export class LocalSessions implements Sessions {
   readonly #ttlMs: number;
   readonly #mirror: Mirror;
   readonly #bases = new WeakMap<SessionContent, Basis>();
+  readonly #destroying = new ChurnMap<string | undefined, Promise<void>>();
   readonly #extending = new Set<string>();
   readonly #extended = new WeakSet<Seen>();
 
@@ -114,16 +116,23 @@ export class LocalSessions implements Sessions {
   }
 
   destroy(id: string): Promise<void> {
-    return this.#mirror.bypass(id, this.map.delete(id));
+    const destroyed = this.#mirror.bypass(id, this.map.delete(id)).finally(() => {
+      if (this.#destroying.get(id) === destroyed) this.#destroying.take(id);
+    });
+    this.#destroying.set(id, destroyed);
+    return destroyed;
   }
 
   clear(): Promise<void> {
     return this.#mirror.bypass(undefined, this.map.clear());
   }
 
-  /** The session's save in flight. */
-  saving(session: SessionContent): Promise<unknown> | undefined {
-    return this.#bases.get(session)?.saving;
+  /** The destruction or save that a request has in flight. */
+  writing(
+    id: string | undefined,
+    session: SessionContent | null | undefined,
+  ): Promise<unknown> | undefined {
+    return this.#destroying.get(id) ?? (session ? this.#bases.get(session)?.saving : undefined);
   }
 
   /**
