@@ -141,7 +141,7 @@ export class TtlMap<Value> {
   ): Promise<void> {
     if (ttlMs <= 0) return void (await this.#kept.delete(key, this.#call));
     for (let seen = options.seen; ; seen = undefined) {
-      if (seen?.key !== key || seen.endsMs <= this.#store.now().getTime())
+      if (seen === undefined || seen.key !== key || seen.endsMs <= this.#store.now().getTime())
         seen = (await this.read(key))?.seen;
       if (seen === undefined) return;
       const need = options.isForced ? 'change' : this.needsTouch(seen, ttlMs);

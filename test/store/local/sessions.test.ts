@@ -223,6 +223,11 @@ it('the ordinary adapter works where a library has replaced the global Promise',
   expect(await missing).toBeNull();
 });
 
+it('rejects a touch without an id', async () => {
+  const { sessions } = await bare();
+  await rejects(Reflect.apply(sessions.touch, sessions, [undefined, {}]), 'invalid-name');
+});
+
 it('of two overlapping saves, the later one wins', async () => {
   const t = await setUp();
   const overlapping = new Visitor(t.ada);
