@@ -5,7 +5,7 @@ import type { RetryingClient } from '../runtime/retrying-client.ts';
  * A limiter's reports in flight, from which it sends no more of a kind. The bound does not need an `early`
  * report, for which no call waits. The reserve for `later` ones keeps it for busy keys during a flood.
  */
-export const reportsMax = { early: 16, first: 128, later: 192 };
+const reportsMax = { early: 16, first: 128, later: 192 };
 /** All limiters together get this many times as much. */
 const storeShares = 4;
 /** With fewer calls in flight, the batcher sends another one without waiting for them. */
