@@ -19,6 +19,8 @@ import { attemptsOf, labelsOf, parentsOf, refOf } from './item-links.ts';
 /** A dead-lettered item. */
 export interface FailedItem<Value> extends ErrorDetails {
   readonly id: string;
+  /** The `name` that it was pushed with, if any. */
+  readonly name?: string;
   /** Undefined if the payload does not match the queue's format. */
   readonly value: Value | undefined;
   readonly attempts: number;

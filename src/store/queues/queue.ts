@@ -316,14 +316,9 @@ export class Queue<Value, Given = Value> {
   async *failed(options: CallOptions = {}): AsyncGenerator<FailedItem<Value>, void> {
     checkOptions(options, callOptionNames, this.#isStrict());
     const { signal, timeoutMs } = options;
-    for await (const { id, attempts, error = '', value, code, cause, errors } of this.list(
-      'failed',
-      {
-        signal,
-        timeoutMs,
-      },
-    )) {
-      const details = Object.entries({ code, cause, errors }).filter(
+    for await (const item of this.list('failed', { signal, timeoutMs })) {
+      const { id, name, attempts, error = '', value, code, cause, errors } = item;
+      const details = Object.entries({ name, code, cause, errors }).filter(
         ([, each]) => each !== undefined,
       );
       yield { id, attempts, error, value, ...Object.fromEntries(details) };

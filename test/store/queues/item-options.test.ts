@@ -23,6 +23,14 @@ it.each([
   },
 );
 
+it('failed() gives the name of an item', async () => {
+  const t = rig('native', { attempts: 1 });
+  await t.queue.push(0, { name: 'welcome' });
+  void t.queue.work(fail);
+  await t.pass(10);
+  expect((await t.queue.failed().next()).value).toMatchObject({ name: 'welcome' });
+});
+
 it('an item that is not kept still reaches result() and onFailed', async () => {
   const t = rig('native', { attempts: 1 });
   await t.queue.push(1, { id: 'a', keepCompleted: false });
