@@ -45,8 +45,11 @@ it('runs that release 0.4 left asleep, in a native race or waiting for children 
 
   const before: Store = await released.openStore(options);
   const old = start(before, ran);
-  for (const id of old.ids) await old.flow.push(null, { id });
-  await until('all runs sleep', async () => (await old.flow.counts()).sleeping === 3);
+  // The nap starts last, so that it cannot end while the other runs are still on their way.
+  for (const id of old.ids.toReversed()) {
+    await old.flow.push(null, { id });
+    await until(`"${id}" sleeps`, async () => (await old.flow.get(id))?.state === 'sleeping');
+  }
   await before.close();
   await old.working;
 
