@@ -209,3 +209,16 @@ it("opens a path or file URL, but rejects a regular file and a path in the membe
   await fs.writeFile(join(dataDir, 'file'), '');
   await expect(openOwn(join(dataDir, 'file'))).rejects.toMatchObject({ code: 'bucket-rejected' });
 });
+
+it('lists an object whose file was deleted as a gap, unless that would hide the loss', async () => {
+  const { root, bucket } = await open();
+  for (const key of ['log/1', 'log/2', 'log/3']) {
+    const version = (await bucket.swap(key, bytesOf('x'), undefined))!;
+    if (key !== 'log/1') await fs.rm(join(root, `${key}@versions`, version, version));
+  }
+  expect(await bucket.list('log/')).toEqual(['log/1', 'log/3']);
+  await expect(bucket.get('log/3')).rejects.toMatchObject({
+    code: 'backup-damaged',
+    details: { key: 'log/3' },
+  });
+});

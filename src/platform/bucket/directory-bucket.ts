@@ -9,6 +9,7 @@ import { subtle } from 'node:crypto';
 import fs from 'node:fs/promises';
 import path from 'node:path';
 import { QuorateError } from '../../base/errors.ts';
+import { hasCode } from '../../base/has-code.ts';
 import type {
   Bucket,
   BucketListOptions,
@@ -33,9 +34,9 @@ import {
   writePrivateFile,
 } from './shared-files.ts';
 import {
+  conditionOf,
   currentVersion,
   deleteVersioned,
-  hasVersion,
   prepareVersioned,
   publishVersioned,
   readVersioned,
@@ -84,7 +85,10 @@ export class DirectoryBucket implements Bucket {
     return this.#request(`reading ${key}`, options, async () => {
       const at = this.#pathOf(key);
       await this.#refresh(key);
-      const object = await readVersioned(at + versioned);
+      const object = await readVersioned(at + versioned).catch((error: unknown) => {
+        if (!hasCode(error, 'backup-damaged')) throw error;
+        throw new QuorateError('backup-damaged', error.message, { details: { key } });
+      });
       if (object !== undefined) {
         // Sync the object first: its writer may not have yet, and what is read must survive a power
         // loss.
@@ -255,7 +259,13 @@ export class DirectoryBucket implements Bucket {
     });
     for (const { key, isVersioned } of found.sort((a, b) => (a.key < b.key ? -1 : 1))) {
       if (key.endsWith('/')) yield* this.#keys(key, prefix, after);
-      else if (!isVersioned || (await hasVersion(this.#pathOf(key) + versioned))) yield key;
+      else {
+        const condition = isVersioned ? await conditionOf(this.#pathOf(key) + versioned) : 'intact';
+        // A cleanup of old files leaves their folders. Such an object must show as a gap in a log, so
+        // that the backup is repaired, but must not make the log look shorter.
+        if (condition === 'intact' || (condition === 'damaged' && key === found.at(-1)!.key))
+          yield key;
+      }
     }
   }
 }

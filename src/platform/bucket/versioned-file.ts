@@ -61,11 +61,15 @@ async function withVersion<Value>(
   throw new QuorateError('backup-damaged', text);
 }
 
-/** A damaged object exists too. */
-export function hasVersion(at: string): Promise<boolean> {
-  return currentVersion(at).then(Boolean, (error: unknown) => {
+/** Undefined if there is no object. */
+export function conditionOf(at: string): Promise<'intact' | 'damaged' | undefined> {
+  return withVersion<'intact' | 'damaged'>(at, async (version) => {
+    if (await isFound(fs.stat(path.join(at, version, version)))) return 'intact';
+    // A version never returns, so if it is still there, it was not being replaced.
+    return (await isFound(fs.stat(path.join(at, version)))) ? 'damaged' : undefined;
+  }).catch((error: unknown) => {
     if (!hasCode(error, 'backup-damaged')) throw error;
-    return true;
+    return 'damaged' as const;
   });
 }
 
