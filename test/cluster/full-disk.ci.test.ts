@@ -112,6 +112,22 @@ test('a replica with a larger disk relieves the only member', async () => {
   expect([await cluster.roles(), await add(cluster, all[0]!)]).toEqual(['1+0+1', 2]);
 });
 
+test('two new replicas get the data of a member without room for a snapshot', async () => {
+  const { cluster, all } = await started(1);
+  const full = all[0]!;
+  resize(full, 200 * MIB);
+  await cluster.until(() => full.member!.engine.log.savesSpace);
+  for (let round = 0; round < 5; round++)
+    await cluster.run(full.store!.flush(() => writeMebibyte(full)));
+  resize(full, full.node.volume.usedBytes + MIB / 2);
+  const joined = await cluster.scaleUp(2, full.options);
+  expect(cluster.lines.join()).toContain('creating a snapshot failed');
+  await cluster.run(cluster.stop(full));
+  for (const { store } of joined)
+    expect(await cluster.run(store!.get('big/63'))).toHaveLength(16_384);
+  await untilWritable(cluster, joined[0]!);
+});
+
 test('it rejoins only when the whole store fits, and later each time', async () => {
   const { cluster, all } = await started(2);
   const full = all[1]!;

@@ -86,6 +86,8 @@ export class GroupLog implements LogStorage, CachedEntries {
   #snapshot: Snapshot | undefined;
   /** Set when a snapshot is requested and none exists. Cleared once one has been created. */
   snapshotWanted = false;
+  /** A snapshot without a file, which can only be sent. */
+  offered: Snapshot | undefined;
   /** A backup has yet to upload the entries after this index. */
   neededAfter = Infinity;
   #configuration: ConfigurationState = emptyConfiguration;
@@ -143,8 +145,11 @@ export class GroupLog implements LogStorage, CachedEntries {
   }
 
   snapshot(): Snapshot | undefined {
-    if (this.#snapshot === undefined) this.snapshotWanted = true;
-    return this.#snapshot;
+    const { offered, base } = this;
+    const snapshot =
+      this.#snapshot ?? (offered && offered.index >= base.index ? offered : undefined);
+    if (snapshot === undefined) this.snapshotWanted = true;
+    return snapshot;
   }
 
   /**

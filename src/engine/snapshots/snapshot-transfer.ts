@@ -16,14 +16,20 @@ import type { GroupId } from '../ids.ts';
 import type { DiskRequests } from '../log/disk-requests.ts';
 import type { CallResult } from '../peers/calls.ts';
 import { frameBytesMax, snapshotPath } from './snapshot-format.ts';
-import { type ReadFrame, readBytesMax, SnapshotReader } from './snapshot-reader.ts';
+import { readBytesMax, SnapshotReader } from './snapshot-reader.ts';
 import { SnapshotReceiver } from './snapshot-receiver.ts';
+import type { SentFrame } from './snapshot-stream.ts';
 
 /** Identifies a transfer on both sides. */
 interface TransferKey {
   readonly group: GroupId;
   readonly term: number;
   readonly index: number;
+}
+
+interface FrameSource {
+  next(then: (frame: SentFrame | QuorateError) => void, into: Uint8Array): void;
+  close(): void;
 }
 
 type CallSender = (kind: number, payload: Uint8Array, done: (result: CallResult) => void) => void;
@@ -37,13 +43,13 @@ export class SnapshotSend {
   readonly #call: CallSender;
   readonly #ended: (error: QuorateError | null) => void;
   readonly #key: TransferKey;
-  #reader: SnapshotReader | undefined;
+  #reader: FrameSource | undefined;
   /** Reused for every frame, because V8 runs a full collection per few megabytes of new buffers. */
   readonly #readBuffer = new Uint8Array(readBytesMax);
   /** Reused too. A frame is sent only after the follower has acknowledged the previous one. */
   readonly #payload = new ByteWriter();
   /** The next frame, which is read while its predecessor is in flight. */
-  #ahead: ReadFrame | QuorateError | undefined;
+  #ahead: SentFrame | QuorateError | undefined;
   /** The bytes that the rate limit allows now. It may go negative by up to one frame. */
   #allowance = frameBytesMax;
   /** A request is in flight, or the transfer has ended. */
@@ -53,10 +59,13 @@ export class SnapshotSend {
     readonly disk: DiskRequests;
     readonly group: GroupId;
     readonly message: InstallSnapshot;
+    /** Takes the place of the file. */
+    readonly stream?: FrameSource | undefined;
     readonly call: CallSender;
     readonly ended: (error: QuorateError | null) => void;
   }) {
     this.#disk = init.disk;
+    this.#reader = init.stream;
     this.group = init.group;
     this.message = init.message;
     this.#call = init.call;
@@ -77,7 +86,7 @@ export class SnapshotSend {
       if (!result.ok) return this.#end(result.error);
       const offset = new ByteReader(result.value).number();
       const path = snapshotPath(this.#key.group, this.#key.index);
-      this.#reader = new SnapshotReader(this.#disk, path, offset);
+      this.#reader ??= new SnapshotReader(this.#disk, path, offset);
       this.#waiting = false;
       this.#read();
     });
@@ -99,7 +108,7 @@ export class SnapshotSend {
     this.#send(frame);
   }
 
-  #send({ offset, bytes, kind }: ReadFrame): void {
+  #send({ offset, bytes, kind }: SentFrame): void {
     const payload = encodeKey(this.#key, this.#payload.clear()).number(offset).raw(bytes).finish();
     // Only now that the frame is copied may the next read overwrite it.
     if (kind !== 'end') this.#read();

@@ -15,6 +15,7 @@ import { isBeginning, origin } from '../group/origin.ts';
 import type { Replica } from '../group/replica.ts';
 import type { GroupId } from '../ids.ts';
 import type { GroupLog } from '../log/group-log.ts';
+import { isFull } from '../log/reserve.ts';
 import type { CallResult, IncomingRequest } from '../peers/calls.ts';
 import { CatchingUp } from './catching-up.ts';
 import { SharedRetention } from './shared-retention.ts';
@@ -24,6 +25,7 @@ import { type RestoreTarget, restoreBeginning, restoreFile } from './snapshot-re
 import { SnapshotReceive, SnapshotSend } from './snapshot-transfer.ts';
 import { SnapshotWriter } from './snapshot-writer.ts';
 import { StoreCheckpoints, savedIndex } from './store-checkpoints.ts';
+import { StreamOffers } from './stream-offers.ts';
 
 /** About twice the time that a chunk takes. */
 const chunkPauseMs = 4;
@@ -42,6 +44,8 @@ export class SnapshotWork {
   readonly #failing = new Set<GroupId>();
   /** The error code since each replica's last good snapshot. A full disk fails every attempt. */
   readonly #loggedFailures = new WeakMap<Replica, string>();
+  /** The stores whose snapshot file did not fit. Another attempt would fill the disk again. */
+  readonly #streamed = new Map<GroupId, StreamOffers>();
   readonly #sends = new Map<string, SnapshotSend>();
   readonly #catchingUp: CatchingUp;
   readonly #retention: SharedRetention;
@@ -122,11 +126,17 @@ export class SnapshotWork {
   #startSend(group: GroupId, message: InstallSnapshot, name: string): void {
     const { to: member, snapshot } = message;
     const context = this.#context;
+    const stream = this.#streamed.get(group)?.take(snapshot.index);
+    const isTaken = !stream && this.#streamed.has(group) && this.#newest(group) !== snapshot.index;
+    const report = (failed: boolean) =>
+      void context.replicas.get(group)?.step({ type: 'report-snapshot', member, failed });
+    if (isTaken) return report(true);
     context.logLine('info', { group, member, index: snapshot.index }, 'sending a snapshot');
     const send = new SnapshotSend({
       disk: this.#context.disk,
       group,
       message,
+      stream,
       call: (kind, payload, done) => context.call(member, kind, payload, done),
       ended: (error) => {
         this.#sends.delete(name);
@@ -134,7 +144,7 @@ export class SnapshotWork {
         if (failed)
           context.logLine('warn', { group, member, err: error }, 'sending a snapshot failed');
         else this.#catchingUp.sent(group, member, snapshot.index);
-        context.replicas.get(group)?.step({ type: 'report-snapshot', member, failed });
+        report(failed);
       },
     });
     // Register the transfer first, because `begin` ends it synchronously if the member is not
@@ -201,6 +211,7 @@ export class SnapshotWork {
     if (this.#failing.size > 0) this.#failing.clear();
     this.#kept.tick();
     this.#retention.tick();
+    for (const offers of this.#streamed.values()) offers.tick();
     const { snapshotBytesPerSecondMax, tickMs } = this.#context.settings;
     for (const send of this.#sends.values())
       send.refill((snapshotBytesPerSecondMax * tickMs) / 1000);
@@ -250,6 +261,7 @@ export class SnapshotWork {
   /** A store-backed machine needs a snapshot file only for a member that is far behind. */
   #isWanted(replica: Replica): boolean {
     if (this.making.has(replica) || this.#failing.has(replica.id)) return false;
+    if (this.#streamed.get(replica.id)?.offeredIndex !== undefined) return false;
     return this.#context.log.group(replica.id)?.snapshotWanted === true;
   }
 
@@ -261,9 +273,11 @@ export class SnapshotWork {
     const { id: group, appliedIndex: index, appliedTerm: term, configuration } = replica;
     this.#context.log.group(group)?.assertDurable(index);
     const metadata = { clusterId: this.#context.clusterId, group, index, term, configuration };
-    const writer = new SnapshotWriter(this.#context.disk, metadata);
     const engine = replica.state.encode();
     const chunks = replica.machine.borrowedSnapshot?.() ?? replica.machine.snapshot();
+    const offers = this.#streamed.get(group);
+    if (offers !== undefined) return offers.add({ metadata, engine, chunks });
+    const writer = new SnapshotWriter(this.#context.disk, metadata);
     if (replica.machine.kept === undefined) replica.snapshotBegun();
     this.making.set(replica, {
       replica,
@@ -327,6 +341,8 @@ export class SnapshotWork {
     making?.chunks.return?.();
     if (making?.finishing === false) making.writer.abandon();
     this.making.delete(replica);
+    this.#streamed.get(replica.id)?.close();
+    this.#streamed.delete(replica.id);
   }
 
   /** Aborts a removed group's snapshot work, and deletes its snapshot files. */
@@ -369,6 +385,9 @@ export class SnapshotWork {
       if (this.#loggedFailures.get(replica) !== error.code)
         this.#context.logLine('warn', { group, index, err: error }, 'creating a snapshot failed');
       this.#loggedFailures.set(replica, error.code);
+      const log = this.#context.log.group(group);
+      if (current && log && replica.machine.kept && isFull(error))
+        this.#streamed.set(group, new StreamOffers(replica, log));
       // Nothing depends on this file, but after a failed sync the disk's contents are unknown.
       if (error.code === 'disk-sync-failed') this.#context.stop(error);
     } else if (current) {
@@ -403,8 +422,9 @@ export class SnapshotWork {
   #neededFrom(group: GroupId): number {
     const sending = [...this.#sends.values()].filter((send) => send.group === group);
     const making = [...this.making.values()].filter(({ replica }) => replica.id === group);
+    const offered = this.#streamed.get(group)?.offeredIndex ?? Infinity;
     const indexes = sending.map((send) => send.message.snapshot.index);
-    return Math.min(Infinity, ...indexes, ...making.map(({ writer }) => writer.metadata.index));
+    return Math.min(offered, ...indexes, ...making.map(({ writer }) => writer.metadata.index));
   }
 
   #removeOld(group: GroupId, beforeIndex: number): void {

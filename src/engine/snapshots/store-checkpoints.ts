@@ -196,7 +196,13 @@ export class StoreCheckpoints {
     const upTo =
       all.space === 'enough'
         ? log.needlessUpTo(index, { keptEntries, keptBytes, neededBytes })
-        : index;
+        : Math.min(
+            index,
+            Math.max(
+              index - behind,
+              log.needlessUpTo(index, { keptEntries, keptBytes: lowSpaceBytes }),
+            ),
+          );
     log.compactTo(Math.min(upTo, this.#files.neededFrom(group)));
     if (had && log.ownSnapshot === undefined) this.#files.compacted(group, log.firstIndex());
   }
