@@ -206,8 +206,13 @@ export async function openStore(
   const options = (waits ? { ...given, directoryWaitMs: 60_000 } : given) as OpenStoreOptions;
   const { thread = false } = options;
   if (typeof thread !== 'boolean') throw wrongValue('thread', thread, 'true or false');
-  const { openOnFullDisk } = await import('./platform/files/full-disk.ts');
-  return openOnFullDisk(options.dataDir, () => openDirectory(options));
+  return openDirectory(options).catch(async (error: unknown) => {
+    const { dataDir } = options;
+    if (dataDir === undefined) throw error;
+    const { reopenOnFullDisk } = await import('./store/open-on-full-disk.ts');
+    const disk = async () => (await import('./platform/node-ports.ts')).nodePorts({ dataDir }).disk;
+    return reopenOnFullDisk(error, { dataDir, disk }, () => openDirectory(options));
+  });
 }
 
 async function openDirectory(options: OpenStoreOptions): Promise<Store> {
