@@ -46,12 +46,12 @@ export const clusterBugs: readonly PlantedBug[] = [
     find: 'const mayNameSole =',
     replace: 'member.standInFor(evicted);\nconst mayNameSole =',
   }),
-  recoveryBug('serve without the lease', 16, {
+  recoveryBug('serve without the lease', 21, {
     module: 'cluster/lease/lease-share',
     find: 'if (this.#leaseClock.nowMs() >= this.#share.untilMs)',
     replace: 'if (this.#share.untilMs === 0)',
   }),
-  recoveryBug('count the lease five times as long as the record says', 36, {
+  recoveryBug('count the lease five times as long as the record says', 37, {
     module: 'cluster/lease/lease-holder',
     find: 'const untilMs = fromMs + terms.durationMs',
     replace: 'const untilMs = fromMs + 5 * terms.durationMs',
