@@ -16,14 +16,19 @@ const options = {
   cluster: { recover: 'auto', leaseMs: 3_000, backupEveryMs: 3_600_000 },
 } as const;
 
-async function deploy<Api>(recipe: string, ...args: unknown[]) {
-  const { code } = guideExamples.find(({ place }) => place.includes(`recipes/${recipe}.md`))!;
+const codeOf = (recipe: string) =>
+  guideExamples.find(({ place }) => place.includes(`recipes/${recipe}.md`))!.code;
+
+async function load<Api>(code: string): Promise<(store: Store, ...args: unknown[]) => Api> {
   const body = (await runnable(code.slice(0, code.indexOf('\nconst store ='))))
     .replace(/^import (.*) from .*/gm, 'const $1 = library;')
     .replace('export function start', 'return function start');
-  const start: (store: Store, ...args: unknown[]) => Api = compileFunction(body, ['library'])(
-    library,
-  );
+  return compileFunction(body, ['library'])(library);
+}
+
+async function deploy<Api>(recipe: string, ...args: unknown[]) {
+  const code = codeOf(recipe);
+  const start = await load<Api>(code);
 
   // The cron library calls `new Date()`, although a schedule follows the simulated clock.
   const world = new ClusterWorld(1, { trap: !code.includes('.schedule(') });
@@ -33,6 +38,7 @@ async function deploy<Api>(recipe: string, ...args: unknown[]) {
     world,
     api: start(store, ...args),
     result: (queue: string, id: string) => world.run(store.queue(queue).result(id)),
+    cancel: (queue: string, id: string) => store.queue(queue).cancel(id),
     /** After a crash, the next replica has the disk. A recovery has only the bucket. */
     async lose(loss: Loss, nextArgs = args) {
       await world.run(store.put('unflushed', 'yes'));
@@ -146,6 +152,56 @@ it('debounced edits run once through a crash, and again if the run is cut off', 
   await app.lose('crash');
   await app.result('reindex', 'home');
   expect(calls).toHaveLength(2);
+});
+
+it('the outbox moves several batches in one run, and passes an invalid row', async () => {
+  const { call, effects } = external('none');
+  let rows = ['a', 'b', null, 'c'].map((value, at) => ({ id: `${at}`, value }));
+  const remove = async (ids: string[]) => (rows = rows.filter(({ id }) => !ids.includes(id)));
+  const app = await deploy('outbox', { read: async () => rows.slice(0, 2), remove }, call);
+  await app.world.until(() => rows.length < 4);
+  await app.world.pass(2_000);
+  expect([effects(), rows]).toEqual([['a', 'b', 'c'], [{ id: '2', value: null }]]);
+});
+
+it.each([
+  ['charge', 1, ['charge', 'refund']],
+  ['charge', 2, ['charge', 'refund']],
+  ['ship', 1, ['charge', 'refund']],
+  ['ship', 2, ['charge', 'ship']],
+  ['refund', 1, ['charge', 'refund']],
+])('the saga ships or refunds once, if cancelled in %s, call %i', async (step, at, expected) => {
+  const { call, effects } = external('none');
+  const service = (name: string) => {
+    let calls = 0;
+    return async (order: string, key: string) => {
+      if (++calls === at && name === step) await app.cancel('orders', order);
+      if (name === 'ship' && (calls === 1 || step === 'refund')) throw new Error('down');
+      if (name === 'charge' && calls < at) throw new Error('down');
+      await call(name, key);
+    };
+  };
+  const [charge, ship, refund] = ['charge', 'ship', 'refund'].map(service);
+  const app = await deploy<Begin>('saga', { charge, ship, refund });
+  await app.world.run(app.api('42'));
+  await app.world.pass(10_000);
+  expect(effects()).toEqual(expected);
+});
+
+it.each([
+  ['5.5', 5_500],
+  ['1771404540', 86_400_000],
+  ['soon', 60_000],
+])('a Retry-After of %s waits %i ms', async (header, delayMs) => {
+  const store = library.memoryStore({ strict: true });
+  const start = await load<Workflow<string>>(codeOf('retry-after'));
+  const headers = new Map([['retry-after', header]]);
+  const contacts = start(store, async () => ({ status: 429, headers }));
+  const dueMs = store.now().getTime() + delayMs;
+  const id = await contacts.push('ada');
+  await store.advance(10);
+  expect((await contacts.get(id))?.steps[0]?.retryAt?.getTime()).toBe(dueMs);
+  await store.close();
 });
 
 it('a Retry-After holds through a crash', async () => {
