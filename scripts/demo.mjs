@@ -12,7 +12,7 @@ try {
     await setUpOrExit();
     // Imported late: it needs packages that a fresh clone has only just installed.
     const { runDemo } = await import('./demo/run.mjs');
-    await runDemo(port === undefined ? undefined : Number(port));
+    await runDemo(port);
   }
 } catch (error) {
   console.error(error instanceof Error ? error.message : error);

@@ -92,7 +92,7 @@ function orReport(run) {
 async function runShop() {
   // Imported late: it needs packages that a fresh clone has only just installed.
   const { runDemo } = await import('./demo/run.mjs');
-  await runDemo(port === undefined ? undefined : Number(port));
+  await runDemo(port);
 }
 
 /** Traces an election, replication and a leader change on three Raft cores. */

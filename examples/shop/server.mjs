@@ -22,7 +22,8 @@ const store = await openStore({
   // Every instance starts with an empty directory, and loses it when it exits.
   dataDir: process.env.DATA_DIR,
   // A shared directory. Across machines, use 's3://my-bucket/shop' and add a `secret`.
-  cluster: { bucket: process.env.BUCKET },
+  // If most instances die at once, `recover` restores the store from there.
+  cluster: { bucket: process.env.BUCKET, recover: 'auto' },
   // How long the cluster waits before it reassigns the orders of a dead instance.
   sessionTtlMs: 4000,
 });
@@ -82,7 +83,8 @@ app.post('/orders', express.json(), async (request, response) => {
     return response.status(429).json({ error: `Rate limit reached. Try again in ${seconds} s.` });
   }
   // The client chooses the id, so repeating a request does not create a second order.
-  await orders.push({ product, cents: prices.get(product) }, { id });
+  // Once it is flushed to the bucket, the order survives the loss of every instance.
+  await store.flush(() => orders.push({ product, cents: prices.get(product) }, { id }));
   request.session.lastProduct = product;
   return response.status(202).json({ id });
 });

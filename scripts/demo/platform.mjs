@@ -49,7 +49,7 @@ export class Platform {
       return `The demo runs at most ${instancesMax} instances.`;
     if (operation === 'scale-down' && length <= 1) return 'One instance must stay up.';
     if (operation === 'kill' && length <= 1)
-      return 'The last instance may have orders that are not in the bucket yet. Scale up first.';
+      return 'No other instance could take over. Scale up first.';
     return undefined;
   }
 

@@ -7,7 +7,7 @@ import { join } from 'node:path';
 import { gateway } from './gateway.mjs';
 import { Platform } from './platform.mjs';
 
-/** @param {number | undefined} port by default 3000, or a free one if that is taken */
+/** @param {string | undefined} port by default 3000, or a free one if that is taken */
 export async function runDemo(port) {
   const interrupted = new Promise((resolve) => {
     for (const signal of ['SIGINT', 'SIGTERM', 'SIGHUP']) process.on(signal, resolve);
@@ -35,15 +35,19 @@ export async function runDemo(port) {
 
 /**
  * @param {import('node:http').Server} server
- * @param {number | undefined} port
+ * @param {string | undefined} port
  * @returns {Promise<string>} the URL
  */
 async function listen(server, port) {
   try {
-    await once(server.listen(port ?? 3000, '127.0.0.1'), 'listening');
+    await once(server.listen(Number(port ?? 3000), '127.0.0.1'), 'listening');
   } catch (error) {
-    if (port !== undefined) throw error;
-    return listen(server, 0);
+    if (port === undefined) return listen(server, '0');
+    const { code } = /** @type {NodeJS.ErrnoException} */ (error);
+    const advice = 'Choose another one up to 65535, or --port 0 for any free port.';
+    throw new Error(`The demo cannot listen on port "${port}" (${code}). ${advice}`, {
+      cause: error,
+    });
   }
   const address = /** @type {import('node:net').AddressInfo} */ (server.address());
   return `http://127.0.0.1:${address.port}`;

@@ -167,3 +167,9 @@ test('`npm start -- timeline` runs, and an unknown program name lists the valid 
   expect(await unknown.ended()).toBe(1);
   expect(unknown.output).toMatch(/no program "nonsense"[\s\S]*kv-rest[\s\S]*timeline/);
 });
+
+test('the demo says what to do about a port that it cannot use', async () => {
+  const demo = new Started(['--port', 'abc']);
+  expect(await demo.ended()).toBe(1);
+  expect(demo.output).toMatch(/cannot listen on port "abc".*--port 0/);
+});

@@ -43,8 +43,10 @@ function followGlances() {
 async function pollSummary() {
   const summary = document.querySelector('#summary');
   try {
-    const { sales, lastProduct } = await (await fetch('summary')).json();
-    setText(summary, `Your last order: ${lastProduct}. Sales report: ${sales}.`);
+    const response = await fetch('summary');
+    if (!response.ok) throw new Error(`status ${response.status}`);
+    const { sales, lastProduct } = await response.json();
+    setText(summary, `Your last order: ${lastProduct}. Sales, counted once a minute: ${sales}.`);
   } catch (error) {
     setText(summary, `The summary is not available: ${error.message}`);
   }
