@@ -32,7 +32,7 @@ export interface EngineSettings {
   readonly keptEntries: number;
   /** Limits the size of those entries, which are all read at startup. Default 256 MiB. */
   readonly keptBytes: number;
-  /** The maximum size of an entry. Default 8 MiB. */
+  /** The maximum size of an entry. Default 8 MiB, and at most what a batch of the log holds. */
   readonly entryBytesMax: number;
   /** Replicas compare state hashes after this many entries. Default 100,000. */
   readonly hashCheckEntries: number;

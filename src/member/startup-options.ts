@@ -1,7 +1,7 @@
 /** Converts member options to the engine's startup options. */
 
 import { withAdditions } from '../base/prototypes.ts';
-import type { LogOptions } from '../engine/log/settings.ts';
+import { type LogOptions, largestEntryBytes } from '../engine/log/settings.ts';
 import { type EngineSettings, engineDefaults } from '../engine/settings.ts';
 import type { Beginning, StartupOptions } from '../engine/startup.ts';
 import type { Ports } from '../ports/ports.ts';
@@ -39,6 +39,11 @@ export function startupOptions(
   const { log, ...settings } = { ...engineDefaults, ...options.settings };
   const admits = options.admits ?? (() => true);
   const tickMs = options.tickMs ?? settings.tickMs;
+  const engine = { ...settings, ...tuning.engine, tickMs };
+  const logOptions = { ...log, ...tuning.log, repair: options.repair ?? false };
+  // Reject a proposal that the log cannot hold, which would otherwise stop the member.
+  const fits = largestEntryBytes(logOptions);
+  if (engine.entryBytesMax > fits) engine.entryBytesMax = fits;
   return {
     name: options.name,
     address: advertise,
@@ -51,8 +56,8 @@ export function startupOptions(
     replaceLostDisk: options.replaceLostDisk ?? false,
     isOperated: tuning.isOperated ?? false,
     isManaged: tuning.isManaged ?? false,
-    settings: { ...settings, ...tuning.engine, tickMs },
-    log: { ...log, ...tuning.log, repair: options.repair ?? false },
+    settings: engine,
+    log: logOptions,
     random: ports.random,
     mac: macsOf(ports.crypto, options.secret),
   };

@@ -25,7 +25,7 @@ import type { GroupWrite, Ticket } from './log-write.ts';
 import { Reserve } from './reserve.ts';
 import { logDirectory } from './segment-format.ts';
 import { type ChainStart, Seals, Segments } from './segments.ts';
-import { type LogSettings, lowSpaceBytes } from './settings.ts';
+import { type LogSettings, largestEntryBytes, lowSpaceBytes } from './settings.ts';
 import type { VoteFile } from './vote-file.ts';
 
 /** The recovered state that the log starts from. */
@@ -453,9 +453,10 @@ export class MemberLog {
   }
 
   #checkSizes(entries: readonly Entry[]): void {
+    const bytesMax = largestEntryBytes(this.#settings);
     for (const { index, data } of entries) {
       assert(
-        data.length <= this.#settings.batchBytesMax - 2 ** 10,
+        data.length <= bytesMax,
         () => `entry ${index} has ${data.length} bytes, which exceeds the batch size limit`,
       );
     }

@@ -57,15 +57,25 @@ export interface LogOptions {
 
 export type LogSettings = Required<LogOptions>;
 
-/** @throws QuorateError `invalid-config` naming the setting. */
-export function logSettings(options: LogOptions = {}): LogSettings {
+function sizesOf(options: LogOptions) {
   const segmentBytes = options.segmentBytes ?? 64 * MIB;
   const half = Math.floor((segmentBytes - segmentHeaderBytes) / 2);
+  return { segmentBytes, half, batchBytesMax: options.batchBytesMax ?? Math.min(16 * MIB, half) };
+}
+
+/** An entry must fit into one batch, with its headers. */
+export function largestEntryBytes(options: LogOptions): number {
+  return sizesOf(options).batchBytesMax - KIB;
+}
+
+/** @throws QuorateError `invalid-config` naming the setting. */
+export function logSettings(options: LogOptions = {}): LogSettings {
+  const { segmentBytes, half, batchBytesMax } = sizesOf(options);
   const groupsFit = Math.floor((segmentBytes - segmentHeaderBytes) / 4 / recordBytesMax);
   const settings: LogSettings = {
     segmentBytes,
     firstSegmentBytes: options.firstSegmentBytes ?? Math.min(MIB, segmentBytes),
-    batchBytesMax: options.batchBytesMax ?? Math.min(16 * MIB, half),
+    batchBytesMax,
     cacheBytesMax: options.cacheBytesMax ?? 64 * MIB,
     readBackBytesMax: options.readBackBytesMax ?? 16 * MIB,
     reserveBytes: options.reserveBytes ?? 32 * MIB,
