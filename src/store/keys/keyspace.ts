@@ -194,7 +194,7 @@ export class Keyspace<Value, Given = Value> {
           let count = 0;
           while (more && count < deletedAtOnce) {
             const page = await pager.read(deletedAtOnce - count, (limit) =>
-              client.range(rangeRequest(end, { end: rangeEnd, limit, keysOnly: true }), options),
+              client.page(rangeRequest(end, { end: rangeEnd, limit, keysOnly: true }), options),
             );
             const last = page.kvs.at(-1);
             count += page.kvs.length;
@@ -288,7 +288,7 @@ export class Keyspace<Value, Given = Value> {
     const order = reverse ? ({ sortOrder: 'descend' } as const) : {};
     for (let left = limit; left > 0; ) {
       const page = await pager.read(left, (count) =>
-        this.#core.client.range(
+        this.#core.client.page(
           rangeRequest(key, { end: rangeEnd, limit: count, revision, ...order }),
           options,
         ),

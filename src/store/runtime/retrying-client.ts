@@ -8,7 +8,7 @@ import type { Random } from '../../ports/random.ts';
 import { sleep } from '../../ports/sleep.ts';
 import type { AttemptLimits, Backend } from '../backends/backend.ts';
 import { aborted, Deadline, type Limits, storeClosed } from './deadline.ts';
-import { isQuorateError, isTransient, withOutcome } from './failures.ts';
+import { hasCode, isQuorateError, isTransient, withOutcome } from './failures.ts';
 import { UnflushedWrites } from './unflushed-writes.ts';
 
 /** Background work that must not stop silently. */
@@ -74,6 +74,17 @@ export class RetryingClient {
   /** A linearizable read. */
   range(request: RangeRequest, limits: Limits = {}): Promise<RangeResponse> {
     return this.retry(limits, (attempt) => this.backend.call('range', request, attempt));
+  }
+
+  /** Like {@link range}, with fewer keys after each timeout: on a slow link, a large page never arrives in time. */
+  page(request: RangeRequest, limits: Limits = {}): Promise<RangeResponse> {
+    let { limit } = request;
+    return this.retry(limits, (attempt) =>
+      this.backend.call('range', { ...request, limit }, attempt).catch((error: unknown) => {
+        if (hasCode(error, 'timeout')) limit = Math.ceil(limit / 8);
+        throw error;
+      }),
+    );
   }
 
   /**

@@ -18,7 +18,7 @@ import {
   rig,
   whenAborted,
 } from '../support/rig.ts';
-import { VirtualCluster } from '../support/virtual-cluster.ts';
+import { all, VirtualCluster } from '../support/virtual-cluster.ts';
 
 function storeWith(more: (backend: Backend) => Overrides, mode: VirtualCluster['mode'] = 'native') {
   const cluster = new VirtualCluster(mode);
@@ -210,6 +210,17 @@ it('warns about a failing long poll only after repeated failures, not at the fir
       err: { code: 'timeout', message: expect.stringMatching(/7000 ms.*injected no-leader/) },
     },
   ]);
+});
+
+it('lists every key over a link on which large pages time out', async () => {
+  const { store, pass } = storeWith(({ call }) => ({
+    range: (request, limits) =>
+      request.limit > 4 ? failing('timeout')() : call('range', request, limits),
+  }));
+  const keys = numbers(10).map((at) => `k${at}`);
+  for (const key of keys) await store.put(key, '');
+  const [listed] = await Promise.all([all(store.entries({ prefix: 'k' })), pass(30_000)]);
+  expect(listed.map(({ key }) => key)).toEqual(keys.toSorted());
 });
 
 it('sizes each page of a range by the previous one, and shrinks a page that is too large', async () => {

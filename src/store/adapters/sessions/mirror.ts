@@ -121,7 +121,7 @@ export class Mirror {
     this.#copies.clear();
     for (let bytes = 0; bytes < this.#copies.maxSize; await nextSlice(clock)) {
       const { kvs, more } = await pager.read(keysPerPage, (limit) =>
-        client.range(rangeRequest(key, { end, limit, revision })),
+        client.page(rangeRequest(key, { end, limit, revision })),
       );
       for (const kv of kvs) bytes += this.#put(kv);
       if (!more || kvs.length === 0) return;
