@@ -16,6 +16,8 @@ const isTest = (/** @type {string} */ file) => file.endsWith('.test.ts');
 
 /** These run last. A test of the CI tier runs only if it is listed here. */
 const slowest = [
+  'test/store/workflows/workflows.ci.test.ts',
+  'test/store/workflows/steps.ci.test.ts',
   'test/store/workflows/step-races.ci.test.ts',
   'test/store/workflows/child-rules.ci.test.ts',
   'test/store/workflows/step-rules.ci.test.ts',
@@ -34,7 +36,7 @@ const slowest = [
   'test/store/topics/pacing.ci.test.ts',
   'test/store/backends/clustered-world.ci.test.ts',
   'test/store/schedules/timing.ci.test.ts',
-  'test/store/simulation/memory-world.test.ts',
+  'test/store/simulation/memory-world.ci.test.ts',
   'test/store/state-machine/downtime-world.ci.test.ts',
   'test/store/calls/contention.ci.test.ts',
   'test/store/rate-limits/windows.ci.test.ts',

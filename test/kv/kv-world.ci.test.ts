@@ -19,7 +19,7 @@ async function runSeed(seed: number): Promise<KvWorld> {
     await world.finish();
   } catch (error) {
     const story = [
-      `QUORATE_SEED=${seed} npm test -- kv-world`,
+      `QUORATE_SEED=${seed} npm test -- --tier ci kv-world`,
       ...faults.log,
       (error as Error).message,
     ];

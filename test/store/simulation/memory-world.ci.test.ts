@@ -8,7 +8,7 @@ it.each(seedsOr([1], [2, 3, 4, 5, 6, 7, 8]))(
   async (seed) => {
     const world = new MemoryWorld(seed);
     await world.run(12_000).catch((error: unknown) => {
-      throw new Error(`QUORATE_SEED=${seed} npm test -- memory-world\n${String(error)}`);
+      throw new Error(`QUORATE_SEED=${seed} npm test -- --tier ci memory-world\n${String(error)}`);
     });
     for (const kind of ['lock', 'lead', 'once', 'count', 'transfer', 'limit', 'push']) {
       expect(world.counts[kind], kind).toBeGreaterThan(5);
