@@ -21,6 +21,7 @@ test.each([
   [145, 'volumes'],
   [192, 'orderly'],
   [301_169, 'busy'],
+  [7_301_722, 'hostile'],
   [8_002_081, 'volumes'],
 ] as const)(
   'the regression seed %i passes on the simulated "%s" hosting platform',

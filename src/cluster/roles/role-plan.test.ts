@@ -50,6 +50,17 @@ test('a second voter joins without a write, but only a named and settled one', (
   expect(nextRoleAction(viewOf(members, { sole: 1 }, { bucket: 'failing' }))).toBeUndefined();
 });
 
+test.each(['silent', 'faulty'] as const)(
+  'a %s voter that the groups have not adopted as their only one is replaced',
+  (state) => {
+    const members = [member(1, { isVoter: false }), standby, member(3, { state })];
+    expect(nextRoleAction(viewOf(members, {}, { isSettled: false }))).toMatchObject({
+      voters: [1, 2],
+      release: { keeps: [] },
+    });
+  },
+);
+
 test('a sole voter is dropped from the record before there are three', () => {
   const members = [member(1), standby, member(3, { isVoter: false })];
   expect(nextRoleAction(viewOf(members, { sole: 1 }))).toMatchObject({ release: { keeps: [] } });

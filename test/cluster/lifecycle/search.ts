@@ -21,7 +21,6 @@ interface Visit {
   readonly sources: Visit[];
   /** Dropped once the visit is expanded, because collecting the garbage would take most of the time. */
   state: State | undefined;
-  readonly mayWait: boolean;
   comesBack: boolean;
 }
 
@@ -37,8 +36,8 @@ export function search(rules: Rules, initial: State): number {
     if (known !== undefined) return known;
     checkSafety(state);
     checkRecovery(rules, state);
-    const { mayWait } = state;
-    const visit = { state, mayWait, parent, step, sources: [], comesBack: isBack(state) };
+    const comesBack = isBack(state) || awaitsRestore(state);
+    const visit = { state, parent, step, sources: [], comesBack };
     visits.set(key, visit);
     if (visits.size > statesMax) throw new Error('there are too many states');
     return visit;
@@ -70,8 +69,7 @@ export function search(rules: Rules, initial: State): number {
       if (!source.comesBack) back.push(Object.assign(source, { comesBack: true }));
   }
   for (const visit of visits.values()) {
-    if (!visit.comesBack && !visit.mayWait)
-      throw new Error(`the store waits for an operator: ${pathTo(visit)}`);
+    if (!visit.comesBack) throw new Error(`the store waits for an operator: ${pathTo(visit)}`);
   }
   return visits.size;
 }
@@ -97,6 +95,11 @@ function isBack(state: State): boolean {
   if (replicas.some(({ id, phase }) => isUp(state, id) && phase.stage !== 'serving')) return false;
   const { isSettled, isFrozen, leader } = cluster!;
   return isSettled && !isFrozen && record.takeover === undefined && hasQuorum(state, leader);
+}
+
+/** A cluster with a quorum refuses a restore, so no loss excuses it from coming back by itself. */
+function awaitsRestore(state: State): boolean {
+  return state.mayWait && state.cluster?.voters.some((id) => hasQuorum(state, id)) !== true;
 }
 
 /** Steps replace nested objects instead of changing them, except for these. */
