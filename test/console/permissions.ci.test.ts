@@ -156,7 +156,14 @@ test('users and roles can be created in the console, and are enforced there', as
   await reader.getByRole('link', { name: 'Overview' }).click();
   await reader.getByRole('rowheader', { name: 'm3' }).waitFor();
   expect(await reader.getByRole('button', { name: /Remove|Compact|snapshot/ }).count()).toBe(0);
+  const denialIn = (name: string) =>
+    reader
+      .getByRole('region', { name })
+      .getByRole('status')
+      .getByText(/permission/);
+  await denialIn('Space').waitFor();
   await reader.getByRole('link', { name: 'Locks and jobs' }).click();
+  await denialIn('Scheduled jobs').waitFor();
   await reader.getByRole('heading', { name: 'Leases' }).waitFor();
   // The UI may offer actions that the roles forbid, because the store enforces them.
   const authorization = String(await reader.evaluate("sessionStorage.getItem('quorate-token')"));

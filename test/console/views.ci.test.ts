@@ -44,6 +44,21 @@ test('loads once a proxy stops responding with errors', async () => {
   await page.getByText('3 of 3 voters online, 2 needed').waitFor();
 });
 
+test('a section that is hidden while empty shows why its query fails, until it succeeds', async () => {
+  const page = await pages.open('about:blank');
+  await page.route(/api\/(space|jobs)$/, (route) =>
+    route.fulfill({ status: 502, body: 'no upstream' }),
+  );
+  const alertIn = (name: string) =>
+    page.getByRole('region', { name }).getByRole('alert').getByText('no upstream');
+  await page.goto(cluster.page());
+  await alertIn('Space').waitFor();
+  await page.getByRole('link', { name: 'Locks and jobs' }).click();
+  await alertIn('Scheduled jobs').waitFor();
+  await page.unrouteAll({ behavior: 'wait' });
+  await alertIn('Scheduled jobs').waitFor({ state: 'detached' });
+});
+
 test('creates keys, edits them despite concurrent writes, and restores earlier values', async () => {
   const page = await pages.open(cluster.page('keys'));
   await page.getByRole('button', { name: 'New key' }).click();

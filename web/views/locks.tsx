@@ -2,8 +2,9 @@
 import type { ComponentChildren } from 'preact';
 import { useState } from 'preact/hooks';
 import type { LeaseState, Leases, Listed, Lock, ScheduledJob } from '../../src/console/protocol.ts';
-import { Notice, Section } from '../parts/basics.tsx';
+import { Section } from '../parts/basics.tsx';
 import { Dialog } from '../parts/dialog.tsx';
+import { QueryProblem } from '../parts/query-problem.tsx';
 import { bytesOf, lineOf } from '../state/bytes.ts';
 import { type QueryState, useQuery } from '../state/query.ts';
 import { route } from '../state/route.ts';
@@ -32,7 +33,7 @@ export function Locks() {
           <LocksTable locks={locks.filter((lock) => !isJobLock(lock))} />
         </Section>
       )}
-      {(!hasMember || (jobs.value?.items.length ?? 0) > 0) && (
+      {(!hasMember || jobs.problem !== undefined || (jobs.value?.items.length ?? 0) > 0) && (
         <List title={text.jobs} none={text.noJobs} query={jobs}>
           {(items) => <JobsTable jobs={items} locks={locks.filter(isJobLock)} />}
         </List>
@@ -65,7 +66,7 @@ function List<Item>({
   const { items = [], total = 0 } = value ?? {};
   return (
     <Section title={title}>
-      {problem !== undefined && <Notice kind="bad">{problem.message}</Notice>}
+      <QueryProblem problem={problem} />
       {value !== undefined && items.length === 0 && <p class="empty">{none}</p>}
       {items.length > 0 && children(items)}
       {total > items.length && (

@@ -1,15 +1,17 @@
 /** The prefixes, queues and topics that use the most space. */
 import type { SpaceUsage } from '../../src/console/protocol.ts';
 import { Section } from '../parts/basics.tsx';
+import { QueryProblem } from '../parts/query-problem.tsx';
 import { Table } from '../parts/table.tsx';
 import { useQuery } from '../state/query.ts';
 import { sizeText, words } from '../words/words.ts';
 
 export function SpaceTable() {
   const text = words.value;
-  const usage = useQuery<{ readonly usage?: SpaceUsage }>('space').value?.usage;
-  if (usage === undefined || usage.largest.length === 0) return null;
-  const rows = usage.largest.map(({ kind, name, bytes }) => ({
+  const { value, problem } = useQuery<{ readonly usage?: SpaceUsage }>('space');
+  const { largest = [], isPartial = false } = value?.usage ?? {};
+  if (largest.length === 0 && problem === undefined) return null;
+  const rows = largest.map(({ kind, name, bytes }) => ({
     key: `${kind} ${name}`,
     cells: [
       <>
@@ -19,8 +21,11 @@ export function SpaceTable() {
     ],
   }));
   return (
-    <Section title={usage.isPartial ? text.spaceCounting : text.space}>
-      <Table columns={[{ title: text.usedBy }, { title: text.liveData }]} rows={rows} />
+    <Section title={isPartial ? text.spaceCounting : text.space}>
+      <QueryProblem problem={problem} />
+      {rows.length > 0 && (
+        <Table columns={[{ title: text.usedBy }, { title: text.liveData }]} rows={rows} />
+      )}
     </Section>
   );
 }

@@ -20,6 +20,7 @@ export const en = {
   readOnly: 'Read only',
   readOnlyHint: 'Changes need --ui=write on a server, or write access from authorize().',
   offline: 'Connection to this member lost. Reconnecting…',
+  notPermitted: 'You do not have permission to view this.',
   accessDenied: 'You do not have access to this console.',
   loading: 'Loading…',
   cancel: 'Cancel',

@@ -22,6 +22,7 @@ export const zh: Words = {
   readOnly: '只读',
   readOnlyHint: '以 --ui=write 启动服务器后即可在此修改。',
   offline: '与此成员的连接已断开，正在重试。',
+  notPermitted: '没有查看此内容的权限。',
   accessDenied: '此控制台不向你显示任何内容。',
   loading: '正在加载…',
   cancel: '取消',
