@@ -12,9 +12,10 @@ test.each([
   ['new', 1, 2],
   [0, 1, 2],
   [0, 2, 1],
-  [1, 1, 2],
+  [1, 1, 3],
   [2, 1, 2],
   [3, 0, 2],
+  [3, 1, 1],
 ] as const)(
   'with %s replicas, %i starts, a close and %i faults, the store is safe and comes back',
   (running, starts, faults) => {

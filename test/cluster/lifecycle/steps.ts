@@ -68,7 +68,8 @@ function send(rules: Rules, self: Replica, event: PhaseEvent): void {
 
 function* platformSteps(rules: Rules, state: State, replica: Replica): Generator<Step> {
   const { life, phase, isSilent, id } = replica;
-  if ((life === 'down' || life === 'gone') && !isSilent && state.cluster?.members.includes(id))
+  const isAway = life !== 'running' || replica.clusterId !== state.cluster?.id;
+  if (isAway && !isSilent && state.cluster?.members.includes(id))
     yield set('is found silent', { isSilent: true });
   if (life !== 'running') return;
   if (state.mayClose && hasMember(phase)) {
@@ -166,7 +167,7 @@ function* startSteps(rules: Rules, state: State, replica: Replica): Generator<St
   if (action.type !== 'apply' || cluster!.isFrozen || !hasQuorum(state, cluster!.leader)) return;
   const take = (next: State, self: Replica) => {
     open(next, Object.assign(self, fresh, { clusterId: cluster!.id }));
-    next.cluster!.hadThree ||= next.cluster!.members.push(by) === 3;
+    if (next.cluster!.members.push(by) === 3) next.cluster!.hadThree = true;
   };
   if (!cluster!.members.includes(by)) yield { name: 'joins', take };
 }
