@@ -34,7 +34,7 @@ const computing = [
   'src/{cluster,member/archive}/**/*.test.ts',
   'test/cluster/lifecycle/*.test.ts',
   'test/cluster/{archive*,directory-takeover,probe,record,stalled-backup}.test.ts',
-  'test/cluster/{auto-recovery,closing,coming-back,deploys,edges,failures,finishing-recovery,full-disk,interrupted-starts,overlaps,restoring,safety,scale,seeds,short-runs,slips,space,starting,stepping-in}.ci.test.ts',
+  'test/cluster/{auto-recovery,closing,coming-back,damaged-backup,damaged-record,deploys,edges,failures,finishing-recovery,full-disk,interrupted-starts,operations,overlaps,restoring,safety,scale,seeds,short-runs,slips,space,starting,stepping-in}.ci.test.ts',
 ];
 /**
  * Tests that open members and servers with real sockets and files. standard-error.test.ts is
@@ -71,8 +71,10 @@ const simulating = [
 /** The remaining tests change their process, measure its resource usage, or load few modules. */
 const all = `${folders}/**/*.test.ts`;
 const left = tier === 'soak' ? [] : tier === 'ci' ? [soak] : [soak, ci];
-const tunesV8 = process.versions.node.startsWith('20.') && tier !== 'soak';
-/** Node 20 starts with a small heap, and collects garbage often while it grows. */
+const nodeMajor = Number.parseInt(process.versions.node, 10);
+/** Node exits on a flag that its V8 has dropped, so newer versions keep their defaults. */
+const tunesV8 = nodeMajor <= 24 && tier !== 'soak';
+/** Node starts with a small heap, and collects garbage often while it grows. */
 const workerFlags = [
   '--min-semi-space-size=64',
   '--max-semi-space-size=64',
@@ -98,14 +100,13 @@ const soakMinutes = Number(process.env.QUORATE_SOAK_MINUTES ?? '10');
  */
 const { NODE_EXTRA_CA_CERTS: certificates } = process.env;
 /**
- * Most programs that tests start exit within seconds, and Node 20 spends a quarter of that time
- * optimizing code. These flags make it optimize later and less. Newer versions name them
- * differently. Long-lived processes, such as vitest's workers, gain nothing from them. The smoke
- * tests of the package keep Node's defaults.
+ * Most programs that tests start exit within seconds, and spend up to a quarter of that time
+ * optimizing code. These flags make V8 optimize later and less. Long-lived processes, such as
+ * vitest's workers, gain nothing from them. The smoke tests of the package keep Node's defaults.
  */
 const v8Flags = tunesV8
   ? [
-      '--interrupt-budget=1000000',
+      nodeMajor === 20 ? '--interrupt-budget=1000000' : '--invocation-count-for-turbofan=30000',
       '--no-turbo-inlining',
       '--min-semi-space-size=8',
       '--single-threaded-gc',
