@@ -91,6 +91,8 @@ export function queueCommand(args: readonly string[]): Promise<number> {
             const items = [];
             for await (const item of open(name).list(stateOf(state), { limit, reverse }))
               items.push(item);
+            if (flags.limit === undefined && items.length === limit)
+              console.error(`The list stops at ${limit} items. Pass --limit to list more.`);
             return { json: items.map(itemJson), text: itemTable(items) };
           },
         },

@@ -31,7 +31,11 @@ test.each(['embedded', 'server'] as const)(
     expect(await json('queue list --sample 10ms')).toMatchObject([
       { paused: false, completedPerSecond: 0 },
     ]);
+    const notice = vi.spyOn(console, 'error').mockImplementation(() => {});
+    onTestFinished(() => notice.mockRestore());
     expect(await json('queue items orders failed --limit 3 --reverse')).toHaveLength(3);
+    expect(await json('queue items orders failed')).toHaveLength(50);
+    expect(notice).toHaveBeenCalledExactlyOnceWith(expect.stringContaining('stops at 50 items'));
     expect(await json('queue show orders id/0')).toMatchObject({
       payload: JSON.stringify({ markup }),
       steps: [{ name: 'reserve' }],
