@@ -1,5 +1,5 @@
 import fc from 'fast-check';
-import { expect, test } from 'vitest';
+import { expect, test, vi } from 'vitest';
 import type { Done } from '../ports/callbacks.ts';
 import type { OrderedStore } from '../ports/store.ts';
 import { World } from '../sim/world.ts';
@@ -158,3 +158,18 @@ test('streams the same chunks through one buffer if the caller allows it', () =>
   }
   expect([buffers.size, fresh.length]).toEqual([1, 0]);
 });
+
+test.each([0, 1, 2])(
+  'a stream that is ended after %i steps releases its snapshot once',
+  (steps) => {
+    const source = open(`s${path++}`);
+    const snapshot = source.snapshot();
+    vi.spyOn(source, 'snapshot').mockReturnValue(snapshot);
+    const close = vi.spyOn(snapshot, 'close');
+    const stream = streamState(source);
+    for (let left = steps; left > 0; left--) stream.next();
+    stream.return!();
+    stream.return!();
+    expect(close).toHaveBeenCalledOnce();
+  },
+);

@@ -28,11 +28,16 @@ const fieldBytesMax = 2 ** 30;
  * @param mayReuse each chunk may overwrite the previous one
  */
 export function streamState(store: LayeredStore, mayReuse = false): Iterator<Uint8Array, void> {
-  return chunksOf(store.snapshot(), mayReuse);
+  const chunks = chunksOf(store.snapshot(), mayReuse);
+  // A generator that is ended before it has started would skip its `finally` block.
+  chunks.next();
+  return chunks;
 }
 
+/** The first chunk is empty, and only starts the generator. */
 function* chunksOf(snapshot: LayeredSnapshot, mayReuse: boolean): Generator<Uint8Array, void> {
   try {
+    yield new Uint8Array(0);
     let writer = new ByteWriter(chunkBytes + 4096);
     let length = 0;
     let entries = 0;
