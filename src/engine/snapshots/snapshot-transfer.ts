@@ -194,7 +194,11 @@ export class SnapshotReceive {
     const receiver = this.#receiver(decodeKey(reader));
     const offset = reader.number();
     const wrong = receiver.take(offset, reader.raw(reader.remaining)) ?? receiver.failed;
-    if (wrong !== undefined) throw wrong;
+    if (wrong !== undefined) {
+      // Two streams of one index differ if history was swept between them, so resuming would fail again.
+      if (wrong.code === 'snapshot-damaged') receiver.abandon(this.#endOf(receiver.expected.group));
+      throw wrong;
+    }
     this.held.push({ receiver, answer });
     this.releaseHeld();
   }

@@ -1,6 +1,7 @@
 import { describe, expect, it } from 'vitest';
 import { DiskModel } from '../../../test/engine/disk-model.ts';
 import { sameBytes } from '../../../test/engine/log-harness.ts';
+import { ByteWriter } from '../../base/binary.ts';
 import { QuorateError } from '../../base/errors.ts';
 import { SeededRandom } from '../../base/seeded-random.ts';
 import { DiskRequests } from '../log/disk-requests.ts';
@@ -8,6 +9,8 @@ import { type FoundSnapshots, findSnapshots, removeSnapshots } from './snapshot-
 import { frameBytesMax, type SnapshotMetadata, snapshotPath } from './snapshot-format.ts';
 import { type ReadFrame, SnapshotReader } from './snapshot-reader.ts';
 import { SnapshotReceiver } from './snapshot-receiver.ts';
+import { SnapshotStream } from './snapshot-stream.ts';
+import { SnapshotReceive } from './snapshot-transfer.ts';
 import { SnapshotWriter } from './snapshot-writer.ts';
 
 const metadata: SnapshotMetadata = {
@@ -295,4 +298,39 @@ describe('receiving a snapshot', () => {
     expect(receiver.ready).toBe(false);
     expect(taken).toBeLessThan(2 ** 20 + 2 * frameBytesMax);
   });
+});
+
+it('a transfer starts again if its stream has other bytes than the interrupted one', () => {
+  const model = new DiskModel();
+  const disk = new DiskRequests();
+  const receive = new SnapshotReceive(disk, metadata.clusterId);
+  const { group, term, index } = metadata;
+  const key = () => new ByteWriter().number(group).number(term).number(index);
+  const send = (content: Uint8Array, frames: number): void => {
+    const stream = new SnapshotStream({
+      metadata,
+      engine: [].values(),
+      chunks: [content].values(),
+    });
+    receive.begin(key().finish(), () => {});
+    model.settle(disk);
+    for (let left = frames; left > 0; left--) {
+      stream.next((frame) => {
+        if (frame instanceof QuorateError) throw frame;
+        receive.serveChunk(key().number(frame.offset).raw(frame.bytes).finish(), () => {});
+      });
+    }
+  };
+  send(state(100), 2);
+  expect(() => send(state(200), 3)).toThrow('received a chunk for offset');
+  send(state(200), 3);
+  const received: number[] = [];
+  receive.end(
+    key().number(term).finish(),
+    () => {},
+    (id) => received.push(id),
+  );
+  model.settle(disk);
+  expect(received).toEqual([group]);
+  expect(stateOf(read(model))).toEqual(state(200));
 });
