@@ -14,6 +14,7 @@
  */
 import { ByteReader, ByteWriter } from '../../base/binary.ts';
 import { ByteSlab } from '../../base/byte-slab.ts';
+import { QuorateError } from '../../base/errors.ts';
 import {
   type Feature,
   type Features,
@@ -90,11 +91,12 @@ export class FeatureSwitch {
     if (features.size <= replica.state.features.size || replica.role !== 'leader') return;
     const offer = [replica.raft.core.term, features.size, ...members].join();
     if (this.#offered.get(replica) === offer) return;
-    this.#offered.set(replica, offer);
     const body = writeFeatures(new ByteWriter(64), features).number(members.length);
     for (const member of members) body.number(member);
     const head = { kind: 'features', origin: this.#context.self, sequence: 0, timeMs: 0 } as const;
     const data = wrap({ ...head, guards: noGuards, body: body.finish() }, this.#slab);
-    replica.appendFor([{ type: 'normal', data }], 0);
+    const placed = replica.appendFor([{ type: 'normal', data }], 0);
+    // A failed transfer of the leadership rejects proposals without ending the term.
+    if (!(placed instanceof QuorateError)) this.#offered.set(replica, offer);
   }
 }
