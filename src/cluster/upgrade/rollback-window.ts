@@ -1,5 +1,6 @@
 /** The coordinator's side of the rollback window: records its start, and ends it. window-plan.ts decides. */
 
+import { QuorateError } from '../../base/errors.ts';
 import { latestRelease, releaseNumber, releases } from '../../base/features.ts';
 import { olderReplicaError } from '../../member/cluster/finalize-release.ts';
 import type { ManagedStatus } from '../../member/cluster/manager.ts';
@@ -44,10 +45,18 @@ export class RollbackWindow {
     this.#log(state);
   }
 
-  /** Ends the window on an operator's request. @throws QuorateError `version-mismatch` */
+  /**
+   * Ends the window on an operator's request.
+   * @throws QuorateError `version-mismatch`, or `no-leader` while a recovery would reopen the window
+   */
   finalize(view: RoleView): void {
-    if (this.#state(view).name === 'mixed') throw olderReplicaError();
-    this.#activate(view);
+    const { name } = this.#state(view);
+    if (name === 'mixed') throw olderReplicaError();
+    if (name !== 'ended') return this.#activate(view);
+    if (this.#host.keeper !== undefined && this.#marks.read()?.sinceMs !== undefined) {
+      const text = 'the rollback window has ended, but that is not recorded yet: check the bucket';
+      throw new QuorateError('no-leader', text);
+    }
   }
 
   /** Whether the level is about to be activated. Replicas wait for that, as they may use its options. */

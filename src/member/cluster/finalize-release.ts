@@ -7,15 +7,17 @@ import type { MemberManager } from './manager.ts';
 
 /**
  * Asks the coordinator to end the rollback window. Without a manager, there is none.
- * @throws QuorateError `version-mismatch`, or `no-leader` until the level is active, so that the caller retries
+ * @throws QuorateError `version-mismatch`, or `no-leader` until the level is active and recorded, so that the caller retries
  */
 export async function finalizeRelease(
   engine: Engine,
   manager: MemberManager | undefined,
 ): Promise<void> {
-  if (engine.knows(latestRelease)) return;
-  if (engine.peers.anyLacks(engine.cluster.participants, latestRelease)) throw olderReplicaError();
+  const isActive = engine.knows(latestRelease);
+  if (!isActive && engine.peers.anyLacks(engine.cluster.participants, latestRelease))
+    throw olderReplicaError();
   await manager?.answer(encodeJson({ type: 'finalize' }));
+  if (isActive) return;
   throw new QuorateError(
     'no-leader',
     'the release is not active yet: every member must be online, or removed',
