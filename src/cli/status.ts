@@ -22,15 +22,18 @@ export function statusCommand(args: readonly string[]): Promise<number> {
     const { healthy, problems, members, cluster } = await operator.health();
     // Jobs cannot be listed without a leader, or if the embedded members have no store.
     const jobs = healthy ? await operator.store.jobs().catch(() => []) : [];
-    const space = members.some(({ leader }) => leader) ? await spaceOf(operator) : undefined;
+    const { space, spaceError } = members.some(({ leader }) => leader)
+      ? await spaceOf(operator)
+      : {};
     if (flags.json)
-      console.log(JSON.stringify({ healthy, problems, members, jobs, cluster, space }));
+      console.log(JSON.stringify({ healthy, problems, members, jobs, cluster, space, spaceError }));
     else
       console.log(
         [
           memberTable(members, cluster),
           ...(cluster === undefined ? [] : ['', summary(cluster)]),
           ...(space === undefined ? [] : ['', spaceTable(space)]),
+          ...(spaceError === undefined ? [] : ['', `Space: unknown: ${spaceError}`]),
           ...(jobs.length > 0 ? ['', jobTable(jobs)] : []),
         ].join('\n'),
       );
@@ -88,14 +91,16 @@ function levelText({ release = '', rollback }: ManagedStatus): string {
 }
 
 /** Waits a few seconds for a large store to be counted. */
-async function spaceOf(operator: Operator): Promise<SpaceUsage | undefined> {
+async function spaceOf(
+  operator: Operator,
+): Promise<{ space?: SpaceUsage | undefined; spaceError?: string }> {
   try {
     let space = await operator.space();
     for (let left = 5; left > 0 && space?.isPartial; left--) space = await operator.space();
-    return space;
+    return { space };
   } catch (error) {
     // The rest of the status needs neither an administrator nor a quorum.
-    if (error instanceof QuorateError) return undefined;
+    if (error instanceof QuorateError) return { spaceError: `${error.message} (${error.code})` };
     throw error;
   }
 }

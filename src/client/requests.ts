@@ -103,8 +103,10 @@ export class Request {
     this.#cancelTimer = ports.clock.after(Math.min(timeoutMs, 2 ** 31 - 1), () =>
       this.end((maybeApplied) => {
         const cause = this.#lastError;
-        const because = cause === undefined ? '' : `; the last attempt failed: ${cause.code}`;
-        const text = `no member responded before the deadline${because}`;
+        const text =
+          cause === undefined
+            ? 'no member responded before the deadline'
+            : `no attempt succeeded before the deadline; the last attempt failed: ${cause.code}`;
         return new QuorateError('timeout', text, { maybeApplied, cause });
       }),
     );
@@ -195,9 +197,9 @@ const final: ReadonlySet<string> = new Set([
 
 /**
  * Errors of operator calls that are not retried: the member has already waited for the condition to
- * clear, and retrying would turn the reason into a timeout.
+ * clear, or the whole store is full. Retrying would turn the reason into a timeout.
  */
-const finalOfOperator: ReadonlySet<string> = new Set(['unsafe-change']);
+const finalOfOperator: ReadonlySet<string> = new Set(['unsafe-change', 'no-space']);
 
 /**
  * Errors of backup calls that are not retried: a backup stays on one member, where a missing group

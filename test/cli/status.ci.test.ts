@@ -3,10 +3,11 @@ import { rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, onTestFinished, test, vi } from 'vitest';
 import { statusCommand } from '../../src/cli/status.ts';
+import { UsageCensus } from '../../src/kv/space/usage-census.ts';
 import { temporaryDirectory } from '../../src/platform/files/temporary-directory.ts';
 import { type Logger, silentLogger } from '../../src/ports/logger.ts';
 import { openServer, readServerSettings } from '../../src/server.ts';
-import { connectStore, openStore } from '../../src/store.ts';
+import { connectStore, openStore, QuorateError } from '../../src/store.ts';
 import { freePorts } from '../processes/ports.ts';
 import { patienceMs as timeoutMs, until } from '../processes/waiting.ts';
 
@@ -105,8 +106,19 @@ test('`quorate status` exits with 1 when an embedded member has a no-space alarm
   await store.served!.kv.alarm(noSpace);
   expect(await status('--member', address)).toMatchObject({
     code: 1,
-    problems: [expect.stringContaining('no-space')],
+    problems: [expect.stringMatching(/out of storage space.*\(no-space\)$/)],
   });
+});
+
+test('`quorate status` says why it cannot show the space', async () => {
+  const { open, address } = await embedded();
+  await (await open('a', 1)).put('key', 'value');
+  const denied = new QuorateError('access-denied', 'permission denied');
+  const usage = vi.spyOn(UsageCensus.prototype, 'usage').mockRejectedValue(denied);
+  onTestFinished(() => usage.mockRestore());
+  await expect
+    .poll(() => status('--member', address), afterElections)
+    .toMatchObject({ code: 0, spaceError: 'permission denied (access-denied)' });
 });
 
 test('a joining member is listed as a voter only once it votes in every Raft group, also when it replaces a lost member', async () => {

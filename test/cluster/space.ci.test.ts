@@ -267,3 +267,16 @@ test('a slow count of the space is repeated once data has been deleted', async (
   await cluster.until(() => machineOf(replica).model.size().usedBytes < quotaBytes / 2, 4_000);
   expect(await largest()).not.toBe('pages/');
 });
+
+test('a client that starts while the store is full is told so, and can drain a queue', async () => {
+  const cluster = new ClusterWorld();
+  const [member] = await cluster.scaleUp(1, { quotaBytes });
+  await cluster.run(member!.store!.queue('mail').push('letter'));
+  await fill(cluster, 3);
+  const [client] = await cluster.scaleUp(1, { cluster: { role: 'client' } });
+  const [handler, rejected] = [vi.fn(), vi.fn()];
+  void client!.store!.queue('mail').work(handler);
+  client!.store!.lock('report', () => {}).catch(rejected);
+  await cluster.pass(3_000);
+  expect([handler.mock.calls.length, rejected.mock.lastCall?.[0].code]).toEqual([1, 'no-space']);
+});
