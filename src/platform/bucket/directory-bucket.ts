@@ -46,6 +46,8 @@ import {
 const versioned = '@versions';
 /** A temporary file of this age is removed. If its writer was only paused, the write fails. */
 const temporaryAgeMsMax = 3_600_000;
+/** Each check takes turns of the event loop, which are long while a snapshot is made. */
+const checksAtOnce = 16;
 
 export class DirectoryBucket implements Bucket {
   readonly #root: string;
@@ -257,13 +259,17 @@ export class DirectoryBucket implements Bucket {
         (key.startsWith(prefix) || reaches(prefix)) && (key > after || reaches(after));
       return isInRange && isKeySegment(name) ? [{ key, isVersioned }] : [];
     });
-    for (const { key, isVersioned } of found.sort((a, b) => (a.key < b.key ? -1 : 1))) {
-      if (key.endsWith('/')) yield* this.#keys(key, prefix, after);
-      else {
-        const condition = isVersioned ? await conditionOf(this.#pathOf(key) + versioned) : 'intact';
+    found.sort((a, b) => (a.key < b.key ? -1 : 1));
+    for (let from = 0; from < found.length; from += checksAtOnce) {
+      const checks = found.slice(from, from + checksAtOnce).map(async ({ key, isVersioned }) => ({
+        key,
+        condition: isVersioned ? await conditionOf(this.#pathOf(key) + versioned) : 'intact',
+      }));
+      for (const { key, condition } of await Promise.all(checks)) {
+        if (key.endsWith('/')) yield* this.#keys(key, prefix, after);
         // A cleanup of old files leaves their folders. Such an object must show as a gap in a log, so
         // that the backup is repaired, but must not make the log look shorter.
-        if (condition === 'intact' || (condition === 'damaged' && key === found.at(-1)!.key))
+        else if (condition === 'intact' || (condition === 'damaged' && key === found.at(-1)!.key))
           yield key;
       }
     }
