@@ -50,7 +50,7 @@ test('a second voter joins without a write, but only a named and settled one', (
   expect(nextRoleAction(viewOf(members, { sole: 1 }, { bucket: 'failing' }))).toBeUndefined();
 });
 
-test.each(['silent', 'faulty'] as const)(
+test.each(['silent', 'faulty', 'retiring'] as const)(
   'a %s voter that the groups have not adopted as their only one is replaced',
   (state) => {
     const members = [member(1, { isVoter: false }), standby, member(3, { state })];
@@ -60,6 +60,11 @@ test.each(['silent', 'faulty'] as const)(
     });
   },
 );
+
+test('a named sole voter that retires keeps its name until the groups have adopted it', () => {
+  const members = [member(1, { state: 'retiring' }), standby];
+  expect(nextRoleAction(viewOf(members, { sole: 1 }, { isSettled: false }))).toBeUndefined();
+});
 
 test('a sole voter is dropped from the record before there are three', () => {
   const members = [member(1), standby, member(3, { isVoter: false })];

@@ -142,8 +142,8 @@ function voterStep(
   if (current.length === 1) {
     if (target.length > 2) return target;
     if (bucket === 'failing') return current;
-    // The groups never adopt a voter that has failed, so it could never be named.
-    if (!isSettled && members.some((each) => each.isVoter && hasFailed(each))) return target;
+    // The groups may never adopt a voter that is dead or full, and there is no name to keep yet.
+    if (!isSettled && staying.length === 0 && !names(record, current[0]!)) return target;
     if (!isSettled || !names(record, current[0]!)) return 'name';
     return staying.length === 1 ? target : ascending([current[0]!, target[0]!]);
   }
@@ -246,11 +246,11 @@ export function unreadiness(view: RoleView, sinceMs: number): string | undefined
     const isAdopting = members.some(({ isUnmanaged }) => isUnmanaged);
     return isAdopting ? undefined : 'the voters have not been assigned yet';
   }
-  for (const member of members) {
-    const { isVoter, name, state, requestedMs } = member;
+  for (const { isVoter, name, state, requestedMs } of members) {
     if (!isVoter) continue;
     if (state === 'leaving') return `the voter ${name} is leaving`;
-    if (hasFailed(member) ? expectsMember(view) : requestedMs < sinceMs)
+    const isFailed = state === 'silent' || state === 'faulty';
+    if (isFailed ? expectsMember(view) : requestedMs < sinceMs)
       return `the voter ${name} is not responding`;
   }
   // The voters wait for the claim, which is confirmed only once its holder is ready.
@@ -270,10 +270,6 @@ export function unreadiness(view: RoleView, sinceMs: number): string | undefined
 }
 
 export const changing = 'the voters are being changed';
-
-function hasFailed({ state }: Watched): boolean {
-  return state === 'silent' || state === 'faulty';
-}
 
 function ascending(ids: readonly MemberId[]): MemberId[] {
   return [...ids].sort((a, b) => a - b);
