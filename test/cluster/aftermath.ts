@@ -1,7 +1,15 @@
 /** The end of every simulated run: whatever happened must not outlive the replicas that saw it. */
+import type { Store } from '../../src/store/store.ts';
 import type { ClusterWorld, Replica } from './cluster-world.ts';
 
 const patient = { timeoutMs: 50_000 };
+
+/** Gives an alarm time to end. If it doesn't, the caller's next write fails. */
+export async function untilHealthy(cluster: ClusterWorld, store: Store): Promise<void> {
+  const untilMs = cluster.world.nowMs + 30_000;
+  while (!(await cluster.run(store.health())).ok && cluster.world.nowMs < untilMs)
+    await cluster.pass(500);
+}
 
 /** Replaces every replica, and then requires a working store and a restorable backup. */
 export async function checkAftermath(cluster: ClusterWorld, start: () => Replica): Promise<void> {
@@ -12,9 +20,7 @@ export async function checkAftermath(cluster: ClusterWorld, start: () => Replica
   await cluster.run(store.deleteAll({ prefix: 'filler/', ...patient }));
   await cluster.pass(500);
   for (const replica of old) await cluster.run(cluster.stop(replica));
-  const untilMs = cluster.world.nowMs + 30_000;
-  while (!(await cluster.run(store.health())).ok && cluster.world.nowMs < untilMs)
-    await cluster.pass(500);
+  await untilHealthy(cluster, store);
   await cluster.run(store.put('aftermath', 'kept', patient));
   if (cluster.record === undefined) return;
   await cluster.run(store.flush(patient));

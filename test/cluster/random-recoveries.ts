@@ -1,25 +1,29 @@
 /**
  * Random losses of a cluster with `recover: 'auto'`, under clock drift, pauses and one-sided bucket
- * outages. No operator helps. The audit checks what the mode promises:
+ * outages. Even seeds also run out of space. No operator helps. The audit checks what the mode promises:
  * - Once a recovered cluster has responded, no call that begins later is served by an earlier one.
  * - A lock has one holder, unless that is paused, and fencing tokens grow.
  * - A flushed write is never lost.
  * - The store is back once the faults stop.
  */
 
+import { hasCode } from '../../src/base/has-code.ts';
 import type { SeededRandom } from '../../src/base/seeded-random.ts';
 import { revisionsPerRestore } from '../../src/kv/restore-gap.ts';
-import { checkAftermath } from './aftermath.ts';
+import { checkAftermath, untilHealthy } from './aftermath.ts';
 import { ClusterWorld, type Replica } from './cluster-world.ts';
+import { quotaBytes, Shortages } from './shortages.ts';
 
 const leaseMs = 2_000;
 const steps = 4;
 const replicasMax = 4;
+/** Unflushed writes count as used, and this workload alone would exceed a quota of one fill. */
+const quotaFills = 4;
 const actions = ['wipe', 'isolate', 'isolate', 'crash', 'stop', 'cut', 'outage', 'pause', 'heal'];
 
 /** Resolves to the number of recoveries. @throws an error that names the seed and what went wrong */
 export async function runRandomRecoveries(seed: number, mustReturn = true): Promise<number> {
-  const run = new Run(seed);
+  const run = new Run(seed, mustReturn && seed % 2 === 0);
   try {
     await run.play().catch((error: unknown) => {
       if (mustReturn) throw error;
@@ -44,6 +48,7 @@ class Run {
   readonly story: string[] = [];
   readonly violations: string[] = [];
   readonly #random: SeededRandom;
+  readonly #shortages: Shortages | undefined;
   readonly #flushed: string[] = [];
   readonly #holders = new Map<Replica, AbortSignal>();
   readonly #paused = new Set<Replica>();
@@ -52,9 +57,10 @@ class Run {
   #generation = 0;
   #token = 0;
 
-  constructor(seed: number) {
+  constructor(seed: number, hasShortages: boolean) {
     this.cluster = new ClusterWorld(seed);
     this.#random = this.cluster.world.random;
+    this.#shortages = hasShortages ? new Shortages(this.cluster) : undefined;
     this.cluster.onReady = (replica) => {
       void this.#repeat(replica, (key) => this.#write(replica, key));
       void this.#repeat(replica, () => this.#lock(replica));
@@ -67,6 +73,7 @@ class Run {
     const first = Array.from({ length: 1 + this.#random.below(3) }, () => this.#start().opened);
     await cluster.run(Promise.all(first));
     for (let step = 0; step < steps && this.violations.length === 0; step++) {
+      if (this.#shortages !== undefined) await this.#fill(this.#shortages);
       await cluster.pass(this.#random.below(1_000));
       const action = this.#pick(actions);
       this.#fault(action);
@@ -78,13 +85,21 @@ class Run {
     }
     this.#heal();
     cluster.bucket.failureRate = 0;
+    this.#shortages?.freeDisks();
+    void this.#shortages?.freeQuota();
     const last = this.#start();
     const store = await cluster.run(last.opened);
+    // The platform restarts a process that its full disk has stopped.
+    for (const replica of cluster.running.filter(({ error }) => hasCode(error, 'disk-full'))) {
+      cluster.kill(replica);
+      this.#start(replica);
+    }
     const failed = cluster.running.find(({ error }) => error !== undefined);
     if (failed !== undefined) throw new Error(`${failed.name} failed: ${failed.error}`);
     await cluster.until(() => cluster.running.every((each) => each.store !== undefined));
     const patient = { timeoutMs: 50_000 };
     await cluster.run(Promise.all(cluster.running.map((each) => each.store!.get('k', patient))));
+    await untilHealthy(cluster, store);
     await cluster.run(store.lock('last', () => {}));
     const keys = [...this.#flushed];
     const values = await cluster.run(Promise.all(keys.map((key) => store.get(key, patient))));
@@ -94,6 +109,18 @@ class Run {
 
   replaceAll(): Promise<void> {
     return checkAftermath(this.cluster, () => this.#start());
+  }
+
+  async #fill(shortages: Shortages): Promise<void> {
+    const { running, world } = this.cluster;
+    const what = this.#pick(['nothing', 'the quota', 'one disk', 'every disk']);
+    const victim = this.#pick(running);
+    this.story.push(`${Math.round(world.nowMs)} ms: ${victim.name} fills ${what}`);
+    if (what === 'the quota')
+      for (let left = quotaFills; left > 0; left--) shortages.fillQuota(victim);
+    else if (what === 'one disk') shortages.fillDisk(victim);
+    else if (what === 'every disk') for (const replica of running) shortages.fillDisk(replica);
+    await this.cluster.pass(this.#random.below(4_000));
   }
 
   #fault(action: string): void {
@@ -141,7 +168,10 @@ class Run {
   #start(volumeOf?: Replica): Replica {
     const sessionTtlMs = this.#pick([2_000, 15_000]);
     const cluster = { recover: 'auto', leaseMs, backupEveryMs: 5_000, standbys: 0 } as const;
-    const replica = this.cluster.start({ sessionTtlMs, cluster }, volumeOf);
+    const replica = this.cluster.start(
+      { sessionTtlMs, cluster, ...(this.#shortages && { quotaBytes: quotaFills * quotaBytes }) },
+      volumeOf,
+    );
     replica.node.clocks.rate = 0.96 + 0.08 * this.#random.fraction();
     const isolated = this.#isolated.map(({ name }) => name);
     if (!isolated.includes(replica.name))

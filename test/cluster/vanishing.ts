@@ -2,6 +2,7 @@
 import { hasCode } from '../../src/base/has-code.ts';
 import type { ClusterRestore } from '../../src/cluster/recovery/operator-restore.ts';
 import type { Random } from '../../src/ports/random.ts';
+import { untilHealthy } from './aftermath.ts';
 import { ClusterWorld } from './cluster-world.ts';
 
 const noticedWithinMs = 30_000;
@@ -51,9 +52,7 @@ export class Vanishing {
     const cluster = this.#cluster;
     await cluster.pass(Math.max(0, this.#lastMs + noticedWithinMs - cluster.world.nowMs));
     const store = cluster.running[0]!.store!;
-    // Another fault's alarm may not have ended yet.
-    for (let polls = 0; polls < 60 && !(await cluster.run(store.health())).ok; polls++)
-      await cluster.pass(500);
+    await untilHealthy(cluster, store);
     await cluster.run(store.flush(() => store.put('last', 'flushed')));
     if ((await restoredValue(cluster, 'last')) !== 'flushed')
       throw new Error('the backup lacks a flushed write');
