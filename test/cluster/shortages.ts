@@ -3,10 +3,13 @@ import type { ClusterWorld, Replica } from './cluster-world.ts';
 
 export const quotaBytes = 100_000;
 const capacityBytes = 2 ** 30;
+/** A write is retried for 10 s, and its alarm follows within a second. */
+const fillMsMax = 12_000;
 
 export class Shortages {
   readonly #cluster: ClusterWorld;
   #fillers = 0;
+  #fillsEndMs = 0;
 
   constructor(cluster: ClusterWorld) {
     this.#cluster = cluster;
@@ -19,7 +22,13 @@ export class Shortages {
 
   /** The writes may fail like any other. */
   fillQuota({ store }: Replica): void {
+    this.#fillsEndMs = this.#cluster.world.nowMs + fillMsMax;
     void Promise.allSettled([store?.put(`filler/${this.#fillers++}`, 'x'.repeat(quotaBytes))]);
+  }
+
+  /** Until then, a delayed fill can raise the alarm in a store that has just looked healthy. */
+  untilFillsEnd(): Promise<void> {
+    return this.#cluster.pass(Math.max(0, this.#fillsEndMs - this.#cluster.world.nowMs));
   }
 
   freeDisks(): void {
