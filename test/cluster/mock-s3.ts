@@ -104,7 +104,9 @@ function listing(mock: MockS3, query: URLSearchParams): string {
   const mark = '+/=& ';
   const after =
     query.get('continuation-token')?.slice(mark.length) ?? query.get('start-after') ?? '';
-  const prefix = query.get('prefix') ?? '';
+  const asked = query.get('prefix') ?? '';
+  // As in SeaweedFS, a start outside the prefix overrides it.
+  const prefix = query.get('start-after')?.startsWith(asked) === false ? '' : asked;
   const keys = [...mock.objects.keys()].filter((key) => key.startsWith(prefix) && key > after);
   const page = keys
     .sort()

@@ -36,7 +36,7 @@ describe.each([seaweed, minio, ceph])('$name', (store) => {
     return bucket;
   }
 
-  bucketSuite(`in ${store.name}`, open);
+  bucketSuite(`in ${store.name}`, open, store === seaweed);
 
   it('a store starts from zero again and again', async () => {
     const folder = await temporaryDirectory();

@@ -112,7 +112,9 @@ export class S3Bucket implements Bucket {
     const tokens = new Set<string>();
     const { startAfter = '', keysMax = Infinity } = options ?? {};
     const size = keysMax < pageKeysMax ? `&max-keys=${keysMax}` : '';
-    for (let after = startAfter && `&start-after=${encode(root + startAfter)}`; ; ) {
+    // SeaweedFS ignores the prefix if `start-after` lies outside it.
+    const isInside = startAfter !== prefix && startAfter.startsWith(prefix);
+    for (let after = isInside ? `&start-after=${encode(root + startAfter)}` : ''; ; ) {
       const target = `/?list-type=2&prefix=${encode(root + prefix)}${size}${after}`;
       const request = { method: 'GET', target, signal: options?.signal } as const;
       const reply = await this.#send(`listing ${JSON.stringify(prefix)}`, request);
