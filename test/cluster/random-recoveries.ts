@@ -99,8 +99,10 @@ class Run {
     await cluster.until(() => cluster.running.every((each) => each.store !== undefined));
     const patient = { timeoutMs: 50_000 };
     await cluster.run(Promise.all(cluster.running.map((each) => each.store!.get('k', patient))));
-    await this.#shortages?.untilFillsEnd();
-    await untilHealthy(cluster, store);
+    if (this.#shortages !== undefined) {
+      await this.#shortages.untilFillsEnd();
+      await untilHealthy(cluster, store);
+    }
     await cluster.run(store.lock('last', () => {}));
     const keys = [...this.#flushed];
     const values = await cluster.run(Promise.all(keys.map((key) => store.get(key, patient))));
