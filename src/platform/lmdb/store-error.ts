@@ -9,8 +9,11 @@ import { diskError } from '../system-errors.ts';
 const damaged = new Set([-30796, -30793, -30797, -30779]);
 const full = new Set([-30792, 28, 122]);
 
-/** With less free space, a failed write counts as a full disk: LMDB reports that as `EIO`. */
-const freeBytesMin = 2 ** 20;
+/**
+ * With less free space, a failed write counts as a full disk: LMDB reports a short write as `EIO`.
+ * By the time that is checked, the log may have deleted its ballast file and a segment.
+ */
+const freeBytesMin = 128 * 2 ** 20;
 const inputOutputError = 5;
 
 /** @param file the store's file, if a full disk may have caused the error */
