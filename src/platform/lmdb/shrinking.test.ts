@@ -2,6 +2,7 @@
 import fs from 'node:fs';
 import os from 'node:os';
 import { join } from 'node:path';
+import { setTimeout as sleep } from 'node:timers/promises';
 import { afterEach, beforeEach, expect, test, vi } from 'vitest';
 import { act, ask, failure, untilReal } from '../../../test/ports/harness.ts';
 import { useWindowsProfile } from '../../../test/ports/windows-profile.ts';
@@ -94,11 +95,50 @@ test('shrinks a mostly empty store even on a nearly full volume', async () => {
   const fullBytes = fileBytes();
   vi.spyOn(fs, 'statfsSync').mockReturnValue({
     bavail: 256,
+    bfree: 256,
     bsize: 4096,
     blocks: 1e5,
   } as fs.StatsFs);
   await act(world, shrink);
   expect(fileBytes()).toBeLessThan(fullBytes / 4);
+  await close();
+});
+
+test.runIf(process.geteuid)(
+  'only root shrinks into the blocks that are kept for root',
+  async () => {
+    await empty();
+    const fullBytes = fileBytes();
+    const volume = { bavail: 0, bfree: 256, bsize: 4096, blocks: 1e5 };
+    vi.spyOn(fs, 'statfsSync').mockReturnValue(volume as fs.StatsFs);
+    const user = vi.spyOn(process as { geteuid(): number }, 'geteuid').mockReturnValue(1000);
+    expect(await failure(world, shrink)).toBe('disk-full');
+    user.mockReturnValue(0);
+    await act(world, shrink);
+    expect(fileBytes()).toBeLessThan(fullBytes / 4);
+    await close();
+  },
+);
+
+test.runIf(process.platform === 'linux')('the space is free once shrinking ends', async () => {
+  await empty();
+  const { ino, dev } = fs.statSync(join(root, 'kv', 'data.mdb'));
+  const isOpen = (): boolean =>
+    fs
+      .readdirSync('/proc/self/fd')
+      .map((fd) => fs.statSync(`/proc/self/fd/${fd}`, { throwIfNoEntry: false }))
+      .some((each) => each?.ino === ino && each.dev === dev);
+  const openFile = fs.promises.open;
+  // Freeing a large file takes a while.
+  vi.spyOn(fs.promises, 'open').mockImplementation(async (...args) => {
+    const handle = await openFile(...args);
+    const { close } = handle;
+    if ((await handle.stat()).ino === ino) handle.close = () => sleep(200).then(close);
+    return handle;
+  });
+  expect(isOpen()).toBe(true);
+  await act(world, shrink);
+  expect(isOpen()).toBe(false);
   await close();
 });
 
@@ -129,6 +169,7 @@ test('a failed or aborted shrink leaves the store unchanged', async () => {
   expect(renaming).toHaveBeenCalledOnce();
   vi.spyOn(fs, 'statfsSync').mockReturnValueOnce({
     bavail: 9,
+    bfree: 9,
     bsize: 9,
     blocks: 9e9,
   } as fs.StatsFs);

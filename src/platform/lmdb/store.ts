@@ -348,9 +348,10 @@ class LmdbStore implements OrderedStore {
     const file = copy.takePlace();
     this.#use(file);
     this.#replaced.add(before);
+    let freed: Promise<unknown> | undefined;
     before.whenLeft(() => {
       // A file that fails to close stays in the set, so that closing the store reports the error.
-      before.close().then(
+      freed = before.close().then(
         () => this.#replaced.delete(before),
         () => {},
       );
@@ -362,6 +363,10 @@ class LmdbStore implements OrderedStore {
       file.source.damage = storeError(error, `replacing the store ${this.#name}`);
       throw error;
     }
+    // The caller measures the free space next. Writes need not wait for it, and a snapshot may last.
+    this.#missed = undefined;
+    this.#release();
+    await freed;
   }
 
   /** Records a write, so that the defragmented copy in progress can catch up. */
@@ -434,13 +439,15 @@ const copyOverheadBytes = 256 * 2 ** 10;
  * already, or if defragmenting reclaims more than that.
  */
 function refuseIfFull(directory: string, { usedBytes, fileBytes }: StoreSize): void {
-  const { bavail, bsize, blocks } = fs.statfsSync(directory);
+  const { bavail, bfree, bsize, blocks } = fs.statfsSync(directory);
   const marginBytes = Math.min(32 * 2 ** 20, (blocks * bsize) / 16);
   const freeBytes = bavail * bsize;
   const isWayOut = freeBytes < marginBytes || fileBytes - usedBytes > marginBytes;
   const neededBytes = usedBytes + (isWayOut ? copyOverheadBytes : marginBytes);
-  if (freeBytes >= neededBytes) return;
-  const text = `defragmenting needs ${neededBytes} free bytes, but the volume has ${freeBytes}: delete and compact more, or enlarge the volume`;
+  // ext4 keeps blocks for root. Once root has filled those, space that it frees is not "available".
+  const usableBytes = isWayOut && process.geteuid?.() === 0 ? bfree * bsize : freeBytes;
+  if (usableBytes >= neededBytes) return;
+  const text = `defragmenting needs ${neededBytes} free bytes, but the volume has ${usableBytes}: delete and compact more, or enlarge the volume`;
   throw new QuorateError('disk-full', text);
 }
 
