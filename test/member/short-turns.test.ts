@@ -114,3 +114,30 @@ test.each([0, 3])(
     expect([slicesLeft, bursts.most]).toEqual([0, slicesWhileFull]);
   },
 );
+
+test('on a nearly full disk, a backlog is flushed in small batches', async () => {
+  cluster = await testCluster({ members: 1, options: { logger: silentLogger } });
+  const batches: number[] = [];
+  let mebibytes = 0;
+  let saved: KeptMark | undefined;
+  const kept: Kept = {
+    mark: () => saved,
+    flush(mark, done) {
+      batches.push(mebibytes);
+      [mebibytes, saved] = [0, mark];
+      // Much slower than applying.
+      setTimeout(done, 200, null);
+    },
+  };
+  class Large extends Journal {
+    readonly kept = kept;
+    override apply(...[, ...rest]: Parameters<Journal['apply']>) {
+      mebibytes += 0.5;
+      return super.apply(bytes('x'), ...rest);
+    }
+  }
+  const [group] = await cluster.group('kept', () => new Large());
+  cluster.members[0]!.engine.log.savesSpace = true;
+  await Promise.all(Array.from({ length: 24 }, () => group!.propose(new Uint8Array(2 ** 19))));
+  expect(Math.max(mebibytes, ...batches)).toBeLessThanOrEqual(4);
+});

@@ -249,6 +249,7 @@ export class GroupOpening {
       random,
       limits,
       busy,
+      log,
       answer,
       applied,
       obstacle: (each) => majority.obstacle(each),

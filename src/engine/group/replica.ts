@@ -13,6 +13,7 @@ import type { Proposed } from '../../raft/proposals.ts';
 import type { Raft } from '../../raft/raft.ts';
 import type { Role } from '../../raft/ready.ts';
 import type { GroupId, Ticket } from '../ids.ts';
+import { lowSpaceBytes } from '../log/settings.ts';
 import type { ReplicaLimits } from '../settings.ts';
 import type { Machine, Position } from './machine.ts';
 import { type Answer, Proposals } from './proposals.ts';
@@ -21,6 +22,8 @@ import type { AwaitApplied, Propose, Read } from './request.ts';
 import type { GroupState } from './state.ts';
 
 const busyEntriesPerTick = 3;
+/** The log shrinks only after a flush, so on a nearly full disk a large one might never fit. */
+const lowSpaceFlushBytesMax = 2 * lowSpaceBytes;
 
 export class Replica {
   readonly id: GroupId;
@@ -54,6 +57,7 @@ export class Replica {
   turnBytes = 0;
   turnWork = 0;
   readonly #obstacle: () => string;
+  readonly #log: { readonly savesSpace: boolean };
   /** Whether it is among the busy replicas. */
   awaitsTurn = false;
   /** The replica adds itself to this set when it has work to flush. */
@@ -76,6 +80,7 @@ export class Replica {
     readonly random: Random;
     readonly limits: ReplicaLimits;
     readonly busy: TurnQueue<Replica>;
+    readonly log: { readonly savesSpace: boolean };
     readonly answer: Answer;
     readonly applied: Position;
     /** Why the group cannot commit, as an error message suffix; empty if no cause is known. */
@@ -87,6 +92,7 @@ export class Replica {
     this.machine = init.machine;
     this.state = init.state;
     this.#busy = init.busy;
+    this.#log = init.log;
     this.#appliedIndex = applied.index;
     this.#appliedTerm = applied.term;
     this.proposals = new Proposals(self, random, limits.pendingProposalsMax, answer);
@@ -261,7 +267,10 @@ export class Replica {
 
   /** Whether applying must pause until the store is flushed. The flush schedules a turn. */
   get storeIsFull(): boolean {
-    return this.machine.kept?.pressure?.() === 'full';
+    const { kept } = this.machine;
+    if (kept === undefined) return false;
+    if (this.#log.savesSpace && this.#bytesSinceSnapshot >= lowSpaceFlushBytesMax) return true;
+    return kept.pressure?.() === 'full';
   }
 
   /** Whether committed entries are waiting to be applied. */

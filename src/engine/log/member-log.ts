@@ -141,7 +141,7 @@ export class MemberLog {
       if (!isNews(hardState, written.hardState)) continue;
       this.#queue.add(group, { group: group.id, entries: [], hardState }, ++this.#lastTicket);
     }
-    this.#segments.prepare();
+    this.#segments.start();
     this.#keepReserve();
     this.#advance();
   }
@@ -341,6 +341,11 @@ export class MemberLog {
     this.#segments.hurry();
     if (this.fault !== undefined) then();
     else this.#advance();
+  }
+
+  /** The size of all batches since the log was opened. */
+  get writtenBytes(): number {
+    return this.#counts.bytes;
   }
 
   status(): LogStatus {

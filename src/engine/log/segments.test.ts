@@ -49,3 +49,9 @@ test.each<[string, number, (segments: Segments) => void, boolean]>([
   const { task } = disk.take()[0]!;
   expect(task.type === 'create' ? task.mayPause?.() : task).toBe(mayPause);
 });
+
+test('the segments do not grow at a restart, when the free space is still unknown', () => {
+  const { disk, segments } = chain(2 * mebibyte, 0);
+  segments.start();
+  expect(disk.take()[0]!.task).toMatchObject({ type: 'create', sizeBytes: 2 * mebibyte });
+});

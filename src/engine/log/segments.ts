@@ -276,6 +276,16 @@ export class Segments {
       !(this.#isAwaited || this.full || this.savesSpace || this.#reserve.wasNeeded);
   }
 
+  /**
+   * Repeats a preparation that a restart interrupted. The segments may be small for lack of space,
+   * which nobody has measured yet, so only a new log grows here.
+   */
+  start(): void {
+    const { sequence, sizeBytes } = this.current;
+    if (sequence === 1 || this.#spares.length > 0) this.prepare();
+    else if (this.#next === 'none') this.#prepare(sizeBytes);
+  }
+
   /** Prepares the next segment, unless it is ready or being prepared. */
   prepare(): void {
     if (this.#next === 'none') this.#prepare(this.#grownBytes());
