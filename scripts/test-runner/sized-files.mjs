@@ -17,6 +17,7 @@ export const sizedFiles = [
   'test/package/platforms.ci.test.ts',
   'test/raft-properties/raft-properties.ci.test.ts',
   'test/real-disk/failing-calls.ci.test.ts',
+  'test/real-disk/full-volume.ci.test.ts',
   'test/real-disk/large-deletion.ci.test.ts',
   'test/real-disk/power-loss.ci.test.ts',
   'test/sim/seeds.ci.test.ts',

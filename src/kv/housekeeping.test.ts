@@ -12,11 +12,13 @@ function keeping(more: Partial<Init> = {}) {
   const alarms: { memberId: bigint; alarm: string }[] = [];
   const lines: string[] = [];
   const timers: (() => void)[] = [];
+  const listeners: ((applied: object) => void)[] = [];
   let nowMs = 0;
   const size = { usedBytes: 0, fileBytes: 0 };
   const log = {
     space: 'enough',
     savesSpace: false,
+    writtenBytes: 0,
     releaseReserve() {
       volume.freeBytes += 12 * 2 ** 20;
     },
@@ -26,6 +28,7 @@ function keeping(more: Partial<Init> = {}) {
     member: { engine: { log } },
     proposer: {
       leadership: { isLeader: true },
+      pendingBytes: 0,
       async propose({
         action,
         revision,
@@ -48,7 +51,10 @@ function keeping(more: Partial<Init> = {}) {
       shrink: (done: Done) =>
         done(size.usedBytes < volume.freeBytes ? null : new QuorateError('disk-full', 'no space')),
       isComplete: true,
-      onApplied: () => () => {},
+      onApplied(listener: (applied: object) => void) {
+        listeners.push(listener);
+        return () => {};
+      },
       onReplaced: () => () => {},
     },
     clock: {
@@ -73,8 +79,44 @@ function keeping(more: Partial<Init> = {}) {
       await new Promise(setImmediate);
     }
   };
-  return { housekeeping, size, log, model, volume, alarms, lines, pass };
+  const write = (bytes: number): void => {
+    log.writtenBytes += bytes;
+    volume.freeBytes -= bytes;
+    for (const listener of listeners) listener({ command: { type: 'put' } });
+  };
+  const { proposer } = init;
+  return { housekeeping, size, log, model, proposer, volume, alarms, lines, pass, write };
 }
+
+test('writes in flight count against the free disk space', async () => {
+  const { housekeeping, proposer, pass } = keeping();
+  await pass(250);
+  Object.assign(proposer, { pendingBytes: 90 * 2 ** 20 });
+  expect(housekeeping.hasSpace).toBe(true);
+  Object.assign(proposer, { pendingBytes: 99_000_000 });
+  expect(housekeeping.hasSpace).toBe(false);
+  await expect(housekeeping.refuse()).rejects.toThrow(/disk is full.* 99000000 are being written/);
+});
+
+test('a burst between two polls raises the alarm before the disk is full', async () => {
+  const { housekeeping, volume, alarms, pass, write } = keeping();
+  await pass(250);
+  while (alarms.length === 0 && volume.freeBytes > 0) write(2 ** 18);
+  expect(housekeeping.hasSpace).toBe(false);
+  expect(volume.freeBytes).toBeGreaterThan(5 * 2 ** 20);
+});
+
+test('writes to a disk with plenty of space cause no extra measurements', async () => {
+  let count = 0;
+  const space = (answer: (space: Space) => void): void => {
+    count++;
+    answer({ freeBytes: 2 ** 34, totalBytes: 2 ** 35 });
+  };
+  const { pass, write } = keeping({ disk: { space } });
+  await pass(250);
+  for (let left = 100; left > 0; left--) write(2 ** 20);
+  expect(count).toBe(1);
+});
 
 test('raises and logs the no-space alarm when the disk is nearly full, and clears it once space is freed', async () => {
   const { housekeeping, volume, alarms, lines, pass } = keeping();

@@ -28,7 +28,7 @@ const POLL_EVERY_MS = 250;
 /** How often, and at what interval, to poll until freed space shows in the store's size. */
 const STORE_TURNS_MAX = 20;
 const STORE_TURN_MS = 25;
-/** The number of polls while waiting for the store to flush: a few seconds in total. */
+/** The number of polls while waiting for a flush or a deletion: a few seconds in total. */
 const WRITING_TURNS_MAX = 200;
 /** Above this fraction of the quota, compacted revisions are removed at full speed. */
 const HURRY_FROM = 0.5;
@@ -106,6 +106,7 @@ export class Housekeeping {
       onSwept: () => this.#forceFlush(),
     });
     const stopHearing = init.machine.onApplied(({ command, byMember }) => {
+      if (this.#volume.needsMeasurement) this.#measure(() => this.#alarmIfFull());
       if (command.type === 'compact') this.#sweeper.start();
       else if (command.type === 'alarm' && command.memberId === this.#memberId()) {
         // Derive this from the log entry, not from memory: after a restart, the member replays its
@@ -191,7 +192,7 @@ export class Housekeeping {
     ) {
       // Retry, because the log's ballast file, released to make space, is deleted in the
       // background.
-      for (let turn = 0; turn < STORE_TURNS_MAX && error?.code === 'disk-full'; turn++) {
+      for (let turn = 0; turn < WRITING_TURNS_MAX && error?.code === 'disk-full'; turn++) {
         await this.#turn();
         error = await this.#shrink();
       }
@@ -215,7 +216,11 @@ export class Housekeeping {
 
   /** Whether writes that need more space are allowed. */
   get hasSpace(): boolean {
-    return this.#usedBytes <= this.#quotaBytes && !this.#volume.isFull;
+    return this.#usedBytes <= this.#quotaBytes && this.#hasDiskSpace;
+  }
+
+  get #hasDiskSpace(): boolean {
+    return this.#volume.hasRoomAfter(this.#proposer.pendingBytes);
   }
 
   /** Whether enough space is free to clear the alarm. */
@@ -231,14 +236,16 @@ export class Housekeeping {
 
   /** Raises the alarm and then rejects with `no-space`, so that the caller can see the alarm. */
   async refuse(): Promise<never> {
+    const shortage = this.#shortage;
     await this.#alarm('activate');
-    throw new QuorateError('no-space', this.#shortage);
+    throw new QuorateError('no-space', shortage);
   }
 
   get #shortage(): string {
-    return this.#volume.isFull
-      ? `the disk is full: ${this.#volume.freeBytes} bytes are free`
-      : `the storage quota of ${this.#quotaBytes} bytes is exceeded`;
+    if (this.#hasDiskSpace) return `the storage quota of ${this.#quotaBytes} bytes is exceeded`;
+    const { freeBytes, isFull } = this.#volume;
+    const pending = isFull ? '' : `, and ${this.#proposer.pendingBytes} are being written`;
+    return `the disk is full: ${freeBytes} bytes are free${pending}`;
   }
 
   #schedule(): void {
@@ -252,6 +259,7 @@ export class Housekeeping {
     const { usedBytes, fileBytes } = this.#machine.model.size();
     this.#usedBytes = usedBytes;
     this.#wasOverQuota = usedBytes > this.#quotaBytes * (this.#wasOverQuota ? 1 - FREE_AGAIN : 1);
+    this.#volume.measurementStarted();
     this.#disk.space((space) => {
       if (space instanceof QuorateError)
         this.#logger.debug({ err: space }, 'could not determine the free disk space');
@@ -262,13 +270,15 @@ export class Housekeeping {
 
   #poll(): void {
     this.#measure();
-    const raised = this.hasAlarm;
-    if (raised && !this.#raisedByHand) this.#checkSpace();
+    if (this.hasAlarm && !this.#raisedByHand) this.#checkSpace();
     else this.#freeSinceMs = undefined;
-    // Raise the alarm without waiting for a local write: other members' writes are replicated to
-    // this disk too.
-    if (!raised && this.#volume.isFull) void this.#alarm('activate');
+    this.#alarmIfFull();
     this.#compactByItself();
+  }
+
+  /** Does not wait for a local write: other members' writes are replicated to this disk too. */
+  #alarmIfFull(): void {
+    if (!this.#closed && !this.hasAlarm && this.#volume.isFull) this.raiseAlarm();
   }
 
   #checkSpace(): void {

@@ -73,6 +73,7 @@ export class Proposer {
   readonly #clock: Clock;
   readonly #requestBytesMax: number;
   readonly figures = { pending: 0, failed: 0, leaderChanges: 0 };
+  #pendingBytes = 0;
   #leader = 0;
   #leaderSinceMs = 0;
   #leadership: Leadership = { role: 'follower', term: 0, leader: 0, isLeader: false };
@@ -98,6 +99,11 @@ export class Proposer {
   /** Whether the service has closed on this member. */
   get closed(): boolean {
     return this.#closed;
+  }
+
+  /** The size of this member's proposals that are not applied yet. */
+  get pendingBytes(): number {
+    return this.#pendingBytes;
   }
 
   /** The current leadership. Reports no leader once the member has closed. */
@@ -157,11 +163,19 @@ export class Proposer {
           : { timeoutMs, requiredTerm, makesRoom, signal };
       const proposal = this.group.propose(bytes, isolateShallow(request));
       this.figures.pending++;
-      return proposal.then(this.#onResponse, (error) => {
-        this.figures.pending--;
-        this.#countFailure(error);
-        throw this.#proposalError(error, sinceMs);
-      }) as Promise<Value>;
+      const { length } = bytes;
+      this.#pendingBytes += length;
+      return proposal.then(
+        (value) => {
+          this.#settled(length);
+          return value as Value;
+        },
+        (error) => {
+          this.#settled(length);
+          this.#countFailure(error);
+          throw this.#proposalError(error, sinceMs);
+        },
+      );
     } catch (error) {
       this.#countFailure(error);
       return Promise.reject(this.#proposalError(error, sinceMs));
@@ -178,11 +192,10 @@ export class Proposer {
     return this.#toEtcdError(isLeaderless ? timedOut(error) : error, sinceMs);
   }
 
-  /** Shared by all proposals, to avoid a closure for each. */
-  readonly #onResponse = (value: unknown): unknown => {
+  #settled(bytes: number): void {
     this.figures.pending--;
-    return value;
-  };
+    this.#pendingBytes -= bytes;
+  }
 
   /** Waits until no snapshot is being installed. */
   async untilComplete(options: CallOptions = {}): Promise<void> {

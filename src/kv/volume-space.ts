@@ -16,6 +16,10 @@ const SAVE_BELOW_BYTES = 256 * MIB;
 const SAVE_UNTIL_BYTES = 1024 * MIB;
 /** The space gained by deleting the log's ballast file while the log is in space-saving mode. */
 const RESERVE_BYTES = 12 * MIB;
+/** The fraction of the free space that the log may write between two measurements. */
+const UNMEASURED_FRACTION_MAX = 1 / 16;
+
+type Log = Pick<MemberLog, 'space' | 'savesSpace' | 'releaseReserve' | 'writtenBytes'>;
 
 /** A volume with less free space is full. */
 export function freeBytesMin({ totalBytes }: Pick<Space, 'totalBytes'>): number {
@@ -25,18 +29,33 @@ export function freeBytesMin({ totalBytes }: Pick<Space, 'totalBytes'>): number 
 export class VolumeSpace {
   /** Infinity until the first measurement. */
   freeBytes = Number.POSITIVE_INFINITY;
-  readonly #log: Pick<MemberLog, 'space' | 'savesSpace' | 'releaseReserve'>;
+  readonly #log: Log;
   #reusableBytes = 0;
   #bytesMin = 0;
+  #writtenAtMeasurement = 0;
+  #unmeasuredBytesMax = MIB;
 
-  constructor(log: Pick<MemberLog, 'space' | 'savesSpace' | 'releaseReserve'>) {
+  constructor(log: Log) {
     this.#log = log;
+  }
+
+  /**
+   * Whether the log has written too much to wait for the next poll. A burst would otherwise fill the
+   * volume, and the store's file would keep the space that is meant for recovering.
+   */
+  get needsMeasurement(): boolean {
+    return this.#log.writtenBytes - this.#writtenAtMeasurement >= this.#unmeasuredBytesMax;
+  }
+
+  measurementStarted(): void {
+    this.#writtenAtMeasurement = this.#log.writtenBytes;
   }
 
   /** @param unusedBytes free pages inside the store's file */
   update({ freeBytes, totalBytes }: Space, unusedBytes: number): void {
     this.freeBytes = freeBytes;
     this.#bytesMin = freeBytesMin({ totalBytes });
+    this.#unmeasuredBytesMax = Math.max(MIB, freeBytes * UNMEASURED_FRACTION_MAX);
     // Count only half of the free pages: they may be fragmented, and copy-on-write always needs
     // some.
     this.#reusableBytes = Math.max(0, unusedBytes - this.#bytesMin) / 2;
@@ -54,6 +73,11 @@ export class VolumeSpace {
 
   get isFull(): boolean {
     return this.#availableBytes() < this.#bytesMin;
+  }
+
+  /** Whether more writes may follow the pending ones, which need space that no measurement shows. */
+  hasRoomAfter(pendingBytes: number): boolean {
+    return this.#availableBytes() - pendingBytes >= this.#bytesMin;
   }
 
   /** Whether there is enough space to clear the alarm. */

@@ -6,6 +6,7 @@ import { openMemberOn } from '../../src/member/open-member.ts';
 import { nodePorts } from '../../src/platform/node-ports.ts';
 import { silentLogger as logger } from '../../src/ports/logger.ts';
 import { until } from '../processes/waiting.ts';
+import { sized } from '../soak/sized.ts';
 import { LoopDisk, noLoopDisk } from './loop-disk.ts';
 
 const keyOf = (at: number) => new TextEncoder().encode(String(at).padStart(8, '0'));
@@ -26,7 +27,9 @@ async function open(dataDir: string) {
   return { kv, close };
 }
 
-test('a full volume accepts puts again after deleting and compacting', async (context) => {
+const writerCounts = sized({ short: [4], full: [4, 16, 64, 200] });
+
+test.for(writerCounts)('a volume that %i writers filled recovers', async (writers, context) => {
   const reason = noLoopDisk();
   context.skip(reason !== undefined, reason);
   const disk = new LoopDisk();
@@ -40,7 +43,7 @@ test('a full volume accepts puts again after deleting and compacting', async (co
     const write = async (): Promise<void> => {
       while (count < 10_000) await put();
     };
-    const ends = await Promise.allSettled([write(), write(), write(), write()]);
+    const ends = await Promise.allSettled(Array.from({ length: writers }, write));
     for (const end of ends) expect(end).toMatchObject({ reason: { code: 'no-space' } });
   };
   const dropBelow = async (end: number): Promise<void> => {
