@@ -327,6 +327,7 @@ export class MemberLog {
 
   set savesSpace(value: boolean) {
     this.#segments.savesSpace = value;
+    this.#reserve.isUrgent = value;
   }
 
   /** Releases the reserved space, because another component of this member found the disk full. */

@@ -35,3 +35,9 @@ it('does not pause while proposals wait for the reserve', () => {
   reserve.wasNeeded = true;
   expect(mayPause()).toBe(false);
 });
+
+it('does not pause on a nearly full disk', () => {
+  const { reserve, mayPause } = creating(smallFile);
+  reserve.isUrgent = true;
+  expect(mayPause()).toBe(false);
+});

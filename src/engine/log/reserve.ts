@@ -17,6 +17,8 @@ export class Reserve {
   readonly #waiting: (() => void)[] = [];
   /** Whether the reserve was released and has not been recreated since. */
   wasNeeded = false;
+  /** Set while the disk is nearly full: a burst would take the space of a file that grows slowly. */
+  isUrgent = false;
 
   constructor(disk: DiskRequests, isWanted: boolean) {
     this.#disk = disk;
@@ -44,7 +46,8 @@ export class Reserve {
         if (space instanceof QuorateError) return end(found, space);
         if (space.freeBytes + found < bytes + besidesBytes) return end(found);
         // The file grows with the log, so under load, when it competes with commits for the disk.
-        const mayPause = (): boolean => found > 0 && !this.wasNeeded && this.#waiting.length === 0;
+        const mayPause = (): boolean =>
+          found > 0 && !this.isUrgent && !this.wasNeeded && this.#waiting.length === 0;
         const create = (): void =>
           this.#create(bytes, mayPause, (error) => {
             if (error === null) end(bytes);
