@@ -163,3 +163,22 @@ test('defragmentation on a full disk frees the emergency space reserve only if t
   size.usedBytes = 4 * 2 ** 20;
   await Promise.all([housekeeping.defragment(), pass(1_000)]);
 });
+
+test('history may be compacted early until the disk has enough space to clear the alarm', async () => {
+  const { housekeeping, size, volume, pass } = keeping();
+  size.usedBytes = size.fileBytes = 1000;
+  const limits: number[] = [];
+  for (const mebibytes of [10, 5, 10, 20]) {
+    volume.freeBytes = mebibytes * 2 ** 20;
+    await pass(250);
+    limits.push(housekeeping.fill.limitBytes);
+  }
+  expect(limits).toEqual([2 ** 31, 1000, 1000, 2 ** 31]);
+});
+
+test("history may be compacted early during another member's alarm", () => {
+  const { housekeeping, size, model } = keeping();
+  size.usedBytes = 1000;
+  Object.assign(model, { isFull: true });
+  expect(housekeeping.fill.limitBytes).toBe(1000);
+});

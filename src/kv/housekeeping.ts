@@ -129,7 +129,13 @@ export class Housekeeping {
 
   get fill(): Fill {
     const { usedBytes } = this.#machine.model.size();
-    return { usedBytes, limitBytes: this.#volume.isFull ? usedBytes : this.#quotaBytes };
+    return { usedBytes, limitBytes: this.#awaitsDiskSpace ? usedBytes : this.#quotaBytes };
+  }
+
+  /** An alarm outlasts a full disk until there is a margin, and may be about another member's disk. */
+  get #awaitsDiskSpace(): boolean {
+    if (this.hasAlarm) return !this.#volume.hasRecovered;
+    return this.#volume.isFull || this.#machine.model.isFull;
   }
 
   /** Whether the last compaction shows in the store's size. */
