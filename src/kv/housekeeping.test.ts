@@ -51,6 +51,7 @@ function keeping(more: Partial<Init> = {}) {
       shrink: (done: Done) =>
         done(size.usedBytes < volume.freeBytes ? null : new QuorateError('disk-full', 'no space')),
       isComplete: true,
+      unflushedBytes: 0,
       onApplied(listener: (applied: object) => void) {
         listeners.push(listener);
         return () => {};
@@ -84,8 +85,8 @@ function keeping(more: Partial<Init> = {}) {
     volume.freeBytes -= bytes;
     for (const listener of listeners) listener({ command: { type: 'put' } });
   };
-  const { proposer } = init;
-  return { housekeeping, size, log, model, proposer, volume, alarms, lines, pass, write };
+  const { machine, proposer } = init;
+  return { housekeeping, size, log, machine, model, proposer, volume, alarms, lines, pass, write };
 }
 
 test('writes in flight count against the free disk space', async () => {
@@ -96,6 +97,18 @@ test('writes in flight count against the free disk space', async () => {
   Object.assign(proposer, { pendingBytes: 99_000_000 });
   expect(housekeeping.hasSpace).toBe(false);
   await expect(housekeeping.refuse()).rejects.toThrow(/disk is full.* 99000000 are being written/);
+});
+
+test.each([
+  [15, 1, true],
+  [15, 6, false],
+  [30, 500, true],
+])('with %i MiB free and %i MiB unflushed, hasSpace is %s', async (free, unflushed, hasSpace) => {
+  const { housekeeping, machine, volume, pass } = keeping();
+  volume.freeBytes = free * 2 ** 20;
+  Object.assign(machine, { unflushedBytes: unflushed * 2 ** 20 });
+  await pass(250);
+  expect(housekeeping.hasSpace).toBe(hasSpace);
 });
 
 test('a burst between two polls raises the alarm before the disk is full', async () => {

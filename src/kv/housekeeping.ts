@@ -249,8 +249,10 @@ export class Housekeeping {
 
   get #shortage(): string {
     if (this.#hasDiskSpace) return `the storage quota of ${this.#quotaBytes} bytes is exceeded`;
-    const { freeBytes, isFull } = this.#volume;
-    const pending = isFull ? '' : `, and ${this.#proposer.pendingBytes} are being written`;
+    const { freeBytes, flushBytes, isFull } = this.#volume;
+    const pending = isFull
+      ? ''
+      : `, and ${this.#proposer.pendingBytes + flushBytes} are being written`;
     return `the disk is full: ${freeBytes} bytes are free${pending}`;
   }
 
@@ -265,7 +267,7 @@ export class Housekeeping {
     const { usedBytes, fileBytes } = this.#machine.model.size();
     this.#usedBytes = usedBytes;
     this.#wasOverQuota = usedBytes > this.#quotaBytes * (this.#wasOverQuota ? 1 - FREE_AGAIN : 1);
-    this.#volume.measurementStarted();
+    this.#volume.measurementStarted(this.#machine.unflushedBytes);
     this.#disk.space((space) => {
       if (space instanceof QuorateError)
         this.#logger.debug({ err: space }, 'could not determine the free disk space');

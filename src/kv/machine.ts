@@ -188,6 +188,11 @@ export class KvMachine implements Machine {
     return this.#storage;
   }
 
+  /** The estimated size of the applied changes that are not on disk yet. */
+  get unflushedBytes(): number {
+    return this.#storage.layerBytes + this.store.records.dirtyBytes;
+  }
+
   /** Whether to flush early. Freed space counts only once it has been flushed to the store. */
   #needsFlush(): boolean {
     const lacksSpace = this.model.alarms.some(({ alarm }) => alarm === 'no-space');

@@ -18,6 +18,11 @@ const SAVE_UNTIL_BYTES = 1024 * MIB;
 const RESERVE_BYTES = 12 * MIB;
 /** The fraction of the free space that the log may write between two measurements. */
 const UNMEASURED_FRACTION_MAX = 1 / 16;
+/**
+ * Changes take up to twice their size in the store's pages. On a nearly full disk, applying pauses
+ * at two flushes of 4 MiB, so a larger backlog consists of deletions.
+ */
+const FLUSH = { factor: 2, bytesMax: 16 * MIB };
 
 type Log = Pick<MemberLog, 'space' | 'savesSpace' | 'releaseReserve' | 'writtenBytes'>;
 
@@ -29,6 +34,8 @@ export function freeBytesMin({ totalBytes }: Pick<Space, 'totalBytes'>): number 
 export class VolumeSpace {
   /** Infinity until the first measurement. */
   freeBytes = Number.POSITIVE_INFINITY;
+  /** The space that applied changes still needed at the last measurement. */
+  flushBytes = 0;
   readonly #log: Log;
   #reusableBytes = 0;
   #bytesMin = 0;
@@ -47,7 +54,8 @@ export class VolumeSpace {
     return this.#log.writtenBytes - this.#writtenAtMeasurement >= this.#unmeasuredBytesMax;
   }
 
-  measurementStarted(): void {
+  measurementStarted(unflushedBytes: number): void {
+    this.flushBytes = Math.min(FLUSH.factor * unflushedBytes, FLUSH.bytesMax);
     this.#writtenAtMeasurement = this.#log.writtenBytes;
   }
 
@@ -77,7 +85,7 @@ export class VolumeSpace {
 
   /** Whether more writes may follow the pending ones, which need space that no measurement shows. */
   hasRoomAfter(pendingBytes: number): boolean {
-    return this.#availableBytes() - pendingBytes >= this.#bytesMin;
+    return this.#availableBytes() - this.flushBytes - pendingBytes >= this.#bytesMin;
   }
 
   /** Whether there is enough space to clear the alarm. */

@@ -178,6 +178,11 @@ export class Records {
     return 2 * this.#limits.generationBytes;
   }
 
+  /** The estimated size of the records that are not written back yet. */
+  get dirtyBytes(): number {
+    return this.#dirtyBytes;
+  }
+
   /** Adds one to a numeric record and returns the sum. */
   increment(key: ByteString): number {
     return this.set(key, (this.get<number>(key) ?? 0) + 1);
