@@ -195,3 +195,19 @@ test("history may be compacted early during another member's alarm", () => {
   Object.assign(model, { isFull: true });
   expect(housekeeping.fill.limitBytes).toBe(1000);
 });
+
+test.each([
+  { isEmbedded: true, space: 'reserve', usedBytes: 1000, shrinks: 1 },
+  { isEmbedded: true, space: 'reserve', usedBytes: 2 ** 23, shrinks: 0 },
+  { isEmbedded: true, space: 'enough', usedBytes: 1000, shrinks: 0 },
+  { isEmbedded: false, space: 'reserve', usedBytes: 1000, shrinks: 0 },
+])('an emptied store returns the space that its log needs: %o', async (given) => {
+  const { machine, log, size, volume, pass } = keeping({ isEmbedded: given.isEmbedded });
+  let shrinks = 0;
+  machine.shrink = () => void shrinks++;
+  log.space = given.space;
+  volume.freeBytes = 3 * 2 ** 20;
+  Object.assign(size, { usedBytes: given.usedBytes, fileBytes: 180 * 2 ** 20 });
+  await pass(5_000);
+  expect(shrinks).toBe(given.shrinks);
+});

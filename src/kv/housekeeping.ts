@@ -39,6 +39,7 @@ const FREE_AGAIN = 0.1;
  * requires, still finds it active.
  */
 const FREE_MS = 5_000;
+const SHRINK_EVERY_MS = 10_000;
 /** As in etcd, revision-based compaction runs every five minutes. */
 const REVISION_MODE_EVERY_MS = 300_000;
 
@@ -71,6 +72,7 @@ export class Housekeeping {
   /** Past revisions with their times, oldest first, for periodic compaction. */
   #marks: { readonly atMs: number; readonly revision: number }[] = [];
   #compactedMs: number;
+  #shrinksAtMs = 0;
 
   constructor(init: {
     readonly member: Pick<Member, 'engine'>;
@@ -282,6 +284,19 @@ export class Housekeeping {
     else this.#freeSinceMs = undefined;
     this.#alarmIfFull();
     this.#compactByItself();
+    this.#shrinkByItself();
+  }
+
+  /** The store's file may have taken the space that the log needs, and no operator defragments it. */
+  #shrinkByItself(): void {
+    if (!this.#isEmbedded || !this.#volume.needsShrinking(this.#usedBytes)) return;
+    const nowMs = this.#clock.monotonicMs();
+    if (nowMs < this.#shrinksAtMs || !this.#machine.isComplete) return;
+    this.#shrinksAtMs = nowMs + SHRINK_EVERY_MS;
+    this.#machine.shrink((err) => {
+      if (err !== null && !this.#closed)
+        this.#logger.warn({ err }, 'could not defragment the store on a full disk; retrying');
+    });
   }
 
   /** Does not wait for a local write: other members' writes are replicated to this disk too. */

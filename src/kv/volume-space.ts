@@ -79,6 +79,12 @@ export class VolumeSpace {
     return true;
   }
 
+  /** Whether the log lacks space that a mostly empty store holds, and a copy of that store fits. */
+  needsShrinking(usedBytes: number): boolean {
+    if (this.#log.space === 'enough') return false;
+    return usedBytes < Math.min(this.#reusableBytes, this.freeBytes);
+  }
+
   get isFull(): boolean {
     return this.#availableBytes() < this.#bytesMin;
   }
