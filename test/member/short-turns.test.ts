@@ -77,7 +77,11 @@ test('an idle state machine with on-disk state prepares a flush at one step per 
 test.each([0, 3])(
   'a full store hurries, and applies again once its flush starts, after %i found the disk full',
   async (failures) => {
-    cluster = await testCluster({ members: 1, options: { logger: silentLogger } });
+    const warnings = Math.min(failures, 1);
+    const lines: string[] = [];
+    const warn = (_fields: object, line: string): void => void lines.push(line);
+    const logger = { ...silentLogger, warn, child: () => logger };
+    cluster = await testCluster({ members: 1, options: { logger } });
     const bursts = new Bursts();
     let slicesLeft = 0;
     let isFull = false;
@@ -112,6 +116,7 @@ test.each([0, 3])(
     const proposals = ['x', 'y'].map((command) => group!.propose(bytes(command)));
     await Promise.all(proposals).finally(() => endFlush());
     expect([slicesLeft, bursts.most]).toEqual([0, slicesWhileFull]);
+    expect(lines.filter((line) => line.includes('could not flush'))).toHaveLength(warnings);
   },
 );
 

@@ -37,6 +37,7 @@ export function savedIndex(kept: Kept): number {
 /** A member that is catching up can make the log retain at most this multiple of `keptEntries`. */
 const catchUpFactorMax = 100;
 const flushAfterEntriesMin = 1_000;
+const warnEveryMs = 60_000;
 /** While a full store pauses applying, its preparation gets about the time that applying would take. */
 export const slicesWhileFull = 16;
 
@@ -47,6 +48,7 @@ export class StoreCheckpoints {
   readonly #flushing = new Map<Machine, (() => void)[]>();
   /** Machines whose store ran out of space. They are not flushed again before the next tick. */
   readonly #full = new Set<Machine>();
+  #warnsAtMs = 0;
 
   constructor(context: Context, files: SnapshotFiles) {
     this.#context = context;
@@ -105,7 +107,7 @@ export class StoreCheckpoints {
     const wasFull = replica.storeIsFull;
     replica.snapshotBegun();
     this.#flush(replica, { group: id, index, term, configuration }, (error) => {
-      if (error?.code === 'disk-full') return this.#onNoSpace(machine);
+      if (error?.code === 'disk-full') return this.#onNoSpace(replica, error);
       if (error !== null) return this.#context.stop(error);
       this.#flushed(id, index);
       replica.resume();
@@ -146,9 +148,15 @@ export class StoreCheckpoints {
    * Handles a flush that found the disk full: deletes the ballast file for a later retry. Nothing
    * is lost, as the log has the entries.
    */
-  #onNoSpace(machine: Machine): void {
+  #onNoSpace({ id: group, machine }: Replica, err: QuorateError): void {
+    const { log, nowMs } = this.#context;
     this.#full.add(machine);
-    this.#context.log.releaseReserve();
+    log.releaseReserve();
+    if (nowMs < this.#warnsAtMs) return;
+    this.#warnsAtMs = nowMs + warnEveryMs;
+    // On a nearly full volume, a failing disk reports the same error.
+    const text = 'could not flush the store; retrying. Free disk space, or check the disk';
+    this.#context.logLine('warn', { group, err }, text);
   }
 
   #flush(
