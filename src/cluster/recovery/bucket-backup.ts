@@ -7,6 +7,7 @@ import { currentKeyId } from '../../member/archive/object-format.ts';
 import { Objects } from '../../member/archive/objects.ts';
 import { type ArchivedState, readArchive } from '../../member/archive/read-archive.ts';
 import { newestSnapshot } from '../../member/archive/snapshot-search.ts';
+import { readHead } from '../../member/archive/stream-import.ts';
 import { sleep } from '../../ports/sleep.ts';
 import {
   type ArchiveSummary,
@@ -15,6 +16,7 @@ import {
   hasSnapshot,
   laterArchives,
   rankArchives,
+  unreadable,
 } from '../backup/archive-catalog.ts';
 import { renewalsPerLease } from '../lease/lease.ts';
 import {
@@ -63,7 +65,7 @@ export async function rebuiltRecord(host: BackupHost): Promise<ClusterRecord> {
  * names the newest backup, so that a restore starts neither empty nor from an earlier one.
  */
 export async function withListedBackup(
-  host: BackupHost,
+  host: BackupHost & { readonly force?: boolean | undefined },
   record: ClusterRecord,
 ): Promise<ClusterRecord> {
   const later = await laterArchives(host, record);
@@ -74,7 +76,14 @@ export async function withListedBackup(
   const source = record.recovery?.archive;
   const isReplaced = record.formerArchives.some(({ id }) => id === archive);
   if (isReplaced && source !== undefined && (await hasSnapshot(host, source))) return record;
+  // The record is right if its backup has only lost its manifests, and the listed one is older.
+  if (!host.force && (await hadSnapshot(host, record.archive))) return record;
   return { ...record, archive, sealed: undefined };
+}
+
+async function hadSnapshot({ records, keys }: BackupHost, id: string): Promise<boolean> {
+  const head = await readHead(new Objects(records.access.archive(id, keys))).catch(unreadable);
+  return head !== undefined && head.snapshot !== '';
 }
 
 function succeededBy(record: ClusterRecord, { id, firstMs }: ArchiveSummary): ClusterRecord {

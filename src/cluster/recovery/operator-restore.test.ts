@@ -243,3 +243,12 @@ cases<[Partial<ClusterRecord>, number | undefined, string]>(
     await fails(planCopy(initOf(rig), into), 'file-exists');
   },
 );
+
+test('a backup that has lost its manifest yields to an abandoned one only by force', async (rig) => {
+  await writeSnapshot(rig.archive('abandoned'), backupOf(rig, [{ index: 1 }]));
+  await crashed(rig);
+  lose(rig, 'archive/x/snapshots');
+  await fails(plan(rig), 'backup-damaged: …archive/x/snapshots');
+  await (await plan(rig, force)).apply();
+  expect(await restoredIndex(rig)).toBe(1);
+});
