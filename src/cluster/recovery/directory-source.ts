@@ -2,7 +2,7 @@
 
 import { QuorateError } from '../../base/errors.ts';
 import type { LogEnd } from '../../member/archive/stopped-log.ts';
-import { summarize } from '../backup/archive-catalog.ts';
+import { type ArchiveSummary, summarize } from '../backup/archive-catalog.ts';
 import { type ClusterRecord, recordKey } from '../record/record.ts';
 import type { SeenEpoch } from '../record/record-guard.ts';
 import type { BackupHost } from './bucket-backup.ts';
@@ -43,24 +43,30 @@ export async function checkDirectory(
       : `${path} does not belong to the latest cluster of ${location}${isOfStore ? ": force the restore to discard that cluster's writes" : ''}`;
     throw new QuorateError('wrong-cluster', text);
   }
+  const backup = await latestBackup(host, record);
   // A restore since that record has dropped the end of its backup on purpose.
-  if (isLater && seen.restores > record.restores) return '';
-  const newer = await newerCopy(host, directory, { record, survivors });
+  if (isLater && seen.restores > record.restores && seen.archive !== backup?.id) return '';
+  const newer = await newerCopy(directory, survivors, backup);
   if (!newer) return '';
   if (host.force) return `This discards the newer data of ${newer}. `;
   const text = `${path} is older than ${newer}, whose newer writes would be lost: restore without that directory, or force the restore`;
   throw new QuorateError('unsafe-change', text);
 }
 
+/** Until a restored cluster starts, its data is in the restore's source. A time drops the end of that. */
+async function latestBackup(host: BackupHost, { archive, state, recovery }: ClusterRecord) {
+  const source = state === 'sealed' && recovery?.atMs === undefined && recovery?.archive;
+  return (await summarize(host, archive)) ?? (source ? summarize(host, source) : undefined);
+}
+
 async function newerCopy(
-  host: BackupHost,
   directory: StoppedReplica,
-  { record, survivors }: Omit<Rivals, 'isRebuilt'>,
+  survivors: readonly Survivor[],
+  backup: ArchiveSummary | undefined,
 ): Promise<string | undefined> {
   for (const { name, position } of survivors) {
     if (position.isComplete && !(await directory.reaches(position.groups)))
       return `the replica ${name}`;
   }
-  const backup = await summarize(host, record.archive);
   return backup === undefined || (await directory.reaches(backup.ends)) ? undefined : 'the backup';
 }

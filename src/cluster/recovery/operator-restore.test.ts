@@ -9,6 +9,7 @@ import { readArchive, writeSnapshot } from '../../member/archive/read-archive.ts
 import type { Position } from '../messages.ts';
 import { BucketAccess } from '../record/bucket-access.ts';
 import { type ClusterRecord, RecordRepository, recordKey } from '../record/record.ts';
+import type { StoppedReplica } from './directory-source.ts';
 import { planCopy, planRestore, type RestoreInit, requireBackup } from './operator-restore.ts';
 
 const initOf = ({ ports, records }: Rig, more: Partial<RestoreInit> = {}): RestoreInit => ({
@@ -251,4 +252,29 @@ test('a backup that has lost its manifest yields to an abandoned one only by for
   await fails(plan(rig), 'backup-damaged: …archive/x/snapshots');
   await (await plan(rig, force)).apply();
   expect(await restoredIndex(rig)).toBe(1);
+});
+
+/** A directory whose log ends at index 4. */
+function directoryOf(rig: Rig, epoch: Partial<ClusterRecord>): StoppedReplica {
+  const seen = recordOf(epoch);
+  return {
+    ...{ path: 'dir', clusterId: seen.clusterId, seen },
+    backup: () => backupOf(rig, [{ index: 4 }]),
+    reaches: async (ends) => ends.every(({ index }) => index <= 4),
+  };
+}
+
+test('a directory is compared with the source of a restore that has not started', async (rig) => {
+  await crashed(rig);
+  // The record has gone back, so the directory is of a later epoch even after this restore.
+  await (await plan(rig)).apply();
+  const directory = directoryOf(rig, { epoch: 5, clusterId: 8 });
+  await fails(plan(rig, { directory }), 'unsafe-change: dir is older than the backup');
+});
+
+test('a directory is compared with its own backup, however many restores the record lacks', async (rig) => {
+  await backUp(rig, 'y');
+  rig.store();
+  const directory = directoryOf(rig, { epoch: 5, clusterId: 8, archive: 'y', restores: 1 });
+  await fails(plan(rig, { directory }), 'unsafe-change: dir is older than the backup');
 });
