@@ -5,7 +5,10 @@ import { entryOf } from '../../../test/cluster/unit/fake-member.ts';
 import { fails, like, rejecting } from '../../../test/cluster/unit/patterns.ts';
 import { positionOf, Remote } from '../../../test/cluster/unit/remote.ts';
 import { cases, down, type Rig, recordOf, startMs, test } from '../../../test/cluster/unit/rig.ts';
+import { Objects } from '../../member/archive/objects.ts';
 import { readArchive, writeSnapshot } from '../../member/archive/read-archive.ts';
+import { createSegment, successor } from '../../member/archive/segment.ts';
+import { readHead } from '../../member/archive/stream-import.ts';
 import type { Position } from '../messages.ts';
 import { BucketAccess } from '../record/bucket-access.ts';
 import { type ClusterRecord, RecordRepository, recordKey } from '../record/record.ts';
@@ -277,4 +280,13 @@ test('a directory is compared with its own backup, however many restores the rec
   rig.store();
   const directory = directoryOf(rig, { epoch: 5, clusterId: 8, archive: 'y', restores: 1 });
   await fails(plan(rig, { directory }), 'unsafe-change: dir is older than the backup');
+});
+
+test("a directory's fencing tokens pass those of a restore that the record lacks", async (rig) => {
+  await crashed(rig);
+  await writeSnapshot(rig.archive('later'), backupOf(rig, [{ index: 9 }]));
+  const later = new Objects(rig.archive('later'));
+  await createSegment(later, { ...successor(await readHead(later), 8), completeMs: startMs + 1 });
+  await (await plan(rig, { ...force, directory: directoryOf(rig, {}) })).apply();
+  expect(rig.record).toMatchObject({ restores: 2, recovery: { restores: 0 } });
 });

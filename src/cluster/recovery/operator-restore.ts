@@ -239,7 +239,7 @@ async function choose(
     // Fencing tokens must pass those of every restore since the directory's cluster ran.
     const { seen, clusterId } = directory;
     const isKnown = seen?.storeId === record.storeId && seen.clusterId === clusterId;
-    const restores = clusterId === record.clusterId ? record.restores : isKnown ? seen.restores : 0;
+    const restores = isKnown ? seen.restores : clusterId === record.clusterId ? record.restores : 0;
     const prepare = await upload((archive) => writeSnapshot(archive, directory.backup()), restores);
     return { source: 'directory', from: directory.path, loss, prepare };
   }
