@@ -10,6 +10,7 @@ import express from 'express';
 /** @typedef {import('./platform.mjs').Platform} Platform */
 
 const cardLimitCents = 100_000;
+const loopbackHost = /^(localhost|127\.0\.0\.1|\[::1\])(:\d+)?$/i;
 const operations = /** @type {const} */ (['deploy', 'scale-up', 'scale-down', 'restart']);
 const kill = /** @type {const} */ ('kill');
 
@@ -18,6 +19,7 @@ export function gateway(platform) {
   /** @type {Map<string | undefined, { order: string, receipt: string }>} by idempotency key */
   const charges = new Map();
   const app = express();
+  app.use(checkHost);
   app.use('/demo', express.json());
 
   app.post('/demo/bank/charges', (request, response) => {
@@ -60,6 +62,16 @@ export function gateway(platform) {
   });
 
   return app.use(loadBalancer(platform));
+}
+
+/**
+ * Any web page can point its own name at 127.0.0.1, and would then share the controls' origin.
+ *
+ * @type {import('express').RequestHandler}
+ */
+function checkHost(request, response, next) {
+  if (loopbackHost.test(request.headers.host ?? '')) return next();
+  response.status(403).json({ error: 'Open the demo as 127.0.0.1 or localhost.' });
 }
 
 /**

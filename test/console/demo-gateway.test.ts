@@ -29,3 +29,18 @@ test('the gateway cancels a request whose browser leaves before the response, an
   await until('the instance to see the cancellation', () => unanswered?.destroyed === true);
   expect(await (await fetch(url)).text()).toBe('served');
 });
+
+test.each([
+  ['LocalHost:3000', 200],
+  ['127.0.0.1', 200],
+  ['shop.example', 403],
+  ['localhost.example:3000', 403],
+])('the controls respond to the host %s with %i', async (host, status) => {
+  let kills = 0;
+  const platform = { instances: [{ name: 'a', kill: () => kills++ }], obstacle() {} };
+  const port = await listen(gateway(platform as unknown as Platform));
+  const headers = { host, 'content-type': 'application/json' };
+  const target = { host: '127.0.0.1', port, method: 'POST', path: '/demo/kill', headers };
+  const [response] = await once(http.request(target).end('{"instance":"a"}'), 'response');
+  expect([response.statusCode, kills]).toEqual([status, status === 200 ? 1 : 0]);
+});
