@@ -361,11 +361,11 @@ test('says why the backup has stalled', async (rig) => {
 });
 
 test('finalizing succeeds only once the bucket says that the window has ended', async (rig) => {
-  const upgrade = { release: 'release-0.6', sinceMs: 1 } as const;
+  const upgrade = { release: 'release-0.7', sinceMs: 1 } as const;
   const { coordinator, steps, host } = await coordinating(rig, trio(rig), {});
   await host.keeper!.update((found) => found && { ...found, upgrade });
   expect(() => coordinator.answer({ type: 'finalize' })).toThrow('not recorded yet');
   await steps();
-  expect(rig.record?.upgrade).toEqual({ release: 'release-0.6' });
+  expect(rig.record?.upgrade).toEqual({ release: 'release-0.7' });
   expect(() => coordinator.answer({ type: 'finalize' })).not.toThrow();
 });
