@@ -38,6 +38,7 @@ import {
 } from './store/connect.ts';
 import { idHash } from './store/items/derived-ids.ts';
 import type { Held } from './store/locks/lock.ts';
+import { processHeap } from './store/machines/memory-warning.ts';
 import { MemoryStore, type MemoryStoreOptions } from './store/memory.ts';
 import {
   type ClusterStoreOptions,
@@ -56,6 +57,15 @@ import { callContexts } from './store/workflows/call-context.ts';
 export { type ErrorCode, QuorateError } from './base/errors.ts';
 export type { ClusterOptions } from './cluster/options.ts';
 export type { SpaceUsage } from './kv/space/usage.ts';
+export type {
+  StateCell,
+  StateList,
+  StateMap,
+  StateOrderedMap,
+  StateSet,
+} from './machine/collections.ts';
+export { cell, list, map, orderedMap, set } from './machine/parts.ts';
+export { Refusal } from './machine/refusal.ts';
 export type { StandardSchema } from './machine/standard-schema.ts';
 export type { ManagedStatus } from './member/cluster/manager.ts';
 export type { ClusterHealth } from './operator/health.ts';
@@ -119,6 +129,13 @@ export type { Cache, CacheOptions, GetOrSetOptions, Invalidation } from './store
 export type { Limiter, LimiterOptions, TakeOptions } from './store/local/limiter.ts';
 export type { Held, LockOptions, SemaphoreOptions } from './store/locks/lock.ts';
 export type { OnceOptions, Run } from './store/locks/once.ts';
+export type { StoreCommandContext } from './store/machines/context.ts';
+export { machine } from './store/machines/define.ts';
+export type {
+  StoreCommandOptions,
+  StoreMachine,
+  StoreQueryOptions,
+} from './store/machines/store-machine.ts';
 export type { MemoryStore, MemoryStoreOptions } from './store/memory.ts';
 export type {
   ClusterStoreOptions,
@@ -160,6 +177,7 @@ lockScopes.storage = new AsyncLocalStorage();
 callContexts.storage = new AsyncLocalStorage();
 callContexts.bind = bindContext;
 idHash.sha256Hex = sha256Hex;
+processHeap.bytesMax = heapLimitBytes();
 pendingBytesDefault.max = Math.floor(heapLimitBytes() * 0.9);
 
 /** With `strict: true` or `cluster`, option warnings are errors, and `once()` is typed as JSON. */

@@ -1,6 +1,10 @@
 /** The method types that a definition provides on a group, on a client and in a simulation. */
-import type { AnyDefinition } from './definition.ts';
+import type { MachineDefinition } from './definition.ts';
+import type { StateShape } from './shape.ts';
 import type { StandardSchema } from './standard-schema.ts';
+
+/** A definition whose commands take any context. */
+type Defined = MachineDefinition<StateShape, unknown, unknown, unknown>;
 
 /** The input type of a command or query. */
 export type InputOf<Function_> = Function_ extends (
@@ -29,7 +33,7 @@ export type Call<Input, Output, Options> = undefined extends Input
   : (input: Input, options?: Options) => Promise<Output>;
 
 /** One method for each command of a definition. */
-export type CommandCalls<Definition extends AnyDefinition, Options> = {
+export type CommandCalls<Definition extends Defined, Options> = {
   readonly [Name in keyof Definition['types']['commands']]: Call<
     GivenOf<Definition['types']['inputs'], Name, Definition['types']['commands'][Name]>,
     OutputOf<Definition['types']['commands'][Name]>,
@@ -38,7 +42,7 @@ export type CommandCalls<Definition extends AnyDefinition, Options> = {
 };
 
 /** One method for each query of a definition. */
-export type QueryCalls<Definition extends AnyDefinition, Options> = {
+export type QueryCalls<Definition extends Defined, Options> = {
   readonly [Name in keyof Definition['types']['queries']]: Call<
     InputOf<Definition['types']['queries'][Name]>,
     OutputOf<Definition['types']['queries'][Name]>,

@@ -6,7 +6,7 @@
  */
 import type { Key } from './key.ts';
 import { absent } from './key-tree.ts';
-import type { Table } from './table.ts';
+import type { CollectionTable } from './table.ts';
 
 /** A range bound. For array keys it may be a prefix, which sorts before all keys that extend it. */
 export type BoundOf<K> = K extends readonly Key[] ? readonly Key[] : K;
@@ -26,10 +26,10 @@ export interface RangeOf<K> {
 /** A map in a machine's state. Declare it with `map()`. */
 export class StateMap<K extends Key, V> {
   /** Used internally. The table that stores the entries. */
-  protected readonly table: Table;
+  protected readonly table: CollectionTable;
 
   /** Use `map()`. */
-  constructor(table: Table) {
+  constructor(table: CollectionTable) {
     this.table = table;
   }
 
@@ -104,10 +104,10 @@ export class StateOrderedMap<K extends Key, V> extends StateMap<K, V> {
 
 /** A set in a machine's state. Declare it with `set()`. */
 export class StateSet<E extends Key> {
-  readonly #table: Table;
+  readonly #table: CollectionTable;
 
   /** Use `set()`. */
-  constructor(table: Table) {
+  constructor(table: CollectionTable) {
     this.#table = table;
   }
 
@@ -148,10 +148,10 @@ export class StateSet<E extends Key> {
  * positions, so removing the first one does not move the others.
  */
 export class StateList<V> {
-  readonly #table: Table;
+  readonly #table: CollectionTable;
 
   /** Use `list()`. */
-  constructor(table: Table) {
+  constructor(table: CollectionTable) {
     this.#table = table;
   }
 
@@ -230,11 +230,11 @@ export class StateList<V> {
 
 /** A single value in a machine's state. Declare it with `cell()`. */
 export class StateCell<V> {
-  readonly #table: Table;
+  readonly #table: CollectionTable;
   readonly #initial: V;
 
   /** Use `cell()`. */
-  constructor(table: Table, initial: V) {
+  constructor(table: CollectionTable, initial: V) {
     this.#table = table;
     this.#initial = initial;
   }

@@ -86,6 +86,12 @@ function idsOf({ timeMs, index }: MachineContext): () => string {
   return () => head + letters(count++, COUNT_LETTERS);
 }
 
+/** A ULID with 80 random bits, for commands that no log position identifies. */
+export function randomUlid(timeMs: number, { uint32 }: MachineRandom): string {
+  const half = (): string => letters(uint32() * 256 + (uint32() & 255), 8);
+  return letters(Math.floor(timeMs), TIME_LETTERS) + half() + half();
+}
+
 function letters(value: number, count: number): string {
   let text = '';
   let rest = value;

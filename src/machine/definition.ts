@@ -7,6 +7,7 @@
  * `typed-machine.ts`), so all replicas switch at the same entry.
  */
 import { checkInit, invalid } from './check-init.ts';
+import type { MachineContext } from './context.ts';
 import { Part } from './parts.ts';
 import type {
   CommandTable,
@@ -71,9 +72,17 @@ type AnyInit<Shape extends StateShape, Commands, Queries, Schemas> = Omit<
 /** The default number of commands retained for `changes()`. */
 export const changesKeptMaxDefault = 1000;
 
-/** A state machine definition, created by {@link machine}. */
-export class MachineDefinition<out Shape extends StateShape, out Commands, out Queries, out Schemas>
-  implements DefinitionFacts
+/**
+ * A state machine definition, created by {@link machine}. `_Context` lets a function that takes a
+ * definition say which context the commands of an inline one get.
+ */
+export class MachineDefinition<
+  out Shape extends StateShape,
+  out Commands,
+  out Queries,
+  out Schemas,
+  _Context = MachineContext,
+> implements DefinitionFacts
 {
   /** Carries the command and query types. It does not exist at run time. */
   declare readonly types: {
@@ -189,12 +198,13 @@ type DefinedQuery = (state: unknown, input: unknown) => unknown;
  */
 export function machine<
   Shape extends StateShape,
-  Commands extends CommandTable<StateOf<Shape>, Schemas>,
+  Commands extends CommandTable<StateOf<Shape>, Schemas, Context>,
   Queries extends QueryTable<StateOf<Shape>> = Record<never, never>,
   Schemas extends SchemaTable = Record<never, never>,
   Before extends StateShape = StateShape,
+  Context = MachineContext,
 >(
   init: MachineInit<Shape, Commands, Queries, Schemas, Before>,
-): MachineDefinition<Shape, Commands, Queries, Schemas> {
+): MachineDefinition<Shape, Commands, Queries, Schemas, Context> {
   return new MachineDefinition(init);
 }

@@ -15,11 +15,12 @@ export type StateOf<Shape> = {
 };
 
 /** A command handler. It modifies the state and returns a result, or throws and is rolled back. */
-export type CommandFunction<State = never, Input = never, Output = unknown> = (
-  state: State,
-  input: Input,
-  context: MachineContext,
-) => Output;
+export type CommandFunction<
+  State = never,
+  Input = never,
+  Output = unknown,
+  Context = MachineContext,
+> = (state: State, input: Input, context: Context) => Output;
 
 /** Input schemas by command name. */
 export type SchemaTable = Readonly<Record<string, StandardSchema<unknown, unknown>>>;
@@ -29,9 +30,18 @@ export type SchemaOutput<Schema> =
   Schema extends StandardSchema<infer _Given, infer Output> ? Output : never;
 
 /** Command handlers by name. A command with a schema receives the schema's output. */
-export type CommandTable<State = never, Schemas = Record<never, never>> = {
-  readonly [Name in keyof Schemas]?: CommandFunction<State, SchemaOutput<Schemas[Name]>>;
-} & { readonly [Name in string]: CommandFunction<State> | undefined };
+export type CommandTable<
+  State = never,
+  Schemas = Record<never, never>,
+  Context = MachineContext,
+> = {
+  readonly [Name in keyof Schemas]?: CommandFunction<
+    State,
+    SchemaOutput<Schemas[Name]>,
+    unknown,
+    Context
+  >;
+} & { readonly [Name in string]: CommandFunction<State, never, unknown, Context> | undefined };
 
 /** A query handler, which has read-only access to the state. */
 export type QueryFunction<State = never> = (state: State, input: never) => unknown;

@@ -14,11 +14,9 @@ export interface FrozenTable {
   entries(): IterableIterator<[Key, unknown]>;
 }
 
-export interface Table {
-  readonly name: string;
+/** What a collection needs of its table. */
+export interface CollectionTable {
   readonly size: number;
-  /** The sum of the entries' hashes. */
-  readonly hash: number;
   get(key: Key): unknown | Absent;
   has(key: Key): boolean;
   /** @throws QuorateError `read-only`, `over-quota`, `unsupported-value`, `value-too-large` */
@@ -30,6 +28,12 @@ export interface Table {
   entries(range?: ScanRange): IterableIterator<[Key, unknown]>;
   /** The first or, in reverse, the last entry. */
   end(reverse: boolean): [Key, unknown] | undefined;
+}
+
+export interface Table extends CollectionTable {
+  readonly name: string;
+  /** The sum of the entries' hashes. */
+  readonly hash: number;
   freeze(): FrozenTable;
   /** Writes an entry during a restore, without recording it in the undo journal. */
   load(key: Key, value: unknown): void;

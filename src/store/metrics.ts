@@ -3,6 +3,7 @@ import { Counter, Gauge, type Registry } from '../member/monitoring/prometheus.t
 import { nextSlice } from '../ports/sleep.ts';
 import { LiveRegistry } from './backends/live-registry.ts';
 import { addLocalMetrics } from './local/metrics.ts';
+import { addMachineMetrics } from './machines/metrics.ts';
 import { allQueues } from './queues/item-info.ts';
 import type { Core } from './runtime/core.ts';
 import type { CallOptions } from './runtime/options.ts';
@@ -85,6 +86,7 @@ export function storeRegistry(core: Core): Registry {
   );
 
   addLocalMetrics(core, registry);
+  addMachineMetrics(core, registry);
   return registry;
 }
 

@@ -8,6 +8,8 @@ import type { Registry } from 'prom-client';
 import type { QuorateError } from '../base/errors.ts';
 import { checkOptions, type NamesOf, wrongValue } from '../base/known-options.ts';
 import { hasCluster } from '../cluster/has-cluster.ts';
+import type { MachineDefinition } from '../machine/definition.ts';
+import type { CommandTable, StateShape } from '../machine/shape.ts';
 import type { SessionFile } from '../ports/session-file.ts';
 import type { Backend, Served, StoreMember } from './backends/backend.ts';
 import { backupOf } from './backup.ts';
@@ -34,12 +36,15 @@ import { Limiter, type LimiterOptions } from './local/limiter.ts';
 import { lead } from './locks/lead.ts';
 import { type Held, type SemaphoreOptions, withLock } from './locks/lock.ts';
 import { type OnceOptions, once, type Run } from './locks/once.ts';
+import type { StoreCommandContext } from './machines/context.ts';
+import { deleteMachine } from './machines/deletion.ts';
+import { StoreMachine } from './machines/store-machine.ts';
 import { storeRegistry } from './metrics.ts';
 import { allQueues, type QueueInfo } from './queues/item-info.ts';
 import { Queue } from './queues/queue.ts';
 import { type AnyEvents, Workflow, type WorkflowOptions } from './queues/workflow.ts';
 import { Core } from './runtime/core.ts';
-import { type CallOptions, callOptionNames } from './runtime/options.ts';
+import { type CallOptions, callOptionNames, type WriteOptions } from './runtime/options.ts';
 import { replacePredecessor } from './runtime/predecessor.ts';
 import {
   deleteJob,
@@ -233,6 +238,57 @@ export class Store extends Keyspace<string> {
     options: SettingOptions<Value>,
   ): Promise<Setting<Value, Given>> {
     return Setting.open(this.#core, name, format, options);
+  }
+
+  /**
+   * Opens a state machine: your own state and commands, shared by all instances. This process keeps a copy
+   * of the state. A command runs on that copy, and its writes commit if what it read is unchanged. It may
+   * run several times, and one run takes effect.
+   *
+   * @param options `timeoutMs` limits the whole call. Default: only each wait for the cluster is limited,
+   *   by the store's timeout.
+   * @throws QuorateError `invalid-config`, `invalid-name`, `wrong-machine` if a field is stored as another
+   *   kind, `native-store-required` on plain etcd, `timeout`, `aborted`, `closing`
+   *
+   * @example
+   * ```ts
+   * import { machine, map, memoryStore, Refusal } from 'quorate/store';
+   *
+   * const theatre = await memoryStore().machine('theatre', machine({
+   *   state: { seats: map<number, string>() },
+   *   commands: {
+   *     book({ seats }, { seat, user }: { seat: number; user: string }) {
+   *       if (seats.has(seat)) throw new Refusal('taken', 'choose another seat');
+   *       seats.set(seat, user);
+   *     },
+   *   },
+   *   queries: { sold: ({ seats }) => seats.size },
+   * }));
+   * await theatre.commands.book({ seat: 7, user: 'ada' });
+   * console.log(await theatre.queries.sold()); // 1
+   * ```
+   */
+  machine<
+    Shape extends StateShape,
+    Commands extends CommandTable<never, Record<never, never>, StoreCommandContext>,
+    Queries,
+    Schemas,
+  >(
+    name: string,
+    definition: MachineDefinition<Shape, Commands, Queries, Schemas, StoreCommandContext>,
+    options: CallOptions = {},
+  ): Promise<StoreMachine<MachineDefinition<Shape, Commands, Queries, Schemas>>> {
+    return StoreMachine.open(this.#core, name, definition, options);
+  }
+
+  /**
+   * Deletes a machine's state and idempotency keys, atomically. Instances that have it open continue from
+   * the initial state. Does nothing if there is no such machine.
+   *
+   * @throws QuorateError `invalid-name`, `lock-lost`, `native-store-required`, `timeout`, `aborted`, `closing`
+   */
+  deleteMachine(name: string, options: WriteOptions = {}): Promise<void> {
+    return deleteMachine(this.#core, name, options);
   }
 
   /**

@@ -131,6 +131,11 @@ export class WriteBuffer {
     return this.#keys.size + this.#pushes.length + this.#messages.length + this.#events.length;
   }
 
+  /** The size of the writes, without values that are still being encoded. */
+  get addedBytes(): number {
+    return this.#bytes - envelopeBytes;
+  }
+
   /** What the buffer holds for a key, if anything. */
   pending(key: ByteString): { readonly value: Encoding | undefined } | undefined {
     return this.#keys.has(key) ? { value: this.#keys.get(key) } : undefined;
@@ -167,6 +172,28 @@ export class WriteBuffer {
       },
       in: (keyspace) => this.view(keyspace.part()),
     };
+  }
+
+  /** Writes an encoded value, also under the reserved prefix. Undefined deletes the key. */
+  setEncoded(key: ByteString, value: Uint8Array | undefined, ttlMs?: number): void {
+    this.#set(key, value, ttlMs);
+  }
+
+  /** Whether it has events. They are delivered after all pushes, including later ones. */
+  get hasEvents(): boolean {
+    return this.#events.length > 0;
+  }
+
+  /** Appends the writes of another buffer. */
+  absorb(other: WriteBuffer): void {
+    for (const [key, value] of other.#keys) this.#set(key, value, other.#ttls.get(key));
+    for (const each of other.#pushes)
+      this.#append(this.#pushes, each, stringifyJson(each.push).length);
+    for (const each of other.#messages)
+      this.#append(this.#messages, each, stringifyJson(each.message).length);
+    for (const event of other.#events)
+      if (this.#grow({ operations: 1, bytes: stringifyJson(event).length }))
+        this.#events.push(event);
   }
 
   /** Returns a promise only for asynchronous formats. It rejects if they rejected a value. */

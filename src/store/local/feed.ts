@@ -46,6 +46,10 @@ export interface FeedInit {
   /** Replaces the copy with the state at the probe's revision. */
   reset(probe: Probe): void | Promise<void>;
   apply(event: KeyEvent): void;
+  /** Called after the events of one or more whole revisions. */
+  onApplied?(): void;
+  /** Called before a watch resumes. @throws QuorateError `compacted` if the copy is of another history */
+  verify?(signal: CancelSignal): Promise<void>;
 }
 
 /** Ten probes per `staleMs`, within these limits, leave most of it for an outage. */
@@ -84,13 +88,16 @@ export class Feed {
 
   /** Follows the range until the store closes. */
   start(): void {
-    void this.#client.persist(this.#init, () => this.#follow());
+    void this.#client.persist(this.#init, () => this.follow(this.#client.closed));
   }
 
-  /** Rejects when changes were missed. The old copy then ages until the store responds again. */
-  async #follow(): Promise<void> {
+  /**
+   * Follows the range until `stop` fires. Rejects when changes were missed. The old copy then ages until
+   * the store responds again.
+   */
+  async follow(stop: CancelSignal): Promise<void> {
     const client = this.#client;
-    const first = await this.#probe(client.closed);
+    const first = await this.#probe(stop);
     const loading = this.#init.reset(first);
     if (loading !== undefined) {
       this.provenAt = undefined;
@@ -102,7 +109,7 @@ export class Feed {
     const history = new SeenHistory(client, this.#init.range.key);
     history.reached(first.revision);
     const signal = new CancelController();
-    const unlisten = whenFired([client.closed], (reason) => signal.fire(reason));
+    const unlisten = whenFired([stop], (reason) => signal.fire(reason));
     const isFinal = (error: unknown): boolean => hasCode(error, 'compacted');
     const task = { action: this.#init.action, signal, isFinal };
     let watches = 0;
@@ -111,7 +118,10 @@ export class Feed {
         client.supervise(task, () => this.#keepProbing(signal)),
         client.supervise(task, async () => {
           while (!signal.aborted) {
-            if (watches++ > 0) await history.verify(signal);
+            if (watches++ > 0) {
+              await history.verify(signal);
+              await this.#init.verify?.(signal);
+            }
             await this.#watchOnce(history, signal);
           }
         }),
@@ -135,6 +145,7 @@ export class Feed {
           history.reached(revision, events.at(-1));
           this.applied = Math.max(this.applied, revision);
           this.#prove();
+          this.#init.onApplied?.();
           return true;
         },
         servedBy: (clusterId, mayHaveRestarted) => {

@@ -1,22 +1,15 @@
 /** The metrics of limiters, caches, local sessions and channels. They need no quorum. */
-import { Counter, Gauge, type Registry } from '../../member/monitoring/prometheus.ts';
+import type { Registry } from '../../member/monitoring/prometheus.ts';
 import { linkOf } from '../channels/link.ts';
 import type { Core } from '../runtime/core.ts';
 import type { LimiterStats } from './limit-window.ts';
+import { addLocalMetric, type Sample } from './local-metric.ts';
 import { type LocalCopy, localStateOf } from './local-state.ts';
-
-type Sample = readonly [labels: string[], value: number];
 
 export function addLocalMetrics(core: Core, registry: Registry): void {
   const { copies, limiters } = localStateOf(core);
-  const add = (name: string, help: string, labelNames: string[], read: () => Sample[]): void => {
-    const collect = (): void => {
-      metric.reset();
-      for (const [labels, value] of read()) metric.labels(...labels).inc(value);
-    };
-    const config = { name: `quorate_${name}`, help, labelNames, registers: [registry], collect };
-    const metric = name.endsWith('_total') ? new Counter(config) : new Gauge(config);
-  };
+  const add = (name: string, help: string, labelNames: string[], read: () => Sample[]): void =>
+    addLocalMetric(registry, { name, help, labelNames }, read);
 
   const ofCopies = (name: string, help: string, read: (copy: LocalCopy) => number): void =>
     add(`local_${name}`, help, ['kind', 'name'], () =>

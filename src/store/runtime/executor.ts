@@ -96,6 +96,11 @@ export class Executor {
     if (this.#pending.track(call, limits)) this.#route(call);
   }
 
+  /** Enforces the limits of a call that its owner carries out. Returns false if it was rejected. */
+  track(call: StoreCall, limits: Limits): boolean {
+    return this.#pending.track(call, limits);
+  }
+
   /**
    * Waits on a native cluster until a query has a result. That may take forever, so fire the signal when
    * the result is no longer needed. The value is null if the wait ended early.

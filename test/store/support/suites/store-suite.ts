@@ -9,6 +9,7 @@ import { patienceMs, until } from '../../../processes/waiting.ts';
 import { featureSuite } from './feature-suite.ts';
 import type { Instances, OpenInstances } from './instances.ts';
 import { localSuite } from './local-suite.ts';
+import { machineSuite } from './machine-suite.ts';
 import { ownInstancesSuite } from './worker-control-suite.ts';
 import { writesSuite } from './writes-suite.ts';
 
@@ -379,6 +380,7 @@ export function storeSuite(
       });
     });
 
+    machineSuite(() => instances, isNative);
     localSuite(() => instances, isNative);
   });
 }

@@ -1,0 +1,126 @@
+/**
+ * Turns a batch into one conditional write.
+ *
+ * Besides what the commands read, the write requires the copy's latest commit to exist. Its key is unique,
+ * so the write fails if the machine was deleted, or restored to an earlier state whose revisions are reused.
+ */
+import type { CancelSignal } from '../../base/cancel-signal.ts';
+import { latin1Bytes } from '../../base/latin1.ts';
+import { randomId } from '../../ports/random.ts';
+import type { ByteString } from '../../primitives/byte-string.ts';
+import type { FenceArgs } from '../../primitives/fence.ts';
+import { write } from '../../primitives/keys.ts';
+import { type EncodedWrites, WriteBuffer } from '../keys/write-buffer.ts';
+import type { Core } from '../runtime/core.ts';
+import { hasCode } from '../runtime/failures.ts';
+import type { Batch } from './batch.ts';
+import type { Copy } from './copy.ts';
+import { encodeHead, folders, headKey } from './layout.ts';
+
+/** How long the outcome for an idempotency key is kept. */
+const resultTtlMs = 600_000;
+/** A copy that is more commits behind than this has to catch up before it can commit. */
+const commitsKept = 1_024;
+/** Only one commit in this many deletes old ones, because concurrent writers pick the same. */
+const trimOdds = 32;
+const trimmedMax = 256;
+/** Room for the small job or outcome that accompanies a deletion. */
+const marginExtraBytes = 4_096;
+const empty = new Uint8Array(0);
+
+/** Arguments of the `write` rule that let it use the margin of a full store. */
+export interface Margin {
+  readonly completion: true;
+  readonly holding: FenceArgs;
+}
+
+export class Commit {
+  /** The changed fields' kinds by stamp key. */
+  readonly #stamps = new Map<ByteString, string>();
+  readonly #core: Core;
+  readonly #prefix: ByteString;
+  readonly #batch: Batch;
+  readonly #growth: number;
+  /** The commit that the batch ran on. Without one, the machine must still be empty. */
+  readonly #base: { readonly key: ByteString; readonly revision: number };
+
+  constructor(core: Core, prefix: ByteString, batch: Batch) {
+    this.#core = core;
+    this.#prefix = prefix;
+    this.#batch = batch;
+    this.#growth = batch.growth;
+    const { head } = batch.copy;
+    const baseKey = head === undefined ? headKey : folders.commit + head.id;
+    this.#base = { key: prefix + baseKey, revision: head?.revision ?? 0 };
+    for (const { field, kind } of batch.changes.values()) this.#stamps.set(field.stampKey, kind);
+  }
+
+  /** Whether it changes a key that another commit may depend on. */
+  changes(key: ByteString): boolean {
+    const { changes, results, hasEffect } = this.#batch;
+    if (key === headKey) return hasEffect;
+    return changes.has(key) || this.#stamps.has(key) || results.has(key);
+  }
+
+  /** Even a deletion rewrites the head, so a commit that shrinks the state may exceed the quota. */
+  get margin(): Margin | undefined {
+    const shrinks = this.#growth < 0 && this.#growth + this.#batch.extraBytes < marginExtraBytes;
+    if (!shrinks) return undefined;
+    const { key, revision: token } = this.#base;
+    return { completion: true, holding: { key, token } };
+  }
+
+  /**
+   * @param ticketKey a ticket to delete with the commit
+   * @throws QuorateError `too-many-operations`, `request-too-large`, or a format's rejection
+   */
+  encode(ticketKey: ByteString | undefined): EncodedWrites | Promise<EncodedWrites> {
+    const { copy, changes, results, writes, hasEffect } = this.#batch;
+    const { random } = this.#core.client.backend;
+    const buffer = new WriteBuffer(this.#core);
+    const set = (key: ByteString, value: Uint8Array | undefined, ttlMs?: number): void =>
+      buffer.setEncoded(this.#prefix + key, value, ttlMs);
+    if (ticketKey !== undefined) set(ticketKey, undefined);
+    if (!hasEffect) return buffer.encode();
+    for (const own of writes) buffer.absorb(own);
+    for (const [key, { encoded }] of changes) set(key, encoded);
+    for (const [key, outcome] of results) set(key, outcome, resultTtlMs);
+    for (const [key, kind] of this.#stamps) set(key, latin1Bytes(kind));
+    const id = randomId(random);
+    set(folders.commit + id, empty);
+    set(headKey, encodeHead({ id, bytes: copy.bytes + this.#growth }));
+    const isTrimDue = copy.commits.size > commitsKept && random.below(trimOdds) === 0;
+    if (isTrimDue && buffer.size + trimmedMax <= this.#core.executor.cluster.operationsMax)
+      for (const old of oldCommits(copy)) set(folders.commit + old, undefined);
+    return buffer.encode();
+  }
+
+  /** Resolves to whether the conditions held, and to the store's revision afterwards. */
+  async send(
+    { changes, blobs }: EncodedWrites,
+    holding: FenceArgs | undefined,
+    signal: CancelSignal,
+  ): Promise<{ readonly isApplied: boolean; readonly revision: number }> {
+    const unchanged = [this.#base];
+    for (const [key, revision] of this.#batch.reads)
+      unchanged.push({ key: this.#prefix + key, revision });
+    const args = { changes, unchanged, ...this.margin, ...(holding && { holding }) };
+    const limits = { signal, timeoutMs: Number.POSITIVE_INFINITY };
+    try {
+      const { value, revision } = await this.#core.executor.run(write, args, limits, blobs);
+      return { isApplied: value, revision };
+    } catch (error) {
+      const isBaseGone = holding === undefined && hasCode(error, 'lock-lost');
+      if (isBaseGone) return { isApplied: false, revision: Number.POSITIVE_INFINITY };
+      throw error;
+    }
+  }
+}
+
+function* oldCommits({ commits }: Copy): Iterable<string> {
+  let left = Math.min(commits.size - commitsKept, trimmedMax);
+  for (const id of commits.keys()) {
+    if (left-- === 0) return;
+    yield id;
+  }
+}

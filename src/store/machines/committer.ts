@@ -1,0 +1,198 @@
+/**
+ * Runs a process's commands for one machine in call order, and commits them in batches, one at a time.
+ *
+ * An outcome counts only if the commit has validated what it read, or if it changed nothing and ran on a
+ * copy that is newer than its call. A command runs again only if its batch has certainly not been applied.
+ */
+import { QuorateError } from '../../base/errors.ts';
+import { sliceUs } from '../../ports/scheduler.ts';
+import { endOfTurn } from '../../ports/sleep.ts';
+import { CallQueue } from '../runtime/call-queue.ts';
+import type { Core } from '../runtime/core.ts';
+import { Deadline } from '../runtime/deadline.ts';
+import { mayBeApplied } from '../runtime/failures.ts';
+import { Batch } from './batch.ts';
+import type { CommandCall } from './command-call.ts';
+import { Commit } from './commit.ts';
+import type { FollowedCopy } from './followed-copy.ts';
+import type { Follower } from './follower.ts';
+import { isSameHead } from './layout.ts';
+import { Turns } from './turns.ts';
+
+/** One run of the oldest calls. */
+interface Attempt {
+  readonly followed: FollowedCopy;
+  readonly batch: Batch;
+  readonly calls: readonly CommandCall[];
+  readonly startedMs: number;
+}
+
+const callsMax = 256;
+/** How long a committed command waits for the copy, so that its caller's local queries see it. */
+const ownWriteMsMax = 1_000;
+const unwanted = new QuorateError('aborted', 'no caller waits for the batch any more');
+
+export class Committer {
+  commits = 0;
+  conflicts = 0;
+  readonly #core: Core;
+  readonly #follower: Follower;
+  readonly #turns: Turns;
+  readonly #queue = new CallQueue();
+  /** The calls that have left the queue, oldest first. */
+  #started: CommandCall[] = [];
+  #callCount = 0;
+  /** The copy is newer than the calls up to this number. */
+  #freshUpTo = 0;
+  /** Halved when a batch is rejected, until the command at fault is alone. */
+  #callsMax = callsMax;
+  #isRunning = false;
+
+  constructor(core: Core, follower: Follower) {
+    this.#core = core;
+    this.#follower = follower;
+    this.#turns = new Turns(core, follower);
+  }
+
+  add(call: CommandCall): void {
+    call.number = ++this.#callCount;
+    this.#queue.push(call);
+    if (!this.#isRunning) void this.#run();
+  }
+
+  async #run(): Promise<void> {
+    const follower = this.#follower;
+    this.#isRunning = true;
+    for (;;) {
+      await follower.conditions.until(() => follower.current !== undefined, {});
+      await endOfTurn(this.#core.clock);
+      this.#started = this.#started.filter(({ settled }) => !settled);
+      if (this.#callAt(0) === undefined) break;
+      if (follower.current !== undefined) await this.#attempt(this.#execute(follower.current));
+    }
+    this.#turns.leave();
+    this.#callsMax = callsMax;
+    this.#isRunning = false;
+  }
+
+  #callAt(index: number): CommandCall | undefined {
+    const next = this.#queue.first;
+    if (index === this.#started.length && next !== undefined) {
+      this.#queue.shift();
+      this.#started.push(next as CommandCall);
+    }
+    return this.#started[index];
+  }
+
+  /** Runs as many calls as fit in one commit and one slice. */
+  #execute(followed: FollowedCopy): Attempt {
+    const { clock } = this.#core;
+    const startedMs = clock.monotonicMs();
+    const batch = new Batch(this.#core, followed.copy);
+    const calls: CommandCall[] = [];
+    try {
+      for (let call = this.#callAt(0); call !== undefined; call = this.#callAt(calls.length)) {
+        if (calls.length > 0 && !mayShareCommit(calls[0]!, call)) break;
+        calls.push(call);
+        call.runIn(this.#core, batch);
+        const isSliceOver = clock.monotonicMs() - startedMs >= sliceUs / 1000;
+        if (batch.isFull || calls.length >= this.#callsMax || isSliceOver) break;
+      }
+    } finally {
+      batch.undo();
+    }
+    return { followed, batch, calls, startedMs };
+  }
+
+  async #attempt(attempt: Attempt): Promise<void> {
+    const { batch, calls } = attempt;
+    const wanted = whileAnyWaits(this.#core, calls);
+    try {
+      const needsCommit = batch.hasEffect || calls[0]!.init.holding !== undefined;
+      if (needsCommit) await this.#commit(attempt, wanted);
+      else await this.#finishReads(calls, wanted);
+    } catch (error) {
+      this.#fail(calls, error);
+    } finally {
+      wanted.end();
+    }
+  }
+
+  async #finishReads(calls: readonly CommandCall[], wanted: Deadline): Promise<void> {
+    this.#turns.leave();
+    for (const call of calls) if (call.number <= this.#freshUpTo) call.finish();
+    if (calls.at(-1)!.number > this.#freshUpTo) await this.#catchUp(wanted);
+  }
+
+  async #catchUp({ signal }: Deadline): Promise<void> {
+    const upTo = this.#callCount;
+    await this.#follower.catchUp({ signal });
+    this.#freshUpTo = upTo;
+  }
+
+  async #commit(attempt: Attempt, wanted: Deadline): Promise<void> {
+    const { followed, batch, calls } = attempt;
+    const { head } = batch.copy;
+    const commit = new Commit(this.#core, this.#follower.prefix, batch);
+    const turn = this.#turns.wait(batch, commit);
+    if (turn !== undefined) return turn;
+    const encoded = await wanted.for(Promise.resolve(commit.encode(this.#turns.heldKey)));
+    // A caller that has been told that its command was not applied must not have it sent.
+    if (calls.some(({ settled }) => settled)) return;
+    for (const call of calls) call.maybeApplied = true;
+    const { isApplied, revision } = await commit.send(
+      encoded,
+      calls[0]!.init.holding,
+      wanted.signal,
+    );
+    const attemptMs = this.#core.clock.monotonicMs() - attempt.startedMs;
+    if (isApplied) {
+      this.#turns.won(attemptMs);
+      return this.#finishCommitted(attempt, revision);
+    }
+    for (const call of calls) call.maybeApplied = false;
+    this.conflicts++;
+    this.#turns.lost(batch, commit, attemptMs);
+    if (!followed.hasReached(revision)) await this.#catchUp(wanted);
+    const isCopyWrong = isSameHead(head, batch.copy.head);
+    if (isCopyWrong) followed.ended.fire(undefined);
+  }
+
+  async #finishCommitted({ followed, batch, calls }: Attempt, revision: number): Promise<void> {
+    this.commits++;
+    this.#callsMax = Math.min(2 * this.#callsMax, callsMax);
+    for (const call of calls) call.isCommitted = true;
+    const isSeen =
+      !batch.hasEffect || (await followed.reach(revision, { withinMs: ownWriteMsMax }));
+    // Later calls must see this commit.
+    if (!isSeen) this.#freshUpTo = 0;
+    for (const call of calls) call.finish();
+  }
+
+  #fail(calls: readonly CommandCall[], error: unknown): void {
+    const maybeApplied = mayBeApplied(error);
+    for (const call of calls) call.maybeApplied = maybeApplied;
+    if (calls.every(({ settled }) => settled)) return;
+    if (calls.length > 1 && !maybeApplied) this.#callsMax = calls.length >> 1;
+    else for (const call of calls) call.reject(error);
+  }
+}
+
+/** A commit has one fence, and one kind for each field. */
+function mayShareCommit({ init: first }: CommandCall, { init: other }: CommandCall): boolean {
+  const hasSameFence =
+    first.holding?.key === other.holding?.key && first.holding?.token === other.holding?.token;
+  return hasSameFence && first.state === other.state;
+}
+
+/** A deadline that passes once every call has ended, each by its own timeout or signal. */
+function whileAnyWaits({ client }: Core, calls: readonly CommandCall[]): Deadline {
+  const deadline = new Deadline(client);
+  let waiting = calls.filter(({ settled }) => !settled).length;
+  const onSettled = (): void => {
+    if (--waiting === 0) deadline.abort(unwanted);
+  };
+  for (const call of calls) call.onSettled = onSettled;
+  if (waiting === 0) deadline.abort(unwanted);
+  return deadline;
+}

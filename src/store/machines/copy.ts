@@ -1,0 +1,152 @@
+/**
+ * A process's copy of every key of one machine. Only the load and the watch change it for good: a batch
+ * undoes its changes before anything else can see them.
+ */
+import { latin1 } from '../../base/latin1.ts';
+import { freezeValue } from '../../machine/frozen-value.ts';
+import type { Key } from '../../machine/key.ts';
+import { keyFromBytes } from '../../machine/key-bytes.ts';
+import { absent, keyTree } from '../../machine/key-tree.ts';
+import { decodeValue } from '../../machine/value-reader.ts';
+import type { KeyValue } from '../../mvcc/request.ts';
+import type { ByteString } from '../../primitives/byte-string.ts';
+import { decodeHead, folders, type Head, headKey } from './layout.ts';
+
+export interface Entry {
+  /** As `freezeValue` returns it, or an {@link Undecodable}. */
+  readonly value: unknown;
+  readonly revision: number;
+  /** The size of the stored key and value. */
+  readonly bytes: number;
+}
+
+/** Stands for a value that this release cannot decode. Only the calls that read it fail. */
+export class Undecodable {
+  readonly cause: unknown;
+
+  constructor(cause: unknown) {
+    this.cause = cause;
+  }
+}
+
+export class Field {
+  readonly name: ByteString;
+  readonly stampKey: ByteString;
+  readonly entries = keyTree<Entry>();
+  /** Undefined until the field is first written. */
+  stamp: { readonly kind: string; readonly revision: number } | undefined;
+
+  constructor(name: ByteString) {
+    this.name = name;
+    this.stampKey = folders.stamp + name;
+  }
+
+  get(key: Key): Entry | undefined {
+    const entry = this.entries.get(key);
+    return entry === absent ? undefined : entry;
+  }
+
+  /** Returns the previous entry. */
+  replace(key: Key, entry: Entry | undefined): Entry | undefined {
+    const before = entry === undefined ? this.entries.delete(key) : this.entries.set(key, entry);
+    return before === absent ? undefined : before;
+  }
+}
+
+export interface Ticket {
+  /** The revision at which it was taken. Older tickets go first. */
+  readonly created: number;
+  readonly keys: readonly ByteString[];
+  readonly patienceMs: number;
+}
+
+const slash = 0x2f;
+
+export class Copy {
+  head: Head | undefined;
+  /** The revisions of the recent commits by id, oldest first. */
+  commits = new Map<string, number>();
+  readonly tickets = new Map<string, Ticket>();
+  readonly results = new Map<ByteString, Entry>();
+  /** The number of entries, and their stored size. */
+  size = 0;
+  bytes = 0;
+  resultBytes = 0;
+  readonly prefixLength: number;
+  readonly #fields = new Map<ByteString, Field>();
+
+  constructor(prefix: ByteString) {
+    this.prefixLength = prefix.length;
+  }
+
+  field(name: ByteString): Field {
+    if (!this.#fields.has(name)) this.#fields.set(name, new Field(name));
+    return this.#fields.get(name)!;
+  }
+
+  /** Whether the copy includes this commit. False for one that is no longer recent. */
+  includes(head: Head): boolean {
+    return this.commits.get(head.id) === head.revision;
+  }
+
+  /** Call it after a load, which adds the commits in the order of their ids. */
+  sortCommits(): void {
+    this.commits = new Map([...this.commits].sort(([, a], [, b]) => a - b));
+  }
+
+  /** Stores or deletes a key. Keys in other folders are a later release's, and are ignored. */
+  take(kv: KeyValue, exists: boolean): void {
+    const { key, modRevision: revision } = kv;
+    const nameAt = key.indexOf(slash, this.prefixLength) + 1;
+    const folder = latin1(key, this.prefixLength, nameAt || key.length);
+    if (folder === folders.entry) return this.#takeEntry(kv, nameAt, exists);
+    const name = latin1(key, nameAt || key.length);
+    switch (folder) {
+      case headKey:
+        this.head = exists ? decodeHead(kv.value, revision, kv.createRevision) : undefined;
+        return;
+      case folders.stamp:
+        this.field(name).stamp = exists ? { kind: latin1(kv.value), revision } : undefined;
+        return;
+      case folders.commit:
+        return setOrDelete(this.commits, name, exists ? revision : undefined);
+      case folders.ticket:
+        return setOrDelete(this.tickets, name, exists ? ticketOf(kv) : undefined);
+      case folders.result:
+        return this.#takeResult(folder + name, exists ? entryOf(kv) : undefined);
+    }
+  }
+
+  #takeEntry(kv: KeyValue, fieldAt: number, exists: boolean): void {
+    const keyAt = kv.key.indexOf(slash, fieldAt) + 1;
+    const field = this.field(latin1(kv.key, fieldAt, keyAt - 1));
+    const entry = exists ? entryOf(kv) : undefined;
+    const before = field.replace(keyFromBytes(kv.key, keyAt), entry);
+    this.size += Number(exists) - Number(before !== undefined);
+    this.bytes += (entry?.bytes ?? 0) - (before?.bytes ?? 0);
+  }
+
+  #takeResult(key: ByteString, entry: Entry | undefined): void {
+    this.resultBytes += (entry?.bytes ?? 0) - (this.results.get(key)?.bytes ?? 0);
+    setOrDelete(this.results, key, entry);
+  }
+}
+
+function setOrDelete<Value>(map: Map<string, Value>, key: string, value: Value | undefined): void {
+  if (value === undefined) map.delete(key);
+  else map.set(key, value);
+}
+
+function entryOf({ key, value, modRevision: revision }: KeyValue): Entry {
+  const bytes = key.length + value.length;
+  try {
+    return { value: freezeValue(decodeValue(value)), revision, bytes };
+  } catch (cause) {
+    return { value: new Undecodable(cause), revision, bytes };
+  }
+}
+
+function ticketOf({ value, createRevision: created }: KeyValue): Ticket {
+  const [keys, patienceMs] = decodeValue(value) as [ByteString[], number];
+  return { created, keys, patienceMs };
+}

@@ -1,0 +1,163 @@
+/** The table under a collection: a field of the copy, with every access noted in the running batch. */
+import { QuorateError } from '../../base/errors.ts';
+import { freezeValue, peekValue, thawValue } from '../../machine/frozen-value.ts';
+import { freezeKey, type Key, thawKey } from '../../machine/key.ts';
+import { type Absent, absent, type ScanRange } from '../../machine/key-tree.ts';
+import { entriesMaxDefault, type Part } from '../../machine/parts.ts';
+import type { CollectionTable } from '../../machine/table.ts';
+import { encodeValue } from '../../machine/value-writer.ts';
+import type { ByteString } from '../../primitives/byte-string.ts';
+import { wireName } from '../key-layout.ts';
+import { hasCode } from '../runtime/failures.ts';
+import type { Batch } from './batch.ts';
+import { type Copy, type Entry, type Field, Undecodable } from './copy.ts';
+import { entryKey } from './layout.ts';
+
+/** One run of a command or query. */
+export interface Scope {
+  readonly copy: Copy;
+  /** Undefined in a query. */
+  readonly batch: Batch | undefined;
+  /** Set if the state could not be read. The call then fails, even if its handler catches the error. */
+  fault: QuorateError | undefined;
+}
+
+export interface FieldInit extends Pick<Part<unknown>, 'kind' | 'entriesMax'> {
+  readonly name: string;
+  /** @throws QuorateError `read-only` if no command or query is running */
+  scope(): Scope;
+}
+
+export class FieldTable implements CollectionTable {
+  readonly #init: FieldInit;
+  readonly #wireName: ByteString;
+
+  constructor(init: FieldInit) {
+    this.#init = init;
+    this.#wireName = wireName(init.name);
+  }
+
+  get size(): number {
+    return this.#scanned().entries.size;
+  }
+
+  get(key: Key): unknown | Absent {
+    const entry = this.#entry(key);
+    return entry === undefined ? absent : this.#valueOf(entry);
+  }
+
+  has(key: Key): boolean {
+    return this.#entry(key) !== undefined;
+  }
+
+  set(key: Key, value: unknown): void {
+    const { name, entriesMax } = this.#init;
+    const isLimited = entriesMax < entriesMaxDefault;
+    if (isLimited && !this.has(key) && this.size >= entriesMax) {
+      const text = `${name} holds at most ${entriesMax} entries`;
+      throw new QuorateError('over-quota', text, { details: { part: name } });
+    }
+    const frozen = freezeValue(value);
+    this.#change(key, { value: frozen, encoded: encodeValue(peekValue(frozen)) });
+  }
+
+  delete(key: Key): boolean {
+    this.requireCommand();
+    if (!this.has(key)) return false;
+    this.#change(key, undefined);
+    return true;
+  }
+
+  clear(): void {
+    this.requireCommand();
+    const { entries } = this.#scanned();
+    while (entries.size > 0) this.#change(entries.first()![0], undefined);
+  }
+
+  *entries(range?: ScanRange): IterableIterator<[Key, unknown]> {
+    for (const [key, entry] of this.#scanned().entries.entries(range)) {
+      // An iterator that outlives its call would see other commands' changes.
+      this.#init.scope();
+      yield [thawKey(key), this.#valueOf(entry)];
+    }
+  }
+
+  end(reverse: boolean): [Key, unknown] | undefined {
+    const { entries } = this.#scanned();
+    const found = reverse ? entries.last() : entries.first();
+    return found && [thawKey(found[0]), this.#valueOf(found[1])];
+  }
+
+  /** @throws QuorateError `read-only` */
+  requireCommand(): Batch {
+    const { batch } = this.#init.scope();
+    if (batch !== undefined) return batch;
+    throw new QuorateError('read-only', `a query cannot change ${this.#init.name}: use a command`);
+  }
+
+  isStoredIn(copy: Copy): boolean {
+    return copy.field(this.#wireName).stamp !== undefined;
+  }
+
+  /** The error if the field is stored as another kind. */
+  mismatch({ stamp }: Field): QuorateError | undefined {
+    const { name, kind } = this.#init;
+    if (stamp === undefined || stamp.kind === kind) return undefined;
+    const text = `the state field ${name} is stored as kind ${stamp.kind}, but defined as kind ${kind}: give the new field another name`;
+    return new QuorateError('wrong-machine', text, { details: { part: name } });
+  }
+
+  fieldIn(copy: Copy): Field {
+    return copy.field(this.#wireName);
+  }
+
+  #field(scope: Scope): Field {
+    const field = this.fieldIn(scope.copy);
+    const mismatch = this.mismatch(field);
+    if (mismatch !== undefined) throw fault(scope, mismatch);
+    return field;
+  }
+
+  /** The field, for a read that depends on all of it. */
+  #scanned(): Field {
+    const scope = this.#init.scope();
+    const field = this.#field(scope);
+    scope.batch?.read(field.stampKey, field.stamp?.revision ?? 0);
+    return field;
+  }
+
+  #entry(key: Key): Entry | undefined {
+    const scope = this.#init.scope();
+    const entry = this.#field(scope).get(key);
+    try {
+      scope.batch?.read(entryKey(this.#wireName, key), entry?.revision ?? 0);
+    } catch (error) {
+      // A key that cannot be stored is always absent.
+      if (!hasCode(error, 'unsupported-value') && !hasCode(error, 'value-too-large')) throw error;
+    }
+    return entry;
+  }
+
+  #change(key: Key, to: { value: unknown; encoded: Uint8Array } | undefined): void {
+    const batch = this.requireCommand();
+    const field = this.#field(this.#init.scope());
+    // Another release may be the first to write the field, as another kind.
+    if (field.stamp === undefined) batch.read(field.stampKey, 0);
+    const storedKey = entryKey(this.#wireName, key);
+    const bytes = batch.copy.prefixLength + storedKey.length + (to?.encoded.length ?? 0);
+    const after = to && { value: to.value, revision: 0, bytes };
+    const { kind } = this.#init;
+    batch.change(storedKey, { field, kind, key: freezeKey(key), after, encoded: to?.encoded });
+  }
+
+  #valueOf({ value }: Entry): unknown {
+    if (!(value instanceof Undecodable)) return thawValue(value);
+    const text = `an entry of the state field ${this.#init.name} cannot be decoded: overwrite or delete it with a command`;
+    throw fault(this.#init.scope(), new QuorateError('store-damaged', text, value));
+  }
+}
+
+function fault(scope: Scope, error: QuorateError): QuorateError {
+  scope.fault = error;
+  return error;
+}

@@ -1,0 +1,128 @@
+/** The state object of one definition, which runs handlers against a copy. */
+import { equalBytes } from '../../base/compare-bytes.ts';
+import { QuorateError } from '../../base/errors.ts';
+import { isThenable, ownValue } from '../../machine/answer.ts';
+import type { StateCell } from '../../machine/collections.ts';
+import { cell, Part } from '../../machine/parts.ts';
+import { Refusal } from '../../machine/refusal.ts';
+import type { StateShape } from '../../machine/shape.ts';
+import { decodeValue } from '../../machine/value-reader.ts';
+import { encodeValue } from '../../machine/value-writer.ts';
+import type { Copy } from './copy.ts';
+import { FieldTable, type Scope } from './field-table.ts';
+
+/** A cell, or a plain value, which is stored like one. */
+interface Single {
+  readonly table: FieldTable;
+  readonly cell: StateCell<unknown>;
+}
+
+/** A plain value that the running command has used, and may change in place. */
+interface Draft {
+  readonly before: Uint8Array;
+  value: unknown;
+}
+
+export class State {
+  /** What handlers get. */
+  readonly fields: Record<string, unknown> = {};
+  readonly #tables: FieldTable[] = [];
+  readonly #singles: Single[] = [];
+  readonly #drafts = new Map<Single, Draft>();
+  #scope: Scope | undefined;
+
+  /** @throws QuorateError `invalid-name`, `unsupported-value` */
+  constructor(shape: StateShape) {
+    for (const [name, declared] of Object.entries(shape)) {
+      const access = { __proto__: null, enumerable: true, ...this.#open(name, declared) };
+      Object.defineProperty(this.fields, name, access);
+    }
+    Object.seal(this.fields);
+  }
+
+  /** @throws QuorateError `wrong-machine` if a field is stored as another kind */
+  checkKinds(copy: Copy): void {
+    for (const table of this.#tables) {
+      const mismatch = table.mismatch(table.fieldIn(copy));
+      if (mismatch !== undefined) throw mismatch;
+    }
+  }
+
+  hasUnstoredValues(copy: Copy): boolean {
+    return this.#singles.some(({ table }) => !table.isStoredIn(copy));
+  }
+
+  /** A command that stores the initial values, so that a release with other ones does not change the state. */
+  readonly storeInitialValues = (): void => {
+    for (const single of this.#singles) this.#storeInitial(single);
+  };
+
+  /** Calls a handler, and returns a copy of its result. */
+  run(scope: Scope, handler: () => unknown): unknown {
+    this.#scope = scope;
+    try {
+      const result = handler();
+      if (scope.fault !== undefined) throw scope.fault;
+      if (isThenable(result)) throw notSynchronous(result);
+      for (const [{ cell }, { before, value }] of this.#drafts)
+        if (!equalBytes(before, encodeValue(value))) cell.value = value;
+      return ownValue(result);
+    } catch (error) {
+      throw scope.fault ?? error;
+    } finally {
+      this.#drafts.clear();
+      this.#scope = undefined;
+    }
+  }
+
+  #open(name: string, declared: unknown): PropertyDescriptor {
+    const part = declared instanceof Part ? declared : cell(declared);
+    const { kind, entriesMax } = part;
+    const table = new FieldTable({ name, kind, entriesMax, scope: this.#currentScope });
+    const collection: unknown = part.over(table);
+    this.#tables.push(table);
+    if (kind !== 'cell') return { value: collection };
+    const single = { table, cell: collection as StateCell<unknown> };
+    this.#singles.push(single);
+    if (part === declared) return { get: () => this.#storeInitial(single).cell };
+    return {
+      get: () => (this.#currentScope().batch ? this.#draft(single).value : single.cell.value),
+      set: (value: unknown) => {
+        table.requireCommand();
+        this.#draft(single).value = value;
+      },
+    };
+  }
+
+  #storeInitial(single: Single): Single {
+    const { table, cell } = single;
+    const { batch, copy } = this.#currentScope();
+    const isDue = batch !== undefined && !table.isStoredIn(copy) && !table.has(0);
+    if (isDue) table.set(0, cell.value);
+    return single;
+  }
+
+  /** A plain value is decoded when it is first used, so that other commands do not depend on it. */
+  #draft(single: Single): Draft {
+    let draft = this.#drafts.get(single);
+    if (draft === undefined) {
+      const before = encodeValue(this.#storeInitial(single).cell.value);
+      draft = { before, value: decodeValue(before) };
+      this.#drafts.set(single, draft);
+    }
+    return draft;
+  }
+
+  readonly #currentScope = (): Scope => {
+    if (this.#scope !== undefined) return this.#scope;
+    const text = 'the state was used after its command or query had returned: do not await in them';
+    throw new QuorateError('read-only', text);
+  };
+}
+
+function notSynchronous(result: PromiseLike<unknown>): Refusal {
+  // The caller gets the error below. The promise would only fail for using the state too late.
+  result.then(undefined, () => {});
+  const text = 'commands and queries must be synchronous: await before the call, or push a job';
+  return new Refusal('command-failed', text);
+}
