@@ -78,6 +78,11 @@ export function isAtMost(release: Release, other: Release): boolean {
   return releases.indexOf(release) <= releases.indexOf(other);
 }
 
+/** The releases that each have a rollback window of their own, oldest first. */
+export const windowedReleases: readonly Release[] = releases.filter(
+  (release) => !isAtMost(release, lastImmediateRelease),
+);
+
 /** A release as users name it, such as `0.6`. Without one, the first release. */
 export function releaseNumber(release: Release | undefined): string {
   return release?.slice('release-'.length) ?? '0.1';

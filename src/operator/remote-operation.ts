@@ -1,6 +1,7 @@
 /** Implements the operator API for embedded members, through any member's listener. */
 
 import { QuorateError } from '../base/errors.ts';
+import { latestRelease } from '../base/features.ts';
 import { hasCode } from '../base/has-code.ts';
 import { olderReplicaError } from '../member/cluster/finalize-release.ts';
 import type { ManagedStatus } from '../member/cluster/manager.ts';
@@ -90,9 +91,10 @@ export class RemoteOperation implements Operation {
 
   async finalizeRelease(): Promise<void> {
     try {
-      await this.#backend.cluster({ type: 'finalize-release' }, this.#limits, true);
+      const request = { type: 'finalize-up-to', release: latestRelease } as const;
+      await this.#backend.cluster(request, this.#limits, true);
     } catch (error) {
-      // An older member doesn't know the request.
+      // An older member doesn't know the request, or the release.
       throw hasCode(error, 'malformed-message') ? olderReplicaError(error) : error;
     }
   }

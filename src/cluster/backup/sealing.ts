@@ -7,13 +7,14 @@
  */
 
 import type { CancelSignal } from '../../base/cancel-signal.ts';
-import { latestRelease } from '../../base/features.ts';
+import { windowedReleases } from '../../base/features.ts';
 import type { Ports } from '../../ports/ports.ts';
 import { sleep } from '../../ports/sleep.ts';
 import type { MemberControl } from '../member/member-control.ts';
 import { withTimeout } from '../pacer.ts';
 import type { ClusterRecord, RecordChange, RecordRepository, Seal } from '../record/record.ts';
 import { sealed } from '../record/record-changes.ts';
+import { fieldsOf, marksOf } from '../record/upgrade-marks.ts';
 import type { ReplicaDirectory } from '../replica/directory.ts';
 import { messageOf } from '../replica/notices.ts';
 import { type ExpiryInit, expireBackups } from './expiry.ts';
@@ -76,11 +77,16 @@ async function seal(init: SealInit, backup: Seal | undefined): Promise<void> {
   const isUpgraded = member.knows('release-0.5') || undefined;
   // An older store fails while its claim is provisional, and its clients must be able to read the
   // record. An older `openMember()` confirms its claim before it opens any group.
-  const ended = member.knows(latestRelease) && {
-    upgrade: { release: latestRelease, barsOlder: init.mustStay },
+  const ended = windowedReleases
+    .filter((release) => member.knows(release))
+    .map((release) => ({ release, barsOlder: init.mustStay }));
+  const marked = (found: ClusterRecord): ClusterRecord => {
+    const others = marksOf(found).filter((mark) =>
+      ended.every(({ release }) => release !== mark.release),
+    );
+    return { ...found, isUpgraded, ...fieldsOf([...ended, ...others]) };
   };
-  const change: RecordChange = (found) =>
-    sealed(found && { ...found, isUpgraded, ...ended }, own, backup);
+  const change: RecordChange = (found) => sealed(found && marked(found), own, backup);
   const timeoutMs = deadlineMs - member.nowMs();
   const record = await withTimeout(ports.clock, { timeoutMs }, async (signal) => {
     for (let attemptMs = firstAttemptMs; ; attemptMs *= 2) {

@@ -18,6 +18,7 @@ import {
   type Recovery,
   type Seal,
 } from './record.ts';
+import { fieldsOf, marksOf } from './upgrade-marks.ts';
 
 type Found = ClusterRecord | undefined;
 
@@ -299,7 +300,7 @@ export function restored(found: Found, planned: ClusterRecord, next: Replacement
     revision: 0,
     // An earlier state may predate the upgrade, and be wanted for a rollback.
     isUpgraded: recovery.atMs === undefined ? found.isUpgraded : undefined,
-    upgrade: recovery.atMs === undefined ? found.upgrade : undefined,
+    ...fieldsOf(recovery.atMs === undefined ? marksOf(found) : []),
     startHoldMs: longest(found.startHoldMs, hasExpired ? undefined : lease?.durationMs),
     sessionHoldMs: longest(found.sessionHoldMs, lease?.sessionTtlMs),
   };

@@ -5,6 +5,7 @@
 
 import type { CancelSignal } from '../../base/cancel-signal.ts';
 import { QuorateError } from '../../base/errors.ts';
+import { windowedReleases } from '../../base/features.ts';
 import { hasCode } from '../../base/has-code.ts';
 import { parseJson } from '../../base/json.ts';
 import { encodeJson } from '../../base/json-bytes.ts';
@@ -15,6 +16,7 @@ import { runRestore } from '../replica/notices.ts';
 import type { BucketAccess } from './bucket-access.ts';
 import { hasValidFields } from './record-fields.ts';
 import type { RecordGuard } from './record-guard.ts';
+import { marksOf, stampedMarks, type UpgradeFields, validMarks } from './upgrade-marks.ts';
 
 /** A member's name and peer address. */
 export interface Endpoint {
@@ -73,16 +75,7 @@ export interface Loss {
   readonly keptUntilMs: number;
 }
 
-/** The progress of an upgrade to a release that has a rollback window. */
-export interface UpgradeMark {
-  readonly release: string;
-  /** When the last older replica left, in Unix milliseconds. Absent once the window has ended. */
-  readonly sinceMs?: number | undefined;
-  /** Whether an older release must not even read the sealed record. */
-  readonly barsOlder?: boolean | undefined;
-}
-
-export interface ClusterRecord {
+export interface ClusterRecord extends UpgradeFields {
   /** Identifies the store. It stays the same through every shutdown and restore. */
   readonly storeId: string;
   /**
@@ -130,8 +123,6 @@ export interface ClusterRecord {
   readonly lease?: Lease | undefined;
   /** The store has activated release 0.5. */
   readonly isUpgraded?: boolean | undefined;
-  /** Absent after an older release has written the record. */
-  readonly upgrade?: UpgradeMark | undefined;
   /** After an operator's restore: how long the replaced cluster may still serve under its lease. */
   readonly startHoldMs?: number | undefined;
   /** How long sessions of a replaced cluster may outlive its lease. None is granted until then. */
@@ -168,12 +159,12 @@ interface Stored extends ClusterRecord {
   readonly format: number;
   /** Counts the writes, so that no two versions have the same content and ETag. */
   readonly serial: number;
-  /** The write that `upgrade` belongs to. Older releases copy both fields, which makes this one lag. */
-  readonly upgradeSerial?: number | undefined;
 }
 
 export const recordKey = 'cluster.json';
-const recordFormat = 3;
+/** The last format that release 0.5 reads. Each later release reads one more. */
+const upgradedFormat = 2;
+const recordFormat = upgradedFormat + windowedReleases.length;
 const conflictsMax = 20;
 
 /** The record of a store's first epoch. */
@@ -241,7 +232,7 @@ export class RecordRepository {
         ...changed,
         format: formatOf(changed),
         serial,
-        upgradeSerial: changed.upgrade && serial,
+        ...stampedMarks(changed, serial),
       };
       if (!(await route.swap(encodeJson(next), found?.version, signal))) continue;
       this.#note(next);
@@ -306,14 +297,15 @@ function decodeRecord(bytes: Uint8Array, opened: OpenedBucket): Stored {
     throw new QuorateError('format-too-new', text);
   }
   if (!hasValidFields(record)) throw damagedError(opened);
-  return record.upgradeSerial === record.serial ? record : { ...record, upgrade: undefined };
+  return { ...record, ...validMarks(record, record.serial) };
 }
 
 /**
- * Release 0.4 reads only format 1, and 0.5 up to 2. A higher format keeps them from claiming a backup
- * before they find that they cannot run it.
+ * Release 0.4 reads only format 1. A format that older releases cannot read keeps them from claiming a
+ * backup before they find that they cannot run it.
  */
-function formatOf({ state, isUpgraded, upgrade }: ClusterRecord): number {
-  if (state !== 'sealed' || isUpgraded !== true) return 1;
-  return upgrade?.barsOlder === true ? 3 : 2;
+function formatOf(record: ClusterRecord): number {
+  if (record.state !== 'sealed' || record.isUpgraded !== true) return 1;
+  const barring = marksOf(record).flatMap(({ release, barsOlder }) => (barsOlder ? release : []));
+  return upgradedFormat + 1 + windowedReleases.findLastIndex((each) => barring.includes(each));
 }

@@ -26,6 +26,7 @@ import {
 } from '../record/record.ts';
 import { type Replacement, restored } from '../record/record-changes.ts';
 import type { SeenEpoch } from '../record/record-guard.ts';
+import { fieldsOf, marksOf } from '../record/upgrade-marks.ts';
 import {
   type BackupHost,
   type FoundBackup,
@@ -151,7 +152,7 @@ export async function planCopy(init: RestoreInit, into: RecordRepository): Promi
     const first = {
       ...firstRecord(access.randomId(), 0, archive.id),
       isUpgraded,
-      upgrade: record.upgrade,
+      ...fieldsOf(marksOf(record)),
     };
     const formerArchives = leftovers.map((id) => ({ id, restores: 0, replacedMs: 0 }));
     await reseal(

@@ -72,7 +72,7 @@ test('assigns the first voters, and names two in the record', async (rig) => {
       clients: 0,
       failuresTolerated: 1,
       backupAgeMs: 0,
-      release: '0.6',
+      release: '0.7',
       epoch: 1,
       recoveries: 0,
     },
@@ -161,7 +161,7 @@ test('reports each role, and offers only the ready members and itself', async (r
   ]);
   expect(status).toMatchObject({
     failuresTolerated: 0,
-    release: '0.6',
+    release: '0.7',
     leaseMs: 900,
     lastRecovery: loss,
     recoveries: 2,
@@ -192,7 +192,7 @@ cases<[(fake: FakeMember) => unknown, number[]]>(
       roles: expect.anything(),
       clients: 0,
       failuresTolerated: 0,
-      release: '0.6',
+      release: '0.7',
     });
     await steps();
     expect(ask().status!.failuresTolerated).toBe(1);
@@ -361,11 +361,15 @@ test('says why the backup has stalled', async (rig) => {
 });
 
 test('finalizing succeeds only once the bucket says that the window has ended', async (rig) => {
-  const upgrade = { release: 'release-0.7', sinceMs: 1 } as const;
+  const upgrade = { release: 'release-0.6', sinceMs: 1 };
+  const laterUpgrades = [{ release: 'release-0.7', sinceMs: 2 }];
   const { coordinator, steps, host } = await coordinating(rig, trio(rig), {});
-  await host.keeper!.update((found) => found && { ...found, upgrade });
+  await host.keeper!.update((found) => found && { ...found, upgrade, laterUpgrades });
   expect(() => coordinator.answer({ type: 'finalize' })).toThrow('not recorded yet');
   await steps();
-  expect(rig.record?.upgrade).toEqual({ release: 'release-0.7' });
+  expect(rig.record?.upgrade).toEqual({ release: 'release-0.6' });
+  expect(rig.record?.laterUpgrades).toEqual([
+    { release: 'release-0.7', serial: expect.any(Number) },
+  ]);
   expect(() => coordinator.answer({ type: 'finalize' })).not.toThrow();
 });

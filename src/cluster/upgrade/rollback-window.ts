@@ -1,7 +1,16 @@
-/** The coordinator's side of the rollback window: records its start, and ends it. window-plan.ts decides. */
+/**
+ * The coordinator's side of the rollback windows: records their starts, and ends them. window-plan.ts
+ * decides. Every release has its own window, so a deploy of the next one leaves an open window as it is.
+ */
 
 import { QuorateError } from '../../base/errors.ts';
-import { latestRelease, releaseNumber, releases } from '../../base/features.ts';
+import {
+  latestRelease,
+  type Release,
+  releaseNumber,
+  releases,
+  windowedReleases,
+} from '../../base/features.ts';
 import { olderReplicaError } from '../../member/cluster/finalize-release.ts';
 import type { ManagedStatus } from '../../member/cluster/manager.ts';
 import type { MemberControl } from '../member/member-control.ts';
@@ -9,8 +18,8 @@ import type { Application } from '../messages.ts';
 import type { ClusterSettings } from '../options.ts';
 import type { RecordKeeper } from '../record/record-keeper.ts';
 import type { RoleView } from '../roles/role-plan.ts';
-import { marksInRecord, marksInTags, type WindowMarks } from './window-marks.ts';
-import { type WindowFacts, type WindowState, windowState } from './window-plan.ts';
+import { marksInRecord, marksInTags, type WantedMarks, type WindowMarks } from './window-marks.ts';
+import { type WindowState, windowState } from './window-plan.ts';
 
 export interface WindowHost {
   readonly member: MemberControl;
@@ -21,12 +30,12 @@ export interface WindowHost {
 }
 
 const retryMs = 1_000;
-const newest = releaseNumber(latestRelease);
 
 export class RollbackWindow {
   readonly #host: WindowHost;
   readonly #marks: WindowMarks;
-  #logged: WindowState['name'] | undefined;
+  /** The releases whose window was logged as open. */
+  readonly #logged = new Set<Release>();
   /** When the next write may start; never while one is in progress. */
   #writesAtMs = 0;
 
@@ -37,31 +46,36 @@ export class RollbackWindow {
   }
 
   step(view: RoleView): void {
-    const state = this.#state(view);
-    if (state.name === 'mixed') void this.#write(undefined);
-    else if (state.name === 'open') void this.#write({ sinceMs: state.sinceMs });
-    else if (state.name === 'ending') this.#activate(view);
-    else if (state.name === 'ended') void this.#write({});
-    this.#log(state);
+    const windows = windowedReleases.map((release) => ({
+      release,
+      state: this.#state(release, view),
+    }));
+    void this.#write(windows.flatMap(({ release, state }) => marksFor(release, state)));
+    const ending = windows.findLast(({ state }) => state.name === 'ending');
+    if (ending !== undefined) this.#activate(ending.release, view);
+    for (const { release, state } of windows) this.#log(release, state);
   }
 
   /**
-   * Ends the window on an operator's request.
+   * Ends every window on an operator's request.
    * @throws QuorateError `version-mismatch`, or `no-leader` while a recovery would reopen the window
    */
   finalize(view: RoleView): void {
-    const { name } = this.#state(view);
+    const { name } = this.#state(latestRelease, view);
     if (name === 'mixed') throw olderReplicaError();
-    if (name !== 'ended') return this.#activate(view);
-    if (this.#host.keeper !== undefined && this.#marks.read()?.sinceMs !== undefined) {
+    if (name !== 'ended') return this.#activate(latestRelease, view);
+    const isMarkedOpen = windowedReleases.some(
+      (each) => this.#marks.read(each)?.sinceMs !== undefined,
+    );
+    if (this.#host.keeper !== undefined && isMarkedOpen) {
       const text = 'the rollback window has ended, but that is not recorded yet: check the bucket';
       throw new QuorateError('no-leader', text);
     }
   }
 
-  /** Whether the level is about to be activated. Replicas wait for that, as they may use its options. */
+  /** Whether a level is about to be activated. Replicas wait for that, as they may use its options. */
   isEnding(view: RoleView): boolean {
-    return this.#state(view).name === 'ending';
+    return windowedReleases.some((release) => this.#state(release, view).name === 'ending');
   }
 
   /**
@@ -69,34 +83,40 @@ export class RollbackWindow {
    * that is ready already goes on as a client.
    */
   objection(application: Application, view: () => RoleView): string | undefined {
-    if (application.joins !== 'if-needed' || !isOlder(application)) return undefined;
-    const { name } = this.#state(view());
-    if (name !== 'ending' && name !== 'ended') return undefined;
-    return `the store uses the formats of Quorate ${newest}, so an older replica can never hold its data: deploy ${newest} or newer, or set \`cluster.role\` to 'client'`;
+    if (application.joins !== 'if-needed') return undefined;
+    const needed = lackedBy(application).findLast((release) => {
+      const { name } = this.#state(release, view());
+      return name === 'ending' || name === 'ended';
+    });
+    if (needed === undefined) return undefined;
+    const level = releaseNumber(needed);
+    return `the store uses the formats of Quorate ${level}, so an older replica can never hold its data: deploy ${level} or newer, or set \`cluster.role\` to 'client'`;
   }
 
+  /** The deadline is that of the oldest window, which ends first. */
   status(view: RoleView): Pick<ManagedStatus, 'release' | 'rollback'> {
-    const state = this.#state(view);
-    const release = this.#level;
-    if (state.name === 'ended') return { release };
+    const { member } = this.#host;
+    const release = releaseNumber(releases.findLast((each) => member.knows(each)));
+    const next = windowedReleases.find((each) => !member.knows(each));
+    if (next === undefined) return { release };
+    const state = this.#state(next, view);
     return { release, rollback: state.name === 'open' ? { untilMs: state.untilMs } : {} };
   }
 
-  get #level(): string {
-    return releaseNumber(releases.findLast((each) => this.#host.member.knows(each)));
-  }
-
-  #state({ members }: RoleView): WindowState {
+  #state(release: Release, { members }: RoleView): WindowState {
     const { member, settings } = this.#host;
-    if (member.knows(latestRelease)) return { name: 'ended' };
+    if (member.knows(release)) return { name: 'ended' };
     const reports = members.flatMap(({ state, report }) => (state !== 'silent' && report) || []);
-    const candidates = this.#host.candidates();
-    const membersSupport = member.allSupport(latestRelease);
+    // One that lacks an active level cannot join, so it is no rollback.
+    const candidates = this.#host
+      .candidates()
+      .filter((candidate) => !lackedBy(candidate).some((each) => member.knows(each)));
+    const membersSupport = member.allSupport(release);
     return windowState({
-      hasNewData: membersSupport !== false && member.hasDataOf(latestRelease),
+      hasNewData: membersSupport !== false && member.hasDataOf(release),
       membersSupport,
-      hasOlderCandidate: candidates.some(isOlder),
-      mark: this.#marks.read(),
+      hasOlderCandidate: candidates.some((candidate) => lackedBy(candidate).includes(release)),
+      mark: this.#marks.read(release),
       windowsMs: [settings, ...reports, ...candidates].flatMap(
         (each) => each.rollbackWindowMs ?? [],
       ),
@@ -104,14 +124,14 @@ export class RollbackWindow {
     });
   }
 
-  #activate({ candidateKeyIds }: RoleView): void {
+  #activate(release: Release, { candidateKeyIds }: RoleView): void {
     // Until every client has announced itself to this coordinator, an older one may be among them.
-    if (candidateKeyIds !== undefined) this.#host.member.activate(latestRelease);
+    if (candidateKeyIds !== undefined) this.#host.member.activate(release);
   }
 
-  async #write(mark: WindowFacts['mark']): Promise<void> {
+  async #write(wanted: WantedMarks): Promise<void> {
     const { member } = this.#host;
-    const writing = member.nowMs() >= this.#writesAtMs ? this.#marks.write(mark) : undefined;
+    const writing = member.nowMs() >= this.#writesAtMs ? this.#marks.write(wanted) : undefined;
     if (writing === undefined) return;
     this.#writesAtMs = Number.POSITIVE_INFINITY;
     try {
@@ -123,19 +143,27 @@ export class RollbackWindow {
     }
   }
 
-  #log(state: WindowState): void {
+  #log(release: Release, state: WindowState): void {
     const { logger } = this.#host.member;
+    const level = releaseNumber(release);
+    if (state.name === 'mixed') this.#logged.delete(release);
+    else if (state.name === 'ended' && this.#logged.delete(release))
+      logger.info({}, `the rollback window has ended, and the store uses the formats of ${level}`);
+    if (state.name !== 'open' || this.#logged.has(release)) return;
     // Before it is recorded, the window may turn out to have ended with the restored data.
-    if (state.name === 'open' && this.#logged !== 'open' && this.#marks.read() !== undefined) {
-      const until = new Date(state.untilMs).toISOString();
-      logger.info({ until }, `the upgrade to ${newest} can be rolled back until ${until}`);
-    } else if (state.name === 'ended' && this.#logged === 'open')
-      logger.info({}, `the rollback window has ended, and the store uses the formats of ${newest}`);
-    else if (state.name !== 'mixed') return;
-    this.#logged = state.name;
+    if (this.#marks.read(release) === undefined) return;
+    this.#logged.add(release);
+    const until = new Date(state.untilMs).toISOString();
+    logger.info({ until }, `the upgrade to ${level} can be rolled back until ${until}`);
   }
 }
 
-function isOlder({ releases = [] }: Application): boolean {
-  return !releases.includes(latestRelease);
+function marksFor(release: Release, state: WindowState): WantedMarks {
+  if (state.name === 'mixed') return [{ release, mark: undefined }];
+  if (state.name === 'open') return [{ release, mark: { sinceMs: state.sinceMs } }];
+  return state.name === 'ended' ? [{ release, mark: {} }] : [];
+}
+
+function lackedBy({ releases = [] }: Application): Release[] {
+  return windowedReleases.filter((release) => !releases.includes(release));
 }

@@ -1,9 +1,9 @@
 /**
- * The state of the rollback window, during which a cluster keeps the previous release's formats. Pure.
+ * The state of one release's rollback window, during which a cluster does not use its formats. Pure.
  *
  *     mixed ⇄ open → ending → ended
  */
-import type { UpgradeMark } from '../record/record.ts';
+import type { UpgradeMark } from '../record/upgrade-marks.ts';
 
 export interface WindowFacts {
   /** Whether restored data is in the release's formats. */

@@ -20,7 +20,7 @@ import {
   type SystemCommand,
   type SystemMachine,
 } from './system-machine.ts';
-import { upgradeTag, withUpgradeTag } from './upgrade-tag.ts';
+import { withUpgradeTags } from './upgrade-tag.ts';
 
 /** The metadata that this member publishes. */
 export interface Presence {
@@ -174,10 +174,10 @@ export class Cluster {
     const known = this.self;
     if (known === undefined || this.#registering || this.#registered) return;
     const { self: id, system, isManaged } = this.#context;
-    // The upgrade tag may be in the part of the log that is still being replayed.
+    // The upgrade tags may be in the part of the log that is still being replayed.
     if (isManaged && system.appliedIndex < system.raft.status().commit) return;
     const { incarnation, moves } = this.#presence;
-    const tags = withUpgradeTag(this.#presence.tags, known.tags[upgradeTag]);
+    const tags = withUpgradeTags(this.#presence.tags, known.tags);
     const isNew = known.incarnation === undefined;
     const address = isNew || moves ? this.#presence.address : known.address;
     const same =

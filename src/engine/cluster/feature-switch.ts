@@ -7,8 +7,8 @@
  * an active feature are then rejected. Every other group activates features with its own entry,
  * which its leader appends before new commands.
  *
- * A self-managing cluster with earlier data holds newer levels back, until its coordinator ends the
- * rollback window.
+ * A self-managing cluster with earlier data holds each newer level back, until its coordinator ends
+ * that level's rollback window.
  *
  * A release that does not know this entry type stops before it, and resumes after an upgrade.
  */

@@ -1,15 +1,25 @@
 /**
- * The member tag that holds the start of the rollback window in a cluster without a bucket. An older
- * release replaces its member's tags when it starts, which erases this one.
+ * The member tags that hold the start of each rollback window in a cluster without a bucket. A member
+ * replaces its tags when it starts, which erases those of releases that it does not know.
  */
-import { latestRelease } from '../../base/features.ts';
+import { type Release, windowedReleases } from '../../base/features.ts';
 
 type Tags = Readonly<Record<string, string>>;
 
-export const upgradeTag = `quorate/${latestRelease}`;
+export function upgradeTagOf(release: Release): string {
+  return `quorate/${release}`;
+}
 
-/** Sets the tag, or removes it if `value` is undefined. */
-export function withUpgradeTag(tags: Tags, value: string | undefined): Tags {
-  const { [upgradeTag]: _, ...others } = tags;
-  return value === undefined ? others : { ...others, [upgradeTag]: value };
+/** Replaces the upgrade tags in `tags` by those in `source`. */
+export function withUpgradeTags(
+  tags: Tags,
+  source: Readonly<Record<string, string | undefined>>,
+): Tags {
+  const result = { ...tags };
+  for (const tag of windowedReleases.map(upgradeTagOf)) {
+    const value = source[tag];
+    if (value === undefined) delete result[tag];
+    else result[tag] = value;
+  }
+  return result;
 }

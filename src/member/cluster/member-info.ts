@@ -1,5 +1,5 @@
 /** What a member knows about the others. */
-import { withUpgradeTag } from '../../engine/cluster/upgrade-tag.ts';
+import { withUpgradeTags } from '../../engine/cluster/upgrade-tag.ts';
 import type { Engine } from '../../engine/engine.ts';
 import { SYSTEM_GROUP } from '../../engine/ids.ts';
 import type { MemberId } from '../../raft/entry.ts';
@@ -33,7 +33,7 @@ export function memberInfos(engine: Engine): MemberInfo[] {
       id,
       name,
       address,
-      tags: withUpgradeTag(tags, undefined),
+      tags: withUpgradeTags(tags, {}),
       role,
       awaitsPromotion,
       leader,

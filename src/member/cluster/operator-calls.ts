@@ -8,6 +8,7 @@
  */
 
 import { QuorateError } from '../../base/errors.ts';
+import { releases } from '../../base/features.ts';
 import { parseJson } from '../../base/json.ts';
 import { encodeJson } from '../../base/json-bytes.ts';
 import { version } from '../../base/version.ts';
@@ -27,7 +28,10 @@ export type ClusterRequest =
   /** With `faults`, the responding member also asks the other members for their problems. */
   | { readonly type: 'status'; readonly faults?: boolean; readonly roles?: boolean }
   | { readonly type: 'announce-learner'; readonly address: string }
+  /** What release 0.6 sends. Its members would answer it for their own release only. */
   | { readonly type: 'finalize-release' }
+  /** Fails on a member that is older than `release`. */
+  | { readonly type: 'finalize-up-to'; readonly release: string }
   | { readonly type: 'promote'; readonly member: MemberId }
   | { readonly type: 'remove'; readonly member: MemberId; readonly force?: boolean };
 
@@ -150,6 +154,10 @@ export class OperatorCalls {
       case 'announce-learner':
         return learners.announce(request.address);
       case 'finalize-release':
+        return finalizeRelease(this.#member.engine, this.#member.manager);
+      case 'finalize-up-to':
+        if (!releases.some((known) => known === request.release))
+          throw new QuorateError('malformed-message', `unknown release "${request.release}"`);
         return finalizeRelease(this.#member.engine, this.#member.manager);
       case 'promote':
         return learners.promote(request.member);

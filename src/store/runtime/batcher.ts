@@ -13,7 +13,7 @@
  */
 
 import { QuorateError } from '../../base/errors.ts';
-import type { Release } from '../../base/features.ts';
+import { type Release, windowedReleases } from '../../base/features.ts';
 import { numberJson, stringifyJson } from '../../base/json.ts';
 import { randomId } from '../../ports/random.ts';
 import { endOfTurn } from '../../ports/sleep.ts';
@@ -447,10 +447,9 @@ function isTooLarge(error: unknown): boolean {
 }
 
 function upgradeRequired(release: Release): QuorateError {
-  const remedy =
-    release === 'release-0.6'
-      ? levelRemedy
-      : 'upgrade every member, and keep each online until all have started';
+  const remedy = windowedReleases.includes(release)
+    ? levelRemedy
+    : 'upgrade every member, and keep each online until all have started';
   const text = `this call needs the cluster feature "${release}", which is not active: ${remedy}`;
   return new QuorateError('native-store-required', text, { details: { feature: release } });
 }

@@ -3,8 +3,15 @@
  * transactions), and notices when it starts to. After an upgrade, `finalize()` makes that switch
  * permanently.
  */
+
 import { QuorateError } from '../../base/errors.ts';
-import { hasRelease, noFeatures, type Release } from '../../base/features.ts';
+import {
+  hasRelease,
+  latestRelease,
+  noFeatures,
+  type Release,
+  releaseNumber,
+} from '../../base/features.ts';
 import { rangeRequest, txnRequest } from '../../mvcc/make-request.ts';
 import {
   decodeMessage,
@@ -32,9 +39,8 @@ const nativeOperationsMax = 20_000;
 /** etcd's default `--max-txn-ops`. The store adds at least two operations of its own. */
 const etcdOperationsMax = 128;
 
-/** What to do about an option that needs the stored formats of release 0.6. */
-export const levelRemedy =
-  'upgrade every member to Quorate 0.6, and then wait for the rollback window to end, run `quorate finalize --release`, or set `rollbackWindowMs: 0`';
+/** What to do about an option that needs stored formats that wait for a rollback window. */
+export const levelRemedy = `upgrade every member to Quorate ${releaseNumber(latestRelease)}, and then wait for the rollback window to end, run \`quorate finalize --release\`, or set \`rollbackWindowMs: 0\``;
 
 export class ClusterMode {
   /** `etcd` also covers members of release 0.2. Undefined before the first response. */
