@@ -81,8 +81,8 @@ describe.each(fixtures.slice(3))('a bucket of release $release', ({ unpacked }) 
   });
 });
 
-// rollback.ci.test.ts covers the latest release.
-test.for(releases.slice(3, -1))(
+// rollback.ci.test.ts covers the releases that have a rollback window.
+test.for(sized({ short: releases.slice(3, 4), full: releases.slice(3, -1) }))(
   'replicas of release %s are upgraded under load, with a rollback midway, and then scale to zero',
   async (release, context) => {
     const checkout = await releasedCheckout(context, release);

@@ -25,7 +25,7 @@ export interface Fixture {
   unpacked(name: 'embedded' | 'backups' | 'server' | 'gossip' | 'cluster'): string;
 }
 
-export const fixtures = ['0.1', '350120c', 'e5ad7aa', 'a8fd7da8', 'b235f3d3'].map(
+export const fixtures = ['0.1', '350120c', 'e5ad7aa', 'a8fd7da8', 'b235f3d3', 'c5ea54b4'].map(
   (release): Fixture => {
     const written = path.join(import.meta.dirname, 'written', release);
     return {

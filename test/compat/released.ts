@@ -17,7 +17,14 @@ import { setTimeout as pause } from 'node:timers/promises';
 import { promisify } from 'node:util';
 
 /** The released commits, oldest first. */
-export const releases = ['b2e5ee1', '350120c', 'e5ad7aa', 'a8fd7da8', 'b235f3d3'] as const;
+export const releases = [
+  'b2e5ee1',
+  '350120c',
+  'e5ad7aa',
+  'a8fd7da8',
+  'b235f3d3',
+  'c5ea54b4',
+] as const;
 export type Release = (typeof releases)[number];
 export const latestRelease = releases.at(-1)!;
 

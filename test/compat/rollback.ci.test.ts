@@ -1,4 +1,4 @@
-/** The rollback window, between the latest release and this build. */
+/** The rollback window, between the latest release (`old`), release 0.5 (`older`) and this build. */
 import { execFile } from 'node:child_process';
 import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
@@ -7,7 +7,9 @@ import { pathToFileURL } from 'node:url';
 import { promisify } from 'node:util';
 import { expect, onTestFinished, type TestContext, test } from 'vitest';
 import { connect } from '../../src/client.ts';
+import { recordKey } from '../../src/cluster/record/record.ts';
 import { findCluster, restoreCluster } from '../../src/cluster.ts';
+import { openBucket } from '../../src/platform/bucket/open-bucket.ts';
 import { type Logger, silentLogger } from '../../src/ports/logger.ts';
 import { connectOperator, type Store } from '../../src/store.ts';
 import { freePorts } from '../processes/ports.ts';
@@ -17,12 +19,17 @@ import { latestRelease, releasedCheckout } from './released.ts';
 import { StoreLoad } from './store-load.ts';
 import { access } from './write-cluster.mjs';
 
-type Build = 'old' | 'new';
+type Build = 'older' | 'old' | 'new';
 const root = path.resolve(import.meta.dirname, '../..');
 const { secret } = access;
+const windowMs = 3 * 86_400_000;
 
 async function platform(context: TestContext) {
-  const checkouts = { old: await releasedCheckout(context, latestRelease), new: root };
+  const checkouts = {
+    older: await releasedCheckout(context, 'b235f3d3'),
+    old: await releasedCheckout(context, latestRelease),
+    new: root,
+  };
   const folder = mkdtempSync(path.join(tmpdir(), 'quorate-rollback-'));
   onTestFinished(() => rmSync(folder, { recursive: true, force: true }));
   const bucket = path.join(folder, 'bucket');
@@ -80,7 +87,15 @@ async function platform(context: TestContext) {
     const env = { ...process.env, QUORATE_SECRET: secret };
     return (await promisify(execFile)(process.execPath, command, { env })).stdout;
   };
-  return { folder, bucket, entry, optionsOf, open, status, deadline, cli };
+  /** Moves the start of the window of release 0.6 back. */
+  const backdate = async (byMs: number) => {
+    const { bucket: objects } = await openBucket(bucket);
+    const { bytes, version } = (await objects.get(recordKey))!;
+    const record = JSON.parse(Buffer.from(bytes).toString());
+    record.upgrade.sinceMs -= byMs;
+    await objects.swap(recordKey, Buffer.from(JSON.stringify(record)), version);
+  };
+  return { folder, bucket, entry, optionsOf, open, status, deadline, cli, backdate };
 }
 
 const deploys = sized({ short: [3], full: [1, 3, 6, 10] }).flatMap((size) => [
@@ -137,7 +152,7 @@ test('the deadline survives new replicas and a restore, and then ends the window
   const beforeMs = Date.now();
   const first = await open('new');
   const untilMs = await deadline();
-  const sinceMs = untilMs - 3 * 86_400_000;
+  const sinceMs = untilMs - windowMs;
   expect(sinceMs).toBeGreaterThanOrEqual(beforeMs);
   expect(sinceMs).toBeLessThanOrEqual(Date.now());
   await first.close();
@@ -145,28 +160,80 @@ test('the deadline survives new replicas and a restore, and then ends the window
   const second = await open('new');
   const printed = await cli('status');
   expect(printed).toMatch(/^NAME.* ADDRESS$/m);
-  expect(printed).toContain(`0.5; a rollback is possible until ${new Date(untilMs).toISOString()}`);
+  expect(printed).toContain(`0.6; a rollback is possible until ${new Date(untilMs).toISOString()}`);
   await second.close();
   await open('new', { rollbackWindowMs: Date.now() - sinceMs + 1_000 });
-  await until('the end of the window', async () => (await status())?.release === '0.6');
+  await until('the end of the window', async () => (await status())?.release === '0.7');
   expect(await status()).not.toHaveProperty('rollback');
 });
 
-test('without a bucket, the deadline survives a restart, and starts anew after a rollback', async (context) => {
-  const { open, deadline, folder } = await platform(context);
+test('without a bucket, a deadline survives restarts and upgrades, and starts anew after a rollback', async (context) => {
+  const { open, deadline, status, folder } = await platform(context);
   const listen = `127.0.0.1:${(await freePorts(1))[0]}`;
   const dataDir = path.join(folder, 'volume');
   mkdirSync(path.join(dataDir, 'cluster'), { recursive: true });
   writeFileSync(path.join(dataDir, 'cluster/bootstrap'), '');
-  const deadlines: number[] = [];
-  for (const [at, build] of (['old', 'new', 'new', 'old', 'new'] as const).entries()) {
-    const store = await open(build, { bucket: undefined, dns: listen }, { dataDir, listen });
+  let starts = 0;
+  const run = async (build: Build, cluster: object = {}) => {
+    const store = await open(
+      build,
+      { bucket: undefined, dns: listen, ...cluster },
+      { dataDir, listen },
+    );
+    expect(await store.counter('starts').add()).toBe(++starts);
+    const hasWindow = (await status(listen))?.rollback !== undefined;
+    const untilMs = hasWindow ? await deadline(listen) : undefined;
+    await store.close();
+    return untilMs;
+  };
+  await run('older');
+  const first = await run('old');
+  expect(first).toBeDefined();
+  expect(await run('new')).toBe(first);
+  const rolledBackMs = Date.now();
+  expect(await run('old', { rollbackWindowMs: 0 })).toBeUndefined();
+  const second = await run('new');
+  expect(second).toBeGreaterThanOrEqual(rolledBackMs + windowMs);
+  expect(await run('new')).toBe(second);
+});
+
+test('an open window survives the next upgrade, and ends by itself at its own deadline', async (context) => {
+  const { open, deadline, status, backdate } = await platform(context);
+  await (await open('older')).close();
+  let replica = await open('old');
+  const untilMs = await deadline();
+  let deploys = 0;
+  let deployedMs = 0;
+  for (const build of ['new', 'old', 'new'] as const) {
+    const next = await open(build);
+    expect(await deadline()).toBe(untilMs);
+    deployedMs = Date.now();
+    await replica.close();
+    replica = next;
+    expect(await replica.counter('deploys').add()).toBe(++deploys);
+    expect(await deadline()).toBe(untilMs);
+  }
+  // From here on, the older window is over and the newer one is not, however slow the machine is.
+  await replica.close();
+  await backdate(windowMs);
+  replica = await open('new');
+  await until('the end of the older window', async () => (await status())?.release === '0.6');
+  expect(await deadline()).toBeGreaterThanOrEqual(deployedMs + windowMs);
+  await replica.close();
+  await expect(open('older')).rejects.toMatchObject({ code: 'version-mismatch' });
+  expect(await (await open('old')).counter('deploys').get()).toBe(deploys);
+});
+
+test('an upgrade that skips a release can be rolled back to either', async (context) => {
+  const { open, status } = await platform(context);
+  for (const [at, build] of (['older', 'new', 'old', 'new', 'older'] as const).entries()) {
+    const store = await open(build);
     expect(await store.counter('starts').add()).toBe(at + 1);
-    if (build === 'new') deadlines.push(await deadline(listen));
+    if (build === 'new') expect(await status()).toMatchObject({ release: '0.5', rollback: {} });
     await store.close();
   }
-  expect(deadlines[1]).toBe(deadlines[0]);
-  expect(deadlines[2]).toBeGreaterThan(deadlines[0]!);
+  await open('new', { rollbackWindowMs: 0 });
+  expect((await status())?.release).toBe('0.7');
 });
 
 test('a replica with rollbackWindowMs: 0 ends the window before it is ready', async (context) => {
@@ -174,7 +241,7 @@ test('a replica with rollbackWindowMs: 0 ends the window before it is ready', as
   await (await open('old')).close();
   await open('new');
   await open('new', { rollbackWindowMs: 0 });
-  expect((await status())?.release).toBe('0.6');
+  expect((await status())?.release).toBe('0.7');
 });
 
 test('after finalize --release, the older release runs only as a client', async (context) => {
@@ -196,14 +263,14 @@ test('after finalize --release, the older release runs only as a client', async 
   };
   const abort = new AbortController();
   const waiting = open('old', {}, { logger, signal: abort.signal });
-  await until('the advice', () => warnings.some((text) => text.includes('deploy 0.6 or newer')));
+  await until('the advice', () => warnings.some((text) => text.includes('deploy 0.7 or newer')));
   abort.abort();
   await expect(waiting).rejects.toMatchObject({ code: 'aborted' });
 
   await upgraded.close();
   await expect(open('old')).rejects.toMatchObject({ code: 'version-mismatch' });
   await open('new');
-  expect((await status())?.release).toBe('0.6');
+  expect((await status())?.release).toBe('0.7');
   expect(await client.counter('n').add()).toBe(2);
 });
 
@@ -212,16 +279,40 @@ test('a new cluster has no window, and an older member cannot claim its backup',
   const member = await (await entry('new', 'index')).openMember(optionsOf({}));
   onTestFinished(() => member.close());
   await member.ready();
-  expect((await member.clusterStatus()).release).toBe('0.6');
+  expect((await member.clusterStatus()).release).toBe('0.7');
   await member.close();
   await expect((await entry('old', 'index')).openMember(optionsOf({}))).rejects.toMatchObject({
     code: 'format-too-new',
   });
 });
 
+test('a member of the previous release can claim the backup until the window has ended', async (context) => {
+  const { entry, optionsOf } = await platform(context);
+  let starts = 0;
+  const run = async (build: Build, cluster: object = {}) => {
+    const { openMember, machine } = await entry(build, 'index');
+    const member = await openMember(optionsOf(cluster));
+    onTestFinished(() => member.close());
+    const counter = machine({
+      state: { n: 0 },
+      commands: { add: (state: { n: number }) => ++state.n },
+    });
+    const { commands } = await member.group('counter', counter);
+    await member.ready();
+    expect(await commands.add()).toBe(++starts);
+    await member.close();
+  };
+  await run('old');
+  await run('new');
+  await expect(run('older')).rejects.toMatchObject({ code: 'format-too-new' });
+  await run('old');
+  await run('new', { rollbackWindowMs: 0 });
+  await expect(run('old')).rejects.toMatchObject({ code: 'format-too-new' });
+});
+
 test('channels reject beside an older member, and work during the window', async (context) => {
   const { open, deadline } = await platform(context);
-  const old = await open('old');
+  const old = await open('older');
   const channel = (await open('new')).channel('c');
   const messages = channel.subscribe();
   await expect(channel.publish(1)).rejects.toMatchObject({ code: 'version-mismatch' });
@@ -229,7 +320,7 @@ test('channels reject beside an older member, and work during the window', async
   await deadline();
   await channel.publish(2);
   expect((await messages.next()).value).toEqual({ value: 2 });
-  await open('old');
+  await open('older');
   await until('the rollback to stop channels', () =>
     channel.publish(3).then(
       () => false,

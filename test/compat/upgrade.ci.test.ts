@@ -21,9 +21,10 @@ test.for(sized<Release[]>({ short: [latestRelease], full: [oldest, latestRelease
 test('stores of release 0.3 upgrade without losing or duplicating an operation', (context) =>
   upgradeStores(context, 'e5ad7aa', 'short'));
 
-test.for(releases.slice(2))(
-  "a store's log of release %s replays to the same state",
-  (release, context) => replayStoreLog(context, release),
+test.for(
+  sized<Release[]>({ short: ['e5ad7aa', 'a8fd7da8', latestRelease], full: releases.slice(2) }),
+)("a store's log of release %s replays to the same state", (release, context) =>
+  replayStoreLog(context, release),
 );
 
 test('members of release 0.4 with followerCommit work beside a current one', (context) =>
