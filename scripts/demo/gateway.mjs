@@ -70,8 +70,8 @@ export function gateway(platform) {
  * @type {import('express').RequestHandler}
  */
 function checkHost(request, response, next) {
-  if (loopbackHost.test(request.headers.host ?? '')) next();
-  else response.status(403).json({ error: 'Open the demo as 127.0.0.1 or localhost.' });
+  if (loopbackHost.test(request.headers.host ?? '')) return next();
+  return response.status(403).json({ error: 'Open the demo as 127.0.0.1 or localhost.' });
 }
 
 /**
