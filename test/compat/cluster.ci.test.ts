@@ -50,7 +50,10 @@ async function readdress(folder: string): Promise<void> {
   await bucket.swap(recordKey, Buffer.from(text), version);
 }
 
-describe.each(fixtures.slice(3))('a bucket of release $release', ({ unpacked }) => {
+const withBuckets = fixtures.slice(3);
+const buckets = sized({ short: [withBuckets[0]!, withBuckets.at(-1)!], full: withBuckets });
+
+describe.each(buckets)('a bucket of release $release', ({ unpacked }) => {
   test.each([
     ['sealed', 'empty'],
     ['sealed', 'data'],
