@@ -5,7 +5,7 @@ import { readOptions } from '../base/lenient-options.ts';
 import { StateCell, StateList, StateMap, StateOrderedMap, StateSet } from './collections.ts';
 import { freezeValue, thawValue } from './frozen-value.ts';
 import type { Key } from './key.ts';
-import type { CollectionTable } from './table.ts';
+import type { CollectionTable, Table } from './table.ts';
 
 /** The default maximum number of entries in a collection. */
 export const entriesMaxDefault = 2 ** 24;
@@ -29,7 +29,7 @@ export class Part<Collection> {
   readonly entriesMax: number;
   readonly on: 'memory' | 'disk';
   /** Used internally. Wraps a table in the collection that commands see. */
-  readonly over: (table: CollectionTable) => Collection;
+  readonly over: (table: CollectionTable | Table) => Collection;
 
   /** Use `map()`, `list()` or another collection function. */
   constructor(
