@@ -1,37 +1,54 @@
-/** When a suspended run wakes for an outcome. One that a worker must replay collects several first. */
+/**
+ * When a suspended run wakes for an outcome. Usually that is at once. A wide map that no worker keeps in
+ * memory is replayed at each wake-up, so it suspends with a `WakeBatch`, and collects several outcomes first.
+ */
 import { type Items, type Journal, stepsChannel, stepsOf } from './journal.ts';
 import type { RecordItem } from './queue-state.ts';
 import { setTimer } from './queue-timers.ts';
-import { isInside, type Step } from './step-record.ts';
+import { isInside, type Step, type WakeBatch } from './step-record.ts';
 
 /**
  * Notifies the handler of a step that ended outside its worker, as by an event or a child item.
  * The journal must be open for a change.
  */
 export function wakeHandler(items: Items, item: RecordItem, journal: Journal, step?: Step): void {
-  const { view, name } = items;
-  const { backoffMs, batch, ended } = journal;
-  const backsOff =
-    item.state === 'delayed' && backoffMs !== undefined && backoffMs === item.timerMs;
-  if (item.state === 'running') view.notify(stepsChannel(name, item.id));
-  if (item.state !== 'sleeping' && !backsOff) return;
-  if (!batch || !step || ended >= batch.ended || !isInside(step, batch.map))
-    return items.wake(item);
-  if (item.timerMs !== undefined && item.timerMs <= view.nowMs + batch.delayMs) return;
-  setTimer(items, item, batch.delayMs);
-  if (backsOff) journal.backoffMs = item.timerMs;
+  if (item.state === 'running') return items.view.notify(stepsChannel(items.name, item.id));
+  const isSuspended = item.state === 'sleeping' || isInStepBackoff(item, journal);
+  if (!isSuspended) return;
+  const batch = unfilledBatch(journal);
+  const canWait = batch !== undefined && step !== undefined && isInside(step, batch.map);
+  if (canWait) wakeWithin(items, item, journal, batch.delayMs);
+  else items.wake(item);
 }
 
-/** When a run wakes that suspends without the outcomes after `seen`. */
+/** When a run wakes that suspends without the outcomes after `seen`. 0 means at once. */
 export function wakeMsForUnseen(
   items: Items,
   item: RecordItem,
-  { batch, ended }: Journal,
+  journal: Journal,
   seen: number,
 ): number {
-  if (batch === undefined || ended >= batch.ended) return 0;
-  const canWait = stepsOf(items, item, seen).every(
-    (step) => (step.order ?? 0) <= seen || isInside(step, batch.map),
-  );
+  const batch = unfilledBatch(journal);
+  if (batch === undefined) return 0;
+  const unseen = stepsOf(items, item, seen).filter(({ order = 0 }) => order > seen);
+  const canWait = unseen.every((step) => isInside(step, batch.map));
   return canWait ? items.view.nowMs + batch.delayMs : 0;
+}
+
+/** An item is also `delayed` before its start and in its own backoff, which no outcome shortens. */
+function isInStepBackoff({ state, timerMs }: RecordItem, { backoffMs }: Journal): boolean {
+  return state === 'delayed' && backoffMs !== undefined && backoffMs === timerMs;
+}
+
+/** The run's batch, while it has fewer outcomes than it waits for. */
+function unfilledBatch({ batch, ended }: Journal): WakeBatch | undefined {
+  return batch !== undefined && ended < batch.ended ? batch : undefined;
+}
+
+/** Brings the item's timer forward, unless it fires soon enough. */
+function wakeWithin(items: Items, item: RecordItem, journal: Journal, delayMs: number): void {
+  if (item.timerMs !== undefined && item.timerMs <= items.view.nowMs + delayMs) return;
+  const wasInBackoff = isInStepBackoff(item, journal);
+  setTimer(items, item, delayMs);
+  if (wasInBackoff) journal.backoffMs = item.timerMs;
 }

@@ -8,44 +8,68 @@ import type { StepPolicy } from './step-policy.ts';
 
 const crashFailure = failureText(crashMessage);
 
+type CrashInfo = Pick<JournalPart, 'lost' | 'hasCrashed'>;
+
 /**
- * Decided before the start is recorded, because a crash counts against every recorded start.
+ * Whether the next attempt is the last one of a step that has crashed. It is decided before the start is
+ * recorded, because a crash counts against every recorded start.
  * @param isSuspect without a record, the step may have been running during the latest crash
  */
 export function mustRunAlone(
   step: Step | undefined,
-  { attempts, crashes }: StepPolicy,
-  { lost, hasCrashed }: Pick<JournalPart, 'lost' | 'hasCrashed'>,
+  policy: StepPolicy,
+  crash: CrashInfo,
   isSuspect: boolean,
 ): boolean {
-  if (lost?.hasSurvived || attempts + crashes === 1) return false;
-  const { token, failure, failures = 0, forgiven = 0 } = step ?? {};
-  const isUncounted =
-    step === undefined
-      ? isSuspect && attempts > 1
-      : token !== undefined && Boolean(lost ?? hasCrashed);
-  if (!isUncounted && forgiven === 0 && failure !== crashFailure) return false;
-  return failures + forgiven + Number(isUncounted) + 1 >= attempts + crashes;
+  const startsMax = policy.attempts + policy.crashes;
+  // A worker that outlived its session was not crashed by any step.
+  if (crash.lost?.hasSurvived || startsMax === 1) return false;
+  const { failure, failures = 0, forgiven = 0 } = step ?? {};
+  const newCrashes = Number(hasUncountedCrash(step, policy, crash, isSuspect));
+  const hasCrashed = newCrashes + forgiven > 0 || failure === crashFailure;
+  const startsUsed = failures + forgiven + newCrashes;
+  return hasCrashed && startsUsed + 1 >= startsMax;
 }
 
-/** Admits attempts in order: any number of ordinary ones, or one that runs alone. */
+/** Whether the store will count a crash against the step when it starts. See `startStep`. */
+function hasUncountedCrash(
+  step: Step | undefined,
+  { attempts }: StepPolicy,
+  { lost, hasCrashed }: CrashInfo,
+  isSuspect: boolean,
+): boolean {
+  // A mere suspicion never uses up a step's only attempt.
+  if (step === undefined) return isSuspect && attempts > 1;
+  const wasRunning = step.token !== undefined;
+  return wasRunning && Boolean(lost ?? hasCrashed);
+}
+
+type Turn = 'shared' | 'alone';
+
+/** A readers-writer lock for attempts. It admits them in order: any number that share, or one alone. */
 export class StepTurns {
   readonly #running = new Set<Call>();
-  readonly #waiting = new Map<Call, { readonly isAlone: boolean; proceed(): void }>();
-  #isAlone = false;
+  /** The kind of turn that the running attempts have. */
+  #current: Turn = 'shared';
+  /** Oldest first. */
+  readonly #waiting = new Map<Call, { readonly turn: Turn; proceed(): void }>();
 
   /** If it returns a promise, wait for that. Always call {@link StepTurns.leave}. */
   enter(call: Call, isAlone: boolean): Promise<void> | undefined {
     // The step around a nested one has the turn.
-    if (call.isNested || (this.#waiting.size === 0 && this.#admit(call, isAlone))) return undefined;
-    return new Promise((proceed) => this.#waiting.set(call, { isAlone, proceed }));
+    if (call.isNested) return undefined;
+    const turn = isAlone ? 'alone' : 'shared';
+    const mustWait = this.#waiting.size > 0 || !this.#isFree(turn);
+    if (mustWait) return new Promise((proceed) => this.#waiting.set(call, { turn, proceed }));
+    this.#begin(call, turn);
+    return undefined;
   }
 
   leave(call: Call): void {
     this.#running.delete(call);
-    if (this.#waiting.size === 0) return;
-    for (const [next, { isAlone }] of this.#waiting) {
-      if (!this.#admit(next, isAlone)) return;
+    for (const [next, { turn }] of this.#waiting) {
+      if (!this.#isFree(turn)) return;
+      this.#begin(next, turn);
       this.endWait(next);
     }
   }
@@ -56,10 +80,12 @@ export class StepTurns {
     this.#waiting.delete(call);
   }
 
-  #admit(call: Call, isAlone: boolean): boolean {
-    if (this.#running.size > 0 && (isAlone || this.#isAlone)) return false;
+  #isFree(turn: Turn): boolean {
+    return this.#running.size === 0 || (turn === 'shared' && this.#current === 'shared');
+  }
+
+  #begin(call: Call, turn: Turn): void {
     this.#running.add(call);
-    this.#isAlone = isAlone;
-    return true;
+    this.#current = turn;
   }
 }
