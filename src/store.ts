@@ -50,6 +50,7 @@ import {
 } from './store/open-options.ts';
 import { lockScopes } from './store/runtime/lock-scopes.ts';
 import { pendingBytesDefault } from './store/runtime/pending-bytes.ts';
+import { runScopes } from './store/schedules/run-scopes.ts';
 import { type Store, type StoreOptions, storeOptionNames } from './store/store.ts';
 import type { StrictStore } from './store/strict-store.ts';
 import { callContexts } from './store/workflows/call-context.ts';
@@ -79,6 +80,7 @@ export type {
 export type { TextLogger, WithAnyLogger } from './ports/application-logger.ts';
 export type { BucketCredentials, BucketObject, BucketOptions } from './ports/bucket.ts';
 export type { ItemState } from './primitives/queue/lifecycle.ts';
+export type { SendOutcome } from './primitives/queue/send-or-start.ts';
 export type { StoreMember } from './store/backends/backend.ts';
 export type {
   Channel,
@@ -145,6 +147,7 @@ export type {
 export type { ErrorDetails } from './store/queues/error-details.ts';
 export type { FailedItem, ItemInfo, QueueInfo, StepInfo } from './store/queues/item-info.ts';
 export type { ListOptions, Queue } from './store/queues/queue.ts';
+export type { SendOrStartOptions } from './store/queues/send-or-start.ts';
 export type { AttemptInfo, HookRun, QueueWorkOptions } from './store/queues/work-options.ts';
 export type {
   AnyEvents,
@@ -174,6 +177,7 @@ export type { StepOptions } from './store/workflows/step-policy.ts';
 // These assignments must stay in this module: with `sideEffects: false`, bundlers drop a module
 // that is imported only for its effects.
 lockScopes.storage = new AsyncLocalStorage();
+runScopes.storage = new AsyncLocalStorage();
 callContexts.storage = new AsyncLocalStorage();
 callContexts.bind = bindContext;
 idHash.sha256Hex = sha256Hex;

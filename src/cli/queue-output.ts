@@ -67,6 +67,7 @@ export function itemText(item: Item): string {
   const { payload, encoding } = itemJson(item);
   const fields = Object.entries({
     ID: item.id,
+    'Former ID': item.formerId,
     Name: item.name,
     State: item.awaitsCode ? `${item.state}, for newer code` : item.state,
     Version: item.version,

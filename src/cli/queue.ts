@@ -1,9 +1,15 @@
 /** `quorate queue`: inspects and manages the queues of a store. */
 import { durationMs } from '../base/duration.ts';
 import { printable } from '../base/printable.ts';
-import { applyToAll, applyToItem, type ItemAction, sendToItem } from '../operator/queues.ts';
+import {
+  applyToAll,
+  applyToItem,
+  type ItemAction,
+  keyQuestionOf,
+  sendToItem,
+} from '../operator/queues.ts';
 import { type ItemState, itemStates } from '../primitives/queue/lifecycle.ts';
-import { bytes, type Queue, QuorateError, type Store } from '../store.ts';
+import { bytes, type Queue, QuorateError, type RetryOptions, type Store } from '../store.ts';
 import { asOperator, operatorUsage } from './operator-access.ts';
 import {
   itemJson,
@@ -29,6 +35,7 @@ quorate queue pause|resume QUEUE             stop or resume starting items
   --reverse              items: newest first
   --all STATE            retry, cancel, discard: all items in this state instead of ID
   --from STEP            retry: also run this step and all later ones again
+  --keys new|same        retry --from: the idempotency keys of the succeeded steps that run again
   --idempotency-key KEY  send: do nothing if the item has had this event with this key
 ${operatorUsage}
 
@@ -41,21 +48,23 @@ const flagKinds = {
   reverse: 'switch',
   all: 'text',
   from: 'text',
+  keys: 'text',
   'idempotency-key': 'text',
 } as const;
 
 /** Runs the command. Throws `invalid-config` for invalid arguments, and the store's errors. */
 export function queueCommand(args: readonly string[]): Promise<number> {
   return asOperator(args, flagKinds, ({ store }, { flags, positionals }) => {
-    const { all, sample, from, limit = 50, reverse } = flags;
+    const { all, sample, from, keys, limit = 50, reverse } = flags;
     const open = (name: string) => store.queue(name, bytes);
     const change = (action: ItemAction): Subcommand => ({
       operands: all === undefined ? ['QUEUE', 'ID'] : ['QUEUE'],
-      flags: action === 'retry' ? ['all', 'from'] : ['all'],
+      flags: action === 'retry' ? ['all', 'from', 'keys'] : ['all'],
       async run(name, id) {
         if (all !== undefined && from !== undefined)
           throw usageError('--from cannot be used with --all: retry each item by its id');
-        if (all === undefined && action === 'retry') return retryItem(open(name), id, from);
+        const options = retryOptionsOf(from, keys);
+        if (all === undefined && action === 'retry') return retryItem(open(name), id, options);
         if (all === undefined) await applyToItem(open(name), action, id);
         const json =
           all === undefined ? { changed: 1 } : await applyToAll(open(name), action, stateOf(all));
@@ -139,9 +148,31 @@ async function sampleQueues(store: Store, sampleMs: number): Promise<QueueRow[]>
   }));
 }
 
-async function retryItem(queue: Queue<Uint8Array>, id: string, from?: string): Promise<Output> {
-  const item = from === undefined ? await queue.get(id).catch(withoutSteps) : undefined;
-  await applyToItem(queue, 'retry', id, from);
+function retryOptionsOf(from: string | undefined, keys: string | undefined): RetryOptions {
+  if (keys === undefined) return from === undefined ? {} : { from };
+  if (from === undefined)
+    throw usageError('--keys needs --from: no other retry repeats a succeeded step');
+  if (keys === 'new' || keys === 'same') return { from, keys };
+  throw usageError(`unknown --keys "${keys}": use new or same`);
+}
+
+function askForKeys(error: unknown): never {
+  const question = keyQuestionOf(error);
+  if (question === undefined) throw error;
+  const { steps, count } = question;
+  const rest = count > steps.length ? ` and ${count - steps.length} more` : '';
+  throw usageError(
+    `the run went on after a failure, so it may have undone steps that this retry repeats. These succeeded: ${steps.map(printable).join(', ')}${rest}. Add --keys new to do all of them again, also any that were not undone, or --keys same if none was undone`,
+  );
+}
+
+async function retryItem(
+  queue: Queue<Uint8Array>,
+  id: string,
+  options: RetryOptions,
+): Promise<Output> {
+  const item = options.from === undefined ? await queue.get(id).catch(withoutSteps) : undefined;
+  await applyToItem(queue, 'retry', id, options).catch(askForKeys);
   if (!item?.retryRunsNoStep) return { json: { changed: 1 }, text: 'Retried 1 item.' };
   const text = `Retried 1 item, but no step runs again: ${retryAdvice}.`;
   return { json: { changed: 1, retryRunsNoStep: true }, text };

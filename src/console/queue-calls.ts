@@ -7,6 +7,7 @@ import {
   applyToItem,
   branchText,
   itemActions,
+  keyQuestionOf,
   payloadOf,
   sendToItem,
 } from '../operator/queues.ts';
@@ -19,6 +20,7 @@ import {
 } from '../primitives/queue/inspect.ts';
 import { itemStates } from '../primitives/queue/lifecycle.ts';
 import { isFinished } from '../primitives/queue/queue-state.ts';
+import { keyChoices } from '../primitives/queue/step-keys.ts';
 import { isBypass, labelOf, type Step } from '../primitives/queue/step-record.ts';
 import { nameOfWire, wireName } from '../store/key-layout.ts';
 import { bytes } from '../store/keys/formats.ts';
@@ -90,13 +92,24 @@ export const queueCalls: DataCalls = {
   }),
 
   'change-item': withStore('write', async (fields, core) => {
-    await applyToItem(
-      queueOf(fields, core),
-      fields.oneOf('action', itemActions),
-      fields.text('id'),
-      fields.has('from') ? fields.text('from') : undefined,
-    );
-    return { changed: 1 };
+    const retry = {
+      ...(fields.has('from') && { from: fields.text('from') }),
+      ...(fields.has('keys') && { keys: fields.oneOf('keys', keyChoices) }),
+    };
+    try {
+      await applyToItem(
+        queueOf(fields, core),
+        fields.oneOf('action', itemActions),
+        fields.text('id'),
+        retry,
+      );
+      return { changed: 1 };
+    } catch (error) {
+      // The page shows the steps, and asks. Other callers get the error.
+      const question = fields.flag('asksForKeys') ? keyQuestionOf(error) : undefined;
+      if (question === undefined) throw error;
+      return { changed: 0, question };
+    }
   }),
 
   'send-event': withStore('write', (fields, core) =>

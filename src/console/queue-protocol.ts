@@ -2,6 +2,12 @@
 import type { ItemState } from '../primitives/queue/lifecycle.ts';
 import type { QueueState } from '../primitives/queue/queue-state.ts';
 
+/** The succeeded steps that a retry would repeat, if it needs `keys`. There may be more than are listed. */
+export interface KeyQuestion {
+  readonly steps: readonly string[];
+  readonly count: number;
+}
+
 /** One page of a listing. */
 export interface Paged<Item> {
   readonly items: readonly Item[];
@@ -25,6 +31,7 @@ export interface ItemSummary {
   readonly id: string;
   readonly name?: string;
   readonly version?: number;
+  readonly formerId?: string;
   readonly awaitsCode?: true;
   readonly state: ItemState;
   readonly attempts: number;

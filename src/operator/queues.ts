@@ -1,7 +1,9 @@
 /** Queue administration that the console and `quorate queue` share. Neither knows a queue's format. */
+
 import { base64Of } from '../base/base64.ts';
 import { QuorateError } from '../base/errors.ts';
 import type { ItemState } from '../primitives/queue/lifecycle.ts';
+import type { RetryOptions } from '../store/items/options.ts';
 import { strictText } from '../store/key-layout.ts';
 import type { Queue } from '../store/queues/queue.ts';
 
@@ -31,17 +33,21 @@ export async function applyToItem(
   queue: RawQueue,
   action: ItemAction,
   id: string,
-  from?: string,
+  retry: Pick<RetryOptions, 'from' | 'keys'> = {},
 ): Promise<void> {
-  if (
-    await (action === 'retry' && from !== undefined ? queue.retry(id, { from }) : queue[action](id))
-  )
-    return;
+  if (await (action === 'retry' ? queue.retry(id, retry) : queue[action](id))) return;
   const kind = { retry: 'failed', cancel: 'unfinished', discard: 'finished' }[action];
   throw new QuorateError(
     'item-not-found',
     `cannot ${action} "${id}": queue "${queue.name}" has no ${kind} item with this id`,
   );
+}
+
+/** The succeeded steps to ask the operator about, if the error rejects a retry for lack of `keys`. */
+export function keyQuestionOf(error: unknown): { steps: string[]; count: number } | undefined {
+  if (!(error instanceof QuorateError) || error.details.setting !== 'keys') return undefined;
+  const { steps, count } = error.details;
+  return Array.isArray(steps) ? { steps, count: Number(count) } : undefined;
 }
 
 /**

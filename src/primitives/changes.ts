@@ -2,6 +2,7 @@
  * Validates and applies changes that commit together: the puts, deletes, pushes, messages and
  * events of a write, a transaction or a handler's `writes`.
  */
+
 import type { Release } from '../base/features.ts';
 import { clearExpiry } from './key-expiry.ts';
 import { checkEvents, deliverEvent, eventShape } from './queue/events.ts';
@@ -14,6 +15,7 @@ import {
   pushShape,
   rejectDuplicates,
 } from './queue/push.ts';
+import { splitEvents } from './queue/send-or-start.ts';
 import { rejectRecordKey } from './record-keys.ts';
 import * as is from './shape.ts';
 import { appendMessage, authorizeTopic, messageShape } from './topic.ts';
@@ -66,6 +68,10 @@ export function applyChanges(
   for (const { topic } of messages) authorizeTopic(view, 'write', topic);
   if (messages.length > 0) native(view, 'topics');
   if (events.length > 0) checkEvents(view, events);
+  const split =
+    events.length > 0 ? splitEvents(view, pushes, blobs.slice(puts.length), events) : undefined;
+  const sends = split ? new Set(split.sends.values()) : [];
+  for (const send of sends) send.check();
   rejectDuplicates(view, pushes);
   if (blobCount + events.length > 0) view.requireSpace(completion);
 
@@ -79,10 +85,15 @@ export function applyChanges(
     view.delete(key);
     if (view.native) clearExpiry(view, key);
   }
-  for (let at = 0; at < pushes.length; at++) push(view, pushes[at]!, blobs[puts.length + at]!);
+  for (let at = 0; at < pushes.length; at++) {
+    const send = split?.sends.get(at);
+    if (send === undefined) push(view, pushes[at]!, blobs[puts.length + at]!);
+    else send.start('replace');
+  }
   for (let at = 0; at < messages.length; at++)
     appendMessage(native(view, 'topics'), messages[at]!, blobs[puts.length + pushes.length + at]!);
-  for (const event of events) deliverEvent(view, event);
+  for (const send of sends) send.send();
+  for (const event of split?.plain ?? events) deliverEvent(view, event);
 }
 
 /** Only the access checks of {@link applyChanges}. */

@@ -37,6 +37,11 @@ export class Flushes {
     if (revision !== undefined && mayBeLost()) throw writesLost();
   }
 
+  /** Like `flush`, for a caller that notices a recovery by itself. */
+  async upload(limits: Limits): Promise<void> {
+    await this.#client.retry(limits, () => this.#join());
+  }
+
   /** Callers share a read in flight: a stale revision can only cause a false alarm. */
   #recentRevision(): Promise<number> {
     this.#reading ??= this.#revision().finally(() => {

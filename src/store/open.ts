@@ -159,7 +159,11 @@ async function serveStore(
     ...(signal === undefined ? {} : { signal }),
   });
   await caughtUp(member);
-  if (member.manager !== undefined) gateCalls(kv, member.manager);
+  // The lease begins some time after the first writes, and may be another replica's setting.
+  const recoversAutomatically = (): boolean =>
+    (hasCluster(options) && options.cluster.recover === 'auto') ||
+    member.engine.system.roles?.isLeased === true;
+  if (member.manager !== undefined) gateCalls(kv, member.manager, recoversAutomatically);
   else if (options.join !== undefined) await untilLeaseEnds(member, signal);
   const { clock, random } = ports;
   member.onStoreCall(serveStoreCalls(kv, clock, member.closed));

@@ -2,7 +2,14 @@
 import { expect, onTestFinished, test, vi } from 'vitest';
 import { commands } from '../../src/cli/commands.ts';
 import { bytes } from '../../src/store.ts';
-import { deploy, failedQueue, idleJob, markup, sleepingOrder } from '../console/queue-fixtures.ts';
+import {
+  deploy,
+  failedQueue,
+  idleJob,
+  markup,
+  refundedOrder,
+  sleepingOrder,
+} from '../console/queue-fixtures.ts';
 import { until } from '../processes/waiting.ts';
 
 function cli(flags: readonly string[]) {
@@ -115,6 +122,20 @@ test('`quorate queue` shows what a run waits for, sends it an event and retries 
   await fails('queue retry orders o --from shop', 'invalid-name');
   await fails('queue retry orders --all failed --from ship', 'invalid-config');
   await fails('queue discard orders o --from ship', 'invalid-config');
+  await fails('queue retry orders o --keys new', 'invalid-config');
+  await fails('queue retry orders o --from ship --keys fresh', 'invalid-config');
   expect(await json('queue retry orders o --from ship')).toEqual({ changed: 1 });
   expect(await orders.result('o')).toEqual(['ada', 'labelled']);
+});
+
+test('`quorate queue retry` asks for --keys if the run may have undone a step', async () => {
+  const { store, flags } = await deploy('embedded');
+  const { text } = cli(flags);
+  const keys = await refundedOrder(store);
+  await expect(text('queue retry orders o --from charge')).rejects.toThrow(
+    /charge, refund. Add --keys new/,
+  );
+  await text('queue retry orders o --from charge --keys new');
+  await store.workflow('orders').result('o');
+  expect(new Set(keys).size).toBe(2);
 });

@@ -118,3 +118,21 @@ export async function sleepingOrder(store: Store) {
   await until('the order to sleep', async () => (await orders.counts()).sleeping === 1);
   return { orders, carrier };
 }
+
+/** The order `o` was charged, could not be shipped, and was refunded. Returns the keys of its charges. */
+export async function refundedOrder(store: Store): Promise<string[]> {
+  const orders = store.workflow('orders', undefined, { attempts: 1 });
+  const keys: string[] = [];
+  void orders.work(async (_, run) => {
+    await run.step('charge', ({ id }) => keys.push(id));
+    try {
+      await run.step('ship', () => keys.length > 1 || Promise.reject(new Error('no carrier')));
+    } catch (error) {
+      await run.step('refund', () => {});
+      throw error;
+    }
+  });
+  await orders.push(null, { id: 'o' });
+  await until('the order to fail', async () => (await orders.counts()).failed === 1);
+  return keys;
+}

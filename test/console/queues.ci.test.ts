@@ -6,7 +6,14 @@ import { putRequest } from '../../src/mvcc/make-request.ts';
 import type { Core } from '../../src/store/runtime/core.ts';
 import { until } from '../processes/waiting.ts';
 import { browserPages, confirm, row } from './browser.ts';
-import { deploy, failedQueue, idleJob, markup, sleepingOrder } from './queue-fixtures.ts';
+import {
+  deploy,
+  failedQueue,
+  idleJob,
+  markup,
+  refundedOrder,
+  sleepingOrder,
+} from './queue-fixtures.ts';
 
 const pages = browserPages();
 const name = 'orders/é?';
@@ -127,6 +134,24 @@ test('the console shows what a run waits for, sends it an event, links its child
   await list('Steps').getByRole('link', { name: 'ship/ments / s/1' }).click();
   await list('Steps').getByText('2 attempts').waitFor();
   await list('Invoked by').getByRole('link', { name: 'orders / o' }).waitFor();
+});
+
+test('the console asks for the keys of a retry if the run may have undone a step', async () => {
+  const { store, url } = await deploy('embedded');
+  const keys = await refundedOrder(store);
+  const page = await pages.open(`${url}#/queues?queue=orders&id=o`);
+  const dialog = page.getByRole('dialog');
+  const submit = () => dialog.getByRole('button', { name: 'Retry', exact: true }).click();
+  await page.getByRole('button', { name: 'Retry from step' }).click();
+  await page.getByRole('combobox').selectOption({ label: 'charge' });
+  await submit();
+  await dialog.getByText('These succeeded: charge, refund.').waitFor();
+  await submit();
+  await dialog.getByText('choose the idempotency keys').waitFor();
+  await page.getByRole('combobox').last().selectOption('new');
+  await confirm(page, 'Retry');
+  await store.workflow('orders').result('o');
+  expect(new Set(keys).size).toBe(2);
 });
 
 test("the console shows an item's name, first start and crashed attempt, and what waits for newer code", async () => {

@@ -268,6 +268,7 @@ export const en = {
   priority: 'Priority',
   crashed: 'Crashed attempt',
   crashCause: 'The worker died or lost its session.',
+  formerId: 'Former ID',
   itemName: 'Name',
   codeVersion: 'Code version',
   awaitsCode: 'Waiting for newer code',
@@ -300,7 +301,15 @@ export const en = {
   retryFrom: 'Retry from step',
   fromStep: 'Step',
   retryFromHint:
-    'This step and all that were recorded after it run again, with the same idempotency keys. Events that they consumed must be sent again.',
+    'This step and all that were recorded after it run again, with the same idempotency keys. Events from send() that they consumed must be sent again.',
+  keysQuestion: (steps: string, more: number) =>
+    `The run went on after a failure, so it may have undone steps that this retry repeats. These succeeded: ${steps}${more > 0 ? ` and ${more} more` : ''}.`,
+  idempotencyKeys: 'Idempotency keys',
+  keyChoices: {
+    new: 'New: do all of them again, also any that were not undone',
+    same: 'Same: none of them was undone',
+  },
+  keysMissing: 'choose the idempotency keys',
   storedEvents: 'Unconsumed events',
   sendEvent: 'Send event',
   sendEventTo: (id: string) => `Send an event to ${id}`,

@@ -265,6 +265,7 @@ export const zh: Words = {
   priority: '优先级',
   crashed: '崩溃的尝试',
   crashCause: '工作进程已退出或会话已丢失。',
+  formerId: '原 ID',
   itemName: '名称',
   codeVersion: '代码版本',
   awaitsCode: '等待较新的代码',
@@ -296,7 +297,13 @@ export const zh: Words = {
     '重试不会再次运行任何步骤，只会重放已记录的结果。除非代码已更改，否则请从某个步骤重试。',
   retryFrom: '从步骤重试',
   fromStep: '步骤',
-  retryFromHint: '此步骤及其后记录的所有步骤将再次运行，幂等键不变。它们已消费的事件需要重新发送。',
+  retryFromHint:
+    '此步骤及其后记录的所有步骤将再次运行，幂等键不变。它们已消费的来自 send() 的事件需要重新发送。',
+  keysQuestion: (steps, more) =>
+    `该运行在失败后继续执行，可能已撤销本次重试将重复的步骤。已成功的步骤：${steps}${more > 0 ? `，另有 ${more} 个` : ''}。`,
+  idempotencyKeys: '幂等键',
+  keyChoices: { new: '新键：全部重新执行，包括未撤销的步骤', same: '原键：没有步骤被撤销' },
+  keysMissing: '请选择幂等键',
   storedEvents: '未消费的事件',
   sendEvent: '发送事件',
   sendEventTo: (id) => `向 ${id} 发送事件`,

@@ -145,6 +145,8 @@ export interface Status {
   readonly migrating: boolean;
   /** The store has just recovered, so a claim must reach the bucket before its handler runs. */
   readonly flushesClaims?: true;
+  /** Only with `cluster`: whether it has `recover: 'auto'`, and so can lose writes without an operator. */
+  readonly recoversAutomatically?: boolean;
   /** Says that live data nearly fills the quota. */
   readonly warning?: string | undefined;
   /** Why the cluster rejects writes. */

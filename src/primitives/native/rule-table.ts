@@ -2,6 +2,7 @@
  * All store operations ("rules") by their name on the wire and in the log. A new name needs a
  * cluster feature.
  */
+
 import { QuorateError } from '../../base/errors.ts';
 import { allFeatures, type Features, hasRelease } from '../../base/features.ts';
 import { sortableLength } from '../byte-string.ts';
@@ -12,7 +13,7 @@ import { deleteRange, getKey, putKey, write } from '../keys.ts';
 import { onLimitTimer, resetLimit, takeLimit, takeQuota } from '../limit.ts';
 import { acquireLock, openSession, releaseLock } from '../lock.ts';
 import { awaitItems, stopAwaiting } from '../queue/awaiting.ts';
-import { decideRace, markReruns, recordPatch } from '../queue/branch-rules.ts';
+import { decideRace, markReruns, recordMapLists, recordPatch } from '../queue/branch-rules.ts';
 import { cancelOrphan, onParentsTimer } from '../queue/child-links.ts';
 import { onNoticesTimer, subscribeHook, trimNotices } from '../queue/hooks.ts';
 import {
@@ -32,6 +33,7 @@ import { pushItem } from '../queue/push-item.ts';
 import { RecordLayout } from '../queue/record-layout.ts';
 import { completeRun, continueRun } from '../queue/run-endings.ts';
 import { parseScan, type ScanPosition } from '../queue/running-scan.ts';
+import { sendOrStart } from '../queue/send-or-start.ts';
 import {
   readSteps,
   recordResult,
@@ -80,6 +82,7 @@ const rules: readonly (readonly AnyRule[])[] = [
   [checkWorkflows, startStep, recordResult, failStep, stopStep, invokeChild, whenStepEnds],
   [decideRace, recordPatch, markReruns, postponeStep, readJournal, completeRun, continueRun],
   [reportStopping, whenStopped, deferRun, whenLaneReady, reportLostClaim],
+  [sendOrStart, recordMapLists],
   [publish, lastOffset, readTopic, followTopic],
 ];
 

@@ -1,4 +1,5 @@
 /** The store operations behind `run.race()`, `run.map()` and `run.patched()`. */
+import { QuorateError } from '../../base/errors.ts';
 import * as is from '../shape.ts';
 import { rule } from '../view.ts';
 import { cancelChildren } from './child-links.ts';
@@ -25,6 +26,7 @@ import { openNativeQueue } from './open-queue.ts';
 import type { RecordItem } from './queue-state.ts';
 import type { RecordLayout } from './record-layout.ts';
 import { rewind } from './rewind.ts';
+import { editStepKeys, type MapList, mapListShape, stepKeysOf } from './step-keys.ts';
 import {
   anyRefShape,
   groupPath,
@@ -198,6 +200,50 @@ export const markReruns = rule({
     editJournal(layout, item).reruns = orders.slice(0, 2 * journalLimits(view).steps);
     if (branches !== undefined) editJournal(layout, item).failedBranches = [...branches];
     if (rewinds) rewind(layout, item, undefined);
+    return null;
+  },
+});
+
+/** The most characters that the lists of one run's maps may take. */
+const mapListsSizeMax = 4 * 2 ** 20;
+
+export function sizeOfList({ path, digests, slots = [] }: MapList): number {
+  return digests.reduce(
+    (sum, { length }) => sum + length + 3,
+    2 * path.length + 7 * slots.length + 40,
+  );
+}
+
+/** Before a run fails, stores which item each branch of its maps had. See `step-keys.ts`. */
+export const recordMapLists = rule({
+  name: 'map-lists',
+  since: 'release-0.7',
+  args: is.object({
+    queue: is.name,
+    claim: claimRefShape,
+    // A path has a slash, so it cannot name a property that every object has.
+    lists: is.list((list): list is MapList => mapListShape(list) && list.path.includes('/')),
+  }),
+  isEssential: () => true,
+  run(view, { queue, claim, lists }): null {
+    const layout = openNativeQueue(view, 'write', queue, feature);
+    const item = requireClaim(layout, claim);
+    const all = { ...stepKeysOf(layout, item)?.maps };
+    for (const list of lists) all[list.path] = list;
+    const size = Object.values(all).reduce((sum, list) => sum + sizeOfList(list), 0);
+    if (size > mapListsSizeMax) {
+      const text = `the lists of this run's maps would exceed ${mapListsSizeMax} characters: use fewer items in one run`;
+      throw new QuorateError('step-limit', text);
+    }
+    view.requireSpace(true);
+    layout.view.charge(size);
+    const { maps } = editStepKeys(
+      layout,
+      item,
+      lists.reduce((sum, list) => sum + sizeOfList(list), 0),
+    );
+    for (const { path, digests, slots } of lists)
+      maps[path] = { path, digests: [...digests], slots: slots && [...slots] };
     return null;
   },
 });

@@ -3,6 +3,7 @@
  * Most claims last milliseconds, so timeouts and sessions are tracked per queue, and items are
  * looked up only when needed.
  */
+import { assert } from '../../base/assert.ts';
 import { type ByteString, sortable } from '../byte-string.ts';
 import { queuePrefix } from '../record-keys.ts';
 import { SortedSet } from '../records/sorted-set.ts';
@@ -67,8 +68,10 @@ export function removeClaim(
 ): void {
   const { lease } = claim;
   const at = queue.workers.findIndex((each) => each.lease === lease);
-  if (claim.trial !== undefined) endTrial(view, queue.workers[at]!, claim);
-  if (--queue.workers[at]!.running > 0) return;
+  const worker = queue.workers[at];
+  assert(worker !== undefined, 'each claim belongs to a worker of its queue');
+  if (claim.trial !== undefined) endTrial(view, worker, claim);
+  if (--worker.running > 0) return;
   queue.workers.splice(at, 1);
   sessions(view).delete(`${lease}/${name}`);
   if (queue.workers.length > 0 || queue.untimed === undefined) return;
@@ -81,7 +84,8 @@ export function removeClaim(
  * items from which items do not have their own timeout timer yet.
  */
 export function takeUntimed(queue: QueueState): string {
-  const { sinceMs } = queue.untimed!;
+  assert(queue.untimed !== undefined, 'the shared timeout timer ends with the last claim');
+  const { sinceMs } = queue.untimed;
   queue.untimed = undefined;
   return sortable(sinceMs);
 }

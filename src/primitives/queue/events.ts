@@ -1,8 +1,10 @@
 /** Delivers events to the waits of queue items, for `send()` and for a handler's `writes`. */
+
 import { QuorateError } from '../../base/errors.ts';
 import { toText } from '../byte-string.ts';
 import * as is from '../shape.ts';
 import type { View } from '../view.ts';
+import { newIncarnation } from './incarnation.ts';
 import {
   checkRoom,
   editJournal,
@@ -33,12 +35,17 @@ export type ItemEvent = is.Infer<typeof eventShape>;
 /**
  * The item that an event is for, and whether the item has already received this idempotency key.
  */
-export function targetOf(view: View, { queue, id, name, idempotencyKey: key }: ItemEvent) {
+export function targetOf(view: View, event: ItemEvent) {
+  const { queue, id } = event;
   const layout = openNativeQueue(view, 'write', queue, 'send()');
   const item = layout.get('waiting', id) ?? layout.failed(id);
-  const sent = item === undefined || key === undefined ? undefined : journalOf(layout, item)?.sent;
-  const isRepeat = sent?.some((each) => each[1] === key && each[0] === name) === true;
-  return { layout, item, isRepeat };
+  return { layout, item, isRepeat: item !== undefined && hasReceived(layout, item, event) };
+}
+
+export function hasReceived(items: Items, item: RecordItem, event: ItemEvent): boolean {
+  const { name, idempotencyKey: key } = event;
+  const sent = key === undefined ? undefined : journalOf(items, item)?.sent;
+  return sent?.some((each) => each[1] === key && each[0] === name) === true;
 }
 
 export function eventSize({ name, value, idempotencyKey: key }: ItemEvent): number {
@@ -62,27 +69,41 @@ export function checkEvents(view: View, events: readonly ItemEvent[]): void {
     totals.set(key, total);
     total.size += eventSize(event);
     if (item !== undefined) checkRoom(layout, item, 'events', total.size);
-    if (++total.count <= eventsMax && total.size <= eventsSizeMax) continue;
-    const text = `item "${toText(event.id)}" can hold ${eventsMax} events and ${eventsSizeMax} characters of JSON: send fewer or smaller ones`;
-    throw new QuorateError('step-limit', text);
+    checkInboxSize(event.id, ++total.count, total.size);
   }
 }
 
-/** Delivers an event that has been checked. An event for an unknown item is dropped. */
-export function deliverEvent(view: View, event: ItemEvent, target = targetOf(view, event)): void {
+/** @throws QuorateError `step-limit` */
+export function checkInboxSize(id: string, count: number, size: number): void {
+  if (count <= eventsMax && size <= eventsSizeMax) return;
+  const text = `item "${toText(id)}" can hold ${eventsMax} events and ${eventsSizeMax} characters of JSON: send fewer or smaller ones`;
+  throw new QuorateError('step-limit', text);
+}
+
+/**
+ * Delivers an event that has been checked. An event for an unknown item is dropped.
+ * @param isKept see `inbox.ts`
+ */
+export function deliverEvent(
+  view: View,
+  event: ItemEvent,
+  target = targetOf(view, event),
+  isKept = false,
+): void {
   const { layout, item, isRepeat } = target;
   if (item === undefined || isRepeat) return;
   const { name, value, idempotencyKey: key } = event;
   const journal = editJournal(layout, item, eventSize(event));
   if (key !== undefined) {
     journal.sent ??= [];
-    journal.sent.push([name, key]);
+    journal.sent.push(isKept ? [name, key, true] : [name, key]);
     // A run keeps many keys, which must not make each of its steps count as a large command.
     if (view.has('release-0.5'))
       item.pagedBytes = (item.pagedBytes ?? 0) + name.length + key.length;
   }
   const arrival = view.has('release-0.5') && layout.view.records.increment('#tokens');
-  const stored = { name, value, key, ...(arrival !== false && { arrival }) };
+  const stored: StoredEvent = { name, value, key, ...(arrival !== false && { arrival }) };
+  if (isKept) stored.kept = { origin: newIncarnation(view.nowMs, Number(arrival)), successors: 0 };
   if (!offerEvent(layout, item, journal, stored)) journal.events.push(stored);
 }
 

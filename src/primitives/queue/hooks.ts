@@ -1,4 +1,5 @@
 /** The store operations behind `onFailed` and `onCancelled`. See `notices.ts`. */
+import { assert } from '../../base/assert.ts';
 import { type ByteString, leadingNumber, sortable } from '../byte-string.ts';
 import { timerKinds } from '../records/timers.ts';
 import * as is from '../shape.ts';
@@ -112,7 +113,11 @@ export function onNoticesTimer(view: NativeView, name: ByteString): void {
     );
     if (endsMs > view.nowMs) return arm(Math.max(endsMs, view.nowMs + 60_000));
     if (view.isOverBudget) break;
-    notices.remove(notices.get('waiting', idOfEntry(entry))!);
+    const notice = notices.get('waiting', idOfEntry(entry));
+    assert(notice !== undefined, 'each waiting hook call has a record');
+    // An older worker has the hook, so the call waits for newer code, and its time starts again.
+    if (notice.isSetAside && view.has('release-0.7')) notices.wake(notice);
+    else notices.remove(notice);
   }
   const { waiting, delayed, running } = notices.state.counts;
   if (waiting + delayed + running > 0) arm(view.nowMs + (waiting > 0 ? 1 : noticeKeptMs));

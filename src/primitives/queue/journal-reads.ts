@@ -1,8 +1,10 @@
 /** Reads a journal in parts, so that no response blocks the event loop for long. */
+
 import * as is from '../shape.ts';
 import { rule } from '../view.ts';
 import { type Journal, journalOf, readPage, type Step, stepCount } from './journal.ts';
 import { openNativeQueue } from './open-queue.ts';
+import { type StepKeys, stepKeysOf } from './step-keys.ts';
 import type { Recorded } from './steps.ts';
 import { requireClaim } from './work.ts';
 
@@ -20,6 +22,8 @@ export interface JournalPart extends Recorded {
   readonly passed?: number | undefined;
   /** The latest execution that ended with its session. */
   readonly lost?: Journal['lost'] | undefined;
+  /** Only in the first part that a worker reads. */
+  readonly keys?: StepKeys | undefined;
 }
 
 /** Steps can change between the parts. The `ended` and `version` of the first say how far all are read. */
@@ -55,6 +59,7 @@ export const readJournal = rule({
       steps.push(...readPage(layout, item!, page).filter(isNew));
       size += summary.size;
     }
+    const isFirstRead = token !== undefined && known === undefined && first === 0;
     const isLast = page >= pages.length;
     return {
       steps: isLast ? steps.concat(journal.steps.filter(isNew)) : steps,
@@ -68,6 +73,7 @@ export const readJournal = rule({
       count: stepCount(journal),
       seen: lingerMs === undefined ? suspended?.seen : undefined,
       passed,
+      keys: isFirstRead ? stepKeysOf(layout, item!) : undefined,
     };
   },
 });

@@ -6,6 +6,7 @@
  * step costs the same however many came before it. Release 0.4 moved only ended steps, and listed
  * their hashes in the head. Later pages also take pending steps, and are found through an index.
  */
+import { assert } from '../../base/assert.ts';
 import { clipText } from '../../base/clip-text.ts';
 import { QuorateError } from '../../base/errors.ts';
 import { stringifyJson } from '../../base/json.ts';
@@ -18,6 +19,7 @@ import { journalKey, type QueueState, queueKey, type RecordItem } from './queue-
 import {
   addSize,
   isMarker,
+  type Kept,
   keyOf,
   type Step,
   type StepRef,
@@ -55,7 +57,10 @@ export interface StoredEvent {
   readonly key?: string | undefined;
   /** Grows with each event. The list keeps the order only within a name, once a wait has given one back. */
   readonly arrival?: number | undefined;
+  kept?: Kept | undefined;
 }
+
+export type SentKey = [name: string, key: string, isKept?: true];
 
 interface PageSummary {
   /** The key hashes of its steps. Empty if the page is indexed. */
@@ -97,7 +102,9 @@ export interface Journal {
   /** For a child that has continued as new: the checksum of its first payload, and that `generation`. */
   origin?: { readonly checksum: number; readonly generation: string | undefined };
   /** The name and idempotency key of each event received, to drop duplicate `send()` calls. */
-  sent?: [name: string, key: string][];
+  sent?: SentKey[];
+  /** The run read an event before it continued as new. */
+  hasRead?: true;
   /** The handler caught the failures of steps up to this `order`, and continued. */
   caught?: number;
   /**
@@ -240,14 +247,16 @@ export function checkRoom(
 }
 
 /** The event that a wait holds. */
-export function eventOf({ name, result, eventKey, arrival }: Step): StoredEvent {
-  return { name, value: result!, key: eventKey, ...(arrival !== undefined && { arrival }) };
+export function eventOf({ name, result, eventKey, arrival, kept }: Step): StoredEvent {
+  const event = { name, value: result!, key: eventKey };
+  return { ...event, ...(arrival !== undefined && { arrival }), ...(kept && { kept }) };
 }
 
 /** Ends a wait with an event. Call {@link editStep} first. */
 export function endWait(journal: Journal, wait: Step, atMs: number, event: StoredEvent): void {
   if (event.key !== undefined) wait.eventKey = event.key;
   if (event.arrival !== undefined) wait.arrival = event.arrival;
+  if (event.kept !== undefined) wait.kept = event.kept;
   endStep(journal, wait, atMs, event.value);
 }
 
@@ -272,7 +281,8 @@ export function editJournal(items: Items, item: RecordItem, addedSize = 0): Jour
   else if (addedSize > 0 && items.view.has('release-0.4')) {
     // A failed item's size is part of its queue's total. Release 0.3 changed neither.
     item.bytes += addedSize;
-    records.edit<QueueState>(queueKey(items.name)).retainedBytes.failed += addedSize;
+    if (!item.isSpared)
+      records.edit<QueueState>(queueKey(items.name)).retainedBytes.failed += addedSize;
   }
   items.touch(item);
   const journal = records.edit<Journal>(key, addedSize);
@@ -446,7 +456,9 @@ function deletePages(items: Items, item: RecordItem): void {
 }
 
 export function readPage(items: Items, item: RecordItem, page: number): Step[] {
-  items.view.charge(journalOf(items, item)!.pages![page]!.size);
+  const summary = journalOf(items, item)?.pages?.[page];
+  assert(summary !== undefined, 'a journal lists each of its pages');
+  items.view.charge(summary.size);
   return items.view.records.get<Step[]>(pageKey(items, item, page))!;
 }
 

@@ -73,6 +73,9 @@ export interface Grant {
 
 export interface GrantDetails extends Readonly<Traits> {
   readonly cuts?: number | undefined;
+  /** See `RecordItem`. */
+  readonly formerId?: ByteString | undefined;
+  readonly pushedMs?: number | undefined;
   readonly attempt: number;
   readonly attemptsMax?: number | undefined;
   /** The index of the attached payload. */
@@ -165,6 +168,22 @@ export const crashMessage = 'the worker process died or lost its session while r
 export const timeoutDetails = '{"name":"QuorateError","code":"timeout"}';
 export const mismatchDetails = '{"name":"QuorateError","code":"workflow-mismatch"}';
 export const backoffMsMax = 3_600_000;
+
+const expiryText = 'took this item within versionTimeoutMs';
+
+export function expiryMessage(need: string): string {
+  return `no worker that ${need} ${expiryText}: deploy that code, and retry the item`;
+}
+
+/** For a failed item: the work itself has not failed, and a retry continues it once that code is deployed. */
+export function needsOtherCode({ errorDetails }: Item): boolean {
+  return errorDetails?.includes('"code":"workflow-mismatch"') === true;
+}
+
+/** For a failed item: it, or a child, has waited too long for newer code. Release 0.6 stored only the text. */
+export function hasFailedByWaiting(item: Item): boolean {
+  return needsOtherCode(item) && item.error?.includes(expiryText) === true;
+}
 
 /** An item that was running during a crash may have caused it, so each crash isolates it further. */
 export function isolationOf({ crashes = 0 }: Item): number {

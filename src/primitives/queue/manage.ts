@@ -2,6 +2,7 @@
  * The store operations that manage a queue from any process: settings, retry, discard, cancel and
  * purge.
  */
+
 import { checkFence, fenceShape } from '../fence.ts';
 import * as is from '../shape.ts';
 import { native, rule } from '../view.ts';
@@ -10,7 +11,8 @@ import { type HookState, noticeQueueOf, subscriptionKey } from './notices.ts';
 import { openNativeQueue, openQueue } from './open-queue.ts';
 import { isFinished, type RecordItem, settingsShape } from './queue-state.ts';
 import { RecordLayout } from './record-layout.ts';
-import { checkRewind, resetAttempts, rewind } from './rewind.ts';
+import { checkKeyChoice, checkRewind, resetAttempts, rewind } from './rewind.ts';
+import { keyChoices } from './step-keys.ts';
 
 const itemFields = { queue: is.name, id: is.name, holding: is.optional(fenceShape) };
 const itemShape = is.object(itemFields);
@@ -34,9 +36,16 @@ export const configureQueue = rule({
 /** Gives a failed item all its attempts again. */
 export const retryItem = rule({
   name: 'retry',
-  args: is.object({ ...itemFields, from: is.optional(is.text) }),
-  needs: ({ from }) => (from === undefined ? undefined : 'release-0.4'),
-  run(view, { queue, id, holding, from }): boolean {
+  args: is.object({
+    ...itemFields,
+    from: is.optional(is.text),
+    keys: is.optional(is.oneOf(keyChoices)),
+  }),
+  needs({ from, keys }) {
+    if (keys !== undefined) return 'release-0.7';
+    return from === undefined ? undefined : 'release-0.4';
+  },
+  run(view, { queue, id, holding, from, keys }): boolean {
     if (from !== undefined) native(view, 'the retry option `from`');
     const layout = openQueue(view, queue);
     checkFence(view, holding);
@@ -44,9 +53,11 @@ export const retryItem = rule({
     if (item === undefined) return false;
     const rewinds = layout instanceof RecordLayout && view.has('release-0.4');
     if (rewinds) checkRewind(layout, item as RecordItem, from);
+    const mayNeedKeys = from !== undefined && keys === undefined && view.has('release-0.7');
+    if (rewinds && mayNeedKeys) checkKeyChoice(layout, item as RecordItem, from);
     resetAttempts(item);
     layout.requeue(item, 0);
-    if (rewinds) rewind(layout, item as RecordItem, from);
+    if (rewinds) rewind(layout, item as RecordItem, from, keys);
     return true;
   },
 });

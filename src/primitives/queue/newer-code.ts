@@ -3,12 +3,14 @@
  * where only newer workers see it. Only a replay shows that code lacks a patch, so such a run is deferred
  * with backoff. Either kind fails at an old worker's hands, so never in a queue that nothing works on.
  */
+import { assert } from '../../base/assert.ts';
 import * as is from '../shape.ts';
 import { rule } from '../view.ts';
 import { versionShape } from './item-traits.ts';
 import { failureText } from './journal.ts';
 import {
   claimRefShape,
+  expiryMessage,
   mismatchDetails,
   type RetryPolicy,
   refundAttempt,
@@ -62,7 +64,8 @@ export function noteCall(layout: RecordLayout, item: RecordItem): void {
 export function setAside(layout: RecordLayout, item: RecordItem): boolean {
   const { nowMs } = layout.view;
   const queue = editQueue(layout);
-  const version = item.version!;
+  const { version } = item;
+  assert(version !== undefined, 'only an item with a version is too new for a worker');
   const { lanes = [], workers } = queue;
   layout.view.charge(100 * lanes.length);
   let lane = lanes.find((each) => each.version === version);
@@ -78,10 +81,6 @@ export function setAside(layout: RecordLayout, item: RecordItem): boolean {
   if (leftMs > 0) layout.reindex(item, { isSetAside: true }, leftMs);
   else expire(layout, item, expiryMessage(`has version ${version} or higher`));
   return leftMs > 0;
-}
-
-export function expiryMessage(need: string): string {
-  return `no worker that ${need} took this item within versionTimeoutMs: deploy that code, and retry the item`;
 }
 
 /** Half of the time waited so far, up to a minute, or longer if that would mean over 20 replays a second. */

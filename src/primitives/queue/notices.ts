@@ -79,7 +79,12 @@ export function addNotice(
   const id = `${records.increment('#tokens')}:${item.id.length > 1_000 ? '' : item.id}`;
   const own = view.has('release-0.6') ? incarnationOf(item.id, item) : undefined;
   const incarnation = own && `${own}-${item.retries ?? 0}`;
-  notices.insert({ id, trace: item.trace, incarnation }, notice, holdNotice(owner, item, id));
+  const version = view.has('release-0.7') ? item.version : undefined;
+  notices.insert(
+    { id, trace: item.trace, incarnation, version },
+    notice,
+    holdNotice(owner, item, id),
+  );
   const subscription = records.edit<Subscription>(subscriptionKey(name));
   timers.arm(subscription, nowMs + noticeKeptMs, timerKinds.notices, name);
 }

@@ -5,13 +5,15 @@ import { toText } from '../byte-string.ts';
 import { queuePrefix } from '../record-keys.ts';
 import * as is from '../shape.ts';
 import { native, type View } from '../view.ts';
+import type { NextRun } from './inbox.ts';
 import { traitFields, traitsOf } from './item-traits.ts';
 import { KeyLayout } from './key-layout.ts';
-import type { QueueLayout } from './lifecycle.ts';
+import { hasFailedByWaiting, type QueueLayout } from './lifecycle.ts';
+import { startNextRun } from './next-run.ts';
 import { hasOwnRetention, isFinished, type NewItem, type RecordItem } from './queue-state.ts';
 import { RecordLayout } from './record-layout.ts';
 import { priorityMax } from './start-order.ts';
-import { setSuccessor, takeSuccessor } from './successors.ts';
+import { delayOf, setSuccessor, takeSuccessor } from './successors.ts';
 import { dropUnclaimed, mergeTickets } from './tickets.ts';
 
 export const pushShape = is.object({
@@ -67,7 +69,13 @@ export function rejectDuplicates(view: View, pushes: readonly Push[]): void {
   }
 }
 
-export function push(view: View, item: Push, body: Uint8Array): void {
+/**
+ * Who pushes. A `parent` replaces its child on purpose, even if that waits for newer code. A `sender` of
+ * send-or-start leaves a failed item retrievable.
+ */
+type Pusher = 'producer' | 'parent' | 'sender';
+
+export function push(view: View, item: Push, body: Uint8Array, pusher: Pusher = 'producer'): void {
   // A generated id starts with the due time, which is all that the key layout needs.
   if (!view.native) return new KeyLayout(view, item.queue).insert(item.id, body);
   const layout = RecordLayout.of(view, item.queue);
@@ -81,12 +89,12 @@ export function push(view: View, item: Push, body: Uint8Array): void {
     hasOwnRetention(layout.state)
   )
     dropUnclaimed(view, item.queue, item.id);
-  if (known === undefined) layout.insert(item, body, item.delayMs ?? 0);
-  else if (
+  if (known === undefined) return void layout.insert(item, body, item.delayMs ?? 0);
+  if (
     item.ifExists === 'replace' ||
     (item.ifExists === 'replace-finished' && isFinished(known.state))
   )
-    replace(layout, known, item, body, item.delayMs ?? 0);
+    replace(layout, known, { push: item, body, delayMs: item.delayMs ?? 0 }, pusher);
 }
 
 /**
@@ -100,31 +108,33 @@ export function yieldToSuccessor(layout: QueueLayout, item: RecordItem): void {
   const next = takeSuccessor(view, name, item);
   if (next === undefined) return;
   item.tickets = mergeTickets(view, name, item, next);
-  replace(layout, item, next, next.body, Math.max(0, next.dueMs - view.nowMs));
+  replace(layout, item, { push: next, body: next.body, delayMs: delayOf(view, next) }, 'producer');
 }
 
-function replace(
-  layout: RecordLayout,
-  known: RecordItem,
-  item: NewItem,
-  body: Uint8Array,
-  delayMs: number,
-): void {
+function replace(layout: RecordLayout, known: RecordItem, next: NextRun, pusher: Pusher): void {
   const { view, name } = layout;
-  if (isInProgress(known)) {
-    setSuccessor(view, name, known, item, body, delayMs);
+  const isProtected =
+    pusher !== 'parent' && view.has('release-0.7') && awaitsCode(known, next.push);
+  if (isInProgress(known) || isProtected) {
+    setSuccessor(view, name, known, next.push, next.body, next.delayMs);
     return layout.touch(known);
   }
   // Callers and parents that wait for an item that will never finish get the result of its replacement.
-  const tickets = isFinished(known.state)
-    ? undefined
-    : mergeTickets(view, name, known, takeSuccessor(view, name, known));
+  const isOver = isFinished(known.state);
+  const successor =
+    isOver && !view.has('release-0.7') ? undefined : takeSuccessor(view, name, known);
+  const tickets = mergeTickets(view, name, isOver ? undefined : known, successor);
   const { parents } = known;
   if (parents !== undefined) known.parents = undefined;
-  layout.remove(known);
-  const replacement = layout.insert(item, body, delayMs);
+  const replacement = startNextRun(layout, known, next, pusher === 'sender');
   if (tickets !== undefined) replacement.tickets = tickets;
   if (parents !== undefined) replacement.parents = parents;
+}
+
+/** Whether the item waits for code that is newer than the pusher's, or has failed by waiting. */
+function awaitsCode(item: RecordItem, { version = 0 }: NewItem): boolean {
+  if (item.state === 'failed') return hasFailedByWaiting(item);
+  return item.isSetAside === true && item.version! > version;
 }
 
 /**

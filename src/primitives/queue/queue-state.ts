@@ -2,6 +2,7 @@
  * What a native queue stores about itself and about each item. The stored layout must stay
  * compatible.
  */
+import { assert } from '../../base/assert.ts';
 import { isolateShallow } from '../../base/prototypes.ts';
 import { type ByteString, sortable, sortableLength } from '../byte-string.ts';
 import * as is from '../shape.ts';
@@ -75,6 +76,8 @@ export interface QueueState {
   resumedMs?: number;
   /** An item has been deleted by its own `keepCompleted` or `keepFailed`. */
   hasDropped?: boolean;
+  /** How many of the finished items have `isSpared`. `retainedBytes` leaves those out. */
+  spared?: Record<FinishedState, number>;
 }
 
 export interface Lane {
@@ -169,7 +172,15 @@ export interface RecordItem extends Item {
   progress?: string | undefined;
   result?: string | undefined;
   hasSteps?: boolean | undefined;
+  /** See `step-keys.ts`. */
+  hasStepKeys?: boolean | undefined;
   hasSuccessor?: boolean | undefined;
+  /** It has received an event of send-or-start. See `inbox.ts`. */
+  hasStarter?: boolean | undefined;
+  /** It has finished, and retention must not delete it. It then has a separate index. */
+  isSpared?: boolean | undefined;
+  /** The id under which it ran, before the next run took that. Its step keys still use it. */
+  readonly formerId?: ByteString | undefined;
   /** Whether the item was running during a crash. It then waits in a separate index. */
   isSuspect?: boolean | undefined;
   suspicion?: Suspicion | undefined;
@@ -305,6 +316,13 @@ export function setDeferred(
   const change = Number(sinceMs !== undefined) - Number(item.deferredMs !== undefined);
   queue.deferred = (queue.deferred ?? 0) + change || undefined;
   item.deferredMs = sinceMs;
+}
+
+export function countSpared(queue: QueueState, { state }: RecordItem, change: 1 | -1): void {
+  assert(isFinished(state), 'only a finished item is spared');
+  queue.spared ??= { completed: 0, failed: 0, cancelled: 0 };
+  queue.spared[state] += change;
+  assert(queue.spared[state] >= 0, 'each spared item is counted');
 }
 
 /** Call it before an item that has run starts again. */

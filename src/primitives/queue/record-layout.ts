@@ -2,12 +2,16 @@
  * Queue items as records with indexes, inside the state machine. Every state change goes through
  * `move`, which keeps counts, indexes, timers and claims consistent.
  */
+
+import { assert } from '../../base/assert.ts';
 import type { ByteString } from '../byte-string.ts';
 import { SortedSet } from '../records/sorted-set.ts';
 import { timerKinds } from '../records/timers.ts';
 import type { NativeView } from '../view.ts';
-import { onItemFinished, onItemRemoved } from './child-links.ts';
+import { onItemRemoved } from './child-links.ts';
 import { addClaim, isLost, nextToken, removeClaim, takeUntimed } from './claims.ts';
+import { finishItem } from './finishing.ts';
+import { deleteStarter } from './inbox.ts';
 import { newIncarnation } from './incarnation.ts';
 import { cachedFinishedMax, type ItemTable, itemTables } from './item-table.ts';
 import { storedInstance } from './item-texts.ts';
@@ -21,9 +25,9 @@ import {
   type QueueLayout,
   setFailure,
 } from './lifecycle.ts';
-import { addNotice, noticeQueueOf, subscriptionKey } from './notices.ts';
 import {
   type Claim,
+  countSpared,
   emptyQueue,
   entryOf,
   type FinishedState,
@@ -44,13 +48,14 @@ import {
   workerOf,
 } from './queue-state.ts';
 import { armQueue, setTimer } from './queue-timers.ts';
-import { applyRetention, retain } from './retention.ts';
+import { applyRetention } from './retention.ts';
 import { scanRunning, startScan } from './running-scan.ts';
 import { isFresh, StartOrder } from './start-order.ts';
 import { countStart, throttledUntil } from './start-rate.ts';
+import { deleteStepKeys } from './step-keys.ts';
 import { beginStopping } from './stopping.ts';
-import { takeSuccessor } from './successors.ts';
-import { mergeTickets, saveOutcome } from './tickets.ts';
+import { delayOf, takeSuccessor } from './successors.ts';
+import { saveOutcome } from './tickets.ts';
 import { lanesChannel } from './version-lanes.ts';
 
 const cancelledTokensMax = 32;
@@ -71,7 +76,7 @@ export class RecordLayout implements QueueLayout<RecordItem> {
   readonly #tables: Readonly<Record<ItemState, ItemTable>>;
   readonly #channels: { readonly ready: string; readonly finished: string };
   readonly #order: StartOrder;
-  readonly #indexes = new Map<ItemState, SortedSet>();
+  readonly #indexes = new Map<string, SortedSet>();
 
   private constructor(view: NativeView, name: ByteString) {
     this.view = view;
@@ -104,21 +109,26 @@ export class RecordLayout implements QueueLayout<RecordItem> {
     const read = (index: SortedSet): string[] =>
       reverse ? index.sliceBack(cursor ?? '\xff', limit) : index.slice(cursor ?? '', limit);
     const entries = read(this.#index(state));
-    if (state !== 'waiting') return entries;
-    const all = entries.concat(read(this.#order.fresh)).sort();
+    const hasSpared = isFinished(state) && this.state.spared?.[state];
+    if (state !== 'waiting' && !hasSpared) return entries;
+    const all = entries
+      .concat(read(hasSpared ? this.#index(state, true) : this.#order.fresh))
+      .sort();
     return (reverse ? all.reverse() : all).slice(0, limit);
   }
 
+  /** Leaves out spared items. */
   oldest(state: FinishedState): string | undefined {
     return this.#index(state).first();
   }
 
-  /** The index of the items in a state. Plain waiting items (see `isFresh`) have their own. */
-  #index(state: ItemState): SortedSet {
-    let index = this.#indexes.get(state);
+  /** The index of the items in a state. Plain waiting items (see `isFresh`) and spared ones have their own. */
+  #index(state: ItemState, isSpared = false): SortedSet {
+    const name = isSpared ? `spared-${state}` : state;
+    let index = this.#indexes.get(name);
     if (index === undefined) {
-      index = new SortedSet(this.view.records, `#${state}/${this.name}`);
-      this.#indexes.set(state, index);
+      index = new SortedSet(this.view.records, `#${name}/${this.name}`);
+      this.#indexes.set(name, index);
     }
     return index;
   }
@@ -199,6 +209,14 @@ export class RecordLayout implements QueueLayout<RecordItem> {
     this.#tables.waiting.noteBacklog(item, queue.counts[item.state]);
     this.#enter(queue, item, delayMs > 0 ? delayMs : undefined);
     return item;
+  }
+
+  /** Adds a finished item that retention must not delete. No hook runs for it. */
+  insertSpared(item: RecordItem, body: Uint8Array | undefined): void {
+    assert(isFinished(item.state), 'only a finished item is spared');
+    item.isSpared = true;
+    this.#tables[item.state].add(item, body);
+    this.#enter(this.#edit(), item, undefined);
   }
 
   next({ policy: { version } }: ClaimRequest): RecordItem | undefined {
@@ -356,6 +374,12 @@ export class RecordLayout implements QueueLayout<RecordItem> {
     onItemRemoved(this, item);
     this.#tables[item.state].delete(item.id);
     deleteJournal(this, item);
+    deleteStepKeys(this, item);
+    deleteStarter(this, item);
+    // Only an item that failed by waiting for newer code still has a successor.
+    const isAwaited = item.state === 'failed' && this.view.has('release-0.7');
+    const next = isAwaited ? takeSuccessor(this.view, this.name, item) : undefined;
+    if (next) this.insert(next, next.body, delayOf(this.view, next)).tickets = next.tickets;
   }
 
   /** @param timeoutMs when the item's timer fires in the new state */
@@ -386,40 +410,19 @@ export class RecordLayout implements QueueLayout<RecordItem> {
     item.state = state;
     item.sinceMs = nowMs;
     this.#enter(queue, item, timeoutMs);
-    if (isFinished(state)) this.#finish(queue, item, state, body);
+    if (!isFinished(state)) return;
+    queue.totals[state]++;
+    queue.retainedBytes[state] += item.bytes;
+    this.view.notify(this.#channels.finished);
+    finishItem(this, queue, item, state, body);
   }
 
-  /** Changes what decides the index of a waiting item, which keeps its place. */
+  /** Changes what decides the index of an item, which keeps its place. */
   reindex(item: RecordItem, fields: Partial<RecordItem>, timeoutMs?: number): void {
     const queue = this.#edit();
     this.touch(item);
     this.#leave(queue, item);
     this.#enter(queue, Object.assign(item, fields), timeoutMs);
-  }
-
-  /** The follow-up work when an item reaches a final state. It may delete the item. */
-  #finish(queue: QueueState, item: RecordItem, state: FinishedState, body?: Uint8Array): void {
-    const { view, name } = this;
-    queue.totals[state]++;
-    queue.retainedBytes[state] += item.bytes;
-    view.notify(this.#channels.finished);
-    if (state !== 'completed') {
-      const notices = noticeQueueOf(name, state);
-      if (view.records.get(subscriptionKey(notices)) !== undefined)
-        addNotice(RecordLayout.of(view, notices), item, body);
-    }
-    const next = takeSuccessor(view, name, item);
-    // A successor is cancelled with the item, so its `result()` waiters move to the item. Do that
-    // before cancelling the children, because retention may then remove the item.
-    if (next !== undefined && state === 'cancelled')
-      item.tickets = mergeTickets(view, name, item, next);
-    onItemFinished(this, item);
-    if (next !== undefined && state !== 'cancelled') {
-      this.remove(item);
-      this.insert(next, next.body, Math.max(0, next.dueMs - view.nowMs)).tickets = next.tickets;
-    }
-    if (next === undefined) retain(this, queue, item, state);
-    else applyRetention(this, queue, state);
   }
 
   onTimer(): void {
@@ -448,7 +451,8 @@ export class RecordLayout implements QueueLayout<RecordItem> {
     const { state } = item;
     queue.counts[state]++;
     if (item.crashes && state === 'waiting' && this.view.has('release-0.4')) item.isSuspect = true;
-    if (!isFresh(item)) this.#index(state).add(entryOf(item));
+    if (!isFresh(item)) this.#index(state, item.isSpared).add(entryOf(item));
+    if (item.isSpared) countSpared(queue, item, 1);
     this.#order.count(queue, item, 1);
     this.#order.refresh(queue, item.group);
     if (timeoutMs !== undefined || item.timerMs !== undefined) setTimer(this, item, timeoutMs);
@@ -458,11 +462,14 @@ export class RecordLayout implements QueueLayout<RecordItem> {
   #leave(queue: QueueState, item: RecordItem): void {
     const { state, claim } = item;
     queue.counts[state]--;
-    if (!isFresh(item)) this.#index(state).delete(entryOf(item));
+    if (!isFresh(item)) this.#index(state, item.isSpared).delete(entryOf(item));
     this.#order.count(queue, item, -1);
     if (item.isSuspect) item.isSuspect = undefined;
     if (item.isSetAside) item.isSetAside = undefined;
-    if (isFinished(state)) queue.retainedBytes[state] -= item.bytes;
+    if (item.isSpared) {
+      countSpared(queue, item, -1);
+      item.isSpared = undefined;
+    } else if (isFinished(state)) queue.retainedBytes[state] -= item.bytes;
     if (claim === undefined) return;
     item.claim = undefined;
     removeClaim(this.view, this.name, queue, claim);

@@ -1,11 +1,15 @@
-/** Which finished items a queue keeps. */
+/** Which finished items a queue keeps. Those that hold work which nothing has handled are spared. */
+import { assert } from '../../base/assert.ts';
 import { leadingNumber } from '../byte-string.ts';
+import { keptEventsOf } from './inbox.ts';
 import type { Items } from './journal.ts';
+import { hasFailedByWaiting, needsOtherCode } from './lifecycle.ts';
 import { ownerOf } from './notices.ts';
 import {
   defaultRetention,
   type FinishedState,
   hasOwnRetention,
+  isFinished,
   type QueueState,
   type RecordItem,
 } from './queue-state.ts';
@@ -14,10 +18,25 @@ import { keepUnclaimed } from './tickets.ts';
 
 const purgedAtOnce = 500;
 
-interface Finished extends Items {
+export interface Finished extends Items {
+  at(state: FinishedState, entry: string): RecordItem | undefined;
+  reindex(item: RecordItem, fields: Partial<RecordItem>): void;
   oldest(state: FinishedState): string | undefined;
   remove(item: RecordItem): void;
   removeEntry(state: FinishedState, entry: string): void;
+}
+
+/** Exempts a finished item from retention, if deleting it would lose work. Returns whether it did. */
+export function spareIfNeeded(items: Finished, item: RecordItem): boolean {
+  if (!items.view.has('release-0.7')) return false;
+  assert(isFinished(item.state) && !item.isSpared, 'an item is spared once, after it has finished');
+  const mayHaveReadEvents = item.hasStarter || item.formerId !== undefined;
+  const isNeeded =
+    item.state === 'failed'
+      ? mayHaveReadEvents || hasFailedByWaiting(item)
+      : keptEventsOf(items, item).length > 0;
+  if (isNeeded) items.reindex(item, { isSpared: true });
+  return isNeeded;
 }
 
 /** Call it for an item that has just finished, and has no successor. It may delete the item. */
@@ -28,6 +47,7 @@ export function retain(
   state: FinishedState,
 ): void {
   const { view, name } = items;
+  if (item.isSpared) return;
   const isDropped =
     state === 'failed'
       ? item.keepFailed === false && !needsOtherCode(item)
@@ -40,11 +60,6 @@ export function retain(
     keepUnclaimed(view, name, item);
 }
 
-/** The work itself has not failed, and a retry continues it once that code is deployed. */
-function needsOtherCode({ errorDetails }: RecordItem): boolean {
-  return errorDetails?.includes('"code":"workflow-mismatch"') === true;
-}
-
 /** Removes finished items beyond the retention. By default, failed items are kept forever. */
 export function applyRetention(items: Finished, queue: QueueState, state: FinishedState): void {
   const { keepFailed, keepCompleted = defaultRetention } = queue.settings;
@@ -53,14 +68,19 @@ export function applyRetention(items: Finished, queue: QueueState, state: Finish
   const { nowMs } = items.view;
   // With the default retention, keep an item 1 ms longer, so it is readable exactly a day later.
   const inclusiveMs = keep === defaultRetention && items.view.has('release-0.4') ? 1 : 0;
-  for (let left = purgedAtOnce; queue.counts[state] > 0; left--) {
+  const count = (): number => queue.counts[state] - (queue.spared?.[state] ?? 0);
+  for (let left = purgedAtOnce; count() > 0; left--) {
     if (left === 0) return armQueue(items, queue, nowMs + 1);
-    const oldest = items.oldest(state)!;
+    const oldest = items.oldest(state);
+    assert(oldest !== undefined, 'each retained item is in the index of its state');
     const endsMs = leadingNumber(oldest) + keep.ageMs + inclusiveMs;
-    const fits = queue.counts[state] <= keep.count && queue.retainedBytes[state] <= keep.bytes;
+    const fits = count() <= keep.count && queue.retainedBytes[state] <= keep.bytes;
     if (fits && endsMs > nowMs) return armQueue(items, queue, Math.max(endsMs, nowMs + 1_000));
     // One removal is always allowed, so that retention keeps up with the items that finish.
     if (left < purgedAtOnce && items.view.isOverBudget) return armQueue(items, queue, nowMs + 1);
-    items.removeEntry(state, oldest);
+    // A failed item may be from before release 0.7, or have received an event since it failed.
+    const isUnchecked = state === 'failed' && items.view.has('release-0.7');
+    const item = isUnchecked ? items.at(state, oldest) : undefined;
+    if (item === undefined || !spareIfNeeded(items, item)) items.removeEntry(state, oldest);
   }
 }

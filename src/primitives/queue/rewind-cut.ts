@@ -205,6 +205,15 @@ export function withRivals(
   return [...later];
 }
 
+/** Whether a step is in a race around a cut, and in another branch of it than the cut. */
+export function rivalTest(steps: readonly Step[], cuts: readonly Cut[]): (step: Step) => boolean {
+  const own = new Set(cuts.flatMap(({ branch }) => branchesAround(branch)));
+  const races = new Set(steps.filter(({ kind }) => kind === 'race').map(groupPath));
+  const around = new Set([...own].map(groupOf).filter((path) => races.has(path)));
+  return ({ branch }) =>
+    branchesAround(branch).some((each) => around.has(groupOf(each)) && !own.has(each));
+}
+
 /** In recorded order. A race or map begins with its first step, and a map has no record of its own. */
 function callsNamed(steps: readonly Step[], from: string): Cut[] {
   const groups = new Map<string, Cut>();

@@ -1,10 +1,13 @@
 /** How `retry()` resets the steps of a failed item. */
+import { clipText } from '../../base/clip-text.ts';
 import { QuorateError } from '../../base/errors.ts';
 import { toText } from '../byte-string.ts';
 import { cancelChildren } from './child-links.ts';
+import { cutsCompensation } from './compensation.ts';
 import { withoutDeadlines } from './deadlines.ts';
 import {
   editJournal,
+  eventOf,
   type Items,
   type Journal,
   journalOf,
@@ -13,8 +16,9 @@ import {
 } from './journal.ts';
 import { type Item, setFailure } from './lifecycle.ts';
 import type { RecordItem } from './queue-state.ts';
-import { cutsOf, stepsFrom, withRivals } from './rewind-cut.ts';
-import { addSize, groupPath, type Step } from './step-record.ts';
+import { type Cut, cutsOf, rivalTest, stepsFrom, withRivals } from './rewind-cut.ts';
+import { type KeyChoice, noteCut } from './step-keys.ts';
+import { addSize, groupPath, hasSucceeded, holdsEvent, labelOf, type Step } from './step-record.ts';
 
 /** @throws QuorateError `invalid-name` */
 export function checkRewind(items: Items, item: RecordItem, from: string | undefined): void {
@@ -26,20 +30,61 @@ export function checkRewind(items: Items, item: RecordItem, from: string | undef
   );
 }
 
+/** How many steps the error of {@link checkKeyChoice} names in its message, and in its details. */
+const listedMax = { message: 20, details: 200 };
+
+/** Call it for a retry with `from` and without `keys`. @throws QuorateError `invalid-config` */
+export function checkKeyChoice(items: Items, item: RecordItem, from: string): void {
+  const { steps, cutSteps } = planRewind(items, item, from);
+  if (cutSteps.length === 0 || !cutsCompensation(steps, cutSteps, journalOf(items, item)!)) return;
+  const labels = cutSteps.filter(hasSucceeded).map((step) => clipText(labelOf(step), 200));
+  const rest = labels.length - listedMax.message;
+  const list = `"${labels.slice(0, listedMax.message).join('", "')}"${rest > 0 ? ` and ${rest} more` : ''}`;
+  throw new QuorateError(
+    'invalid-config',
+    `item "${toText(item.id)}" went on after a failure, so it may have undone steps that a retry from "${clipText(from, 200)}" repeats. These succeeded: ${list}. Pass keys: 'new' to do all of them again, also any that were not undone, or keys: 'same' if none was undone`,
+    {
+      details: { setting: 'keys', steps: labels.slice(0, listedMax.details), count: labels.length },
+    },
+  );
+}
+
 /** Applies {@link planRewind}. Call it once the item has left the failed state. */
-export function rewind(items: Items, item: RecordItem, from: string | undefined): void {
-  const { steps, kept, removed, cutSteps } = planRewind(items, item, from);
+export function rewind(
+  items: Items,
+  item: RecordItem,
+  from: string | undefined,
+  keys?: KeyChoice,
+): void {
+  const { steps, kept, removed, cutSteps, cuts } = planRewind(items, item, from);
+  const journal = journalOf(items, item);
   item.failedStep = undefined;
+  if (cutSteps.length > 0 && items.view.has('release-0.7')) {
+    const cut = new Set(cutSteps);
+    noteCut(
+      items,
+      item,
+      { removed: removed.filter((step) => cut.has(step)), kept, ended: journal!.ended },
+      keys,
+    );
+    if (keys === 'new') renewChildren(kept);
+  }
   if (items.view.has('release-0.6')) {
     item.retries = (item.retries ?? 0) + 1;
     if (cutSteps.length > 0) item.cuts = (item.cuts ?? 0) + 1;
   }
-  const journal = journalOf(items, item);
   if (journal === undefined) return;
   if (removed.length > 0) {
     const left = withoutDeadlines(kept, removed);
-    rewriteSteps(items, item, left, steps.reduce(addSize, 0) - left.reduce(addSize, 0));
-    forgetEvents(journal, cutSteps);
+    const returned = keptEventWaits(steps, cuts, cutSteps);
+    const freed =
+      steps.reduce(addSize, 0) - left.reduce(addSize, 0) - [...returned].reduce(addSize, 0);
+    rewriteSteps(items, item, left, freed);
+    journal.events.unshift(...[...returned].map(eventOf));
+    forgetEvents(
+      journal,
+      cutSteps.filter((step) => !returned.has(step)),
+    );
     if (items.view.has('release-0.5')) editJournal(items, item).passed = journal.ended;
   }
   if ((journal.epoch ?? journal.reruns) !== undefined)
@@ -60,10 +105,12 @@ export function planRewind(
   items: Items,
   item: RecordItem,
   from: string | undefined,
-): Readonly<Record<'steps' | 'kept' | 'removed' | 'cutSteps', readonly Step[]>> {
+): Readonly<Record<'steps' | 'kept' | 'removed' | 'cutSteps', readonly Step[]>> & {
+  readonly cuts: readonly Cut[];
+} {
   const { failedStep } = item;
   const journal = journalOf(items, item);
-  if (journal === undefined) return { steps: [], kept: [], removed: [], cutSteps: [] };
+  if (journal === undefined) return { steps: [], kept: [], removed: [], cutSteps: [], cuts: [] };
   const steps = stepsOf(items, item);
   const reruns = new Set<number | undefined>(journal.reruns);
   const { caught = 0 } = journal;
@@ -125,7 +172,27 @@ export function planRewind(
       ...(effect !== undefined && { effect }),
     });
   }
-  return { steps, kept, removed, cutSteps };
+  return { steps, kept, removed, cutSteps, cuts };
+}
+
+/**
+ * The cut waits whose events of send-or-start go back to the run, oldest first. One that beat the cut
+ * step in a race does not, because it would win again at once.
+ */
+function keptEventWaits(
+  steps: readonly Step[],
+  cuts: readonly Cut[],
+  cutSteps: readonly Step[],
+): Set<Step> {
+  const waits = cutSteps.filter((step) => step.kept !== undefined && holdsEvent(step));
+  if (waits.length === 0) return new Set();
+  const isRival = rivalTest(steps, cuts);
+  return new Set(waits.filter((wait) => !isRival(wait)).sort((a, b) => a.order! - b.order!));
+}
+
+/** A failed child that starts over, because its payload has changed, repeats its succeeded steps too. */
+function renewChildren(kept: readonly Step[]): void {
+  for (const { child } of kept) if (child?.isDetached && child.isCut) child.isRenewed = true;
 }
 
 /** Lets the events that the removed waits had consumed be sent again, with the same keys. */

@@ -1,13 +1,13 @@
 /** The store operations that end a run with steps, and account for the events that it has not consumed. */
+
 import { crc32c } from '../../base/crc32c.ts';
 import { applyChanges, changesShape } from '../changes.ts';
 import * as is from '../shape.ts';
 import { requireBlobs, rule } from '../view.ts';
+import { fillInbox, giveBack, hasReadEvent, setStarter, starterOf } from './inbox.ts';
 import { checkLength, resultLengthMax } from './item-texts.ts';
 import { traitFields, traitsOf } from './item-traits.ts';
 import {
-  addEventSize,
-  editJournal,
   eventOf,
   findStep,
   type Journal,
@@ -23,12 +23,10 @@ import type { RecordItem } from './queue-state.ts';
 import type { RecordLayout } from './record-layout.ts';
 import { holdsEvent, type Step, stepRefShape } from './step-record.ts';
 import { endStopping } from './wind-down.ts';
-import { completeItem } from './work.ts';
+import { completeClaim } from './work.ts';
 
 const feature = 'durable steps';
 const since = 'release-0.5';
-/** How many idempotency keys of `send()`, and how many characters of them, the next history keeps. */
-const keysKept = { count: 10_000, size: 2 ** 20 };
 const namesReportedMax = 10;
 
 const endingFields = {
@@ -40,10 +38,13 @@ const endingFields = {
   unread: is.optional(is.list(stepRefShape)),
 };
 const endingShape = is.object(endingFields);
+type Ending = is.Infer<typeof endingShape>;
 
 export interface Unconsumed {
   readonly count: number;
   readonly names: readonly string[];
+  /** Some are from send-or-start, and wait in the item for the id's next run. */
+  readonly areKept?: true;
 }
 
 /** Like `completeItem`. Returns false if the claim has ended, or else the unconsumed events, if any. */
@@ -58,16 +59,24 @@ export const completeRun = rule({
     const layout = openNativeQueue(view, 'write', queue, feature);
     const suspended = suspendedBy(layout, claim);
     const item = suspended ?? layout.claimed(claim);
-    const events = item?.hasSteps ? unconsumed(layout, item, args) : [];
+    let events = item?.hasSteps ? unconsumed(layout, item, args) : [];
+    const keepEvents = (): void => {
+      if (item === undefined || (!item.hasStarter && item.formerId === undefined)) return;
+      giveBack(layout, item, unreadWaits(layout, item, args));
+      const hasNextRun = item.hasSuccessor || (item.hasStarter && hasReadEvent(layout, item));
+      if (hasNextRun) events = events.filter(({ kept }) => kept === undefined);
+    };
     if (suspended !== undefined) {
       checkLength(view, result, resultLengthMax);
       applyChanges(view, changes, blobs, true);
+      keepEvents();
       suspended.attempts++;
       layout.complete(suspended, result);
-    } else if (!completeItem.run(view, { queue, claim, result, changes }, blobs)) return false;
+    } else if (!completeClaim(view, args, blobs, keepEvents)) return false;
     if (events.length === 0) return true;
     const names = [...new Set(events.map(({ name }) => name))].slice(0, namesReportedMax);
-    return { count: events.length, names };
+    const areKept = events.some(({ kept }) => kept !== undefined);
+    return { count: events.length, names, ...(areKept && { areKept }) };
   },
 });
 
@@ -91,6 +100,8 @@ export const continueRun = rule({
     const { sent = [], lingerMs } = journalOf(layout, item) ?? {};
     const origin = originOf(layout, item);
     const { id, priority, group, trace, attemptsMax } = item;
+    const starter = starterOf(layout, item);
+    const hasRead = starter && hasReadEvent(layout, item, new Set(unreadWaits(layout, item, args)));
     noteCall(layout, item);
     layout.remove(item);
     const traits = { ...traitsOf(item), incarnation: args.incarnation };
@@ -110,22 +121,16 @@ export const continueRun = rule({
       'formerParents',
       'invokedBy',
       'hasSuccessor',
+      'formerId',
       'startedMs',
       'firstStartedMs',
     ] as const)
       if (item[field] !== undefined) Object.assign(next, { [field]: item[field] });
-    let first = sent.length;
-    let keysSize = 0;
-    while (first > 0 && sent.length - first < keysKept.count && keysSize < keysKept.size) {
-      const [name, key] = sent[--first]!;
-      keysSize += name.length + key.length;
-    }
-    const journal = editJournal(layout, next, events.reduce(addEventSize, keysSize));
-    for (const event of events) journal.events.push(event);
-    journal.sent = sent.slice(first);
+    if (starter !== undefined) setStarter(layout, next, starter);
+    const journal = fillInbox(layout, next, { events, sent });
+    if (hasRead) journal.hasRead = true;
     if (lingerMs !== undefined) journal.lingerMs = lingerMs;
     if (origin !== undefined) journal.origin = origin;
-    next.pagedBytes = keysSize;
     return true;
   },
 });
@@ -145,12 +150,18 @@ function suspendedBy(layout: RecordLayout, { id, token }: { id: string; token: n
 }
 
 /** In the order in which they arrived. */
-function unconsumed(
+function unconsumed(layout: RecordLayout, item: RecordItem, ending: Ending): StoredEvent[] {
+  const { events = [] } = journalOf(layout, item) ?? {};
+  return unreadWaits(layout, item, ending).map(eventOf).concat(events);
+}
+
+/** The waits that hold an event which the handler has not had, in the order in which they ended. */
+function unreadWaits(
   layout: RecordLayout,
   item: RecordItem,
-  { seen, unread = [] }: is.Infer<typeof endingShape>,
-): StoredEvent[] {
-  const { ended = 0, events = [] } = journalOf(layout, item) ?? {};
+  { seen, unread = [] }: Ending,
+): Step[] {
+  const { ended = 0 } = journalOf(layout, item) ?? {};
   const waits = new Set<Step>();
   if (ended > seen)
     for (const step of stepsOf(layout, item, seen)) if ((step.order ?? 0) > seen) waits.add(step);
@@ -158,9 +169,5 @@ function unconsumed(
     const step = findStep(layout, item, ref);
     if (step !== undefined) waits.add(step);
   }
-  return [...waits]
-    .filter(holdsEvent)
-    .sort((a, b) => a.order! - b.order!)
-    .map(eventOf)
-    .concat(events);
+  return [...waits].filter(holdsEvent).sort((a, b) => a.order! - b.order!);
 }

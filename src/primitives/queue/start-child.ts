@@ -1,11 +1,13 @@
 /** Decides whether `run.invoke()` pushes a child, resumes one, or only waits for an existing item. */
+
 import { compareBytes } from '../../base/compare-bytes.ts';
 import { crc32c } from '../../base/crc32c.ts';
-import { editJournal, journalOf, openSteps, touchStep } from './journal.ts';
+import { editJournal, journalOf, openSteps, stepsOf, touchStep } from './journal.ts';
 import { type Push, push } from './push.ts';
 import type { RecordItem } from './queue-state.ts';
 import type { RecordLayout } from './record-layout.ts';
 import { resetAttempts, rewind } from './rewind.ts';
+import { hasSucceeded } from './step-record.ts';
 
 export interface ChildRequest {
   readonly item: Push;
@@ -14,6 +16,25 @@ export interface ChildRequest {
   readonly isRerun: boolean;
   /** That retry was `from` this step or an earlier one. */
   readonly isCut: boolean;
+  /** That retry asked for new keys. */
+  readonly isRenewed: boolean;
+}
+
+/**
+ * For a step that had succeeded, and is retried with new keys. Its chosen id would find the finished child,
+ * or give a new one the same keys. Returns false if the id belongs to an item that it must wait for instead.
+ */
+export function restartChild(
+  children: RecordLayout,
+  known: RecordItem | undefined,
+  { item, body }: ChildRequest,
+  parent: { readonly queue: string; readonly item: RecordItem },
+): boolean {
+  const { queue, id } = known?.invokedBy ?? {};
+  const isOwn = queue === parent.queue && (id === parent.item.id || id === parent.item.formerId);
+  if (known !== undefined && !(isOwn && known.state === 'completed')) return false;
+  push(children.view, { ...item, ifExists: 'replace' }, body, 'parent');
+  return true;
 }
 
 /** Returns whether it started the child, which makes the parent its owner. */
@@ -27,9 +48,11 @@ export function startChild(
   if (action === 'resume') resume(children, known!);
   if (action !== 'push') return action === 'resume';
   const first = known && (journalOf(children, known)?.origin ?? known);
-  push(children.view, { ...item, ifExists: known && 'replace' }, body);
-  // Idempotency keys stay the same through a retry.
-  if (first !== undefined && isRerun) children.find(item.id)!.generation = first.generation;
+  const repeatsWork = request.isRenewed && known && stepsOf(children, known).some(hasSucceeded);
+  push(children.view, { ...item, ifExists: known && 'replace' }, body, 'parent');
+  // Idempotency keys stay the same through a retry, unless it asks for new ones.
+  if (first !== undefined && isRerun && !repeatsWork)
+    children.find(item.id)!.generation = first.generation;
   return true;
 }
 

@@ -59,6 +59,7 @@ export interface Step extends StepRef {
   /** The idempotency key and the `arrival` of the event that ended this wait. */
   eventKey?: string | undefined;
   arrival?: number | undefined;
+  kept?: Kept | undefined;
   /** A later `waitFor` replaced this one, which therefore never returns to the handler. */
   superseded?: boolean | undefined;
   /**
@@ -79,6 +80,14 @@ export interface Step extends StepRef {
   isAbridged?: boolean;
 }
 
+/** Marks an event of send-or-start. See `inbox.ts`. */
+export interface Kept {
+  /** Unique to the event, in the form of an incarnation. */
+  readonly origin: string;
+  /** How many runs were started because it was the oldest unread event. */
+  readonly successors: number;
+}
+
 /** The child item whose outcome ends a step. */
 export interface ChildLink {
   readonly queue: ByteString;
@@ -87,6 +96,8 @@ export interface ChildLink {
   isDetached?: boolean;
   /** That retry had `from`, so the child's payload may change. */
   isCut?: boolean;
+  /** It also had `keys: 'new'`. */
+  isRenewed?: boolean;
   /** The failed child was retried alone and completed, so a retry of the parent must not repeat it. */
   completed?: { readonly result: string | undefined };
 }
@@ -135,6 +146,11 @@ export const addSize = (sum: number, step: Step): number => sum + sizeOfStep(ste
 /** Whether it is a wait that holds an event which has not gone back to the run. */
 export function holdsEvent({ kind, result, lostIn }: Step): boolean {
   return kind === 'wait' && result !== undefined && lostIn === undefined;
+}
+
+/** Whether it is a step or child whose work was done, even if its branch had lost a race by then. */
+export function hasSucceeded({ kind, order, failure, effect }: Step): boolean {
+  return kind === 'step' && (effect === 'done' || (order !== undefined && failure === undefined));
 }
 
 /** How many characters of results and failures a description of an item holds. */

@@ -2,14 +2,28 @@
  * Stores an item's successor: a push with the same id, which waits until the running item ends. An
  * item has at most one. The stored layout must stay compatible.
  */
+import { assert } from '../../base/assert.ts';
 import type { ByteString } from '../byte-string.ts';
 import type { NativeView } from '../view.ts';
 import { storedTrace } from './item-texts.ts';
 import { traitsOf } from './item-traits.ts';
 import type { NewItem, RecordItem } from './queue-state.ts';
 
-export interface Successor extends NewItem, Pick<RecordItem, 'tickets'> {
+/** A push that takes effect later. */
+export interface StoredPush extends NewItem {
   readonly dueMs: number;
+}
+
+export interface Successor extends StoredPush, Pick<RecordItem, 'tickets'> {}
+
+export function storedPush({ nowMs }: NativeView, push: NewItem, delayMs: number): StoredPush {
+  const { id, priority, group, attemptsMax, ifExists } = push;
+  const [trace, dueMs] = [storedTrace(push.trace), nowMs + delayMs];
+  return { id, priority, group, trace, attemptsMax, ifExists, dueMs, ...traitsOf(push) };
+}
+
+export function delayOf({ nowMs }: NativeView, { dueMs }: StoredPush): number {
+  return Math.max(0, dueMs - nowMs);
 }
 
 const keyOf = (queue: ByteString, id: ByteString): ByteString => `#successor/${queue}/${id}`;
@@ -26,21 +40,9 @@ export function setSuccessor(
   body: Uint8Array,
   delayMs: number,
 ): void {
-  const { id, priority, group, trace, attemptsMax, ifExists } = push;
   const tickets = editSuccessor(view, queue, item)?.tickets;
-  const dueMs = view.nowMs + delayMs;
-  const successor = {
-    id,
-    priority,
-    group,
-    trace: storedTrace(trace),
-    attemptsMax,
-    ifExists,
-    dueMs,
-    tickets,
-    ...traitsOf(push),
-  };
-  view.records.set<Successor>(keyOf(queue, id), successor, body.slice());
+  const successor = { ...storedPush(view, push, delayMs), tickets };
+  view.records.set<Successor>(keyOf(queue, push.id), successor, body.slice());
   item.hasSuccessor = true;
 }
 
@@ -61,7 +63,8 @@ export function takeSuccessor(
   const successor = editSuccessor(view, queue, item);
   if (successor === undefined) return undefined;
   const key = keyOf(queue, item.id);
-  const body = view.records.body(key)!;
+  const body = view.records.body(key);
+  assert(body !== undefined, 'a successor is stored with its payload');
   view.charge(body.length);
   view.records.delete(key);
   item.hasSuccessor = undefined;

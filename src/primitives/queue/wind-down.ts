@@ -189,7 +189,8 @@ function releaseNotice(layout: RecordLayout, stopping: Stopping, late: readonly 
   const bytes = layout.view.isFull ? trimmed(whole) : whole;
   layout.view.charge(bytes.length);
   notices.remove(notice);
-  notices.insert({ id: notice.id, trace: notice.trace, incarnation: notice.incarnation }, bytes, 0);
+  const { id, trace, incarnation, version } = notice;
+  notices.insert({ id, trace, incarnation, version }, bytes, 0);
 }
 
 /** Adds the steps to the item's journal, as far as they fit. */
@@ -207,7 +208,8 @@ function recordLate(layout: RecordLayout, claim: ClaimRef, late: readonly Step[]
     const step = known ?? { ...ended, endedMs: undefined };
     const { bytes } = item;
     const journal = editStep(layout, item, step, size);
-    view.records.edit<QueueState>(queueKey(name)).retainedBytes.cancelled += item.bytes - bytes;
+    if (!item.isSpared)
+      view.records.edit<QueueState>(queueKey(name)).retainedBytes.cancelled += item.bytes - bytes;
     if (known === undefined) journal.steps.push(step);
     const by = item.by && storedInstance(item.by);
     Object.assign(step, { by, failure: ended.failure, retryAtMs: undefined, token: undefined });

@@ -4,7 +4,7 @@ import { type ByteString, toText } from '../byte-string.ts';
 import { applyChanges, changesShape, featureOfChanges } from '../changes.ts';
 import { timerKinds } from '../records/timers.ts';
 import * as is from '../shape.ts';
-import { type NativeView, rule } from '../view.ts';
+import { type NativeView, rule, type View } from '../view.ts';
 import { forgetWorker, isLost, markLost, noteWorker, overtimeMs, queuesOf } from './claims.ts';
 import { deadlineShape, markDeadlines } from './deadlines.ts';
 import {
@@ -157,6 +157,8 @@ export const claimItems = rule({
           trace,
           generation,
           cuts,
+          formerId: item.formerId,
+          pushedMs: item.pushedMs,
           ...traitsOf(item),
         },
       };
@@ -187,27 +189,38 @@ function nextFor(
   }
 }
 
+const completionShape = is.object({
+  queue: is.name,
+  claim: claimRefShape,
+  result: is.optional(is.text),
+  changes: is.optional(changesShape),
+});
+
 /** Completes an item and commits the handler's writes. Returns false if the claim has ended. */
 export const completeItem = rule({
   name: 'complete',
-  args: is.object({
-    queue: is.name,
-    claim: claimRefShape,
-    result: is.optional(is.text),
-    changes: is.optional(changesShape),
-  }),
+  args: completionShape,
   needs: ({ changes }) => featureOfChanges(changes),
   isEssential: () => true,
-  run(view, { queue, claim, result, changes }, blobs): boolean {
-    const layout = openQueue(view, queue);
-    const item = layout.claimed(claim);
-    if (item === undefined) return endStopping(layout, claim, 'returned') ?? false;
-    checkLength(view, result, resultLengthMax);
-    applyChanges(view, changes, blobs, true);
-    layout.complete(item, result);
-    return true;
-  },
+  run: (view, args, blobs): boolean => completeClaim(view, args, blobs),
 });
+
+/** @param onWritten called between the handler's writes and the completion */
+export function completeClaim(
+  view: View,
+  { queue, claim, result, changes }: is.Infer<typeof completionShape>,
+  blobs: readonly Uint8Array[],
+  onWritten?: () => void,
+): boolean {
+  const layout = openQueue(view, queue);
+  const item = layout.claimed(claim);
+  if (item === undefined) return endStopping(layout, claim, 'returned') ?? false;
+  checkLength(view, result, resultLengthMax);
+  applyChanges(view, changes, blobs, true);
+  onWritten?.();
+  layout.complete(item, result);
+  return true;
+}
 
 /** Ends an attempt that failed. Returns whether the item was dead-lettered. */
 export const failItem = rule({

@@ -1,4 +1,5 @@
 /** The store operations that only workflows use: a step's own attempts, and child runs. */
+
 import { clipText } from '../../base/clip-text.ts';
 import { QuorateError } from '../../base/errors.ts';
 import { toText } from '../byte-string.ts';
@@ -24,7 +25,8 @@ import { authorizeQueue, openNativeQueue } from './open-queue.ts';
 import { checkPush, featureOfTraits, pushShape } from './push.ts';
 import { isFinished, type RecordItem } from './queue-state.ts';
 import type { RecordLayout } from './record-layout.ts';
-import { startChild } from './start-child.ts';
+import { restartChild, startChild } from './start-child.ts';
+import { isRenewed } from './step-keys.ts';
 import {
   featureOfRef,
   type Step,
@@ -284,8 +286,12 @@ export const invokeChild = rule({
       // An item with a derived id can only come from this call, in a history that is gone.
       isRerun: isRerun || isDerived,
       isCut: earlier?.isCut === true,
+      isRenewed: earlier?.isRenewed === true,
     };
-    const isOwner = startChild(children, child, request);
+    const restarts = given.chosen && !isRerun && isRenewed(layout, item, ref);
+    const isOwner =
+      (restarts && restartChild(children, child, request, { queue, item })) ||
+      startChild(children, child, request);
     child = children.find(id)!;
     if (isFinished(child.state)) takeOutcome(layout, item, step, child);
     else {

@@ -19,7 +19,11 @@ const sessionCalls = ['leaseGrant', 'leaseKeepAlive'] as const;
 const warnEveryMs = 10_000;
 
 /** Checks each call of `kv` before it starts, and again before it responds. See cluster/lease/lease.ts. */
-export function gateCalls(kv: Kv, manager: MemberManager): void {
+export function gateCalls(
+  kv: Kv,
+  manager: MemberManager,
+  recoversAutomatically: () => boolean,
+): void {
   const check = (maybeApplied: boolean, sessionTtlMs?: number): void => {
     const obstacle = manager.obstacle(sessionTtlMs);
     if (obstacle !== undefined) throw new QuorateError('no-leader', obstacle, { maybeApplied });
@@ -37,20 +41,26 @@ export function gateCalls(kv: Kv, manager: MemberManager): void {
     };
     Object.assign(kv, { [name]: gated });
   };
-  announceClaimFlushes(kv, manager);
+  announceFlushes(kv, manager, recoversAutomatically);
   for (const name of calls) gate(name, () => undefined);
   // A renewal's request is only the id, so its TTL is known from the response.
   for (const name of sessionCalls)
     gate<LeaseGranted>(name, ({ ttlSeconds = 0 }) => Math.max(0, ttlSeconds) * 1000);
 }
 
-/** Adds to the store's status what runtime/claim-flushes.ts asks for. */
-function announceClaimFlushes(kv: Kv, manager: MemberManager): void {
+/** Adds to the store's status what runtime/claim-flushes.ts and workflows/push-backups.ts ask for. */
+function announceFlushes(
+  kv: Kv,
+  manager: MemberManager,
+  recoversAutomatically: () => boolean,
+): void {
   const { storeRequest } = kv;
   const amend = (response: Uint8Array): Uint8Array =>
-    manager.flushesClaims
-      ? encodeResponse({ ...decodeMessage<Status>(response).header, flushesClaims: true })
-      : response;
+    encodeResponse({
+      ...decodeMessage<Status>(response).header,
+      ...(manager.flushesClaims && { flushesClaims: true }),
+      recoversAutomatically: recoversAutomatically(),
+    });
   kv.storeRequest = (request, options) => {
     const response = storeRequest(request, options);
     return request[0] === messageKinds.status ? response.then(amend) : response;

@@ -28,6 +28,7 @@ import {
 import { wireName } from '../key-layout.ts';
 import { type Retention, retentionOf } from '../retention.ts';
 import { type WriteOptions, writeOptionNames } from '../runtime/options.ts';
+import type { PushIds } from './derived-ids.ts';
 
 /**
  * Options of a queue. Retry options apply to the workers of this object. The limits and retentions are
@@ -51,6 +52,11 @@ export interface QueueOptions {
   readonly version?: number;
   /** How long an item waits for a worker with its version or patches before it fails. May be Infinity. Default one day. */
   readonly versionTimeoutMs?: number;
+  /**
+   * What the ids derive from when this queue's handlers push items without one: each item's `payload`, or its
+   * `position` among the pushes. Default `position`, with a warning if a handler pushes several.
+   */
+  readonly pushIds?: 'payload' | 'position';
   /** Shortens each backoff by a random share of up to this much, from 0 to 1. Default 0. */
   readonly jitter?: number;
   /**
@@ -109,6 +115,12 @@ export interface PushOptions extends WriteOptions, ItemOptions {}
 export interface RetryOptions extends WriteOptions {
   /** Forgets the latest step of this name and all after it, so that they run again. Default: none. */
   readonly from?: string;
+  /**
+   * Whether the succeeded steps that `from` cuts get `new` idempotency keys, so that their effects happen
+   * again, or keep the `same`. It is required if the run may have undone some. Default: steps keep their keys,
+   * and the children and items that they push are new.
+   */
+  readonly keys?: 'new' | 'same';
 }
 
 /** Options of `send()`. */
@@ -122,6 +134,7 @@ export const queueOptionNames: NamesOf<QueueOptions> = {
   attempts: true,
   retryMs: true,
   jitter: true,
+  pushIds: true,
   backoff: true,
   crashes: true,
   version: true,
@@ -154,6 +167,7 @@ export interface QueueConfig {
   /** The part of the policy that needs release 0.6. See `policyOf`. */
   readonly newerPolicy: Pick<RetryPolicy, 'version' | 'crashes' | 'backoff'>;
   readonly jitter: number;
+  readonly pushIds: PushIds | undefined;
   readonly abandonAfterMs: number;
   /** Undefined if the options contain nothing to store. */
   readonly settings: QueueSettings | undefined;
@@ -211,6 +225,7 @@ export function queueConfigOf(
       backoff: leniently('backoff', options.backoff, backoffOf) === 'fixed' ? 'fixed' : undefined,
     },
     jitter: leniently('jitter', options.jitter, shareOf) ?? 0,
+    pushIds: leniently('pushIds', options.pushIds, pushIdsOf),
     abandonAfterMs: leniently('abandonAfterMs', options.abandonAfterMs, durationOf) ?? 60_000,
     areSettingsConverted: given.every(([name]) => isConverted(name, options)),
     settings: given.length === 0 ? undefined : Object.fromEntries(given),
@@ -266,7 +281,7 @@ export const strictly: OptionReader = (name, given, convert) =>
   given === undefined || given === null ? undefined : convert(name, given);
 
 /** For options that an earlier release ignored: a program that passed an invalid value keeps working. */
-export function lenientReader(queue: string): OptionReader {
+export function lenientReader(owner: string, kind: 'queue' | 'schedule' = 'queue'): OptionReader {
   return (name, given, convert) => {
     try {
       return strictly(name, given, convert);
@@ -274,7 +289,7 @@ export function lenientReader(queue: string): OptionReader {
       if (!(error instanceof QuorateError)) throw error;
       // Leave the value out of the warning: it may differ on every push, and each text is logged
       // once.
-      const text = `invalid option \`${name}\` of queue ${JSON.stringify(queue)} is ignored: it must be ${(convert as unknown) === keepOf ? 'true or false' : expected[name]}`;
+      const text = `invalid option \`${name}\` of ${kind} ${JSON.stringify(owner)} is ignored: it must be ${(convert as unknown) === keepOf ? 'true or false' : expected[name]}`;
       warnOnce(text);
       return undefined;
     }
@@ -290,6 +305,9 @@ const expected: Readonly<Record<string, string>> = {
   name: `a string of 1 to ${itemNameLengthMax} characters`,
   retryMs: 'a number from 0',
   backoff: 'fixed or exponential',
+  keys: 'new or same',
+  timeoutMs: 'a number from 1, or Infinity',
+  pushIds: 'payload or position',
   crashes: 'an integer from 0, or Infinity',
   version: `an integer from 0 to ${versionMax}`,
   versionTimeoutMs: 'a number from 0, or Infinity',
@@ -381,6 +399,16 @@ export function crashesOf(name: string, given: number): number {
 export function backoffOf(name: string, given: string): 'fixed' | 'exponential' {
   if (backoffShape(given)) return given;
   throw wrongValue(name, given, expected.backoff!);
+}
+
+export function keyChoiceOf(name: string, given: string): 'new' | 'same' {
+  if (given === 'new' || given === 'same') return given;
+  throw wrongValue(name, given, expected.keys!);
+}
+
+export function pushIdsOf(name: string, given: string): PushIds {
+  if (given === 'payload' || given === 'position') return given;
+  throw wrongValue(name, given, expected.pushIds!);
 }
 
 export function itemNameOf(name: string, given: string): string {

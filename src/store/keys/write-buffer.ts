@@ -155,7 +155,7 @@ export class WriteBuffer {
       },
       delete: (key) => this.#set(ranges.written(key), undefined),
       push: (queue, value, options = {}) => {
-        const prepared = this.#derive(queue.prepare(value, options));
+        const prepared = this.#derive(queue.prepare(value, options), value);
         this.#append(this.#pushes, prepared, stringifyJson(prepared.push).length);
         // An item has an id and options besides its value, so it counts twice.
         this.#hold?.add(writeBytes);
@@ -231,10 +231,10 @@ export class WriteBuffer {
     this.#bytes = envelopeBytes;
   }
 
-  #derive(prepared: PreparedPush): PreparedPush {
+  #derive(prepared: PreparedPush, value: unknown): PreparedPush {
     if (this.origin === undefined) return prepared;
     this.#ids ??= new DerivedIds();
-    return this.#ids.apply(this.origin(), prepared);
+    return this.#ids.apply(this.origin(), prepared, value);
   }
 
   /** Releases up to 0.3 ignored any third argument, so an invalid one only warns. */

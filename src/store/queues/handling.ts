@@ -10,7 +10,7 @@ import { LazySignal, withSignal } from '../runtime/lazy-signal.ts';
 import { warnAbout } from '../workflows/misuse.ts';
 import { postponeMsOf } from '../workflows/pause-times.ts';
 import { addCalls } from '../workflows/run-calls.ts';
-import { originOf, type StepHost } from '../workflows/step-host.ts';
+import { originOf, runIdOf, type StepHost } from '../workflows/step-host.ts';
 import { StepRunner } from '../workflows/step-runner.ts';
 import type { AttemptInfo } from './work-options.ts';
 
@@ -55,9 +55,9 @@ export class Handling<Host extends StepHost & Pick<ItemRun, 'progress'>> {
 
   /** The handler's second argument. */
   createRun(key: string): ItemRun {
-    const { id, attempt, claim, context } = this.host;
+    const { attempt, claim, context } = this.host;
     const run = {
-      id,
+      id: runIdOf(this.host),
       name: this.host.details.name,
       attempt,
       key: claim.key === undefined ? key : toText(claim.key),

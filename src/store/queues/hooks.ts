@@ -99,7 +99,7 @@ function hookWorker<Value>(
     queue: noticeQueueOf(queue, hook.state),
     format: bytes,
     workflow: undefined,
-    newerPolicy: {},
+    newerPolicy: { version: context.newerPolicy.version },
     policy: { ...retries, visibilityMs: Math.max(policy.visibilityMs, visibilityMsMin) },
   };
   const handle = async (notice: unknown, run: ItemRun): Promise<void> => {

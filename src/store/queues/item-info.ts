@@ -57,6 +57,8 @@ export interface ItemInfo<Value> extends ErrorDetails {
   readonly id: string;
   /** The `name` that it was pushed with. */
   readonly name?: string;
+  /** Set for a failed run whose id the next run has taken: the id that it had, and that its handler still sees. */
+  readonly formerId?: string;
   /** The lowest `version` of a worker that may start it. Absent for 0. */
   readonly version?: number;
   /** Set while it waits, because a worker's code was too old for it. */

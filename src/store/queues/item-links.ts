@@ -26,8 +26,9 @@ export function attemptsOf({ kind, failures = 0, failure, order, child }: Step):
 }
 
 /** Only those that the item has. */
-export function labelsOf({ name, version, isSetAside, deferredMs }: Described) {
+export function labelsOf({ name, version, isSetAside, deferredMs, formerId }: Described) {
   return {
+    ...(formerId !== undefined && { formerId: nameOfWire(formerId) }),
     ...(name !== undefined && { name }),
     ...(version !== undefined && { version }),
     ...((isSetAside || deferredMs !== undefined) && { awaitsCode: true as const }),

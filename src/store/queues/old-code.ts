@@ -1,11 +1,8 @@
 /** What a worker does about the items that its code is too old for. */
+
 import { QuorateError } from '../../base/errors.ts';
-import {
-  deferRun,
-  deferralMs,
-  expiryMessage,
-  versionTimeoutOf,
-} from '../../primitives/queue/newer-code.ts';
+import { expiryMessage } from '../../primitives/queue/lifecycle.ts';
+import { deferRun, deferralMs, versionTimeoutOf } from '../../primitives/queue/newer-code.ts';
 import { type Claimed, releaseItem } from '../../primitives/queue/work.ts';
 import { hasLevel } from '../items/level.ts';
 import type { QueueContext } from '../items/queue-context.ts';

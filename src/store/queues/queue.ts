@@ -21,6 +21,7 @@ import {
   purgeableStates,
   retryItem,
 } from '../../primitives/queue/manage.ts';
+import type { SendOutcome } from '../../primitives/queue/send-or-start.ts';
 import { sendEvent } from '../../primitives/queue/steps.ts';
 import { checkNumber } from '../check-number.ts';
 import type { ItemRun, Jsonified } from '../items/item-run.ts';
@@ -29,6 +30,7 @@ import {
   type ItemOptions,
   idText,
   itemOptionNames,
+  keyChoiceOf,
   lenientReader,
   type OptionReader,
   type PushOptions,
@@ -84,6 +86,7 @@ import { PendingPush } from './pending-push.ts';
 import { purgeQueue } from './purge.ts';
 import { describePush } from './push-args.ts';
 import { resultOf } from './result-watch.ts';
+import { type SendOrStartOptions, sendOrStartRun } from './send-or-start.ts';
 import { StoredSettings } from './stored-settings.ts';
 import { type QueueWorkOptions, workOptionNames } from './work-options.ts';
 import { Worker } from './worker.ts';
@@ -329,13 +332,16 @@ export class Queue<Value, Given = Value> {
    * Gives a failed item all its attempts again. It keeps its id and steps. A failed step runs again,
    * unless the handler caught its failure and went on to other steps.
    * @returns whether it was failed
-   * @throws QuorateError `invalid-name` if the item has no step named `from`
+   * @throws QuorateError `invalid-name` if the item has no step named `from`, and `invalid-config`, with
+   *   the succeeded steps in `details.steps`, if the retry needs `keys`
    */
   async retry(id: string, options: RetryOptions = {}): Promise<boolean> {
-    checkOptions(options, { ...writeOptionNames, from: true }, this.#isStrict());
-    const { from, ...rest } = options;
-    if (from !== undefined) escaped(from);
-    return this.#manage(retryItem, id, rest, from === undefined ? {} : { from });
+    checkOptions(options, { ...writeOptionNames, from: true, keys: true }, this.#isStrict());
+    const { from, keys: given, ...rest } = options;
+    if (from === undefined) return this.#manage(retryItem, id, rest);
+    escaped(from);
+    const keys = this.#leniently('keys', given, keyChoiceOf);
+    return this.#manage(retryItem, id, rest, { from, keys });
   }
 
   /** Deletes a completed, failed or cancelled item, which frees its id. @returns whether there was one */
@@ -379,6 +385,14 @@ export class Queue<Value, Given = Value> {
       holding: fenceOf(options.holding),
     };
     return (await this.#settings.afterPush(sendEvent, args, options)).value;
+  }
+
+  /** For `Workflow.sendOrStart`. @internal */
+  protected sendOrStartRun(
+    event: readonly [id: string, name: string, event: unknown],
+    options: Partial<SendOrStartOptions<Given>>,
+  ): Promise<SendOutcome> {
+    return sendOrStartRun(this.#context, this.#settings, event, options);
   }
 
   /** Used by `writes.send`; it does not send anything by itself. */

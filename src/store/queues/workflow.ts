@@ -1,5 +1,7 @@
 /** A queue whose steps have their own attempts, and whose failures are recorded. */
+
 import { checkOptions, wrongValue } from '../../base/known-options.ts';
+import type { SendOutcome } from '../../primitives/queue/send-or-start.ts';
 import { checkNumber } from '../check-number.ts';
 import type { ItemRun, Jsonified, StepRun } from '../items/item-run.ts';
 import {
@@ -17,6 +19,7 @@ import type { MapOptions } from '../workflows/map.ts';
 import type { RaceLosses } from '../workflows/race-losses.ts';
 import type { StepOptions } from '../workflows/step-policy.ts';
 import { Queue } from './queue.ts';
+import type { SendOrStartOptions } from './send-or-start.ts';
 import type { QueueWorkOptions } from './work-options.ts';
 
 /** Options of a workflow. Its `attempts`, `retryMs` and `timeoutMs` are the defaults of each step. */
@@ -171,5 +174,19 @@ export class Workflow<Value, Result = unknown, Events = AnyEvents, Given = Value
     options?: SendOptions,
   ): Promise<boolean> {
     return super.send(id, name, event, options);
+  }
+
+  /**
+   * Sends an event to the run with this id, and starts one if there is none, or if it has completed or was
+   * cancelled. If the run ends without reading the event, the id's next run gets it. A failed run stores it for its retry.
+   * @throws QuorateError `step-limit` if the run's inbox is full, `native-store-required`
+   */
+  sendOrStart<Name extends keyof Events & string>(
+    id: string,
+    name: Name,
+    event: Events[Name],
+    options: SendOrStartOptions<Given>,
+  ): Promise<SendOutcome> {
+    return this.sendOrStartRun([id, name, event ?? null], options ?? {});
   }
 }

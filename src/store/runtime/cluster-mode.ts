@@ -48,6 +48,8 @@ export class ClusterMode {
   /** The latest cluster time that the leader reported. */
   nowMs = 0;
   requestBytesMax = embeddedRequestBytesMax;
+  /** As of the latest check. See `Status`. */
+  recoversAutomatically: boolean | undefined;
   readonly #client: RetryingClient;
   #features: ReadonlySet<string> = noFeatures;
   #optimisticOperationsMax: number | undefined;
@@ -164,6 +166,7 @@ export class ClusterMode {
     this.#checkedMs = this.#client.clock.monotonicMs();
     this.#confirmedMs = this.#checkedMs;
     this.#features = new Set(status?.features);
+    this.recoversAutomatically = status?.recoversAutomatically;
     if (status?.mode === 'native') this.requestBytesMax = status.requestBytesMax;
     // A late response from before the switch to native commands must not switch the mode back.
     if (this.isNative) return;

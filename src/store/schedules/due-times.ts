@@ -3,7 +3,8 @@ import { CancelController, whenFired } from '../../base/cancel-signal.ts';
 import type { Core } from '../runtime/core.ts';
 import type { JobDefinition } from './options.ts';
 
-const lateMsMax = 60_000;
+/** A run that starts later than this has missed its time. */
+export const lateMsMax = 60_000;
 /** Timers do not follow the wall clock, so a long wait reads it again at this interval. */
 const recheckMs = 30_000;
 const skewMsMax = 5_000;

@@ -5,7 +5,7 @@
 
 import { backoffAfter } from '../../base/backoff.ts';
 import { hasLevel } from '../items/level.ts';
-import { WriteBuffer } from '../keys/write-buffer.ts';
+import { type EncodedWrites, WriteBuffer } from '../keys/write-buffer.ts';
 import type { HeldLock } from '../locks/lock.ts';
 import type { Core } from '../runtime/core.ts';
 import { describeError } from '../runtime/failures.ts';
@@ -13,8 +13,10 @@ import { traceScheduledRun } from '../tracing.ts';
 import { DueTimes } from './due-times.ts';
 import { JobRecord } from './job-record.ts';
 import type { JobState, RunRecord } from './jobs.ts';
+import { LongRuns } from './long-runs.ts';
 import type { JobDefinition } from './options.ts';
 import { RunRequests } from './run-requests.ts';
+import { runScopes } from './run-scopes.ts';
 
 type Attempt = NonNullable<JobState['running']>;
 
@@ -28,6 +30,7 @@ export class JobRunner {
   readonly #held: HeldLock;
   readonly #job: JobDefinition;
   readonly #record: JobRecord;
+  readonly #longRuns: LongRuns;
   readonly #onAttempt: (isRunning: boolean) => void;
 
   /** @param onAttempt called when an attempt starts, and when its outcome is stored */
@@ -41,6 +44,7 @@ export class JobRunner {
     this.#core = core;
     this.#held = held;
     this.#job = job;
+    this.#longRuns = new LongRuns(core, job);
     this.#record = new JobRecord(core, held, job.name);
   }
 
@@ -116,8 +120,8 @@ export class JobRunner {
     startedAt: string,
   ): Promise<{ ok: true; completed: JobState } | { ok: false; error: string }> {
     const { tasks, logger, claimFlushes } = this.#core;
-    const { key, signal, fencingToken } = this.#held;
-    const { name, work } = this.#job;
+    const { signal, fencingToken } = this.#held;
+    const { name } = this.#job;
     const { time, attempt } = running;
     const starting = this.#record.save({ ...state, running });
     const handBack = async (): Promise<void> => {
@@ -131,17 +135,7 @@ export class JobRunner {
       if (claimFlushes.mayBeNeeded(fencingToken)) await claimFlushes.flush(fencingToken, [signal]);
       try {
         signal.throwIfAborted();
-        const buffer = new WriteBuffer(this.#core, ownOperations);
-        // Two manual runs can have the same time.
-        if (!running.manual && hasLevel(this.#core))
-          buffer.origin = () => ({
-            timeMs: Math.max(0, Date.parse(time)),
-            path: ['schedule', name, time],
-          });
-        await traceScheduledRun(name, running, () =>
-          work({ key, signal, fencingToken, writes: buffer.root(), time: new Date(time), attempt }),
-        );
-        const writes = await buffer.encode();
+        const writes = await this.#work(running);
         return {
           ok: true,
           completed: await this.#record.finish(state, this.#ended(running, startedAt), writes),
@@ -160,6 +154,33 @@ export class JobRunner {
       unregister();
       this.#onAttempt(false);
     }
+  }
+
+  /** Calls the handler, and returns its writes. */
+  async #work(running: Attempt): Promise<EncodedWrites> {
+    const { key, fencingToken } = this.#held;
+    const { name, work, pushIds } = this.#job;
+    const { time, attempt } = running;
+    const buffer = new WriteBuffer(this.#core, ownOperations);
+    // Two manual runs can have the same time.
+    if (!running.manual && hasLevel(this.#core))
+      buffer.origin = () => ({
+        timeMs: Math.max(0, Date.parse(time)),
+        path: ['schedule', name, time],
+        pushIds,
+        pusher: { kind: 'schedule', name, logger: this.#core.logger },
+      });
+    const call = (signal: AbortSignal) =>
+      work({ key, signal, fencingToken, writes: buffer.root(), time: new Date(time), attempt });
+    const unwatch = this.#longRuns.watch(time);
+    try {
+      await traceScheduledRun(name, running, () =>
+        runScopes.run(this.#job, () => this.#longRuns.limit(this.#held.signal, call)),
+      );
+    } finally {
+      unwatch();
+    }
+    return buffer.encode();
   }
 
   #ended({ attempt, ...run }: Attempt, startedAt: string): RunRecord {

@@ -17,6 +17,16 @@ export interface ScheduleOptions {
    * shutdown does not. Default 3.
    */
   readonly attempts?: number;
+  /**
+   * How long one attempt may take. Its signal then fires, its `writes` are dropped, and the next attempt
+   * starts without waiting for it. Default: no limit.
+   */
+  readonly timeoutMs?: number;
+  /**
+   * What the ids derive from when a run pushes items without one: each item's `payload`, or its `position`
+   * among the pushes. Default `position`, with a warning if a run pushes several.
+   */
+  readonly pushIds?: 'payload' | 'position';
   /** Stops scheduling the job on this instance. Default: none. */
   readonly signal?: AbortSignal;
 }
@@ -25,6 +35,8 @@ export const scheduleOptionNames: NamesOf<ScheduleOptions> = {
   timeZone: 'text',
   missed: ['latest', 'each', 'none'],
   attempts: true,
+  timeoutMs: true,
+  pushIds: true,
   signal: 'signal',
 };
 
@@ -40,5 +52,7 @@ export interface ScheduledRun extends Run {
 export interface JobDefinition extends Required<Pick<ScheduleOptions, 'missed' | 'attempts'>> {
   readonly name: string;
   readonly times: Timetable;
+  readonly timeoutMs: number | undefined;
+  readonly pushIds: ScheduleOptions['pushIds'];
   readonly work: (run: ScheduledRun) => unknown;
 }

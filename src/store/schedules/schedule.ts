@@ -2,9 +2,11 @@
  * Scheduled jobs, with one completed run for each time across all instances. The instances elect a
  * leader for each job; a new leader continues from the job's stored record.
  */
+
 import { whenFired } from '../../base/cancel-signal.ts';
 import { checkOptions } from '../../base/known-options.ts';
 import { checkNumber } from '../check-number.ts';
+import { lenientReader, numberOf, pushIdsOf, strictly } from '../items/options.ts';
 import { namedKey } from '../key-layout.ts';
 import { campaign } from '../locks/lead.ts';
 import type { Core } from '../runtime/core.ts';
@@ -16,10 +18,17 @@ import {
   type ScheduleOptions,
   scheduleOptionNames,
 } from './options.ts';
+import { runScopes } from './run-scopes.ts';
 import { Timetable } from './timetable.ts';
 
 /** How many schedules of each name are active on a store. */
 const activeNames = new WeakMap<Core, Map<string, number>>();
+
+function timeoutOf(name: string, given: number): number {
+  const timeoutMs = numberOf(given);
+  checkNumber(name, timeoutMs, { min: 1 });
+  return timeoutMs;
+}
 
 /** A job that this instance schedules. */
 export class Schedule {
@@ -44,7 +53,11 @@ export class Schedule {
     const key = namedKey('schedule-lead', name);
     this.name = name;
     this.#core = core;
-    this.#job = { name, times: new Timetable(cron, timeZone), work, missed, attempts };
+    const read = core.isStrict ? strictly : lenientReader(name, 'schedule');
+    const timeoutMs = read('timeoutMs', options.timeoutMs, timeoutOf);
+    const pushIds = read('pushIds', options.pushIds, pushIdsOf);
+    const times = new Timetable(cron, timeZone);
+    this.#job = { name, times, work, missed, attempts, timeoutMs, pushIds };
     this.#register();
     const unlisten = whenFired([signal, core.tasks.ending], (reason) => this.#ending.abort(reason));
     const unlistenDrain = whenFired([core.tasks.draining], () => this.#stopIfDrained());
@@ -68,10 +81,13 @@ export class Schedule {
     return nextMs === undefined ? undefined : new Date(nextMs);
   }
 
-  /** Stops scheduling here, and resolves when the current run has ended. Other instances continue. */
+  /**
+   * Stops scheduling here, and resolves when the current run has ended, or at once inside that run. Other
+   * instances continue.
+   */
   stop(): Promise<void> {
     this.#ending.abort();
-    return this.#ended;
+    return runScopes.isInside(this.#job) ? Promise.resolve() : this.#ended;
   }
 
   async #leadOnce(key: string): Promise<never> {

@@ -8,6 +8,7 @@ import { numberOf } from '../items/options.ts';
 import { checkWork } from '../runtime/task-tracker.ts';
 import { Branch, type Call, type Outcome } from './branch.ts';
 import { callContexts, runBranch } from './call-context.ts';
+import { MapSlots } from './map-slots.ts';
 import type { Plan, StepRunner } from './step-runner.ts';
 
 /** Options of `run.map()`. */
@@ -50,6 +51,7 @@ function runMap(
 ): void {
   const { state } = runner;
   const path = groupPath(call.ref);
+  const slots = new MapSlots(path, items, runner.records.keys?.maps[path]);
   const results: unknown[] = Array(items.length).fill(undefined);
   const branches: Branch[] = [];
   const reruns: number[] = [];
@@ -80,7 +82,7 @@ function runMap(
       hasTurn = started === branchesPerTurn;
       if (hasTurn) return runner.reserveTurn(call, fill)();
       const index = branches.length;
-      const branch = new Branch(call, `${path}/${index}`);
+      const branch = new Branch(call, `${path}/${slots.slotOf(index)}`);
       branches.push(branch);
       runner.unfinishedBranches.set(branch, false);
       call.hasUnstarted = branches.length < items.length;
@@ -100,5 +102,6 @@ function runMap(
   if (call.branch.isRacing) call.branch.groups.push(branches);
   call.reruns = reruns;
   state.maps.add(call);
+  runner.mapSlots.push(slots);
   fill();
 }

@@ -85,7 +85,7 @@ function planChild(
     throw wrongValue('queue', queue, 'the result of store.queue() or store.workflow()');
   const { ifExists } = options ?? {};
   if (ifExists) throw wrongValue('ifExists', ifExists, 'left out: invoke() waits for a known id');
-  return { start: (call) => calls.invoke(call, () => queue.prepare(value, options)) };
+  return { start: (call) => calls.invoke(call, () => queue.prepare(value, options), value) };
 }
 
 /** The answer is decided at once, and returns in a turn of its own, when the store has it. */

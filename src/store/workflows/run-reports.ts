@@ -1,8 +1,15 @@
 /** What a run with steps tells the store when its attempt ends. */
-import { failedBranchesSizeMax, markReruns } from '../../primitives/queue/branch-rules.ts';
+
+import {
+  failedBranchesSizeMax,
+  markReruns,
+  recordMapLists,
+  sizeOfList,
+} from '../../primitives/queue/branch-rules.ts';
 import { type Deadline, deadlinesMax } from '../../primitives/queue/deadlines.ts';
 import { eventsMax } from '../../primitives/queue/journal.ts';
 import { completeRun, continueRun } from '../../primitives/queue/run-endings.ts';
+import type { MapList } from '../../primitives/queue/step-keys.ts';
 import { groupPath, holdsEvent, refOf } from '../../primitives/queue/step-record.ts';
 import { completeItem } from '../../primitives/queue/work.ts';
 import { derivedId } from '../items/derived-ids.ts';
@@ -10,6 +17,8 @@ import { hasLevel } from '../items/level.ts';
 import { escaped } from '../key-layout.ts';
 import { jsonBytes } from '../keys/formats.ts';
 import type { EncodedWrites } from '../keys/write-buffer.ts';
+import { hasCode } from '../runtime/failures.ts';
+import { backUpPush, hasPushes, needsBackup } from './push-backups.ts';
 import { originOf, type StepHost } from './step-host.ts';
 import type { StepRunner } from './step-runner.ts';
 
@@ -23,6 +32,7 @@ export async function complete(
   blobs: readonly Uint8Array[] | undefined,
 ): Promise<boolean> {
   const { core, name, workflow } = host.context;
+  if (hasPushes(given.changes) && needsBackup(host)) await backUpPush(host);
   if (!(runner?.records.isCurrent ?? (workflow && core.executor.cluster.has('release-0.5'))))
     return (await core.executor.run(completeItem, given, {}, blobs)).value;
   const { value } = await core.executor.run(
@@ -33,9 +43,12 @@ export async function complete(
   );
   if (typeof value === 'boolean') return value;
   core.unconsumedEvents.set(name, (core.unconsumedEvents.get(name) ?? 0) + value.count);
+  const advice = value.areKept
+    ? "those from send-or-start wait in the item for its id's next run, and get() lists them"
+    : 'wait for them, or keep them with run.continueAsNew()';
   core.logger.warn(
     { queue: name, id: host.id, events: value.names, count: value.count },
-    `run "${host.id}" of "${name}" completed with ${value.count} unconsumed event(s), named "${value.names.join('", "')}": wait for them, or keep them with run.continueAsNew()`,
+    `run "${host.id}" of "${name}" completed with ${value.count} unconsumed event(s), named "${value.names.join('", "')}": ${advice}`,
   );
   return true;
 }
@@ -46,6 +59,7 @@ export async function continueAsNew(
   writes: EncodedWrites | undefined,
 ): Promise<boolean> {
   const { context, claim } = runner.link.host;
+  if (needsBackup(runner.link.host)) await backUpPush(runner.link.host);
   const incarnation = derivedId(originOf(runner.link.host, 'continue'));
   const args = {
     queue: context.queue,
@@ -123,10 +137,38 @@ export async function prepareFailure(
     const mark = () => core.executor.run(markReruns, { queue, claim, orders, deadlines, branches });
     changes.push(commands.request('record what a retry runs again', mark));
   }
+  changes.push(reportMapLists(runner));
   await Promise.all(changes).catch((err: unknown) =>
     core.logger.warn({ queue: name, id, err }, 'could not stop a step'),
   );
   return plain.length === 0 ? undefined : plain;
+}
+
+/** Keeps each command well below the size limit of a request, unless one list is larger. */
+const listsSizeMax = 256 * 1024;
+
+/** Stores the lists of the run's maps, so that keys can follow their items if a retry changes them. */
+async function reportMapLists({ link, mapSlots, commands }: StepRunner): Promise<void> {
+  const { context, claim, id } = link.host;
+  const { core, queue, name } = context;
+  if (mapSlots.length === 0) return;
+  const left = mapSlots.flatMap((slots) => slots.changedList() ?? []).reverse();
+  try {
+    while (left.length > 0) {
+      const lists: MapList[] = [];
+      for (let size = 0; left.length > 0 && size < listsSizeMax; size += sizeOfList(lists.at(-1)!))
+        lists.push(left.pop()!);
+      const record = () => core.executor.run(recordMapLists, { queue, claim, lists });
+      await commands.request('record the lists of maps', record);
+    }
+  } catch (err) {
+    // Until the level is active, there is nowhere to store them.
+    if (hasCode(err, 'native-store-required')) return;
+    core.logger.warn(
+      { queue: name, id, err },
+      'could not record the lists of a failed run: its keys go by position, so do not retry it from a step that changes a list',
+    );
+  }
 }
 
 /** Before release 0.6, a retry that reopens a race restarts the wait that won it by timing out only if told to. */

@@ -1,8 +1,9 @@
 /** Runs the callbacks of steps, with their signals and timeouts. */
+
 import { QuorateError } from '../../base/errors.ts';
 import type { Cancel } from '../../ports/callbacks.ts';
 import { after } from '../../ports/sleep.ts';
-import type { StepRef } from '../../primitives/queue/step-record.ts';
+import { keyOf, type StepRef } from '../../primitives/queue/step-record.ts';
 import type { StepRun } from '../items/item-run.ts';
 import { escaped } from '../key-layout.ts';
 import type { WriteBuffer } from '../keys/write-buffer.ts';
@@ -11,8 +12,9 @@ import type { Call } from './branch.ts';
 import { type CallContext, type ContextUser, callContexts } from './call-context.ts';
 import { warnAbout } from './misuse.ts';
 import { postponeMsOf } from './pause-times.ts';
-import type { HostLink } from './step-host.ts';
+import { type HostLink, runIdOf } from './step-host.ts';
 import type { StepPolicy } from './step-policy.ts';
+import type { StepRecords } from './step-records.ts';
 
 export type StepWork = (step: StepRun) => unknown;
 
@@ -46,6 +48,7 @@ const resolved = Promise.resolve();
 
 export class StepCallbacks {
   readonly #link: HostLink;
+  readonly #records: StepRecords;
   readonly #onStart: () => void;
   /** The `number` of the latest callback, and of the latest whose caller has yielded, so that a limiter can be running its task. */
   #started = 0;
@@ -59,7 +62,8 @@ export class StepCallbacks {
   readonly #signals: LazySignal[] = [];
   #idPrefix: string | undefined;
 
-  constructor(link: HostLink, onStart: () => void) {
+  constructor(link: HostLink, records: StepRecords, onStart: () => void) {
+    this.#records = records;
     this.#link = link;
     this.#onStart = onStart;
   }
@@ -215,13 +219,12 @@ export class StepCallbacks {
   }
 
   /** A step's idempotency key. */
-  idOf({ name, occurrence, branch }: StepRef): string {
-    const {
-      context,
-      id,
-      details: { generation },
-    } = this.#link.host;
-    this.#idPrefix ??= `${escaped(context.name)}/${escaped(id)}${generation ? `/${generation}` : ''}`;
-    return `${this.#idPrefix}/${branch === undefined ? '' : `${branch}/`}${escaped(name)}/${occurrence}`;
+  idOf(ref: StepRef): string {
+    const { name, occurrence, branch } = ref;
+    const renewal = this.#records.keys?.steps[keyOf(ref)]?.renewal;
+    const { host } = this.#link;
+    const { generation } = host.details;
+    this.#idPrefix ??= `${escaped(host.context.name)}/${escaped(runIdOf(host))}${generation ? `/${generation}` : ''}`;
+    return `${this.#idPrefix}/${branch === undefined ? '' : `${branch}/`}${escaped(name)}/${occurrence}${renewal === undefined ? '' : `~${renewal}`}`;
   }
 }

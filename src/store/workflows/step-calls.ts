@@ -1,4 +1,5 @@
 /** The work behind one call of a handler: running a step's attempt, and recording its outcome. */
+
 import { QuorateError } from '../../base/errors.ts';
 import { type Step, type StepRef, stepResultSizeMax } from '../../primitives/queue/journal.ts';
 import { recordResult, recordStep, rivalsMax } from '../../primitives/queue/steps.ts';
@@ -11,7 +12,7 @@ import {
   stopStep,
 } from '../../primitives/queue/workflow-steps.ts';
 import { wireDuration } from '../check-number.ts';
-import { DerivedIds } from '../items/derived-ids.ts';
+import { DerivedIds, type Origin } from '../items/derived-ids.ts';
 import { isPermanent } from '../items/item-run.ts';
 import { hasLevel } from '../items/level.ts';
 import { jsonText } from '../keys/formats.ts';
@@ -20,6 +21,7 @@ import { hasCode } from '../runtime/failures.ts';
 import { traceStep } from '../tracing.ts';
 import type { Call } from './branch.ts';
 import { warnAboutOwnPush } from './misuse.ts';
+import { hasPushes } from './push-backups.ts';
 import { recordFailure } from './recorded-failure.ts';
 import type { Attempt, StepCallbacks, StepWork } from './step-callbacks.ts';
 import type { StepCommands } from './step-commands.ts';
@@ -160,10 +162,12 @@ export class StepCalls {
    * Pushes a child. A rejected push is recorded as the step's failure. Otherwise a replay could
    * push the child after the handler had already handled the error.
    */
-  async invoke(call: Call, prepare: () => PreparedPush): Promise<Step | undefined> {
+  async invoke(call: Call, prepare: () => PreparedPush, value: unknown): Promise<Step | undefined> {
     try {
-      const { push, body } = new DerivedIds().apply(originOf(this.#link.host, call.key), prepare());
-      const options = { blobs: [await body], starts: true };
+      const { push, body } = new DerivedIds().apply(this.#originOf(call), prepare(), value);
+      const sameChild = this.#records.keys?.steps[call.key]?.child;
+      if (sameChild !== undefined && !push.chosen) Object.assign(push, { id: sameChild });
+      const options = { blobs: [await body], starts: true, pushes: true };
       if (call.branch.lostAt !== undefined) return undefined;
       return await this.#commands.about(
         call,
@@ -178,9 +182,13 @@ export class StepCalls {
     }
   }
 
+  #originOf({ key }: Call): Origin | undefined {
+    return originOf(this.#link.host, key, this.#records.keys?.steps[key]?.cuts);
+  }
+
   #newAttempt(call: Call, number: number, policy: StepPolicy | undefined): Attempt {
     const buffer = new WriteBuffer(this.#link.host.context.core);
-    buffer.origin = () => originOf(this.#link.host, call.key);
+    buffer.origin = () => this.#originOf(call);
     return { call, number, policy, buffer, usesContext: false };
   }
 
@@ -225,6 +233,10 @@ export class StepCalls {
     const { context, claim, id } = host;
     const { core, name } = context;
     const { call, buffer } = attempt;
+    // A generation is part of the step's key.
+    const backingUp =
+      host.details.generation === undefined ? undefined : this.#commands.whenBackedUp();
+    if (backingUp !== undefined && (!(await backingUp) || this.#isStopped(call))) return undefined;
     const startedMs = core.clock.monotonicMs();
     const elapsedMs = (): number => wireDuration(core.clock.monotonicMs() - startedMs);
     let value: unknown;
@@ -262,6 +274,7 @@ export class StepCalls {
       const args = { durationMs, result, changes: writes?.changes };
       step = await this.#commands.about(call, 'record a step', recordStep, args, {
         blobs: writes?.blobs,
+        pushes: hasPushes(writes?.changes),
       });
       if (step !== undefined && step.failure === undefined) step = { ...step, result };
     }

@@ -1,16 +1,27 @@
 /** Sends a run's requests to the store. They resolve to undefined if the claim has ended. */
+
 import type { CancelSignal } from '../../base/cancel-signal.ts';
 import type { Step } from '../../primitives/queue/journal.ts';
+import { reportProgress } from '../../primitives/queue/work.ts';
 import type { Rule } from '../../primitives/view.ts';
 import type { Reply } from '../runtime/calls.ts';
 import { hasCode, isRejection } from '../runtime/failures.ts';
 import type { Call } from './branch.ts';
+import { afterBackup, needsBackup } from './push-backups.ts';
 import type { HostLink } from './step-host.ts';
 
 /** Keeps the batches of a wide run short, and with them the blocks of the event loop. */
 const inFlightMax = 128;
 
 type OwnArgs<Args> = Omit<Args, 'queue' | 'claim' | 'step' | 'caught'>;
+
+interface CommandOptions {
+  readonly blobs?: readonly Uint8Array[] | undefined;
+  /** It starts the call, so it is dropped if the call is no longer wanted. */
+  readonly starts?: boolean;
+  /** It pushes items whose ids derive from this run. */
+  readonly pushes?: boolean;
+}
 
 const outermost = (call: Call): Call => (call.branch.group ? outermost(call.branch.group) : call);
 
@@ -88,13 +99,22 @@ export class StepCommands {
     }
   }
 
+  /** Undefined if the run's push needs no backup. Otherwise resolves to whether the run still has its claim. */
+  whenBackedUp(): Promise<boolean> | undefined {
+    const { host } = this.#link;
+    if (!needsBackup(host)) return undefined;
+    const { core, queue } = host.context;
+    const renew = () => core.executor.run(reportProgress, { queue, claim: host.claim });
+    return this.change('back up the push of a run', () => afterBackup(host, renew)).then(Boolean);
+  }
+
   /** Sends a command about one call, and returns the call's record. */
   async about<Args>(
     call: Call,
     action: string,
     rule: Rule<Args, Step>,
     own: NoInfer<OwnArgs<Args>>,
-    { blobs, starts = false }: { blobs?: readonly Uint8Array[] | undefined; starts?: boolean } = {},
+    { blobs, starts = false, pushes = false }: CommandOptions = {},
   ): Promise<Step | undefined> {
     const { context, claim } = this.#link.host;
     // The store tracks what the handler itself has caught, also before a map, which has no record.
@@ -107,7 +127,8 @@ export class StepCommands {
     const args = { queue: context.queue, claim, step, caught, ...own } as Args;
     const isWanted = () =>
       !starts || (call.state === 'working' && call.branch.lostAt === undefined);
-    const send = () => context.core.executor.run(rule, args, {}, blobs);
+    const run = () => context.core.executor.run(rule, args, {}, blobs);
+    const send = pushes ? () => afterBackup(this.#link.host, run) : run;
     return (await this.change(action, send, isWanted))?.value;
   }
 }

@@ -7,6 +7,8 @@ import type { suspendItem } from '../../primitives/queue/steps.ts';
 import type { Origin } from '../items/derived-ids.ts';
 import { hasLevel } from '../items/level.ts';
 import type { QueueContext } from '../items/queue-context.ts';
+import { nameOfWire } from '../key-layout.ts';
+import type { Session } from '../runtime/session.ts';
 
 /** What a suspended run waits for. */
 export type Suspension = Pick<Parameters<typeof suspendItem.run>[1], 'pending' | 'until'>;
@@ -17,6 +19,7 @@ export interface StepHost {
   readonly policy: RetryPolicy;
   readonly id: string;
   readonly claim: ClaimRef;
+  readonly session: Session;
   readonly attempt: number;
   readonly signal: AbortSignal;
   /** Whether the run's signal has fired. Reading this does not create the lazy AbortSignal. */
@@ -52,12 +55,23 @@ export interface HostLink {
   host: StepHost;
 }
 
+/** The id that the handler sees, and that its step keys contain. */
+export function runIdOf({ id, details: { formerId } }: StepHost): string {
+  return formerId === undefined ? id : nameOfWire(formerId);
+}
+
 /** What the pushes at one place in an item's handler derive their ids from, if they can. */
-export function originOf({ context, claim, details }: StepHost, place: string): Origin | undefined {
+export function originOf(
+  { context, claim, details }: StepHost,
+  place: string,
+  cuts = details.cuts ?? 0,
+): Origin | undefined {
   const incarnation = incarnationOf(claim.id, details);
   if (incarnation === undefined || !hasLevel(context.core)) return undefined;
   return {
     timeMs: dueMsOf(incarnation),
-    path: ['item', context.queue, incarnation, details.cuts ?? 0, place],
+    path: ['item', context.queue, incarnation, cuts, place],
+    pushIds: context.pushIds,
+    pusher: { kind: 'queue', name: context.name, logger: context.core.logger },
   };
 }

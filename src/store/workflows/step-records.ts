@@ -1,6 +1,8 @@
 /** A worker's copy of an item's journal. */
+
 import type { CancelSignal } from '../../base/cancel-signal.ts';
 import { type JournalPart, readJournal } from '../../primitives/queue/journal-reads.ts';
+import type { StepKeys } from '../../primitives/queue/step-keys.ts';
 import {
   groupsOf,
   keyOf,
@@ -25,6 +27,8 @@ export class StepRecords {
   frontier = 0;
   /** What the latest read said about the journal as a whole. */
   header: Omit<JournalPart, 'steps'> = {};
+  /** What retries have decided about keys. It does not change during an execution. */
+  keys: StepKeys | undefined;
   readonly #link: HostLink;
   readonly #commands: StepCommands;
   readonly #onRead: (step: Step, isNew: boolean) => void;
@@ -94,6 +98,7 @@ export class StepRecords {
       const part: JournalPart | undefined = await this.#read(frontier, header.version, page);
       if (part === undefined || (epoch !== undefined && part.epoch !== epoch)) return false;
       first ??= part;
+      this.keys ??= part.keys;
       for (const step of part.steps) {
         const key = keyOf(step);
         const known = this.#steps.get(key);

@@ -18,6 +18,7 @@ import { drive } from './call-driver.ts';
 import type { Rest } from './call-moves.ts';
 import { isFatal } from './fatal-errors.ts';
 import { History } from './history.ts';
+import type { MapSlots } from './map-slots.ts';
 import { warnAbout } from './misuse.ts';
 import { TrackedRules } from './native-promises/tracked-rules.ts';
 import { OpenCalls } from './open-calls.ts';
@@ -68,6 +69,7 @@ export class StepRunner {
   hasCutLoser = false;
   /** The branches of maps that have not returned, and whether they have thrown. */
   readonly unfinishedBranches = new Map<Branch, boolean>();
+  readonly mapSlots: MapSlots[] = [];
   /** The `order` of each failure that halted the run. */
   readonly fatalOrders: number[] = [];
   readonly #scopesBefore: number;
@@ -87,8 +89,8 @@ export class StepRunner {
     this.open = new OpenCalls(host.context.core.clock);
     this.#scopesBefore = host.scopesBefore;
     this.commands = new StepCommands(link);
-    this.callbacks = new StepCallbacks(link, () => this.#listen());
     this.records = new StepRecords(link, this.commands, (step, isNew) => this.#onRead(step, isNew));
+    this.callbacks = new StepCallbacks(link, this.records, () => this.#listen());
     this.calls = new StepCalls(link, this.commands, this.callbacks, this.records);
     this.history = new History(link, this.records);
     this.rules = new TrackedRules(link, this.open, this.records, (call) => this.#restart(call));

@@ -62,7 +62,7 @@ it('every operation has `isEssential`, or is listed here as safe to reject', () 
   const newWork = [
     ...['put', 'delete-range', 'counter-add', 'counter-set', 'lock', 'publish'],
     ...['limit', 'limit-until', 'limit-reset', 'limit-hit'],
-    ...['push', 'send', 'retry', 'discard', 'cancel', 'purge', 'queue-hook-trim'],
+    ...['push', 'send', 'send-or-start', 'retry', 'discard', 'cancel', 'purge', 'queue-hook-trim'],
   ];
   const reads = ['get', 'counter-get', 'queue-stats', 'queues', 'item', 'items', 'outcomes'];
   const waits = [

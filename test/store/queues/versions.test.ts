@@ -110,11 +110,11 @@ it.each<[string, (run: WorkflowRun) => unknown]>([
 it('a child that expires enters no catch of its parent, whose retry runs it', async () => {
   const t = rig('native', { versionTimeoutMs: 5_000 });
   const [flow, newer] = [t.store.workflow('w'), t.other.queue('q', json(), { version: 1 })];
-  void t.queue.work(() => 'old', { onFailed: ({ code }) => t.seen.push(code) });
+  void t.queue.work(() => 'old', { onFailed: () => t.seen.push('old hook') });
   void flow.work((_, run) => run.invoke('c', newer, 0).catch(() => 'caught'));
   const id = await flow.push(0);
   await rejects(t.within(5_100, flow.result(id)), 'item-failed', 'version 1');
-  void newer.work(() => 'new');
+  void newer.work(() => 'new', { onFailed: ({ code }) => t.seen.push(code) });
   await flow.retry(id);
   expect([await t.within(100, flow.result(id)), t.seen]).toEqual(['new', ['workflow-mismatch']]);
 });

@@ -34,6 +34,7 @@ it.each<Gate>([
   ['push', { ifExists: 'throw' }, 'release-0.4'],
   ['push', { attemptsMax: 1 }, 'release-0.4'],
   ['retry', { from: 's' }, 'release-0.4'],
+  ['retry', { keys: 'new' }, 'release-0.7'],
   ['send', { idempotencyKey: 'k' }, 'release-0.4'],
   ['step', { caught: 0 }, 'release-0.4'],
   ['step', { supersedes: [] }, 'release-0.4'],

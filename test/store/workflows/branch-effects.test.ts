@@ -90,7 +90,7 @@ describe.each([false, true])(
             b: () => run.sleep('s', isBad ? 5 : 50).then(() => run.step('late', stop)),
           }),
       ],
-    ])('repeats only the branch that failed %s', async (_, branch) => {
+    ])('repeats only the branch that failed %s', async (how, branch) => {
       let isBroken = true;
       const t = await running(async (run, t) => {
         try {
@@ -114,7 +114,9 @@ describe.each([false, true])(
       await t.pass(100);
       isBroken = false;
       t.seen.length = 0;
-      await t.flow.retry('a', { from: 'send' });
+      // There the step has succeeded, so the alert might have undone it.
+      const needsKeys = alerts && /own code|a race/.test(how);
+      await t.flow.retry('a', { from: 'send', ...(needsKeys && { keys: 'same' }) });
       await t.within(100, t.flow.result('a'));
       expect(t.seen).toEqual([1]);
     });
@@ -144,7 +146,7 @@ it.each([
     );
     await t.pass(10);
     t.seen.length = 0;
-    await t.flow.retry('a', { from: 'send' });
+    await t.flow.retry('a', { from: 'send', keys: 'same' });
     await t.within(10, t.flow.result('a'));
     expect(t.seen).toEqual([...bad, 'report']);
   },

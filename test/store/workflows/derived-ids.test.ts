@@ -1,5 +1,5 @@
 import { expect, it } from 'vitest';
-import { PermanentError, type Store, type WorkflowRun } from '../../../src/store.ts';
+import { json, PermanentError, type Store, type WorkflowRun } from '../../../src/store.ts';
 import { numbers, rig } from '../support/rig.ts';
 import { running } from '../support/workflow-rig.ts';
 
@@ -78,4 +78,52 @@ it('a retry from an earlier step pushes and invokes anew', async () => {
   await t.flow.retry('a', { from: 's' });
   await t.pass(10);
   expect(new Set(t.seen).size).toBe(4);
+});
+
+it.each([
+  ['payload', ['b', 'b']],
+  ['position', ['a', 'b']],
+] as const)("with pushIds '%s', a shorter list gets the ids of %j", async (pushIds, owners) => {
+  for (const kind of ['queue', 'schedule']) {
+    const t = rig();
+    const ids = new Map<string, string>();
+    const start = (store: Store, list: string[]) => {
+      const push = ({ writes }: Pick<WorkflowRun, 'writes'>): void => {
+        for (const who of list) {
+          const id = writes.push(store.queue('q'), who);
+          if (ids.has(id)) t.seen.push(ids.get(id));
+          else ids.set(id, who);
+        }
+      };
+      if (kind === 'schedule') store.schedule('s', '* * * * *', push, { pushIds });
+      else void store.queue('p', json(), { pushIds }).work((_, run) => push(run));
+    };
+    await t.store.queue('p').push(0, { delayMs: 60_000 });
+    start(t.store, ['a', 'b', 'b']);
+    await t.pass(59_000);
+    const restore = t.cluster.backUp();
+    await t.pass(1_500);
+    t.cluster.crash(t.store);
+    await restore();
+    start(t.other, ['b', 'b']);
+    await t.pass(10_000);
+    expect([t.seen, ids.size]).toEqual([owners, 3]);
+    expect(t.cluster.lines.filter(({ text }) => text.includes('pushIds'))).toEqual([]);
+  }
+});
+
+it('without pushIds, a handler that pushes several items without ids warns once', async () => {
+  const t = rig();
+  const pusher = t.store.queue<number>('unset pushIds');
+  void pusher.work((count, { writes }) => {
+    for (const at of numbers(count)) writes.push(t.queue, at);
+    writes.push(t.queue, 0, { id: 'chosen' });
+  });
+  const warnings = [];
+  for (const count of [1, 2, 3]) {
+    await pusher.push(count);
+    await t.pass(10);
+    warnings.push(t.cluster.lines.filter(({ text }) => text.includes('pushIds')).length);
+  }
+  expect(warnings).toEqual([0, 1, 1]);
 });

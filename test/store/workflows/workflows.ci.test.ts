@@ -262,9 +262,11 @@ describe('a step that has failed with no retries left', () => {
       },
       { attempts: 2, retryMs: 10 },
     );
-    const retry = async (from?: string) => {
+    const retry = async (from?: string, keys?: 'new') => {
       t.seen.length = 0;
-      expect(await t.flow.retry('a', from === undefined ? {} : { from })).toBe(true);
+      expect(
+        await t.flow.retry('a', from === undefined ? {} : { from, ...(keys && { keys }) }),
+      ).toBe(true);
       await t.pass(100);
       return [(await t.item()).state, ...t.seen];
     };
@@ -291,7 +293,7 @@ describe('a step that has failed with no retries left', () => {
     expect(await t.retry('refund')).toEqual(['failed', 'refund']);
     await rejects(t.flow.retry('a', { from: 'typo' }), 'invalid-name', 'typo');
     expect(await t.item()).toMatchObject({ state: 'failed', failedStep: 'ship' });
-    expect(await t.retry('charge')).toEqual(['completed', 'charge', 'ship']);
+    expect(await t.retry('charge', 'new')).toEqual(['completed', 'charge', 'ship']);
   });
 
   it('is rerun by retry() when the handler ran other steps before awaiting it, and did not catch its error', async () => {

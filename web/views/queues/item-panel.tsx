@@ -58,6 +58,7 @@ function Details({ item }: { readonly item: ItemDetails }) {
     <>
       <Properties
         values={{
+          [text.formerId]: item.formerId,
           [text.itemName]: item.name,
           [text.codeVersion]: item.version,
           [text.attempts]: item.attempts,

@@ -1,6 +1,8 @@
 /** The dialogs that repair a run: retry it from a step, or send it an event. */
+
 import { useState } from 'preact/hooks';
-import type { ItemDetails } from '../../../src/console/queue-protocol.ts';
+import type { ItemDetails, KeyQuestion } from '../../../src/console/queue-protocol.ts';
+import { Notice } from '../../parts/basics.tsx';
 import { Dialog } from '../../parts/dialog.tsx';
 import { Select, TextArea, TextField } from '../../parts/inputs.tsx';
 import { showToast } from '../../parts/toast.tsx';
@@ -42,20 +44,58 @@ function RetryFrom({ queue, item: { id, steps, failedStep }, close }: DialogProp
   const [from, setFrom] = useState(
     (choices.findLast(({ name }) => name === failedStep) ?? choices.at(-1)!).from!,
   );
+  // The store asks for `keys` only if the run may have undone a step.
+  const [question, setQuestion] = useState<KeyQuestion>();
+  const [keys, setKeys] = useState<'' | 'new' | 'same'>('');
+  const chooseStep = (chosen: string): void => {
+    setFrom(chosen);
+    setQuestion(undefined);
+    setKeys('');
+  };
   const run = async (): Promise<void> => {
-    await call('change-item', { queue, id, action: 'retry', from }).finally(refresh);
+    if (question !== undefined && keys === '') throw new Error(text.keysMissing);
+    const fields = { queue, id, action: 'retry', from, keys: keys || undefined, asksForKeys: true };
+    const reply = await call<{ question?: KeyQuestion }>('change-item', fields).finally(refresh);
+    if (reply.question !== undefined) return setQuestion(reply.question);
     showToast(text.itemsChanged(1));
+    close();
   };
   const action = text.itemAction.retry;
   return (
-    <Dialog title={text.actionConfirm(action, id)} action={action} run={run} close={close}>
+    <Dialog
+      title={text.actionConfirm(action, id)}
+      action={action}
+      run={run}
+      close={close}
+      done={false}
+    >
       <Select
         label={text.fromStep}
         options={choices.map((step) => [step.from!, titleOf(step)] as const)}
         chosen={from}
-        choose={setFrom}
+        choose={chooseStep}
       />
-      <p>{text.retryFromHint}</p>
+      {question === undefined ? (
+        <p>{text.retryFromHint}</p>
+      ) : (
+        <>
+          <Notice kind="warn">
+            {text.keysQuestion(question.steps.join(', '), question.count - question.steps.length)}
+          </Notice>
+          <Select
+            label={text.idempotencyKeys}
+            options={
+              [
+                ['', '…'],
+                ['new', text.keyChoices.new],
+                ['same', text.keyChoices.same],
+              ] as const
+            }
+            chosen={keys}
+            choose={setKeys}
+          />
+        </>
+      )}
     </Dialog>
   );
 }

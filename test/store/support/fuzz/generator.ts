@@ -358,7 +358,17 @@ export class EntryGenerator {
     }),
     ['resume', () => [{ queue: this.#queue(), id: this.#id(), lingerMs: this.#duration() }]],
     ['send', () => [this.#event()]],
-    ['retry', () => [{ ...this.#item(), from: this.#newer(this.#text) }]],
+    ['send-or-start', () => [{ ...this.#event(), start: this.#push() }, 1]],
+    [
+      'retry',
+      () => [
+        {
+          ...this.#item(),
+          from: this.#newer(this.#text),
+          keys: this.#newer(() => this.#pick(['new', 'same'])),
+        },
+      ],
+    ],
     ['discard', () => [this.#item()]],
     ['cancel', () => [this.#item()]],
     [

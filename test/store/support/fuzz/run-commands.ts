@@ -118,6 +118,15 @@ export function runCommands(source: Source): [string, () => [unknown, number?]][
     ['run-complete', () => [{ ...ending(), result: text() }, 5]],
     ['run-continue', () => [{ ...ending(), incarnation: maybe(() => 'i') }, 6]],
     ['run-defer', () => [{ ...held(), error: text(), jitter: below(3) - 1 }]],
+    [
+      'map-lists',
+      () => [
+        {
+          ...held(),
+          lists: [{ path: 'r/0', digests: some(text), slots: maybe(() => [below(3)]) }],
+        },
+      ],
+    ],
     ['claim-lost', () => [held()]],
     [
       'stopping',

@@ -1,0 +1,47 @@
+/** What follows when an item has reached a final state: hooks, parents, its successor and retention. */
+
+import { onItemFinished } from './child-links.ts';
+import { deleteStarter } from './inbox.ts';
+import { hasFailedByWaiting } from './lifecycle.ts';
+import { type Runs, startNextRun, startSuccessor, successorForEvents } from './next-run.ts';
+import { addNotice, noticeQueueOf, subscriptionKey } from './notices.ts';
+import type { FinishedState, QueueState, RecordItem } from './queue-state.ts';
+import { applyRetention, type Finished, retain, spareIfNeeded } from './retention.ts';
+import { takeSuccessor } from './successors.ts';
+import { mergeTickets } from './tickets.ts';
+
+interface Layout extends Runs, Finished {
+  sibling(name: string): Layout;
+}
+
+/** It may delete the item. */
+export function finishItem(
+  layout: Layout,
+  queue: QueueState,
+  item: RecordItem,
+  state: FinishedState,
+  body: Uint8Array | undefined,
+): void {
+  const { view, name } = layout;
+  if (state !== 'completed') {
+    const notices = noticeQueueOf(name, state);
+    if (view.records.get(subscriptionKey(notices)) !== undefined)
+      addNotice(layout.sibling(notices), item, body);
+  }
+  // Its successor waits on, until the item has run or is discarded.
+  const awaitsCode = state === 'failed' && view.has('release-0.7') && hasFailedByWaiting(item);
+  const successor = awaitsCode ? undefined : takeSuccessor(view, name, item);
+  // A successor is cancelled with the item, so its `result()` waiters move to the item.
+  if (successor !== undefined && state === 'cancelled')
+    item.tickets = mergeTickets(view, name, item, successor);
+  // Both come before the children are cancelled, because retention may then remove the item.
+  if (!spareIfNeeded(layout, item)) deleteStarter(layout, item);
+  onItemFinished(layout, item);
+  if (successor !== undefined) {
+    if (state !== 'cancelled') startSuccessor(layout, item, successor);
+    return applyRetention(layout, queue, state);
+  }
+  const next = state === 'completed' ? successorForEvents(layout, item) : undefined;
+  if (next === undefined) retain(layout, queue, item, state);
+  else startNextRun(layout, item, next);
+}

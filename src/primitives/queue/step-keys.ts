@@ -1,0 +1,121 @@
+/**
+ * What keeps one idempotency key to one effect when a retry cuts steps. It is a record beside the journal,
+ * which only runs have that failed after a map, or were retried `from` a step. The stored layout must stay compatible.
+ */
+import type { ByteString } from '../byte-string.ts';
+import * as is from '../shape.ts';
+import type { Items } from './journal.ts';
+import type { RecordItem } from './queue-state.ts';
+import {
+  groupsOf,
+  hasSucceeded,
+  isRewound,
+  keyOf,
+  type Step,
+  type StepRef,
+} from './step-record.ts';
+
+export const keyChoices = ['new', 'same'] as const;
+export type KeyChoice = (typeof keyChoices)[number];
+
+/** A branch of a map has a *slot*, which is in its path and so in its keys. At first, that is its index. */
+export const mapListShape = is.object({
+  path: is.text,
+  /** For each slot that was ever used, the digest of its item. */
+  digests: is.list(is.text),
+  /** The slot of each item in the latest list. Absent if that is its index. */
+  slots: is.optional(is.list(is.count)),
+});
+
+export type MapList = is.Infer<typeof mapListShape> & {
+  /** A retry has cut all of the map, so its next list may differ, and finds its slots by value. */
+  isOpen?: true;
+};
+
+/** What retries have decided for a step that had succeeded. */
+export interface StepKey {
+  /** The number of the latest retry that gave it a new key. */
+  readonly renewal?: number | undefined;
+  /** After `keys: 'same'`: the item's `cuts` from which its pushes derive their ids, and its child. */
+  readonly cuts?: number | undefined;
+  readonly child?: ByteString | undefined;
+}
+
+export interface StepKeys {
+  /** By `keyOf`. */
+  readonly steps: Record<string, StepKey>;
+  /** By path. */
+  readonly maps: Record<string, MapList>;
+  /** The journal's last `order` at each retry that cut steps. */
+  readonly cutsAt: number[];
+}
+
+const recordKey = ({ name }: Items, { id }: RecordItem): ByteString => `#step-keys/${name}/${id}`;
+
+export function stepKeysOf(items: Items, item: RecordItem): StepKeys | undefined {
+  return item.hasStepKeys ? items.view.records.get<StepKeys>(recordKey(items, item)) : undefined;
+}
+
+export function setStepKeys(items: Items, item: RecordItem, keys: StepKeys): StepKeys {
+  items.touch(item);
+  item.hasStepKeys = true;
+  return items.view.records.set(recordKey(items, item), keys);
+}
+
+export function editStepKeys(items: Items, item: RecordItem, addedSize: number): StepKeys {
+  if (stepKeysOf(items, item) === undefined)
+    setStepKeys(items, item, { steps: {}, maps: {}, cutsAt: [] });
+  return items.view.records.edit<StepKeys>(recordKey(items, item), addedSize);
+}
+
+export function deleteStepKeys(items: Items, item: RecordItem): void {
+  if (item.hasStepKeys) items.view.records.delete(recordKey(items, item));
+}
+
+/** Whether the latest retry that cut this step, after it had succeeded, asked for a new key. */
+export function isRenewed(items: Items, item: RecordItem, ref: StepRef): boolean {
+  const key = stepKeysOf(items, item)?.steps[keyOf(ref)];
+  return key?.renewal !== undefined && key.cuts === undefined;
+}
+
+/** Call it when a retry cuts steps, before the item's `retries` and `cuts` count it. */
+export function noteCut(
+  items: Items,
+  item: RecordItem,
+  cut: {
+    readonly removed: readonly Step[];
+    readonly kept: readonly Step[];
+    readonly ended: number;
+  },
+  choice: KeyChoice | undefined,
+): void {
+  const succeeded = cut.removed.filter(hasSucceeded);
+  const size =
+    choice === undefined ? 0 : succeeded.reduce((sum, step) => sum + keyOf(step).length, 0);
+  const { steps, maps, cutsAt } = editStepKeys(items, item, size);
+  const { retries = 0, cuts = 0 } = item;
+  for (const step of succeeded) {
+    const key = keyOf(step);
+    const known = steps[key];
+    if (choice === 'new') steps[key] = { renewal: retries + 1 };
+    else if (choice === 'same') {
+      const cutsSince =
+        cutsAt.length - 1 - cutsAt.findLastIndex((order) => order < (step.order ?? cut.ended));
+      steps[key] = {
+        renewal: known?.renewal,
+        cuts: known?.cuts ?? cuts - cutsSince,
+        child: step.child?.id,
+      };
+    } else if (known !== undefined) steps[key] = { renewal: known.renewal };
+  }
+  cutsAt.push(cut.ended);
+  const replayed = new Set(
+    cut.kept.filter(isReplayed).flatMap((step) => groupsOf(step).map(({ path }) => path)),
+  );
+  for (const list of Object.values(maps)) if (!replayed.has(list.path)) list.isOpen = true;
+}
+
+/** A retry also keeps patches, stopped steps and the links of failed children, although it cuts them. */
+function isReplayed(step: Step): boolean {
+  return step.kind !== 'patch' && step.stoppedBy === undefined && !isRewound(step);
+}

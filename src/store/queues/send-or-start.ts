@@ -1,0 +1,51 @@
+/** Turns a call of `workflow.sendOrStart()` into one command, which has both the event and the push. */
+import { checkOptionsStrictly } from '../../base/known-options.ts';
+import { type SendOutcome, sendOrStart } from '../../primitives/queue/send-or-start.ts';
+import { type ItemOptions, itemOptionNames, type SendOptions, strictly } from '../items/options.ts';
+import type { QueueContext } from '../items/queue-context.ts';
+import { encodeForCall, type Format } from '../keys/formats.ts';
+import { fenceOf, writeOptionNames } from '../runtime/options.ts';
+import { describeEvent } from './describe-event.ts';
+import { describePush } from './push-args.ts';
+import type { StoredSettings } from './stored-settings.ts';
+
+/** Options of `sendOrStart()`. Those of an item apply to a run that it starts. */
+export interface SendOrStartOptions<Given>
+  extends SendOptions,
+    Omit<ItemOptions, 'id' | 'ifExists'> {
+  /** The payload of a run that this event starts, at once or after the current run. */
+  readonly start: Given;
+}
+
+const { id: _id, ifExists: _ifExists, ...startOptionNames } = itemOptionNames;
+const optionNames = {
+  ...writeOptionNames,
+  ...startOptionNames,
+  idempotencyKey: true,
+  start: true,
+} as const;
+
+export async function sendOrStartRun(
+  context: QueueContext,
+  settings: StoredSettings,
+  given: readonly [id: string, name: string, event: unknown],
+  options: Partial<SendOrStartOptions<unknown>>,
+): Promise<SendOutcome> {
+  checkOptionsStrictly(options, optionNames);
+  const { core, queue, format } = context;
+  const event = describeEvent(queue, given, options);
+  const { push } = describePush(context, { ...options, id: given[0] }, strictly);
+  const args = { ...event, start: push, holding: fenceOf(options.holding) };
+  const encoding = encodeForCall(
+    format as Format<unknown>,
+    options.start ?? null,
+    core.executor.cluster,
+  );
+  // Without a pause, the event keeps its place among the caller's other writes.
+  const blobs = [ArrayBuffer.isView(encoding) ? encoding : await encoding];
+  return new Promise((resolve, reject) => {
+    const proceed = (): void =>
+      resolve(core.executor.run(sendOrStart, args, options, blobs).then(({ value }) => value));
+    settings.before({ proceed, reject }, options, { rule: sendOrStart, args, blobs }, [push]);
+  });
+}

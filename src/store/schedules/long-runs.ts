@@ -1,0 +1,75 @@
+/** A job starts no run while one lasts. This warns about a run that holds others up, and enforces its timeout. */
+
+import { whenFired } from '../../base/cancel-signal.ts';
+import { QuorateError } from '../../base/errors.ts';
+import type { Cancel } from '../../ports/callbacks.ts';
+import { after } from '../../ports/sleep.ts';
+import type { Core } from '../runtime/core.ts';
+import { lateMsMax } from './due-times.ts';
+import type { JobDefinition } from './options.ts';
+
+/** So that a frequent job whose runs are always a little slow does not flood the log. */
+const warnEveryMs = 60_000;
+
+export class LongRuns {
+  readonly #core: Core;
+  readonly #job: JobDefinition;
+  #quietUntilMs = 0;
+
+  constructor(core: Core, job: JobDefinition) {
+    this.#core = core;
+    this.#job = job;
+  }
+
+  /** Warns once the job's next time is well past, and again whenever the run has lasted twice as long. */
+  watch(due: string): Cancel {
+    const { clock, logger } = this.#core;
+    const startedMs = clock.wallMs();
+    let cancel: Cancel;
+    const warnAt = (wantedMs: number): void => {
+      cancel = after(clock, Math.max(wantedMs, this.#quietUntilMs) - clock.wallMs(), () => {
+        const nowMs = clock.wallMs();
+        const runningMs = Math.round(nowMs - startedMs);
+        this.#quietUntilMs = nowMs + warnEveryMs;
+        logger.warn(
+          { job: this.#job.name, due, runningMs },
+          "a run of a job has outlasted the job's next time, and no other run starts until it ends: if it hangs, set the option `timeoutMs`",
+        );
+        warnAt(nowMs + runningMs);
+      });
+    };
+    warnAt(this.#overdueMs(startedMs));
+    return () => cancel();
+  }
+
+  /** A run that ends just after the next time only delays that run a little. */
+  #overdueMs(startedMs: number): number {
+    const { times } = this.#job;
+    const nextMs = times.next(startedMs);
+    if (nextMs === undefined) return Number.POSITIVE_INFINITY;
+    return Math.min(nextMs + lateMsMax, times.next(nextMs) ?? Number.POSITIVE_INFINITY);
+  }
+
+  /** Runs one attempt. At the timeout it fires the attempt's signal, and rejects without waiting for it. */
+  async limit(signal: AbortSignal, work: (signal: AbortSignal) => unknown): Promise<unknown> {
+    const { name, timeoutMs } = this.#job;
+    if (timeoutMs === undefined) return work(signal);
+    const controller = new AbortController();
+    const unlisten = whenFired([signal], (reason) => controller.abort(reason));
+    let cancel: Cancel | undefined;
+    try {
+      return await new Promise((resolve, reject) => {
+        cancel = after(this.#core.clock, timeoutMs, () => {
+          const text = `a run of the job "${name}" did not finish within ${timeoutMs} ms: raise its timeoutMs`;
+          const error = new QuorateError('timeout', text);
+          reject(error);
+          controller.abort(error);
+        });
+        Promise.resolve(work(controller.signal)).then(resolve, reject);
+      });
+    } finally {
+      cancel?.();
+      unlisten();
+    }
+  }
+}

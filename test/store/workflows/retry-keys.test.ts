@@ -1,0 +1,162 @@
+/** One idempotency key never covers two effects, whatever a retry cuts. */
+import { expect, it } from 'vitest';
+import { json, PermanentError, type RetryOptions, type WorkflowRun } from '../../../src/store.ts';
+import { rejects, rig } from '../support/rig.ts';
+
+const ways = ['step', 'child', 'child with an id', 'push'] as const;
+
+interface Tools {
+  pay(who: unknown): Promise<unknown>;
+  fail(): Promise<unknown>;
+  load(): Promise<unknown[]>;
+}
+
+async function failed(
+  way: (typeof ways)[number],
+  handler: (run: WorkflowRun, tools: Tools) => Promise<unknown>,
+  list: unknown[] = [],
+) {
+  const t = rig();
+  const [flow, payments] = [t.store.workflow('w', json(), { attempts: 1 }), t.store.workflow('p')];
+  const state = { list, isBroken: true };
+  const requests: [who: unknown, key: string][] = [];
+  const charge = (who: unknown, run: WorkflowRun) =>
+    run.step('pay', ({ id }) => {
+      requests.push([who, id]);
+      if (state.isBroken && who === 'broken') throw new PermanentError('bad');
+    });
+  void payments.work(charge);
+  void flow.work((_, run) =>
+    handler(run, {
+      pay(who) {
+        if (way === 'step') return charge(who, run);
+        if (way === 'push')
+          return run.step('pay', ({ writes }) => writes.push(payments, who as never));
+        return run.invoke('pay', payments, who as never, way === 'child' ? {} : { id: 'chosen' });
+      },
+      fail: () => run.step('ship', () => Promise.reject(new PermanentError('bad'))),
+      load: () => run.step('load', () => state.list),
+    }),
+  );
+  await flow.push(null, { id: 'a' });
+  await t.pass(100);
+  const retry = async (options: RetryOptions) => {
+    expect(await flow.retry('a', options)).toBe(true);
+    await t.pass(100);
+  };
+  const keysOf = (who: unknown) =>
+    new Set(
+      requests
+        .filter(([each]) => JSON.stringify(each) === JSON.stringify(who))
+        .map(([, key]) => key),
+    );
+  return { ...t, flow, state, requests, retry, keysOf };
+}
+
+async function saga(run: WorkflowRun, { pay, fail }: Tools): Promise<void> {
+  await pay('order');
+  await fail().catch(async (error) => {
+    await run.step('refund', () => {});
+    throw error;
+  });
+}
+
+it.each(ways)('a refunded %s needs `keys`, and only `new` pays again', async (way) => {
+  const t = await failed(way, saga);
+  const error = await rejects(
+    t.flow.retry('a', { from: 'pay' }),
+    'invalid-config',
+    '"pay", "refund"',
+  );
+  expect(error.details.steps).toEqual(['pay', 'refund']);
+  const counts = [];
+  await t.retry({ from: 'ship' });
+  for (const keys of ['same', 'new', 'same', 'new'] as const) {
+    await t.retry({ from: 'pay', keys });
+    counts.push(t.keysOf('order').size);
+  }
+  expect(counts).toEqual([1, 2, 2, 3]);
+});
+
+it('a failed step keeps its key, since its effect may have happened', async () => {
+  const t = await failed('step', (_, { load, pay }) => load().then(() => pay('broken')));
+  await t.retry({ from: 'load', keys: 'new' });
+  expect([t.requests.length, t.keysOf('broken').size]).toEqual([2, 1]);
+});
+
+const undo = (run: WorkflowRun) => () => run.step('refund', () => {});
+
+it.each<[string, boolean, (run: WorkflowRun, tools: Tools) => Promise<unknown>]>([
+  ['nothing was caught', false, (_, { pay, fail }) => pay(0).then(fail)],
+  ['it starts after the failure', false, (run, { pay, fail }) => fail().catch(pay).then(undo(run))],
+  [
+    'no step followed',
+    false,
+    (run, { pay, fail }) =>
+      pay(0)
+        .then(fail)
+        .catch(() => run.sleep('z', 1)),
+  ],
+  [
+    'only other branches went on',
+    false,
+    (run, { pay, fail }) => run.map('m', [0, 1], (at) => pay(at).then(at ? undo(run) : fail)),
+  ],
+  ['a branch has compensated', true, (run, tools) => run.map('m', [0], () => saga(run, tools))],
+  [
+    'a sibling was undone',
+    true,
+    (run, { pay, fail }) => Promise.allSettled([fail(), pay(0)]).then(undo(run)),
+  ],
+  [
+    'a branch threw by itself',
+    true,
+    (run, { pay }) =>
+      run.map('m', [0], () => pay(0).then(() => Promise.reject(new Error('bad')))).catch(undo(run)),
+  ],
+])('if %s, a retry is rejected: %s', async (_, isRejected, handler) => {
+  const t = await failed('step', async (run, tools) => {
+    await handler(run, tools);
+    throw new PermanentError('bad');
+  });
+  const outcome = await t.flow.retry('a', { from: 'pay' }).catch(({ code }) => code);
+  expect(outcome).toBe(isRejected ? 'invalid-config' : true);
+});
+
+it.each(['step', 'child'] as const)("the keys of a map's %s follow its items", async (way) => {
+  const t = await failed(
+    way,
+    async (run, { load, pay }) => void (await run.map('m', await load(), (who) => pay(who))),
+    ['gone', 'twice', { a: 1, b: 2 }, 'broken', 'twice'],
+  );
+  t.state.list = ['broken', 'new', 'twice', 'twice', 'twice'];
+  await t.retry({ from: 'load', keys: 'same' });
+  await t.retry({});
+  t.state.list = ['newer', { b: 2, a: 1 }, 'new', 'broken'];
+  t.state.isBroken = false;
+  await t.retry({ from: 'load', keys: 'same' });
+  expect(['gone', 'broken', 'new', 'newer', 'twice'].map((who) => t.keysOf(who).size)).toEqual([
+    1, 1, 1, 1, 3,
+  ]);
+  expect((await t.flow.get('a'))?.state).toBe('completed');
+  if (way === 'child') return expect(new Set(t.requests.map(([, key]) => key)).size).toBe(8);
+  expect(t.keysOf({ b: 2, a: 1 })).toEqual(t.keysOf({ a: 1, b: 2 }));
+  expect(new Set(t.requests.map(([, key]) => key)).size).toBe(8);
+});
+
+it('items that differ on each replay keep their keys in a partial retry', async () => {
+  let executions = 0;
+  const t = await failed('step', (run, { pay }) =>
+    run.map(
+      'm',
+      ['ok', 'broken'].map((who) => ({ who, at: executions++ })),
+      ({ who }) => pay(who),
+    ),
+  );
+  await t.retry({ from: 'pay' });
+  expect(t.requests.map(([, key]) => key)).toEqual([
+    'w/a/m/0/0/pay/0',
+    'w/a/m/0/1/pay/0',
+    'w/a/m/0/1/pay/0',
+  ]);
+});
