@@ -1,7 +1,8 @@
 /**
  * Runs a random program against an outside ledger that honours idempotency keys, through rolling deploys,
  * rollbacks, aborted requests, operator retries and recoveries that lose the tail. Every effect must
- * happen under one key, and that of a race's loser must be reported to the handler.
+ * happen under one key, and that of a race's loser must be reported to the handler. The same
+ * replicas run the business of `business-trial.ts`.
  */
 import { SeededRandom } from '../../../src/base/seeded-random.ts';
 import {
@@ -13,6 +14,7 @@ import {
   type Workflow,
   type WorkflowRun,
 } from '../../../src/store.ts';
+import { BusinessTrial } from './business-trial.ts';
 import { VirtualCluster } from './virtual-cluster.ts';
 import { always, generate, type Program } from './workflow-programs.ts';
 import { openSlow } from './workflow-trial.ts';
@@ -57,6 +59,7 @@ class EffectTrial {
   readonly #usesVersion: boolean;
   readonly #onMismatch: 'warn' | 'fail';
   readonly #breakage: 'uncaught' | 'rethrown' | 'status';
+  readonly #business: BusinessTrial;
   #client = this.#cluster.open();
   #epoch = 0;
   #isRepaired = false;
@@ -66,14 +69,23 @@ class EffectTrial {
     this.#usesVersion = this.#below(3) === 0;
     this.#onMismatch = this.#below(2) ? 'warn' : 'fail';
     this.#breakage = (['uncaught', 'rethrown', 'status'] as const)[this.#below(3)]!;
+    // Its own numbers, so that a seed's program and deploys do not depend on it.
+    const random = new SeededRandom(seed + 2 ** 20);
+    this.#business = new BusinessTrial({
+      below: (max) => Math.floor(random.fraction() * max),
+      problem: (text) => void this.#problems.add(text),
+      epoch: () => this.#epoch,
+    });
   }
 
   async run(): Promise<string[]> {
     const { clock } = this.#cluster;
     const flow = () => this.#client.workflow<Task>('flow');
     await flow().push({ program: generate(this.#random), at: '' }, { id: 'top' });
+    await this.#business.begin(this.#client);
     for (const at of [0, 1]) this.#replace(at, this.#below(2) === 0);
     for (let left = 2 + this.#below(6); left > 0; left--) {
+      await this.#business.send(this.#client);
       const restore = this.#below(4) === 0 ? this.#cluster.backUp() : undefined;
       if (this.#below(3) === 0) await flow().send('top', 'e', left);
       await clock.advance(1 + this.#below(1_500));
@@ -94,8 +106,19 @@ class EffectTrial {
     const { state, error: last } = await settled();
     if (state !== 'completed' || (await flow().size()) > 0)
       this.#problems.add(`after the retry, the run is ${state} (${last}), or an item is left over`);
+    await this.#drain();
+    await this.#business.finish(this.#client, () => this.#drain());
     this.#crashAll();
     return [...this.#problems];
+  }
+
+  async #drain(): Promise<void> {
+    const isBusy = async () =>
+      (await this.#client.queues()).some(
+        ({ counts }) => counts.waiting + counts.delayed + counts.running + counts.sleeping > 0,
+      );
+    for (let ms = 1_000; ms < 2e6 && (await isBusy()); ms *= 1.5)
+      await this.#cluster.clock.advance(ms);
   }
 
   #below(max: number): number {
@@ -121,6 +144,7 @@ class EffectTrial {
     });
     const replica = { store, flow, isNew, isDead: false };
     this.#replicas[at] = replica;
+    this.#business.work(store, replica);
     void flow.work(
       async ({ program, at, continues }, run) => {
         if (continues) return run.continueAsNew({ program, at });
