@@ -13,7 +13,7 @@ const guides = [...project.files].filter(([path]) => /^(README\.md|docs\/)/.test
 export const guideExamples = examplesOf({ ...project, files: new Map(guides) });
 
 /** The store's and the state machines' opening examples. They need no setup, print something and exit. */
-export const firstExamples = ['README.md', 'docs/guides/state-machines.md'].map(
+export const firstExamples = ['README.md', 'docs/guides/raft-groups.md'].map(
   (page) => guideExamples.find(({ place }) => place.startsWith(page))!,
 );
 

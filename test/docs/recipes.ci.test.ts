@@ -8,6 +8,7 @@ import { forever } from '../store/support/rig.ts';
 import { guideExamples, runnable } from './guide-examples.ts';
 
 type Loss = 'crash' | 'recovery';
+type Opened = Record<'commands' | 'queries', Record<string, (input: unknown) => Promise<unknown>>>;
 type Begin = (id: string) => Promise<string>;
 
 /** Uploads only for `flush()`, so a recovery loses every other write. */
@@ -39,6 +40,7 @@ async function deploy<Api>(recipe: string, ...args: unknown[]) {
     api: start(store, ...args),
     result: (queue: string, id: string) => world.run(store.queue(queue).result(id)),
     cancel: (queue: string, id: string) => store.queue(queue).cancel(id),
+    flush: () => store.flush(),
     /** After a crash, the next replica has the disk. A recovery has only the bucket. */
     async lose(loss: Loss, nextArgs = args) {
       await world.run(store.put('unflushed', 'yes'));
@@ -129,6 +131,31 @@ describe.each<Loss>(['crash', 'recovery'])('through a %s', (loss) => {
       expect(effects()).toHaveLength(4);
     },
   );
+
+  it('the leaderboard and its index agree', async () => {
+    const app = await deploy<Promise<Opened>>('leaderboard');
+    const record = async (player: string, score: number) => (await app.api).commands.record!({ player, score });
+    await app.world.run(record('ada', 70).then(() => app.flush()));
+    await app.world.run(record('ada', 90));
+    await app.lose(loss);
+    await app.world.run(record('ada', 80));
+    const top = await app.world.run(app.api.then(({ queries }) => queries.top!(10)));
+    expect(top).toEqual([loss === 'crash' ? 'ada 90' : 'ada 80']);
+  });
+
+  it('a balance survives a change of its shape, with a repeated backfill', async () => {
+    const app = await deploy<Promise<Opened>>('changing-the-state', 0);
+    const call = (name: string, input: unknown) => app.world.run(app.api.then(({ commands }) => commands[name]!(input)));
+    await call('deposit', { name: 'ada', cents: 150 });
+    await app.world.run(app.flush());
+    for (const _ of ['interrupted', 'repeated']) {
+      await app.lose(loss, [1]);
+      await call('backfill', '');
+    }
+    await app.world.run(app.flush());
+    await app.lose(loss, [2]);
+    expect(await call('deposit', { name: 'ada', cents: 1 })).toBe(151);
+  });
 
   it('the long loop copies each page under one key', async () => {
     const { call, calls, hasHung, effects } = external(3);

@@ -153,7 +153,7 @@ export class FieldTable implements CollectionTable {
   #valueOf({ value }: Entry): unknown {
     if (!(value instanceof Undecodable)) return thawValue(value);
     const text = `an entry of the state field ${this.#init.name} cannot be decoded: overwrite or delete it with a command`;
-    throw fault(this.#init.scope(), new QuorateError('store-damaged', text, value));
+    throw fault(this.#init.scope(), new QuorateError('unsupported-value', text, value));
   }
 }
 

@@ -219,7 +219,7 @@ it('fails only the calls that read a value which it cannot decode', async () => 
   ]);
   await t.b.commands.add();
   expect(await t.a.queries.notes()).toBe(2);
-  await rejects(t.a.queries.dump(), 'store-damaged', 'notes');
+  await rejects(t.a.queries.dump(), 'unsupported-value', 'notes');
   await t.a.commands.forget(0);
   expect(await t.a.queries.dump()).toEqual(new Map([[1, null]]));
 });
