@@ -83,9 +83,9 @@ function Navigation() {
 function isAvailable(view: View): boolean {
   const { hasStore = false, hasMachines = false, user } = session.value ?? {};
   if (view === 'overview') return hasMember.value || isManaged.value;
-  if ((view === 'access' || view === 'machines') && !hasMember.value) return false;
+  if (view === 'access' && !hasMember.value) return false;
   const isRestrictedUser = user !== undefined && !user.everything;
-  if (view === 'machines') return hasMachines && !isRestrictedUser;
+  if (view === 'machines') return (hasStore || hasMachines) && !isRestrictedUser;
   return hasStore && !(view === 'access' && isRestrictedUser);
 }
 

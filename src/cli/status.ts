@@ -1,12 +1,13 @@
 /** `quorate status`: shows cluster health and scheduled jobs. */
 
 import { sizeText } from '../base/size-text.ts';
+import { listedMachinesMax, type StoredMachine, storedMachines } from '../store/machines/stored.ts';
 import type { Job, ManagedStatus, OperatedMember, Operator, SpaceUsage } from '../store.ts';
 import { QuorateError } from '../store.ts';
 import { asOperator, operatorUsage } from './operator-access.ts';
 import { table } from './table.ts';
 
-export const statusUsage = `quorate status [flags]       show a cluster's members, health, space and jobs
+export const statusUsage = `quorate status [flags]       show a cluster's members, health, space, machines and jobs
 
 ${operatorUsage}
 
@@ -25,8 +26,21 @@ export function statusCommand(args: readonly string[]): Promise<number> {
     const { space, spaceError } = members.some(({ leader }) => leader)
       ? await spaceOf(operator)
       : {};
+    const { machines = [], machinesError } = space === undefined ? {} : await machinesOf(operator);
     if (flags.json)
-      console.log(JSON.stringify({ healthy, problems, members, jobs, cluster, space, spaceError }));
+      console.log(
+        JSON.stringify({
+          healthy,
+          problems,
+          members,
+          jobs,
+          cluster,
+          space,
+          spaceError,
+          machines,
+          machinesError,
+        }),
+      );
     else
       console.log(
         [
@@ -34,6 +48,8 @@ export function statusCommand(args: readonly string[]): Promise<number> {
           ...(cluster === undefined ? [] : ['', summary(cluster)]),
           ...(space === undefined ? [] : ['', spaceTable(space)]),
           ...(spaceError === undefined ? [] : ['', `Space: unknown: ${spaceError}`]),
+          ...(machines.length > 0 ? ['', machineTable(machines)] : []),
+          ...(machinesError === undefined ? [] : ['', `Machines: unknown: ${machinesError}`]),
           ...(jobs.length > 0 ? ['', jobTable(jobs)] : []),
         ].join('\n'),
       );
@@ -111,6 +127,26 @@ function spaceTable({ usedBytes, quotaBytes, largest, isPartial }: SpaceUsage): 
   const head = `Space: ${sizeText(usedBytes)}${quota}, with history${note}`;
   const rows = largest.map(({ kind, name, bytes }) => [`${kind} ${name}`, sizeText(bytes)]);
   return rows.length === 0 ? head : `${head}\n${table([['USED BY', 'LIVE DATA'], ...rows])}`;
+}
+
+async function machinesOf({
+  store,
+}: Operator): Promise<{ machines?: StoredMachine[]; machinesError?: string }> {
+  try {
+    return { machines: await storedMachines(store.core) };
+  } catch (error) {
+    if (error instanceof QuorateError) return { machinesError: `${error.message} (${error.code})` };
+    throw error;
+  }
+}
+
+function machineTable(machines: readonly StoredMachine[]): string {
+  const rows = machines.map(({ name, entries, bytes }) => [name, String(entries), sizeText(bytes)]);
+  const note =
+    rows.length < listedMachinesMax
+      ? ''
+      : `\nOnly the first ${listedMachinesMax} machines are listed.`;
+  return table([['MACHINE', 'ENTRIES', 'SIZE'], ...rows]) + note;
 }
 
 function jobTable(jobs: readonly Job[]): string {

@@ -19,9 +19,12 @@ import { queueCalls } from './queue-calls.ts';
 import { RolesPoller } from './roles-poller.ts';
 import { type ApiCall, ConsoleServer, checkWrite, type ServerOptions } from './server.ts';
 import { spaceCalls } from './space-calls.ts';
+import { storeMachineCalls } from './store-machine-calls.ts';
 import { Viewers } from './viewers.ts';
 
-const calls = new Map(Object.entries({ ...keyCalls, ...jobCalls, ...spaceCalls, ...queueCalls }));
+const calls = new Map(
+  Object.entries({ ...keyCalls, ...jobCalls, ...spaceCalls, ...storeMachineCalls, ...queueCalls }),
+);
 const noLeases: Leases = { items: [], total: 0, locks: [] };
 const rolesTimeoutMs = 2_000;
 

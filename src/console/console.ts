@@ -27,6 +27,7 @@ import { queueCalls } from './queue-calls.ts';
 import { reportOf } from './report.ts';
 import { type ApiCall, ConsoleServer, checkWrite, type ServerOptions } from './server.ts';
 import { spaceCalls } from './space-calls.ts';
+import { storeMachineCalls } from './store-machine-calls.ts';
 import { Timeline } from './timeline.ts';
 import { Viewers } from './viewers.ts';
 
@@ -45,6 +46,7 @@ const storeCalls: ReadonlyMap<string, StoreCall> = new Map(
     ...leaseCalls,
     ...jobCalls,
     ...spaceCalls,
+    ...storeMachineCalls,
     ...queueCalls,
     ...clusterCalls,
     ...accessCalls,

@@ -3,13 +3,13 @@ import { base64Of } from '../base/base64.ts';
 import { QuorateError } from '../base/errors.ts';
 import type { Changes } from '../machine/change-history.ts';
 import type { StateCell } from '../machine/collections.ts';
-import { jsonText } from '../machine/json-text.ts';
 import type { Key } from '../machine/key.ts';
 import { TypedMachine } from '../machine/typed-machine.ts';
 import { decodeValue } from '../machine/value-reader.ts';
 import { encodeValue } from '../machine/value-writer.ts';
 import type { Member } from '../member/member.ts';
 import type { Fields } from './fields.ts';
+import { jsonPreview } from './json-preview.ts';
 import {
   itemsMax,
   type MachineCommand,
@@ -20,8 +20,6 @@ import {
 
 /** The maximum number of commands shown per machine, and of changes per command. */
 const [commandsMax, changesMax] = [20, 10];
-/** Longer values are truncated. */
-const textMax = 4_096;
 
 /** The typed machines that are open on this member, by group name. */
 export function machinesOf({ engine }: Member): ReadonlyMap<string, TypedMachine> {
@@ -82,9 +80,4 @@ function commandOf({ index, timeMs, command, changes }: Changes): MachineCommand
     ...(removed || value === undefined ? {} : { value: jsonPreview(value) }),
   }));
   return { index, timeMs, command, changes: described };
-}
-
-function jsonPreview(value: unknown): string {
-  const text = jsonText(value);
-  return text.length > textMax ? `${text.slice(0, textMax)} …` : text;
 }

@@ -333,3 +333,4 @@ export interface Failure {
 }
 
 export type { SpaceUsage } from '../kv/space/usage.ts';
+export type { StoredMachine } from '../store/machines/stored.ts';

@@ -10,6 +10,7 @@ import { openServer, readServerSettings } from '../../src/server.ts';
 import { connectStore, openStore, QuorateError } from '../../src/store.ts';
 import { freePorts } from '../processes/ports.ts';
 import { patienceMs as timeoutMs, until } from '../processes/waiting.ts';
+import { bank } from '../store/support/machine-rig.ts';
 
 const noSpace = { action: 'activate', memberId: 0n, alarm: 'no-space' } as const;
 
@@ -108,6 +109,18 @@ test('`quorate status` exits with 1 when an embedded member has a no-space alarm
     code: 1,
     problems: [expect.stringMatching(/out of storage space.*\(no-space\)$/)],
   });
+});
+
+test('`quorate status` shows each machine and its size', async () => {
+  const { open, address } = await embedded();
+  const { commands } = await (await open('a', 1)).machine('bank', bank);
+  await commands.fill([0, 10]);
+  const { machines } = await status('--member', address);
+  expect(machines).toMatchObject([{ name: 'bank', entries: 11 }]);
+  const log = vi.spyOn(console, 'log').mockImplementation(() => {});
+  onTestFinished(() => log.mockRestore());
+  await statusCommand(['--member', address]);
+  expect(log.mock.calls.join()).toMatch(/MACHINE +ENTRIES +SIZE\nbank +11 +\d/);
 });
 
 test('`quorate status` says why it cannot show the space', async () => {

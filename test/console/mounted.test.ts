@@ -247,3 +247,44 @@ test("the console shows a typed state machine's state, page by page, and the cha
   listener.close();
   await cluster.close();
 });
+
+test("lists the store's machines, and pages through their decoded entries", async () => {
+  const definition = machine({
+    state: { 'a/b': map<number, Date>(), note: '<b>open</b>' },
+    commands: {
+      fill(state, count: number) {
+        for (let at = 0; at < count; at++) state['a/b'].set(at, new Date(at));
+      },
+    },
+  });
+  for (const name of ['stock', 'stock/2']) {
+    const opened = await store.machine(name, definition);
+    await opened.commands.fill(name === 'stock' ? 250 : 0);
+    await opened.close();
+  }
+  const served = await serve(consoleListener({ store, authorize: () => 'read' }));
+  onTestFinished(served.close);
+  const ask = async (name: string, fields: object) =>
+    (await served.ask(`/api/${name}`, fields)).json();
+  const listed = (await ask('store-machines', {})) as { name: string; bytes: number }[];
+  expect(listed.map(({ name }) => name).sort()).toEqual(['stock', 'stock/2']);
+  const stock = listed.find(({ name }) => name === 'stock')!;
+  expect(stock).toMatchObject({
+    entries: 251,
+    fields: [
+      { name: 'a/b', kind: 'map', size: 250 },
+      { name: 'note', kind: 'cell' },
+    ],
+  });
+  expect(stock.bytes).toBeGreaterThan(250 * 20);
+
+  const read = (part: string, from?: string) =>
+    ask('store-machine-part', { machine: 'stock', part, from }) as Promise<MachinePart>;
+  expect((await read('note')).entries).toEqual([{ key: '0', value: '"<b>open</b>"' }]);
+  const keys: unknown[] = [];
+  for (let page = await read('a/b'); ; page = await read('a/b', page.next)) {
+    keys.push(...page.entries.map(({ key }) => Number(key)));
+    if (page.next === undefined) break;
+  }
+  expect(keys).toEqual(Array.from({ length: 250 }, (_, at) => at));
+});

@@ -1,13 +1,25 @@
-/** The Machines view: state fields and recent changes of typed state machines. */
-import { useEffect, useState } from 'preact/hooks';
-import type { MachineEntry, MachinePart, MachineState } from '../../src/console/protocol.ts';
+/** The Machines view: the store's machines, and the state and recent changes of Raft groups. */
+import { useState } from 'preact/hooks';
+import type { MachinePart, MachineState } from '../../src/console/protocol.ts';
 import { Choice, Notice, Section } from '../parts/basics.tsx';
-import { problemOf } from '../parts/dialog.tsx';
 import { useQuery } from '../state/query.ts';
 import { call } from '../state/server.ts';
+import { session } from '../state/session.ts';
 import { numberText, timeText, words } from '../words/words.ts';
+import { Entry, MachineFields } from './machine-fields.tsx';
+import { StoreMachines } from './store-machines.tsx';
 
 export function Machines() {
+  const { hasStore = false, hasMachines = false } = session.value ?? {};
+  return (
+    <div class="stack">
+      {hasStore && <StoreMachines isAlone={!hasMachines} />}
+      {hasMachines && <Groups />}
+    </div>
+  );
+}
+
+function Groups() {
   const text = words.value;
   const { value: machines, problem } = useQuery<readonly MachineState[]>('machines');
   const [chosen, choose] = useState('');
@@ -36,96 +48,16 @@ export function Machines() {
 }
 
 function State({ machine }: { readonly machine: MachineState }) {
-  const text = words.value;
-  const { group, parts, version } = machine;
-  const [chosen, choose] = useState(parts[0]?.name ?? '');
-  const latest = machine.commands[0]?.index;
+  const { group, parts, version, commands } = machine;
+  const tools = <span class="soft">{words.value.atVersion(numberText(version))}</span>;
   return (
-    <Section title={group} tools={<span class="soft">{text.atVersion(numberText(version))}</span>}>
-      <ul class="parts">
-        {parts.map(({ name, kind, size }) => (
-          <li key={name}>
-            <button
-              type="button"
-              class="revision"
-              aria-pressed={name === chosen}
-              onClick={() => choose(name)}
-            >
-              <span class="code">{name}</span>
-              <span class="soft">
-                {text.partKinds[kind]}
-                {kind !== 'cell' && kind !== 'plain' && ` · ${numberText(size)}`}
-              </span>
-            </button>
-          </li>
-        ))}
-      </ul>
-      <StateField key={chosen} group={group} part={chosen} latest={latest} />
+    <Section title={group} tools={tools}>
+      <MachineFields
+        parts={parts}
+        latest={commands[0]?.index}
+        read={(page) => call<MachinePart>('machine-part', { group, ...page })}
+      />
     </Section>
-  );
-}
-
-/** One state field. Reloads after each change, unless the user has loaded more entries. */
-function StateField({
-  group,
-  part,
-  latest,
-}: {
-  readonly group: string;
-  readonly part: string;
-  readonly latest: number | undefined;
-}) {
-  const text = words.value;
-  const [loaded, setLoaded] = useState<MachinePart>();
-  const [hasLoadedMore, setLoadedMore] = useState(false);
-  const [problem, setProblem] = useState('');
-  const load = async (from: string | undefined, before: readonly MachineEntry[]): Promise<void> => {
-    try {
-      const fields = { group, part, ...(from === undefined ? {} : { from }) };
-      const { entries, ...rest } = await call<MachinePart>('machine-part', fields);
-      setLoaded({ entries: [...before, ...entries], ...rest });
-    } catch (error) {
-      setProblem(problemOf(error));
-    }
-  };
-  useEffect(() => {
-    if (!hasLoadedMore) void load(undefined, []);
-  }, [latest]);
-  if (problem !== '') return <Notice kind="bad">{problem}</Notice>;
-  if (loaded === undefined) return <p class="soft">{text.loading}</p>;
-  const { entries, next } = loaded;
-  if (entries.length === 0) return <p class="empty">{text.emptyPart}</p>;
-  return (
-    <>
-      <ol class="entries code">
-        {entries.map((entry, at) => (
-          <li key={entry.key ?? at}>
-            <Entry entry={entry} />
-          </li>
-        ))}
-      </ol>
-      {next !== undefined && (
-        <button
-          type="button"
-          class="button"
-          onClick={() => {
-            setLoadedMore(true);
-            void load(next, entries);
-          }}
-        >
-          {text.more}
-        </button>
-      )}
-    </>
-  );
-}
-
-function Entry({ entry: { key, value } }: { readonly entry: MachineEntry }) {
-  return (
-    <>
-      {key !== undefined && <span class="entry-key">{key}</span>}
-      {value !== undefined && <span>{value}</span>}
-    </>
   );
 }
 
@@ -149,7 +81,7 @@ function Commands({ machine: { commands } }: { readonly machine: MachineState })
                 {change.removed ? (
                   <del>{change.key ?? text.everything}</del>
                 ) : (
-                  <Entry entry={change} />
+                  <Entry name={change.key} value={change.value} />
                 )}
               </li>
             ))}

@@ -108,6 +108,9 @@ export const en = {
   stalled: (seconds: string) => `Stalled for ${seconds} s and transferred leadership`,
 
   noMachines: 'No typed machine is open on this member.',
+  noStoreMachines: 'No machines yet. One appears here once store.machine() has written to it.',
+  machine: 'Machine',
+  machineEntries: 'Entries',
   atVersion: (version: string) => `version ${version}`,
   partKinds: {
     map: 'map',

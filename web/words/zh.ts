@@ -107,6 +107,9 @@ export const zh: Words = {
   stalled: (seconds) => `停顿了 ${seconds} 秒，已移交领导权`,
 
   noMachines: '此成员上没有打开的类型化状态机。',
+  noStoreMachines: '还没有状态机。store.machine() 写入后会显示在这里。',
+  machine: '状态机',
+  machineEntries: '条目',
   atVersion: (version) => `版本 ${version}`,
   partKinds: {
     map: '映射',

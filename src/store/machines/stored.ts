@@ -1,0 +1,96 @@
+/** Reads machines without their definitions, for the console and `quorate status`. */
+import { joinBytes } from '../../base/join-bytes.ts';
+import { latin1, latin1Bytes } from '../../base/latin1.ts';
+import type { Key } from '../../machine/key.ts';
+import { keyFromBytes } from '../../machine/key-bytes.ts';
+import type { Part } from '../../machine/parts.ts';
+import { rangeRequest } from '../../mvcc/make-request.ts';
+import type { RangeRequest } from '../../mvcc/request.ts';
+import type { ByteString } from '../../primitives/byte-string.ts';
+import { nameOfWire, wireName } from '../key-layout.ts';
+import { Pager } from '../keys/pager.ts';
+import type { Core } from '../runtime/core.ts';
+import { decodeHead, folders, headKey, machinesPrefix, prefixOf, rangeOf } from './layout.ts';
+
+export interface StoredMachine {
+  readonly name: string;
+  /** The revision of its latest commit. */
+  readonly revision: number;
+  readonly entries: number;
+  /** The approximate size of the entries' keys and values. */
+  readonly bytes: number;
+  readonly fields: readonly StoredField[];
+}
+
+export interface StoredField {
+  readonly name: string;
+  readonly kind: Part<unknown>['kind'];
+  readonly size: number;
+}
+
+export interface StoredEntries {
+  readonly entries: readonly { readonly key: Key; readonly encoded: Uint8Array }[];
+  /** Where the next page starts; undefined after the last. */
+  readonly next: Uint8Array | undefined;
+}
+
+/** Each takes a few requests. */
+export const listedMachinesMax = 100;
+
+/** The first {@link listedMachinesMax} machines that have been written, by name. */
+export async function storedMachines(core: Core): Promise<StoredMachine[]> {
+  const { key, rangeEnd: end } = rangeOf(machinesPrefix);
+  const machines: StoredMachine[] = [];
+  for (let from = key; machines.length < listedMachinesMax; ) {
+    const [kv] = (await core.client.range(rangeRequest(from, { end, limit: 1, keysOnly: true })))
+      .kvs;
+    if (kv === undefined) break;
+    const name = latin1(kv.key, key.length).split('/')[0]!;
+    const prefix = `${machinesPrefix}${name}/`;
+    const machine = await describe(core, prefix);
+    if (machine !== undefined) machines.push({ name: nameOfWire(name), ...machine });
+    from = rangeOf(prefix).rangeEnd;
+  }
+  return machines;
+}
+
+/** @param from the `next` of the previous page */
+export async function storedEntries(
+  { client }: Core,
+  { machine, field }: { readonly machine: string; readonly field: string },
+  { from, limit }: { readonly from: Uint8Array; readonly limit: number },
+): Promise<StoredEntries> {
+  const { key, rangeEnd: end } = rangeOf(`${prefixOf(machine)}${folders.entry}${wireName(field)}/`);
+  const { kvs, more } = await new Pager(limit).read(limit, (pageLimit) =>
+    client.page(rangeRequest(joinBytes([key, from]), { end, limit: pageLimit })),
+  );
+  return {
+    entries: kvs.map((kv) => ({ key: keyFromBytes(kv.key, key.length), encoded: kv.value })),
+    next: more ? joinBytes([kvs.at(-1)!.key.subarray(key.length), Uint8Array.of(0)]) : undefined,
+  };
+}
+
+async function describe(
+  core: Core,
+  prefix: ByteString,
+): Promise<Omit<StoredMachine, 'name'> | undefined> {
+  const [head] = (await core.client.range(rangeRequest(latin1Bytes(prefix + headKey)))).kvs;
+  if (head === undefined) return undefined;
+  const stamps = prefix + folders.stamp;
+  const fields = await Promise.all(
+    (await readFolder(core, stamps)).kvs.map(async ({ key, value }): Promise<StoredField> => {
+      const name = latin1(key, stamps.length);
+      const { count } = await readFolder(core, `${prefix}${folders.entry}${name}/`, {
+        countOnly: true,
+      });
+      return { name: nameOfWire(name), kind: latin1(value) as StoredField['kind'], size: count };
+    }),
+  );
+  const { revision, bytes } = decodeHead(head.value, head.modRevision, head.createRevision);
+  return { revision, entries: fields.reduce((sum, { size }) => sum + size, 0), bytes, fields };
+}
+
+function readFolder({ client }: Core, folder: ByteString, options: Partial<RangeRequest> = {}) {
+  const { key, rangeEnd: end } = rangeOf(folder);
+  return client.range(rangeRequest(key, { end, ...options }));
+}
