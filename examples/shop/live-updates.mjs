@@ -40,3 +40,18 @@ export function streamChannel(channel) {
     response.end();
   };
 }
+
+/** Streams the result of a query whenever its machine changes. Local queries need no round trip. */
+export function streamQuery(machine, name) {
+  return async (_request, response) => {
+    if (response.destroyed) return;
+    response.type('text/event-stream').write('retry: 500\n\n');
+    const send = async () => {
+      const result = await machine.queries[name](undefined, { consistency: 'local' });
+      // A browser that does not keep up reconnects, instead of filling this process's memory.
+      if (!response.write(`data: ${JSON.stringify(result)}\n\n`)) response.destroy();
+    };
+    response.on('close', machine.onChange(send));
+    await send();
+  };
+}

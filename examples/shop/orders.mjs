@@ -5,7 +5,7 @@
 import { setTimeout as delay } from 'node:timers/promises';
 import { PermanentError } from 'quorate/store';
 
-export async function fulfilOrder(order, run, { instance, updates }) {
+export async function fulfilOrder(order, run, { instance, updates, stock }) {
   // Called only inside steps, because code outside them runs again on every resume.
   const announce = (status) => updates.publish({ ...order, id: run.id, status, instance });
 
@@ -15,6 +15,7 @@ export async function fulfilOrder(order, run, { instance, updates }) {
     // every attempt, so the bank recognizes the repeat.
     const payment = await charge({ order: run.id, cents: order.cents }, { key: id, signal });
     if (payment.approved) return payment.receipt;
+    await stock.commands.release(run.id, { signal });
     await announce('declined');
     throw new PermanentError(`card declined: ${payment.reason}`);
   });

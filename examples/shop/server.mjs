@@ -7,14 +7,9 @@ import { consoleListener } from 'quorate/console';
 import { RateLimitStore } from 'quorate/express-rate-limit';
 import { localSessions } from 'quorate/express-session';
 import { json, openStore } from 'quorate/store';
-import { streamChannel, streamTopic } from './live-updates.mjs';
+import { streamChannel, streamQuery, streamTopic } from './live-updates.mjs';
 import { fulfilOrder } from './orders.mjs';
-
-const prices = new Map([
-  ['coffee', 1400],
-  ['grinder', 4900],
-  ['espresso-machine', 129_000],
-]);
+import { products, stockMachine } from './stock.mjs';
 
 const instance = process.env.INSTANCE;
 const store = await openStore({
@@ -28,6 +23,7 @@ const store = await openStore({
   sessionTtlMs: 4000,
 });
 const orders = store.workflow('orders');
+const stock = await store.machine('stock', stockMachine(orders));
 const updates = store.topic('order-updates');
 // Missing one of these does no harm, so they are not stored.
 const glances = store.channel('glances');
@@ -43,6 +39,7 @@ app.use(express.static(fileURLToPath(new URL('public', import.meta.url))));
 app.use('/console', dashboard);
 app.get('/updates', streamTopic(updates));
 app.get('/glances', streamChannel(glances));
+app.get('/stock', streamQuery(stock, 'left'));
 app.get('/ready', async (_, response) =>
   response.sendStatus((await store.health()).ready ? 200 : 503),
 );
@@ -67,12 +64,12 @@ app.get('/summary', async (request, response) => {
   response.json({ sales, lastProduct: request.session.lastProduct ?? 'none' });
 });
 app.post('/glances', express.json(), async (request, response) => {
-  if (prices.has(request.body?.product)) await glances.publish(request.body.product);
+  if (products.has(request.body?.product)) await glances.publish(request.body.product);
   response.sendStatus(204);
 });
 app.post('/orders', express.json(), async (request, response) => {
   const { id, product } = request.body ?? {};
-  if (typeof id !== 'string' || !/^[\w-]{1,64}$/.test(id) || !prices.has(product)) {
+  if (typeof id !== 'string' || !/^[\w-]{1,64}$/.test(id) || !products.has(product)) {
     return response.status(400).json({ error: 'An order needs an id and a known product.' });
   }
   // Unlike the local one, this limit is exact across all instances.
@@ -82,12 +79,20 @@ app.post('/orders', express.json(), async (request, response) => {
     response.set('retry-after', String(seconds));
     return response.status(429).json({ error: `Rate limit reached. Try again in ${seconds} s.` });
   }
-  // The client chooses the id, so repeating a request does not create a second order.
-  // Once it is flushed to the bucket, the order survives the loss of every instance.
-  await store.flush(() => orders.push({ product, cents: prices.get(product) }, { id }));
+  try {
+    // Once it is flushed to the bucket, the order survives the loss of every instance.
+    await store.flush(() => stock.commands.reserve({ id, product }));
+  } catch (error) {
+    if (error.code !== 'sold-out') throw error;
+    return response.status(409).json({ error: error.message });
+  }
   request.session.lastProduct = product;
   return response.status(202).json({ id });
 });
+
+// A few orders to look at. Their ids are fixed, so only the first instance ever creates them.
+for (const product of products.keys())
+  await stock.commands.reserve({ id: `sample-${product}`, product });
 
 const server = app.listen(Number(process.env.PORT), '127.0.0.1', (error) => {
   if (error) throw error;
@@ -104,7 +109,7 @@ store.schedule('sales-report', '* * * * *', async () => {
 // passes this instance's Raft vote to another one. The last instance saves everything in the
 // bucket.
 for (const event of ['SIGINT', 'SIGTERM', 'disconnect']) process.on(event, () => store.close());
-await orders.work((order, run) => fulfilOrder(order, run, { instance, updates }), {
+await orders.work((order, run) => fulfilOrder(order, run, { instance, updates, stock }), {
   concurrency: 5,
 });
 

@@ -15,13 +15,26 @@ async function openDemo() {
   onTestFinished(async () => void (await demo.end('SIGTERM')));
   await demo.ready();
   const url = /Shop: +(\S+)/.exec(demo.log)![1]!;
-  return { demo, url, data: /Logs: +(.+)/.exec(demo.log)![1]!, page: await pages.open(url) };
+  const page = await pages.open(url);
+  const samples = page.getByRole('article').filter({ hasText: 'Order sample' });
+  await until('the sample orders to end', async () => {
+    const ends = await Promise.all(
+      [/^Shipped/, /^Card declined/].map((text) =>
+        samples.filter({ has: page.getByText(text) }).count(),
+      ),
+    );
+    return ends.join() === '2,1';
+  });
+  const orders = page.getByRole('article').filter({ hasNotText: 'Order sample' });
+  return { demo, url, data: /Logs: +(.+)/.exec(demo.log)![1]!, page, orders };
 }
 
-test('in the demo shop, an order completes and is charged once although the instance that processes it is killed', async () => {
-  const { demo, url, data, page } = await openDemo();
+test('in the demo shop, an order completes and is charged once although its instance is killed, and no deploy or restart oversells', async () => {
+  const { demo, url, data, page, orders } = await openDemo();
   await untilFaultTolerant(join(data, 'bucket'));
 
+  const grinder = page.getByRole('button', { name: 'Buy a grinder' });
+  await grinder.getByText('3 in stock').waitFor();
   // Click from inside the page: a slow test driver could miss the order's packing step.
   const killed = page.waitForFunction(
     `(() => {
@@ -32,8 +45,8 @@ test('in the demo shop, an order completes and is charged once although the inst
     undefined,
     { polling: 100 },
   );
-  await Promise.all([killed, page.getByRole('button', { name: 'Buy coffee' }).click()]);
-  const order = page.getByRole('article');
+  await Promise.all([killed, grinder.click()]);
+  const order = orders.last();
   await order
     .getByText(/^Pack on . \(interrupted\)/)
     .first()
@@ -44,12 +57,37 @@ test('in the demo shop, an order completes and is charged once although the inst
   const link = await order.getByRole('link').getAttribute('href');
   await until('the replacement', async () => (await page.getByText(/: up$/).count()) === 3);
 
+  await grinder.getByText('2 in stock').waitFor();
+  await page.getByRole('button', { name: 'Deploy' }).click();
+  await grinder.click();
+  await grinder.getByText('1 in stock').waitFor();
+  await page.getByRole('button', { name: 'Stop and restart' }).click();
+  await grinder.click({ clickCount: 2 });
+  await page.getByText('Instance j: up').waitFor();
+  await grinder.getByText('Sold out').waitFor();
+  await until('a refusal', async () => {
+    const isRefused = await page.getByText('the grinder is sold out').isVisible();
+    if (!isRefused) await grinder.click();
+    return isRefused;
+  });
+  await until(
+    'three shipped orders',
+    async () =>
+      (await orders.filter({ hasText: 'Shipped' }).filter({ hasText: 'Charged once' }).count()) ===
+      3,
+  );
+  expect(await orders.count()).toBe(3);
+
   await until('the rate limit', async () => {
     await page.getByRole('button', { name: 'Buy an espresso machine' }).click();
     return page.getByText('Rate limit reached').isVisible();
   });
-  await page.getByText('Card declined').first().waitFor();
-  await page.getByText('Your last order: espresso-machine').waitFor();
+  await page.getByText(/Your last order: (grinder|espresso-machine)/).waitFor();
+  // Declined orders return their units.
+  await page
+    .getByRole('button', { name: 'Buy an espresso machine' })
+    .getByText('10 in stock')
+    .waitFor();
   await until('a message on the channel', async () => {
     for (const name of ['Buy coffee', 'Buy a grinder'])
       await page.getByRole('button', { name }).hover();
@@ -57,6 +95,13 @@ test('in the demo shop, an order completes and is charged once although the inst
   });
   await page.goto(url + link);
   await page.getByRole('list', { name: 'Steps' }).getByText('await-courier').waitFor();
+  await page.getByRole('link', { name: 'Machines' }).click();
+  await page.getByRole('button', { name: /^sold/ }).click();
+  await page
+    .getByRole('listitem')
+    .filter({ hasText: '"grinder"' })
+    .getByText('4', { exact: true })
+    .waitFor();
 
   expect(await demo.end('SIGINT')).toBe(0);
   expect(existsSync(data)).toBe(false);
@@ -65,7 +110,7 @@ test('in the demo shop, an order completes and is charged once although the inst
 // In CI, cluster/processes.ci.test.ts scales and redeploys real processes.
 if (sized({ short: false, full: true })) {
   test('the demo shop loses no order when its instances are scaled down, redeployed, restarted and scaled up', async () => {
-    const { demo, data, page } = await openDemo();
+    const { demo, data, page, orders } = await openDemo();
     const instances = page.getByRole('list', { name: 'Instances' });
     const steps = [
       ['Scale down', 'bc'],
@@ -75,7 +120,7 @@ if (sized({ short: false, full: true })) {
     ] as const;
     for (const [at, [button, names]] of steps.entries()) {
       await page.getByRole('button', { name: 'Buy coffee' }).click();
-      await page.getByRole('article').nth(at).waitFor();
+      await orders.nth(at).waitFor();
       await page.getByRole('button', { name: button }).click();
       for (const name of names) await instances.getByText(`Instance ${name}: up`).waitFor();
       await instances.getByRole('listitem').nth(names.length).waitFor({ state: 'detached' });
@@ -83,7 +128,7 @@ if (sized({ short: false, full: true })) {
     // The page is rebuilt from the restored store.
     await page.reload();
     for (const at of steps.keys()) {
-      const order = page.getByRole('article').nth(at);
+      const order = orders.nth(at);
       await order.getByText('Shipped').first().waitFor();
       await order.getByText('Charged once').waitFor();
     }

@@ -134,7 +134,8 @@ describe.each<Loss>(['crash', 'recovery'])('through a %s', (loss) => {
 
   it('the leaderboard and its index agree', async () => {
     const app = await deploy<Promise<Opened>>('leaderboard');
-    const record = async (player: string, score: number) => (await app.api).commands.record!({ player, score });
+    const record = async (player: string, score: number) =>
+      (await app.api).commands.record!({ player, score });
     await app.world.run(record('ada', 70).then(() => app.flush()));
     await app.world.run(record('ada', 90));
     await app.lose(loss);
@@ -145,7 +146,8 @@ describe.each<Loss>(['crash', 'recovery'])('through a %s', (loss) => {
 
   it('a balance survives a change of its shape, with a repeated backfill', async () => {
     const app = await deploy<Promise<Opened>>('changing-the-state', 0);
-    const call = (name: string, input: unknown) => app.world.run(app.api.then(({ commands }) => commands[name]!(input)));
+    const call = (name: string, input: unknown) =>
+      app.world.run(app.api.then(({ commands }) => commands[name]!(input)));
     await call('deposit', { name: 'ada', cents: 150 });
     await app.world.run(app.flush());
     for (const _ of ['interrupted', 'repeated']) {

@@ -23,21 +23,29 @@ for (const button of document.querySelectorAll('#products button')) {
   const body = new Blob([JSON.stringify({ product: button.value })], { type: 'application/json' });
   button.addEventListener('pointerenter', () => navigator.sendBeacon('glances', body));
 }
-followGlances();
+follow('glances', (product) =>
+  setText(document.querySelector('#glance'), `A visitor just looked at: ${product}.`),
+);
+follow('stock', showStock);
 pollDemo();
 pollSummary();
 
 /** Only while the tab is visible, because a browser opens at most six connections to a host. */
-function followGlances() {
-  const source = document.hidden ? undefined : new EventSource('glances');
-  source?.addEventListener('message', ({ data }) =>
-    setText(document.querySelector('#glance'), `A visitor just looked at: ${JSON.parse(data)}.`),
-  );
+function follow(path, show) {
+  const source = document.hidden ? undefined : new EventSource(path);
+  source?.addEventListener('message', ({ data }) => show(JSON.parse(data)));
   const restart = () => {
     source?.close();
-    followGlances();
+    follow(path, show);
   };
   document.addEventListener('visibilitychange', restart, { once: true });
+}
+
+function showStock(left) {
+  for (const button of document.querySelectorAll('#products button')) {
+    const units = left[button.value];
+    setText(button.querySelector('output'), units === 0 ? 'Sold out' : `${units} in stock`);
+  }
 }
 
 async function pollSummary() {
@@ -88,7 +96,7 @@ function showUpdate({ id, product, status, instance }) {
 function addCard(id, product) {
   const card = document.querySelector('#order').content.firstElementChild.cloneNode(true);
   const link = card.querySelector('a');
-  link.textContent = `Order ${id.slice(0, 8)}: ${product}`;
+  link.textContent = `Order ${id.split('-')[0]}: ${product}`;
   link.href = `console/#/queues?${new URLSearchParams({ queue: 'orders', id })}`;
   const kill = card.querySelector('button');
   kill.addEventListener('click', () => post('demo/kill', { instance: kill.value }));

@@ -1,0 +1,42 @@
+/**
+ * The stock, as a state machine. A command commits only if what it read is unchanged, so two instances
+ * never sell the same unit.
+ */
+import { machine, map, Refusal } from 'quorate/store';
+
+export const products = new Map([
+  ['coffee', { cents: 1400, units: 50 }],
+  ['grinder', { cents: 4900, units: 4 }],
+  ['espresso-machine', { cents: 129_000, units: 10 }],
+]);
+
+export function stockMachine(orders) {
+  return machine({
+    state: { sold: map(), reservations: map() },
+    commands: {
+      reserve({ sold, reservations }, { id, product }, { writes }) {
+        // The client chooses the id, so repeating a request does not create a second order.
+        if (reservations.has(id)) return;
+        const { cents, units } = products.get(product);
+        const count = sold.get(product) ?? 0;
+        if (count >= units) throw new Refusal('sold-out', `Sorry, the ${product} is sold out.`);
+        sold.set(product, count + 1);
+        reservations.set(id, { product, isReleased: false });
+        // The order's workflow exists exactly if this reservation does.
+        writes.push(orders, { product, cents }, { id });
+      },
+      release({ sold, reservations }, id) {
+        const { product, isReleased } = reservations.get(id);
+        if (isReleased) return;
+        sold.set(product, sold.get(product) - 1);
+        reservations.set(id, { product, isReleased: true });
+      },
+    },
+    queries: {
+      left: ({ sold }) =>
+        Object.fromEntries(
+          [...products].map(([product, { units }]) => [product, units - (sold.get(product) ?? 0)]),
+        ),
+    },
+  });
+}
