@@ -146,6 +146,75 @@ test.for(deploys)(
   },
 );
 
+/** Each payment is postponed until `pays`, so every build reports its key. */
+function workOnPayments(store: Store, keys: Set<string>, pays: boolean) {
+  const [flow, jobs] = [store.workflow<string>('flow'), store.queue('jobs')];
+  void jobs.work((_, { id, postpone }) => void (keys.add(id) && !pays && postpone(100)));
+  void flow.work(
+    async (kind, run) => {
+      const pay = () =>
+        run.step('pay', ({ id, postpone }) => void (keys.add(id) && !pays && postpone(100)));
+      if (kind === 'map')
+        return run.map('m', ['x', 'y'], (who) =>
+          who === 'x' ? pay() : run.invoke('c', flow, 'child'),
+        );
+      if (kind === 'loop') return run.continueAsNew('continued');
+      // These ids are derived anew by each build, because the step commits only in the end.
+      if (kind === 'pushes')
+        return run.step('push', ({ writes, postpone }) => {
+          for (const at of [0, 1]) keys.add(writes.push(jobs, at));
+          if (!pays) postpone(100);
+        });
+      if (kind === 'inbox') await run.waitFor('e');
+      return pay();
+    },
+    { concurrency: 8 },
+  );
+  return { flow, jobs };
+}
+
+test('runs and items of the previous release keep their keys through an upgrade, a rollback and the end of the window', async (context) => {
+  const { open } = await platform(context);
+  const ids = ['plain', 'map', 'loop', 'pushes', 'inbox'];
+  const stages: [Build, object][] = [
+    ['old', {}],
+    ['new', {}],
+    ['old', {}],
+    ['new', { rollbackWindowMs: 0 }],
+  ];
+  const seen: string[][] = [];
+  for (const [at, [build, cluster]] of stages.entries()) {
+    const isLast = at === stages.length - 1;
+    const keys = new Set<string>();
+    const store = await open(build, cluster);
+    const { flow, jobs } = workOnPayments(store, keys, isLast);
+    if (at === 0)
+      await store.transaction((tx) => {
+        for (const id of ids)
+          tx.push(flow, id, { id, ...(id === 'inbox' && { ifExists: 'replace-finished' }) });
+        tx.send(flow, 'inbox', 'e');
+        tx.push(jobs, null);
+      });
+    if (at === 1) {
+      const early = { code: 'native-store-required' };
+      await expect(flow.sendOrStart('inbox', 'e', null, { start: 'inbox' })).rejects.toMatchObject(
+        early,
+      );
+      await expect(flow.retry('plain', { from: 'pay', keys: 'new' })).rejects.toMatchObject(early);
+    }
+    await until('every payment', () => keys.size >= 8);
+    if (isLast)
+      await until(
+        'the end of all work',
+        async () => (await flow.size()) + (await jobs.size()) === 0,
+      );
+    if (isLast) expect((await flow.counts()).completed).toBe(ids.length + 1);
+    await store.close();
+    seen.push([...keys].sort());
+  }
+  expect(seen).toEqual(stages.map(() => seen[0]));
+});
+
 test('the deadline survives new replicas and a restore, and then ends the window', async (context) => {
   const { open, deadline, status, bucket, cli } = await platform(context);
   await (await open('old')).close();
